@@ -1,13 +1,13 @@
 export { ActivityReporter, type ActorKind } from './activity-reporter.js'
 export { addressText, type BrokerAddress } from './broker-address.js'
 export { BrokerLinks } from './broker-links.js'
-export { type CallTime } from './call-time.js'
 export { ClusterClient, type ClusterClientOptions } from './cluster-client.js'
 export { LeaseClient } from './lease-client.js'
 export { MetadataFollower, type MetadataListener } from './metadata-follower.js'
 export { noteClock } from './note-clock.js'
 export { NodeCalls, type NodeInfo } from './node-calls.js'
 export { PartitionClient } from './partition-client.js'
+export { hasDeadLetterName, topicNotFound } from './topic-names.js'
 export { type ManagerConfig, type ManagerKind, readManagerConfig } from './manager/manager-config.js'
 export {
   type ManagerDependencies,

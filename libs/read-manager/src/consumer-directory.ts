@@ -1,4 +1,4 @@
-import type { MetadataFollower } from '@sluice/broker-client'
+import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo, TopicInfo } from '@sluice/metadata'
 
@@ -102,10 +102,6 @@ export class ConsumerDirectory {
     await this.#metadata.refresh()
     return this.partitions(topic)
   }
-}
-
-export function topicNotFound(topic: TopicName, field: string): BrokerError {
-  return new BrokerError('TOPIC_NOT_FOUND', `topic ${topic} does not exist`, { field })
 }
 
 export function hasNoMembers({ id }: ConsumerInfo): BrokerError {

@@ -69,8 +69,7 @@ export class ConsumerGroups {
     await this.#metadata.refresh()
     const consumer =
       this.#metadata.state.consumerOfGroup(topic, groupName) ?? (await this.#found(registration))
-    if (ack !== consumer.ack)
-      throw mismatch(consumer, { field: 'ack', from: consumer.ack, to: ack }, RECREATE)
+    if (ack !== consumer.ack) throw ackMismatch(consumer, ack)
     checkChange(consumer, settings)
     const [changed] = changedSettings(consumer, settings)
     if (changed !== undefined) {
@@ -183,6 +182,12 @@ function checkChange(consumer: ConsumerInfo, settings: NamedSettings): void {
   const to = settings.order ?? from
   if (to !== from) throw mismatch(consumer, { field: 'order', from, to }, RECREATE)
   checkSettings(settings, consumer)
+}
+
+function ackMismatch(consumer: ConsumerInfo, asked: ConsumerInfo['ack']): BrokerError {
+  const to = asked === 'auto' ? 'auto, which is the default when ack is omitted' : asked
+  const advice = `Send "ack": "${consumer.ack}" to join it, or use another group name. A group's ack mode cannot change.`
+  return mismatch(consumer, { field: 'ack', from: consumer.ack, to }, advice)
 }
 
 function mismatch(

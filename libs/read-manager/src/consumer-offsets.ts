@@ -1,10 +1,17 @@
 import { randomBytes } from 'node:crypto'
-import type { ActivityReporter, LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import {
+  type ActivityReporter,
+  hasDeadLetterName,
+  type LeaseClient,
+  type MetadataFollower,
+  type PartitionClient,
+  topicNotFound,
+} from '@sluice/broker-client'
 import { newLeaseTerms, type RegisterConsumerRequest, type SeekTarget } from '@sluice/contracts'
 import { BrokerError, type ConsumerId, type GroupId, toConsumerId, type TopicName } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
-import { type ConsumerDirectory, type ConsumerIdentity, topicNotFound } from './consumer-directory.js'
+import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
 
 /**
  * How long a pause request waits for the other read managers to learn of it, in milliseconds. Until they do, they keep
@@ -101,8 +108,10 @@ export class ConsumerOffsets {
     )
     const consumerId = toConsumerId(result['consumerId'])
     // The local metadata has applied the registration, so it has every partition that existed before it. A consumer
-    // without a stored position is at offset 0, which is not the start of a partition that retention has trimmed.
-    if (start.kind !== 'earliest' || this.#metadata.state.topic(topic)?.trimmed === true)
+    // without a stored position is at offset 0, which is not the start of a partition whose oldest messages were
+    // deleted by retention, or removed by a redrive.
+    const mayBeTrimmed = this.#metadata.state.topic(topic)?.trimmed === true || hasDeadLetterName(topic)
+    if (start.kind !== 'earliest' || mayBeTrimmed)
       await Promise.all(
         this.#directory.partitions(topic).map((partition) => this.#seek(partition, consumerId, start)),
       )

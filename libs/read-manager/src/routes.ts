@@ -226,11 +226,11 @@ function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): voi
     checkScope('publish', topic, keyHolderOf(http))
 
   serve(app, API.redrive, async (request, http) => {
-    const { skipReason, ...counts } = await redrive.redrive(request, checkOriginFor(http))
+    const { skipReason, hint, ...counts } = await redrive.redrive(request, checkOriginFor(http))
     const { moved, republished, skipped, left } = counts
     const message = [
       `${request.isDryRun ? 'Would redrive' : 'Redrove'} ${moved} of the dead letters: ${moved - republished} to the group that failed, ${republished} to the whole topic.`,
-      `Left in ${request.topic}: ${left}.`,
+      `Left in ${request.topic}: ${left}.${hint}`,
       ...(skipReason === undefined ? [] : [`Skipped: ${skipped}. The first reason: ${skipReason.message}`]),
     ].join(' ')
     return { topic: request.topic, dry_run: request.isDryRun, ...counts, message }

@@ -105,6 +105,14 @@ describe('attempts', () => {
     })
   })
 
+  test('a dead letter says that it was nacked without an error', async () => {
+    await start({ deliveries_max: 1 })
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    await settle('nack', await take())
+    const error = 'A worker nacked the message without giving an error.'
+    expect(await deadLetters(1)).toMatchObject([{ headers: { 'dead-letter-error': error } }])
+  })
+
   test('a nack with dead_letter gives messages no further attempt, and they keep their order', async () => {
     await start({ deliveries_max: 5 })
     const texts = Array.from({ length: 120 }, (_, i) => `m${i}`)
@@ -124,7 +132,10 @@ describe('attempts', () => {
       expect(await take(1, { wait_ms: 5000 })).toHaveLength(1)
       running.cluster.partition('A').aheadMs += 60_000
       expect(await deadLetters(1)).toMatchObject([
-        { message: 'a', headers: { 'dead-letter-error': expect.stringContaining('the lease expired') } },
+        {
+          message: 'a',
+          headers: { 'dead-letter-error': expect.stringContaining('The lease expired before') },
+        },
       ])
     },
   )

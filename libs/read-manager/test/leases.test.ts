@@ -143,6 +143,12 @@ describe('a consumer that acknowledges each message', () => {
     expect((await redrive({ dry_run: true })).body).toMatchObject({ moved: 1, left: 1, dry_run: true })
     expect((await redrive()).body).toMatchObject({ moved: 1, left: 0, dry_run: false })
     expect((await redrive()).body).toMatchObject({ moved: 0, left: 0 })
+    const late = await running.register('A.dead', { auto_offset_reset: 'none' })
+    expect((await running.consume(late, 'A.dead', { max_messages: 9 })).body).toEqual({
+      status: 'success',
+      count: 0,
+      messages: [],
+    })
     const again = await take(9)
     expect(again).toMatchObject([{ partition: 'A.1', message: 'poison', key: 'k', delivery_count: 1 }])
     expect(again[0]).toMatchObject({ headers: { h: '1' } })
@@ -190,4 +196,19 @@ test('ids and positions are each for their own kind of consumer', async () => {
   const ids = { consumer_id: manual, topic: 'A', ack_ids: [message!.ack_id] }
   expect((await running.call('POST', '/consumer/ack', ids)).body).toMatchObject({ field: 'ack_ids' })
   expect((await running.call('POST', '/consumer/ack', { ...ids, ack_ids: ['1.2'] })).status).toBe(400)
+})
+
+test('a dead-letter topic that does not exist yet says when it is created', async () => {
+  expect((await running.call('POST', '/consumer/register', { topic: 'A.dead' })).body).toMatchObject({
+    code: 'TOPIC_NOT_FOUND',
+    message: expect.stringContaining('is created when its first dead letter arrives'),
+  })
+})
+
+test('a member that omits the ack mode of its group is told what to send', async () => {
+  await running.register('A', { group: 'g', ack: 'each' })
+  expect((await running.call('POST', '/consumer/register', { topic: 'A', group: 'g' })).body).toMatchObject({
+    code: 'GROUP_MISMATCH',
+    message: expect.stringContaining('when ack is omitted. Send "ack": "each" to join'),
+  })
 })

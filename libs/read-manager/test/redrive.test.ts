@@ -155,3 +155,14 @@ test('a redrive that is retried after a failure stores every message once', asyn
   expect(await textsOf('orders')).toEqual(['real', 'real'])
   expect(await textsOf('dead')).toEqual(['forged'])
 })
+
+test('a redrive of a source topic suggests its dead-letter topic', async () => {
+  const messageOf = async (topic: string): Promise<unknown> =>
+    (await post(`/topics/${topic}/redrive`, {})).body['message']
+  expect(await messageOf('orders')).toMatch(/dead-letter topic: orders\.dead\.$/)
+  await publish(running.cluster, { topic: 'orders' }, ['order'])
+  expect(await messageOf('orders')).toMatch(/is not a dead letter .* dead-letter topic: orders\.dead\.$/)
+  await post('/consumer/register', { topic: 'orders', ack: 'each', dead_letter_topic: 'dead' })
+  expect(await messageOf('orders')).toMatch(/dead-letter topic: dead\.$/)
+  expect(await messageOf('dead')).toMatch(/Left in dead: 0\.$/)
+})

@@ -83,7 +83,11 @@ describe('produce refuses, and nothing is stored', () => {
       { status: 404, code: 'PARTITION_NOT_FOUND', field: 'partition' },
     ],
     ['a partition of the wrong type', { ...good, partition: 'first' }, invalid('partition')],
-    ['a missing producer', { topic_name: 'A', message: 'm' }, invalid('producer_id')],
+    [
+      'a missing producer',
+      { topic_name: 'A', message: 'm' },
+      { ...invalid('producer_id'), message: expect.stringContaining('POST /producer/register') },
+    ],
     ['a producer of the wrong type', { ...good, producer_id: 'one' }, invalid('producer_id')],
     ['a missing topic', { producer_id: 1, message: 'm' }, invalid('topic_name')],
     ['a topic of the wrong type', { ...good, topic_name: 7 }, invalid('topic_name')],

@@ -455,5 +455,7 @@ export class Consumer implements DeliveryOwner {
 }
 
 function printSkipped(partition: string, count: number): void {
-  console.error(`Sluice: retention deleted ${count} messages of ${partition} before they were handled.`)
+  console.error(
+    `Sluice: ${count} messages of ${partition} were skipped: retention deleted them, or they were dead letters that were redriven or discarded.`,
+  )
 }

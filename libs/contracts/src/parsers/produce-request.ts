@@ -81,7 +81,10 @@ const SINGLE: ReadonlySet<string> = new Set([
 export function parseProduceRequest(body: unknown, limits: MessageLimits): ProduceRequest {
   const fields = new RequestFields(body, SINGLE)
   const topic = fields.topic()
-  const producerId = toProducerId(fields.value('producer_id'))
+  const givenId = fields.value('producer_id')
+  if (givenId === undefined)
+    throw invalidField('producer_id', 'is missing: get one for the topic with POST /producer/register')
+  const producerId = toProducerId(givenId)
   const { field: topicField } = fields.pick(TOPIC_SPELLINGS)
   const clockOffsetMs = parseClockOffset(fields.value('clock_offset_ms'))
   const durability = fields.value('acks')

@@ -3,8 +3,10 @@ import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter
 import type { LeasedMessage } from './leased-message.js'
 import type { Move } from './message-mover.js'
 
-const NO_ERROR =
-  'No error was reported: the lease expired, or the worker nacked the message without an error.'
+const EXPIRED =
+  'The lease expired before a worker acked or nacked the message. The worker crashed, disconnected or took too long.'
+/** The error of a dead letter in a cluster that may have 0.3.0 read managers, which record nothing for a nack without an error. */
+const EXPIRED_OR_NACKED = 'The lease expired, or a worker nacked the message without giving an error.'
 
 /**
  * Builds the copy of a failed message for the dead-letter topic, with headers that say where it came from and how it
@@ -19,6 +21,7 @@ export function deadLetterMove(
   // Deliveries beyond the limit were leases for this move, and do not count as attempts.
   const attemptTimes = part.deliveredAt.slice(0, deliveriesMax - part.deliveries)
   const { attempts, stack } = part.death ?? { attempts: deliveriesMax, stack: '' }
+  const noError = part.death === undefined ? EXPIRED_OR_NACKED : EXPIRED
   const about = {
     [DEAD_LETTER_HEADERS.topic]: partition.topic,
     [DEAD_LETTER_HEADERS.partition]: partition.name,
@@ -27,7 +30,7 @@ export function deadLetterMove(
     ...(consumer.groupName === undefined ? {} : { [DEAD_LETTER_HEADERS.group]: consumer.groupName }),
     [DEAD_LETTER_HEADERS.deliveries]: String(attempts),
     [DEAD_LETTER_HEADERS.deliveredAt]: attemptTimes.map((ms) => new Date(ms).toISOString()).join(),
-    [DEAD_LETTER_HEADERS.error]: part.error === '' ? NO_ERROR : part.error,
+    [DEAD_LETTER_HEADERS.error]: part.error === '' ? noError : part.error,
     ...(stack === '' ? {} : { [DEAD_LETTER_HEADERS.stack]: stack }),
   }
   const headers = [

@@ -30,6 +30,9 @@ interface SettlementParts {
   readonly sweep: Pick<DeadLetterSweep, 'collect'>
 }
 
+/** The error that is recorded for a nack without one, so that a dead letter can tell it from an expired lease. */
+const NACKED = 'A worker nacked the message without giving an error.'
+
 /**
  * Acks, nacks, releases and extends leased messages. Each method throws LEASE_EXPIRED with the messages that the worker no
  * longer holds, and takes effect for the others.
@@ -52,7 +55,8 @@ export class MessageSettlement {
    */
   async nack(call: NackRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(call)
-    const { delayMs, error, stack, isDeadLetter } = call
+    const { delayMs, stack, isDeadLetter } = call
+    const error = call.error === '' ? NACKED : call.error
     if (isDeadLetter) await this.#checkLevel('A nack with dead_letter')
     const canReject = this.#featureLevel >= DELIVERY_STATES_LEVEL
     await this.#settle(consumer, call.messages, (deliveries) =>

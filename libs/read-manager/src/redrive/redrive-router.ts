@@ -5,6 +5,7 @@ import { recordsOf } from '../consume/fetched-records.js'
 import type { Origin } from '../leases/dead-letter-headers.js'
 import { type Letter, openPartition } from './dead-letter-log.js'
 import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
+import { wrongTopicHint } from './wrong-topic-hint.js'
 
 /** The position of a dead letter's original message in its source partition, for a consumer that still exists. */
 export interface Original extends Origin {
@@ -78,7 +79,12 @@ export class RedriveRouter {
   rejectionOf(letter: Letter): (() => BrokerError) | undefined {
     const { origin, partition } = letter
     if (origin === undefined)
-      return () => problem(letter, 'INVALID_REQUEST', 'is not a dead letter that Sluice wrote.')
+      return () =>
+        problem(
+          letter,
+          'INVALID_REQUEST',
+          `is not a dead letter that Sluice wrote.${wrongTopicHint(this.#parts.metadata.state, partition.topic)}`,
+        )
     // Version 0.3.0 allowed this. Removing dead letters from such a topic would delete its other messages too.
     if (origin.topic === partition.topic)
       return () =>

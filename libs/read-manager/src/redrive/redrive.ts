@@ -1,16 +1,22 @@
+import { topicNotFound } from '@sluice/broker-client'
 import type { DeadLetterPosition, DiscardRequest, RedriveRequest } from '@sluice/contracts'
 import { BrokerError, type TopicName } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import { topicNotFound } from '../consumer-directory.js'
 import { DeadLetterLog } from './dead-letter-log.js'
 import { resolveOriginals } from './redeliver.js'
 import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
 import { RedriveRouter } from './redrive-router.js'
 import { type RedriveCounts, RedriveRun } from './redrive-run.js'
+import { wrongTopicHint } from './wrong-topic-hint.js'
 
 interface Left {
   /** The number of messages that are still in the dead-letter topic. */
   readonly left: number
+}
+
+interface RedriveResult extends RedriveCounts, Left {
+  /** A sentence that suggests the dead-letter topic if the request named an empty source topic, or an empty string. */
+  readonly hint: string
 }
 
 /** Redrives and discards the messages of a dead-letter topic. */
@@ -26,14 +32,16 @@ export class Redrive {
    * @throws BrokerError TOPIC_NOT_FOUND. When there are messages and none can be redriven, nothing changes and the
    * error says why the first cannot.
    */
-  async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveCounts & Left> {
+  async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveResult> {
     const { topic, to, only, isDryRun } = request
     const partitions = await this.#currentPartitions(topic)
     const run = new RedriveRun(this.#parts, request, new RedriveRouter(this.#parts, checkOrigin, to))
     if (only !== undefined) await run.moveOne(await this.#logAt(partitions, only), only.offset)
     else if (isDryRun) await run.preview(await this.#logsOf(topic))
     else await run.moveAll(await this.#logsOf(topic))
-    return { ...run.counts, left: await this.#count(topic) }
+    const left = await this.#count(topic)
+    const hint = run.counts.moved + left === 0 ? wrongTopicHint(this.#parts.metadata.state, topic) : ''
+    return { ...run.counts, left, hint }
   }
 
   /**

@@ -1,4 +1,4 @@
-import type { ClusterClient } from '@sluice/broker-client'
+import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
 import type {
   AlterTopicRequest,
   CreateTopicRequest,
@@ -102,10 +102,7 @@ export class Administration {
     if (known !== undefined) return known
     await this.#metadata.refresh()
     const topic = this.#metadata.state.topic(request.topic)
-    if (topic === undefined)
-      throw new BrokerError('TOPIC_NOT_FOUND', `topic ${request.topic} does not exist`, {
-        field: request.topicField,
-      })
+    if (topic === undefined) throw topicNotFound(request.topic, request.topicField)
     return topic
   }
 

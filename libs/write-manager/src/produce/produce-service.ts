@@ -1,4 +1,9 @@
-import type { ActivityReporter, MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import {
+  type ActivityReporter,
+  type MetadataFollower,
+  type PartitionClient,
+  topicNotFound,
+} from '@sluice/broker-client'
 import { type ProduceRequest, sizeRejection } from '@sluice/contracts'
 import { BrokerError, type Durability } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
@@ -259,7 +264,7 @@ export class Publishing {
       tooLarge = this.#sizeRejection(request)
     } else if (byId && this.#isOlderThan(FRESH_MS)) void this.#refresh().catch(() => undefined)
     const topic = this.#metadata.state.topic(request.topic)
-    if (topic === undefined) throw topicNotFound(request)
+    if (topic === undefined) throw topicNotFound(request.topic, request.topicField)
     if (tooLarge !== undefined) throw tooLarge
     return topic
   }
@@ -303,7 +308,7 @@ export class Publishing {
   async #findProducer({ producerId, topic, topicField }: ProduceRequest): Promise<void> {
     await this.#metadata.refresh()
     const { state } = this.#metadata
-    if (state.topic(topic) === undefined) throw topicNotFound({ topic, topicField })
+    if (state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
     const producer = state.producer(producerId)
     if (producer === undefined)
       throw new BrokerError('PRODUCER_NOT_FOUND', `producer ${producerId} is not registered`, {
@@ -334,10 +339,6 @@ function publishedOf(
     const timestamp = request.messages[places[i]!]!.timestamp ?? earlierAt
     return { partition: partition.name, offset, timestamp, duplicate: true }
   })
-}
-
-function topicNotFound({ topic, topicField }: Pick<ProduceRequest, 'topic' | 'topicField'>): BrokerError {
-  return new BrokerError('TOPIC_NOT_FOUND', `topic ${topic} does not exist`, { field: topicField })
 }
 
 /** Returns whether nothing was stored because a partition is closed or has been deleted, possibly with its topic. */

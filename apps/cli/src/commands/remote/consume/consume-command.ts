@@ -98,7 +98,9 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     follow,
     signal: AbortSignal.any([interruption(context), output.closed, silence.signal]),
     onSkipped: (partition, skipped) =>
-      notes.notice(`${skipped} messages of ${partition} were deleted before they could be consumed`),
+      notes.notice(
+        `${skipped} messages of ${partition} were skipped: retention deleted them, or they were dead letters that were redriven or discarded`,
+      ),
     onLost: (error) => notes.notice(`messages may be redelivered: ${error.message}`),
   })
   let printed = 0

@@ -2,23 +2,25 @@ import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { encodeJson, type FetchRequest, RpcMethod } from '@sluice/contracts'
-import { ScriptedBroker, TestCluster } from '@sluice/broker/testing'
+import { DeadlineClock, ScriptedBroker, TestCluster } from '@sluice/broker/testing'
 import { BrokerError, encodeRecordBatch, toGroupId } from '@sluice/domain'
-import { SeededRandom, systemClock } from '@sluice/foundation'
+import { type Clock, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { pino } from 'pino'
 import { ClusterClient } from '../src/index.js'
 
 const logger = pino({ level: 'silent' })
+const TIMEOUT_MS = 60_000
+const clock = new DeadlineClock()
 let cluster: TestCluster
 let client: ClusterClient
 
-function connect(): ClusterClient {
+function connect(source: Clock = clock): ClusterClient {
   const made = new ClusterClient({
     clusterId: cluster.clusterId,
     nodeId: 'manager-1',
     seeds: cluster.addresses(),
-    clock: systemClock,
+    clock: source,
     random: new SeededRandom(7),
     logger,
   })
@@ -59,11 +61,11 @@ test('a call to a partition whose topic is deleted ends with that, before its ti
       throw new BrokerError('NOT_LEADER', 'no replica here', { outcome: 'unknown' })
     return carryOut()
   }
-  const produced = client.partitions.produce(group, batch(0, 'a'), { timeoutMs: 60_000 })
+  const produced = client.partitions.produce(group, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
   await eventually(() => expect(cluster.callsOf(RpcMethod.PRODUCE).length).toBeGreaterThan(0))
   cluster.metadata.propose({ kind: 'delete-topic', at: 1, topic: 'orders' })
   await expect(produced).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
-  await expect(client.partitions.offsets(group, 0, { timeoutMs: 60_000 })).rejects.toMatchObject({
+  await expect(client.partitions.offsets(group, 0, { timeoutMs: TIMEOUT_MS })).rejects.toMatchObject({
     code: 'TOPIC_NOT_FOUND',
   })
 })
@@ -136,7 +138,7 @@ describe('the metadata follower', () => {
     cluster.metadataLeader = 3
     const result = await client.metadata.propose(
       { kind: 'register-producer', at: 1, topic: 'orders' },
-      { timeoutMs: 5000 },
+      { timeoutMs: TIMEOUT_MS },
     )
     expect(result).toMatchObject({ producerId: 1, topicCreated: true })
     expect(client.metadata.state.producer(1)?.topic).toBe('orders')
@@ -146,7 +148,7 @@ describe('the metadata follower', () => {
     createTopic('orders')
     const proposed = client.metadata.propose(
       { kind: 'create-topic', at: 1, topic: 'orders', partitions: 1 },
-      { timeoutMs: 5000 },
+      { timeoutMs: TIMEOUT_MS },
     )
     await expect(proposed).rejects.toMatchObject({ code: 'TOPIC_EXISTS', field: 'topic_name', outcome: 'no' })
   })
@@ -161,7 +163,7 @@ describe('the metadata follower', () => {
     }
     const proposed = client.metadata.propose(
       { kind: 'register-producer', at: 1, topic: 'orders' },
-      { timeoutMs: 2000 },
+      { timeoutMs: TIMEOUT_MS },
     )
     await expect(proposed).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
     expect(cluster.metadata.state.producer(2)).toBeUndefined()
@@ -169,9 +171,10 @@ describe('the metadata follower', () => {
 
   test('without a leader a proposal ends with NO_QUORUM, and certainly nothing changed', async () => {
     cluster.metadataLeader = 99
+    clock.advanceOnFailure(cluster, [RpcMethod.META_PROPOSE], TIMEOUT_MS / 3)
     const proposed = client.metadata.propose(
       { kind: 'register-producer', at: 1, topic: 'orders' },
-      { timeoutMs: 300 },
+      { timeoutMs: TIMEOUT_MS },
     )
     await expect(proposed).rejects.toMatchObject({ code: 'NO_QUORUM', outcome: 'no', retriable: true })
   })
@@ -182,20 +185,22 @@ describe('the partition client', () => {
     createTopic('orders')
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
-    expect(await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 2000 })).toMatchObject({
+    expect(await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })).toMatchObject({
       baseOffset: 0,
     })
     const next = (cluster.leaderOf(groupId) % 3) + 1
     cluster.moveLeader(groupId, next)
-    expect(await client.partitions.produce(groupId, batch(1, 'b'), { timeoutMs: 2000 })).toMatchObject({
+    expect(await client.partitions.produce(groupId, batch(1, 'b'), { timeoutMs: TIMEOUT_MS })).toMatchObject({
       baseOffset: 1,
     })
     const before = cluster.callsOf(RpcMethod.PRODUCE).length
-    await client.partitions.produce(groupId, batch(2, 'c'), { timeoutMs: 2000 })
+    await client.partitions.produce(groupId, batch(2, 'c'), { timeoutMs: TIMEOUT_MS })
     expect(cluster.callsOf(RpcMethod.PRODUCE).slice(before)).toMatchObject([{ brokerId: next }])
   })
 
   test('a leader that stands still is left as soon as another member knows its successor', async () => {
+    await client.close()
+    client = connect(systemClock)
     createTopic('orders')
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
@@ -219,7 +224,7 @@ describe('the partition client', () => {
         await eventually(() => expect(cluster.callsOf(RpcMethod.OFFSETS).length).toBeGreaterThan(0))
       return next()
     }
-    await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 60_000 })
+    await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     expect(cluster.callsOf(RpcMethod.PRODUCE)).toHaveLength(1)
     const leader = cluster.leaderOf(groupId)
     expect(cluster.callsOf(RpcMethod.OFFSETS).map(({ brokerId }) => brokerId)).not.toContain(leader)
@@ -237,7 +242,7 @@ describe('the partition client', () => {
       await cluster.broker(call.brokerId).stop()
       return response
     }
-    const response = await client.partitions.produce(groupId, batch(0, 'a', 'b'), { timeoutMs: 5000 })
+    const response = await client.partitions.produce(groupId, batch(0, 'a', 'b'), { timeoutMs: TIMEOUT_MS })
     expect(response).toEqual({ baseOffset: 0, endOffset: 2, duplicate: true, durability: 'quorum' })
     expect(cluster.partition('orders').end).toBe(2)
   })
@@ -252,7 +257,8 @@ describe('the partition client', () => {
       cluster.moveLeader(groupId, 99)
       throw new BrokerError('NOT_LEADER', 'leadership was lost meanwhile', { outcome: 'unknown' })
     }
-    const produced = client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 300 })
+    clock.advanceOnFailure(cluster, [RpcMethod.PRODUCE], TIMEOUT_MS / 3)
+    const produced = client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     await expect(produced).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' })
   })
 
@@ -261,7 +267,8 @@ describe('the partition client', () => {
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
     cluster.moveLeader(groupId, 99)
-    const produced = client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 300 })
+    clock.advanceOnFailure(cluster, [RpcMethod.PRODUCE], TIMEOUT_MS / 3)
+    const produced = client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     await expect(produced).rejects.toMatchObject({ code: 'NO_QUORUM', outcome: 'no', component: 'broker' })
     expect(cluster.partition('orders').end).toBe(0)
   })
@@ -289,7 +296,7 @@ describe('the partition client', () => {
         throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome })
       }
       const isWanted = (): Promise<boolean> => Promise.resolve(wanted)
-      const fetched = client.partitions.fetch(groupId, wish, { timeoutMs: 60_000, isWanted })
+      const fetched = client.partitions.fetch(groupId, wish, { timeoutMs: TIMEOUT_MS, isWanted })
       await expect(fetched).rejects.toMatchObject({ code: 'MANAGER_UNAVAILABLE', outcome })
       expect(cluster.callsOf(RpcMethod.FETCH)).toHaveLength(before + 1)
     }
@@ -299,8 +306,8 @@ describe('the partition client', () => {
     createTopic('orders')
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
-    await client.partitions.produce(groupId, batch(5, 'a'), { timeoutMs: 2000 })
-    const stale = client.partitions.produce(groupId, batch(1, 'b'), { timeoutMs: 2000 })
+    await client.partitions.produce(groupId, batch(5, 'a'), { timeoutMs: TIMEOUT_MS })
+    const stale = client.partitions.produce(groupId, batch(1, 'b'), { timeoutMs: TIMEOUT_MS })
     await expect(stale).rejects.toMatchObject({ code: 'STALE_SEQUENCE', outcome: 'no' })
     expect(cluster.callsOf(RpcMethod.PRODUCE)).toHaveLength(2)
   })
@@ -314,7 +321,7 @@ describe('the partition client', () => {
       if (call.method !== RpcMethod.PRODUCE || rejections++ >= 3) return next()
       throw new BrokerError('PARTITION_NOT_FOUND', 'no such group here', { outcome: 'no' })
     }
-    const response = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 5000 })
+    const response = await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     expect(response).toMatchObject({ baseOffset: 0 })
   })
 
@@ -325,7 +332,7 @@ describe('the partition client', () => {
     const { signal } = new AbortController()
     const end = client.partitions.awaitEnd(groupId, 0, { waitMs: 5000, signal })
     await eventually(() => expect(cluster.callsOf(RpcMethod.AWAIT)).not.toHaveLength(0))
-    await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 2000 })
+    await client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     await expect(end).resolves.toBe(1)
   })
 
@@ -334,7 +341,7 @@ describe('the partition client', () => {
     await client.metadata.refresh()
     const groupId = toGroupId(cluster.groupOf('orders'))
     cluster.moveLeader(groupId, 99)
-    const produced = client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: 60_000 })
+    const produced = client.partitions.produce(groupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     const outcome = produced.catch((error: unknown) => error)
     await eventually(() => expect(cluster.callsOf(RpcMethod.PRODUCE)).not.toHaveLength(0))
     await client.close()

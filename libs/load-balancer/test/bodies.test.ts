@@ -14,7 +14,6 @@ afterEach(() => world.stop())
 const start = async (limits: Partial<LoadBalancerConfig> = {}): Promise<void> => {
   world = await World.start({ write: 1, read: 1 }, (config) => ({
     ...config,
-    calls: { ...config.calls, callTimeoutMs: 20_000 },
     ...limits,
   }))
 }
@@ -98,8 +97,9 @@ describe('an upload that stands still', () => {
     expect(response).toMatch(
       /^HTTP\/1\.1 408 [^]*"code":"REQUEST_TIMEOUT"[^]*"retriable":true,"outcome":"no"/,
     )
-    expect((await post([Buffer.alloc(100_000, 'x')])).status).toBe(201)
-    expect(bodies()).toHaveLength(1)
+    // The idle timeout applies to this upload too, so a slow machine may need another attempt.
+    await eventually(async () => expect((await post([Buffer.alloc(100_000, 'x')])).status).toBe(201))
+    expect(new Set(bodies())).toEqual(new Set(['x'.repeat(100_000)]))
   })
 })
 

@@ -19,12 +19,12 @@ interface Clocks {
 }
 
 const clock = (aheadMs: number): object => ({
-  now: Date.now() + aheadMs,
+  now: world!.clock.now() + aheadMs,
   isCompared: true,
   offsetMs: -1.5,
   roundTripMs: 3,
   server: '192.0.2.1:123',
-  lastSuccess: Date.now(),
+  lastSuccess: world!.clock.now(),
   failure: null,
 })
 
@@ -44,8 +44,8 @@ test('GET /time says how far the clocks of all processes are apart', async () =>
     ['broker 1', expect.any(Number), null],
     ['broker 2', null, 'does not respond'],
   ])
-  const skews = body.processes.map(({ skew_ms: skew }) => Math.round((skew ?? 0) / 500) + 0)
-  expect(skews).toEqual([0, 0, 4, 0, -6, 0])
-  expect(Math.round(body.skew_ms / 500)).toBe(10)
+  const skews = body.processes.map(({ skew_ms: skew }) => skew)
+  expect(skews).toEqual([0, null, 2000, 0, -3000, null])
+  expect(body.skew_ms).toBe(5000)
   expect(body.ntp).toBe(false)
 })

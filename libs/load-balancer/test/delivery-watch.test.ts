@@ -3,7 +3,6 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { type AddressInfo, Socket } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { afterEach, describe, expect, test } from '@jest/globals'
-import { systemClock } from '@sluice/foundation'
 import { ManualClock } from '@sluice/foundation/testing'
 import { DeliveryWatch } from '../src/delivery-watch.js'
 import type { Undelivered } from '../src/undelivered.js'
@@ -12,7 +11,8 @@ import type { Undelivered } from '../src/undelivered.js'
 const CLIENT = `
   const { connect } = require('node:net')
   const { parentPort, workerData } = require('node:worker_threads')
-  const socket = connect(workerData.port, '127.0.0.1', () => socket.write('GET / HTTP/1.1\\r\\nhost: a\\r\\n\\r\\n'))
+  const socket = connect(workerData.port, '127.0.0.1', () =>
+    socket.write('GET / HTTP/1.1\\r\\nhost: a\\r\\n\\r\\n', () => workerData.leaves && socket.destroy()))
   socket.on('error', () => undefined)
   let read = ''
   socket.on('data', (chunk) => {
@@ -25,7 +25,6 @@ const CLIENT = `
     Atomics.store(left, 0, 1)
     Atomics.notify(left, 0)
   })
-  if (workerData.leaves) setTimeout(() => socket.destroy(), 50)
 `
 
 let server: Server
@@ -46,7 +45,7 @@ interface Visit {
 async function visit({ leaves, size }: { readonly leaves: boolean; readonly size: number }): Promise<Visit> {
   const lost: string[] = []
   const undelivered = { add: (receipt: Uint8Array) => lost.push(Buffer.from(receipt).toString()) }
-  const watch = new DeliveryWatch(undelivered as unknown as Undelivered, systemClock)
+  const watch = new DeliveryWatch(undelivered as unknown as Undelivered, new ManualClock())
   const left = new SharedArrayBuffer(4)
   const ended = new Promise<void>((resolve) => {
     server = createServer((request: IncomingMessage, response: ServerResponse) => {

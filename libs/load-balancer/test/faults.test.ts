@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { eventually, until } from '@sluice/foundation/testing'
 import type { Behaviour } from './fake-manager.js'
-import { failureOf, impatient, World } from './world.js'
+import { CALL_TIMEOUT_MS, DRAIN_MS, failureOf, WAIT_TIMEOUT_MS, World } from './world.js'
 
 let world: World
 
@@ -26,11 +26,13 @@ describe('when every write manager fails a produce call, the caller is told how 
     ['empty', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /responded with an empty body \(empty response\)/],
     ['html', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /sent a response that is not JSON/],
     ['list', 502, { code: 'BAD_UPSTREAM_ANSWER' }, /sent a response that is not a JSON object/],
-    ['silence', 504, { code: 'TIMEOUT' }, /did not respond within 1000 ms \(timeout\)/],
+    ['silence', 504, { code: 'TIMEOUT' }, /did not respond within 15000 ms \(timeout\)/],
   ])('%s', async (behaviour, status, expected, sentence) => {
-    world = await World.start({ write: 2 }, behaviour === 'silence' ? impatient : undefined)
+    world = await World.start({ write: 2 })
     for (const manager of world.write) manager.behaviour = behaviour
-    const response = await world.post('/producer/produce')
+    const call = world.post('/producer/produce')
+    if (behaviour === 'silence') await world.advanceAfterCalls(1, CALL_TIMEOUT_MS)
+    const response = await call
     expect(response.status).toBe(status)
     const failure = await failureOf(response)
     expect(failure).toMatchObject({
@@ -213,35 +215,39 @@ describe('readiness', () => {
 
 describe('a call always ends', () => {
   test('a consume call that waits has longer than others', async () => {
-    world = await World.start({}, impatient)
+    world = await World.start()
     for (const manager of world.read) manager.behaviour = 'silence'
-    expect((await failureOf(await world.post('/consumer/consume', { a: 1 }))).message).toContain(
-      'within 1000 ms',
-    )
-    expect((await failureOf(await world.post('/consumer/consume', { wait_ms: 1 }))).message).toContain(
-      'within 1200 ms',
-    )
-    expect((await failureOf(await world.get('/consumer/consume?wait_ms=1'))).message).toContain(
-      'within 1200 ms',
-    )
+    const requests = [
+      [() => world.post('/consumer/consume', { a: 1 }), CALL_TIMEOUT_MS],
+      [() => world.post('/consumer/consume', { wait_ms: 1 }), WAIT_TIMEOUT_MS],
+      [() => world.get('/consumer/consume?wait_ms=1'), WAIT_TIMEOUT_MS],
+    ] as const
+    for (const [i, [send, timeoutMs]] of requests.entries()) {
+      const call = send()
+      await world.advanceAfterCalls(i + 1, timeoutMs)
+      expect((await failureOf(await call)).message).toContain(`within ${timeoutMs} ms`)
+    }
   })
 
   test('when no connection is free, which means that nothing was done', async () => {
     world = await World.start({}, (config) => ({
-      ...impatient(config),
+      ...config,
       managers: { ...config.managers, connectionsMax: 1 },
     }))
     world.write[0]!.behaviour = 'silence'
-    const failures = await Promise.all(
-      [1, 2, 3, 4].map(async () => failureOf(await world.post('/producer/produce'))),
+    const calls = [1, 2, 3, 4].map(async () => failureOf(await world.post('/producer/produce')))
+    await eventually(async () =>
+      expect(await (await world.get('/metrics')).text()).toMatch(/^sluice_open_calls\S* 4$/m),
     )
+    await world.advanceAfterCalls(1, CALL_TIMEOUT_MS)
+    const failures = await Promise.all(calls)
     // The first call has the connection; another one may get it when the first one's time is up.
     const waiting = failures.filter(({ code }) => code === 'MANAGER_UNAVAILABLE')
     expect([2, 3]).toContain(waiting.length)
     expect(failures.filter(({ code }) => code === 'TIMEOUT')).toHaveLength(4 - waiting.length)
     for (const { outcome, message } of waiting) {
       expect(outcome).toBe('no')
-      expect(message).toContain('had no free connection within 1000 ms')
+      expect(message).toContain('had no free connection within 15000 ms')
     }
   })
 
@@ -249,7 +255,6 @@ describe('a call always ends', () => {
     world = await World.start({ write: 2 }, (config) => ({
       ...config,
       managers: { ...config.managers, healthTimeoutMs: 1000 },
-      calls: { ...config.calls, callTimeoutMs: 6000 },
     }))
     const [hanging, other] = world.write
     hanging!.behaviour = 'silence'
@@ -260,6 +265,8 @@ describe('a call always ends', () => {
     for (const response of await Promise.all(calls)) expect(response.status).toBe(201)
     const retried = other!.calls.filter(({ headers }) => headers['x-sluice-retry'] === '1')
     expect(retried.map(({ url }) => url)).toEqual(['/producer/produce'])
+    await Promise.race(made)
+    world.clock.advance(CALL_TIMEOUT_MS)
     const statuses = await Promise.all(made.map(async (call) => (await call).status))
     expect(statuses.toSorted()).toEqual([201, 504])
   })
@@ -282,7 +289,7 @@ describe('a call always ends', () => {
 
 describe('a stop', () => {
   test('lets open calls end, and answers those that do not', async () => {
-    world = await World.start({}, (config) => ({ ...config, drainMs: 2000 }))
+    world = await World.start()
     world.write[0]!.behaviour = 'silence'
     const open = world.post('/producer/produce')
     await eventually(() => {
@@ -296,6 +303,7 @@ describe('a stop', () => {
       outcome: 'no',
     })
     expect((await world.get('/health/ready')).status).toBe(503)
+    world.clock.advance(DRAIN_MS)
     const failure = await failureOf(await open)
     expect(failure).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'unknown' })
     await stopped

@@ -2,7 +2,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { request } from 'node:http'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { failureOf, impatient, World } from './world.js'
+import { eventually } from '@sluice/foundation/testing'
+import { CALL_TIMEOUT_MS, failureOf, World } from './world.js'
 
 let world: World
 
@@ -177,13 +178,15 @@ describe('limits', () => {
 
   test('more bodies than may be in memory are refused, and their room is given back', async () => {
     await world.stop()
-    world = await World.start({}, (config) => ({ ...impatient(config), bodiesBytesMax: 100_000 }))
+    world = await World.start({}, (config) => ({ ...config, bodiesBytesMax: 100_000 }))
     const body = 'x'.repeat(70_000)
     world.write[0]!.behaviour = 'silence'
     const first = world.post('/producer/produce', body)
-    const response = await untilOverloaded(() => world.post('/producer/produce', body))
+    await eventually(() => expect(world.write[0]!.calls).toHaveLength(1))
+    const response = await world.post('/producer/produce', body)
     expect(response.status).toBe(503)
     expect(await failureOf(response)).toMatchObject({ code: 'OVERLOADED', retriable: true, outcome: 'no' })
+    world.clock.advance(CALL_TIMEOUT_MS)
     await (await first).text()
     world.write[0]!.behaviour = 'answer'
     expect((await world.post('/producer/produce', body)).status).toBe(201)
@@ -193,12 +196,14 @@ describe('limits', () => {
     await world.stop()
     world = await World.start({}, (config) => ({
       ...config,
-      calls: { ...impatient(config).calls, callsMax: 1 },
+      calls: { ...config.calls, callsMax: 1 },
     }))
     world.write[0]!.behaviour = 'silence'
     const first = world.post('/producer/produce')
-    const response = await untilOverloaded(() => world.post('/topics'))
+    await eventually(() => expect(world.write[0]!.calls).toHaveLength(1))
+    const response = await world.post('/topics')
     expect(await failureOf(response)).toMatchObject({ code: 'OVERLOADED', component: 'load-balancer' })
+    world.clock.advance(CALL_TIMEOUT_MS)
     await (await first).text()
   })
 
@@ -214,15 +219,6 @@ describe('limits', () => {
     expect(failure.message).toContain('exceeds the limit of 1024 bytes')
   })
 })
-
-/** Sends pairs of concurrent requests, which compete for the only in-flight slot, until one is rejected. */
-async function untilOverloaded(ask: () => Promise<Response>): Promise<Response> {
-  for (;;) {
-    const response = await Promise.race([ask(), ask()])
-    if (response.status === 503) return response
-    await response.text()
-  }
-}
 
 describe('bytes that are not HTTP', () => {
   test('are answered and end the connection', async () => {

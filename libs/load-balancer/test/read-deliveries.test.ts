@@ -45,6 +45,8 @@ test.each([
     LOAD_BALANCER_PORT: '0',
     LOAD_BALANCER_WRITE_MANAGERS: manager,
     LOAD_BALANCER_READ_MANAGERS: manager,
+    LOAD_BALANCER_HEALTH_TIMEOUT_MS: '10000',
+    LOAD_BALANCER_CONNECT_TIMEOUT_MS: '10000',
   })
   balancer = await startLoadBalancer(config, pino({ level: 'silent' }), systemClock)
   let read = ''

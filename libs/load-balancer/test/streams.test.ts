@@ -60,6 +60,8 @@ beforeEach(async () => {
     LOAD_BALANCER_WRITE_MANAGERS: addresses[0],
     LOAD_BALANCER_READ_MANAGERS: addresses.join(','),
     LOAD_BALANCER_HEALTH_INTERVAL_MS: '30',
+    LOAD_BALANCER_HEALTH_TIMEOUT_MS: '10000',
+    LOAD_BALANCER_CONNECT_TIMEOUT_MS: '10000',
     LOAD_BALANCER_DRAIN_MS: '60000',
   })
   balancer = await startLoadBalancer(config, pino({ level: 'silent' }), systemClock)

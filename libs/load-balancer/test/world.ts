@@ -1,5 +1,4 @@
-import { systemClock } from '@sluice/foundation'
-import { eventually } from '@sluice/foundation/testing'
+import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { pino } from 'pino'
 import { type LoadBalancerConfig, readLoadBalancerConfig } from '../src/config.js'
 import { type LoadBalancer, startLoadBalancer } from '../src/load-balancer.js'
@@ -14,8 +13,14 @@ export interface Failure {
   readonly outcome: string
 }
 
-/** A load balancer in front of fake managers, all on real ports. */
+export const DRAIN_MS = 300
+/** The load balancer's default timeouts for a request, and for a long poll. */
+export const CALL_TIMEOUT_MS = 15_000
+export const WAIT_TIMEOUT_MS = 45_000
+
+/** A load balancer in front of fake managers, all on real ports. Its deadlines pass only when a test advances `clock`. */
 export class World {
+  readonly clock = new ManualClock()
   readonly write: readonly FakeManager[]
   readonly read: readonly FakeManager[]
   #balancer: LoadBalancer | undefined
@@ -46,9 +51,10 @@ export class World {
       LOAD_BALANCER_READ_MANAGERS: world.read.map(({ address }) => address).join(','),
       LOAD_BALANCER_HEALTH_INTERVAL_MS: '30',
       LOAD_BALANCER_HEALTH_TIMEOUT_MS: '10000',
-      LOAD_BALANCER_DRAIN_MS: '300',
+      LOAD_BALANCER_CONNECT_TIMEOUT_MS: '10000',
+      LOAD_BALANCER_DRAIN_MS: String(DRAIN_MS),
     })
-    world.#balancer = await startLoadBalancer(change(config), pino({ level: 'silent' }), systemClock)
+    world.#balancer = await startLoadBalancer(change(config), pino({ level: 'silent' }), world.clock)
     if (ready) await world.untilUp((up) => up.every(Boolean))
     return world
   }
@@ -77,7 +83,16 @@ export class World {
       const { managers } = (await (await this.get('/')).json()) as { managers: { up: boolean }[] }
       const up = managers.map((manager) => manager.up)
       if (!accept(up)) throw new Error(`managers up: ${up.join()}`)
-    }, 5000)
+    })
+  }
+
+  /** Advances the clock by `ms` once the managers have received `count` requests in all. */
+  async advanceAfterCalls(count: number, ms: number): Promise<void> {
+    await eventually(() => {
+      const { length } = [...this.write, ...this.read].flatMap(({ calls }) => calls)
+      if (length < count) throw new Error(`the managers have received ${length} requests`)
+    })
+    this.clock.advance(ms)
   }
 
   stopBalancer(): Promise<void> {
@@ -86,15 +101,12 @@ export class World {
 
   async stop(): Promise<void> {
     await Promise.all([...this.write, ...this.read].map((manager) => manager.stop()))
-    await this.stopBalancer()
+    const stopped = this.stopBalancer()
+    this.clock.advance(DRAIN_MS)
+    await stopped
   }
 }
 
 export async function failureOf(response: Response): Promise<Failure> {
   return (await response.json()) as Failure
-}
-
-/** For tests that wait until the time of a call is up. All others keep the usual limits, which a busy machine meets. */
-export function impatient(config: LoadBalancerConfig): LoadBalancerConfig {
-  return { ...config, calls: { ...config.calls, callTimeoutMs: 1000, waitTimeoutMs: 1200 } }
 }

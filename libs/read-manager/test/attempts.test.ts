@@ -5,7 +5,7 @@ import { BrokerError } from '@sluice/domain'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DELIVERY_STATES_LEVEL } from '@sluice/metadata'
-import { publish, type Running, runReadManager } from './running-read-manager.js'
+import { PARTITION_TIMEOUT_MS, publish, type Running, runReadManager } from './running-read-manager.js'
 
 interface Delivered {
   readonly message: string
@@ -24,7 +24,7 @@ async function start(settings: object = {}, featureLevel = DELIVERY_STATES_LEVEL
   closers = new Closers()
   const cluster = await TestCluster.start(3, { featureLevel })
   closers.add('cluster', () => cluster.close())
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1000' }, cluster)
+  running = await runReadManager({}, cluster)
   closers.add('manager', () => running.stop())
   await running.createTopic('A', 2)
   consumer = await running.register('A', { ack: 'each', deliveries_max: 2, ...settings })
@@ -225,6 +225,11 @@ describe('a partition that stops at its work limit', () => {
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.LEASE).length).toBeGreaterThan(4))
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
     expect(await taking).toMatchObject([{ message: 'x' }])
+    const { script } = running.cluster
+    running.cluster.script = (call, next) => {
+      if (call.method === RpcMethod.LEASE) running.clock.advance(PARTITION_TIMEOUT_MS / 2)
+      return script(call, next)
+    }
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ code: 'TIMEOUT', retriable: true })
   })
 })

@@ -4,7 +4,7 @@ import { publish, type Running, runReadManager } from './running-read-manager.js
 let running: Running
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1000', SLUICE_PARTITION_TIMEOUT_MS: '100' })
+  running = await runReadManager()
   await running.createTopic('A', 2)
 })
 afterEach(() => running.stop())

@@ -3,12 +3,12 @@ import { RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { publish, type Running, runReadManager } from './running-read-manager.js'
+import { PARTITION_TIMEOUT_MS, publish, type Running, runReadManager } from './running-read-manager.js'
 
 let running: Running
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1500', SLUICE_PARTITION_TIMEOUT_MS: '100' })
+  running = await runReadManager()
 })
 
 afterEach(() => running.stop())
@@ -16,8 +16,15 @@ afterEach(() => running.stop())
 const texts = (body: Record<string, unknown>): unknown[] =>
   (body['messages'] as { message: unknown }[]).map(({ message }) => message)
 
-const connectionsOf = ({ manager }: Running): Promise<number> =>
-  new Promise((resolve) => manager.app.server.getConnections((_error, count) => resolve(count)))
+/** Sends a long poll, and lets its time pass. */
+async function statusAfterWait(consumer: number): Promise<number> {
+  const passing = setInterval(() => running.clock.advance(10), 10)
+  try {
+    return (await running.consume(consumer, 'A', { wait_ms: 30 })).status
+  } finally {
+    clearInterval(passing)
+  }
+}
 
 describe('one message at a time', () => {
   test('gives the raw text with its place, then NO_MESSAGES', async () => {
@@ -240,7 +247,7 @@ describe('waiting', () => {
   test('ends with nothing when the time is up', async () => {
     await running.createTopic('A')
     const consumer = await running.register('A')
-    expect((await running.consume(consumer, 'A', { wait_ms: 30 })).status).toBe(404)
+    expect(await statusAfterWait(consumer)).toBe(404)
   })
 
   test('ends when the process stops, which answers everyone first', async () => {
@@ -264,7 +271,7 @@ describe('waiting', () => {
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.AWAIT)).toHaveLength(1))
     leaving.abort()
     expect(await left).toContain('abort')
-    await eventually(async () => expect(await connectionsOf(running)).toBe(0))
+    await eventually(async () => expect(await running.connectionCount()).toBe(0))
     await publish(running.cluster, { topic: 'A' }, ['m'])
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'm' })
   })
@@ -293,7 +300,7 @@ describe('a consumer that is paused', () => {
         paused: true,
         ...(ack === 'each' ? { lease_ms: 30_000, max_deliveries: 5 } : {}),
       })
-      expect((await running.consume(consumer, 'A', { wait_ms: 30 })).status).toBe(404)
+      expect(await statusAfterWait(consumer)).toBe(404)
       const call = `consumer_id=${consumer}&topic=A`
       expect((await running.call('GET', `/consumer/lag?${call}`)).body).toMatchObject({ lag: 1 })
       for (let time = 0; time < 2; time++)
@@ -315,7 +322,7 @@ describe('a consumer that is paused', () => {
       const fetches = running.cluster.callsOf(fetched).length
       await publish(running.cluster, { topic: 'A' }, ['m'])
       // Once a later request has returned, the waiting request has had time to start.
-      expect((await running.consume(consumer, 'A', { wait_ms: 30 })).status).toBe(404)
+      expect(await statusAfterWait(consumer)).toBe(404)
       expect(running.cluster.callsOf(fetched)).toHaveLength(fetches)
       await pause(consumer, 'resume')
       expect((await consumed).body).toMatchObject({ message: 'm' })
@@ -363,13 +370,11 @@ describe('a consumer that is paused', () => {
 
 describe('when something fails', () => {
   test('a partition without a leader does not keep the others from being served', async () => {
-    // On a busy machine the healthy partition can need more than the 100 ms that the other tests allow.
-    await running.stop()
-    running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '3000', SLUICE_PARTITION_TIMEOUT_MS: '1000' })
     await running.createTopic('A', 2)
     await publish(running.cluster, { topic: 'A', partition: 1 }, ['1a'])
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['2a', '2b'])
     running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
+    running.timeOutFailuresOf(RpcMethod.FETCH)
     const consumer = await running.register('A')
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: '2a' })
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: '2b' })
@@ -407,6 +412,7 @@ describe('when something fails', () => {
       if (call.method !== RpcMethod.FETCH) return response
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
+    running.timeOutFailuresOf(RpcMethod.FETCH)
     const lost = await running.consume(consumer, 'A', { max_messages: 3 })
     expect(lost.status).toBeGreaterThanOrEqual(500)
     running.cluster.script = (_call, next) => next()
@@ -441,23 +447,21 @@ describe('when something fails', () => {
     let other: Running
 
     beforeEach(async () => {
-      other = await runReadManager(
-        { SLUICE_PARTITION_TIMEOUT_MS: '100', SLUICE_CONSUME_TIMEOUT_MS: '1000' },
-        running.cluster,
-      )
+      other = await runReadManager({}, running.cluster)
       await running.createTopic('A')
       await publish(running.cluster, { topic: 'A' }, ['a', 'b', 'c', 'd'])
     })
 
     afterEach(() => other.stop())
 
-    /** The responses to these requests are lost after the broker has executed them. */
-    const loseResponsesOf = (...methods: readonly number[]): void => {
+    /** The responses to the first manager's fetches are lost after the broker has executed them. */
+    const loseFetches = (): void => {
       running.cluster.script = async (call, next) => {
         const response = await next()
-        if (!methods.includes(call.method)) return response
+        if (call.method !== RpcMethod.FETCH) return response
         throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
       }
+      running.timeOutFailuresOf(RpcMethod.FETCH)
     }
     const heal = (): void => {
       running.cluster.script = (_call, next) => next()
@@ -479,6 +483,7 @@ describe('when something fails', () => {
           throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
         })
       }
+      running.timeOutFailuresOf(RpcMethod.FETCH)
       const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
       const lost = await running.call('POST', '/consumer/consume', call, ID)
       expect(lost.status).toBeGreaterThanOrEqual(500)
@@ -498,7 +503,7 @@ describe('when something fails', () => {
 
     test('what one was given for a call that failed is given by the other, before what follows it', async () => {
       const consumer = await running.register('A')
-      loseResponsesOf(RpcMethod.FETCH)
+      loseFetches()
       const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
       const lost = await running.call('POST', '/consumer/consume', call)
       expect(lost.status).toBeGreaterThanOrEqual(500)
@@ -508,25 +513,29 @@ describe('when something fails', () => {
     })
 
     test('a call waits for messages that are on their way back, and is not refused for them', async () => {
-      const consumer = await other.register('A')
-      loseResponsesOf(RpcMethod.FETCH)
-      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
-      expect((await other.call('POST', '/consumer/consume', call)).status).toBeGreaterThanOrEqual(500)
-      // Longer than a call waits before it asks the partitions.
-      let isSlow = true
+      const consumer = await running.register('A')
+      let isHeld = true
+      loseFetches()
+      const { script } = running.cluster
       running.cluster.script = async (made, next) => {
-        if (made.method === RpcMethod.RELEASE && isSlow) {
-          isSlow = false
-          await delay(400)
-        }
-        return next()
+        while (made.method === RpcMethod.RELEASE && isHeld) await delay(5)
+        return script(made, next)
       }
-      expect(await take(other, consumer, 4)).toEqual(['a', 'b', 'c', 'd'])
+      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      expect((await running.call('POST', '/consumer/consume', call)).status).toBeGreaterThanOrEqual(500)
+      await eventually(() => expect(running.cluster.callsOf(RpcMethod.RELEASE)).not.toHaveLength(0))
+      heal()
+      // The requeue is now too old for a request to wait for it before it asks the partitions.
+      running.clock.advance(PARTITION_TIMEOUT_MS)
+      const taking = take(running, consumer, 4)
+      await delay(50)
+      isHeld = false
+      expect(await taking).toEqual(['a', 'b', 'c', 'd'])
     })
 
     test('messages that were lost once belong to the call that gives them then: repeated, it gives them again', async () => {
       const consumer = await running.register('A')
-      loseResponsesOf(RpcMethod.FETCH)
+      loseFetches()
       const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
       await running.call('POST', '/consumer/consume', call)
       heal()
@@ -543,7 +552,7 @@ describe('when something fails', () => {
         const response = await next()
         if (call.method !== RpcMethod.FETCH) return response
         leaving.abort()
-        await eventually(async () => expect(await connectionsOf(running)).toBe(0))
+        await eventually(async () => expect(await running.connectionCount()).toBe(0))
         return response
       }
       const url = `http://127.0.0.1:${running.manager.port}/consumer/consume?consumer_id=${consumer}&topic=A`
@@ -560,7 +569,7 @@ describe('when something fails', () => {
         const response = await next()
         if (call.method !== RpcMethod.FETCH) return response
         leaving.abort()
-        await eventually(async () => expect(await connectionsOf(running)).toBe(0))
+        await eventually(async () => expect(await running.connectionCount()).toBe(0))
         throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
       }
       const url = `http://127.0.0.1:${running.manager.port}/consumer/consume?consumer_id=${consumer}&topic=A`
@@ -579,10 +588,18 @@ describe('when something fails', () => {
       const first = { 'x-request-id': 'bb'.repeat(16), 'x-sluice-retry': '1' }
       // The first response never reaches the client: it had a and b of A.1.
       expect(await take(running, consumer, 2, first)).toEqual(['a', 'b'])
+      // The request waits in real time for a requeue that cannot succeed, so its timeouts are short.
+      await other.stop()
+      other = await runReadManager(
+        { SLUICE_PARTITION_TIMEOUT_MS: '100', SLUICE_CONSUME_TIMEOUT_MS: '1000' },
+        running.cluster,
+      )
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
+      other.timeOutFailuresOf(RpcMethod.FETCH)
       const call = { consumer_id: consumer, topic_name: 'A', max_messages: 2 }
       const rejected = await other.call('POST', '/consumer/consume', call, first)
       expect(rejected).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
+      heal()
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 1)
       const rest: unknown[] = []
       await eventually(async () => {

@@ -1,11 +1,12 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { RpcMethod } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
 import { publish, type Running, runReadManager } from './running-read-manager.js'
 
 let running: Running
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1000', SLUICE_PARTITION_TIMEOUT_MS: '100' })
+  running = await runReadManager()
   await running.createTopic('A', 2)
   await publish(running.cluster, { topic: 'A', partition: 1 }, [
     { timestamp: 1000, value: Buffer.from('a') },
@@ -122,6 +123,7 @@ describe('seeking, lag and size', () => {
   test('a size is not told when a partition does not answer', async () => {
     const consumer = await running.register('A')
     running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
+    running.timeOutFailuresOf(RpcMethod.POSITION)
     const response = await running.call('GET', `/size?consumer_id=${consumer}&topic_name=A`)
     expect(response).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
   })

@@ -6,7 +6,7 @@ import { publish, type Running, runReadManager } from './running-read-manager.js
 let running: Running
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '1500', SLUICE_PARTITION_TIMEOUT_MS: '100' })
+  running = await runReadManager()
   await running.createTopic('A')
   await publish(
     running.cluster,
@@ -64,6 +64,7 @@ test('messages that were given in a lost answer and deleted before it was asked 
     if (call.method === RpcMethod.FETCH) throw new BrokerError('CONNECTION_LOST', 'the answer is lost')
     return response
   }
+  running.timeOutFailuresOf(RpcMethod.FETCH)
   const lost = await running.consume(consumer, 'A', { max_messages: 4 })
   expect(lost.status).toBeGreaterThanOrEqual(500)
   await running.cluster.partition('A', 1).trim(3)

@@ -13,7 +13,7 @@ let running: Running
 const open: EventStream[] = []
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '3000' })
+  running = await runReadManager()
   await running.createTopic('A', 2)
 })
 
@@ -84,11 +84,11 @@ test('two streams share the messages, whichever partition they come to', async (
 })
 
 test('a client that lets the time for a message pass gets no others before it connects again', async () => {
-  const consumer = await running.register('A', { ack: 'each', lease_ms: 5000 })
+  const consumer = await running.register('A', { ack: 'each', lease_ms: 300_000 })
   await publish(running.cluster, { topic: 'A' }, ['a', 'b'])
   const stream = await follow(consumer, '&max_messages=2')
   await next(stream, 2)
-  running.cluster.partition('A', 1).aheadMs += 6000
+  running.cluster.partition('A', 1).aheadMs += 301_000
   // A new message makes the broker look at its clock.
   await publish(running.cluster, { topic: 'A' }, ['c'])
   expect(await stream.next()).toMatchObject({ event: 'expired' })
@@ -112,7 +112,7 @@ test('what a client left before it was sent goes to others at once, and what it 
       // The client leaves while the partition gives it a message.
       stream.close()
       resolve()
-      await new Promise((go) => setTimeout(go, 50))
+      await eventually(async () => expect(await running.connectionCount()).toBe(0))
       return given
     }
   })

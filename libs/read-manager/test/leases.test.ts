@@ -17,7 +17,7 @@ let running: Running
 let consumer: number
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_PARTITION_TIMEOUT_MS: '200', SLUICE_CONSUME_TIMEOUT_MS: '1000' })
+  running = await runReadManager()
   await running.createTopic('A', 2)
   consumer = await running.register('A', { ack: 'each', deliveries_max: 2 })
 })
@@ -162,6 +162,7 @@ describe('a consumer that acknowledges each message', () => {
       if (call.method !== RpcMethod.LEASE) return response
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
+    running.timeOutFailuresOf(RpcMethod.LEASE)
     expect((await running.consume(consumer, 'A', { max_messages: 9 })).status).toBeGreaterThanOrEqual(500)
     running.cluster.script = (_call, next) => next()
     await eventually(async () => {

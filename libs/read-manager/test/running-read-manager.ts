@@ -1,5 +1,6 @@
 import type { RunningManager as StartedManager } from '@sluice/broker-client'
 import {
+  DeadlineClock,
   type TestCluster,
   type ManagerResponse,
   runManager,
@@ -11,24 +12,43 @@ import { startReadManager } from '../src/app.js'
 import { readReadManagerConfig } from '../src/config.js'
 
 export interface Running extends RunningManager<StartedManager> {
+  readonly clock: DeadlineClock
+  /** Until the cluster's script is replaced, each failed broker request with this method uses up a partition timeout. */
+  timeOutFailuresOf(method: number): void
+  /** The number of open connections to the manager's HTTP server. */
+  connectionCount(): Promise<number>
   createTopic(topic: string, partitions?: number): Promise<void>
   register(topic: string, more?: Record<string, unknown>): Promise<number>
   consume(consumerId: number, topic: string, more?: Record<string, unknown>): Promise<ManagerResponse>
 }
 
-/** A read manager in front of a test cluster, ready to serve. */
+export const PARTITION_TIMEOUT_MS = 20_000
+
+/** A read manager in front of a test cluster, ready to serve. Its deadlines pass only when a test advances its clock. */
 export async function runReadManager(
   env: Record<string, string> = {},
   shared?: TestCluster,
 ): Promise<Running> {
+  const clock = new DeadlineClock()
+  const settings = {
+    READ_MANAGER_PORT: '0',
+    SLUICE_PARTITION_TIMEOUT_MS: String(PARTITION_TIMEOUT_MS),
+    SLUICE_CONSUME_TIMEOUT_MS: String(3 * PARTITION_TIMEOUT_MS),
+    ...env,
+  }
   const running = await runManager(
     (found, dependencies) =>
-      startReadManager(readReadManagerConfig({ READ_MANAGER_PORT: '0', ...found, ...env }), dependencies),
+      startReadManager(readReadManagerConfig({ ...found, ...settings }), { ...dependencies, clock }),
     shared,
   )
   const { cluster, call } = running
   return {
     ...running,
+    clock,
+    timeOutFailuresOf: (method) =>
+      clock.advanceOnFailure(cluster, [method], Number(settings.SLUICE_PARTITION_TIMEOUT_MS)),
+    connectionCount: () =>
+      new Promise((resolve) => running.manager.app.server.getConnections((_error, count) => resolve(count))),
     createTopic: async (topic, partitions = 1) => {
       cluster.metadata.propose({ kind: 'create-topic', at: Date.now(), topic, partitions })
       await eventually(async () => {

@@ -8,7 +8,7 @@ let running: Running
 const open: EventStream[] = []
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '3000' })
+  running = await runReadManager()
   await running.createTopic('A', 2)
 })
 
@@ -94,6 +94,7 @@ test('a partition that fails for a while holds up no other, and comes back', asy
       throw new BrokerError('NO_QUORUM', 'no majority', { outcome: 'no' })
     return next()
   }
+  running.timeOutFailuresOf(RpcMethod.READ)
   await publish(running.cluster, { topic: 'A' }, ['a'])
   await publish(running.cluster, { topic: 'A', partition: 2 }, ['b'])
   const stream = await follow(consumer)

@@ -8,7 +8,7 @@ import {
   toOffset,
   type TopicName,
 } from '@sluice/domain'
-import { systemClock } from '@sluice/foundation'
+import { ManualClock } from '@sluice/foundation/testing'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeliveryCounts } from '../src/consume/delivery-counts.js'
 import { Pass } from '../src/consume/pass.js'
@@ -53,6 +53,7 @@ async function round(
     ageMs = 500,
   } = {},
 ) {
+  const clock = new ManualClock()
   let hasChosen = false
   const leaseClient: Pick<ModeParts['leaseClient'], 'arrivals' | 'leaseChosen'> = {
     arrivals: (groupId) => {
@@ -68,7 +69,7 @@ async function round(
       }))
       // Others take them while this round chooses.
       const arrivals = all.filter(({ time }) => !hasChosen || !taken.includes(time))
-      const now = Date.now() + (skews[groupId - 1] ?? 0)
+      const now = clock.now() + (skews[groupId - 1] ?? 0)
       return Promise.resolve({
         arrivals: arrivals.map((one) => ({ ...one, appendedAt: now - ageMs })),
         completeTo: now,
@@ -98,8 +99,8 @@ async function round(
     } satisfies ModeParts['deadLetters'],
     counts: new DeliveryCounts(),
     served: new ServedPartitions(),
-    suspects: new SuspectPartitions(systemClock),
-    clock: systemClock,
+    suspects: new SuspectPartitions(clock),
+    clock,
     limits: { timeoutMs: 1000, partitionTimeoutMs: 100, responseBytesMax: 10_000 },
   } as unknown as ModeParts
   const leases = { leaseMs: 1000, deliveriesMax: 3, windowMs: 50 }
@@ -111,7 +112,7 @@ async function round(
     member: undefined,
     isRetry: false,
     caller: { gone: false, isThere: () => Promise.resolve(true) },
-    startedMs: systemClock.monotonic(),
+    startedMs: clock.monotonic(),
   })
   const { receipt, heldMs } = await timeOrdered(parts, pass)
   const { messages, failure } = pass
@@ -151,8 +152,7 @@ test('holds messages by their age, whatever the clocks of the leaders say', asyn
     ['20', false],
   ])
   const young = await round(held, { skews, ageMs: 0 })
-  expect([told(young), young.heldMs]).toEqual([[], expect.any(Number)])
-  expect(young.heldMs).toBeLessThanOrEqual(60)
+  expect([told(young), young.heldMs]).toEqual([[], 51])
 })
 
 test('looks again when others took everything that it chose', async () => {

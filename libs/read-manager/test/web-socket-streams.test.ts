@@ -43,7 +43,7 @@ let running: Running
 const clients: Client[] = []
 
 beforeEach(async () => {
-  running = await runReadManager({ SLUICE_CONSUME_TIMEOUT_MS: '3000' })
+  running = await runReadManager()
   await running.createTopic('A', 2)
 })
 
@@ -130,6 +130,7 @@ test('a command that fails for a while can be repeated', async () => {
     if (method === RpcMethod.SETTLE) throw new BrokerError('NO_QUORUM', 'no majority', { outcome: 'no' })
     return next()
   }
+  running.timeOutFailuresOf(RpcMethod.SETTLE)
   expect(await client.ask({ ack: [ack_id] })).toMatchObject({
     code: 'NO_QUORUM',
     retriable: true,

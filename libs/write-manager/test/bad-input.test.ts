@@ -30,6 +30,7 @@ interface Rejection {
   readonly status: number
   readonly code: string
   readonly field?: string
+  readonly message?: unknown
 }
 
 async function expectRejection(
@@ -39,6 +40,7 @@ async function expectRejection(
   rejection: Rejection,
 ): Promise<void> {
   const response = await running.call(method, url, body)
+  if (rejection.message !== undefined) expect(response.body['message']).toEqual(rejection.message)
   expect(response.body).toMatchObject({
     status: 'failure',
     code: rejection.code,

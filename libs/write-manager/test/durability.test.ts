@@ -1,7 +1,8 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
 import { RpcMethod } from '@sluice/contracts'
-import { type Running, runWriteManager } from './running-write-manager.js'
+import { eventually } from '@sluice/foundation/testing'
+import { PRODUCE_TIMEOUT_MS, type Running, runWriteManager } from './running-write-manager.js'
 
 let running: Running
 /** A cluster that a test started itself, which stopping the manager leaves running. */
@@ -77,12 +78,18 @@ test('while brokers of the previous version may be there, calls wait for the quo
 })
 
 test('a call that failed in part does not count what only a leader has as certainly stored', async () => {
-  running = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '1500' })
+  running = await runWriteManager()
   await running.call('POST', '/topics', { name: 'A', partitions: 2 })
   const produce = await produceTo('A')
   running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
   const messages = [1, 2].map((partition) => ({ message: 'm', partition }))
-  const { body } = await produce({ message: undefined, messages, acks: 'leader' })
+  const producing = produce({ message: undefined, messages, acks: 'leader' })
+  await eventually(async () => {
+    const { body: metrics } = await running.manager.app.inject('/metrics')
+    expect(metrics).toMatch(/^sluice_published_messages_total\S* 1$/m)
+  })
+  running.clock.advance(PRODUCE_TIMEOUT_MS)
+  const { body } = await producing
   expect(body).toMatchObject({ code: expect.stringMatching(/^(NO_QUORUM|TIMEOUT)$/), outcome: 'unknown' })
   expect(body['message']).toContain('0 of 2 messages are certainly stored')
   expect(body['message']).toContain('messages[0] stored in A.1 (on the leader only) from offset 0')

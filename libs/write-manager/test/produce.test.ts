@@ -13,12 +13,6 @@ beforeEach(async () => {
 
 afterEach(() => running.stop())
 
-/** For tests that wait until the time of a call is up. */
-async function restartImpatient(): Promise<void> {
-  await running.stop()
-  running = await runWriteManager({ SLUICE_PRODUCE_TIMEOUT_MS: '1500' })
-}
-
 function values(topic: string, partition = 1): string[] {
   return running.cluster
     .partition(topic, partition)
@@ -123,12 +117,12 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('a partition without a leader is left out for messages that may go anywhere', async () => {
-    await restartImpatient()
     await running.call('POST', '/topics', { topic_name: 'A', partitions: 2 })
     const producer = await running.register('A')
     running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
+    running.timeOutFailuresOf(RpcMethod.PRODUCE)
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
-    // A try that is on its way when the time is up leaves the outcome unknown.
+    // If the manager notices the deadline before the rejection arrives, the outcome is unknown.
     await eventually(async () => {
       expect(await running.call('POST', '/producer/produce', { ...message, partition: 1 })).toMatchObject({
         status: 503,
@@ -142,7 +136,6 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('an answer that never comes: TIMEOUT with outcome unknown, and later messages are stored behind it', async () => {
-    await restartImpatient()
     const producer = await running.register('A')
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     running.cluster.script = async (call, next) => {
@@ -150,6 +143,7 @@ describe('POST /producer/produce, one message', () => {
       if (call.method !== RpcMethod.PRODUCE) return response
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
+    running.timeOutFailuresOf(RpcMethod.PRODUCE)
     const lost = await running.call('POST', '/producer/produce', { ...message, message: 'lost' })
     expect(lost).toMatchObject({
       status: 504,

@@ -18,14 +18,8 @@ let producer: number
 
 async function start(featureLevel = FEATURES.max): Promise<void> {
   const cluster = await TestCluster.start(3, { featureLevel })
-  first = await runWriteManager(
-    { SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-1' },
-    cluster,
-  )
-  second = await runWriteManager(
-    { SLUICE_PRODUCE_TIMEOUT_MS: '2000', WRITE_MANAGER_ID: 'write-manager-2' },
-    first.cluster,
-  )
+  first = await runWriteManager({ WRITE_MANAGER_ID: 'write-manager-1' }, cluster)
+  second = await runWriteManager({ WRITE_MANAGER_ID: 'write-manager-2' }, first.cluster)
   const hourAgo = Date.now() - 3_600_000
   first.cluster.metadata.propose({ kind: 'create-topic', at: hourAgo, topic: 'A', partitions: 1 })
   producer = await first.register('A')
@@ -95,6 +89,7 @@ describe('a message with an id of its own', () => {
 
   test('is stored once when its answer was lost', async () => {
     loseResponsesOf(RpcMethod.PRODUCE)
+    first.timeOutFailuresOf(RpcMethod.PRODUCE)
     const lost = await produce(first, { message: 'm', message_id: 'a' })
     expect(lost.body).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown', retriable: true })
     heal()
@@ -152,6 +147,7 @@ describe('a message with an id of its own', () => {
     for (const id of ids) await produce(first, { message: id, message_id: id })
     await grow(Date.now() - 60_000)
     first.cluster.moveLeader(first.cluster.groupOf('A', 1), 99)
+    second.timeOutFailuresOf(RpcMethod.PRODUCE, RpcMethod.RESOLVE_KEYS)
     const responses = await Promise.all(ids.map((id) => produce(second, { message: id, message_id: id })))
     // Whether the try ends first or the wait for it is up to the clock: either says that nothing is sure.
     for (const { body } of responses)
@@ -351,6 +347,7 @@ describe('a call that the load balancer gives to a second write manager', () => 
 
   test('is not stored while a place where it may be cannot be asked', async () => {
     first.cluster.moveLeader(first.cluster.groupOf('A', 2), 99)
+    second.timeOutFailuresOf(RpcMethod.PRODUCE, RpcMethod.RESOLVE_KEYS)
     const responses = await Promise.all(
       [21, 22, 23].map((n) => produce(second, { message: 'm' }, { ...requestId(n), ...RETRY })),
     )

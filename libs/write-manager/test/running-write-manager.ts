@@ -1,25 +1,34 @@
 import type { RunningManager as StartedManager } from '@sluice/broker-client'
-import { type TestCluster, runManager, type RunningManager } from '@sluice/broker/testing'
+import { DeadlineClock, type TestCluster, runManager, type RunningManager } from '@sluice/broker/testing'
 import { startWriteManager } from '../src/app.js'
 import { readWriteManagerConfig } from '../src/config.js'
 
 export interface Running extends RunningManager<StartedManager> {
+  readonly clock: DeadlineClock
+  /** Until the cluster's script is replaced, each failed broker request with these methods uses up the produce timeout. */
+  timeOutFailuresOf(...methods: readonly number[]): void
   /** A producer's id, registered for the topic. */
   register(topic: string): Promise<number>
 }
 
-/** A write manager in front of a test cluster, ready to serve. */
+export const PRODUCE_TIMEOUT_MS = 60_000
+
+/** A write manager in front of a test cluster, ready to serve. Its deadlines pass only when a test advances its clock. */
 export async function runWriteManager(
   env: Record<string, string> = {},
   shared?: TestCluster,
 ): Promise<Running> {
+  const clock = new DeadlineClock()
+  const settings = { WRITE_MANAGER_PORT: '0', SLUICE_PRODUCE_TIMEOUT_MS: String(PRODUCE_TIMEOUT_MS), ...env }
   const running = await runManager(
     (found, dependencies) =>
-      startWriteManager(readWriteManagerConfig({ WRITE_MANAGER_PORT: '0', ...found, ...env }), dependencies),
+      startWriteManager(readWriteManagerConfig({ ...found, ...settings }), { ...dependencies, clock }),
     shared,
   )
   return {
     ...running,
+    clock,
+    timeOutFailuresOf: (...methods) => clock.advanceOnFailure(running.cluster, methods, PRODUCE_TIMEOUT_MS),
     register: async (topic) =>
       Number((await running.call('POST', '/producer/register', { topic_name: topic })).body['producer_id']),
   }

@@ -40,13 +40,12 @@ async function expectRejection(
   rejection: Rejection,
 ): Promise<void> {
   const response = await running.call(method, url, body)
-  if (rejection.message !== undefined) expect(response.body['message']).toEqual(rejection.message)
   expect(response.body).toMatchObject({
     status: 'failure',
     code: rejection.code,
     component: 'write-manager',
     retriable: false,
-    message: expect.any(String),
+    message: rejection.message ?? expect.any(String),
     ...(rejection.field === undefined ? {} : { field: rejection.field }),
   })
   expect(response.status).toBe(rejection.status)

@@ -41,7 +41,7 @@ interface BrokerRow {
 
 const TOPIC = 'change'
 const REPLICAS = 3
-const MESSAGES_A_CALL = 500
+const MESSAGES_PER_REQUEST = 500
 /** The longest allowed time without an acknowledged publish. */
 const GAP_MS_MAX = 2000
 
@@ -179,8 +179,8 @@ class Change {
 
 async function stockUp(api: Api, producerId: number, count: number): Promise<readonly string[]> {
   const stock: string[] = []
-  for (let i = 0; i < count; i += MESSAGES_A_CALL) {
-    const length = Math.min(MESSAGES_A_CALL, count - i)
+  for (let i = 0; i < count; i += MESSAGES_PER_REQUEST) {
+    const length = Math.min(MESSAGES_PER_REQUEST, count - i)
     const messages = Array.from({ length }, (_, n) => `stock-${i + n}`)
     await api.must('POST', '/producer/produce', { producer_id: producerId, topic_name: TOPIC, messages })
     stock.push(...messages)

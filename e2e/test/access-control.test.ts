@@ -8,7 +8,7 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
-import { guardedCalls } from '@sluice/contracts/testing'
+import { guardedRequests } from '@sluice/contracts/testing'
 import { EventStream } from '@sluice/foundation/testing'
 import { WebSocket } from 'ws'
 import { type Reply, Api } from '../src/api.js'
@@ -82,7 +82,7 @@ function everyPort(): readonly (readonly [string, Api])[] {
 
 test('no request is carried out without a key or with the wrong scopes, on any port and however its fields are passed', async () => {
   await call('POST', '/topics', { body: { topic: 'guarded' }, key: adminKey })
-  const calls = guardedCalls('guarded')
+  const calls = guardedRequests('guarded')
   const wrongKeys = new Map<string, string>()
   for (const { wrongScopes } of calls)
     if (!wrongKeys.has(wrongScopes.join()))
@@ -115,7 +115,7 @@ test('no request is carried out without a key or with the wrong scopes, on any p
 }, 120_000)
 
 test('a method that a path does not have is rejected on every port, even with a key that allows everything', async () => {
-  const calls = guardedCalls('guarded')
+  const calls = guardedRequests('guarded')
   const ports = everyPort()
   for (const template of new Set(calls.map((one) => one.template))) {
     const own = calls.filter((one) => one.template === template)

@@ -9,8 +9,8 @@ import type { ClusterProcess } from '../src/local-cluster.js'
 
 const MIB = 1024 * 1024
 const MESSAGE = 'x'.repeat(4000)
-const MESSAGES_A_CALL = 20
-const CALLS_AT_ONCE = 10
+const MESSAGES_PER_REQUEST = 20
+const REQUESTS_AT_ONCE = 10
 /** Slow enough that a broker can be killed twice during a 32 MB copy. */
 const COPY_BYTES_PER_SECOND = 8 * MIB
 
@@ -45,10 +45,10 @@ async function createTopic(topic: string): Promise<(text: string) => Promise<unk
     cluster.api.must('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: topic,
-      messages: Array.from({ length: MESSAGES_A_CALL }, (_, i) => `${text}-${i} ${MESSAGE}`),
+      messages: Array.from({ length: MESSAGES_PER_REQUEST }, (_, i) => `${text}-${i} ${MESSAGE}`),
     })
   await produce('before')
-  await acknowledgedInEachDatabase(cluster, [topic], MESSAGES_A_CALL)
+  await acknowledgedInEachDatabase(cluster, [topic], MESSAGES_PER_REQUEST)
   return produce
 }
 
@@ -59,8 +59,8 @@ async function outgrowLog(
   calls: number,
 ): Promise<void> {
   const first = (await segmentsOf(leader)).at(-1)!
-  for (let i = 0; i < calls; i += CALLS_AT_ONCE)
-    await Promise.all(Array.from({ length: CALLS_AT_ONCE }, (_, j) => produce(`${i + j}`)))
+  for (let i = 0; i < calls; i += REQUESTS_AT_ONCE)
+    await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, (_, j) => produce(`${i + j}`)))
   await until(
     async () => (await segmentsOf(leader))[0]! > first,
     60_000,
@@ -82,7 +82,7 @@ test('a broker that was away for longer than the log is kept gets a snapshot, an
     process.kill(absent.pid, 'SIGCONT')
   }
   await produce('after')
-  const expected = (calls + 2) * MESSAGES_A_CALL
+  const expected = (calls + 2) * MESSAGES_PER_REQUEST
   expect(await acknowledgedInEachDatabase(cluster, ['paused'], expected)).toEqual([
     expected,
     expected,
@@ -92,7 +92,7 @@ test('a broker that was away for longer than the log is kept gets a snapshot, an
     'received a snapshot of a partition',
   )
   await produce('and on')
-  await acknowledgedInEachDatabase(cluster, ['paused'], expected + MESSAGES_A_CALL)
+  await acknowledgedInEachDatabase(cluster, ['paused'], expected + MESSAGES_PER_REQUEST)
 })
 
 interface CatchUp {
@@ -133,7 +133,7 @@ test('catching up goes on where it was, whichever side is killed in the middle, 
   await cluster.whileDown(absent(), () => outgrowLog(leader, produce, calls))
   await killAt(4 * MIB, absent)
   await killAt(4 * MIB, () => cluster.leaderOf('away.1'))
-  const expected = (calls + 1) * MESSAGES_A_CALL
+  const expected = (calls + 1) * MESSAGES_PER_REQUEST
   expect(await acknowledgedInEachDatabase(cluster, ['away'], expected)).toEqual([
     expected,
     expected,

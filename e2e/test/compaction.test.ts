@@ -8,7 +8,7 @@ import { LocalCluster, until } from '../src/index.js'
 const LIMIT_MS = 120_000
 const TOPIC = 'table'
 const KEYS = 10
-const PER_CALL = 50
+const PER_REQUEST = 50
 /** Messages are compacted when they are ten minutes old. */
 const LATER_MS = 11 * 60_000
 
@@ -77,13 +77,13 @@ test('the newest message of every key outlives compaction, with brokers that die
   let count = 0
   const update = async (calls: number): Promise<void> => {
     for (let call = 0; call < calls; call++) {
-      const messages = Array.from({ length: PER_CALL }, (_, i) => ({
+      const messages = Array.from({ length: PER_REQUEST }, (_, i) => ({
         key: `k${(count + i) % KEYS}`,
         message: String(count + i),
       }))
       await api.must('POST', '/producer/produce', { producer_id: producer, topic_name: TOPIC, messages })
       for (const { key, message } of messages) newest.set(key, message)
-      count += PER_CALL
+      count += PER_REQUEST
     }
   }
   /** All replicas have the same, and less than half of what was sent. */
@@ -132,7 +132,7 @@ test('the newest message of every key outlives compaction, with brokers that die
   await compacted(count / 2)
 
   const read = await readAll(running)
-  expect(read.length).toBeLessThanOrEqual(count / 2 + PER_CALL)
+  expect(read.length).toBeLessThanOrEqual(count / 2 + PER_REQUEST)
   // Every message has the offset that it was given, and the order holds.
   const offsets = read.map(({ offset }) => offset)
   expect(offsets.map(String)).toEqual(read.map(({ value }) => value))

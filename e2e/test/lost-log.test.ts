@@ -15,7 +15,7 @@ beforeAll(async () => {
 
 afterAll(() => cluster.destroy())
 
-const MESSAGES_A_CALL = 20
+const MESSAGES_PER_REQUEST = 20
 /** Shorter than a Raft tick, so that the recovering broker always has a partition that is new. */
 const TOPIC_EVERY_MS = 80
 
@@ -77,7 +77,7 @@ test.each(DAMAGES)(
       await cluster.api.must('POST', '/producer/produce', {
         producer_id: producer,
         topic_name: topic,
-        messages: Array.from({ length: MESSAGES_A_CALL }, () => `message ${sent++}`),
+        messages: Array.from({ length: MESSAGES_PER_REQUEST }, () => `message ${sent++}`),
       })
     }
     for (let i = 0; i < 40; i++) await produce()

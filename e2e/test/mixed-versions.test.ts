@@ -66,7 +66,7 @@ async function ledBy(
 }
 
 /** Registration, a topic's whole life, and both ways of consuming, twice: through either manager of a kind. */
-async function everyCall({ api }: MixedCluster, name: string): Promise<void> {
+async function everyRequest({ api }: MixedCluster, name: string): Promise<void> {
   for (let i = 0; i < 2; i++) {
     const topic = `${name}-${i}`
     const producer_id = await api.registerProducer(topic)
@@ -196,7 +196,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
   await movesOn(busy, await ledBy(running, busy, previous))
   await running.replace(running.broker(1), current)
   await movesOn(busy, await ledBy(running, busy, previous, current))
-  await everyCall(running, 'one-of-three')
+  await everyRequest(running, 'one-of-three')
   expect(await api.must('POST', '/producer/produce', once)).toMatchObject({
     offset: first['offset'],
     duplicate: true,
@@ -205,7 +205,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
   // Most brokers are upgraded. Features of the new level are rejected while one broker lacks it.
   await running.replace(running.broker(2), current)
   await movesOn(busy, await ledBy(running, busy, previous, current))
-  await everyCall(running, 'two-of-three')
+  await everyRequest(running, 'two-of-three')
   const early = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: NEW_LEVEL }))
   expect(early.body).toMatchObject({ code: 'UNSUPPORTED_VERSION', field: 'feature_level', outcome: 'no' })
   expect(early.body['message']).toContain('broker 3')
@@ -214,7 +214,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
   // One goes back, on a log and a database that the new version wrote to, and leads again.
   await running.replace(running.broker(2), previous)
   await movesOn(busy, await ledBy(running, busy, previous, current))
-  await everyCall(running, 'one-went-back')
+  await everyRequest(running, 'one-went-back')
   const migrations = await running.query<{ name: string }>(2, 'SELECT name FROM kysely_migration')
   expect(migrations.map(({ name }) => name)).toContain('0019_fenced_keys')
 
@@ -238,7 +238,7 @@ test('a cluster is upgraded one process after the other under load, one broker g
     () => 'not every broker has noted the level',
   )
   await movesOn(busy, await ledBy(running, busy, current))
-  await everyCall(running, 'raised')
+  await everyRequest(running, 'raised')
   expect(await api.must('POST', '/producer/produce', once)).toMatchObject({
     offset: first['offset'],
     duplicate: true,
@@ -294,7 +294,7 @@ test.each(RELEASES)(
       await running.up(later)
       await movesOn(busy, await ledBy(running, busy, later))
       expect((await api.get('/settings')).body['feature_level']).toBe(featureLevel)
-      await everyCall(running, 'never-raised')
+      await everyRequest(running, 'never-raised')
       await deadLetters?.checkAtOldLevel()
 
       const raised = await api.raw('PATCH', '/settings', JSON.stringify({ feature_level: LATER_LEVEL }))

@@ -20,7 +20,7 @@ export function signIn(key: string): void {
 }
 
 /** Sends a request to the load balancer that served this page. @throws ApiFailure */
-export async function call<T>(method: Method, path: string, body?: object): Promise<T> {
+export async function request<T>(method: Method, path: string, body?: object): Promise<T> {
   const key = sessionStorage.getItem(KEY_ITEM)
   let response: Response
   let reply: Record<string, unknown>

@@ -1,5 +1,5 @@
 import { useCallback, useEffect, useState } from 'preact/hooks'
-import { ApiFailure, call } from './api.js'
+import { ApiFailure, request } from './api.js'
 
 export interface Reply<T> {
   /** The latest successful response. It is kept when a later request fails. */
@@ -56,7 +56,7 @@ export function useResponse<T>(path: string, everyMs?: number): Reply<T> {
 async function outcomeOf<T>(path: string): Promise<State<T>> {
   const at = Date.now()
   try {
-    return { path, at, data: await call<T>('GET', path) }
+    return { path, at, data: await request<T>('GET', path) }
   } catch (error) {
     if (error instanceof ApiFailure) return { path, at, failure: error }
     throw error

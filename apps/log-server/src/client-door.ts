@@ -40,8 +40,8 @@ export class ClientDoor {
       else this.#reject(response, 403, problem)
       return
     }
-    const call = `${request.method ?? ''} ${(request.url ?? '').split('?')[0] ?? ''}`
-    switch (call) {
+    const route = `${request.method ?? ''} ${(request.url ?? '').split('?')[0] ?? ''}`
+    switch (route) {
       case 'POST /crash':
         request.resume()
         this.#node.crash(() => {
@@ -62,12 +62,12 @@ export class ClientDoor {
         return
       default:
         if (this.#node.isCrashed) request.socket.destroy()
-        else this.#whileUp(call, request, response)
+        else this.#whileUp(route, request, response)
     }
   }
 
-  #whileUp(call: string, request: IncomingMessage, response: ServerResponse): void {
-    switch (call) {
+  #whileUp(route: string, request: IncomingMessage, response: ServerResponse): void {
+    switch (route) {
       case 'PUT /':
         this.#put(request, response)
         return
@@ -83,7 +83,7 @@ export class ClientDoor {
         this.#reject(
           response,
           isKnownPath(request.url) ? 405 : 404,
-          `${call} is not supported by this server`,
+          `${route} is not supported by this server`,
         )
     }
   }

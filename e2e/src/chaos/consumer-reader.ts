@@ -1,6 +1,6 @@
 import { delay, type Random } from '@sluice/foundation'
 import { type Api, repeatableAs } from '../api.js'
-import { newRequestId, untilResponse } from './call-outcome.js'
+import { newRequestId, untilResponse } from './request-outcome.js'
 import type { ConsumerHistory, Place, WrongResponse } from './history.js'
 
 export interface ReaderOptions {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { delay } from '@sluice/foundation'
 import { type Api, repeatableAs } from '../api.js'
-import { attempt } from './call-outcome.js'
+import { attempt } from './request-outcome.js'
 import type { Place, SentMessage, WrongResponse } from './history.js'
 
 export interface LaneOptions {

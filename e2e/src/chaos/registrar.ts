@@ -1,6 +1,6 @@
 import { delay } from '@sluice/foundation'
 import type { Api } from '../api.js'
-import { attempt } from './call-outcome.js'
+import { attempt } from './request-outcome.js'
 import type { Registration, WrongResponse } from './history.js'
 
 export interface RegistrarOptions {

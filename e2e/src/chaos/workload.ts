@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { delay, type Random } from '@sluice/foundation'
 import { Api } from '../api.js'
-import { attempt } from './call-outcome.js'
+import { attempt } from './request-outcome.js'
 import { ConsumerReader } from './consumer-reader.js'
 import type { Acknowledgement, History, WrongResponse } from './history.js'
 import { LeasedWorkers } from './leased-workers.js'

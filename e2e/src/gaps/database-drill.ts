@@ -3,7 +3,7 @@ import { Api } from '../api.js'
 import type { ChaosCluster } from '../chaos/chaos-cluster.js'
 import { table } from '../chaos/report.js'
 import { type DrillContext, type DrillResult, judgeMessages, withDrillCluster } from './drill.js'
-import { FixedRate, type TimedCall } from './fixed-rate.js'
+import { FixedRate, type TimedRequest } from './fixed-rate.js'
 
 export interface DatabaseDrillOptions extends DrillContext {
   /** Whether to stop PostgreSQL for all brokers or for one. */
@@ -88,8 +88,8 @@ async function stopDatabases(
   return { fromMs, toMs: performance.now() }
 }
 
-function tell(calls: readonly TimedCall[], { fromMs, toMs }: Span): string {
-  const row = (name: string, some: readonly TimedCall[]): readonly string[] => [
+function tell(calls: readonly TimedRequest[], { fromMs, toMs }: Span): string {
+  const row = (name: string, some: readonly TimedRequest[]): readonly string[] => [
     name,
     String(some.length),
     String(some.filter(({ failedAttempts }) => failedAttempts > 0).length),

@@ -1,10 +1,10 @@
 import { delay } from '@sluice/foundation'
 import type { Api } from '../api.js'
-import { attempt } from '../chaos/call-outcome.js'
+import { attempt } from '../chaos/request-outcome.js'
 import type { SentMessage } from '../chaos/history.js'
 
 /** The timing of one produce request, in milliseconds. */
-export interface TimedCall {
+export interface TimedRequest {
   /** The scheduled send time. Latency is measured from here, so it includes queueing in the client. */
   readonly dueMs: number
   readonly latencyMs: number
@@ -28,7 +28,7 @@ const PADDING = '.'.repeat(400)
 /** An open-loop producer: it sends at a fixed rate, and retries each message under its id until it is acknowledged. */
 export class FixedRate {
   readonly sent: SentMessage[] = []
-  readonly calls: TimedCall[] = []
+  readonly calls: TimedRequest[] = []
   readonly #options: FixedRateOptions
   readonly #open = new Set<Promise<void>>()
 

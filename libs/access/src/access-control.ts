@@ -3,7 +3,7 @@ import { BrokerError, toTopicName } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { AccessSettings } from './access-settings.js'
-import { type Admission, CallLimits } from './call-limits.js'
+import { type Admission, RequestLimits } from './request-limits.js'
 import { type Caller, callerWith, OPERATOR } from './caller.js'
 import { hashOfKey, idOfKey, isSameHash, secretOf } from './key-text.js'
 
@@ -28,11 +28,11 @@ export class AccessControl {
   /** Authenticated callers by their `Authorization` header. Only headers with a valid key are cached. */
   readonly #known = new Map<string, Caller>()
   /** The rate limits of access keys. */
-  readonly limits: CallLimits
+  readonly limits: RequestLimits
 
   constructor(parts: AccessControlParts) {
     this.#parts = parts
-    this.limits = new CallLimits(parts.clock)
+    this.limits = new RequestLimits(parts.clock)
   }
 
   get isOn(): boolean {

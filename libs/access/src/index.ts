@@ -1,7 +1,7 @@
 export { AccessControl } from './access-control.js'
 export { type AccessSettings, readAccessSettings } from './access-settings.js'
 export type { Caller } from './caller.js'
-export { admitRelayedCall, askerOf, callerOf, guardHttp } from './guarded-calls.js'
+export { admitRelayedRequest, askerOf, callerOf, guardHttp } from './guarded-requests.js'
 export { GuardedStreams } from './guarded-streams.js'
 export { hashOfKey, newKey } from './key-text.js'
 export { opennessOf } from './openness.js'

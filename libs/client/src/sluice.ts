@@ -1,6 +1,6 @@
-import { parseAddresses } from './calls/cluster-address.js'
-import { ClusterCalls } from './calls/cluster-calls.js'
-import { createTopic } from './calls/create-topic.js'
+import { parseAddresses } from './requests/cluster-address.js'
+import { ClusterRequests } from './requests/cluster-requests.js'
+import { createTopic } from './requests/create-topic.js'
 import type { Message } from './consume/message.js'
 import { OpenConsumers } from './consume/open-consumers.js'
 import { closeTimeoutOf } from './consume/option-checks.js'
@@ -52,7 +52,7 @@ const KIB = 1024
 export class Sluice {
   readonly #options: SluiceOptions
   readonly #timeoutMs: number
-  readonly #calls: ClusterCalls
+  readonly #requests: ClusterRequests
   readonly #queueBytes: QueueBytes
   readonly #producers = new Map<string, TopicProducer>()
   readonly #consumers: OpenConsumers
@@ -66,9 +66,9 @@ export class Sluice {
     this.#options = checkSluiceOptions(options)
     const { key, timeoutMs = TIMEOUT_MS, queueBytesMax = 64 * KIB * KIB } = this.#options
     this.#timeoutMs = timeoutMs
-    this.#calls = new ClusterCalls(parseAddresses(addresses, key), this.#options)
+    this.#requests = new ClusterRequests(parseAddresses(addresses, key), this.#options)
     this.#queueBytes = new QueueBytes(queueBytesMax)
-    this.#consumers = new OpenConsumers(this.#calls, timeoutMs)
+    this.#consumers = new OpenConsumers(this.#requests, timeoutMs)
   }
 
   /**
@@ -156,7 +156,7 @@ export class Sluice {
    */
   async createTopic(name: string, options: TopicOptions = {}): Promise<boolean> {
     const body = { topic_name: name, ...topicFieldsOf(options) }
-    return createTopic(this.#calls, body, { deadline: this.#deadline() })
+    return createTopic(this.#requests, body, { deadline: this.#deadline() })
   }
 
   /**
@@ -164,7 +164,7 @@ export class Sluice {
    * @returns the producer's id, for the `producers` option of the constructor
    */
   createProducer(topic: string): Promise<number> {
-    return registerProducer(this.#calls, topic, this.#deadline())
+    return registerProducer(this.#requests, topic, this.#deadline())
   }
 
   /**
@@ -178,7 +178,7 @@ export class Sluice {
     path: string,
     body?: object,
   ): Promise<Readonly<Record<string, unknown>>> {
-    return this.#calls.request(method, path, body, { deadline: this.#deadline() })
+    return this.#requests.request(method, path, body, { deadline: this.#deadline() })
   }
 
   /** Resolves when every earlier `publish` has succeeded or failed. */
@@ -214,7 +214,7 @@ export class Sluice {
     } = this.#options
     const producer = new TopicProducer({
       topic,
-      calls: this.#calls,
+      requests: this.#requests,
       queueBytes: this.#queueBytes,
       limits: { batchMessagesMax, batchBytesMax, batchWaitMs, timeoutMs: this.#timeoutMs },
       clockOffsetMs: this.#options.clockOffsetMs,

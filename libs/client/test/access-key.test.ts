@@ -18,7 +18,7 @@ test('the key is that of the options, else the address has name and password, el
     const sluice = new Sluice(address, { key })
     await sluice.request('GET', '/topics')
     await sluice.close()
-    return stub!.calls.at(-1)!.authorization
+    return stub!.requests.at(-1)!.authorization
   }
   expect(await ask(url)).toBeUndefined()
   process.env['SLUICE_KEY'] = 'from-the-environment'

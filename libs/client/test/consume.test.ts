@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { type Message, Sluice } from '../src/index.js'
 import { stopClock } from './stopped-clock.js'
-import { type Call, failure, StubCluster } from './stub-cluster.js'
+import { type ReceivedRequest, failure, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster | undefined
 let clock: ReturnType<typeof stopClock>
@@ -28,16 +28,17 @@ const leased = (offset: number, more = {}) =>
 /** Gives the messages with the first call, and none later. */
 function given(
   messages: readonly object[],
-  respond: (call: Call) => ReturnType<typeof failure> = () => ({}),
+  respond: (request: ReceivedRequest) => ReturnType<typeof failure> = () => ({}),
 ) {
-  return (call: Call, nth: number) => {
-    if (call.path === '/consumer/register') return { consumer_id: 7 }
-    if (call.path === '/consumer/consume') return { messages: nth === 1 ? messages : [] }
-    return respond(call)
+  return (request: ReceivedRequest, nth: number) => {
+    if (request.path === '/consumer/register') return { consumer_id: 7 }
+    if (request.path === '/consumer/consume') return { messages: nth === 1 ? messages : [] }
+    return respond(request)
   }
 }
 
-const idsOf = (calls: readonly Call[]): unknown[] => calls.flatMap(({ body }) => body['ack_ids'] as unknown[])
+const idsOf = (requests: readonly ReceivedRequest[]): unknown[] =>
+  requests.flatMap(({ body }) => body['ack_ids'] as unknown[])
 
 test('a cluster without release gets nacks for what the loop left or never saw', async () => {
   stub = await StubCluster.start(given([0, 1, 2, 3].map((offset) => leased(offset))))

@@ -4,7 +4,7 @@ import { inspect } from 'node:util'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { type Message, Sluice, UnrecoverableError } from '../src/index.js'
 import { stopClock } from './stopped-clock.js'
-import { type Call, failure, placesOf, StubCluster } from './stub-cluster.js'
+import { type ReceivedRequest, failure, placesOf, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
@@ -34,7 +34,7 @@ const range = (count: number) => Array.from({ length: count }, (_, offset) => le
 interface Script {
   readonly settings?: object
   /** Overrides the response to a request. */
-  readonly respond?: (call: Call, nth: number) => ReturnType<typeof failure> | undefined
+  readonly respond?: (request: ReceivedRequest, nth: number) => ReturnType<typeof failure> | undefined
 }
 
 /** Starts a cluster that responds to the fetches with these messages, and with none afterwards. */
@@ -42,13 +42,13 @@ async function start(
   fetches: readonly (readonly object[])[],
   { settings, respond }: Script = {},
 ): Promise<void> {
-  stub = await StubCluster.start((call, nth) => {
-    const scripted = respond?.(call, nth)
+  stub = await StubCluster.start((request, nth) => {
+    const scripted = respond?.(request, nth)
     if (scripted !== undefined) return scripted
-    if (call.path === '/consumer/register')
+    if (request.path === '/consumer/register')
       return { consumer_id: 7, settings: { lease_ms: 30_000, deliveries_max: 5, order: 'any', ...settings } }
-    if (call.path === '/consumer/consume') return { messages: fetches[nth - 1] ?? [] }
-    if (call.path === '/producer/produce') return placesOf(call)
+    if (request.path === '/consumer/consume') return { messages: fetches[nth - 1] ?? [] }
+    if (request.path === '/producer/produce') return placesOf(request)
     return { producer_id: 1, undelivered: 0, partitions: [] }
   })
   sluice = new Sluice(stub.url)
@@ -164,7 +164,7 @@ test('a last attempt is fetched when the other messages are done, and runs with 
   await sluice.request('GET', '/')
   second.open()
   await until(() => stub.of('/consumer/consume').length > 3)
-  const actions = stub.calls.map(({ path }) => path.replace('/consumer/', ''))
+  const actions = stub.requests.map(({ path }) => path.replace('/consumer/', ''))
   expect(actions.slice(1, 9).join(' ')).toBe('consume consume / ack consume / ack consume')
 })
 
@@ -224,7 +224,7 @@ test('with a single attempt nothing is prefetched, and each ack precedes the nex
   await start([[leased(0)], [leased(1)]], { settings: { deliveries_max: 1 } })
   for await (const message of sluice.subscribe('t', { group: 'g', follow: false }))
     await sluice.request('GET', message.text)
-  const actions = stub.calls.map(({ path }) => path.replace('/consumer/', ''))
+  const actions = stub.requests.map(({ path }) => path.replace('/consumer/', ''))
   expect(actions.slice(1, 8).join(' ')).toBe('consume /0 ack consume /1 ack consume')
   expect(stub.of('/consumer/consume')[0]!.body).toMatchObject({ max_messages: 1 })
 })
@@ -304,7 +304,7 @@ test('close lets handlers and loop bodies publish, and rejects publishes afterwa
   open()
   await closing
   expect(idsOf('ack').sort()).toEqual([0, 1])
-  expect(stub.of('/producer/produce').flatMap((call) => call.body['messages'])).toHaveLength(2)
+  expect(stub.of('/producer/produce').flatMap((request) => request.body['messages'])).toHaveLength(2)
   await expect(sluice.publish('out', 'late')).rejects.toMatchObject({ code: 'CLOSED' })
 })
 
@@ -441,7 +441,7 @@ test('invalid options throw at once, and an unknown one is named in one warning'
   expect(() => sluice.work('t', handler as never, {} as never)).toThrow('must be the handler')
   expect(() => sluice.subscribe('t', { order: 'fifo' as never })).toThrow("order must be 'any' or 'key'")
   expect(() => sluice.subscribe('t', { from: new Date('never') })).toThrow('from must be')
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 
   const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
   for (let i = 0; i < 2; i++) sluice.subscribe('t', { groupId: 'g', leasMs: 1 } as object)

@@ -47,7 +47,7 @@ test.each([
   ['the start position is set by "from"', { autoOffsetReset: 'newest' }],
 ])('an invalid consumer option throws before any request: %s', (message, options) => {
   expect(() => sluice.subscribe('t', options as SubscribeOptions)).toThrow(message)
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })
 
 test('growth, retention and size limits of a topic are sent as their API fields', async () => {
@@ -80,5 +80,5 @@ test('a topic is not created when compacted and retentionByKey disagree', async 
   await expect(sluice.createTopic('t', { compacted: true, retentionByKey: false })).rejects.toMatchObject({
     code: 'INVALID_REQUEST',
   })
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })

@@ -8,11 +8,13 @@ const BYTES = Uint8Array.of(9, 1, 255, 9)
 let stub: StubCluster
 let sluice: Sluice
 beforeAll(async () => {
-  stub = await StubCluster.start((call) => (call.path === PRODUCE ? placesOf(call) : { producer_id: 1 }))
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? placesOf(request) : { producer_id: 1 },
+  )
   sluice = new Sluice(stub.url)
 })
 afterEach(() => {
-  stub.calls.length = 0
+  stub.requests.length = 0
   jest.restoreAllMocks()
 })
 afterAll(() => stub.stop())
@@ -65,7 +67,7 @@ test.each<[string, unknown]>([
     outcome: 'no',
     message: expect.stringContaining(problem),
   })
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })
 
 test.each<[string, unknown]>([
@@ -79,7 +81,7 @@ test.each<[string, unknown]>([
   ['publish() expects an object', 'customer-7'],
 ])('an invalid publish option is rejected: %s', async (problem, options) => {
   await expect(sluice.publish('t', 'a', options as PublishOptions)).rejects.toThrow(problem)
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })
 
 test('publishAll names a source that yields bare values', async () => {
@@ -97,7 +99,7 @@ test('a typed topic rejects a value whose JSON does not fit the schema', async (
     'its JSON does not match the schema: expected a date',
   )
   await expect(topic.publishAll([{ value: new Date(0) }])).rejects.toThrow('its JSON does not match')
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })
 
 test('concurrent publishAll calls wait for room, also with messages above half of the bound', async () => {
@@ -140,7 +142,7 @@ test('createTopic rejects NaN, which the cluster would take for no limit', async
   await expect(sluice.createTopic('t', { retentionMs: Number.NaN })).rejects.toThrow(
     'retentionMs cannot be NaN',
   )
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })
 
 test('an unknown option gives one warning that names the right option, and does not throw', async () => {

@@ -9,10 +9,10 @@ afterEach(() => stub?.stop())
 const PRODUCE = '/producer/produce'
 
 test('a call whose answer was lost is made again as the same call', async () => {
-  stub = await StubCluster.start((call, nth) => {
-    if (call.path !== PRODUCE) return { producer_id: 1 }
+  stub = await StubCluster.start((request, nth) => {
+    if (request.path !== PRODUCE) return { producer_id: 1 }
     if (nth === 1) return 'hang up'
-    return nth === 2 ? { html: 502 } : placesOf(call)
+    return nth === 2 ? { html: 502 } : placesOf(request)
   })
   const retries: string[] = []
   const sluice = new Sluice(stub.url, { onRetry: ({ code }) => retries.push(code) })
@@ -22,15 +22,17 @@ test('a call whose answer was lost is made again as the same call', async () => 
     timestamp: 0,
     durability: 'quorum',
   })
-  const calls = stub.of(PRODUCE)
-  expect(calls).toHaveLength(3)
-  expect(new Set(calls.map(({ key }) => key)).size).toBe(1)
-  expect(calls[0]!.key).toMatch(/^[0-9a-f]{32}$/)
+  const requests = stub.of(PRODUCE)
+  expect(requests).toHaveLength(3)
+  expect(new Set(requests.map(({ key }) => key)).size).toBe(1)
+  expect(requests[0]!.key).toMatch(/^[0-9a-f]{32}$/)
   expect(retries).toEqual(['UNREACHABLE', 'NOT_SLUICE'])
 })
 
 test('messages of one moment travel together, and the order of the calls is theirs', async () => {
-  stub = await StubCluster.start((call) => (call.path === PRODUCE ? placesOf(call) : { producer_id: 1 }))
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? placesOf(request) : { producer_id: 1 },
+  )
   const sluice = new Sluice(stub.url, { batchMessagesMax: 40 })
   await Promise.all(Array.from({ length: 100 }, (_, i) => sluice.publish('t', i)))
   const batches = stub.of(PRODUCE).map(({ body }) => body['messages'] as { message: string }[])
@@ -45,9 +47,9 @@ test.each([
   { wanted: ['leader', undefined], asked: undefined },
   { wanted: ['leader', undefined, 'quorum'], asked: 'quorum' },
 ] as const)('messages that want $wanted and travel together ask for $asked', async ({ wanted, asked }) => {
-  stub = await StubCluster.start((call) =>
-    call.path === PRODUCE
-      ? { ...placesOf(call), durability: call.body['acks'] ?? 'quorum' }
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE
+      ? { ...placesOf(request), durability: request.body['acks'] ?? 'quorum' }
       : { producer_id: 1 },
   )
   const sluice = new Sluice(stub.url)
@@ -57,12 +59,12 @@ test.each([
 })
 
 test('one message that is refused does not keep the others from being stored', async () => {
-  stub = await StubCluster.start((call) => {
-    if (call.path !== PRODUCE) return { producer_id: 1 }
-    const isRejected = (call.body['messages'] as { message: string }[]).some(
+  stub = await StubCluster.start((request) => {
+    if (request.path !== PRODUCE) return { producer_id: 1 }
+    const isRejected = (request.body['messages'] as { message: string }[]).some(
       ({ message }) => message === 'bad',
     )
-    return isRejected ? failure('MESSAGE_TOO_LARGE') : placesOf(call)
+    return isRejected ? failure('MESSAGE_TOO_LARGE') : placesOf(request)
   })
   const sluice = new Sluice(stub.url)
   const values = ['a', 'b', 'c', 'bad', 'd', 'e']
@@ -71,8 +73,8 @@ test('one message that is refused does not keep the others from being stored', a
 })
 
 test('a failure says whether the message may be stored, also when only an earlier try was in doubt', async () => {
-  stub = await StubCluster.start((call, nth) => {
-    if (call.path !== PRODUCE) return { producer_id: 1 }
+  stub = await StubCluster.start((request, nth) => {
+    if (request.path !== PRODUCE) return { producer_id: 1 }
     return nth === 1 ? 'hang up' : failure('PRODUCER_TOPIC_MISMATCH')
   })
   const failed = new Sluice(stub.url).publish('t', 'a')
@@ -98,7 +100,9 @@ test('an address where nothing ever answered is given up long before the time is
 })
 
 test('another address serves when the first one does not', async () => {
-  stub = await StubCluster.start((call) => (call.path === PRODUCE ? placesOf(call) : { producer_id: 1 }))
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? placesOf(request) : { producer_id: 1 },
+  )
   const gone = await StubCluster.start(() => ({}))
   await gone.stop()
   await new Sluice([gone.url, stub.url]).publish('t', 'a')
@@ -106,7 +110,9 @@ test('another address serves when the first one does not', async () => {
 })
 
 test('more than may wait is refused, and publishAll waits for room instead', async () => {
-  stub = await StubCluster.start((call) => (call.path === PRODUCE ? placesOf(call) : { producer_id: 1 }))
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? placesOf(request) : { producer_id: 1 },
+  )
   const sluice = new Sluice(stub.url, { queueBytesMax: 10_000 })
   const value = 'x'.repeat(1000)
   const settled = await Promise.allSettled(Array.from({ length: 20 }, () => sluice.publish('t', value)))
@@ -122,8 +128,8 @@ test('more than may wait is refused, and publishAll waits for room instead', asy
 })
 
 test('publishAll ends with the first failure, and with that of its source', async () => {
-  stub = await StubCluster.start((call) =>
-    call.path === PRODUCE ? failure('TOPIC_NOT_FOUND') : { producer_id: 1 },
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? failure('TOPIC_NOT_FOUND') : { producer_id: 1 },
   )
   const sluice = new Sluice(stub.url)
   await expect(sluice.publishAll('t', [{ value: 1 }])).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
@@ -143,11 +149,13 @@ test('values that have no JSON, and dates that are none, are refused before anyt
   for (const value of [undefined, () => 1, 10n, cycle])
     await expect(sluice.publish('t', value)).rejects.toMatchObject({ code: 'INVALID_MESSAGE', outcome: 'no' })
   await expect(sluice.publish('t', 1, { timestamp: new Date('never') })).rejects.toThrow('not a valid date')
-  expect(stub.calls).toEqual([])
+  expect(stub.requests).toEqual([])
 })
 
 test('close stores what was published, and takes no more', async () => {
-  stub = await StubCluster.start((call) => (call.path === PRODUCE ? placesOf(call) : { producer_id: 1 }))
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? placesOf(request) : { producer_id: 1 },
+  )
   const sluice = new Sluice(stub.url, { batchWaitMs: 60_000 })
   const published = sluice.publish('t', 'a')
   await sluice.close()
@@ -167,8 +175,8 @@ test('a machine that has vanished is noticed, and the next address serves', asyn
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   const { port } = silent.address() as AddressInfo
   try {
-    stub = await StubCluster.start((call) =>
-      call.path === '/producer/produce' ? placesOf(call) : { producer_id: 1 },
+    stub = await StubCluster.start((request) =>
+      request.path === '/producer/produce' ? placesOf(request) : { producer_id: 1 },
     )
     const sluice = new Sluice([`http://127.0.0.1:${port}`, stub.url])
     expect(await sluice.publish('t', 'a')).toMatchObject({ offset: 0 })

@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 
-export interface Call {
+export interface ReceivedRequest {
   readonly path: string
   readonly key: string | undefined
   readonly authorization: string | undefined
@@ -12,7 +12,7 @@ type Reply = Record<string, unknown> | 'hang up' | { readonly html: number }
 
 /** A server that responds as the test specifies, and records the requests. */
 export class StubCluster {
-  readonly calls: Call[] = []
+  readonly requests: ReceivedRequest[] = []
   readonly url: string
   readonly #server: ReturnType<typeof createServer>
 
@@ -21,19 +21,19 @@ export class StubCluster {
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   }
 
-  static async start(respond: (call: Call, nth: number) => Reply): Promise<StubCluster> {
+  static async start(respond: (request: ReceivedRequest, nth: number) => Reply): Promise<StubCluster> {
     const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       const chunks: Buffer[] = []
       for await (const chunk of request) chunks.push(chunk as Buffer)
       const text = Buffer.concat(chunks).toString()
-      const call = {
+      const received = {
         path: request.url!,
         key: request.headers['idempotency-key'] as string | undefined,
         authorization: request.headers.authorization,
         body: (text === '' ? {} : JSON.parse(text)) as Record<string, unknown>,
       }
-      stub.calls.push(call)
-      const responded = respond(call, stub.calls.filter(({ path }) => path === call.path).length)
+      stub.requests.push(received)
+      const responded = respond(received, stub.requests.filter(({ path }) => path === received.path).length)
       if (responded === 'hang up') request.socket.destroy()
       else if ('html' in responded) response.writeHead(responded.html as number).end('<html>')
       else {
@@ -47,8 +47,8 @@ export class StubCluster {
     return stub
   }
 
-  of(path: string): readonly Call[] {
-    return this.calls.filter((call) => call.path === path)
+  of(path: string): readonly ReceivedRequest[] {
+    return this.requests.filter((request) => request.path === path)
   }
 
   async stop(): Promise<void> {
@@ -58,7 +58,7 @@ export class StubCluster {
 }
 
 /** Builds the API's response to a produce request. */
-export function placesOf({ body }: Call): Record<string, unknown> {
+export function placesOf({ body }: ReceivedRequest): Record<string, unknown> {
   const messages = body['messages'] as unknown[]
   return { messages: messages.map((_, offset) => ({ partition: 't.1', offset, timestamp: 0 })) }
 }

@@ -33,10 +33,10 @@ export {
   type SettleMessagesRequest,
 } from './parsers/ack-request.js'
 export { type ConsumeRequest, parseConsumeRequest, WAIT_MS_MAX } from './parsers/consume-request.js'
-export type { ConsumerCall } from './parsers/consumer-call.js'
+export type { ConsumerRequest } from './parsers/consumer-request.js'
 export {
   type MessageInput,
-  MESSAGES_PER_CALL_MAX,
+  MESSAGES_PER_REQUEST_MAX,
   parseProduceRequest,
   type ProduceRequest,
   sizeRejection,
@@ -96,7 +96,7 @@ export {
   type FetchCall,
   type FetchRequest,
 } from './calls/fetch.js'
-export { type CallFacts, ManagerHeader, readCallFacts } from './calls/manager-headers.js'
+export { type RequestFacts, ManagerHeader, readRequestFacts } from './calls/manager-headers.js'
 export { type MetadataFollowCall, parseMetadataFollowCall } from './calls/metadata-follow.js'
 export type { NodeInfoResponse } from './calls/node-info.js'
 export type { NodeJoinCall } from './calls/node-join.js'
@@ -121,12 +121,12 @@ export {
 } from './calls/produce.js'
 export {
   decodeRelayedResponse,
-  decodeRelayedCall,
+  decodeRelayedRequest,
   encodeRelayedResponse,
-  encodeRelayedCall,
+  encodeRelayedRequest,
   type RelayedResponse,
-  type RelayedCall,
-} from './calls/relayed-call.js'
+  type RelayedRequest,
+} from './calls/relayed-request.js'
 export { decodeTracedBatch, encodeTracedBatch, type TracedBatch } from './calls/traced-batch.js'
 export {
   decodeReleaseCall,

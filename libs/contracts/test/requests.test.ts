@@ -15,7 +15,7 @@ import { bodyParser } from './parse.js'
 
 const parseAddBroker = bodyParser(API.addBroker)
 const parseAlterTopic = bodyParser(API.alterTopic, { topic: 'a' })
-const parseConsumerCall = bodyParser(API.size)
+const parseConsumerRequest = bodyParser(API.size)
 const parseCreateTopic = bodyParser(API.createTopic)
 const parseMaintenance = bodyParser(API.setMaintenance, { broker_id: 1 })
 const parseRebalance = bodyParser(API.rebalance)
@@ -239,7 +239,7 @@ describe('consumers', () => {
       messagesMax: undefined,
       waitMs: 0,
     })
-    expect(parseConsumerCall({ consumer_id: 3, topic: 'a' })).toMatchObject({
+    expect(parseConsumerRequest({ consumer_id: 3, topic: 'a' })).toMatchObject({
       consumerId: 3,
       topicField: 'topic',
     })

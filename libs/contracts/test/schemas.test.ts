@@ -18,7 +18,7 @@ const root = new URL('../../../', import.meta.url)
 
 /** Returns the schema that the OpenAPI document gives an operation's body, or its query if it has no body. */
 function schemaOf(id: keyof typeof API): TSchema {
-  const { paths } = openApiDocument('1.0.0') as { paths: Record<string, Record<string, DocumentedCall>> }
+  const { paths } = openApiDocument('1.0.0') as { paths: Record<string, Record<string, DocumentedRequest>> }
   const { parameters, requestBody } = paths[API[id].path]![API[id].method.toLowerCase()]!
   const properties = Object.fromEntries(parameters.map(({ name, schema }) => [name, schema]))
   return requestBody?.content['application/json'].schema ?? { properties, additionalProperties: false }
@@ -193,7 +193,7 @@ test('the published document is the current one', () => {
 })
 
 test('every call of the OpenAPI document has an example that its schema takes', () => {
-  const { paths } = openApiDocument('1.0.0') as { paths: Record<string, Record<string, DocumentedCall>> }
+  const { paths } = openApiDocument('1.0.0') as { paths: Record<string, Record<string, DocumentedRequest>> }
   for (const [path, calls] of Object.entries(paths))
     for (const [method, { parameters, requestBody }] of Object.entries(calls)) {
       const name = `${method} ${path}`
@@ -208,7 +208,7 @@ test('every call of the OpenAPI document has an example that its schema takes', 
     }
 })
 
-interface DocumentedCall {
+interface DocumentedRequest {
   readonly parameters: readonly {
     readonly name: string
     readonly in: string

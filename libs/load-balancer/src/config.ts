@@ -49,7 +49,7 @@ export interface LoadBalancerConfig {
    * responses down on a fast network, and speeds them up on a slow one.
    */
   readonly gzip: boolean
-  readonly calls: ForwarderLimits
+  readonly requests: ForwarderLimits
   readonly managers: ManagerLimits
   /** How long a shutdown waits for in-flight requests, in milliseconds. */
   readonly drainMs: number
@@ -84,7 +84,7 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
     reader.integer(name, { min, max: 64 * 1024 * MIB, fallback })
   const produceTimeoutMs = milliseconds('SLUICE_PRODUCE_TIMEOUT_MS', 10_000)
   const consumeTimeoutMs = milliseconds('SLUICE_CONSUME_TIMEOUT_MS', 10_000)
-  const callTimeoutMs = milliseconds(
+  const requestTimeoutMs = milliseconds(
     'LOAD_BALANCER_CALL_TIMEOUT_MS',
     Math.max(produceTimeoutMs, consumeTimeoutMs) + MARGIN_MS,
   )
@@ -111,14 +111,14 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
     // One byte of a message can take up to six bytes in JSON (\u0000).
     bodyBytesMax: bytes('SLUICE_BODY_BYTES_MAX', KIB, Math.max(16 * MIB, messageBytesMax * 6 + 64 * KIB)),
     bodiesBytesMax: bytes('LOAD_BALANCER_BODIES_BYTES_MAX', MIB, 256 * MIB),
-    idleTimeoutMs: Math.max(callTimeoutMs, waitTimeoutMs) + MARGIN_MS,
+    idleTimeoutMs: Math.max(requestTimeoutMs, waitTimeoutMs) + MARGIN_MS,
     requestIdRepeats:
       reader.choice('LOAD_BALANCER_REQUEST_ID_REPEATS', ['false', 'true'], 'false') === 'true',
     gzip: reader.choice('LOAD_BALANCER_GZIP', ['false', 'true'], 'false') === 'true',
-    calls: {
-      callTimeoutMs,
+    requests: {
+      requestTimeoutMs,
       waitTimeoutMs,
-      callsMax: reader.integer('LOAD_BALANCER_CALLS_MAX', { min: 1, max: 1_000_000, fallback: 4096 }),
+      requestsMax: reader.integer('LOAD_BALANCER_CALLS_MAX', { min: 1, max: 1_000_000, fallback: 4096 }),
       responseBytesMax: bytes('LOAD_BALANCER_RESPONSE_BYTES_MAX', KIB, 64 * MIB),
     },
     managers: {

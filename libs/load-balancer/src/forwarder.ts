@@ -2,28 +2,28 @@ import type { Socket } from 'node:net'
 import { authorizationOf, ManagerHeader } from '@sluice/contracts'
 import { arrivalsSeen, type Clock } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
-import { type CallCounts, type Tracing, wantsProblem } from '@sluice/service'
+import { type RequestCounts, type Tracing, wantsProblem } from '@sluice/service'
 import type { Reply } from './response.js'
 import type { ResponseEncoding } from './response-encoding.js'
-import { Call } from './call.js'
-import { beginTrace } from './call-trace.js'
-import type { CallIdentities, CallIdentity } from './call-identity.js'
+import { ForwardedRequest } from './forwarded-request.js'
+import { beginTrace } from './request-trace.js'
+import type { RequestIdentities, RequestIdentity } from './request-identity.js'
 import { DeliveryWatch } from './delivery-watch.js'
 import { respondWithFailure, type Exchange, hasLeft } from './exchange.js'
 import type { ManagerGroup } from './manager-group.js'
-import type { RelayedRequest, UpstreamRequest } from './manager.js'
-import { OpenCalls } from './open-calls.js'
+import type { RelayableRequest, UpstreamRequest } from './manager.js'
+import { OpenRequests } from './open-requests.js'
 import type { RouteRule } from './routes.js'
 import { TryNumbers } from './try-numbers.js'
 import type { Undelivered } from './undelivered.js'
 
 export interface ForwarderLimits {
   /** The request timeout, in milliseconds. */
-  readonly callTimeoutMs: number
+  readonly requestTimeoutMs: number
   /** The timeout for a long-polling consume request, in milliseconds. */
   readonly waitTimeoutMs: number
   /** The maximum number of in-flight requests. Further requests are rejected with OVERLOADED. */
-  readonly callsMax: number
+  readonly requestsMax: number
   /**
    * The maximum size of a manager's response, in bytes. Responses are buffered, so that a partial response is never
    * forwarded.
@@ -41,13 +41,13 @@ const passedOn = ['content-type', 'accept', 'user-agent', 'traceparent'] as cons
 export class Forwarder {
   readonly #limits: ForwarderLimits
   readonly #clock: Clock
-  readonly #open: OpenCalls
+  readonly #open: OpenRequests
   readonly #tries: TryNumbers
-  readonly #identities: CallIdentities
+  readonly #identities: RequestIdentities
   readonly #undelivered: Undelivered
   readonly #deliveries: DeliveryWatch
   readonly #encode: ResponseEncoding
-  readonly #calls: CallCounts
+  readonly #requests: RequestCounts
   readonly #tracing: Tracing | undefined
   #lastNumber = 0
   #stopping = false
@@ -59,14 +59,14 @@ export class Forwarder {
       identities,
       undelivered,
       encode,
-      calls,
+      requests,
       tracing,
     }: {
       readonly clock: Clock
-      readonly identities: CallIdentities
+      readonly identities: RequestIdentities
       readonly undelivered: Undelivered
       readonly encode: ResponseEncoding
-      readonly calls: CallCounts
+      readonly requests: RequestCounts
       readonly tracing?: Tracing | undefined
     },
   ) {
@@ -74,11 +74,11 @@ export class Forwarder {
     this.#undelivered = undelivered
     this.#deliveries = new DeliveryWatch(undelivered, clock)
     this.#clock = clock
-    this.#open = new OpenCalls(clock)
+    this.#open = new OpenRequests(clock)
     this.#tries = new TryNumbers(clock)
     this.#identities = identities
     this.#encode = encode
-    this.#calls = calls
+    this.#requests = requests
     this.#tracing = tracing
   }
 
@@ -111,10 +111,10 @@ export class Forwarder {
    * invalid
    */
   forward(rule: RouteRule, group: ManagerGroup, exchange: Exchange): void {
-    if (this.#open.count >= this.#limits.callsMax) {
+    if (this.#open.count >= this.#limits.requestsMax) {
       throw new BrokerError(
         'OVERLOADED',
-        `${this.#limits.callsMax} requests are already in flight at this load balancer; retry later`,
+        `${this.#limits.requestsMax} requests are already in flight at this load balancer; retry later`,
         {
           component: 'load-balancer',
         },
@@ -124,13 +124,13 @@ export class Forwarder {
     const { socket } = request
     const path = request.url ?? '/'
     const waits = rule.waits && asksToWait(path, body)
-    const timeoutMs = waits ? this.#limits.waitTimeoutMs : this.#limits.callTimeoutMs
-    const counts = waits ? this.#calls.waiting : this.#calls.of(rule.method, rule.path)
+    const timeoutMs = waits ? this.#limits.waitTimeoutMs : this.#limits.requestTimeoutMs
+    const counts = waits ? this.#requests.waiting : this.#requests.of(rule.method, rule.path)
     const startedMs = this.#clock.monotonic()
     const identity = this.#identities.of(rule, exchange)
     const step =
       rule.relayed && this.#tracing !== undefined ? beginTrace(this.#tracing, rule, exchange) : undefined
-    const call = new Call(
+    const forwarded = new ForwardedRequest(
       {
         group,
         request: upstreamRequest(rule, exchange, identity, step?.traceparent),
@@ -147,21 +147,21 @@ export class Forwarder {
         if (response !== undefined) {
           // The request counts as in flight while its response is compressed, so that a shutdown waits for it.
           this.#encode(response, request, (encoded) => {
-            this.#open.delete(call)
+            this.#open.delete(forwarded)
             this.#passOn(encoded, exchange)
           })
           return
         }
-        this.#open.delete(call)
+        this.#open.delete(forwarded)
         if (error === undefined) return
         counts.failedWith(error.code)
         respondWithFailure(exchange, error)
       },
     )
-    this.#open.add(call)
+    this.#open.add(forwarded)
     response.once('close', () => {
-      this.#open.delete(call)
-      call.cancel()
+      this.#open.delete(forwarded)
+      forwarded.cancel()
       const seconds = (this.#clock.monotonic() - startedMs) / 1000
       if (response.writableFinished) counts.responded(response.statusCode, seconds)
       else counts.abandoned.observe(seconds)
@@ -169,12 +169,13 @@ export class Forwarder {
       if (rule.waits && !response.writableFinished) this.#deliveries.cutOff(socket)
     })
     // Do not fetch messages for a client that has disconnected: it may already have retried on another connection.
-    if (rule.waits) void arrivalsSeen().then(() => (hasLeft(exchange) ? call.cancel() : call.start()))
-    else call.start()
+    if (rule.waits)
+      void arrivalsSeen().then(() => (hasLeft(exchange) ? forwarded.cancel() : forwarded.start()))
+    else forwarded.start()
   }
 
   #nextNumber(): number {
-    this.#lastNumber = (this.#lastNumber + 1) % CALL_NUMBERS
+    this.#lastNumber = (this.#lastNumber + 1) % REQUEST_NUMBERS
     return this.#lastNumber
   }
 
@@ -199,7 +200,7 @@ export class Forwarder {
  * The counter that numbers in-flight requests wraps at this value, because V8 stores smaller integers without a heap
  * allocation.
  */
-const CALL_NUMBERS = 2 ** 30
+const REQUEST_NUMBERS = 2 ** 30
 const NO_RECEIPT = new Uint8Array(0)
 /**
  * Request bodies above this size are sent to a manager over a separate connection for bulk traffic, so that they do not
@@ -215,7 +216,7 @@ const RELAYED_BYTES_MAX = 32 * 1024 * 1024
 function upstreamRequest(
   rule: RouteRule,
   exchange: Exchange,
-  identity: CallIdentity,
+  identity: RequestIdentity,
   traceparent: string | undefined,
 ): UpstreamRequest {
   const { request, body } = exchange
@@ -236,14 +237,14 @@ function upstreamRequest(
 function relayedRequest(
   rule: RouteRule,
   { request, body, id: logId }: Exchange,
-  { id, isClients }: CallIdentity,
+  { id, isClients }: RequestIdentity,
   traceparent: string | undefined,
-): RelayedRequest {
+): RelayableRequest {
   const { url = '/', headers } = request
   const contentType = headers['content-type'] ?? ''
   const input = body ?? Buffer.from(url.slice(url.indexOf('?') + 1 || url.length))
   return {
-    call: {
+    request: {
       path: rule.path,
       requestId: id,
       logId,
@@ -261,7 +262,7 @@ function relayedRequest(
 
 function upstreamHeaders(
   { request: { headers: given }, id: logId }: Exchange,
-  { id, isClients }: CallIdentity,
+  { id, isClients }: RequestIdentity,
 ): string[] {
   const headers = ['x-request-id', id]
   if (logId !== id) headers.push(ManagerHeader.LOG_ID, logId)

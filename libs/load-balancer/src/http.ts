@@ -109,26 +109,26 @@ function addRoutes(
 function responding(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
-  return (rule, call) =>
-    bodies.read(call.request, call.response, (rejection, body) => {
+  return (rule, incoming) =>
+    bodies.read(incoming.request, incoming.response, (rejection, body) => {
       try {
         if (rejection !== undefined) throw rejection
         const group = rule.managers === 'write' ? writeManagers : readManagers
-        const exchange = { request: call.request, response: call.response, id: call.id, body }
+        const exchange = { request: incoming.request, response: incoming.response, id: incoming.id, body }
         if (rule.isStream) streams.forward(group, exchange)
         else forwarder.forward(rule, group, exchange)
       } catch (error) {
         if (!(error instanceof BrokerError))
-          logger.error({ err: error, requestId: call.id }, 'a request failed with an internal error')
+          logger.error({ err: error, requestId: incoming.id }, 'a request failed with an internal error')
         const failure =
           error instanceof BrokerError
             ? error
             : new BrokerError('INTERNAL', 'internal error; the log of this component has the details')
-        const counts = metrics.calls.of(call.request.method ?? '', rule.path)
+        const counts = metrics.requests.of(incoming.request.method ?? '', rule.path)
         counts.responded(PROBLEMS[failure.code].status, 0)
         counts.failedWith(failure.code)
         // Close the connection if the client's upload has stalled.
-        respondWithFailure(call, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
+        respondWithFailure(incoming, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
       }
     })
 }

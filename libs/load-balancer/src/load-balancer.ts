@@ -13,7 +13,7 @@ import {
 } from '@sluice/service'
 import type { Logger } from 'pino'
 import { gzipWhereTaken, identity } from './response-encoding.js'
-import { CallIdentities } from './call-identity.js'
+import { RequestIdentities } from './request-identity.js'
 import { ClientAccess } from './client-access.js'
 import { describeClocks } from './clocks.js'
 import type { LoadBalancerConfig } from './config.js'
@@ -85,15 +85,15 @@ export async function startLoadBalancer(
       logger,
     )
     closers.add('undelivered responses', () => undelivered.close())
-    const identities = new CallIdentities({ requestIds, requestIdRepeats })
+    const identities = new RequestIdentities({ requestIds, requestIdRepeats })
     const encode = config.gzip ? gzipWhereTaken : identity
     const streams = new StreamForwarder()
-    const forwarder = new Forwarder(config.calls, {
+    const forwarder = new Forwarder(config.requests, {
       clock,
       identities,
       undelivered,
       encode,
-      calls: metrics.calls,
+      requests: metrics.requests,
       tracing,
     })
     describeLoad(metrics, { forwarder, streams, managers: [writeManagers, readManagers] })

@@ -1,7 +1,7 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { delay, systemRandom, messageOf, TurnoverMap } from '@sluice/foundation'
-import { type HttpMethod, ManagerHeader, type RelayedCall, toBrokerError } from '@sluice/contracts'
+import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
@@ -23,11 +23,11 @@ export interface UpstreamRequest {
    * The request in the format of the multiplexed (relay) connection to a manager, or `undefined` if it must be sent
    * over HTTP.
    */
-  readonly relayed: RelayedRequest | undefined
+  readonly relayed: RelayableRequest | undefined
 }
 
-export interface RelayedRequest {
-  readonly call: Omit<RelayedCall, 'tryNumber' | 'isRetry'>
+export interface RelayableRequest {
+  readonly request: Omit<RelayedRequest, 'tryNumber' | 'isRetry'>
   /** True if the request is large or its response may be large. */
   readonly isBulk: boolean
 }
@@ -145,7 +145,7 @@ export class Manager {
       connectTimeout: limits.connectTimeoutMs,
       ...secure,
       keepAliveTimeout: 30_000,
-      // `Call` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
+      // `ForwardedRequest` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
       headersTimeout: 0,
       bodyTimeout: 0,
     })
@@ -207,7 +207,7 @@ export class Manager {
    * Returns the multiplexed (relay) connection to this manager that suits a request's size, or `undefined` if it is not
    * connected. Managers of version 0.2.0 do not accept such connections.
    */
-  relay({ isBulk }: Pick<RelayedRequest, 'isBulk'>): RelayLink | undefined {
+  relay({ isBulk }: Pick<RelayableRequest, 'isBulk'>): RelayLink | undefined {
     const link = isBulk ? this.#bulk : this.#single
     return link.connected ? link : undefined
   }

@@ -1,4 +1,4 @@
-import { CHALLENGE, type RelayedResponse, type RelayedCall } from '@sluice/contracts'
+import { CHALLENGE, type RelayedResponse, type RelayedRequest } from '@sluice/contracts'
 import { asBuffer, messageOf } from '@sluice/foundation'
 import type { RelayLink } from '@sluice/relay'
 import { isRejection } from './response.js'
@@ -21,7 +21,7 @@ export class RelayedAttempt implements Try {
     readonly listener: AttemptListener
     readonly link: RelayLink
     readonly undelivered: Undelivered
-    readonly call: RelayedCall
+    readonly request: RelayedRequest
     readonly timeoutMs: number
     readonly responseBytesMax: number
   }) {
@@ -29,9 +29,9 @@ export class RelayedAttempt implements Try {
     this.#listener = parts.listener
     this.#link = parts.link
     this.#undelivered = parts.undelivered
-    this.#tryNumber = parts.call.tryNumber
+    this.#tryNumber = parts.request.tryNumber
     this.#responseBytesMax = parts.responseBytesMax
-    parts.link.call(parts.call, parts.timeoutMs).then(
+    parts.link.call(parts.request, parts.timeoutMs).then(
       (response) => this.#responded(response),
       (error: unknown) => this.#failed(error),
     )

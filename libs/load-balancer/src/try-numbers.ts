@@ -4,8 +4,8 @@ import { type Clock, systemRandom, type Random } from '@sluice/foundation'
  * The maximum number of attempts per request, regardless of the number of managers. Each request reserves this many
  * attempt numbers.
  */
-export const TRIES_PER_CALL = 64
-const CALLS_PER_MS = 16
+export const TRIES_PER_REQUEST = 64
+const REQUESTS_PER_MS = 16
 
 /**
  * Generates time-based numbers, all below 2^53, for the attempts to forward a request. A later attempt of the same
@@ -23,8 +23,8 @@ export class TryNumbers {
 
   /** Returns the number for the first attempt of a new request. */
   next(): number {
-    const now = this.#clock.now() * CALLS_PER_MS + this.#random.below(CALLS_PER_MS)
+    const now = this.#clock.now() * REQUESTS_PER_MS + this.#random.below(REQUESTS_PER_MS)
     this.#last = Math.max(this.#last + 1, now)
-    return this.#last * TRIES_PER_CALL
+    return this.#last * TRIES_PER_REQUEST
   }
 }

@@ -26,7 +26,7 @@ interface Reply {
 /** Sends the pieces of a body chunked, without its length, as .NET and others do. */
 function post(pieces: readonly Buffer[], headers: Record<string, string> = {}): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    const call = request(
+    const outgoing = request(
       `${world.url}/producer/produce`,
       {
         method: 'POST',
@@ -36,13 +36,13 @@ function post(pieces: readonly Buffer[], headers: Record<string, string> = {}): 
         json(response).then((body) => resolve({ status: response.statusCode, body: body as Failure }), reject)
       },
     )
-    call.on('error', reject)
-    for (const piece of pieces) call.write(piece)
-    call.end()
+    outgoing.on('error', reject)
+    for (const piece of pieces) outgoing.write(piece)
+    outgoing.end()
   })
 }
 
-const bodies = (): string[] => world.write[0]!.calls.map(({ body }) => body)
+const bodies = (): string[] => world.write[0]!.requests.map(({ body }) => body)
 
 describe('a body without a length', () => {
   test('counts with what it has, not with what it might have', async () => {
@@ -116,7 +116,7 @@ describe('a packed body', () => {
     await start()
     expect((await post([packed], { 'content-encoding': encoding })).status).toBe(201)
     expect(bodies()).toEqual([plain])
-    expect(world.write[0]!.calls[0]!.headers).not.toHaveProperty('content-encoding')
+    expect(world.write[0]!.requests[0]!.headers).not.toHaveProperty('content-encoding')
   })
 
   test('is bounded by what it unpacks to', async () => {

@@ -69,7 +69,7 @@ test('a body that is compressed, large or of unknown size is read only after its
       expect([response.status, response.headers.has('www-authenticate')]).toEqual([401, true])
   expect((await send(gzipSync(large), { ...gzip, authorization: KEY })).status).toBe(413)
   expect((await send(gzipSync('{"a":1}'), { ...gzip, authorization: KEY })).status).toBe(201)
-  expect(write.calls).toMatchObject([{ body: '{"a":1}' }])
+  expect(write.requests).toMatchObject([{ body: '{"a":1}' }])
 })
 
 test('a valid key is checked once for many bodies, also without `view`, and again after a while', async () => {

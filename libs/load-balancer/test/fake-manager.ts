@@ -24,7 +24,7 @@ export type Behaviour =
   | 'list' // JSON, but no object
   | 'huge'
 
-export interface ReceivedCall {
+export interface ReceivedRequest {
   readonly method: string
   readonly url: string
   readonly headers: IncomingHttpHeaders
@@ -34,7 +34,7 @@ export interface ReceivedCall {
 /** A fake manager on a real port, which responds as configured and records the requests that it receives. */
 export class FakeManager {
   readonly name: string
-  readonly calls: ReceivedCall[] = []
+  readonly requests: ReceivedRequest[] = []
   behaviour: Behaviour = 'answer'
   ready = true
   /** The `authorization` header that the manager requires, or `undefined` without access control. */
@@ -109,7 +109,7 @@ export class FakeManager {
         response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(respond()))
         return
       }
-      this.calls.push({ method, url, headers, body: Buffer.concat(chunks).toString() })
+      this.requests.push({ method, url, headers, body: Buffer.concat(chunks).toString() })
       response.on('close', () => {
         if (!response.writableEnded && this.behaviour === 'silence') this.abandoned += 1
       })

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { eventually, until } from '@sluice/foundation/testing'
 import type { Behaviour } from './fake-manager.js'
-import { CALL_TIMEOUT_MS, DRAIN_MS, failureOf, WAIT_TIMEOUT_MS, World } from './world.js'
+import { REQUEST_TIMEOUT_MS, DRAIN_MS, failureOf, WAIT_TIMEOUT_MS, World } from './world.js'
 
 let world: World
 
@@ -30,9 +30,9 @@ describe('when every write manager fails a produce call, the caller is told how 
   ])('%s', async (behaviour, status, expected, sentence) => {
     world = await World.start({ write: 2 })
     for (const manager of world.write) manager.behaviour = behaviour
-    const call = world.post('/producer/produce')
-    if (behaviour === 'silence') await world.advanceAfterCalls(1, CALL_TIMEOUT_MS)
-    const response = await call
+    const request = world.post('/producer/produce')
+    if (behaviour === 'silence') await world.advanceAfterRequests(1, REQUEST_TIMEOUT_MS)
+    const response = await request
     expect(response.status).toBe(status)
     const failure = await failureOf(response)
     expect(failure).toMatchObject({
@@ -45,9 +45,9 @@ describe('when every write manager fails a produce call, the caller is told how 
     expect(failure.message).toMatch(/^write-manager at 127\.0\.0\.1:\d+ /)
     expect(failure.message).toContain('the request may or may not have taken effect')
     // The request is not retried after its deadline.
-    const calls = world.write.flatMap((manager) => manager.calls)
-    expect(calls).toHaveLength(behaviour === 'silence' ? 1 : 2)
-    for (const { headers } of calls)
+    const requests = world.write.flatMap((manager) => manager.requests)
+    expect(requests).toHaveLength(behaviour === 'silence' ? 1 : 2)
+    for (const { headers } of requests)
       expect(headers['x-request-id']).toBe(response.headers.get('x-request-id'))
   })
 
@@ -71,8 +71,8 @@ describe('another manager is asked', () => {
     await world.write[0]!.stop()
     for (let count = 0; count < 4; count += 1)
       expect((await world.post('/producer/produce')).status).toBe(201)
-    expect(world.write[1]!.calls).toHaveLength(4)
-    expect(world.write[1]!.calls[0]!.headers['x-sluice-retry']).toBeUndefined()
+    expect(world.write[1]!.requests).toHaveLength(4)
+    expect(world.write[1]!.requests[0]!.headers['x-sluice-retry']).toBeUndefined()
   })
 
   test.each<Behaviour>(['stopping', 'framework-stopping'])(
@@ -82,7 +82,7 @@ describe('another manager is asked', () => {
       world.write[0]!.behaviour = behaviour
       for (let count = 0; count < 4; count += 1)
         expect((await world.post('/producer/produce')).status).toBe(201)
-      expect(world.write[1]!.calls).toHaveLength(4)
+      expect(world.write[1]!.requests).toHaveLength(4)
     },
   )
 
@@ -95,8 +95,8 @@ describe('another manager is asked', () => {
         managers[0]!.behaviour = behaviour
         const responses = [await world.post(path), await world.post(path)]
         expect(responses.map(({ status }) => status)).toEqual([201, 201])
-        const [failed] = managers[0]!.calls
-        const retry = managers[1]!.calls.find(({ headers }) => headers['x-sluice-retry'] === '1')!
+        const [failed] = managers[0]!.requests
+        const retry = managers[1]!.requests.find(({ headers }) => headers['x-sluice-retry'] === '1')!
         expect(retry.headers['x-request-id']).toBe(failed!.headers['x-request-id'])
         expect(retry.headers['x-sluice-id-origin']).toBeUndefined()
         const tries = [failed!, retry].map(({ headers }) => Number(headers['x-sluice-try']))
@@ -112,9 +112,9 @@ describe('another manager is asked', () => {
     const id = 'ab'.repeat(16)
     for (let count = 0; count < 2; count += 1)
       await world.post('/producer/produce', {}, { headers: { 'idempotency-key': id } })
-    const calls = world.write.flatMap(({ calls }) => calls)
-    expect(calls.length).toBeGreaterThanOrEqual(2)
-    for (const { headers } of calls)
+    const requests = world.write.flatMap(({ requests }) => requests)
+    expect(requests.length).toBeGreaterThanOrEqual(2)
+    for (const { headers } of requests)
       expect(headers).toMatchObject({
         'x-request-id': id,
         'x-sluice-retry': '1',
@@ -127,9 +127,9 @@ describe('another manager is asked', () => {
     world.read[0]!.behaviour = 'reset'
     world.read[1]!.behaviour = 'reset'
     expect((await world.get('/size')).status).toBe(502)
-    expect(world.read.flatMap(({ calls }) => calls)).toHaveLength(2)
+    expect(world.read.flatMap(({ requests }) => requests)).toHaveLength(2)
     expect((await world.post('/consumer/seek')).status).toBe(502)
-    expect(world.read.flatMap(({ calls }) => calls)).toHaveLength(3)
+    expect(world.read.flatMap(({ requests }) => requests)).toHaveLength(3)
   })
 
   test('and when all fail, the caller hears of each', async () => {
@@ -163,11 +163,11 @@ describe('a manager that is down', () => {
     await world.untilUp((up) => up[1] === false)
     for (let count = 0; count < 5; count += 1)
       expect((await world.post('/consumer/consume')).status).toBe(201)
-    expect(world.read[1]!.calls).toHaveLength(5)
+    expect(world.read[1]!.requests).toHaveLength(5)
     await world.read[0]!.start()
     await world.untilUp((up) => up.every(Boolean))
     for (let count = 0; count < 4; count += 1) await world.post('/consumer/consume')
-    expect(world.read[0]!.calls).toHaveLength(2)
+    expect(world.read[0]!.requests).toHaveLength(2)
   })
 
   test('because it says that it is not ready, is skipped', async () => {
@@ -175,7 +175,7 @@ describe('a manager that is down', () => {
     world.read[1]!.ready = false
     await world.untilUp((up) => up[2] === false)
     for (let count = 0; count < 3; count += 1) await world.post('/consumer/consume')
-    expect(world.read.map(({ calls }) => calls.length)).toEqual([3, 0])
+    expect(world.read.map(({ requests }) => requests.length)).toEqual([3, 0])
     const { managers } = (await (await world.get('/')).json()) as { managers: { reason?: string }[] }
     expect(managers[2]!.reason).toBe('is not ready (HTTP error 503)')
   })
@@ -218,14 +218,14 @@ describe('a call always ends', () => {
     world = await World.start()
     for (const manager of world.read) manager.behaviour = 'silence'
     const requests = [
-      [() => world.post('/consumer/consume', { a: 1 }), CALL_TIMEOUT_MS],
+      [() => world.post('/consumer/consume', { a: 1 }), REQUEST_TIMEOUT_MS],
       [() => world.post('/consumer/consume', { wait_ms: 1 }), WAIT_TIMEOUT_MS],
       [() => world.get('/consumer/consume?wait_ms=1'), WAIT_TIMEOUT_MS],
     ] as const
     for (const [i, [send, timeoutMs]] of requests.entries()) {
-      const call = send()
-      await world.advanceAfterCalls(i + 1, timeoutMs)
-      expect((await failureOf(await call)).message).toContain(`within ${timeoutMs} ms`)
+      const request = send()
+      await world.advanceAfterRequests(i + 1, timeoutMs)
+      expect((await failureOf(await request)).message).toContain(`within ${timeoutMs} ms`)
     }
   })
 
@@ -235,12 +235,12 @@ describe('a call always ends', () => {
       managers: { ...config.managers, connectionsMax: 1 },
     }))
     world.write[0]!.behaviour = 'silence'
-    const calls = [1, 2, 3, 4].map(async () => failureOf(await world.post('/producer/produce')))
+    const requests = [1, 2, 3, 4].map(async () => failureOf(await world.post('/producer/produce')))
     await eventually(async () =>
       expect(await (await world.get('/metrics')).text()).toMatch(/^sluice_open_calls\S* 4$/m),
     )
-    await world.advanceAfterCalls(1, CALL_TIMEOUT_MS)
-    const failures = await Promise.all(calls)
+    await world.advanceAfterRequests(1, REQUEST_TIMEOUT_MS)
+    const failures = await Promise.all(requests)
     // The first call has the connection; another one may get it when the first one's time is up.
     const waiting = failures.filter(({ code }) => code === 'MANAGER_UNAVAILABLE')
     expect([2, 3]).toContain(waiting.length)
@@ -258,16 +258,16 @@ describe('a call always ends', () => {
     }))
     const [hanging, other] = world.write
     hanging!.behaviour = 'silence'
-    const calls = [1, 2].map(() => world.post('/producer/produce'))
+    const requests = [1, 2].map(() => world.post('/producer/produce'))
     const made = [1, 2].map(() => world.post('/partition'))
-    await eventually(() => expect(hanging!.calls).toHaveLength(2))
+    await eventually(() => expect(hanging!.requests).toHaveLength(2))
     hanging!.hangs = true
-    for (const response of await Promise.all(calls)) expect(response.status).toBe(201)
-    const retried = other!.calls.filter(({ headers }) => headers['x-sluice-retry'] === '1')
+    for (const response of await Promise.all(requests)) expect(response.status).toBe(201)
+    const retried = other!.requests.filter(({ headers }) => headers['x-sluice-retry'] === '1')
     expect(retried.map(({ url }) => url)).toEqual(['/producer/produce'])
     await Promise.race(made)
-    world.clock.advance(CALL_TIMEOUT_MS)
-    const statuses = await Promise.all(made.map(async (call) => (await call).status))
+    world.clock.advance(REQUEST_TIMEOUT_MS)
+    const statuses = await Promise.all(made.map(async (request) => (await request).status))
     expect(statuses.toSorted()).toEqual([201, 504])
   })
 
@@ -275,12 +275,12 @@ describe('a call always ends', () => {
     world = await World.start()
     world.write[0]!.behaviour = 'silence'
     const client = new AbortController()
-    const call = world.post('/producer/produce', {}, { signal: client.signal }).catch(() => 'aborted')
+    const request = world.post('/producer/produce', {}, { signal: client.signal }).catch(() => 'aborted')
     await eventually(() => {
-      if (world.write[0]!.calls.length === 0) throw new Error('not there yet')
+      if (world.write[0]!.requests.length === 0) throw new Error('not there yet')
     })
     client.abort()
-    expect(await call).toBe('aborted')
+    expect(await request).toBe('aborted')
     await eventually(() => {
       if (world.write[0]!.abandoned !== 1) throw new Error('still open')
     })
@@ -293,7 +293,7 @@ describe('a stop', () => {
     world.write[0]!.behaviour = 'silence'
     const open = world.post('/producer/produce')
     await eventually(() => {
-      if (world.write[0]!.calls.length === 0) throw new Error('not there yet')
+      if (world.write[0]!.requests.length === 0) throw new Error('not there yet')
     })
     const stopped = world.stopBalancer()
     const rejected = await world.post('/consumer/consume')

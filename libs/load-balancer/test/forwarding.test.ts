@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { request } from 'node:http'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
-import { CALL_TIMEOUT_MS, failureOf, World } from './world.js'
+import { REQUEST_TIMEOUT_MS, failureOf, World } from './world.js'
 
 let world: World
 
@@ -17,12 +17,12 @@ afterEach(() => world.stop())
 function getWithBody(path: string, body: string): Promise<number> {
   return new Promise((resolve, reject) => {
     const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }
-    const call = request(`${world.url}${path}`, { method: 'GET', headers }, (response) => {
+    const outgoing = request(`${world.url}${path}`, { method: 'GET', headers }, (response) => {
       response.resume()
       response.once('end', () => resolve(response.statusCode ?? 0))
     })
-    call.once('error', reject)
-    call.end(body)
+    outgoing.once('error', reject)
+    outgoing.end(body)
   })
 }
 
@@ -49,8 +49,8 @@ describe('a call', () => {
   ] as const)('%s %s goes to a %s manager', async (method, path, kind) => {
     const response = method === 'POST' ? await world.post(path) : await world.get(path, { method })
     expect(response.status).toBe(201)
-    const calls = world[kind].flatMap((manager) => manager.calls)
-    expect(calls).toEqual([expect.objectContaining({ method, url: path })])
+    const requests = world[kind].flatMap((manager) => manager.requests)
+    expect(requests).toEqual([expect.objectContaining({ method, url: path })])
   })
 
   test('comes back with status, headers and body as the manager gave them', async () => {
@@ -64,7 +64,10 @@ describe('a call', () => {
   test('is passed on as bytes, whether they are JSON or not', async () => {
     const body = '{"half": "ü'
     await world.post('/producer/produce', body)
-    expect(world.write[0]!.calls[0]).toMatchObject({ body, headers: { 'content-type': 'application/json' } })
+    expect(world.write[0]!.requests[0]).toMatchObject({
+      body,
+      headers: { 'content-type': 'application/json' },
+    })
   })
 
   test('that a manager refuses comes back with the refusal', async () => {
@@ -72,7 +75,7 @@ describe('a call', () => {
     const response = await world.post('/producer/produce')
     expect(response.status).toBe(500)
     expect(await failureOf(response)).toMatchObject({ code: 'INTERNAL', component: 'write-manager' })
-    expect(world.write[0]!.calls).toHaveLength(1)
+    expect(world.write[0]!.requests).toHaveLength(1)
   })
 
   test('gets a request id of 32 hex digits, or keeps a valid one of its own', async () => {
@@ -81,7 +84,7 @@ describe('a call', () => {
     const own = 'ABCDEF0123456789abcdef0123456789'
     const third = await world.post('/topics', {}, { headers: { 'x-request-id': own } })
     await world.post('/topics', {}, { headers: { 'x-request-id': 'short' } })
-    const ids = world.write[0]!.calls.map(({ headers }) => headers['x-request-id'])
+    const ids = world.write[0]!.requests.map(({ headers }) => headers['x-request-id'])
     expect(ids[0]).toMatch(/^[0-9a-f]{32}$/)
     expect(ids[1]).not.toBe(ids[0])
     expect(ids[2]).toBe(own.toLowerCase())
@@ -99,16 +102,16 @@ describe('a call', () => {
         headers: { 'x-sluice-retry': '1', 'x-sluice-try': '1' },
       },
     )
-    const [call] = world.read.flatMap((manager) => manager.calls)
-    expect(call!.headers['x-sluice-retry']).toBeUndefined()
+    const [request] = world.read.flatMap((manager) => manager.requests)
+    expect(request!.headers['x-sluice-retry']).toBeUndefined()
     // What the load balancer counts, and not what the client says.
-    expect(Number(call!.headers['x-sluice-try'])).toBeGreaterThan(1)
+    expect(Number(request!.headers['x-sluice-try'])).toBeGreaterThan(1)
   })
 
   test('GET /consumer/consume with a body is passed on as POST', async () => {
     const body = '{"consumer_id":1,"topic":"a"}'
     expect(await getWithBody('/consumer/consume', body)).toBe(201)
-    expect(world.read.flatMap((manager) => manager.calls)).toEqual([
+    expect(world.read.flatMap((manager) => manager.requests)).toEqual([
       expect.objectContaining({ method: 'POST', url: '/consumer/consume', body }),
     ])
   })
@@ -117,13 +120,13 @@ describe('a call', () => {
     const body = '{"consumer_id":1,"topic":"a"}'
     expect(await getWithBody(path, body)).toBe(201)
     expect(await getWithBody(path, body)).toBe(201)
-    const calls = [...world.read, ...world.write].flatMap((manager) => manager.calls)
-    expect(calls).toEqual([1, 2].map(() => expect.objectContaining({ method: 'GET', url: path, body })))
+    const requests = [...world.read, ...world.write].flatMap((manager) => manager.requests)
+    expect(requests).toEqual([1, 2].map(() => expect.objectContaining({ method: 'GET', url: path, body })))
   })
 
   test('goes to the read managers in turn', async () => {
     for (let count = 0; count < 6; count += 1) await world.post('/consumer/consume')
-    expect(world.read.map(({ calls }) => calls.length)).toEqual([3, 3])
+    expect(world.read.map(({ requests }) => requests.length)).toEqual([3, 3])
   })
 })
 
@@ -156,7 +159,7 @@ describe('a call that no manager serves', () => {
   test('HEAD of a manager path is refused, without a body', async () => {
     const response = await world.get('/topics', { method: 'HEAD' })
     expect(response.status).toBe(405)
-    expect(world.write[0]!.calls).toEqual([])
+    expect(world.write[0]!.requests).toEqual([])
   })
 
   test('is refused as problem details to who asks for them', async () => {
@@ -182,11 +185,11 @@ describe('limits', () => {
     const body = 'x'.repeat(70_000)
     world.write[0]!.behaviour = 'silence'
     const first = world.post('/producer/produce', body)
-    await eventually(() => expect(world.write[0]!.calls).toHaveLength(1))
+    await eventually(() => expect(world.write[0]!.requests).toHaveLength(1))
     const response = await world.post('/producer/produce', body)
     expect(response.status).toBe(503)
     expect(await failureOf(response)).toMatchObject({ code: 'OVERLOADED', retriable: true, outcome: 'no' })
-    world.clock.advance(CALL_TIMEOUT_MS)
+    world.clock.advance(REQUEST_TIMEOUT_MS)
     await (await first).text()
     world.write[0]!.behaviour = 'answer'
     expect((await world.post('/producer/produce', body)).status).toBe(201)
@@ -196,14 +199,14 @@ describe('limits', () => {
     await world.stop()
     world = await World.start({}, (config) => ({
       ...config,
-      calls: { ...config.calls, callsMax: 1 },
+      requests: { ...config.requests, requestsMax: 1 },
     }))
     world.write[0]!.behaviour = 'silence'
     const first = world.post('/producer/produce')
-    await eventually(() => expect(world.write[0]!.calls).toHaveLength(1))
+    await eventually(() => expect(world.write[0]!.requests).toHaveLength(1))
     const response = await world.post('/topics')
     expect(await failureOf(response)).toMatchObject({ code: 'OVERLOADED', component: 'load-balancer' })
-    world.clock.advance(CALL_TIMEOUT_MS)
+    world.clock.advance(REQUEST_TIMEOUT_MS)
     await (await first).text()
   })
 
@@ -211,7 +214,7 @@ describe('limits', () => {
     await world.stop()
     world = await World.start({}, (config) => ({
       ...config,
-      calls: { ...config.calls, responseBytesMax: 1024 },
+      requests: { ...config.requests, responseBytesMax: 1024 },
     }))
     world.write[0]!.behaviour = 'huge'
     const failure = await failureOf(await world.post('/topics'))
@@ -236,7 +239,7 @@ test('a manager is told by which id the client knows the call, where brokers kno
   const own = await world.post('/producer/produce', {}, { headers: { 'x-request-id': requestId } })
   expect(own.headers.get('x-request-id')).toBe(requestId)
   const unnamed = await world.post('/producer/produce')
-  const ids = world.write[0]!.calls.map(({ headers }) => [
+  const ids = world.write[0]!.requests.map(({ headers }) => [
     headers['x-request-id'],
     headers['x-sluice-log-id'],
   ])

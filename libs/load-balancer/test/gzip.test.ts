@@ -5,8 +5,8 @@ import { gunzipSync } from 'node:zlib'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { CallCounts } from '@sluice/service'
-import type { CallIdentities } from '../src/call-identity.js'
+import { RequestCounts } from '@sluice/service'
+import type { RequestIdentities } from '../src/request-identity.js'
 import { Forwarder } from '../src/forwarder.js'
 import type { ManagerGroup } from '../src/manager-group.js'
 import { ROUTES } from '../src/routes.js'
@@ -95,12 +95,12 @@ describe('a client that leaves while its answer is compressed', () => {
       relay: () => ({ call: () => Promise.resolve(reply) }),
     }
     const forwarder = new Forwarder(
-      { callTimeoutMs: 60_000, waitTimeoutMs: 60_000, callsMax: 1, responseBytesMax: 1000 },
+      { requestTimeoutMs: 60_000, waitTimeoutMs: 60_000, requestsMax: 1, responseBytesMax: 1000 },
       {
         clock: systemClock,
-        identities: { of: () => ({ id: '', isClients: false }) } as unknown as CallIdentities,
+        identities: { of: () => ({ id: '', isClients: false }) } as unknown as RequestIdentities,
         undelivered: { add: (bytes: Uint8Array) => lost.push(String(bytes)) } as unknown as Undelivered,
-        calls: new CallCounts(),
+        requests: new RequestCounts(),
         encode: (plain, _request, done) => compressed.push(() => done(plain)),
       },
     )

@@ -42,10 +42,10 @@ test('calls are counted by operation and outcome, and those that wait for messag
 test('a client that leaves before its answer is counted as such', async () => {
   world.write[0]!.behaviour = 'silence'
   const leaving = new AbortController()
-  const call = world.post('/topics', {}, { signal: leaving.signal }).catch(() => undefined)
-  await eventually(() => expect(world.write[0]!.calls).toHaveLength(1))
+  const request = world.post('/topics', {}, { signal: leaving.signal }).catch(() => undefined)
+  await eventually(() => expect(world.write[0]!.requests).toHaveLength(1))
   leaving.abort()
-  await call
+  await request
   await eventually(async () => expect(await counted()).toEqual(['createTopic abandoned 1']))
 })
 

@@ -13,7 +13,7 @@ describe('the configuration', () => {
       port: 8080,
       writeManagers: [{ origin: 'http://127.0.0.1:7101', label: '127.0.0.1:7101' }],
       bodyBytesMax: 16 * 1024 * 1024,
-      calls: { callTimeoutMs: 15_000, waitTimeoutMs: 45_000 },
+      requests: { requestTimeoutMs: 15_000, waitTimeoutMs: 45_000 },
     })
   })
 
@@ -22,7 +22,7 @@ describe('the configuration', () => {
       SLUICE_PRODUCE_TIMEOUT_MS: '60000',
       SLUICE_MESSAGE_BYTES_MAX: '8388608',
     })
-    expect(config.calls.callTimeoutMs).toBe(65_000)
+    expect(config.requests.requestTimeoutMs).toBe(65_000)
     expect(config.bodyBytesMax).toBeGreaterThan(6 * 8_388_608)
   })
 

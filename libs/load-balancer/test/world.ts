@@ -15,7 +15,7 @@ export interface Failure {
 
 export const DRAIN_MS = 300
 /** The load balancer's default timeouts for a request, and for a long poll. */
-export const CALL_TIMEOUT_MS = 15_000
+export const REQUEST_TIMEOUT_MS = 15_000
 export const WAIT_TIMEOUT_MS = 45_000
 
 /** A load balancer in front of fake managers, all on real ports. Its deadlines pass only when a test advances `clock`. */
@@ -87,9 +87,9 @@ export class World {
   }
 
   /** Advances the clock by `ms` once the managers have received `count` requests in all. */
-  async advanceAfterCalls(count: number, ms: number): Promise<void> {
+  async advanceAfterRequests(count: number, ms: number): Promise<void> {
     await eventually(() => {
-      const { length } = [...this.write, ...this.read].flatMap(({ calls }) => calls)
+      const { length } = [...this.write, ...this.read].flatMap(({ requests }) => requests)
       if (length < count) throw new Error(`the managers have received ${length} requests`)
     })
     this.clock.advance(ms)

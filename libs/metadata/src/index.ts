@@ -1,4 +1,4 @@
-export type { AccessKey, CallLimit } from './entities/access-key.js'
+export type { AccessKey, RequestLimit } from './entities/access-key.js'
 export { AUDIT_KINDS, type AuditEvent, type AuditKind } from './entities/audit-trail.js'
 export {
   encodeMetadataCommand,

@@ -4,7 +4,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from './consume/caller.js'
-import type { ConsumeCall } from './consume/consume-request.js'
+import type { ConsumeInFlight } from './consume/consume-request.js'
 import type { LongPoll } from './consume/long-poll.js'
 import type { MessageJson } from './consume/message-json.js'
 import { Pass } from './consume/pass.js'
@@ -55,17 +55,17 @@ export class ConsumeService {
    * TIMEOUT and others if a partition was unavailable and no other had messages; MANAGER_UNAVAILABLE if the client
    * disconnected before the request started
    */
-  async consume(call: ConsumeCall): Promise<Consumed> {
+  async consume(request: ConsumeInFlight): Promise<Consumed> {
     const { directory, activity, longPoll, counts, clock, random } = this.#parts
-    const { messagesMax, hasOthers, defersLast, member, requestId } = call
+    const { messagesMax, hasOthers, defersLast, member, requestId } = request
     const startedMs = clock.monotonic()
-    const tryNumber = call.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
-    const caller = new CallerWatch(call.caller, clock)
+    const tryNumber = request.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
+    const caller = new CallerWatch(request.caller, clock)
     // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
-    for (let { isRetry } = call; ; isRetry = false) {
+    for (let { isRetry } = request; ; isRetry = false) {
       // The consumer may have been paused, changed or deregistered during a wait.
-      const consumer = await directory.reader(call)
+      const consumer = await directory.reader(request)
       activity.seen('consumer', consumer.id)
       if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
       const pass = new Pass(this.#parts, {
@@ -89,9 +89,9 @@ export class ConsumeService {
           throw failure
         }
         // A consumer that was removed during the pass gets an error, not an empty response.
-        await directory.consumer(call)
+        await directory.consumer(request)
       }
-      const leftMs = startedMs + call.waitMs - clock.monotonic()
+      const leftMs = startedMs + request.waitMs - clock.monotonic()
       // Partitions report deleted messages only once, so that report is returned without waiting for messages.
       const hasNews = messages.count > 0 || skipped.size > 0 || delivery.leased?.lastWaits === true
       if (hasNews || leftMs <= 0 || caller.gone || longPoll.isStopped) {

@@ -152,17 +152,20 @@ export class ConsumerOffsets {
    * @throws BrokerError OFFSET_OUT_OF_RANGE
    */
   async acknowledge(
-    call: ConsumerIdentity & { readonly partition: number; readonly offset: number },
+    request: ConsumerIdentity & { readonly partition: number; readonly offset: number },
   ): Promise<{ readonly partition: string; readonly cursor: number }> {
-    const consumer = await this.#consumer(call)
+    const consumer = await this.#consumer(request)
     if (consumer.ack === 'each')
       throw new BrokerError(
         'INVALID_REQUEST',
         `consumer ${consumer.id} uses per-message acknowledgement: send ack_ids instead of an offset`,
         { field: 'offset' },
       )
-    const partition = await this.#directory.partition(consumer.topic, call.partition)
-    const cursor = await this.#seek(partition, consumer.id, { kind: 'acknowledge', offset: call.offset + 1 })
+    const partition = await this.#directory.partition(consumer.topic, request.partition)
+    const cursor = await this.#seek(partition, consumer.id, {
+      kind: 'acknowledge',
+      offset: request.offset + 1,
+    })
     return { partition: partition.name, cursor }
   }
 
@@ -171,17 +174,17 @@ export class ConsumerOffsets {
    * @throws BrokerError OFFSET_OUT_OF_RANGE
    */
   async seek(
-    call: ConsumerIdentity & { readonly partition: number | undefined; readonly target: SeekTarget },
+    request: ConsumerIdentity & { readonly partition: number | undefined; readonly target: SeekTarget },
   ): Promise<readonly { readonly partition: string; readonly cursor: number }[]> {
-    const consumer = await this.#consumer(call)
+    const consumer = await this.#consumer(request)
     const partitions =
-      call.partition === undefined
+      request.partition === undefined
         ? await this.#directory.partitionsOfNow(consumer.topic)
-        : [await this.#directory.partition(consumer.topic, call.partition)]
+        : [await this.#directory.partition(consumer.topic, request.partition)]
     return Promise.all(
       partitions.map(async (partition) => ({
         partition: partition.name,
-        cursor: await this.#seek(partition, consumer.id, call.target),
+        cursor: await this.#seek(partition, consumer.id, request.target),
       })),
     )
   }
@@ -190,8 +193,8 @@ export class ConsumerOffsets {
    * Returns a consumer's offset and lag in every partition. It fails unless all partitions respond, because a partial
    * total would be wrong.
    */
-  async lag(call: ConsumerIdentity): Promise<readonly PartitionPosition[]> {
-    return this.lagOf(await this.#consumer(call))
+  async lag(request: ConsumerIdentity): Promise<readonly PartitionPosition[]> {
+    return this.lagOf(await this.#consumer(request))
   }
 
   /** Returns a consumer's offset and lag in every partition, without recording the consumer as active. */
@@ -220,8 +223,8 @@ export class ConsumerOffsets {
     }
   }
 
-  async #consumer(call: ConsumerIdentity): Promise<ConsumerInfo> {
-    const consumer = await this.#directory.consumer(call)
+  async #consumer(request: ConsumerIdentity): Promise<ConsumerInfo> {
+    const consumer = await this.#directory.consumer(request)
     this.#activity.seen('consumer', consumer.id)
     return consumer
   }

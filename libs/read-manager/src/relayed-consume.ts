@@ -1,7 +1,7 @@
-import { type AccessControl, admitRelayedCall } from '@sluice/access'
+import { type AccessControl, admitRelayedRequest } from '@sluice/access'
 import { API, decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
 import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
-import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
+import { type HttpServiceOptions, relayedRequests, strangerLog } from '@sluice/service'
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 
@@ -17,34 +17,34 @@ export function relayedConsume(
   },
 ): RelayServer {
   const { nodeId, credentials, consumeService, service, access } = parts
-  const handle: RelayHandler = relayedCalls(
+  const handle: RelayHandler = relayedRequests(
     new Map([
       [
         API.consumeByBody.path,
         async (input, { requestId, isRetry, tryNumber }, caller) => {
-          const call = parseConsumeRequest(input)
+          const request = parseConsumeRequest(input)
           const delivery = await consumeService.consume({
-            consumerId: call.consumerId,
-            topic: call.topic,
-            topicField: call.topicField,
-            member: call.member,
-            hasOthers: call.hasOthers,
-            defersLast: call.defersLast,
-            waitMs: call.waitMs,
-            messagesMax: call.messagesMax ?? 1,
+            consumerId: request.consumerId,
+            topic: request.topic,
+            topicField: request.topicField,
+            member: request.member,
+            hasOthers: request.hasOthers,
+            defersLast: request.defersLast,
+            waitMs: request.waitMs,
+            messagesMax: request.messagesMax ?? 1,
             requestId,
             isRetry,
             tryNumber,
             caller,
           })
-          const body = consumeResponse(call, delivery)
+          const body = consumeResponse(request, delivery)
           const { receipt } = delivery
           return receipt === undefined ? { body } : { body, receipt: encodeReceipt(receipt) }
         },
       ],
     ]),
     service,
-    (call, responseHeaders) => admitRelayedCall(access, call, responseHeaders),
+    (request, responseHeaders) => admitRelayedRequest(access, request, responseHeaders),
   )
   return new RelayServer({
     nodeId,

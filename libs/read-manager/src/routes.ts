@@ -13,7 +13,7 @@ import type { ConsumerDirectory } from './consumer-directory.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { Redrive } from './redrive/redrive.js'
-import { callerOf, callFactsOf, streamClientOf } from './request-call.js'
+import { callerOf, requestFactsOf, streamClientOf } from './http-request.js'
 import type { MessageStreams } from './stream/message-streams.js'
 
 export interface RouteParts {
@@ -84,7 +84,7 @@ function addConsumeRoutes(
       const delivery = await consumeService.consume({
         ...request,
         messagesMax: request.messagesMax ?? 1,
-        ...callFactsOf(http),
+        ...requestFactsOf(http),
         caller,
       })
       if (caller.gone) consumeService.undelivered(delivery.receipt)

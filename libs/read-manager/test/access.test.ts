@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
-import { guardedCalls } from '@sluice/contracts/testing'
+import { guardedRequests } from '@sluice/contracts/testing'
 import { hashOfKey, newKey } from '@sluice/access'
 import { type Running, runReadManager } from './running-read-manager.js'
 
@@ -22,7 +22,7 @@ function keyFor(...scopes: readonly string[]): Record<string, string> {
 test('every operation asks for a key, and for its scope; a refused call changes nothing', async () => {
   running = await runReadManager({ SLUICE_ADMIN_KEY: ADMIN_KEY })
   running.cluster.metadata.propose({ kind: 'create-topic', at: Date.now(), topic: 'guarded', partitions: 1 })
-  const here = guardedCalls('guarded').filter(({ method, template }) =>
+  const here = guardedRequests('guarded').filter(({ method, template }) =>
     running.manager.app.hasRoute({ method, url: template.replaceAll(/\{(\w+)\}/g, ':$1') }),
   )
   expect(here.length).toBeGreaterThan(15)
@@ -31,9 +31,9 @@ test('every operation asks for a key, and for its scope; a refused call changes 
   const after = running.cluster.metadata.version
   expect(after).toBeGreaterThan(before)
   for (const { method, url, body, wrongScopes } of here) {
-    const without = await running.call(method, url, body)
+    const without = await running.request(method, url, body)
     expect([method, url, without]).toMatchObject([method, url, { status: 401, body: { outcome: 'no' } }])
-    const { status, body: response } = await running.call(method, url, body, keys.get(wrongScopes))
+    const { status, body: response } = await running.request(method, url, body, keys.get(wrongScopes))
     expect([method, url, status, response['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
   }
   expect(running.cluster.metadata.version).toBe(after)
@@ -46,7 +46,7 @@ test('a consumer cannot have messages written where its key may not publish', as
   running.cluster.metadata.propose({ kind: 'create-topic', at: Date.now(), topic: 'orders', partitions: 1 })
   const register = async (headers: Record<string, string>, more: object): Promise<unknown> => {
     const body = { topic: 'orders', ack: 'each', ...more }
-    return (await running.call('POST', '/consumer/register', body, headers)).body
+    return (await running.request('POST', '/consumer/register', body, headers)).body
   }
   const reader = keyFor('consume:orders')
   expect(await register(reader, {})).toMatchObject({ status: 'success' })

@@ -37,11 +37,11 @@ async function take(count = 10, more: object = {}): Promise<readonly Delivered[]
 
 function settle(how: string, messages: readonly Delivered[], more: object = {}): Promise<ManagerResponse> {
   const ack_ids = messages.map(({ ack_id }) => ack_id)
-  return running.call('POST', `/consumer/${how}`, { consumer_id: consumer, topic: 'A', ack_ids, ...more })
+  return running.request('POST', `/consumer/${how}`, { consumer_id: consumer, topic: 'A', ack_ids, ...more })
 }
 
 const lag = async (): Promise<unknown> =>
-  (await running.call('GET', `/consumer/lag?consumer_id=${consumer}&topic=A`)).body
+  (await running.request('GET', `/consumer/lag?consumer_id=${consumer}&topic=A`)).body
 
 /** Waits for dead letters, without a consume request for `A`. */
 function deadLetters(count: number): Promise<readonly Delivered[]> {
@@ -190,7 +190,7 @@ test('the lag counts messages by state, unless a broker is too old for that', as
     ],
   }
   expect(await lag()).toMatchObject(expected)
-  expect((await running.call('GET', '/groups/g')).body).toMatchObject({ topics: [expected] })
+  expect((await running.request('GET', '/groups/g')).body).toMatchObject({ topics: [expected] })
   running.cluster.script = ({ method }, next) => {
     if (method !== RpcMethod.LEASE_COUNTS) return next()
     throw new BrokerError('UNSUPPORTED_VERSION', 'no such request', { outcome: 'no' })

@@ -15,7 +15,7 @@ interface Looked {
 }
 
 async function look(query = '', topic = 'A'): Promise<Looked> {
-  const { status, body } = await running.call('GET', `/topics/${topic}/messages?${query}`)
+  const { status, body } = await running.request('GET', `/topics/${topic}/messages?${query}`)
   expect({ status, body }).toMatchObject({ status: 200 })
   return {
     texts: (body['messages'] as { message: string }[]).map(({ message }) => message),
@@ -99,7 +99,7 @@ test('large messages come as far as an answer holds them', async () => {
 
 test('partitions say who leads them and what they hold, also when nobody answers for one', async () => {
   await publish(running.cluster, { topic: 'A', partition: 2 }, ['x', 'y'])
-  const { body } = await running.call('GET', '/topics/A/partitions')
+  const { body } = await running.request('GET', '/topics/A/partitions')
   expect(body['partitions']).toMatchObject([
     { partition: 'A.1', start: 0, end: 0 },
     { partition: 'A.2', start: 0, end: 2, leader: expect.any(Number) },
@@ -120,5 +120,5 @@ test('bad questions are refused, with the field at fault', async () => {
     ['/topics/A/messages?colour=1', 'INVALID_REQUEST', 'colour'],
   ]
   for (const [path, code, field] of rejections)
-    expect((await running.call('GET', path)).body).toMatchObject({ code, field })
+    expect((await running.request('GET', path)).body).toMatchObject({ code, field })
 })

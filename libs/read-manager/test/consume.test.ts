@@ -79,7 +79,7 @@ describe('one message at a time', () => {
     await running.createTopic('A')
     await publish(running.cluster, { topic: 'A' }, ['m'])
     expect(await running.register('A')).toBe(2)
-    expect((await running.call(method, url, body)).body).toMatchObject({ status: 'success', message: 'm' })
+    expect((await running.request(method, url, body)).body).toMatchObject({ status: 'success', message: 'm' })
   })
 
   test('the partitions take turns, and "nothing" is said only when all are empty', async () => {
@@ -193,8 +193,8 @@ describe('waiting', () => {
       const method = ack === 'each' ? RpcMethod.AWAIT_LEASE : RpcMethod.AWAIT
       const consumed = running.consume(consumer, 'A', { wait_ms: 20_000 })
       await eventually(() => expect(running.cluster.callsOf(method).length).toBeGreaterThan(0))
-      const call = { consumer_id: consumer, topic: 'A' }
-      expect((await running.call('POST', '/consumer/deregister', call)).status).toBe(200)
+      const request = { consumer_id: consumer, topic: 'A' }
+      expect((await running.request('POST', '/consumer/deregister', request)).status).toBe(200)
       expect((await consumed).body).toMatchObject({ code: 'CONSUMER_NOT_FOUND', field: 'consumer_id' })
     },
   )
@@ -279,7 +279,7 @@ describe('waiting', () => {
 
 describe('a consumer that is paused', () => {
   const pause = (consumer: number, path = 'pause') =>
-    running.call('POST', `/consumer/${path}`, { consumer_id: consumer, topic: 'A' })
+    running.request('POST', `/consumer/${path}`, { consumer_id: consumer, topic: 'A' })
 
   test.each(['auto', 'manual', 'each'])(
     'with "ack": "%s" gets nothing and is told why, until it is resumed',
@@ -301,8 +301,8 @@ describe('a consumer that is paused', () => {
         ...(ack === 'each' ? { lease_ms: 30_000, max_deliveries: 5 } : {}),
       })
       expect(await statusAfterWait(consumer)).toBe(404)
-      const call = `consumer_id=${consumer}&topic=A`
-      expect((await running.call('GET', `/consumer/lag?${call}`)).body).toMatchObject({ lag: 1 })
+      const request = `consumer_id=${consumer}&topic=A`
+      expect((await running.request('GET', `/consumer/lag?${request}`)).body).toMatchObject({ lag: 1 })
       for (let time = 0; time < 2; time++)
         expect(await pause(consumer, 'resume')).toMatchObject({ status: 200, body: { paused: false } })
       expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'm' })
@@ -360,7 +360,7 @@ describe('a consumer that is paused', () => {
     const consumer = await running.register('A')
     const again = { 'x-request-id': 'aa'.repeat(16), 'x-sluice-retry': '1' }
     const consume = (headers: Record<string, string>) =>
-      running.call('POST', '/consumer/consume', { consumer_id: consumer, topic: 'A' }, headers)
+      running.request('POST', '/consumer/consume', { consumer_id: consumer, topic: 'A' }, headers)
     expect((await consume(again)).body).toMatchObject({ message: 'a' })
     await pause(consumer)
     expect((await consume(again)).body).toMatchObject({ message: 'a' })
@@ -427,14 +427,17 @@ describe('when something fails', () => {
     await publish(running.cluster, { topic: 'A', partition: 1 }, ['1a', '1b'])
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['2a'])
     const consumer = await running.register('A')
-    const call = { consumer_id: consumer, topic_name: 'A' }
+    const request = { consumer_id: consumer, topic_name: 'A' }
     const id = { 'x-request-id': '00112233445566778899AABBCCDDEEFF' }
-    const first = await running.call('POST', '/consumer/consume', call, id)
+    const first = await running.request('POST', '/consumer/consume', request, id)
     const other = await runReadManager({}, running.cluster)
     try {
-      const again = await other.call('POST', '/consumer/consume', call, { ...id, 'x-sluice-retry': '1' })
+      const again = await other.request('POST', '/consumer/consume', request, {
+        ...id,
+        'x-sluice-retry': '1',
+      })
       expect(again.body).toEqual(first.body)
-      const next = await other.call('POST', '/consumer/consume', call, { 'x-sluice-retry': '1' })
+      const next = await other.request('POST', '/consumer/consume', request, { 'x-sluice-retry': '1' })
       expect(next.body).not.toEqual(first.body)
     } finally {
       await other.stop()
@@ -468,7 +471,12 @@ describe('when something fails', () => {
     }
     const take = (manager: Running, consumer: number, max: number, headers = {}): Promise<unknown[]> =>
       manager
-        .call('POST', '/consumer/consume', { consumer_id: consumer, topic: 'A', max_messages: max }, headers)
+        .request(
+          'POST',
+          '/consumer/consume',
+          { consumer_id: consumer, topic: 'A', max_messages: max },
+          headers,
+        )
         .then(({ body }) => texts(body))
 
     test('what a repeated call got from one is not given again by the other, which lost its answer', async () => {
@@ -484,8 +492,8 @@ describe('when something fails', () => {
         })
       }
       running.timeOutFailuresOf(RpcMethod.FETCH)
-      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
-      const lost = await running.call('POST', '/consumer/consume', call, ID)
+      const request = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      const lost = await running.request('POST', '/consumer/consume', request, ID)
       expect(lost.status).toBeGreaterThanOrEqual(500)
       running.cluster.script = (made, next) => {
         if (made.method === RpcMethod.RELEASE)
@@ -504,8 +512,8 @@ describe('when something fails', () => {
     test('what one was given for a call that failed is given by the other, before what follows it', async () => {
       const consumer = await running.register('A')
       loseFetches()
-      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
-      const lost = await running.call('POST', '/consumer/consume', call)
+      const request = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      const lost = await running.request('POST', '/consumer/consume', request)
       expect(lost.status).toBeGreaterThanOrEqual(500)
       heal()
       await eventually(() => expect(running.cluster.partition('A').cursor(consumer)).toBe(0))
@@ -521,8 +529,8 @@ describe('when something fails', () => {
         while (made.method === RpcMethod.RELEASE && isHeld) await delay(5)
         return script(made, next)
       }
-      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
-      expect((await running.call('POST', '/consumer/consume', call)).status).toBeGreaterThanOrEqual(500)
+      const request = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      expect((await running.request('POST', '/consumer/consume', request)).status).toBeGreaterThanOrEqual(500)
       await eventually(() => expect(running.cluster.callsOf(RpcMethod.RELEASE)).not.toHaveLength(0))
       heal()
       // The requeue is now too old for a request to wait for it before it asks the partitions.
@@ -536,8 +544,8 @@ describe('when something fails', () => {
     test('messages that were lost once belong to the call that gives them then: repeated, it gives them again', async () => {
       const consumer = await running.register('A')
       loseFetches()
-      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
-      await running.call('POST', '/consumer/consume', call)
+      const request = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      await running.request('POST', '/consumer/consume', request)
       heal()
       const got = await take(running, consumer, 2, ID)
       expect(got).toEqual(['a', 'b'])
@@ -596,8 +604,8 @@ describe('when something fails', () => {
       )
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
       other.timeOutFailuresOf(RpcMethod.FETCH)
-      const call = { consumer_id: consumer, topic_name: 'A', max_messages: 2 }
-      const rejected = await other.call('POST', '/consumer/consume', call, first)
+      const request = { consumer_id: consumer, topic_name: 'A', max_messages: 2 }
+      const rejected = await other.request('POST', '/consumer/consume', request, first)
       expect(rejected).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
       heal()
       running.cluster.moveLeader(running.cluster.groupOf('A', 1), 1)
@@ -614,8 +622,8 @@ describe('when something fails', () => {
       const nth = (number: number) => ({ ...ID, 'x-sluice-try': String(number) })
       expect(await take(running, consumer, 2, nth(2000))).toEqual(['a', 'b'])
       // A manager that was paused reads the earlier try. The broker rejects it, and its release takes nothing back.
-      const call = { consumer_id: consumer, topic: 'A', max_messages: 2 }
-      expect((await other.call('POST', '/consumer/consume', call, nth(1000))).body).toMatchObject({
+      const request = { consumer_id: consumer, topic: 'A', max_messages: 2 }
+      expect((await other.request('POST', '/consumer/consume', request, nth(1000))).body).toMatchObject({
         code: 'MANAGER_UNAVAILABLE',
       })
       expect(await take(other, consumer, 2)).toEqual(['c', 'd'])

@@ -23,7 +23,7 @@ async function messageFor(consumer: number): Promise<unknown> {
 
 describe('a consumer registers', () => {
   test('and starts at the earliest message unless it says otherwise', async () => {
-    const { status, body } = await running.call('POST', '/consumer/register', { topic: 'A' })
+    const { status, body } = await running.request('POST', '/consumer/register', { topic: 'A' })
     const id = Number(body['consumer_id'])
     expect({ status, body }).toEqual({
       status: 200,
@@ -64,7 +64,12 @@ describe('acknowledging by hand', () => {
     const consumer = await running.register('A', { ack: 'manual' })
     const ack = (offset: number): Promise<unknown> =>
       running
-        .call('POST', '/consumer/ack', { consumer_id: consumer, topic_name: 'A', partition: 'A.1', offset })
+        .request('POST', '/consumer/ack', {
+          consumer_id: consumer,
+          topic_name: 'A',
+          partition: 'A.1',
+          offset,
+        })
         .then(({ body }) => body['cursor'])
     expect([await messageFor(consumer), await messageFor(consumer)]).toEqual(['a', 'a'])
     expect(await ack(1)).toBe(2)
@@ -76,7 +81,7 @@ describe('acknowledging by hand', () => {
   test('a message that is not there cannot be acknowledged', async () => {
     const consumer = await running.register('A', { ack: 'manual' })
     const body = { consumer_id: consumer, topic_name: 'A', partition: 1, offset: 3 }
-    expect(await running.call('POST', '/consumer/ack', body)).toMatchObject({
+    expect(await running.request('POST', '/consumer/ack', body)).toMatchObject({
       status: 416,
       body: { code: 'OFFSET_OUT_OF_RANGE', field: 'offset', outcome: 'no' },
     })
@@ -89,7 +94,7 @@ describe('seeking, lag and size', () => {
     const consumer = await running.register('A')
     const seek = (fields: object): Promise<unknown> =>
       running
-        .call('POST', '/consumer/seek', { consumer_id: consumer, topic_name: 'A', ...fields })
+        .request('POST', '/consumer/seek', { consumer_id: consumer, topic_name: 'A', ...fields })
         .then(({ body }) => body['partitions'])
     expect(await seek({ partition: 1, offset: 2 })).toEqual([{ partition: 'A.1', cursor: 2 }])
     expect(await messageFor(consumer)).toBe('c')
@@ -108,8 +113,8 @@ describe('seeking, lag and size', () => {
     expect(await running.register('A')).toBe(2)
     await running.consume(2, 'A')
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['x'])
-    expect((await running.call('GET', url, body)).body).toMatchObject({ status: 'success', size: 3 })
-    const lag = await running.call('GET', '/consumer/lag?consumer_id=2&topic_name=A')
+    expect((await running.request('GET', url, body)).body).toMatchObject({ status: 'success', size: 3 })
+    const lag = await running.request('GET', '/consumer/lag?consumer_id=2&topic_name=A')
     expect(lag.body).toEqual({
       status: 'success',
       lag: 3,
@@ -124,7 +129,7 @@ describe('seeking, lag and size', () => {
     const consumer = await running.register('A')
     running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
     running.timeOutFailuresOf(RpcMethod.POSITION)
-    const response = await running.call('GET', `/size?consumer_id=${consumer}&topic_name=A`)
+    const response = await running.request('GET', `/size?consumer_id=${consumer}&topic_name=A`)
     expect(response).toMatchObject({ status: 503, body: { code: 'NO_QUORUM', retriable: true } })
   })
 })

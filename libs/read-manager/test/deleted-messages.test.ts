@@ -40,7 +40,11 @@ describe('a consumer that was overtaken by deletion', () => {
         status: 416,
         body: { code: 'OFFSET_OUT_OF_RANGE', component: 'broker', retriable: false, outcome: 'no' },
       })
-    await running.call('POST', '/consumer/seek', { consumer_id: consumer, topic_name: 'A', to: 'earliest' })
+    await running.request('POST', '/consumer/seek', {
+      consumer_id: consumer,
+      topic_name: 'A',
+      to: 'earliest',
+    })
     expect((await running.consume(consumer, 'A')).body).toMatchObject({ message: 'm7' })
   })
 
@@ -77,11 +81,11 @@ test('messages that were given in a lost answer and deleted before it was asked 
 test('messages that were given in a lost answer and all deleted since are told with those behind', async () => {
   const consumer = await running.register('A')
   const headers = { 'x-request-id': 'ab'.repeat(16) }
-  const call = { consumer_id: consumer, topic_name: 'A', max_messages: 4 }
-  const first = await running.call('POST', '/consumer/consume', call, headers)
+  const request = { consumer_id: consumer, topic_name: 'A', max_messages: 4 }
+  const first = await running.request('POST', '/consumer/consume', request, headers)
   expect(texts(first.body)).toEqual(['m0', 'm1', 'm2', 'm3'])
   await running.cluster.partition('A', 1).trim(6)
-  const again = await running.call('POST', '/consumer/consume', call, headers)
+  const again = await running.request('POST', '/consumer/consume', request, headers)
   expect(texts(again.body)).toEqual(['m6', 'm7', 'm8', 'm9'])
   expect(again.body['skipped']).toEqual({ 'A.1': 6 })
 })

@@ -42,8 +42,8 @@ async function settle(
   more = {},
 ): Promise<void> {
   const ack_ids = messages.map(({ ack_id }) => ack_id)
-  const call = { consumer_id: consumer, topic: 'A', ack_ids, ...more }
-  expect((await running.call('POST', `/consumer/${how}`, call)).status).toBe(200)
+  const request = { consumer_id: consumer, topic: 'A', ack_ids, ...more }
+  expect((await running.request('POST', `/consumer/${how}`, request)).status).toBe(200)
 }
 
 const textsOf = (messages: readonly Delivered[]): readonly string[] => messages.map(({ message }) => message)
@@ -144,7 +144,7 @@ test('members of a group have partitions of their own, each in order', async () 
   const consumer = await running.register('A', { ack: 'each', order: 'partition', group: 'g' })
   const streams = [await follow(consumer, '&member=one'), await follow(consumer, '&member=two')]
   await eventually(async () => {
-    const { topics } = (await running.call('GET', '/groups/g')).body as { topics: { members: object[] }[] }
+    const { topics } = (await running.request('GET', '/groups/g')).body as { topics: { members: object[] }[] }
     expect(topics[0]!.members).toMatchObject([
       { partitions: [expect.any(String)] },
       { partitions: [expect.any(String)] },
@@ -171,7 +171,7 @@ test('fields that are not for a consumer are refused by name', async () => {
   const each = await running.register('A', { ack: 'each' })
   const manual = await running.register('A', { ack: 'manual' })
   const stream = (query: string, headers = {}) =>
-    running.call('GET', `/consumer/stream?topic=A&${query}`, undefined, headers)
+    running.request('GET', `/consumer/stream?topic=A&${query}`, undefined, headers)
   for (const [query, field] of [
     [`consumer_id=${manual}&max_messages=5`, 'max_messages'],
     [`consumer_id=${manual}&member=one`, 'member'],

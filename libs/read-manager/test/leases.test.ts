@@ -35,7 +35,7 @@ function settle(
   messages: readonly Delivered[],
   more = {},
 ): Promise<ManagerResponse> {
-  return running.call('POST', `/consumer/${how}`, {
+  return running.request('POST', `/consumer/${how}`, {
     consumer_id: consumer,
     topic: 'A',
     ack_ids: messages.map(({ ack_id }) => ack_id),
@@ -134,12 +134,12 @@ describe('a consumer that acknowledges each message', () => {
       },
     ])
     await eventually(async () => {
-      const { body: size } = await running.call('GET', `/size?consumer_id=${consumer}&topic=A`)
+      const { body: size } = await running.request('GET', `/size?consumer_id=${consumer}&topic=A`)
       expect(size).toMatchObject({ size: 0 })
     })
 
     const redrive = (fields = {}): Promise<ManagerResponse> =>
-      running.call('POST', '/topics/A.dead/redrive', fields)
+      running.request('POST', '/topics/A.dead/redrive', fields)
     expect((await redrive({ dry_run: true })).body).toMatchObject({ moved: 1, left: 1, dry_run: true })
     expect((await redrive()).body).toMatchObject({ moved: 1, left: 0, dry_run: false })
     expect((await redrive()).body).toMatchObject({ moved: 0, left: 0 })
@@ -184,7 +184,7 @@ test.each([
   [{ ack: 'each', retry_backoff: 'never' }, 'retry_backoff'],
   [{ ack: 'all' }, 'ack'],
 ])('a registration with %j names the field at fault', async (fields, field) => {
-  const { status, body } = await running.call('POST', '/consumer/register', { topic: 'A', ...fields })
+  const { status, body } = await running.request('POST', '/consumer/register', { topic: 'A', ...fields })
   expect([status, body]).toMatchObject([400, { code: 'INVALID_REQUEST', field }])
 })
 
@@ -192,15 +192,15 @@ test('ids and positions are each for their own kind of consumer', async () => {
   await publish(running.cluster, { topic: 'A', partition: 1 }, ['a'])
   const [message] = await take(1)
   const position = { consumer_id: consumer, topic: 'A', partition: 1, offset: 0 }
-  expect((await running.call('POST', '/consumer/ack', position)).body).toMatchObject({ field: 'offset' })
+  expect((await running.request('POST', '/consumer/ack', position)).body).toMatchObject({ field: 'offset' })
   const manual = await running.register('A', { ack: 'manual' })
   const ids = { consumer_id: manual, topic: 'A', ack_ids: [message!.ack_id] }
-  expect((await running.call('POST', '/consumer/ack', ids)).body).toMatchObject({ field: 'ack_ids' })
-  expect((await running.call('POST', '/consumer/ack', { ...ids, ack_ids: ['1.2'] })).status).toBe(400)
+  expect((await running.request('POST', '/consumer/ack', ids)).body).toMatchObject({ field: 'ack_ids' })
+  expect((await running.request('POST', '/consumer/ack', { ...ids, ack_ids: ['1.2'] })).status).toBe(400)
 })
 
 test('a dead-letter topic that does not exist yet says when it is created', async () => {
-  expect((await running.call('POST', '/consumer/register', { topic: 'A.dead' })).body).toMatchObject({
+  expect((await running.request('POST', '/consumer/register', { topic: 'A.dead' })).body).toMatchObject({
     code: 'TOPIC_NOT_FOUND',
     message: expect.stringContaining('is created when its first dead letter arrives'),
   })
@@ -208,7 +208,9 @@ test('a dead-letter topic that does not exist yet says when it is created', asyn
 
 test('a member that omits the ack mode of its group is told what to send', async () => {
   await running.register('A', { group: 'g', ack: 'each' })
-  expect((await running.call('POST', '/consumer/register', { topic: 'A', group: 'g' })).body).toMatchObject({
+  expect(
+    (await running.request('POST', '/consumer/register', { topic: 'A', group: 'g' })).body,
+  ).toMatchObject({
     code: 'GROUP_MISMATCH',
     message: expect.stringContaining('when ack is omitted. Send "ack": "each" to join'),
   })

@@ -78,20 +78,23 @@ describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack
   })
 
   test('gets its message again with a repeated call, although the partition failed to look it up', async () => {
-    const call = async (headers: Record<string, string>) => {
+    const request = async (headers: Record<string, string>) => {
       const body = { consumer_id: consumer, topic_name: 'A' }
       return (
-        await running.call('POST', '/consumer/consume', body, { 'x-request-id': 'ab'.repeat(16), ...headers })
+        await running.request('POST', '/consumer/consume', body, {
+          'x-request-id': 'ab'.repeat(16),
+          ...headers,
+        })
       ).body
     }
     await store(20)
-    expect(await call({ 'x-sluice-try': '1' })).toMatchObject({ message: 'm20' })
+    expect(await request({ 'x-sluice-try': '1' })).toMatchObject({ message: 'm20' })
     running.cluster.script = ({ method, payload }, next) => {
       const taking = method === TAKES ? decodeTaking(payload) : undefined
       if (taking?.lookupOnly !== true || taking.groupId !== running.cluster.groupOf('A', 20)) return next()
       throw new BrokerError('OVERLOADED', 'it has too much to do', { component: 'broker', outcome: 'no' })
     }
-    expect(await call({ 'x-sluice-try': '2', 'x-sluice-retry': '1' })).toMatchObject({ message: 'm20' })
+    expect(await request({ 'x-sluice-try': '2', 'x-sluice-retry': '1' })).toMatchObject({ message: 'm20' })
   })
 
   test('is not told that nothing is left while one partition fails', async () => {

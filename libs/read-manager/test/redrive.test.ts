@@ -26,13 +26,14 @@ beforeEach(async () => {
 })
 afterEach(() => running.stop())
 
-const post = (path: string, body: object): Promise<ManagerResponse> => running.call('POST', path, body, ADMIN)
+const post = (path: string, body: object): Promise<ManagerResponse> =>
+  running.request('POST', path, body, ADMIN)
 const redrive = (body = {}): Promise<ManagerResponse> => post('/topics/dead/redrive', body)
 const keyOfMove = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32)
 
 /** The messages that a topic still has. */
 async function textsOf(topic: string): Promise<readonly string[]> {
-  const { body } = await running.call(
+  const { body } = await running.request(
     'GET',
     `/topics/${topic}/messages?partition=1&offset=0&max_messages=100`,
     undefined,
@@ -73,7 +74,7 @@ async function fail(topic: string, text: string): Promise<void> {
   await post('/consumer/nack', { ...consumer, ack_ids: ackIds })
   await post('/consumer/consume', consumer)
   await eventually(async () => {
-    const size = await running.call(
+    const size = await running.request(
       'GET',
       `/size?topic=${topic}&consumer_id=${consumer.consumer_id}`,
       undefined,

@@ -41,7 +41,7 @@ export async function runReadManager(
       startReadManager(readReadManagerConfig({ ...found, ...settings }), { ...dependencies, clock }),
     shared,
   )
-  const { cluster, call } = running
+  const { cluster, request } = running
   return {
     ...running,
     clock,
@@ -52,14 +52,16 @@ export async function runReadManager(
     createTopic: async (topic, partitions = 1) => {
       cluster.metadata.propose({ kind: 'create-topic', at: Date.now(), topic, partitions })
       await eventually(async () => {
-        if ((await call('POST', '/consumer/register', { topic_name: topic })).status !== 200)
+        if ((await request('POST', '/consumer/register', { topic_name: topic })).status !== 200)
           throw new Error('not there')
       })
     },
     register: async (topic, more = {}) =>
-      Number((await call('POST', '/consumer/register', { topic_name: topic, ...more })).body['consumer_id']),
+      Number(
+        (await request('POST', '/consumer/register', { topic_name: topic, ...more })).body['consumer_id'],
+      ),
     consume: (consumerId, topic, more = {}) =>
-      call('POST', '/consumer/consume', { consumer_id: consumerId, topic_name: topic, ...more }),
+      request('POST', '/consumer/consume', { consumer_id: consumerId, topic_name: topic, ...more }),
   }
 }
 

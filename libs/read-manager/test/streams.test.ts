@@ -51,7 +51,12 @@ test('a stream has what is there, then what comes, and goes on behind the last e
   await publish(running.cluster, { topic: 'A' }, ['d'])
   expect(textsOf(await (await follow(consumer, stream.lastEventId)).messages(1))).toEqual(['d'])
   // Without an id it begins where the consumer has acknowledged to.
-  await running.call('POST', '/consumer/ack', { consumer_id: consumer, topic: 'A', partition: 1, offset: 0 })
+  await running.request('POST', '/consumer/ack', {
+    consumer_id: consumer,
+    topic: 'A',
+    partition: 1,
+    offset: 0,
+  })
   const anew = await (await follow(consumer)).messages(3)
   expect(textsOf(anew).sort()).toEqual(['b', 'c', 'd'])
 })
@@ -78,7 +83,7 @@ test('a stream says what was deleted, and why it ends', async () => {
   await stream.next()
   expect(await stream.next()).toMatchObject({ event: 'skipped', data: '{"A.1":1}' })
   expect(textsOf(await stream.messages(1))).toEqual(['b'])
-  await running.call('POST', '/consumer/deregister', { consumer_id: consumer, topic: 'A' })
+  await running.request('POST', '/consumer/deregister', { consumer_id: consumer, topic: 'A' })
   const last = await stream.next()
   expect(last).toMatchObject({ event: 'failure' })
   expect(JSON.parse(last!.data)).toMatchObject({ code: 'CONSUMER_NOT_FOUND' })
@@ -107,7 +112,7 @@ test('what cannot be a stream is refused before it begins', async () => {
   const auto = await running.register('A')
   const manual = await running.register('A', { ack: 'manual' })
   const stream = (query: string, id?: string) =>
-    running.call(
+    running.request(
       'GET',
       `/consumer/stream?${query}`,
       undefined,
@@ -130,8 +135,8 @@ test('what cannot be a stream is refused before it begins', async () => {
 
 test('a stream ends when its read manager stops, and a paused consumer gets nothing until it is resumed', async () => {
   const consumer = await running.register('A', { ack: 'manual' })
-  const call = { consumer_id: consumer, topic: 'A' }
-  await running.call('POST', '/consumer/pause', call)
+  const request = { consumer_id: consumer, topic: 'A' }
+  await running.request('POST', '/consumer/pause', request)
   const stream = await follow(consumer)
   await stream.next()
   await publish(running.cluster, { topic: 'A' }, ['a'])
@@ -139,7 +144,7 @@ test('a stream ends when its read manager stops, and a paused consumer gets noth
   expect(await Promise.race([message, new Promise((resolve) => setTimeout(resolve, 100, 'nothing'))])).toBe(
     'nothing',
   )
-  await running.call('POST', '/consumer/resume', call)
+  await running.request('POST', '/consumer/resume', request)
   expect(textsOf(await message)).toEqual(['a'])
   await running.manager.stop()
   expect(await stream.next()).toBeUndefined()

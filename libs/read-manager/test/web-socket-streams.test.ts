@@ -87,7 +87,11 @@ test('an answer names the messages that are no longer those of the client, and w
   const client = new Client(`consumer_id=${consumer}`)
   await client.next()
   const [a, b] = [await client.next(), await client.next()]
-  await running.call('POST', '/consumer/nack', { consumer_id: consumer, topic: 'A', ack_ids: [a['ack_id']] })
+  await running.request('POST', '/consumer/nack', {
+    consumer_id: consumer,
+    topic: 'A',
+    ack_ids: [a['ack_id']],
+  })
   const again = await client.next()
   expect(await client.ask({ ack: [a['ack_id'], b['ack_id']] })).toMatchObject({
     status: 'failure',
@@ -200,7 +204,7 @@ test('a frame that is too large ends the connection, and so does the end of the 
   large!.send('x'.repeat(300_000))
   expect(await codeOf(large!)).toBe(1009)
   const ended = codeOf(gone!)
-  await running.call('POST', '/consumer/deregister', { consumer_id: consumers[1], topic: 'A' })
+  await running.request('POST', '/consumer/deregister', { consumer_id: consumers[1], topic: 'A' })
   expect(await gone!.next()).toMatchObject({ event: 'failure', data: { code: 'CONSUMER_NOT_FOUND' } })
   expect(await ended).toBe(1008)
   const left = codeOf(stopped!)

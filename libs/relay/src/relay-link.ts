@@ -1,8 +1,8 @@
 import {
   decodeRelayedResponse,
-  encodeRelayedCall,
+  encodeRelayedRequest,
   type RelayedResponse,
-  type RelayedCall,
+  type RelayedRequest,
 } from '@sluice/contracts'
 import type { Random } from '@sluice/foundation'
 import { type RpcCredentials, type RpcError, RpcLink } from '@sluice/rpc'
@@ -56,9 +56,9 @@ export class RelayLink {
    * Forwards a client's request to the manager, and returns the manager's response.
    * @throws RpcError if the manager did not respond. Its outcome says whether the request may have taken effect.
    */
-  async call(call: RelayedCall, timeoutMs: number): Promise<RelayedResponse> {
+  async call(request: RelayedRequest, timeoutMs: number): Promise<RelayedResponse> {
     return decodeRelayedResponse(
-      await this.#link.request(RelayMethod.CALL, encodeRelayedCall(call), { timeoutMs }),
+      await this.#link.request(RelayMethod.CALL, encodeRelayedRequest(request), { timeoutMs }),
     )
   }
 

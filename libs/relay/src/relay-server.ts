@@ -1,10 +1,10 @@
 import type { Server } from 'node:http'
 import {
-  decodeRelayedCall,
+  decodeRelayedRequest,
   encodeJson,
   encodeRelayedResponse,
   type RelayedResponse,
-  type RelayedCall,
+  type RelayedRequest,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { arrivalsSeen, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
@@ -25,7 +25,7 @@ export interface RelayedCaller {
  * Serves a client request that a load balancer has forwarded. It returns a response even for a failure; an exception is
  * a bug.
  */
-export type RelayHandler = (call: RelayedCall, caller: RelayedCaller) => Promise<RelayedResponse>
+export type RelayHandler = (request: RelayedRequest, caller: RelayedCaller) => Promise<RelayedResponse>
 
 export interface RelayServerOptions {
   /** The name of this manager. */
@@ -118,7 +118,7 @@ export class RelayServer {
   #request(method: number, payload: Uint8Array, connection: RpcConnection): Uint8Array | Promise<Uint8Array> {
     if (method === RelayMethod.CALL) {
       if (this.#isClosing) return encodeRelayedResponse(STOPPING)
-      const response = this.#respond(decodeRelayedCall(payload), connection)
+      const response = this.#respond(decodeRelayedRequest(payload), connection)
       const number = ++this.#lastResponse
       this.#responding.set(number, response)
       const forget = (): void => void this.#responding.delete(number)
@@ -131,17 +131,17 @@ export class RelayServer {
     return NO_RECEIPT
   }
 
-  async #respond(call: RelayedCall, connection: RpcConnection): Promise<Uint8Array> {
+  async #respond(request: RelayedRequest, connection: RpcConnection): Promise<Uint8Array> {
     const callers = this.#callersOf(connection)
     const caller = new OpenCaller(connection.isClosed)
-    callers.set(call.tryNumber, caller)
+    callers.set(request.tryNumber, caller)
     try {
-      const response = await this.#options.handle(call, caller)
+      const response = await this.#options.handle(request, caller)
       if (!caller.gone || response.receipt.length === 0) return encodeRelayedResponse(response)
       this.#options.undelivered(response.receipt)
       return encodeRelayedResponse({ ...response, receipt: NO_RECEIPT })
     } finally {
-      callers.delete(call.tryNumber)
+      callers.delete(request.tryNumber)
     }
   }
 

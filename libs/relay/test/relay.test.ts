@@ -1,13 +1,13 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import type { RelayedResponse, RelayedCall } from '@sluice/contracts'
+import type { RelayedResponse, RelayedRequest } from '@sluice/contracts'
 import { type Deferred, deferred, SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { type RelayedCaller, RelayLink, RelayServer } from '@sluice/relay'
 
 interface Asked {
-  readonly call: RelayedCall
+  readonly request: RelayedRequest
   readonly caller: RelayedCaller
   readonly response: Deferred<RelayedResponse>
 }
@@ -24,9 +24,9 @@ beforeEach(async () => {
   undelivered = []
   server = new RelayServer({
     nodeId: 'read-manager-1',
-    handle: (call, caller) => {
+    handle: (request, caller) => {
       const response = deferred<RelayedResponse>()
-      asked.push({ call, caller, response })
+      asked.push({ request, caller, response })
       return response.promise
     },
     undelivered: (receipt) => undelivered.push(Buffer.from(receipt).toString()),
@@ -47,7 +47,7 @@ afterEach(async () => {
   http.close()
 })
 
-const callOf = (tryNumber: number): RelayedCall => ({
+const requestOf = (tryNumber: number): RelayedRequest => ({
   path: '/consumer/consume',
   requestId: 'ab'.repeat(16),
   logId: 'ab'.repeat(16),
@@ -70,33 +70,34 @@ const responseOf = (receipt = ''): RelayedResponse => ({
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 
 test('calls share a connection, and each gets its own answer, whatever the order', async () => {
-  const responses = [1, 2, 3].map((n) => link.call(callOf(n), 5000))
+  const responses = [1, 2, 3].map((n) => link.call(requestOf(n), 5000))
   await eventually(() => expect(asked).toHaveLength(3))
-  for (const { call, response } of [...asked].reverse()) response.resolve(responseOf(`of ${call.tryNumber}`))
+  for (const { request, response } of [...asked].reverse())
+    response.resolve(responseOf(`of ${request.tryNumber}`))
   const got = await Promise.all(responses)
   expect(got.map(({ receipt }) => textOf(receipt))).toEqual(['of 1', 'of 2', 'of 3'])
   expect(undelivered).toEqual([])
 })
 
 test('a client that has left is told of, and what its call was given comes back', async () => {
-  const left = link.call(callOf(7), 5000)
-  const other = link.call(callOf(8), 5000)
+  const left = link.call(requestOf(7), 5000)
+  const other = link.call(requestOf(8), 5000)
   await eventually(() => expect(asked).toHaveLength(2))
   link.callerLeft(7)
   await eventually(() => expect(asked[0]!.caller.gone).toBe(true))
   expect(asked[1]!.caller.gone).toBe(false)
-  for (const { call, response } of asked) response.resolve(responseOf(`of ${call.tryNumber}`))
+  for (const { request, response } of asked) response.resolve(responseOf(`of ${request.tryNumber}`))
   expect(textOf((await left).receipt)).toBe('')
   expect(textOf((await other).receipt)).toBe('of 8')
   expect(undelivered).toEqual(['of 7'])
 })
 
 test('a load balancer that is gone has lost the answers of all its clients', async () => {
-  const call = link.call(callOf(7), 5000).catch(() => 'lost')
+  const request = link.call(requestOf(7), 5000).catch(() => 'lost')
   await eventually(() => expect(asked).toHaveLength(1))
   const gone = new Promise<void>((resolve) => asked[0]!.caller.onGone(resolve))
   await link.close()
-  expect(await call).toBe('lost')
+  expect(await request).toBe('lost')
   await gone
   asked[0]!.response.resolve(responseOf('receipt'))
   await eventually(() => expect(undelivered).toEqual(['receipt']))
@@ -113,10 +114,10 @@ test('a manager hears how many there are', async () => {
 })
 
 test('a manager that stops answers what it has begun and refuses the rest, which another one may take', async () => {
-  const begun = link.call(callOf(1), 5000)
+  const begun = link.call(requestOf(1), 5000)
   await eventually(() => expect(asked).toHaveLength(1))
   const closed = server.close()
-  const rejected = await link.call(callOf(2), 5000)
+  const rejected = await link.call(requestOf(2), 5000)
   expect(rejected.status).toBe(503)
   expect(JSON.parse(textOf(rejected.body))).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'no' })
   asked[0]!.response.resolve(responseOf())

@@ -30,13 +30,13 @@ export interface FailureResponse {
 /** Builds an error response: the standard envelope, or RFC 9457 problem details if the client asks for them. */
 export function failureResponse(
   error: BrokerError,
-  call: { readonly component: Component; readonly wantsProblem: boolean; readonly url: string },
+  request: { readonly component: Component; readonly wantsProblem: boolean; readonly url: string },
 ): FailureResponse {
-  const envelope = errorBody(error, call.component)
+  const envelope = errorBody(error, request.component)
   return {
     status: PROBLEMS[error.code].status,
-    contentType: call.wantsProblem ? PROBLEM_JSON : JSON_TYPE,
-    body: JSON.stringify(call.wantsProblem ? problemDetails(envelope, call.url) : envelope),
+    contentType: request.wantsProblem ? PROBLEM_JSON : JSON_TYPE,
+    body: JSON.stringify(request.wantsProblem ? problemDetails(envelope, request.url) : envelope),
   }
 }
 
@@ -74,7 +74,7 @@ export interface LoggedIds {
   readonly requestId: string
   /**
    * The id under which brokers log the request, if it differs from the id that the client sees. The load balancer's
-   * `CallIdentities` assigns both.
+   * `RequestIdentities` assigns both.
    */
   readonly callId?: string
 }

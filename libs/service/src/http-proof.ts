@@ -36,7 +36,7 @@ export function requireProof(
       return
     }
     const { nonce = '', proof = '' } = parametersOf(headers.authorization)
-    if (nonces.delete(nonce) && secrets.find(callStatement(nonce, method, url), proof) !== undefined) {
+    if (nonces.delete(nonce) && secrets.find(requestStatement(nonce, method, url), proof) !== undefined) {
       done()
       return
     }
@@ -72,7 +72,9 @@ function newNonce(nonces: Set<string>): string {
 }
 
 /** The options of `fetch`, with the headers as a plain object. */
-export type HttpCall = Omit<RequestInit, 'headers'> & { readonly headers?: Readonly<Record<string, string>> }
+export type HttpRequestInit = Omit<RequestInit, 'headers'> & {
+  readonly headers?: Readonly<Record<string, string>>
+}
 
 /**
  * Sends an HTTP request to another process of the cluster. It uses TLS if the cluster does, and responds to an
@@ -80,7 +82,7 @@ export type HttpCall = Omit<RequestInit, 'headers'> & { readonly headers?: Reado
  */
 export async function fetchWithProof(
   address: string,
-  init: HttpCall,
+  init: HttpRequestInit,
   { secrets, tls }: RpcCredentials,
 ): Promise<Response> {
   const { url, fetch } = await transportTo(address, tls)
@@ -89,7 +91,7 @@ export async function fetchWithProof(
   if (response.status !== 401 || nonce === undefined || !secrets.isSet) return response
   await response.body?.cancel()
   const { pathname, search } = new URL(url)
-  const proof = secrets.prove(callStatement(nonce, init.method ?? 'GET', pathname + search))
+  const proof = secrets.prove(requestStatement(nonce, init.method ?? 'GET', pathname + search))
   const authorization = `${SCHEME} nonce="${nonce}", proof="${proof}"`
   return fetch(url, { ...init, headers: { ...init.headers, authorization } })
 }
@@ -111,7 +113,7 @@ async function transportTo(
   }
 }
 
-function callStatement(nonce: string, method: string, url: string): string {
+function requestStatement(nonce: string, method: string, url: string): string {
   return JSON.stringify(['sluice-http', nonce, method, url])
 }
 

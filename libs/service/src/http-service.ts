@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { OPEN_PATHS, readCallFacts } from '@sluice/contracts'
+import { OPEN_PATHS, readRequestFacts } from '@sluice/contracts'
 import { BrokerError, type Component } from '@sluice/domain'
 import Fastify, {
   LogController,
@@ -57,7 +57,7 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
     logController: new LogController({ disableRequestLogging: true }),
     bodyLimit: options.bodyLimitBytes,
     // All processes log a request under the same id.
-    genReqId: ({ headers }) => readCallFacts(headers).logId ?? randomBytes(16).toString('hex'),
+    genReqId: ({ headers }) => readRequestFacts(headers).logId ?? randomBytes(16).toString('hex'),
     forceCloseConnections: 'idle',
     // `rejectWhileClosing` rejects requests during shutdown, with the standard error format.
     return503OnClosing: false,
@@ -77,7 +77,7 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   app.setErrorHandler((error, request, reply) => {
     const bodyLimitBytes = request.routeOptions.bodyLimit
     const failure = toFailure(error, idsOf(request), { component, logger, bodyLimitBytes })
-    options.metrics.calls.of(request.method, request.routeOptions.url).failedWith(failure.code)
+    options.metrics.requests.of(request.method, request.routeOptions.url).failedWith(failure.code)
     return fail(failure, request, reply, component)
   })
   rejectUnknownRoutes(app, component)
@@ -176,7 +176,7 @@ function parseBodies(app: FastifyInstance): void {
 }
 
 function idsOf({ id, headers }: FastifyRequest): LoggedIds {
-  return loggedIds(id, readCallFacts(headers).requestId)
+  return loggedIds(id, readRequestFacts(headers).requestId)
 }
 
 const METHODS = ['GET', 'POST', 'PUT', 'DELETE', 'PATCH'] as const

@@ -4,9 +4,9 @@ export { ConfigError, EnvReader, type HostPort } from './env-reader.js'
 export { createHttpService, type HttpServiceOptions } from './http-service.js'
 export { type Certificates, readCertificates } from './certificates.js'
 export { type Credentials, readCredentials, secretFileOf } from './cluster-credentials.js'
-export { fetchWithProof, type HttpCall, isProofRequired, requireProof } from './http-proof.js'
+export { fetchWithProof, type HttpRequestInit, isProofRequired, requireProof } from './http-proof.js'
 export { checkLogLevel, createLogger } from './logger.js'
-export { CallCounts } from './metrics/call-counts.js'
+export { RequestCounts } from './metrics/request-counts.js'
 export { Histogram, LATENCY_BOUNDS } from './metrics/histogram.js'
 export { Metrics } from './metrics/metrics.js'
 export type { Labels } from './metrics/series.js'
@@ -14,7 +14,12 @@ export { countRequests } from './metrics/serve-metrics.js'
 export { runService } from './run-service.js'
 export { logStartFailure, type Service, type StartService } from './service.js'
 export { checkJsonStructure } from './json-structure.js'
-export { type Authorize, relayedCalls, type RelayedRoute, type RelayedSuccess } from './relayed-calls.js'
+export {
+  type Authorize,
+  relayedRequests,
+  type RelayedRoute,
+  type RelayedSuccess,
+} from './relayed-requests.js'
 export { serve } from './serve-operation.js'
 export { secureService } from './serve-tls.js'
 export { strangerLog } from './stranger-log.js'

@@ -56,8 +56,8 @@ describe('a server with a cluster secret', () => {
 
   test.each(['/status', '/verify', '/no/such/path'])('answers nobody else at %s', async (path) => {
     const url = (await serve()) + path
-    for (const call of [fetch, knowing(OTHER), knowing('none')]) {
-      const response = await call(url)
+    for (const send of [fetch, knowing(OTHER), knowing('none')]) {
+      const response = await send(url)
       expect(response.status).toBe(401)
       expect(await response.json()).toMatchObject({ code: 'CLUSTER_SECRET_REQUIRED', outcome: 'no' })
     }

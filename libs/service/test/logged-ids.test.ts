@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { BrokerError } from '@sluice/domain'
-import { createHttpService, Metrics, relayedCalls } from '@sluice/service'
+import { createHttpService, Metrics, relayedRequests } from '@sluice/service'
 import { pino } from 'pino'
 
 const clientsId = 'c1'.repeat(16)
@@ -48,12 +48,12 @@ test.each([
     { requestId: clientsId, callId },
   ],
 ])('a relayed call is logged by the ids in %j', async (sent, ids) => {
-  const handle = relayedCalls(
+  const handle = relayedRequests(
     new Map([['/fails', () => Promise.resolve().then(fail)]]),
     parts(),
     () => () => undefined,
   )
-  const call = {
+  const request = {
     path: '/fails',
     tryNumber: 1,
     contentType: 'application/json',
@@ -65,7 +65,7 @@ test.each([
     isQuery: false,
     authorization: '',
   }
-  await handle(call, { gone: false, onGone: () => undefined })
+  await handle(request, { gone: false, onGone: () => undefined })
   expect(lines).toEqual([expect.objectContaining({ msg: 'a request failed', ...ids })])
   expect('callId' in lines[0]!).toBe('callId' in ids)
 })

@@ -11,8 +11,8 @@ import { topicView } from './admin/cluster-view.js'
 import { addHealthRoutes } from './admin/health-routes.js'
 import { addSqlRoute } from './admin/sql-route.js'
 import type { Administration } from './admin/topic-admin.js'
-import { callIdentityOf } from './produce/call-identity.js'
-import { produce } from './produce/produce-call.js'
+import { requestIdentityOf } from './produce/request-identity.js'
+import { produce } from './produce/produce-handler.js'
 import type { Publishing } from './produce/produce-service.js'
 
 export interface RouteParts extends BrokerRouteParts {
@@ -74,7 +74,7 @@ function addProducerRoutes(
   })
 
   serve(app, API.produce, async (body, http) =>
-    encodeJson(await produce(body, callIdentityOf(http), { publishing, messageBytesMax })),
+    encodeJson(await produce(body, requestIdentityOf(http), { publishing, messageBytesMax })),
   )
 }
 

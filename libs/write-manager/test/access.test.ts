@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test } from '@jest/globals'
 import { RpcMethod } from '@sluice/contracts'
-import { guardedCalls } from '@sluice/contracts/testing'
+import { guardedRequests } from '@sluice/contracts/testing'
 import type { LightMyRequestResponse } from 'fastify'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
@@ -19,15 +19,15 @@ function bearer(key: unknown): Record<string, string> {
 }
 
 async function keyFor(...scopes: readonly string[]): Promise<Record<string, string>> {
-  const { status, body } = await running.call('POST', '/access-keys', { scopes }, admin)
+  const { status, body } = await running.request('POST', '/access-keys', { scopes }, admin)
   expect({ status, body }).toMatchObject({ status: 200 })
   return bearer(body['key'])
 }
 
 test('every operation asks for a key, and for its scope; a refused call changes nothing', async () => {
   running = await runWriteManager({ SLUICE_ADMIN_KEY: ADMIN_KEY })
-  await running.call('POST', '/topics', { topic: 'guarded' }, admin)
-  const here = guardedCalls('guarded').filter(({ method, template }) =>
+  await running.request('POST', '/topics', { topic: 'guarded' }, admin)
+  const here = guardedRequests('guarded').filter(({ method, template }) =>
     running.manager.app.hasRoute({ method, url: template.replaceAll(/\{(\w+)\}/g, ':$1') }),
   )
   expect(here.length).toBeGreaterThan(20)
@@ -36,14 +36,14 @@ test('every operation asks for a key, and for its scope; a refused call changes 
     if (!wrong.has(wrongScopes.join())) wrong.set(wrongScopes.join(), await keyFor(...wrongScopes))
   const before = running.cluster.callsOf(RpcMethod.META_PROPOSE).length
   for (const { method, url, body, wrongScopes } of here) {
-    const without = await running.call(method, url, body)
+    const without = await running.request(method, url, body)
     expect([method, url, without]).toMatchObject([method, url, { status: 401, body: { outcome: 'no' } }])
-    const { status, body: response } = await running.call(method, url, body, wrong.get(wrongScopes.join()))
+    const { status, body: response } = await running.request(method, url, body, wrong.get(wrongScopes.join()))
     expect([method, url, status, response['code']]).toEqual([method, url, 403, 'FORBIDDEN'])
   }
   expect(running.cluster.callsOf(RpcMethod.META_PROPOSE)).toHaveLength(before)
   for (const { method, url, body, scope } of here) {
-    const { status } = await running.call(method, url, body, await keyFor(scope))
+    const { status } = await running.request(method, url, body, await keyFor(scope))
     expect([method, url, [401, 403].includes(status)]).toEqual([method, url, false])
   }
 })
@@ -51,22 +51,22 @@ test('every operation asks for a key, and for its scope; a refused call changes 
 test('a key is made, shown once, listed without its secret, and revoked; the audit trail names who asked', async () => {
   running = await runWriteManager({ SLUICE_ADMIN_KEY: ADMIN_KEY })
   const fields = { scopes: ['publish:orders.*'], name: 'shop', expires_at: '2999-01-01T00:00:00Z' }
-  const { body: made } = await running.call('POST', '/access-keys', fields, admin)
+  const { body: made } = await running.request('POST', '/access-keys', fields, admin)
   const { key, key_id: id } = made as { readonly key: string; readonly key_id: string }
   expect(key).toMatch(new RegExp(`^sluice_${id}_[0-9a-f]{48}$`))
-  const { body: list } = await running.call('GET', '/access-keys', undefined, admin)
+  const { body: list } = await running.request('GET', '/access-keys', undefined, admin)
   expect(list['access_keys']).toMatchObject([{ key_id: id, name: 'shop', scopes: ['publish:orders.*'] }])
-  const produced = await running.call('POST', '/producer/register', { topic: 'orders.eu' }, bearer(key))
+  const produced = await running.request('POST', '/producer/register', { topic: 'orders.eu' }, bearer(key))
   expect(produced.status).toBe(200)
   expect(JSON.stringify([list, running.cluster.metadata.state])).not.toContain(key.split('_')[2])
-  expect((await running.call('DELETE', `/access-keys/${id}`, undefined, admin)).status).toBe(200)
-  expect((await running.call('POST', '/producer/register', { topic: 'orders.eu' }, bearer(key))).status).toBe(
-    401,
-  )
-  expect((await running.call('DELETE', `/access-keys/${id}`, undefined, admin)).body['code']).toBe(
+  expect((await running.request('DELETE', `/access-keys/${id}`, undefined, admin)).status).toBe(200)
+  expect(
+    (await running.request('POST', '/producer/register', { topic: 'orders.eu' }, bearer(key))).status,
+  ).toBe(401)
+  expect((await running.request('DELETE', `/access-keys/${id}`, undefined, admin)).body['code']).toBe(
     'ACCESS_KEY_NOT_FOUND',
   )
-  const { body: trail } = await running.call('GET', '/audit-events?order=newest&limit=3', undefined, admin)
+  const { body: trail } = await running.request('GET', '/audit-events?order=newest&limit=3', undefined, admin)
   expect(trail['audit_events']).toMatchObject([
     { kind: 'access-key-revoked', by: expect.stringMatching(/^admin key, request [0-9a-f]{32}$/) },
     { kind: 'topic-created', by: expect.stringMatching(new RegExp(`^key ${id}, request `)) },
@@ -76,8 +76,8 @@ test('a key is made, shown once, listed without its secret, and revoked; the aud
 
 test('a key with a limit hears of it with every answer, and is refused beyond it before anything else', async () => {
   running = await runWriteManager({ SLUICE_ADMIN_KEY: ADMIN_KEY })
-  const create = (fields: object): ReturnType<Running['call']> =>
-    running.call('POST', '/access-keys', { scopes: ['publish:orders'], ...fields }, admin)
+  const create = (fields: object): ReturnType<Running['request']> =>
+    running.request('POST', '/access-keys', { scopes: ['publish:orders'], ...fields }, admin)
   expect(await create({ burst: 3 })).toMatchObject({ status: 400, body: { field: 'burst' } })
   expect(await create({ calls_per_second: 5, burst: 3 })).toMatchObject({ status: 400 })
   expect((await create({})).body).toMatchObject({ calls_per_second: null, burst: null })
@@ -110,10 +110,10 @@ test('a key with a limit hears of it with every answer, and is refused beyond it
 
 test('without access control no key is made, and nobody is asked for one', async () => {
   running = await runWriteManager()
-  const { status, body } = await running.call('POST', '/access-keys', { scopes: ['admin:*'] })
+  const { status, body } = await running.request('POST', '/access-keys', { scopes: ['admin:*'] })
   expect({ status, body }).toMatchObject({ status: 409, body: { code: 'ACCESS_CONTROL_OFF' } })
   expect(body['message']).toContain('SLUICE_ADMIN_KEY')
-  expect((await running.call('GET', '/topics', undefined, bearer('anything'))).status).toBe(200)
+  expect((await running.request('GET', '/topics', undefined, bearer('anything'))).status).toBe(200)
 })
 
 test('a manager without the setting asks for keys once there is one, and keeps the last one', async () => {
@@ -121,11 +121,11 @@ test('a manager without the setting asks for keys once there is one, and keeps t
   const key = await keyFor('admin:*')
   const other = await runWriteManager({}, running.cluster)
   const statusFor = async (headers: Record<string, string>): Promise<number> =>
-    (await other.call('GET', '/topics', undefined, headers)).status
+    (await other.request('GET', '/topics', undefined, headers)).status
   const statuses = [await statusFor({}), await statusFor(admin), await statusFor(key)]
-  const { body } = await other.call('GET', '/access-keys', undefined, key)
+  const { body } = await other.request('GET', '/access-keys', undefined, key)
   const [{ key_id: id }] = body['access_keys'] as [{ readonly key_id: string }]
-  const { body: rejected } = await other.call('DELETE', `/access-keys/${id}`, undefined, key)
+  const { body: rejected } = await other.request('DELETE', `/access-keys/${id}`, undefined, key)
   await other.stop()
   expect(statuses).toEqual([401, 401, 200])
   expect(rejected['code']).toBe('LAST_ACCESS_KEY')
@@ -154,7 +154,7 @@ test('tokens are taken where a file says how they are signed', async () => {
   const signed = `${encoded({ alg: 'HS256' })}.${encoded(claims)}`
   const token = `${signed}.${createHmac('sha256', ADMIN_KEY).update(signed).digest('base64url')}`
   const create = async (topic: string, headers = {}): Promise<number> =>
-    (await running.call('POST', '/topics', { topic }, headers)).status
+    (await running.request('POST', '/topics', { topic }, headers)).status
   expect(await create('orders')).toBe(401)
   expect(await create('payments', bearer(token))).toBe(403)
   expect(await create('orders', bearer(token))).toBe(200)

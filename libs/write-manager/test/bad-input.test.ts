@@ -14,7 +14,7 @@ const CHANGING: ReadonlySet<number> = new Set([
 
 beforeEach(async () => {
   running = await runWriteManager({ SLUICE_MESSAGE_BYTES_MAX: '1000', SLUICE_BODY_BYTES_MAX: '5000' })
-  await running.call('POST', '/topics', { topic_name: 'A' })
+  await running.request('POST', '/topics', { topic_name: 'A' })
   await running.register('A')
   await running.register('B')
   changesBefore = changes()
@@ -39,7 +39,7 @@ async function expectRejection(
   body: unknown,
   rejection: Rejection,
 ): Promise<void> {
-  const response = await running.call(method, url, body)
+  const response = await running.request(method, url, body)
   expect(response.body).toMatchObject({
     status: 'failure',
     code: rejection.code,
@@ -169,7 +169,7 @@ describe('administration refuses, and nothing changes', () => {
   })
 
   test('a topic that exists', async () => {
-    const response = await running.call('POST', '/topics', { name: 'A' })
+    const response = await running.request('POST', '/topics', { name: 'A' })
     expect(response).toMatchObject({
       status: 409,
       body: { code: 'TOPIC_EXISTS', field: 'name', outcome: 'no' },

@@ -17,7 +17,7 @@ afterEach(async () => {
 async function produceTo(topic: string): Promise<(more: object, id?: number) => Promise<Reply>> {
   const producer = await running.register(topic)
   return (more, id) =>
-    running.call(
+    running.request(
       'POST',
       '/producer/produce',
       { producer_id: producer, topic_name: topic, message: 'm', ...more },
@@ -27,11 +27,11 @@ async function produceTo(topic: string): Promise<(more: object, id?: number) => 
     )
 }
 
-type Reply = Awaited<ReturnType<Running['call']>>
+type Reply = Awaited<ReturnType<Running['request']>>
 
 test('every answer says what it waited for: the call decides, then the topic, then it is the quorum', async () => {
   running = await runWriteManager()
-  await running.call('POST', '/topics', { name: 'A' })
+  await running.request('POST', '/topics', { name: 'A' })
   const produce = await produceTo('A')
   const several = { message: undefined, messages: ['a', 'b'] }
   expect((await produce({})).body).toMatchObject({ durability: 'quorum' })
@@ -40,12 +40,12 @@ test('every answer says what it waited for: the call decides, then the topic, th
     count: 2,
     durability: 'leader',
   })
-  expect((await running.call('PATCH', '/topics/A', { acks: 'leader' })).body).toMatchObject({
+  expect((await running.request('PATCH', '/topics/A', { acks: 'leader' })).body).toMatchObject({
     acks: 'leader',
   })
   expect((await produce({})).body).toMatchObject({ durability: 'leader' })
   expect((await produce({ ...several, acks: 'quorum' })).body).toMatchObject({ durability: 'quorum' })
-  expect((await running.call('PATCH', '/topics/A', { acks: null })).body).not.toHaveProperty('acks')
+  expect((await running.request('PATCH', '/topics/A', { acks: null })).body).not.toHaveProperty('acks')
   expect((await produce({})).body).toMatchObject({ durability: 'quorum' })
   for (const acks of ['all', 1, true])
     expect(await produce({ acks })).toMatchObject({
@@ -72,14 +72,14 @@ test('while brokers of the previous version may be there, calls wait for the quo
   const produce = await produceTo('A')
   expect(await produce({ acks: 'leader' })).toMatchObject({ status: 200, body: { durability: 'quorum' } })
   expect(running.cluster.callsOf(RpcMethod.PRODUCE_TO_LEADER)).toEqual([])
-  expect(await running.call('PATCH', '/topics/A', { acks: 'leader' })).toMatchObject({
+  expect(await running.request('PATCH', '/topics/A', { acks: 'leader' })).toMatchObject({
     body: { code: 'UNSUPPORTED_VERSION' },
   })
 })
 
 test('a call that failed in part does not count what only a leader has as certainly stored', async () => {
   running = await runWriteManager()
-  await running.call('POST', '/topics', { name: 'A', partitions: 2 })
+  await running.request('POST', '/topics', { name: 'A', partitions: 2 })
   const produce = await produceTo('A')
   running.cluster.moveLeader(running.cluster.groupOf('A', 2), 99)
   const messages = [1, 2].map((partition) => ({ message: 'm', partition }))

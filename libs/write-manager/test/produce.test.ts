@@ -24,7 +24,7 @@ describe('POST /producer/produce, one message', () => {
   test('answers with partition, offset and timestamp once the message is stored', async () => {
     const producer = await running.register('A')
     for (const offset of [0, 1]) {
-      const response = await running.call('POST', '/producer/produce', {
+      const response = await running.request('POST', '/producer/produce', {
         producer_id: producer,
         topic_name: 'A',
         message: `m${offset}`,
@@ -45,12 +45,12 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('what the producer says of its clock is stored with the messages that it dated', async () => {
-    const call = { producer_id: await running.register('A'), topic_name: 'A', clock_offset_ms: -500 }
+    const request = { producer_id: await running.register('A'), topic_name: 'A', clock_offset_ms: -500 }
     const messages = [{ message: 'a', timestamp: 10_000 }, 'b']
-    expect((await running.call('POST', '/producer/produce', { ...call, messages })).status).toBe(200)
+    expect((await running.request('POST', '/producer/produce', { ...request, messages })).status).toBe(200)
     expect(running.cluster.partition('A').records().map(clockOffsetOf)).toEqual([-500, undefined])
-    const wrong = await running.call('POST', '/producer/produce', {
-      ...call,
+    const wrong = await running.request('POST', '/producer/produce', {
+      ...request,
       message: 'c',
       clock_offset_ms: 'fast',
     })
@@ -60,7 +60,7 @@ describe('POST /producer/produce, one message', () => {
 
   test('the id may be text and the topic may be called topic; key, headers, bytes and time are stored', async () => {
     const producer = await running.register('A')
-    const response = await running.call('POST', '/producer/produce', {
+    const response = await running.request('POST', '/producer/produce', {
       producer_id: String(producer),
       topic: 'A',
       message_base64: Buffer.from([0, 255]).toString('base64'),
@@ -81,7 +81,7 @@ describe('POST /producer/produce, one message', () => {
     const producer = await running.register('A')
     const responses = await Promise.all(
       Array.from({ length: 60 }, (_, i) =>
-        running.call('POST', '/producer/produce', {
+        running.request('POST', '/producer/produce', {
           producer_id: producer,
           topic_name: 'A',
           message: `${i}`,
@@ -97,11 +97,11 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('without a key the partitions take turns, with one the key decides', async () => {
-    await running.call('POST', '/topics', { topic_name: 'A', partitions: 3 })
+    await running.request('POST', '/topics', { topic_name: 'A', partitions: 3 })
     const producer = await running.register('A')
     const produce = async (fields: object): Promise<unknown> =>
       (
-        await running.call('POST', '/producer/produce', {
+        await running.request('POST', '/producer/produce', {
           producer_id: producer,
           topic_name: 'A',
           message: 'm',
@@ -117,20 +117,20 @@ describe('POST /producer/produce, one message', () => {
   })
 
   test('a partition without a leader is left out for messages that may go anywhere', async () => {
-    await running.call('POST', '/topics', { topic_name: 'A', partitions: 2 })
+    await running.request('POST', '/topics', { topic_name: 'A', partitions: 2 })
     const producer = await running.register('A')
     running.cluster.moveLeader(running.cluster.groupOf('A', 1), 99)
     running.timeOutFailuresOf(RpcMethod.PRODUCE)
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     // If the manager notices the deadline before the rejection arrives, the outcome is unknown.
     await eventually(async () => {
-      expect(await running.call('POST', '/producer/produce', { ...message, partition: 1 })).toMatchObject({
+      expect(await running.request('POST', '/producer/produce', { ...message, partition: 1 })).toMatchObject({
         status: 503,
         body: { code: 'NO_QUORUM', outcome: 'no', component: 'broker' },
       })
     })
     for (let i = 0; i < 3; i++)
-      expect((await running.call('POST', '/producer/produce', message)).body).toMatchObject({
+      expect((await running.request('POST', '/producer/produce', message)).body).toMatchObject({
         partition: 'A.2',
       })
   })
@@ -144,13 +144,13 @@ describe('POST /producer/produce, one message', () => {
       throw new BrokerError('CONNECTION_LOST', 'gone', { outcome: 'unknown' })
     }
     running.timeOutFailuresOf(RpcMethod.PRODUCE)
-    const lost = await running.call('POST', '/producer/produce', { ...message, message: 'lost' })
+    const lost = await running.request('POST', '/producer/produce', { ...message, message: 'lost' })
     expect(lost).toMatchObject({
       status: 504,
       body: { code: 'TIMEOUT', outcome: 'unknown', retriable: true },
     })
     running.cluster.script = (_call, next) => next()
-    expect((await running.call('POST', '/producer/produce', message)).body).toMatchObject({ offset: 1 })
+    expect((await running.request('POST', '/producer/produce', message)).body).toMatchObject({ offset: 1 })
     expect(values('A')).toEqual(['lost', 'm'])
     expect(
       running.cluster
@@ -163,9 +163,9 @@ describe('POST /producer/produce, one message', () => {
 
 describe('POST /producer/produce, a list', () => {
   test('goes to one partition together and is answered in its order', async () => {
-    await running.call('POST', '/topics', { topic_name: 'A', partitions: 3 })
+    await running.request('POST', '/topics', { topic_name: 'A', partitions: 3 })
     const producer = await running.register('A')
-    const response = await running.call('POST', '/producer/produce', {
+    const response = await running.request('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages: ['a', { message: 'b' }, { message: 'c' }],
@@ -182,9 +182,9 @@ describe('POST /producer/produce, a list', () => {
   })
 
   test('keys and named partitions spread it; every message is answered in its place', async () => {
-    await running.call('POST', '/topics', { topic_name: 'A', partitions: 3 })
+    await running.request('POST', '/topics', { topic_name: 'A', partitions: 3 })
     const producer = await running.register('A')
-    const response = await running.call('POST', '/producer/produce', {
+    const response = await running.request('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages: [
@@ -206,7 +206,7 @@ describe('POST /producer/produce, a list', () => {
     running = await runWriteManager({ SLUICE_BATCH_RECORDS_MAX: '100' })
     const producer = await running.register('A')
     const messages = Array.from({ length: 950 }, (_, i) => `${i}`)
-    const response = await running.call('POST', '/producer/produce', {
+    const response = await running.request('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages,
@@ -217,7 +217,7 @@ describe('POST /producer/produce, a list', () => {
   })
 
   test('when one partition fails the call fails, and says what is stored', async () => {
-    await running.call('POST', '/topics', { topic_name: 'A', partitions: 2 })
+    await running.request('POST', '/topics', { topic_name: 'A', partitions: 2 })
     const producer = await running.register('A')
     running.cluster.script = ({ method, payload }, next) => {
       if (
@@ -227,7 +227,7 @@ describe('POST /producer/produce, a list', () => {
         throw new BrokerError('OVERLOADED', 'its disk is full', { component: 'broker', outcome: 'no' })
       return next()
     }
-    const response = await running.call('POST', '/producer/produce', {
+    const response = await running.request('POST', '/producer/produce', {
       producer_id: producer,
       topic_name: 'A',
       messages: [
@@ -249,10 +249,10 @@ test('a topic grows by a partition when it passes the threshold, and its message
   running = await runWriteManager({ SLUICE_PARTITION_MESSAGES_MAX: '5' })
   const producer = await running.register('A')
   const produce = (): Promise<unknown> =>
-    running.call('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', message: 'm' })
+    running.request('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', message: 'm' })
   for (let i = 0; i < 5; i++) await produce()
   await eventually(async () => {
-    expect((await running.call('GET', '/topics/A')).body['partitions']).toEqual(['A.1', 'A.2'])
+    expect((await running.request('GET', '/topics/A')).body['partitions']).toEqual(['A.1', 'A.2'])
   })
   await produce()
   await produce()
@@ -275,7 +275,7 @@ test('a process that stops lets a topic finish its growth', async () => {
       }
     return next()
   }
-  await running.call('POST', '/producer/produce', { producer_id: producer, topic: 'A', message: 'm' })
+  await running.request('POST', '/producer/produce', { producer_id: producer, topic: 'A', message: 'm' })
   await eventually(() => expect(isGrowing).toBe(true))
   await manager.stop()
   expect(cluster.metadata.state.partitionsOf('A')).toHaveLength(2)

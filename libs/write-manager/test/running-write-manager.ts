@@ -30,6 +30,8 @@ export async function runWriteManager(
     clock,
     timeOutFailuresOf: (...methods) => clock.advanceOnFailure(running.cluster, methods, PRODUCE_TIMEOUT_MS),
     register: async (topic) =>
-      Number((await running.call('POST', '/producer/register', { topic_name: topic })).body['producer_id']),
+      Number(
+        (await running.request('POST', '/producer/register', { topic_name: topic })).body['producer_id'],
+      ),
   }
 }

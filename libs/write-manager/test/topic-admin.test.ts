@@ -20,14 +20,14 @@ afterEach(() => running.stop())
 
 describe('topics and producers', () => {
   test('a topic is created, listed and shown', async () => {
-    const created = await running.call('POST', '/topics', { name: 'A' })
+    const created = await running.request('POST', '/topics', { name: 'A' })
     expect(created.body).toMatchObject({
       status: 'success',
       topic: 'A',
       message: 'Topic A.1 created successfully',
     })
-    await running.call('POST', '/topics', { topic: 'B', partitions: 2, replication_factor: 1 })
-    const listed = await running.call('GET', '/topics')
+    await running.request('POST', '/topics', { topic: 'B', partitions: 2, replication_factor: 1 })
+    const listed = await running.request('GET', '/topics')
     expect(listed.body).toMatchObject({
       topics: ['A', 'B'],
       details: [
@@ -35,25 +35,25 @@ describe('topics and producers', () => {
         { name: 'B', partitions: ['B.1', 'B.2'], replication_factor: 1 },
       ],
     })
-    expect((await running.call('GET', '/topics/B')).body).toMatchObject({
+    expect((await running.request('GET', '/topics/B')).body).toMatchObject({
       topic: 'B',
       partitions: ['B.1', 'B.2'],
     })
   })
 
   test('a partition is added', async () => {
-    await running.call('POST', '/topics', { topic_name: 'A' })
-    const added = await running.call('POST', '/partition', { topic_name: 'A' })
+    await running.request('POST', '/topics', { topic_name: 'A' })
+    const added = await running.request('POST', '/partition', { topic_name: 'A' })
     expect(added.body).toMatchObject({ status: 'success', partition: 'A.2' })
   })
 
   test('a topic has a message size of its own, up to that of the cluster', async () => {
     const producer = await running.register('A')
-    const alter = (limit: unknown) => running.call('PATCH', '/topics/A', { message_bytes_max: limit })
+    const alter = (limit: unknown) => running.request('PATCH', '/topics/A', { message_bytes_max: limit })
     const produce = (messages: readonly unknown[]) =>
-      running.call('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', messages })
+      running.request('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', messages })
     expect((await alter(10)).body).toMatchObject({ message_bytes_max: 10 })
-    expect((await running.call('GET', '/topics/A')).body).toMatchObject({ message_bytes_max: 10 })
+    expect((await running.request('GET', '/topics/A')).body).toMatchObject({ message_bytes_max: 10 })
     expect((await produce(['x'.repeat(10), { message: 'ä'.repeat(4), key: 'kk' }])).status).toBe(200)
     expect(await produce(['x', { message: 'ä'.repeat(4), key: 'kkk' }])).toMatchObject({
       status: 413,
@@ -68,7 +68,7 @@ describe('topics and producers', () => {
     expect((await produce(['x'.repeat(11)])).status).toBe(200)
     for (const rejected of [
       await alter(1024 * 1024 + 1),
-      await running.call('POST', '/topics', { name: 'B', message_bytes_max: 1024 * 1024 + 1 }),
+      await running.request('POST', '/topics', { name: 'B', message_bytes_max: 1024 * 1024 + 1 }),
     ])
       expect(rejected).toMatchObject({
         status: 400,
@@ -78,24 +78,24 @@ describe('topics and producers', () => {
           message: expect.stringContaining('SLUICE_MESSAGE_BYTES_MAX'),
         },
       })
-    const created = await running.call('POST', '/topics', { name: 'B', message_bytes_max: 1024 * 1024 })
+    const created = await running.request('POST', '/topics', { name: 'B', message_bytes_max: 1024 * 1024 })
     expect(created.body).toMatchObject({ message_bytes_max: 1024 * 1024 })
   })
 
   test('a topic keeps the newest message of each key for as long as it says so', async () => {
-    const made = await running.call('POST', '/topics', { name: 'T', retention_by_key: true })
+    const made = await running.request('POST', '/topics', { name: 'T', retention_by_key: true })
     expect(made.body).toMatchObject({ retention_by_key: true })
-    const alter = (value: unknown) => running.call('PATCH', '/topics/T', { retention_by_key: value })
+    const alter = (value: unknown) => running.request('PATCH', '/topics/T', { retention_by_key: value })
     expect((await alter(false)).body).not.toHaveProperty('retention_by_key')
     expect((await alter(true)).body).toMatchObject({ retention_by_key: true })
-    expect((await running.call('GET', '/topics/T')).body).toMatchObject({ retention_by_key: true })
+    expect((await running.request('GET', '/topics/T')).body).toMatchObject({ retention_by_key: true })
     expect((await alter(null)).body).not.toHaveProperty('retention_by_key')
     expect(await alter('newest')).toMatchObject({ status: 400, body: { field: 'retention_by_key' } })
   })
 
   test('a message is not refused for a limit that was raised without this manager having heard of it', async () => {
     const producer = await running.register('A')
-    await running.call('PATCH', '/topics/A', { message_bytes_max: 1 })
+    await running.request('PATCH', '/topics/A', { message_bytes_max: 1 })
     let isHeld = true
     running.cluster.script = async (call, carryOut) => {
       const response = await carryOut()
@@ -110,20 +110,20 @@ describe('topics and producers', () => {
       settings: { messageBytesMax: 2 },
     })
     const produce = { producer_id: producer, topic_name: 'A', message: 'xx' }
-    expect((await running.call('POST', '/producer/produce', produce)).status).toBe(200)
+    expect((await running.request('POST', '/producer/produce', produce)).status).toBe(200)
   })
 
   test('a topic is deleted with its producers; one of the same name begins anew', async () => {
     const producer = await running.register('A')
     const produce = { producer_id: producer, topic_name: 'A', message: 'm' }
-    expect((await running.call('POST', '/producer/produce', produce)).status).toBe(200)
-    expect((await running.call('DELETE', '/topics/A')).body).toEqual({
+    expect((await running.request('POST', '/producer/produce', produce)).status).toBe(200)
+    expect((await running.request('DELETE', '/topics/A')).body).toEqual({
       status: 'success',
       topic: 'A',
       message: 'Topic A deleted successfully',
     })
-    expect((await running.call('GET', '/topics')).body).toMatchObject({ topics: [] })
-    expect((await running.call('POST', '/producer/produce', produce)).body).toMatchObject({
+    expect((await running.request('GET', '/topics')).body).toMatchObject({ topics: [] })
+    expect((await running.request('POST', '/producer/produce', produce)).body).toMatchObject({
       code: 'TOPIC_NOT_FOUND',
       field: 'topic_name',
     })
@@ -131,13 +131,13 @@ describe('topics and producers', () => {
       ['/topics/A', 'TOPIC_NOT_FOUND'],
       ['/topics/a%20b', 'INVALID_REQUEST'],
     ])
-      expect((await running.call('DELETE', path!)).body).toMatchObject({ status: 'failure', code })
+      expect((await running.request('DELETE', path!)).body).toMatchObject({ status: 'failure', code })
     const again = await running.register('A')
     expect(again).toBe(producer + 1)
-    expect((await running.call('POST', '/producer/produce', produce)).body).toMatchObject({
+    expect((await running.request('POST', '/producer/produce', produce)).body).toMatchObject({
       code: 'PRODUCER_NOT_FOUND',
     })
-    const stored = await running.call('POST', '/producer/produce', { ...produce, producer_id: again })
+    const stored = await running.request('POST', '/producer/produce', { ...produce, producer_id: again })
     expect(stored.body).toMatchObject({ partition: 'A.1', offset: 0 })
   })
 
@@ -149,11 +149,11 @@ describe('topics and producers', () => {
       if (call.method !== RpcMethod.META_PROPOSE || ++proposals > 1) return response
       throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
     }
-    const created = await running.call('POST', '/topics', { name: 'A', partitions: 2 })
+    const created = await running.request('POST', '/topics', { name: 'A', partitions: 2 })
     expect(created).toMatchObject({ status: 200, body: { topic: 'A', partitions: ['A.1', 'A.2'] } })
     expect(proposals).toBe(2)
     expect(metadata.state.topics()).toHaveLength(1)
-    expect((await running.call('POST', '/topics', { name: 'A' })).body).toMatchObject({
+    expect((await running.request('POST', '/topics', { name: 'A' })).body).toMatchObject({
       code: 'TOPIC_EXISTS',
     })
   })
@@ -176,7 +176,7 @@ describe('topics and producers', () => {
           metadata.propose({ kind: 'change-settings', at, deadAfterMs: { broker: 5000 + (i % 2) } })
       throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
     }
-    const { body } = await running.call('POST', '/topics', { name: 'A', partitions: 2 })
+    const { body } = await running.request('POST', '/topics', { name: 'A', partitions: 2 })
     expect(body).toMatchObject({ status: 'failure', code, outcome: code === 'TIMEOUT' ? 'unknown' : 'no' })
     expect(metadata.state.partitionsOf(toTopicName('A'))).toHaveLength(1)
   })
@@ -184,7 +184,7 @@ describe('topics and producers', () => {
   test('a deletion whose answer is lost is said again, and answered; a newer topic of the name stays', async () => {
     const { metadata } = running.cluster
     for (const begins of [false, true]) {
-      await running.call('POST', '/topics', { name: 'A' })
+      await running.request('POST', '/topics', { name: 'A' })
       let proposals = 0
       running.cluster.script = async (call, carryOut) => {
         const response = await carryOut()
@@ -192,14 +192,17 @@ describe('topics and producers', () => {
         if (begins) metadata.propose({ kind: 'create-topic', at: 1, topic: 'A', partitions: 3 })
         throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
       }
-      expect(await running.call('DELETE', '/topics/A')).toMatchObject({ status: 200, body: { topic: 'A' } })
+      expect(await running.request('DELETE', '/topics/A')).toMatchObject({
+        status: 200,
+        body: { topic: 'A' },
+      })
       expect(proposals).toBe(2)
       expect(metadata.state.topics()).toHaveLength(begins ? 1 : 0)
     }
   })
 
   test('a topic that was made anew without this manager having heard of it is the one that is deleted', async () => {
-    await running.call('POST', '/topics', { name: 'A' })
+    await running.request('POST', '/topics', { name: 'A' })
     const { metadata } = running.cluster
     let isCutOff = true
     running.cluster.script = async (call, carryOut) => {
@@ -211,7 +214,7 @@ describe('topics and producers', () => {
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.META_FOLLOW).length).toBeGreaterThan(3))
     metadata.propose({ kind: 'delete-topic', at: 1, topic: 'A' })
     metadata.propose({ kind: 'create-topic', at: 1, topic: 'A', partitions: 3 })
-    expect((await running.call('DELETE', '/topics/A')).status).toBe(200)
+    expect((await running.request('DELETE', '/topics/A')).status).toBe(200)
     expect(metadata.state.topics()).toEqual([])
   })
 
@@ -219,14 +222,14 @@ describe('topics and producers', () => {
     const cluster = await TestCluster.start(3, { featureLevel: REPEATED_DELETION_LEVEL - 1 })
     const older = await runWriteManager({}, cluster)
     try {
-      await older.call('POST', '/topics', { name: 'A' })
+      await older.request('POST', '/topics', { name: 'A' })
       let proposals = 0
       cluster.script = async (call, carryOut) => {
         if (call.method !== RpcMethod.META_PROPOSE) return carryOut()
         proposals++
         throw new BrokerError('NOT_LEADER', 'leadership was lost', { outcome: 'unknown' })
       }
-      expect((await older.call('DELETE', '/topics/A')).body).toMatchObject({
+      expect((await older.request('DELETE', '/topics/A')).body).toMatchObject({
         code: 'TIMEOUT',
         outcome: 'unknown',
       })
@@ -245,22 +248,22 @@ describe('topics and producers', () => {
       return carryOut()
     }
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
-    const first = running.call('POST', '/producer/produce', message)
+    const first = running.request('POST', '/producer/produce', message)
     await eventually(() => expect(running.cluster.callsOf(RpcMethod.PRODUCE).length).toBeGreaterThan(0))
-    const second = running.call('POST', '/producer/produce', message)
-    expect((await running.call('DELETE', '/topics/A')).status).toBe(200)
+    const second = running.request('POST', '/producer/produce', message)
+    expect((await running.request('DELETE', '/topics/A')).status).toBe(200)
     for (const response of [await first, await second])
       expect(response.body).toMatchObject({ code: 'TOPIC_NOT_FOUND' })
   })
 
   test('a topic is changed: how it grows, and how many partitions take messages', async () => {
-    await running.call('POST', '/topics', { name: 'A', growth: 'bytes', growth_limit: 5000 })
-    expect((await running.call('GET', '/topics/A')).body).toMatchObject({
+    await running.request('POST', '/topics', { name: 'A', growth: 'bytes', growth_limit: 5000 })
+    expect((await running.request('GET', '/topics/A')).body).toMatchObject({
       growth: 'bytes',
       growth_limit: 5000,
     })
     const change = { partitions: 4, growth: 'off', partitions_max: 8 }
-    const changed = await running.call('PATCH', '/topics/A', change)
+    const changed = await running.request('PATCH', '/topics/A', change)
     expect(changed.body).toMatchObject({
       status: 'success',
       topic: 'A',
@@ -272,12 +275,12 @@ describe('topics and producers', () => {
     })
     expect(changed.body).not.toHaveProperty('growth_limit')
     expect(
-      (await running.call('PATCH', '/topics/A', { partitions: 2, growth: 'default' })).body,
+      (await running.request('PATCH', '/topics/A', { partitions: 2, growth: 'default' })).body,
     ).toMatchObject({
       partitions: ['A.1', 'A.2'],
       closing: ['A.3', 'A.4'],
     })
-    expect((await running.call('GET', '/topics/A')).body).not.toHaveProperty('growth')
+    expect((await running.request('GET', '/topics/A')).body).not.toHaveProperty('growth')
     for (const [body, code, field] of [
       [{}, 'INVALID_REQUEST', 'partitions'],
       [{ name: 'B' }, 'INVALID_REQUEST', 'name'],
@@ -288,13 +291,13 @@ describe('topics and producers', () => {
       [{ partitions: 0 }, 'INVALID_REQUEST', 'partitions'],
       [{ partitions: 1000, growth: 'off' }, 'PARTITION_LIMIT', 'partitions'],
     ] as const)
-      expect((await running.call('PATCH', '/topics/A', body)).body).toMatchObject({ code, field })
-    expect((await running.call('GET', '/topics/A')).body).not.toHaveProperty('growth')
-    expect((await running.call('PATCH', '/topics/B', { partitions: 2 })).body).toMatchObject({
+      expect((await running.request('PATCH', '/topics/A', body)).body).toMatchObject({ code, field })
+    expect((await running.request('GET', '/topics/A')).body).not.toHaveProperty('growth')
+    expect((await running.request('PATCH', '/topics/B', { partitions: 2 })).body).toMatchObject({
       code: 'TOPIC_NOT_FOUND',
     })
-    await running.call('POST', '/topics', { name: 'C', partitions: 3 })
-    expect((await running.call('PATCH', '/topics/C', { partitions: 2 })).body).toMatchObject({
+    await running.request('POST', '/topics', { name: 'C', partitions: 3 })
+    expect((await running.request('PATCH', '/topics/C', { partitions: 2 })).body).toMatchObject({
       code: 'PARTITION_LIMIT',
       field: 'partitions',
     })
@@ -302,7 +305,7 @@ describe('topics and producers', () => {
 
   test('a message goes elsewhere when its partition was closed before this manager heard of it', async () => {
     const producer = await running.register('A')
-    await running.call('POST', '/partition', { topic_name: 'A' })
+    await running.request('POST', '/partition', { topic_name: 'A' })
     await running.cluster.partition('A', 2).closePermanently()
     const message = { producer_id: producer, topic_name: 'A', message: 'm' }
     const close = { kind: 'close-partition', at: Date.now(), topic: 'A' } as const
@@ -315,40 +318,44 @@ describe('topics and producers', () => {
       return carryOut()
     }
     for (let i = 0; i < 4; i++)
-      expect((await running.call('POST', '/producer/produce', message)).body).toMatchObject({
+      expect((await running.request('POST', '/producer/produce', message)).body).toMatchObject({
         partition: 'A.1',
       })
     const named = { ...message, partition: 2 }
-    expect((await running.call('POST', '/producer/produce', named)).body).toMatchObject({
+    expect((await running.request('POST', '/producer/produce', named)).body).toMatchObject({
       code: 'PARTITION_CLOSED',
       field: 'partition',
     })
   })
 
   test('a producer is registered, with its topic when there is none; again it gets another id', async () => {
-    const first = await running.call('POST', '/producer/register', { topic_name: 'A' })
+    const first = await running.request('POST', '/producer/register', { topic_name: 'A' })
     expect(first.body).toEqual({
       status: 'success',
       producer_id: 1,
       topic: 'A',
       message: 'Producer ID 1 registered for topic A',
     })
-    expect((await running.call('POST', '/producer/register', { topic: 'A' })).body).toMatchObject({
+    expect((await running.request('POST', '/producer/register', { topic: 'A' })).body).toMatchObject({
       producer_id: 2,
     })
-    expect((await running.call('GET', '/topics')).body).toMatchObject({ topics: ['A'] })
+    expect((await running.request('GET', '/topics')).body).toMatchObject({ topics: ['A'] })
   })
 
   test('what is needed to start is told at /', async () => {
-    expect((await running.call('GET', '/')).body).toMatchObject({ status: 'success', name: 'sluice' })
+    expect((await running.request('GET', '/')).body).toMatchObject({ status: 'success', name: 'sluice' })
   })
 })
 
 describe('health', () => {
   test('the table shows brokers, producers and consumers as the metadata has them', async () => {
     const producer = await running.register('A')
-    await running.call('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', message: 'm' })
-    const { body } = await running.call('GET', '/health-checks')
+    await running.request('POST', '/producer/produce', {
+      producer_id: producer,
+      topic_name: 'A',
+      message: 'm',
+    })
+    const { body } = await running.request('GET', '/health-checks')
     const actors = body['health_checks'] as { type: string }[]
     expect(actors.filter(({ type }) => type === 'broker')).toHaveLength(3)
     expect(actors).toContainEqual({
@@ -371,7 +378,7 @@ describe('health', () => {
     const rows: string[] = []
     let after = ''
     do {
-      const { body } = await running.call('GET', `/health-checks?limit=3${after}`)
+      const { body } = await running.request('GET', `/health-checks?limit=3${after}`)
       for (const { type, id } of body['health_checks'] as { type: string; id: number }[])
         rows.push(`${type}/${id}`)
       after = body['next_after'] === null ? '' : `&after=${body['next_after'] as string}`
@@ -380,7 +387,7 @@ describe('health', () => {
       [1, 2, 3].map((id) => `broker/${id}`).concat([1, 2, 3, 4, 5].map((id) => `producer/${id}`)),
     )
     await eventually(async () => {
-      const { body } = await running.call('GET', '/health-checks?type=producer&status=dead')
+      const { body } = await running.request('GET', '/health-checks?type=producer&status=dead')
       expect(body['health_checks']).toMatchObject([{ id: 3, reason: 'silent for 9 ms' }])
     })
     for (const [query, field] of [
@@ -390,7 +397,7 @@ describe('health', () => {
       ['after=7', 'after'],
       ['first=1', 'first'],
     ])
-      expect((await running.call('GET', `/health-checks?${query}`)).body).toMatchObject({
+      expect((await running.request('GET', `/health-checks?${query}`)).body).toMatchObject({
         code: 'INVALID_REQUEST',
         field,
       })
@@ -398,11 +405,11 @@ describe('health', () => {
 
   test('the audit trail tells what happened, in pages, from either end, by kind, subject and time', async () => {
     await running.register('A')
-    await running.call('POST', '/partition', { topic_name: 'A' })
+    await running.request('POST', '/partition', { topic_name: 'A' })
     const mark = { type: 'broker', id: 2, status: 'dead', reason: 'silent for 9 ms' } as const
     running.cluster.metadata.propose({ kind: 'mark', at: Date.now(), marks: [mark] })
     const kindsOf = async (query: string): Promise<string[]> => {
-      const { body } = await running.call('GET', `/audit-events?${query}`)
+      const { body } = await running.request('GET', `/audit-events?${query}`)
       return (body['audit_events'] as { kind: string }[]).map(({ kind }) => kind)
     }
     const story = ['cluster-founded', 'topic-created', 'partition-added', 'broker-dead']
@@ -414,21 +421,21 @@ describe('health', () => {
     expect(await kindsOf('subject=partition/A.2')).toEqual(['partition-added'])
     expect(await kindsOf(`since=${Date.now() + 60_000}`)).toEqual([])
     expect(await kindsOf(`until=${Date.now() + 60_000}`)).toEqual(story)
-    const { body } = await running.call('GET', '/audit-events?limit=1&kind=broker-dead')
+    const { body } = await running.request('GET', '/audit-events?limit=1&kind=broker-dead')
     expect(body).toMatchObject({
       audit_events: [
         { id: 4, subject: 'broker/2', reason: 'silent for 9 ms', time: expect.any(String), by: null },
       ],
       next_after: null,
     })
-    expect((await running.call('GET', '/audit-events?limit=2')).body['next_after']).toBe(2)
+    expect((await running.request('GET', '/audit-events?limit=2')).body['next_after']).toBe(2)
     for (const [query, field] of [
       ['order=x', 'order'],
       ['since=yesterday', 'since'],
       ['after=-1', 'after'],
       ['kind=', 'kind'],
     ])
-      expect((await running.call('GET', `/audit-events?${query}`)).body).toMatchObject({
+      expect((await running.request('GET', `/audit-events?${query}`)).body).toMatchObject({
         code: 'INVALID_REQUEST',
         field,
       })
@@ -436,12 +443,12 @@ describe('health', () => {
 
   test('the audit trail names the call that changed a topic', async () => {
     const asked = (digit: string): Record<string, string> => ({ 'x-request-id': digit.repeat(32) })
-    await running.call('POST', '/topics', { topic_name: 'A' }, asked('a'))
-    await running.call('POST', '/partition', { topic_name: 'A' }, asked('b'))
-    await running.call('PATCH', '/topics/A', { retention_ms: 60_000 }, asked('c'))
-    await running.call('PATCH', '/topics/A', { partitions: 1 }, asked('d'))
-    await running.call('DELETE', '/topics/A', undefined, asked('e'))
-    const { body } = await running.call('GET', '/audit-events')
+    await running.request('POST', '/topics', { topic_name: 'A' }, asked('a'))
+    await running.request('POST', '/partition', { topic_name: 'A' }, asked('b'))
+    await running.request('PATCH', '/topics/A', { retention_ms: 60_000 }, asked('c'))
+    await running.request('PATCH', '/topics/A', { partitions: 1 }, asked('d'))
+    await running.request('DELETE', '/topics/A', undefined, asked('e'))
+    const { body } = await running.request('GET', '/audit-events')
     const told = (body['audit_events'] as { kind: string; by: string | null }[]).slice(1)
     expect(told.map(({ kind, by }) => [kind, by])).toEqual([
       ['topic-created', `request ${'a'.repeat(32)}`],
@@ -453,21 +460,21 @@ describe('health', () => {
   })
 
   test('the silence after which an actor is dead is a setting of each type', async () => {
-    const changed = await running.call('PATCH', '/settings', { dead_after_ms: { broker: 20_000 } })
+    const changed = await running.request('PATCH', '/settings', { dead_after_ms: { broker: 20_000 } })
     const dead_after_ms = { broker: 20_000, producer: 300_000, consumer: 300_000 }
     expect(changed.body).toMatchObject({ status: 'success', dead_after_ms })
-    expect((await running.call('GET', '/settings')).body).toMatchObject({ dead_after_ms })
-    expect((await running.call('PATCH', '/settings', { feature_level: 1 })).body).toMatchObject({
+    expect((await running.request('GET', '/settings')).body).toMatchObject({ dead_after_ms })
+    expect((await running.request('PATCH', '/settings', { feature_level: 1 })).body).toMatchObject({
       feature_level: FEATURES.max,
     })
     expect(
-      (await running.call('PATCH', '/settings', { feature_level: FEATURES.max + 1 })).body,
+      (await running.request('PATCH', '/settings', { feature_level: FEATURES.max + 1 })).body,
     ).toMatchObject({
       code: 'UNSUPPORTED_VERSION',
       field: 'feature_level',
     })
-    expect((await running.call('GET', '/settings')).body).toMatchObject({ rebuild_after_ms: 20_000 })
-    const later = await running.call('PATCH', '/settings', { rebuild_after_ms: 600_000 })
+    expect((await running.request('GET', '/settings')).body).toMatchObject({ rebuild_after_ms: 20_000 })
+    const later = await running.request('PATCH', '/settings', { rebuild_after_ms: 600_000 })
     expect(later.body).toMatchObject({ rebuild_after_ms: 600_000, dead_after_ms })
     for (const [body, field] of [
       [{ rebuild_after_ms: 999 }, 'rebuild_after_ms'],
@@ -478,18 +485,18 @@ describe('health', () => {
       [{ dead_after_ms: { reader: 1000 } }, 'reader'],
       [{ replication_factor: 1 }, 'replication_factor'],
     ] as const)
-      expect((await running.call('PATCH', '/settings', body)).body).toMatchObject({
+      expect((await running.request('PATCH', '/settings', body)).body).toMatchObject({
         code: 'INVALID_REQUEST',
         field,
       })
-    expect((await running.call('GET', '/settings')).body).toMatchObject({ dead_after_ms })
+    expect((await running.request('GET', '/settings')).body).toMatchObject({ dead_after_ms })
   })
 
   test('the settings name the number of partitions at which a topic is refused another one', async () => {
-    const { partitions_per_topic_max: max } = (await running.call('GET', '/settings')).body
-    const created = await running.call('POST', '/topics', { topic: 'full', partitions: max })
+    const { partitions_per_topic_max: max } = (await running.request('GET', '/settings')).body
+    const created = await running.request('POST', '/topics', { topic: 'full', partitions: max })
     expect(created.body).toMatchObject({ status: 'success' })
-    const added = await running.call('POST', '/partition', { topic: 'full' })
+    const added = await running.request('POST', '/partition', { topic: 'full' })
     expect(added.body).toMatchObject({ code: 'PARTITION_LIMIT' })
   })
 
@@ -564,7 +571,7 @@ describe('POST /broker', () => {
       { min: FEATURES.max + 1, max: FEATURES.max + 1 },
     ]) {
       info = { ...info, features }
-      expect((await running.call('POST', '/broker', { port: node.port })).body).toMatchObject({
+      expect((await running.request('POST', '/broker', { port: node.port })).body).toMatchObject({
         code: 'UNSUPPORTED_VERSION',
         field: 'port',
         outcome: 'no',
@@ -575,7 +582,7 @@ describe('POST /broker', () => {
   })
 
   test('a process that waits gets an id and its place', async () => {
-    const response = await running.call('POST', '/broker', { port: node.port })
+    const response = await running.request('POST', '/broker', { port: node.port })
     expect(response.body).toEqual({
       status: 'success',
       broker_id: 4,
@@ -583,27 +590,29 @@ describe('POST /broker', () => {
     })
     expect(joins).toMatchObject([{ clusterId: running.cluster.clusterId, brokerId: 4 }])
     expect((joins[0] as { brokers: unknown[] }).brokers).toHaveLength(4)
-    expect((await running.call('GET', '/brokers')).body['brokers']).toContainEqual(
+    expect((await running.request('GET', '/brokers')).body['brokers']).toContainEqual(
       expect.objectContaining({ broker_id: 4, host: '127.0.0.1', port: node.port, status: 'alive' }),
     )
   })
 
   test('joining is tried again; a call after a failure goes on with the same id', async () => {
     joinFailures = 2
-    expect((await running.call('POST', '/broker', { port: node.port })).body).toMatchObject({ broker_id: 4 })
+    expect((await running.request('POST', '/broker', { port: node.port })).body).toMatchObject({
+      broker_id: 4,
+    })
     joinFailures = 5
     info['nodeUuid'] = 'uuid-other'
     await running.cluster.broker(3).stop()
-    const other = await running.call('POST', '/broker', { host: 'localhost', port: node.port })
+    const other = await running.request('POST', '/broker', { host: 'localhost', port: node.port })
     expect(other).toMatchObject({ status: 503, body: { code: 'STORAGE_FAILED', outcome: 'unknown' } })
-    const again = await running.call('POST', '/broker', { host: 'localhost', port: node.port })
+    const again = await running.request('POST', '/broker', { host: 'localhost', port: node.port })
     expect(again.body).toMatchObject({ broker_id: 5 })
     expect(brokerCount()).toBe(5)
   })
 
   test('nothing listens there: BROKER_UNREACHABLE, the field named, nothing changed', async () => {
     await node.stop()
-    const response = await running.call('POST', '/broker', { port: node.port })
+    const response = await running.request('POST', '/broker', { port: node.port })
     expect(response).toMatchObject({
       status: 502,
       body: { code: 'BROKER_UNREACHABLE', field: 'port', component: 'broker', outcome: 'no' },
@@ -613,7 +622,7 @@ describe('POST /broker', () => {
 
   test('a broker of another cluster is refused, nothing changed', async () => {
     info = { ...info, clusterId: 'another', brokerId: 1, state: 'serving' }
-    const response = await running.call('POST', '/broker', { port: node.port })
+    const response = await running.request('POST', '/broker', { port: node.port })
     expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
@@ -623,7 +632,7 @@ describe('POST /broker', () => {
 
   test('a broker of another version is refused, nothing changed', async () => {
     info['protocol'] = 2
-    const response = await running.call('POST', '/broker', { port: node.port })
+    const response = await running.request('POST', '/broker', { port: node.port })
     expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
@@ -634,7 +643,7 @@ describe('POST /broker', () => {
 
   test('a broker that was removed is refused until its directory is empty, nothing changed', async () => {
     info = { ...info, clusterId: running.cluster.clusterId, brokerId: 9, state: 'serving' }
-    const response = await running.call('POST', '/broker', { port: node.port })
+    const response = await running.request('POST', '/broker', { port: node.port })
     expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
@@ -644,9 +653,9 @@ describe('POST /broker', () => {
   })
 
   test('an empty disk at the address of a broker is refused, nothing changed', async () => {
-    await running.call('POST', '/broker', { port: node.port })
+    await running.request('POST', '/broker', { port: node.port })
     info['nodeUuid'] = 'uuid-of-an-empty-disk'
-    const response = await running.call('POST', '/broker', { port: node.port })
+    const response = await running.request('POST', '/broker', { port: node.port })
     expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_REFUSED', field: 'port', outcome: 'no' },
@@ -656,7 +665,7 @@ describe('POST /broker', () => {
   })
 
   test('a broker of this cluster exists already', async () => {
-    const response = await running.call('POST', '/broker', { port: running.cluster.broker(2).port })
+    const response = await running.request('POST', '/broker', { port: running.cluster.broker(2).port })
     expect(response).toMatchObject({
       status: 409,
       body: { code: 'BROKER_EXISTS', field: 'port', outcome: 'no' },

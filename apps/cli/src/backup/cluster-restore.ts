@@ -181,7 +181,7 @@ async function noteRestore(
       const headless = leader === undefined ? [METADATA] : withoutLeader(views, leader.view)
       obstacle = headless.length === 0 ? obstacle : `no leader for ${headless.slice(0, 5).join(', ')}`
       if (leader !== undefined && headless.length === 0) {
-        await client.call(leader.address, '/recovery/record', {
+        await client.request(leader.address, '/recovery/record', {
           format: RECOVERY_FORMAT,
           plan_id: planId,
           cluster_id: manifest.cluster_id,

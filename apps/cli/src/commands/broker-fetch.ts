@@ -1,9 +1,15 @@
-import { EnvReader, fetchWithProof, type HttpCall, readCredentials, type Credentials } from '@sluice/service'
+import {
+  EnvReader,
+  fetchWithProof,
+  type HttpRequestInit,
+  readCredentials,
+  type Credentials,
+} from '@sluice/service'
 
 /**
  * Sends an HTTP request directly to a broker, such as `127.0.0.1:7001`, authenticated with the cluster's credentials.
  */
-export type BrokerFetch = (address: string, path: string, call: HttpCall) => Promise<Response>
+export type BrokerFetch = (address: string, path: string, request: HttpRequestInit) => Promise<Response>
 
 /**
  * Creates the function that sends authenticated HTTP requests directly to brokers.
@@ -12,9 +18,9 @@ export type BrokerFetch = (address: string, path: string, call: HttpCall) => Pro
  */
 export function brokerFetch(env: NodeJS.ProcessEnv): BrokerFetch {
   let credentials: Credentials | undefined
-  return async (address, path, call) => {
+  return async (address, path, request) => {
     credentials ??= credentialsOf(env)
-    return fetchWithProof(`http://${address}${path}`, call, credentials)
+    return fetchWithProof(`http://${address}${path}`, request, credentials)
   }
 }
 

@@ -3,7 +3,7 @@ import type { Clock } from '@sluice/foundation'
 import { httpAddress } from '../supervisor/address.js'
 import { adminKeyOf, prepareAdminKey } from '../data-directory/admin-key.js'
 import { chooseBrokers } from '../supervisor/broker-count.js'
-import { removedBrokers } from '../supervisor/cluster-calls.js'
+import { removedBrokers } from '../supervisor/cluster-requests.js'
 import { Cluster, type ClusterParts } from '../supervisor/cluster.js'
 import {
   type ClusterState,

@@ -91,7 +91,7 @@ async function findLeaders({ dataDirectory, brokers, topic, fetchBroker }: Verif
   const leaders = new Map<string, Address | undefined>()
   for (const address of addresses)
     try {
-      const { partitions } = (await call(fetchBroker, address, '/status')) as {
+      const { partitions } = (await request(fetchBroker, address, '/status')) as {
         partitions: readonly PartitionStatus[]
       }
       for (const { name, role } of partitions) {
@@ -121,7 +121,7 @@ async function verifyPartition(
   if (leader === undefined) return found
   try {
     for (let from = 0; ;) {
-      const range = (await call(fetchBroker, leader, '/verify', {
+      const range = (await request(fetchBroker, leader, '/verify', {
         partition,
         from,
       })) as unknown as RangeResponse
@@ -159,7 +159,7 @@ function resultOf({ first, differences, unchecked }: Found): string {
   return first === undefined ? 'empty' : 'same'
 }
 
-async function call(
+async function request(
   fetchBroker: BrokerFetch,
   address: Address,
   path: string,

@@ -167,7 +167,7 @@ class Recovery {
   async #order(address: string, groups: readonly GroupPlan[], waits: Map<number, string>): Promise<void> {
     const { plan, confirm } = this.#options
     for (let i = 0; i < groups.length; i += RECOVERY_GROUPS_MAX) {
-      const response = (await this.#brokers.call(address, '/recovery/groups', {
+      const response = (await this.#brokers.request(address, '/recovery/groups', {
         format: RECOVERY_FORMAT,
         plan_id: plan.id,
         confirm,
@@ -198,7 +198,7 @@ class Recovery {
       const address = plan.survivors.find(({ broker_id }) => broker_id === leader)?.address
       try {
         if (address !== undefined) {
-          await this.#brokers.call(address, '/recovery/record', body)
+          await this.#brokers.request(address, '/recovery/record', body)
           return
         }
       } catch (error) {

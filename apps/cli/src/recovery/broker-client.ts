@@ -29,14 +29,14 @@ export class BrokerClient {
    * @throws BrokerRejection, or Error if the broker does not respond
    */
   async view(address: string): Promise<RecoveryView> {
-    return (await this.call(address, '/recovery')) as unknown as RecoveryView
+    return (await this.request(address, '/recovery')) as unknown as RecoveryView
   }
 
   /**
    * Sends a request to one broker, as a POST if there is a body, and returns the JSON response.
    * @throws BrokerRejection, or Error if the broker does not respond
    */
-  async call(address: string, path: string, body?: unknown): Promise<Record<string, unknown>> {
+  async request(address: string, path: string, body?: unknown): Promise<Record<string, unknown>> {
     const response = await this.#fetch(address, path, {
       ...(body === undefined
         ? {}

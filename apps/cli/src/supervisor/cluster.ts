@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { type Clock, messageOf, toError } from '@sluice/foundation'
 import { adminKeyOf } from '../data-directory/admin-key.js'
 import type { ProcessEntry } from '../data-directory/cluster-file.js'
-import { addBroker } from './cluster-calls.js'
+import { addBroker } from './cluster-requests.js'
 import {
   brokerName,
   brokerNumbers,

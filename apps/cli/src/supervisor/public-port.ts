@@ -42,7 +42,7 @@ function advice(port: number): string {
 /** Whether the server on the port identifies itself as Sluice. */
 function isSluice(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const call = get(
+    const request = get(
       { host: reachable(host), port, path: '/', agent: false, signal: AbortSignal.timeout(500) },
       (response) => {
         let text = ''
@@ -54,6 +54,6 @@ function isSluice(host: string, port: number): Promise<boolean> {
         response.once('error', () => resolve(false))
       },
     )
-    call.once('error', () => resolve(false))
+    request.once('error', () => resolve(false))
   })
 }

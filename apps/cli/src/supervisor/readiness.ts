@@ -15,7 +15,7 @@ export interface ReadyTarget {
 export function readiness(target: ReadyTarget, timeoutMs: number): Promise<true | string> {
   return new Promise((resolve) => {
     // Use a new connection each time, because a keep-alive connection would delay the process's shutdown.
-    const call = request(
+    const outgoing = request(
       { ...target, host: reachable(target.host), agent: false, signal: AbortSignal.timeout(timeoutMs) },
       (response) => {
         if (response.statusCode === 200) {
@@ -31,10 +31,10 @@ export function readiness(target: ReadyTarget, timeoutMs: number): Promise<true 
         )
       },
     )
-    call.once('error', (error: NodeJS.ErrnoException) =>
+    outgoing.once('error', (error: NodeJS.ErrnoException) =>
       resolve(error.code === 'ECONNREFUSED' ? 'it is not listening on its port yet' : 'it does not respond'),
     )
-    call.end()
+    outgoing.end()
   })
 }
 

@@ -1,5 +1,5 @@
 import type { Group, GroupTopic } from '../responses.js'
-import { at, call } from '../api.js'
+import { at, request } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
@@ -94,7 +94,7 @@ function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone:
       }
       run={async () => {
         const path = `consumer/${paused ? 'resume' : 'pause'}`
-        const { message } = await call<{ readonly message: string }>('POST', path, {
+        const { message } = await request<{ readonly message: string }>('POST', path, {
           consumer_id,
           topic_name: name,
         })

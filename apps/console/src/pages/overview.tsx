@@ -1,5 +1,5 @@
 import type { Broker, Plan } from '../responses.js'
-import { call } from '../api.js'
+import { request } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { RateLine } from '../parts/rate-line.js'
@@ -102,7 +102,7 @@ function brokerColumns(reload: () => void): readonly Column<Broker>[] {
               </p>
             }
             run={async () => {
-              const { message } = await call<{ readonly message: string }>(
+              const { message } = await request<{ readonly message: string }>(
                 'POST',
                 `broker/${id}/maintenance`,
                 {
@@ -124,7 +124,7 @@ function PlanOfMoves() {
   const { data: plan, failure, reload } = useResponse<Plan>('rebalance', 5000)
   const done = plan?.moves.filter(({ state }) => state !== 'waiting' && state !== 'moving').length ?? 0
   const change = (method: 'POST' | 'DELETE') => async (): Promise<string> => {
-    const { message } = await call<{ readonly message: string }>(
+    const { message } = await request<{ readonly message: string }>(
       method,
       'rebalance',
       method === 'POST' ? {} : undefined,

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks'
-import { ApiFailure, call } from '../api.js'
+import { ApiFailure, request } from '../api.js'
 import { Failure } from '../parts/failure.js'
 
 interface Stored {
@@ -70,11 +70,11 @@ export function Publish({
 
 async function publishOne(topic: string, message: object): Promise<Stored> {
   const of = { topic_name: topic }
-  const { producer_id } = await call<{ readonly producer_id: number }>('POST', 'producer/register', of)
+  const { producer_id } = await request<{ readonly producer_id: number }>('POST', 'producer/register', of)
   try {
-    return await call<Stored>('POST', 'producer/produce', { ...of, producer_id, ...message })
+    return await request<Stored>('POST', 'producer/produce', { ...of, producer_id, ...message })
   } finally {
     // If deregistration fails, the only cost is one more dead producer in the health table.
-    await call('POST', 'producer/deregister', { ...of, producer_id }).catch(() => undefined)
+    await request('POST', 'producer/deregister', { ...of, producer_id }).catch(() => undefined)
   }
 }

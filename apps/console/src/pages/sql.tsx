@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
 import type { Broker } from '../responses.js'
-import { ApiFailure, at, call } from '../api.js'
+import { ApiFailure, at, request } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { Table } from '../parts/table.js'
 import { useResponse } from '../use-response.js'
@@ -29,7 +29,7 @@ export function Sql() {
     setFailure(undefined)
     try {
       const body = { query: fields.get('query'), rows_max: Number(fields.get('rows')) }
-      setFound(await call<Rows>('POST', at('broker', broker, 'sql'), body))
+      setFound(await request<Rows>('POST', at('broker', broker, 'sql'), body))
     } catch (error) {
       if (!(error instanceof ApiFailure)) throw error
       setFound(undefined)

@@ -1,5 +1,5 @@
 import type { Looked, PartitionPlace, Topic } from '../responses.js'
-import { at, call } from '../api.js'
+import { at, request } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
@@ -101,7 +101,7 @@ function Redrive({ topic }: { readonly topic: string }) {
           </p>
         }
         run={async () =>
-          (await call<{ readonly message: string }>('POST', `${at('topics', topic)}/redrive`, {})).message
+          (await request<{ readonly message: string }>('POST', `${at('topics', topic)}/redrive`, {})).message
         }
       />
     </section>
@@ -122,7 +122,7 @@ function DeleteTopic({ topic }: { readonly topic: string }) {
           </p>
         }
         run={async () => {
-          const { message } = await call<{ readonly message: string }>('DELETE', at('topics', topic))
+          const { message } = await request<{ readonly message: string }>('DELETE', at('topics', topic))
           location.hash = '#/topics'
           return message
         }}

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks'
 import type { Topic } from '../responses.js'
-import { ApiFailure, at, call } from '../api.js'
+import { ApiFailure, at, request } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { count, moment } from '../text.js'
@@ -63,7 +63,7 @@ function NewTopic({ onMade }: { readonly onMade: () => void }) {
     setFailure(undefined)
     setTold('')
     try {
-      const { message } = await call<{ readonly message: string }>('POST', 'topics', {
+      const { message } = await request<{ readonly message: string }>('POST', 'topics', {
         topic_name: fields.get('name'),
         partitions: Number(fields.get('partitions')),
       })

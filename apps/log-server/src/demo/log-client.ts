@@ -1,5 +1,5 @@
 import { delay, type Random, systemClock } from '@sluice/foundation'
-import { call } from './http-call.js'
+import { sendRequest } from './http-request.js'
 import { type Scenario, type Seconds, SETTLE_SECONDS } from './scenario.js'
 import type { LoggedEntry } from './verdict.js'
 
@@ -55,7 +55,7 @@ export class LogClient {
     // Nodes that are crashed now stay crashed, because the crash loops end with the client.
     this.#over.abort()
     await Promise.all(threads)
-    for (const port of this.#ports) await call({ method: 'POST', port, path: '/exit', silentMs: 0 })
+    for (const port of this.#ports) await sendRequest({ method: 'POST', port, path: '/exit', silentMs: 0 })
     return {
       logged: this.#logged,
       rejectedCount: this.#rejectedCount,
@@ -70,7 +70,7 @@ export class LogClient {
     if (this.#logged.some((entry) => entry.text === text)) return
     const port = this.#ports[this.#random.below(this.#ports.length)]!
     const sentAtMs = systemClock.monotonic()
-    const isLogged = await call({
+    const isLogged = await sendRequest({
       method: 'PUT',
       port,
       path: '/',
@@ -91,13 +91,13 @@ export class LogClient {
     while (!signal.aborted) {
       const server = this.#random.below(this.#ports.length)
       const port = this.#ports[server]!
-      await call({ method: 'POST', port, path: '/crash', silentMs: 0 })
+      await sendRequest({ method: 'POST', port, path: '/crash', silentMs: 0 })
       this.#crashedAtMs[server] ??= systemClock.monotonic()
       await this.#wait(this.#scenario.crashLasts, signal)
       if (hasEnded(signal)) return
       // Clear this before the request, because the server may already receive entries while the request is in flight.
       this.#crashedAtMs[server] = undefined
-      await call({ method: 'POST', port, path: '/recover', silentMs: 0 })
+      await sendRequest({ method: 'POST', port, path: '/recover', silentMs: 0 })
       await this.#wait(this.#scenario.crashPause, signal)
     }
   }

@@ -4,7 +4,7 @@ import { authorizationOf } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 
-interface HttpCall {
+interface HttpRequest {
   readonly routeOptions: { readonly url?: string | undefined }
   readonly headers: IncomingHttpHeaders
 }
@@ -33,7 +33,7 @@ export class MetricsReaders {
     this.#access = new AccessControl({ settings, metadata, clock })
   }
 
-  async admits({ routeOptions, headers }: HttpCall): Promise<boolean> {
+  async admits({ routeOptions, headers }: HttpRequest): Promise<boolean> {
     if (routeOptions.url !== '/metrics' || this.#source() === undefined) return false
     try {
       const caller = await this.#access.identify(authorizationOf(headers))

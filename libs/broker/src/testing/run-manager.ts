@@ -17,7 +17,7 @@ interface InjectedResponse {
 /** The part of a read or write manager that tests use. */
 interface Manager {
   readonly app: {
-    inject(call: {
+    inject(options: {
       readonly method: ManagerMethod
       readonly url: string
       readonly headers: Record<string, string>
@@ -33,7 +33,7 @@ export interface RunningManager<M extends Manager> {
   readonly cluster: TestCluster
   readonly manager: M
   /** Sends a request to the manager. Throws if a successful response does not match the OpenAPI document. */
-  readonly call: (
+  readonly request: (
     method: ManagerMethod,
     url: string,
     body?: unknown,
@@ -68,7 +68,7 @@ export async function runManager<M extends Manager>(
     { clock: systemClock, random: new SeededRandom(3), logger: pino({ level: 'silent' }) },
   )
   closers.add('manager', () => manager.stop())
-  const call: RunningManager<M>['call'] = async (method, url, body, headers = {}) => {
+  const request: RunningManager<M>['request'] = async (method, url, body, headers = {}) => {
     const response = await manager.app.inject({
       method,
       url,
@@ -81,7 +81,7 @@ export async function runManager<M extends Manager>(
     return { status: response.statusCode, body: reply }
   }
   await eventually(async () => {
-    if ((await call('GET', '/health/ready')).status !== 200) throw new Error('not ready')
+    if ((await request('GET', '/health/ready')).status !== 200) throw new Error('not ready')
   })
-  return { cluster, manager, call, stop: () => closers.closeAll() }
+  return { cluster, manager, request, stop: () => closers.closeAll() }
 }

@@ -1,4 +1,4 @@
-import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
+import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
 
 /** The request fields that identify a consumer. */
 export interface ConsumerIdentity {
@@ -16,10 +16,10 @@ interface Lag {
 }
 
 export async function lagOf(
-  calls: ClusterCalls,
+  requests: ClusterRequests,
   { consumer_id, topic_name }: ConsumerIdentity,
-  options: CallOptions,
+  options: RequestOptions,
 ): Promise<Lag> {
   const query = `consumer_id=${consumer_id}&topic_name=${encodeURIComponent(topic_name)}`
-  return (await calls.request('GET', `consumer/lag?${query}`, undefined, options)) as unknown as Lag
+  return (await requests.request('GET', `consumer/lag?${query}`, undefined, options)) as unknown as Lag
 }

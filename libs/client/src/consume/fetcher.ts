@@ -1,4 +1,4 @@
-import { type CallOptions, newKey } from '../calls/cluster-calls.js'
+import { type RequestOptions, newKey } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import { lagOf } from './consumer-identity.js'
 import { postWithNewerFields } from './newer-fields.js'
@@ -79,9 +79,15 @@ export class Fetcher {
   async isDrained({ held, paused }: Fetched): Promise<boolean> {
     if (paused === true) return true
     if (held === true) return false
-    const { calls, identity, timeoutMs } = this.#registration
+    const { requests, identity, timeoutMs } = this.#registration
     const options = { deadline: performance.now() + timeoutMs, signal: this.#stopping.signal }
-    const { undelivered, parked = 0, leased, backing_off, partitions } = await lagOf(calls, identity, options)
+    const {
+      undelivered,
+      parked = 0,
+      leased,
+      backing_off,
+      partitions,
+    } = await lagOf(requests, identity, options)
     // The group counts as blocked only on the second check, because a message may have arrived just after the fetch.
     const isBlocked = parked > 0 && undelivered !== 0 && leased === 0 && backing_off === 0
     if (isBlocked && undelivered === this.#previousLag)
@@ -112,7 +118,7 @@ export class Fetcher {
     )
   }
 
-  async #consume(fields: object, newer: object, options: CallOptions): Promise<Fetched> {
+  async #consume(fields: object, newer: object, options: RequestOptions): Promise<Fetched> {
     const body = { fields, newer }
     const response = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
       ...options,

@@ -114,16 +114,18 @@ export class Leases {
 
   async #request(deliveries: readonly Delivery[], leaseMs: number, retryMs: number): Promise<void> {
     const { registration, signal, onExpired } = this.#parts
-    const { calls, identity, member } = registration
+    const { requests, identity, member } = registration
     const body = { ...identity, member, ack_ids: deliveries.map(({ ackId }) => ackId), lease_ms: leaseMs }
     const sentAt = performance.now()
-    const rejected = await calls.post('consumer/extend', body, { deadline: sentAt + retryMs, signal }).then(
-      () => new Set(),
-      (error: unknown) => {
-        if (!isCode(error, 'LEASE_EXPIRED')) throw error
-        return new Set((error as SluiceError).response['ack_ids'] as readonly unknown[])
-      },
-    )
+    const rejected = await requests
+      .post('consumer/extend', body, { deadline: sentAt + retryMs, signal })
+      .then(
+        () => new Set(),
+        (error: unknown) => {
+          if (!isCode(error, 'LEASE_EXPIRED')) throw error
+          return new Set((error as SluiceError).response['ack_ids'] as readonly unknown[])
+        },
+      )
     for (const delivery of deliveries)
       delivery.expiresAt = rejected.has(delivery.ackId) ? 0 : sentAt + leaseMs
     const expired = deliveries.filter((delivery) => rejected.has(delivery.ackId) && this.#held.has(delivery))

@@ -1,5 +1,5 @@
-import type { Reply } from '../calls/call.js'
-import type { CallOptions } from '../calls/cluster-calls.js'
+import type { Reply } from '../requests/request.js'
+import type { RequestOptions } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import type { Registration } from './registration.js'
 
@@ -8,18 +8,18 @@ import type { Registration } from './registration.js'
  * rolling upgrade, a request may reach an older read manager than the registration did.
  */
 export async function postWithNewerFields(
-  { calls, identity, leases }: Registration,
+  { requests, identity, leases }: Registration,
   path: string,
   { fields, newer }: { readonly fields: object; readonly newer: object },
-  options: CallOptions,
+  options: RequestOptions,
 ): Promise<Reply> {
   const body = { ...identity, ...fields }
   if (leases?.isLegacy === false)
     try {
-      return await calls.post(path, { ...body, ...newer }, options)
+      return await requests.post(path, { ...body, ...newer }, options)
     } catch (error) {
       const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
       if (!isUnknown || !Object.hasOwn(newer, String(error.response['field']))) throw error
     }
-  return calls.post(path, body, options)
+  return requests.post(path, body, options)
 }

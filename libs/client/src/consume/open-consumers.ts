@@ -1,4 +1,4 @@
-import type { ClusterCalls } from '../calls/cluster-calls.js'
+import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import { Consumer, type ConsumerParts } from './consumer.js'
 import { endsWithin } from './ends-within.js'
@@ -28,13 +28,13 @@ const LOOP_WAIT_MS = 4000
 
 /** Tracks the workers and `subscribe()` loops of one client, from their registration until they have closed. */
 export class OpenConsumers {
-  readonly #calls: ClusterCalls
+  readonly #requests: ClusterRequests
   readonly #timeoutMs: number
   readonly #entries = new Set<Entry>()
   #isClosing = false
 
-  constructor(calls: ClusterCalls, timeoutMs: number) {
-    this.#calls = calls
+  constructor(requests: ClusterRequests, timeoutMs: number) {
+    this.#requests = requests
     this.#timeoutMs = timeoutMs
   }
 
@@ -57,9 +57,10 @@ export class OpenConsumers {
     const stopping = new AbortController()
     const { signal } = stopping
     const unlisten = options.signal && onAbort(options.signal, () => stopping.abort())
-    const opening = register({ calls: this.#calls, timeoutMs: this.#timeoutMs, topic, options }, signal).then(
-      (registration) => new Consumer(registration, { capacity, onLost, onSkipped: options.onSkipped }),
-    )
+    const opening = register(
+      { requests: this.#requests, timeoutMs: this.#timeoutMs, topic, options },
+      signal,
+    ).then((registration) => new Consumer(registration, { capacity, onLost, onSkipped: options.onSkipped }))
     const entry = { kind, stopping, consumer: opening.catch(() => undefined) }
     const remove = (): void => {
       unlisten?.()

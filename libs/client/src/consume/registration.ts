@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
-import type { Reply } from '../calls/call.js'
-import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
-import { createTopic } from '../calls/create-topic.js'
-import { withLateAbort } from '../calls/late-abort.js'
+import type { Reply } from '../requests/request.js'
+import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
+import { createTopic } from '../requests/create-topic.js'
+import { withLateAbort } from '../requests/late-abort.js'
 import { millisecondsOf } from '../publish/outgoing-message.js'
 import { isCode } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
@@ -24,7 +24,7 @@ interface LeaseSettings {
 
 /** A registered consumer. */
 export interface Registration {
-  readonly calls: ClusterCalls
+  readonly requests: ClusterRequests
   /** How long a request is retried, in milliseconds. */
   readonly timeoutMs: number
   readonly identity: ConsumerIdentity
@@ -40,7 +40,7 @@ export interface Registration {
 }
 
 export interface RegistrationRequest {
-  readonly calls: ClusterCalls
+  readonly requests: ClusterRequests
   readonly timeoutMs: number
   readonly topic: string
   readonly options: ConsumerOptions
@@ -59,7 +59,7 @@ const LEGACY_DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5 }
  * @throws SluiceError, or the abort reason of `signal`
  */
 export async function register(request: RegistrationRequest, signal: AbortSignal): Promise<Registration> {
-  const { calls, timeoutMs, topic, options } = request
+  const { requests, timeoutMs, topic, options } = request
   const { group } = options
   const from = options.from ?? 'earliest'
   const hasLeases = group !== undefined || options.order !== undefined
@@ -69,24 +69,24 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     auto_offset_reset: offsetResetOf(options.autoOffsetReset),
     ...(hasLeases ? groupFields(options) : {}),
   }
-  const call = { deadline: performance.now() + timeoutMs, signal }
+  const requestOptions = { deadline: performance.now() + timeoutMs, signal }
   // Without the response, a consumer that has no group could never be deregistered.
   const post = (): Promise<Reply> =>
     group === undefined
       ? withLateAbort(signal, CLEANUP_MS, (late) =>
-          calls.post('consumer/register', body, { ...call, signal: late }),
+          requests.post('consumer/register', body, { ...requestOptions, signal: late }),
         )
-      : calls.post('consumer/register', body, call)
+      : requests.post('consumer/register', body, requestOptions)
   const response = await post().catch(async (error: unknown) => {
     // A group may start before the first publish. Without a group, the name is more likely misspelt.
     if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
-    await createTopic(calls, { topic_name: topic }, call)
+    await createTopic(requests, { topic_name: topic }, requestOptions)
     return post()
   })
   const settings = response['settings'] as ReportedSettings | undefined
   const isPartitionOrdered = (settings?.order ?? options.order) === 'partition'
   const registration = {
-    calls,
+    requests,
     timeoutMs,
     identity: { consumer_id: Number(response['consumer_id']), topic_name: topic },
     isGroup: group !== undefined,
@@ -95,10 +95,12 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     leases: hasLeases ? leaseSettingsOf(settings, options) : undefined,
   }
   if (isOffset(from))
-    await startAtOffset(calls, registration.identity, from.offset, call).catch(async (error: unknown) => {
-      await leave(registration)
-      throw error
-    })
+    await startAtOffset(requests, registration.identity, from.offset, requestOptions).catch(
+      async (error: unknown) => {
+        await leave(registration)
+        throw error
+      },
+    )
   return registration
 }
 
@@ -106,13 +108,13 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
  * Leaves the consumer group, or deregisters a consumer that has no group. Failures are ignored: an inactive member is
  * removed when its lease expires, and an unused consumer costs only a database row.
  */
-export async function leave({ calls, identity, isGroup, member }: Registration): Promise<void> {
+export async function leave({ requests, identity, isGroup, member }: Registration): Promise<void> {
   if (isGroup && member === undefined) return
   const path = isGroup ? 'consumer/leave' : 'consumer/deregister'
-  await calls.post(path, { ...identity, member }, cleanupOptions()).catch(() => undefined)
+  await requests.post(path, { ...identity, member }, cleanupOptions()).catch(() => undefined)
 }
 
-export function cleanupOptions(): CallOptions {
+export function cleanupOptions(): RequestOptions {
   return { deadline: performance.now() + CLEANUP_MS, signal: AbortSignal.timeout(CLEANUP_MS) }
 }
 

@@ -1,4 +1,4 @@
-import type { CallOptions, ClusterCalls } from '../calls/cluster-calls.js'
+import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
 import { isCode } from '../sluice-error.js'
 import { type ConsumerIdentity, lagOf } from './consumer-identity.js'
 
@@ -7,15 +7,15 @@ import { type ConsumerIdentity, lagOf } from './consumer-identity.js'
  * deleted the offset, the consumer stays at the oldest message.
  */
 export async function startAtOffset(
-  calls: ClusterCalls,
+  requests: ClusterRequests,
   consumer: ConsumerIdentity,
   offset: number,
-  options: CallOptions,
+  options: RequestOptions,
 ): Promise<void> {
-  const { partitions } = await lagOf(calls, consumer, options)
+  const { partitions } = await lagOf(requests, consumer, options)
   for (const { partition, end } of partitions) {
     const body = { ...consumer, partition, offset: Math.min(offset, end) }
-    await calls.post('consumer/seek', body, options).catch((error: unknown) => {
+    await requests.post('consumer/seek', body, options).catch((error: unknown) => {
       if (!isCode(error, 'OFFSET_OUT_OF_RANGE')) throw error
     })
   }

@@ -1,4 +1,4 @@
-import type { ClusterCalls } from '../calls/cluster-calls.js'
+import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import type { EncodedMessage, Published } from './outgoing-message.js'
 import type { PublishOptions } from './publish-options.js'
@@ -16,7 +16,7 @@ interface BatchLimits {
 
 export interface TopicProducerParts {
   readonly topic: string
-  readonly calls: ClusterCalls
+  readonly requests: ClusterRequests
   readonly queueBytes: QueueBytes
   readonly limits: BatchLimits
   /**
@@ -97,11 +97,11 @@ export class TopicProducer {
   async close(): Promise<void> {
     await this.flush()
     if (this.#producerId === undefined || this.#parts.producerId !== undefined) return
-    const { calls, topic } = this.#parts
+    const { requests, topic } = this.#parts
     const body = { producer_id: this.#producerId, topic_name: topic }
     const deadline = performance.now() + END_MS
     // A failure is ignored, because an unused producer costs only a row.
-    await calls.post('producer/deregister', body, { deadline }).catch(() => undefined)
+    await requests.post('producer/deregister', body, { deadline }).catch(() => undefined)
   }
 
   async #run(): Promise<void> {
@@ -151,7 +151,7 @@ export class TopicProducer {
   /** Sends a batch, and resolves or rejects the publish promise of each message in it. Never throws. */
   async #send(batch: readonly Waiting[], mayRegister = true): Promise<void> {
     try {
-      const places = await this.#call(batch)
+      const places = await this.#sendBatch(batch)
       for (const [i, { resolve }] of batch.entries()) resolve(places[i]!)
     } catch (error) {
       const { code, outcome } =
@@ -170,17 +170,19 @@ export class TopicProducer {
     }
   }
 
-  async #call(batch: readonly Waiting[]): Promise<readonly Published[]> {
-    const { topic, calls, clockOffsetMs = 0 } = this.#parts
+  async #sendBatch(batch: readonly Waiting[]): Promise<readonly Published[]> {
+    const { topic, requests, clockOffsetMs = 0 } = this.#parts
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
-    this.#producerId ??= await registerProducer(calls, topic, deadline)
+    this.#producerId ??= await registerProducer(requests, topic, deadline)
     const messages = batch.map(({ json }) => json).join(',')
     const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
     const head = `{"producer_id":${this.#producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
-    const response = await calls.post('producer/produce', `${head},"messages":[${messages}]}`, { deadline })
+    const response = await requests.post('producer/produce', `${head},"messages":[${messages}]}`, {
+      deadline,
+    })
     const places = response['messages']
     if (Array.isArray(places) && places.length === batch.length) {
       // An older cluster does not report the durability, and always waits for a quorum.
@@ -206,10 +208,10 @@ function acksOf(batch: readonly Waiting[]): PublishOptions['acks'] {
 
 /** Registers a producer, and creates the topic if it does not exist. */
 export async function registerProducer(
-  calls: ClusterCalls,
+  requests: ClusterRequests,
   topic: string,
   deadline: number,
 ): Promise<number> {
-  const response = await calls.post('producer/register', { topic_name: topic }, { deadline })
+  const response = await requests.post('producer/register', { topic_name: topic }, { deadline })
   return Number(response['producer_id'])
 }

@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 import { OPERATIONS } from '../api/index.js'
-import type { RelayedCall } from '../calls/relayed-call.js'
+import type { RelayedRequest } from '../calls/relayed-request.js'
 import type { Need } from './scopes.js'
 
 /** Paths that need no key: health probes and a process's description of itself. */
@@ -38,6 +38,6 @@ export function needsAt(method: string, path: string): readonly Need[] {
  * Returns the HTTP method of a request that a load balancer relayed without its method. It is GET if the fields are in
  * the query string and the path has a GET route, and POST otherwise.
  */
-export function relayedMethodOf({ path, isQuery }: Pick<RelayedCall, 'path' | 'isQuery'>): 'GET' | 'POST' {
+export function relayedMethodOf({ path, isQuery }: Pick<RelayedRequest, 'path' | 'isQuery'>): 'GET' | 'POST' {
   return isQuery && NEEDS.get(path)?.has('GET') === true ? 'GET' : 'POST'
 }

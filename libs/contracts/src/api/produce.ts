@@ -9,7 +9,7 @@ import {
   CLOCK_OFFSET_MS_MAX,
   HEADERS_MAX,
   MESSAGE_ID,
-  MESSAGES_PER_CALL_MAX,
+  MESSAGES_PER_REQUEST_MAX,
 } from '../parsers/produce-request.js'
 import { messagePosition } from './shared/message.js'
 import { EXAMPLE_PRODUCER, PRODUCER_ERRORS, producerFields } from './shared/producer.js'
@@ -64,7 +64,7 @@ const body = {
   messages: optional(
     list(
       { schema: { anyOf: [STRING.schema, objectSchema(messageFields)] }, parse: unparsed },
-      MESSAGES_PER_CALL_MAX,
+      MESSAGES_PER_REQUEST_MAX,
     ),
     'A batch, instead of a single message. Each item is a string, or an object with the fields from `message` to `dedup_key`.',
   ),

@@ -3,7 +3,7 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, PartitionName, Strict, Success } from '../definition/response.js'
 import { OFFSET, PARTITION } from '../definition/value-types.js'
-import type { ConsumerCall } from '../parsers/consumer-call.js'
+import type { ConsumerRequest } from '../parsers/consumer-request.js'
 import { invalidField } from '../request-fields.js'
 import { Cursor } from './shared/consumer-lag.js'
 import {
@@ -15,7 +15,7 @@ import {
   START,
 } from './shared/consumer.js'
 
-export interface SeekRequest extends ConsumerCall {
+export interface SeekRequest extends ConsumerRequest {
   /** The number of the partition to seek in. If absent, the seek applies to every partition. */
   readonly partition: number | undefined
   readonly target: ConsumerStart | { readonly kind: 'offset'; readonly offset: number }

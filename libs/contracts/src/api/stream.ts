@@ -3,7 +3,7 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Text } from '../definition/response.js'
 import { integer } from '../definition/value-types.js'
-import type { ConsumerCall } from '../parsers/consumer-call.js'
+import type { ConsumerRequest } from '../parsers/consumer-request.js'
 import {
   CONSUMER_ERRORS,
   consumerFields,
@@ -12,7 +12,7 @@ import {
   memberField,
 } from './shared/consumer.js'
 
-export interface StreamRequest extends ConsumerCall {
+export interface StreamRequest extends ConsumerRequest {
   /** Maximum number of unacknowledged messages that the client may hold. If absent, the read manager applies the default. */
   readonly messagesMax: number | undefined
   /** The worker's name, in a consumer group that assigns each partition to one member. */

@@ -28,7 +28,7 @@ export const ManagerHeader = {
  * The request id and retry information that a load balancer sends to a manager in internal HTTP headers. A request that
  * is relayed as a binary frame carries the same data as fields.
  */
-export interface CallFacts {
+export interface RequestFacts {
   /**
    * The id that identifies retries of the request. `undefined` if the request has no id, or if the id is not 32 hex
    * digits.
@@ -45,7 +45,7 @@ export interface CallFacts {
 const REQUEST_ID = /^[0-9a-f]{32}$/
 const TRY = /^[1-9][0-9]{0,15}$/
 
-export function readCallFacts(headers: IncomingHttpHeaders): CallFacts {
+export function readRequestFacts(headers: IncomingHttpHeaders): RequestFacts {
   const requestId = idIn(headers['x-request-id'])
   const tryText = String(headers[ManagerHeader.TRY])
   const tryNumber = TRY.test(tryText) ? Number(tryText) : NaN

@@ -2,39 +2,39 @@ import { type DeliveredMessage, parseAckId } from '../ack-id.js'
 import { list, OFFSETS, toPartitionNumber } from '../definition/value-types.js'
 import { invalidField, RequestFields } from '../request-fields.js'
 import { CONSUMED_MESSAGES_MAX } from './consume-request.js'
-import { CONSUMER_CALL_FIELDS, type ConsumerCall, consumerCallOf } from './consumer-call.js'
+import { CONSUMER_REQUEST_FIELDS, type ConsumerRequest, consumerRequestOf } from './consumer-request.js'
 
 /** Acknowledges the message at an offset and all earlier messages of its partition. */
-export interface AckRequest extends ConsumerCall {
+export interface AckRequest extends ConsumerRequest {
   readonly partition: number
   readonly offset: number
 }
 
 /** A request about individual leased messages: an ack, a nack, a release or an extension. */
-export interface SettleMessagesRequest extends ConsumerCall {
+export interface SettleMessagesRequest extends ConsumerRequest {
   readonly messages: readonly DeliveredMessage[]
 }
 
 export const ACK_IDS = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
 
-const POSITION_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_CALL_FIELDS, 'partition', 'offset'])
-const MESSAGES_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_CALL_FIELDS, 'ack_ids'])
+const POSITION_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'partition', 'offset'])
+const MESSAGES_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'ack_ids'])
 
 /** @throws BrokerError INVALID_REQUEST */
 export function parseAck(body: unknown): AckRequest {
   const fields = new RequestFields(body, POSITION_FIELDS)
-  const call = consumerCallOf(fields)
+  const request = consumerRequestOf(fields)
   const named = fields.value('partition')
-  const partition = named === undefined ? undefined : toPartitionNumber(named, call.topic, 'partition')
+  const partition = named === undefined ? undefined : toPartitionNumber(named, request.topic, 'partition')
   const offset = fields.integer('offset', OFFSETS)
   if (partition === undefined) throw invalidField('partition', 'is missing')
   if (offset === undefined) throw invalidField('offset', 'is missing')
-  return { ...call, partition, offset }
+  return { ...request, partition, offset }
 }
 
 /** @throws BrokerError INVALID_REQUEST */
 export function parseAckMessages(body: unknown): SettleMessagesRequest {
   const fields = new RequestFields(body, MESSAGES_FIELDS)
   const messages = ACK_IDS.parse(fields.value('ack_ids'), 'ack_ids')
-  return { ...consumerCallOf(fields), messages }
+  return { ...consumerRequestOf(fields), messages }
 }

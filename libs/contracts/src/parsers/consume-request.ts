@@ -1,8 +1,8 @@
 import { toConsumerGroupName } from '@sluice/domain'
 import { RequestFields } from '../request-fields.js'
-import { CONSUMER_CALL_FIELDS, type ConsumerCall, consumerCallOf } from './consumer-call.js'
+import { CONSUMER_REQUEST_FIELDS, type ConsumerRequest, consumerRequestOf } from './consumer-request.js'
 
-export interface ConsumeRequest extends ConsumerCall {
+export interface ConsumeRequest extends ConsumerRequest {
   /** The maximum number of messages to return. If absent, the response is a single message instead of a list. */
   readonly messagesMax: number | undefined
   readonly waitMs: number
@@ -21,7 +21,7 @@ export const CONSUMED_MESSAGES_MAX = 10_000
 export const WAIT_MS_MAX = 30_000
 
 const FIELDS: ReadonlySet<string> = new Set([
-  ...CONSUMER_CALL_FIELDS,
+  ...CONSUMER_REQUEST_FIELDS,
   'max_messages',
   'wait_ms',
   'has_others',
@@ -32,7 +32,7 @@ const FIELDS: ReadonlySet<string> = new Set([
 /** @throws BrokerError INVALID_REQUEST */
 export function parseConsumeRequest(input: unknown): ConsumeRequest {
   const fields = new RequestFields(input, FIELDS)
-  const { consumerId, topic, topicField } = consumerCallOf(fields)
+  const { consumerId, topic, topicField } = consumerRequestOf(fields)
   const member = fields.value('member')
   return {
     consumerId,

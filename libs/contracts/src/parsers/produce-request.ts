@@ -49,7 +49,7 @@ export interface MessageLimits {
   readonly messageBytesMax: number
 }
 
-export const MESSAGES_PER_CALL_MAX = 10_000
+export const MESSAGES_PER_REQUEST_MAX = 10_000
 export const HEADERS_MAX = 100
 export const CLOCK_OFFSET_MS_MAX = 86_400_000
 export const MESSAGE_ID = nonEmptyString(200)
@@ -104,8 +104,8 @@ function parseList(
   for (const field of MESSAGE_FIELDS)
     if (fields.value(field) !== undefined)
       throw invalidField(field, 'cannot be combined with messages; set it on each message in the array')
-  if (!Array.isArray(list) || list.length === 0 || list.length > MESSAGES_PER_CALL_MAX)
-    throw invalidField('messages', `must be an array of 1 to ${MESSAGES_PER_CALL_MAX} messages`)
+  if (!Array.isArray(list) || list.length === 0 || list.length > MESSAGES_PER_REQUEST_MAX)
+    throw invalidField('messages', `must be an array of 1 to ${MESSAGES_PER_REQUEST_MAX} messages`)
   return list.map((entry: unknown, i) => {
     if (typeof entry === 'string') return parseText(entry, i, limits)
     const path = `messages[${i}]`

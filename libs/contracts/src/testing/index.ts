@@ -1,2 +1,2 @@
-export { type GuardedCall, guardedCalls } from './guarded-calls.js'
+export { type GuardedRequest, guardedRequests } from './guarded-requests.js'
 export { undocumented } from './documented-response.js'

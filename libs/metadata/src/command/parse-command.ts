@@ -1,5 +1,5 @@
 import { BrokerError, toBrokerId, toConsumerGroupName, toTopicName } from '@sluice/domain'
-import type { CallLimit } from '../entities/access-key.js'
+import type { RequestLimit } from '../entities/access-key.js'
 import type { ActorType, ClusterSettings, ConsumerStart } from '../entities/entities.js'
 import { type FeatureRange, toFeatureRange } from '../entities/feature-level.js'
 import { parseTopicGrowth } from '../entities/topic-growth.js'
@@ -274,7 +274,7 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
   }
 }
 
-function callLimit(value: unknown): CallLimit {
+function callLimit(value: unknown): RequestLimit {
   const fields = record(value, 'limit')
   return { perSecond: positive(fields['perSecond'], 'perSecond'), burst: positive(fields['burst'], 'burst') }
 }

@@ -1,5 +1,5 @@
 /** The rate limit for requests with one access key. */
-export interface CallLimit {
+export interface RequestLimit {
   /** Sustained number of requests per second. */
   readonly perSecond: number
   /** Number of requests allowed in a burst after an idle period. At least `perSecond`. */
@@ -19,6 +19,6 @@ export interface AccessKey {
   /** Expiry time in milliseconds since the epoch. If absent, the key never expires. */
   readonly expiresAt?: number
   /** The access key's request rate limit. If absent, it has none. */
-  readonly limit?: CallLimit
+  readonly limit?: RequestLimit
   readonly createdAt: number
 }

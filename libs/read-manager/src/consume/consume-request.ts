@@ -2,7 +2,7 @@ import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerIdentity } from '../consumer-directory.js'
 import type { Caller, CallerWatch } from './caller.js'
 
-export interface ConsumeCall extends ConsumerIdentity {
+export interface ConsumeInFlight extends ConsumerIdentity {
   readonly messagesMax: number
   /** How long to wait for a message when there is none, in milliseconds. */
   readonly waitMs: number
@@ -31,7 +31,7 @@ export interface ConsumeCall extends ConsumerIdentity {
 
 /** The parameters of a consume request for one round of reads (a pass) over the topic's partitions. */
 export interface PassRequest extends Pick<
-  ConsumeCall,
+  ConsumeInFlight,
   'messagesMax' | 'hasOthers' | 'defersLast' | 'member' | 'requestId' | 'isRetry'
 > {
   readonly consumer: ConsumerInfo

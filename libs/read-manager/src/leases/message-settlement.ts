@@ -1,7 +1,7 @@
 import type { ActivityReporter, LeaseClient, MetadataFollower } from '@sluice/broker-client'
 import {
   ackIdOf,
-  type ConsumerCall,
+  type ConsumerRequest,
   type DeliveredMessage,
   type ExtendRequest,
   type LeasedRange,
@@ -44,22 +44,22 @@ export class MessageSettlement {
     this.#parts = parts
   }
 
-  async ack(call: SettleMessagesRequest): Promise<void> {
-    const { consumer } = await this.#leased(call)
-    await this.#settle(consumer, call.messages, () => ({ kind: 'acknowledge' }))
+  async ack(request: SettleMessagesRequest): Promise<void> {
+    const { consumer } = await this.#leased(request)
+    await this.#settle(consumer, request.messages, () => ({ kind: 'acknowledge' }))
   }
 
   /**
    * Nacks messages, so that they are redelivered after a backoff. A message on its last delivery attempt goes to the
    * dead-letter topic immediately instead.
    */
-  async nack(call: NackRequest): Promise<void> {
-    const { consumer, terms } = await this.#leased(call)
-    const { delayMs, stack, isDeadLetter } = call
-    const error = call.error === '' ? NACKED : call.error
+  async nack(request: NackRequest): Promise<void> {
+    const { consumer, terms } = await this.#leased(request)
+    const { delayMs, stack, isDeadLetter } = request
+    const error = request.error === '' ? NACKED : request.error
     if (isDeadLetter) await this.#checkLevel('A nack with dead_letter')
     const canReject = this.#featureLevel >= DELIVERY_STATES_LEVEL
-    await this.#settle(consumer, call.messages, (deliveries) =>
+    await this.#settle(consumer, request.messages, (deliveries) =>
       canReject && (isDeadLetter || deliveries >= terms.deliveriesMax)
         ? { kind: 'reject', error, stack }
         : {
@@ -70,19 +70,19 @@ export class MessageSettlement {
     )
   }
 
-  async release(call: SettleMessagesRequest): Promise<void> {
-    const { consumer } = await this.#leased(call)
+  async release(request: SettleMessagesRequest): Promise<void> {
+    const { consumer } = await this.#leased(request)
     await this.#checkLevel('A release')
-    await this.#settle(consumer, call.messages, () => ({ kind: 'release' }))
+    await this.#settle(consumer, request.messages, () => ({ kind: 'release' }))
   }
 
-  async extend(call: ExtendRequest): Promise<void> {
-    const { consumer, terms } = await this.#leased(call)
+  async extend(request: ExtendRequest): Promise<void> {
+    const { consumer, terms } = await this.#leased(request)
     // An extension also counts as the member's heartbeat, so a busy member keeps its partitions.
-    if (call.member !== undefined) await this.#parts.members.readBy(consumer, call.member)
-    await this.#settle(consumer, call.messages, () => ({
+    if (request.member !== undefined) await this.#parts.members.readBy(consumer, request.member)
+    await this.#settle(consumer, request.messages, () => ({
       kind: 'extend',
-      forMs: call.leaseMs ?? terms.leaseMs,
+      forMs: request.leaseMs ?? terms.leaseMs,
     }))
   }
 
@@ -107,9 +107,9 @@ export class MessageSettlement {
   }
 
   async #leased(
-    call: ConsumerCall,
+    request: ConsumerRequest,
   ): Promise<{ readonly consumer: ConsumerInfo; readonly terms: LeaseTerms }> {
-    const consumer = await this.#parts.directory.consumer(call)
+    const consumer = await this.#parts.directory.consumer(request)
     this.#parts.activity.seen('consumer', consumer.id)
     if (consumer.leases === undefined)
       throw new BrokerError(

@@ -29,7 +29,7 @@ export interface MessageStreamsParts extends LeasedStreamParts {
   readonly logger: Logger
 }
 
-export interface StreamCall extends StreamRequest {
+export interface OpenStreamRequest extends StreamRequest {
   /** The id of the last event that the client received on an earlier stream. */
   readonly lastEventId: string | undefined
   /** The id of the stream's HTTP request, for log lines. */
@@ -62,7 +62,7 @@ export class MessageStreams {
    * @throws BrokerError CONSUMER_NOT_FOUND and the other errors of a consume request; INVALID_REQUEST for a consumer
    * with `ack: auto`, and for fields that do not apply to the consumer's ack mode
    */
-  async open(call: StreamCall): Promise<Stream> {
+  async open(request: OpenStreamRequest): Promise<Stream> {
     const { featureLevel } = this.#parts.metadata.state.settings
     if (featureLevel < STREAMS_LEVEL)
       throw new BrokerError(
@@ -70,12 +70,12 @@ export class MessageStreams {
         `streams require feature level ${STREAMS_LEVEL}, but the cluster is at ${featureLevel}: raise the level once every broker supports it`,
         { outcome: 'no' },
       )
-    const consumer = await this.#parts.directory.consumer(call)
+    const consumer = await this.#parts.directory.consumer(request)
     switch (consumer.ack) {
       case 'manual':
-        return this.#positioned(consumer, call)
+        return this.#positioned(consumer, request)
       case 'each':
-        return this.#leased(consumer, call)
+        return this.#leased(consumer, request)
       case 'auto':
         throw new BrokerError(
           'INVALID_REQUEST',
@@ -85,8 +85,8 @@ export class MessageStreams {
     }
   }
 
-  async #positioned(consumer: ConsumerInfo, call: StreamCall): Promise<Stream> {
-    const { lastEventId, messagesMax, member, requestId } = call
+  async #positioned(consumer: ConsumerInfo, request: OpenStreamRequest): Promise<Stream> {
+    const { lastEventId, messagesMax, member, requestId } = request
     if (member !== undefined) throw hasNoMembers(consumer)
     if (messagesMax !== undefined)
       throw new BrokerError(
@@ -100,13 +100,13 @@ export class MessageStreams {
         this.#run(requestId, client, async () => {
           const ready = namedEvent('ready', { consumer_id: consumer.id, topic: consumer.topic })
           await client.write(`${ready.slice(0, -1)}id: ${formatPosition(position)}\n\n`)
-          await this.#follow({ identity: call, client, position })
+          await this.#follow({ identity: request, client, position })
         }),
     }
   }
 
-  async #leased(consumer: ConsumerInfo, call: StreamCall): Promise<Stream> {
-    const { lastEventId, messagesMax = UNSETTLED_MESSAGES.fallback, member, requestId } = call
+  async #leased(consumer: ConsumerInfo, request: OpenStreamRequest): Promise<Stream> {
+    const { lastEventId, messagesMax = UNSETTLED_MESSAGES.fallback, member, requestId } = request
     if (hasId(lastEventId))
       throw new BrokerError(
         'INVALID_REQUEST',
@@ -119,7 +119,7 @@ export class MessageStreams {
         this.#run(requestId, client, async () => {
           const ready = { consumer_id: consumer.id, topic: consumer.topic, max_messages: messagesMax }
           await client.write(namedEvent('ready', ready))
-          await new LeasedStream(this.#parts, { identity: call, messagesMax, member }, client).run()
+          await new LeasedStream(this.#parts, { identity: request, messagesMax, member }, client).run()
         }),
     }
   }

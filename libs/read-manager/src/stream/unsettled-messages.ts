@@ -7,7 +7,7 @@ import { isGone } from '../consume/pass.js'
 /** The messages of one partition that a stream's client has received, but not yet acked, nacked or released. */
 interface Held {
   /** The number of unacknowledged messages, by the id of the consume request that leased them. */
-  readonly calls: Map<string, number>
+  readonly requests: Map<string, number>
   /** Aborts the long poll that waits for the client's messages in this partition to be acked or nacked. */
   asking: AbortController
 }
@@ -67,10 +67,10 @@ export class UnsettledMessages {
   add(requestId: string, counts: ReadonlyMap<number, number>): void {
     for (const [groupId, count] of counts) {
       const held = this.#groups.get(groupId) ?? {
-        calls: new Map<string, number>(),
+        requests: new Map<string, number>(),
         asking: new AbortController(),
       }
-      held.calls.set(requestId, count)
+      held.requests.set(requestId, count)
       this.#groups.set(groupId, held)
       // The long poll in flight does not cover these messages, so it is restarted.
       held.asking.abort()
@@ -98,13 +98,13 @@ export class UnsettledMessages {
    * instead
    */
   async release(canRelease: boolean): Promise<void> {
-    const releasing = Array.from(this.#groups, async ([id, { calls }]) => {
+    const releasing = Array.from(this.#groups, async ([id, { requests }]) => {
       const groupId = toGroupId(id)
       const consumerId = this.#consumerId
       const time = { timeoutMs: this.#timeoutMs }
       const held = await this.#leaseClient.held(
         groupId,
-        { consumerId, requestIds: [...calls.keys()], whileCount: 0, waitMs: 0 },
+        { consumerId, requestIds: [...requests.keys()], whileCount: 0, waitMs: 0 },
         time,
       )
       // An expired lease counts as an attempt, so it is not released.
@@ -126,13 +126,13 @@ export class UnsettledMessages {
 
   async #follow(id: number, held: Held, signal: AbortSignal): Promise<void> {
     const groupId = toGroupId(id)
-    while (held.calls.size > 0) {
+    while (held.requests.size > 0) {
       try {
         const ranges = await this.#leaseClient.held(
           groupId,
           {
             consumerId: this.#consumerId,
-            requestIds: [...held.calls.keys()],
+            requestIds: [...held.requests.keys()],
             whileCount: countOf(held),
             waitMs: QUESTION_MS,
           },
@@ -141,7 +141,7 @@ export class UnsettledMessages {
         if (signal.aborted) return
         this.#keep(held, ranges)
       } catch (error) {
-        if (isGone(error)) held.calls.clear()
+        if (isGone(error)) held.requests.clear()
         else await delay(RETRY_MS, signal).catch(() => undefined)
         if (signal.aborted) return
       }
@@ -150,18 +150,18 @@ export class UnsettledMessages {
     for (const wake of this.#listeners) wake()
   }
 
-  #keep({ calls }: Held, ranges: readonly HeldRange[]): void {
-    calls.clear()
+  #keep({ requests }: Held, ranges: readonly HeldRange[]): void {
+    requests.clear()
     for (const { requestId, from, to, leftMs } of ranges) {
-      calls.set(requestId, (calls.get(requestId) ?? 0) + to - from)
+      requests.set(requestId, (requests.get(requestId) ?? 0) + to - from)
       if (leftMs === 0) this.#hasExpired = true
     }
     for (const wake of this.#listeners) wake()
   }
 }
 
-function countOf({ calls }: Held): number {
+function countOf({ requests }: Held): number {
   let count = 0
-  for (const one of calls.values()) count += one
+  for (const one of requests.values()) count += one
   return count
 }

@@ -3,7 +3,7 @@ import type { IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import { parse as parseQuery } from 'node:querystring'
 import { type AccessControl, type GuardedStreams } from '@sluice/access'
-import { API, authorizationOf, CHALLENGE, readCallFacts } from '@sluice/contracts'
+import { API, authorizationOf, CHALLENGE, readRequestFacts } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type BrowserGuard, failureResponse, responseOn, wantsProblem } from '@sluice/service'
 import type { Logger } from 'pino'
@@ -81,7 +81,7 @@ export class WebSocketStreams {
 
   async #begin(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     socket.on('error', () => socket.destroy())
-    const requestId = readCallFacts(request.headers).logId ?? randomBytes(16).toString('hex')
+    const requestId = readRequestFacts(request.headers).logId ?? randomBytes(16).toString('hex')
     try {
       if (this.#isClosing)
         throw new BrokerError('SHUTTING_DOWN', 'this process is stopping', { outcome: 'no' })
@@ -93,14 +93,14 @@ export class WebSocketStreams {
       if (admission?.rejection !== undefined) throw admission.rejection
       const query = parseQuery(request.url?.split('?')[1] ?? '')
       if (caller !== undefined) access.check(caller, API.stream.scopes, [query])
-      const call = API.stream.request.parse({ query })
+      const parsed = API.stream.request.parse({ query })
       const lastEventId = request.headers['last-event-id']?.toString()
-      const stream = await this.#parts.streams.open({ ...call, lastEventId, requestId })
+      const stream = await this.#parts.streams.open({ ...parsed, lastEventId, requestId })
       if (socket.destroyed) return
       guarded.add(socket, caller)
       this.#server.handleUpgrade(request, socket, head, (connection) => {
         const client = new WebSocketClient(connection, (text) =>
-          this.#parts.commands.respond(call, requestId, text),
+          this.#parts.commands.respond(parsed, requestId, text),
         )
         const running = this.#run(stream, client).finally(() => this.#open.delete(running))
         this.#open.add(running)

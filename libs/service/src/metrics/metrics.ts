@@ -1,7 +1,7 @@
 import { BUILD_VERSION } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import { type Gauge, Registry } from 'prom-client'
-import { CallCounts } from './call-counts.js'
+import { RequestCounts } from './request-counts.js'
 import type { Histogram } from './histogram.js'
 import type { Labels, Series } from './series.js'
 
@@ -20,7 +20,7 @@ interface Value {
  */
 export class Metrics {
   /** The latency histograms and error counts of the requests that this process has served. */
-  readonly calls = new CallCounts()
+  readonly requests = new RequestCounts()
   /**
    * This service's own Prometheus registry. The global one is never used, so that several services can run in one
    * process.
@@ -35,12 +35,12 @@ export class Metrics {
       [{ version: BUILD_VERSION, node_version: process.version }, 1],
     ])
     this.histogram('sluice_request_duration_seconds', 'Request latency, by API operation and outcome', () =>
-      this.calls.durations(),
+      this.requests.durations(),
     )
     this.counter(
       'sluice_request_failures_total',
       'Requests that returned an error, by operation and error code',
-      () => this.calls.failures(),
+      () => this.requests.failures(),
     )
   }
 

@@ -23,10 +23,10 @@ export function serveMetrics(app: FastifyInstance, metrics: Metrics): void {
 }
 
 /** Counts the requests that Fastify routes. */
-export function countRequests(app: FastifyInstance, { calls }: Metrics): void {
+export function countRequests(app: FastifyInstance, { requests }: Metrics): void {
   app.addHook('onResponse', ({ method, routeOptions }, reply, done) => {
     if (!OWN_PATHS.has(routeOptions.url))
-      calls.of(method, routeOptions.url).responded(reply.statusCode, reply.elapsedTime / 1000)
+      requests.of(method, routeOptions.url).responded(reply.statusCode, reply.elapsedTime / 1000)
     done()
   })
 }

@@ -9,12 +9,13 @@ const NAMES: Readonly<Record<string, string>> = {
 
 /** Records a span for each relayed request that the load balancer marked as traced. */
 export function tracedRelay(handle: RelayHandler, tracing: Tracing): RelayHandler {
-  return async (call, caller) => {
-    const parent = call.traceparent
-    const step = parent === undefined ? undefined : tracing.begin(NAMES[call.path] ?? call.path, { parent })
-    if (step === undefined) return handle(call, caller)
-    const response = await tracing.within(step, () => handle(call, caller))
-    if (call.path === '/consumer/consume') step.link(tracesOfMessages(response.body))
+  return async (request, caller) => {
+    const parent = request.traceparent
+    const step =
+      parent === undefined ? undefined : tracing.begin(NAMES[request.path] ?? request.path, { parent })
+    if (step === undefined) return handle(request, caller)
+    const response = await tracing.within(step, () => handle(request, caller))
+    if (request.path === '/consumer/consume') step.link(tracesOfMessages(response.body))
     step.end(response.status)
     return response
   }

@@ -92,7 +92,7 @@ export class DedupKeyGuard {
    * positions of the messages that are already stored, by key hash.
    */
   async #findElsewhere(
-    { topic, call }: Placing,
+    { topic, identity }: Placing,
     firstOfKey: ReadonlyMap<string, PlacedPart>,
   ): Promise<Map<string, Promise<StoredPart>>> {
     const { client, timeoutMs } = this.#parts
@@ -119,7 +119,7 @@ export class DedupKeyGuard {
       if (!(error instanceof BrokerError)) throw error
       throw new BrokerError(error.code, `could not look up dedup_key: ${error.message}`, {
         component: error.component,
-        outcome: call.isRetry ? 'unknown' : 'no',
+        outcome: identity.isRetry ? 'unknown' : 'no',
         cause: error,
       })
     }

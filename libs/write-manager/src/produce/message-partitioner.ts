@@ -3,13 +3,13 @@ import { BrokerError, DEDUP_ENTRY_BYTES, type RecordData } from '@sluice/domain'
 import { openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
 import type { PartIdentity } from './batch-accumulator.js'
 import {
-  type CallIdentity,
+  type RequestIdentity,
   dedupKeyHash,
   messageIdempotencyKey,
   ownIdempotencyKey,
   partIdempotencyKey,
   sharedIdempotencyKey,
-} from './call-identity.js'
+} from './request-identity.js'
 import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
 import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
@@ -41,7 +41,7 @@ interface Gathered {
 /** A produce request with its topic, and the time at which its messages are assigned to partitions. */
 export interface Placing {
   readonly request: ProduceRequest
-  readonly call: CallIdentity
+  readonly identity: RequestIdentity
   readonly topic: TopicInfo
   /** The current time in milliseconds since the epoch, which becomes the timestamp of messages that have none. */
   readonly now: number
@@ -88,8 +88,8 @@ export class MessagePartitioner {
    * Returns whether a message's partition may be chosen by hashing its request id, `message_id` or `dedup_key`, which
    * requires fresh metadata.
    */
-  placesById(request: ProduceRequest, call: CallIdentity): boolean {
-    return call.isClients || request.messages.some(hasOwnEntry)
+  placesById(request: ProduceRequest, identity: RequestIdentity): boolean {
+    return identity.isClients || request.messages.some(hasOwnEntry)
   }
 
   /**
@@ -109,7 +109,7 @@ export class MessagePartitioner {
    * @returns the groups of messages, in request order for each partition
    */
   placeInRuns(placing: Placing, stored: ReadonlySet<number>): readonly PlacedPart[] {
-    const { request, call, topic, now } = placing
+    const { request, identity, topic, now } = placing
     const hasPinned = request.messages.some((message) => !hasOwnEntry(message) && isPinned(message))
     const parts: (Run | PlacedPart)[] = []
     const open = new Map<number, Run>()
@@ -124,7 +124,13 @@ export class MessagePartitioner {
         continue
       }
       const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
-      const wish = { partition: message.partition, key: record.key, id: call.requestId, sizeBytes: 0, now }
+      const wish = {
+        partition: message.partition,
+        key: record.key,
+        id: identity.requestId,
+        sizeBytes: 0,
+        now,
+      }
       const pinned = hasPinned ? this.#choosePermanently(topic, wish) : undefined
       const lane = pinned?.number ?? ANY_PARTITION
       const contentBytes = contentBytesOf(message, record)
@@ -146,16 +152,16 @@ export class MessagePartitioner {
         ? part
         : {
             ...part,
-            identity: { id: sharedIdempotencyKey(call.requestId, request.messages, part), at: now },
+            identity: { id: sharedIdempotencyKey(identity.requestId, request.messages, part), at: now },
           },
     )
   }
 
-  #placeOne({ request, call, topic, now }: Placing, place: number): PlacedPart {
+  #placeOne({ request, identity: requestIdentity, topic, now }: Placing, place: number): PlacedPart {
     const message = request.messages[place]!
     const id =
       message.messageId === undefined
-        ? messageIdempotencyKey(call.requestId, place, message)
+        ? messageIdempotencyKey(requestIdentity.requestId, place, message)
         : ownIdempotencyKey(request.producerId, message.messageId)
     const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
     const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
@@ -170,7 +176,7 @@ export class MessagePartitioner {
     const wish = {
       partition: message.partition,
       key: record.key,
-      id: message.messageId === undefined ? call.requestId : id,
+      id: message.messageId === undefined ? requestIdentity.requestId : id,
       sizeBytes,
       now,
     }
@@ -217,9 +223,9 @@ export class MessagePartitioner {
    * Assigns messages to partitions for a request that only the load balancer can retry, so that unkeyed messages may go
    * to any partition. The results for each partition are in request order.
    */
-  placeFreely({ request, call, topic, now }: Placing): readonly PlacedPart[] {
+  placeFreely({ request, identity, topic, now }: Placing): readonly PlacedPart[] {
     const gathered = this.#gather(request, topic, now)
-    if (call.isRetry && gathered.length > 1 && hasChanged(topic, now))
+    if (identity.isRetry && gathered.length > 1 && hasChanged(topic, now))
       throw new BrokerError(
         'TIMEOUT',
         `cannot tell which messages are stored, because a write manager failed while the partitions of topic ${request.topic} were changing`,
@@ -231,10 +237,11 @@ export class MessagePartitioner {
       places,
       sizeBytes,
       identity: {
-        id: request.messages.length === 1 ? call.requestId : partIdempotencyKey(call.requestId, places),
+        id:
+          request.messages.length === 1 ? identity.requestId : partIdempotencyKey(identity.requestId, places),
         at: now,
       },
-      earlier: call.isRetry ? topic.partitions.filter((one) => one !== partition) : [],
+      earlier: identity.isRetry ? topic.partitions.filter((one) => one !== partition) : [],
     }))
   }
 

@@ -15,7 +15,7 @@ import {
   type TopicInfo,
 } from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
-import type { CallIdentity } from './call-identity.js'
+import type { RequestIdentity } from './request-identity.js'
 import { DedupKeyGuard } from './dedup-key-guard.js'
 import { wasLevelJustRaised } from './earlier-places.js'
 import { EarlierTries } from './earlier-tries.js'
@@ -42,7 +42,7 @@ interface Published {
 }
 
 /** The result of a produce request. */
-export interface PublishedCall {
+export interface PublishResult {
   /** The partition and offset of each message, in request order. */
   readonly messages: readonly Published[]
   /**
@@ -120,19 +120,19 @@ export class Publishing {
    * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
    * `unknown` if messages may be stored. If only some messages are stored, the error says which.
    */
-  async publish(request: ProduceRequest, call: CallIdentity): Promise<PublishedCall> {
+  async publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
     await this.#checkProducer(request)
     if (request.clockOffsetMs !== undefined) await this.#checkLevel('clock_offset_ms', APPEND_TIMES_LEVEL)
     if (hasDedupKey(request)) await this.#checkLevel('dedup_key', DEDUP_KEYS_LEVEL)
     this.#activity.seen('producer', request.producerId)
     try {
-      return await this.#publishTo(await this.#topicFor(request, call), request, call)
+      return await this.#publishTo(await this.#topicFor(request, identity), request, identity)
     } catch (error) {
       if (!isClosed(error) || request.messages.some(({ partition }) => partition !== undefined)) throw error
       // The partition was closed before this process learned of it. Messages that name no partition are placed again.
       await this.#refresh()
       await this.#checkProducer(request)
-      return this.#publishTo(await this.#topicFor(request, call), request, call)
+      return this.#publishTo(await this.#topicFor(request, identity), request, identity)
     }
   }
 
@@ -146,8 +146,12 @@ export class Publishing {
     this.#partitioner.chooser.retain(exists)
   }
 
-  async #publishTo(topic: TopicInfo, request: ProduceRequest, call: CallIdentity): Promise<PublishedCall> {
-    const placing = { request, call, topic, now: this.#clock.now() }
+  async #publishTo(
+    topic: TopicInfo,
+    request: ProduceRequest,
+    identity: RequestIdentity,
+  ): Promise<PublishResult> {
+    const placing = { request, identity, topic, now: this.#clock.now() }
     const sharesIds = this.#sharesIds(placing)
     const found =
       sharesIds && wasLevelJustRaised(this.#metadata.state.settings, placing.now)
@@ -172,16 +176,16 @@ export class Publishing {
    * Returns whether several messages of a request may share an idempotency key. They may not below the feature level
    * `SHARED_DEDUP_IDS_LEVEL`, where a retry may reach an older write manager that uses one key per message.
    */
-  #sharesIds({ request, call }: Placing): boolean {
+  #sharesIds({ request, identity }: Placing): boolean {
     return (
       request.messages.length > 1 &&
       this.#metadata.state.settings.featureLevel >= SHARED_DEDUP_IDS_LEVEL &&
-      this.#partitioner.placesById(request, call)
+      this.#partitioner.placesById(request, identity)
     )
   }
 
   #placeUnshared(placing: Placing): readonly PlacedPart[] {
-    return this.#partitioner.placesById(placing.request, placing.call)
+    return this.#partitioner.placesById(placing.request, placing.identity)
       ? this.#partitioner.placeEach(placing)
       : this.#partitioner.placeFreely(placing)
   }
@@ -202,7 +206,7 @@ export class Publishing {
     return found.flatMap((stored, i) => (stored === undefined ? [] : [{ part: parts[i]!, stored }]))
   }
 
-  async #awaitAll(request: ProduceRequest, parts: readonly Storing[]): Promise<PublishedCall> {
+  async #awaitAll(request: ProduceRequest, parts: readonly Storing[]): Promise<PublishResult> {
     const settled = await Promise.allSettled(parts.map(({ stored }) => Promise.resolve(stored)))
     const published: Published[] = new Array<Published>(request.messages.length)
     const outcomes: PartOutcome[] = []
@@ -253,13 +257,13 @@ export class Publishing {
    * Returns the request's topic. The metadata is refreshed first if the request names an unknown partition, has a
    * message that seems too large, is a retry, or hashes an id over partitions that may be out of date.
    */
-  async #topicFor(request: ProduceRequest, call: CallIdentity): Promise<TopicInfo> {
+  async #topicFor(request: ProduceRequest, identity: RequestIdentity): Promise<TopicInfo> {
     const isUnknown = (number: number | undefined): boolean =>
       number !== undefined && this.#metadata.state.partition(request.topic, number) === undefined
     const isNamed = request.messages.some(({ partition }) => isUnknown(partition))
-    const byId = this.#partitioner.placesById(request, call)
+    const byId = this.#partitioner.placesById(request, identity)
     let tooLarge = this.#sizeRejection(request)
-    if (isNamed || tooLarge !== undefined || call.isRetry || (byId && this.#isOlderThan(OLD_MS))) {
+    if (isNamed || tooLarge !== undefined || identity.isRetry || (byId && this.#isOlderThan(OLD_MS))) {
       await this.#refresh()
       tooLarge = this.#sizeRejection(request)
     } else if (byId && this.#isOlderThan(FRESH_MS)) void this.#refresh().catch(() => undefined)

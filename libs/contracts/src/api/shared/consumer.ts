@@ -4,7 +4,7 @@ import { bodyOrQuery, validated } from '../../definition/request.js'
 import { Flag, Positive, Success, TopicName } from '../../definition/response.js'
 import { id, NAME, TIME, type ValueType } from '../../definition/value-types.js'
 import { ACK_IDS } from '../../parsers/ack-request.js'
-import type { ConsumerCall } from '../../parsers/consumer-call.js'
+import type { ConsumerRequest } from '../../parsers/consumer-request.js'
 import { shown } from '../../request-fields.js'
 import { topicNameField } from './topic.js'
 
@@ -13,7 +13,7 @@ export const consumerFields = {
   topic_name: topicNameField(),
 }
 
-export function consumerOf({ consumer_id, topic_name }: ValuesOf<typeof consumerFields>): ConsumerCall {
+export function consumerOf({ consumer_id, topic_name }: ValuesOf<typeof consumerFields>): ConsumerRequest {
   return { consumerId: consumer_id, ...topic_name }
 }
 

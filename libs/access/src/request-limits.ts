@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import type { AccessKey, CallLimit } from '@sluice/metadata'
+import type { AccessKey, RequestLimit } from '@sluice/metadata'
 
 /** The result of applying a key's rate limit to a request. */
 export interface Admission {
@@ -12,7 +12,7 @@ export interface Admission {
 
 /** The token bucket of a key. It refills at the key's rate, up to its burst size. */
 interface Bucket {
-  calls: number
+  requests: number
   /** Monotonic time of the last refill, in milliseconds. */
   atMs: number
 }
@@ -28,7 +28,7 @@ const BUCKETS_MAX = 10_000
  * so each manager allows its share of the sustained rate. Each manager allows the full burst, because the distribution
  * is uneven over short periods and a client below its limit should not be rejected.
  */
-export class CallLimits {
+export class RequestLimits {
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #buckets = new Map<string, Bucket>()
   #managerCount = 1
@@ -46,17 +46,17 @@ export class CallLimits {
   }
 
   /** Takes a token for a request, or rejects the request if the bucket is empty. */
-  admit({ id }: AccessKey, limit: CallLimit): Admission {
+  admit({ id }: AccessKey, limit: RequestLimit): Admission {
     const perSecond = limit.perSecond / this.#managerCount
     const bucket = this.#bucketOf(id, limit)
     const now = this.#clock.monotonic()
-    bucket.calls = Math.min(limit.burst, bucket.calls + ((now - bucket.atMs) / 1000) * perSecond)
+    bucket.requests = Math.min(limit.burst, bucket.requests + ((now - bucket.atMs) / 1000) * perSecond)
     bucket.atMs = now
-    const isAllowed = bucket.calls >= 1
-    if (isAllowed) bucket.calls -= 1
-    const available = Math.floor(bucket.calls)
+    const isAllowed = bucket.requests >= 1
+    if (isAllowed) bucket.requests -= 1
+    const available = Math.floor(bucket.requests)
     /** Seconds until the bucket gains its next token. */
-    const seconds = Math.max(1, Math.ceil((available + 1 - bucket.calls) / perSecond))
+    const seconds = Math.max(1, Math.ceil((available + 1 - bucket.requests) / perSecond))
     const headers = [
       'ratelimit-policy',
       `"key";q=${limit.burst};w=${Math.ceil(limit.burst / limit.perSecond)}`,
@@ -72,11 +72,11 @@ export class CallLimits {
     return { headers: [...headers, 'retry-after', String(seconds)], rejection }
   }
 
-  #bucketOf(keyId: string, { burst }: CallLimit): Bucket {
+  #bucketOf(keyId: string, { burst }: RequestLimit): Bucket {
     const known = this.#buckets.get(keyId)
     if (known !== undefined) return known
     if (this.#buckets.size >= BUCKETS_MAX) this.#buckets.clear()
-    const bucket = { calls: burst, atMs: this.#clock.monotonic() }
+    const bucket = { requests: burst, atMs: this.#clock.monotonic() }
     this.#buckets.set(keyId, bucket)
     return bucket
   }

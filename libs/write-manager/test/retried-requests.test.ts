@@ -39,7 +39,7 @@ const produce = (
   body: Record<string, unknown>,
   headers: Record<string, string> = {},
 ): Promise<{ status: number; body: Record<string, unknown> }> =>
-  manager.call('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', ...body }, headers)
+  manager.request('POST', '/producer/produce', { producer_id: producer, topic_name: 'A', ...body }, headers)
 
 const requestId = (n: number): Record<string, string> => ({
   'x-request-id': n.toString(16).padStart(32, '0'),
@@ -57,7 +57,7 @@ async function grow(createdAt: number): Promise<void> {
   const { length } = first.cluster.metadata.state.partitionsOf(toTopicName('A'))
   for (const manager of [first, second])
     await eventually(async () => {
-      const { body } = await manager.call('GET', '/topics/A')
+      const { body } = await manager.request('GET', '/topics/A')
       expect(JSON.stringify(body)).toContain(`A.${length}`)
     })
 }
@@ -76,12 +76,12 @@ function heal(): void {
 
 describe('a message with an id of its own', () => {
   test('is stored once, through whichever write manager it comes again, and answered alike', async () => {
-    const call = { message: 'm', message_id: 'order-7' }
-    const once = await produce(first, call)
+    const request = { message: 'm', message_id: 'order-7' }
+    const once = await produce(first, request)
     expect(once.body).toMatchObject({ partition: 'A.1', offset: 0 })
     expect(once.body).not.toHaveProperty('duplicate')
     for (const manager of [first, second]) {
-      const again = await produce(manager, call)
+      const again = await produce(manager, request)
       expect(again).toEqual({ status: 200, body: { ...once.body, duplicate: true } })
     }
     expect(stored()).toEqual(['m'])
@@ -172,10 +172,10 @@ describe('a message with an id of its own', () => {
 describe('a call with a request id of the client', () => {
   test('is stored once, of several messages too; with other content it is another call', async () => {
     const headers = { ...requestId(5), ...CLIENTS }
-    const call = { messages: ['a', { message: 'b', key: 'k' }, 'a'] }
-    const once = await produce(first, call, headers)
+    const request = { messages: ['a', { message: 'b', key: 'k' }, 'a'] }
+    const once = await produce(first, request, headers)
     expect(stored()).toEqual(['a', 'b', 'a'])
-    const again = await produce(second, call, headers)
+    const again = await produce(second, request, headers)
     const expected = (once.body['messages'] as object[]).map((one) => ({ ...one, duplicate: true }))
     expect(again.body['messages']).toEqual(expected)
     await produce(second, { messages: ['a', 'x'] }, headers)
@@ -280,7 +280,7 @@ describe('a call with a request id of the client', () => {
       })
     cluster.metadata.propose({ kind: 'raise-feature-level', at: Date.now(), level: SHARED_DEDUP_IDS_LEVEL })
     await eventually(async () =>
-      expect((await second.call('GET', '/settings')).body['feature_level']).toBe(SHARED_DEDUP_IDS_LEVEL),
+      expect((await second.request('GET', '/settings')).body['feature_level']).toBe(SHARED_DEDUP_IDS_LEVEL),
     )
     expect((await produce(second, { messages: ['a', 'b'] }, keyed(1))).body['messages']).toEqual(
       asDuplicates(whole.body),
@@ -333,9 +333,9 @@ describe('a call that the load balancer gives to a second write manager', () => 
   })
 
   test('of several messages without keys is stored once', async () => {
-    const call = { messages: Array.from({ length: 25 }, (_, i) => `m${i}`) }
-    const once = await produce(first, call, requestId(11))
-    const again = await produce(second, call, { ...requestId(11), ...RETRY })
+    const request = { messages: Array.from({ length: 25 }, (_, i) => `m${i}`) }
+    const once = await produce(first, request, requestId(11))
+    const again = await produce(second, request, { ...requestId(11), ...RETRY })
     const places = (body: Record<string, unknown>): unknown[] =>
       (body['messages'] as { partition: string; offset: number }[]).map(({ partition, offset }) => [
         partition,
@@ -380,5 +380,5 @@ test('dedup keys and their window are rejected below their feature level', async
   await start(DEDUP_KEYS_LEVEL - 1)
   const rejected = { code: 'UNSUPPORTED_VERSION', outcome: 'no' }
   expect((await produce(first, { message: 'a', dedup_key: 'k' })).body).toMatchObject(rejected)
-  expect((await first.call('PATCH', '/topics/A', { dedup_window_ms: 1000 })).body).toMatchObject(rejected)
+  expect((await first.request('PATCH', '/topics/A', { dedup_window_ms: 1000 })).body).toMatchObject(rejected)
 })

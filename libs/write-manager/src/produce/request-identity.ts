@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { type MessageInput, readCallFacts } from '@sluice/contracts'
+import { type MessageInput, readRequestFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
 
@@ -10,7 +10,7 @@ import type { FastifyRequest } from 'fastify'
 const LAYOUT_BYTES = 16
 
 /** The identity by which a retry of a produce request is recognised. */
-export interface CallIdentity {
+export interface RequestIdentity {
   /** The request id, as 32 hex digits. */
   readonly requestId: string
   /**
@@ -22,8 +22,8 @@ export interface CallIdentity {
   readonly isRetry: boolean
 }
 
-export function callIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): CallIdentity {
-  const { requestId, isClientsId, isRetry } = readCallFacts(headers)
+export function requestIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): RequestIdentity {
+  const { requestId, isClientsId, isRetry } = readRequestFacts(headers)
   if (requestId === undefined)
     return { requestId: randomBytes(16).toString('hex'), isClients: false, isRetry: false }
   return { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }

@@ -1,5 +1,5 @@
 import { parse as parseQuery } from 'node:querystring'
-import { type RelayedResponse, type RelayedCall, relayedMethodOf } from '@sluice/contracts'
+import { type RelayedResponse, type RelayedRequest, relayedMethodOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { asBuffer, systemClock } from '@sluice/foundation'
 import type { RelayedCaller, RelayHandler } from '@sluice/relay'
@@ -26,7 +26,7 @@ export interface RelayedSuccess {
  */
 export type RelayedRoute = (
   input: unknown,
-  call: RelayedCall,
+  request: RelayedRequest,
   caller: RelayedCaller,
 ) => Promise<RelayedSuccess>
 
@@ -39,40 +39,40 @@ export type Authorize = (input: unknown) => void
  * Authenticates a request before its body is parsed, and throws to reject it. It may append alternating header names
  * and values to the array, which the response carries whatever its outcome.
  */
-type Admit = (call: RelayedCall, responseHeaders: string[]) => Authorize | Promise<Authorize>
+type Admit = (request: RelayedRequest, responseHeaders: string[]) => Authorize | Promise<Authorize>
 
 /**
  * Creates the handler for requests that a load balancer relays as binary frames. It sends exactly the responses that
  * the HTTP server would send.
  */
-export function relayedCalls(
+export function relayedRequests(
   routes: ReadonlyMap<string, RelayedRoute>,
   parts: FailureParts & { readonly metrics: Metrics; readonly tracing?: Tracing | undefined },
   admit: Admit,
 ): RelayHandler {
-  const handle: RelayHandler = async (call, caller) => {
+  const handle: RelayHandler = async (request, caller) => {
     const startedMs = systemClock.monotonic()
     const headers: string[] = []
-    const counts = parts.metrics.calls.of(relayedMethodOf(call), call.path)
+    const counts = parts.metrics.requests.of(relayedMethodOf(request), request.path)
     try {
-      const route = routes.get(call.path)
+      const route = routes.get(request.path)
       if (route === undefined)
-        throw new BrokerError('ROUTE_NOT_FOUND', `there is no route ${call.path}`, { outcome: 'no' })
-      const admitted = admit(call, headers)
+        throw new BrokerError('ROUTE_NOT_FOUND', `there is no route ${request.path}`, { outcome: 'no' })
+      const admitted = admit(request, headers)
       const authorize = admitted instanceof Promise ? await admitted : admitted
-      const input = inputOf(call)
+      const input = inputOf(request)
       authorize(input)
-      const { body, receipt = NO_RECEIPT } = await route(input, call, caller)
+      const { body, receipt = NO_RECEIPT } = await route(input, request, caller)
       counts.responded(200, secondsSince(startedMs))
       return { status: 200, isProblem: false, headers, receipt, body }
     } catch (error) {
       // The client has disconnected, so the error is neither logged nor counted as a failure.
       if (caller.gone && error instanceof BrokerError) {
         counts.abandoned.observe(secondsSince(startedMs))
-        return failed(error, call, headers, parts)
+        return failed(error, request, headers, parts)
       }
-      const failure = toFailure(error, loggedIds(call.logId, call.requestId), parts)
-      const response = failed(failure, call, headers, parts)
+      const failure = toFailure(error, loggedIds(request.logId, request.requestId), parts)
+      const response = failed(failure, request, headers, parts)
       counts.responded(response.status, secondsSince(startedMs))
       counts.failedWith(failure.code)
       return response
@@ -87,7 +87,7 @@ function secondsSince(startedMs: number): number {
 
 const JSON_TYPE = /^application\/json\s*(;|$)/i
 
-function inputOf({ isQuery, body, contentType }: RelayedCall): unknown {
+function inputOf({ isQuery, body, contentType }: RelayedRequest): unknown {
   const bytes = asBuffer(body)
   if (isQuery) return parseQuery(bytes.toString())
   if (bytes.length > 0 && !JSON_TYPE.test(contentType)) throw notJson()
@@ -96,14 +96,14 @@ function inputOf({ isQuery, body, contentType }: RelayedCall): unknown {
 
 function failed(
   error: BrokerError,
-  call: RelayedCall,
+  request: RelayedRequest,
   headers: readonly string[],
   { component }: FailureParts,
 ): RelayedResponse {
   const { status, body } = failureResponse(error, {
     component,
-    wantsProblem: call.wantsProblem,
-    url: call.path,
+    wantsProblem: request.wantsProblem,
+    url: request.path,
   })
-  return { status, isProblem: call.wantsProblem, headers, receipt: NO_RECEIPT, body: Buffer.from(body) }
+  return { status, isProblem: request.wantsProblem, headers, receipt: NO_RECEIPT, body: Buffer.from(body) }
 }

@@ -1,7 +1,7 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 /** The parts of a client's HTTP request that a load balancer relays to a manager. */
-export interface RelayedCall {
+export interface RelayedRequest {
   /** The public path, such as `/consumer/consume`. */
   readonly path: string
   /** The id of the request, as 32 hex digits. Retries of the request keep this id. */
@@ -64,29 +64,29 @@ const NO_HEADERS: readonly string[] = []
  */
 const TRACE_PARAMETER = /; sluice-trace=(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})$/
 
-export function encodeRelayedCall(call: RelayedCall): Uint8Array {
-  const { path, traceparent, authorization } = call
+export function encodeRelayedRequest(request: RelayedRequest): Uint8Array {
+  const { path, traceparent, authorization } = request
   const contentType =
-    traceparent === undefined ? call.contentType : `${call.contentType}; sluice-trace=${traceparent}`
-  const hasOwnLogId = call.logId !== call.requestId
+    traceparent === undefined ? request.contentType : `${request.contentType}; sluice-trace=${traceparent}`
+  const hasOwnLogId = request.logId !== request.requestId
   const flags =
-    (call.isRetry ? RETRY : 0) |
-    (call.isClientsId ? CLIENTS_ID : 0) |
-    (call.wantsProblem ? WANTS_PROBLEM : 0) |
-    (call.isQuery ? QUERY : 0) |
+    (request.isRetry ? RETRY : 0) |
+    (request.isClientsId ? CLIENTS_ID : 0) |
+    (request.wantsProblem ? WANTS_PROBLEM : 0) |
+    (request.isQuery ? QUERY : 0) |
     (hasOwnLogId ? OWN_LOG_ID : 0)
   const idBytes = hasOwnLogId ? 32 : 16
   const texts = Buffer.byteLength(path) + Buffer.byteLength(contentType) + Buffer.byteLength(authorization)
-  const writer = new BinaryWriter(idBytes + 8 + 1 + 12 + texts + call.body.length)
-    .requestId(call.requestId)
-    .natural(call.tryNumber)
+  const writer = new BinaryWriter(idBytes + 8 + 1 + 12 + texts + request.body.length)
+    .requestId(request.requestId)
+    .natural(request.tryNumber)
     .u8(flags)
-  if (hasOwnLogId) writer.requestId(call.logId)
-  return writer.text(path).text(contentType).text(authorization).raw(call.body).bytes
+  if (hasOwnLogId) writer.requestId(request.logId)
+  return writer.text(path).text(contentType).text(authorization).raw(request.body).bytes
 }
 
 /** @throws BrokerError INVALID_REQUEST */
-export function decodeRelayedCall(bytes: Uint8Array): RelayedCall {
+export function decodeRelayedRequest(bytes: Uint8Array): RelayedRequest {
   const reader = new BinaryReader(bytes)
   const requestId = reader.requestId()
   const tryNumber = reader.natural()

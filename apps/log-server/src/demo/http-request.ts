@@ -1,6 +1,6 @@
 import { request } from 'node:http'
 
-export interface CallOptions {
+export interface RequestOptions {
   readonly method: string
   readonly port: number
   readonly path: string
@@ -13,7 +13,7 @@ export interface CallOptions {
  * Sends one request on a new connection, as the log's clients do. Returns true if a complete response arrived, whatever
  * its status, and false if the response was missing, truncated or timed out.
  */
-export function call(options: CallOptions): Promise<boolean> {
+export function sendRequest(options: RequestOptions): Promise<boolean> {
   const { method, port, path, body = new Uint8Array(0), silentMs } = options
   return new Promise((resolve) => {
     const sent = request({

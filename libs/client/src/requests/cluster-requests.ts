@@ -6,10 +6,10 @@ import { AddressWatch } from './address-watch.js'
 import { attempt } from './attempt.js'
 import { backOffMs } from './back-off.js'
 import { readCaFile } from './ca-file.js'
-import type { Reply, Attempt } from './call.js'
+import type { Reply, Attempt } from './request.js'
 import type { ClusterAddress } from './cluster-address.js'
 
-export interface CallOptions {
+export interface RequestOptions {
   /** The monotonic time after which the request is no longer retried, in milliseconds. */
   readonly deadline: number
   /** How long the cluster may wait for messages before it responds (long polling), in milliseconds. */
@@ -36,7 +36,7 @@ const FIRST_CONTACT_MS = 10_000
 const ELSEWHERE = new Set(['UNREACHABLE', 'NOT_SLUICE', 'SHUTTING_DOWN', 'MANAGER_UNAVAILABLE', 'OVERLOADED'])
 
 /** Sends requests to the cluster, and retries retriable failures until the deadline. */
-export class ClusterCalls {
+export class ClusterRequests {
   readonly #addresses: readonly ClusterAddress[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
   readonly #dispatcher: Agent
@@ -73,7 +73,7 @@ export class ClusterCalls {
    * @throws SluiceError the last failure, with outcome `unknown` if any attempt may have taken effect; or the abort
    * reason of `signal`
    */
-  post(path: string, body: object | string, options: CallOptions): Promise<Reply> {
+  post(path: string, body: object | string, options: RequestOptions): Promise<Reply> {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
     const { idempotencyKey = newKey() } = options
     return this.#repeat({ method: 'POST', path, body: text, idempotencyKey }, options)
@@ -87,16 +87,16 @@ export class ClusterCalls {
     method: Attempt['method'],
     path: string,
     body: object | undefined,
-    options: CallOptions,
+    options: RequestOptions,
   ): Promise<Reply> {
     const text = body === undefined ? undefined : JSON.stringify(body)
-    const call = { method, path: path.replace(/^\//, ''), body: text, idempotencyKey: undefined }
-    return this.#repeat(call, options, method === 'GET')
+    const request = { method, path: path.replace(/^\//, ''), body: text, idempotencyKey: undefined }
+    return this.#repeat(request, options, method === 'GET')
   }
 
   async #repeat(
-    call: Omit<Attempt, 'timeoutMs' | 'signal'>,
-    { deadline, waitMs = 0, signal, onFailure }: CallOptions,
+    request: Omit<Attempt, 'timeoutMs' | 'signal'>,
+    { deadline, waitMs = 0, signal, onFailure }: RequestOptions,
     mayRepeat = true,
   ): Promise<Reply> {
     const firstContactDeadline = performance.now() + FIRST_CONTACT_MS
@@ -105,7 +105,7 @@ export class ClusterCalls {
       const index = this.#current
       try {
         const timeoutMs = RESPONSE_MS + waitMs
-        const trying = attempt(this.#dispatcher, this.#addresses[index]!, { ...call, timeoutMs, signal })
+        const trying = attempt(this.#dispatcher, this.#addresses[index]!, { ...request, timeoutMs, signal })
         const response = await this.#watches[index]!.guard(trying)
         this.#wasReached = true
         return response

@@ -2,7 +2,7 @@ import { delay, networkReason } from '@sluice/foundation'
 import { INTERNAL_HOST } from './cluster-plan.js'
 
 const RETRY_MS = 250
-const CALL_TIMEOUT_MS = 10_000
+const REQUEST_TIMEOUT_MS = 10_000
 /** Timeout of requests to the cluster whose failure is ignored. */
 const LOOK_TIMEOUT_MS = 1000
 
@@ -43,7 +43,7 @@ export async function addBroker(
         method: 'POST',
         headers: { 'content-type': 'application/json', ...authorization(manager) },
         body: JSON.stringify({ host: INTERNAL_HOST, port }),
-        signal: AbortSignal.any([end, AbortSignal.timeout(CALL_TIMEOUT_MS)]),
+        signal: AbortSignal.any([end, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]),
       })
       const reply = (await response.json()) as Reply
       if (response.ok && typeof reply.broker_id === 'number') return reply.broker_id

@@ -2,10 +2,10 @@ import { expect, test } from '@jest/globals'
 import {
   decodeReceipt,
   decodeRelayedResponse,
-  decodeRelayedCall,
+  decodeRelayedRequest,
   encodeReceipt,
   encodeRelayedResponse,
-  encodeRelayedCall,
+  encodeRelayedRequest,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import fc from 'fast-check'
@@ -13,7 +13,7 @@ import fc from 'fast-check'
 const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
 const id = fc.stringMatching(/^[0-9a-f]{32}$/)
 const bytes = fc.uint8Array({ maxLength: 50 })
-const call = fc.record({
+const request = fc.record({
   path: fc.string({ unit: 'grapheme', maxLength: 30 }),
   requestId: id,
   logId: id,
@@ -42,12 +42,12 @@ const receipt = fc.record({
 })
 
 test.each([
-  ['a call', call, encodeRelayedCall, decodeRelayedCall],
+  ['a call', request, encodeRelayedRequest, decodeRelayedRequest],
   [
     'a call with one id',
-    call.map((one) => ({ ...one, logId: one.requestId })),
-    encodeRelayedCall,
-    decodeRelayedCall,
+    request.map((one) => ({ ...one, logId: one.requestId })),
+    encodeRelayedRequest,
+    decodeRelayedRequest,
   ],
   ['an answer', response, encodeRelayedResponse, decodeRelayedResponse],
   ['a receipt', receipt, encodeReceipt, decodeReceipt],
@@ -70,8 +70,8 @@ test.each([
 )
 
 test('a traced request has the layout that older managers read, with the trace as a parameter of the content type', () => {
-  const [sample] = fc.sample(call, 1)
+  const [sample] = fc.sample(request, 1)
   const traced = { ...sample!, contentType: 'application/json', traceparent: TRACE }
   const older = { ...traced, contentType: `application/json; sluice-trace=${TRACE}`, traceparent: undefined }
-  expect(encodeRelayedCall(traced)).toEqual(encodeRelayedCall(older))
+  expect(encodeRelayedRequest(traced)).toEqual(encodeRelayedRequest(older))
 })

@@ -7,7 +7,7 @@ import type { RouteRule } from './routes.js'
 const KEY_CHARACTERS_MAX = 200
 
 /** The ID by which managers recognise a retry of a request. */
-export interface CallIdentity {
+export interface RequestIdentity {
   /** The request ID, as 32 hex digits. */
   readonly id: string
   /**
@@ -17,7 +17,7 @@ export interface CallIdentity {
   readonly isClients: boolean
 }
 
-export interface CallIdentitiesOptions {
+export interface RequestIdentitiesOptions {
   readonly requestIds: RequestIds
   /** Treats `x-request-id` as an idempotency key, as version 0.2.0 did: a request with the same ID is a retry. */
   readonly requestIdRepeats: boolean
@@ -27,10 +27,10 @@ export interface CallIdentitiesOptions {
  * Distinguishes a client's retry from a new request. By default only `idempotency-key` marks a retry, because proxies
  * and web frameworks copy one `x-request-id` to all the different requests that they send for one incoming request.
  */
-export class CallIdentities {
-  readonly #options: CallIdentitiesOptions
+export class RequestIdentities {
+  readonly #options: RequestIdentitiesOptions
 
-  constructor(options: CallIdentitiesOptions) {
+  constructor(options: RequestIdentitiesOptions) {
     this.#options = options
   }
 
@@ -38,7 +38,7 @@ export class CallIdentities {
    * Returns the ID by which managers recognise retries of this client request.
    * @throws BrokerError INVALID_REQUEST if the idempotency key is empty or too long
    */
-  of(rule: RouteRule, { request: { headers }, id }: Pick<Exchange, 'request' | 'id'>): CallIdentity {
+  of(rule: RouteRule, { request: { headers }, id }: Pick<Exchange, 'request' | 'id'>): RequestIdentity {
     if (!rule.takesIdempotencyKey) return { id: id, isClients: false }
     const key = idOfKey(headers['idempotency-key'])
     if (key !== undefined) return { id: key, isClients: true }

@@ -1,16 +1,16 @@
 import { isCode } from '../sluice-error.js'
-import type { CallOptions, ClusterCalls } from './cluster-calls.js'
+import type { RequestOptions, ClusterRequests } from './cluster-requests.js'
 
 /**
  * Creates a topic from the fields of `POST /topics`. Returns false, and changes nothing, if the topic already exists.
  */
 export async function createTopic(
-  calls: ClusterCalls,
+  requests: ClusterRequests,
   fields: object,
-  options: CallOptions,
+  options: RequestOptions,
 ): Promise<boolean> {
   try {
-    await calls.post('topics', fields, options)
+    await requests.post('topics', fields, options)
     return true
   } catch (error) {
     if (isCode(error, 'TOPIC_EXISTS')) return false

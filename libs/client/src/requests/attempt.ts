@@ -1,6 +1,6 @@
 import { type Dispatcher, request } from 'undici'
 import { SluiceError } from '../sluice-error.js'
-import type { Reply, Attempt } from './call.js'
+import type { Reply, Attempt } from './request.js'
 import type { ClusterAddress } from './cluster-address.js'
 
 /** Codes of errors that occur before a connection is established, so the request was not sent. */

@@ -3,8 +3,8 @@ import {
   authorizationOf,
   ManagerHeader,
   needsAt,
-  readCallFacts,
-  type RelayedCall,
+  readRequestFacts,
+  type RelayedRequest,
   relayedMethodOf,
 } from '@sluice/contracts'
 import type { Authorize } from '@sluice/service'
@@ -24,9 +24,9 @@ export function callerOf({ raw }: Pick<FastifyRequest, 'raw'>): Caller | undefin
  * appears in the logs and in the response.
  */
 export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): string {
-  const call = `request ${readCallFacts(request.headers).requestId ?? randomBytes(16).toString('hex')}`
+  const label = `request ${readRequestFacts(request.headers).requestId ?? randomBytes(16).toString('hex')}`
   const caller = callerOf(request)
-  return caller === undefined ? call : `${caller.name}, ${call}`
+  return caller === undefined ? label : `${caller.name}, ${label}`
 }
 
 /**
@@ -74,12 +74,12 @@ function needsOf({ method, routeOptions }: FastifyRequest): ReturnType<typeof ne
  * or fails
  * @returns a function that checks the key's scopes against the parsed fields of the request
  */
-export function admitRelayedCall(
+export function admitRelayedRequest(
   access: AccessControl,
-  call: RelayedCall,
+  request: RelayedRequest,
   responseHeaders: string[],
 ): Authorize | Promise<Authorize> {
-  const needs = needsAt(relayedMethodOf(call), call.path)
+  const needs = needsAt(relayedMethodOf(request), request.path)
   const admit = (caller: Caller | undefined): Authorize => {
     if (caller === undefined) return allowAll
     const admission = access.admit(caller)
@@ -87,7 +87,7 @@ export function admitRelayedCall(
     if (admission?.rejection !== undefined) throw admission.rejection
     return (input) => access.check(caller, needs, [input])
   }
-  const caller = access.identify(call.authorization === '' ? undefined : call.authorization)
+  const caller = access.identify(request.authorization === '' ? undefined : request.authorization)
   return caller instanceof Promise ? caller.then(admit) : admit(caller)
 }
 

@@ -8,7 +8,7 @@ const TIMEOUT_MS = 1500
  */
 const FAILURES_MAX = 2
 
-interface WaitingCall {
+interface WaitingRequest {
   readonly since: number
   readonly giveUp: (error: SluiceError) => void
 }
@@ -21,7 +21,7 @@ export class AddressWatch {
   readonly #base: string
   readonly #connect: object
   /** The requests in flight, oldest first. */
-  readonly #waiting = new Set<WaitingCall>()
+  readonly #waiting = new Set<WaitingRequest>()
   #timer: NodeJS.Timeout | undefined
 
   /** @param connect the connection options for undici */
@@ -33,11 +33,11 @@ export class AddressWatch {
   /** Awaits a response. @throws SluiceError UNREACHABLE when the address fails its liveness check first */
   guard<T>(response: Promise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const call = { since: performance.now(), giveUp: reject }
-      this.#waiting.add(call)
+      const request = { since: performance.now(), giveUp: reject }
+      this.#waiting.add(request)
       this.#schedule()
       const settled = (): void => {
-        this.#waiting.delete(call)
+        this.#waiting.delete(request)
         if (this.#waiting.size === 0) this.#stop()
       }
       void response.then(resolve, reject).finally(settled)
@@ -57,9 +57,9 @@ export class AddressWatch {
     const now = performance.now()
     const late = Array.from(this.#waiting).filter(({ since }) => now - since >= TIMEOUT_MS / 2)
     if (late.length > 0 && !(await this.#isThere()))
-      for (const call of late) {
-        this.#waiting.delete(call)
-        call.giveUp(
+      for (const request of late) {
+        this.#waiting.delete(request)
+        request.giveUp(
           new SluiceError('UNREACHABLE', `${this.#base} has stopped responding`, {
             retriable: true,
             outcome: 'unknown',

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
-import { encodeJson, type RelayedResponse, type RelayedCall } from '@sluice/contracts'
+import { encodeJson, type RelayedResponse, type RelayedRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { createLogger, Metrics, relayedCalls } from '@sluice/service'
+import { createLogger, Metrics, relayedRequests } from '@sluice/service'
 
 const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
 const logger = createLogger({ component: 'test', level: 'fatal' })
@@ -11,7 +11,7 @@ const parts = {
   metrics: new Metrics({ component: 'read-manager', logger }),
   bodyLimitBytes: 1000,
 } as const
-const handle = relayedCalls(
+const handle = relayedRequests(
   new Map([
     ['/echo', (input: unknown) => Promise.resolve({ body: encodeJson({ got: input ?? null }) })],
     ['/refuse', () => Promise.reject(new BrokerError('NO_MESSAGES', 'nothing left'))],
@@ -29,9 +29,9 @@ const handle = relayedCalls(
 )
 
 const ask = async (
-  fields: Partial<RelayedCall>,
+  fields: Partial<RelayedRequest>,
 ): Promise<{ status: number; response: RelayedResponse; body: unknown }> => {
-  const call: RelayedCall = {
+  const request: RelayedRequest = {
     path: '/echo',
     requestId: 'ab'.repeat(16),
     logId: 'ab'.repeat(16),
@@ -45,7 +45,7 @@ const ask = async (
     body: new Uint8Array(0),
     ...fields,
   }
-  const response = await handle(call, { gone: false, onGone: () => undefined })
+  const response = await handle(request, { gone: false, onGone: () => undefined })
   return {
     status: response.status,
     response,
@@ -103,7 +103,7 @@ test('a call that is not allowed is not carried out, whether that is known at on
 })
 
 test('what the check says comes with the answer, whatever becomes of the call', async () => {
-  const headersFor = async (fields: Partial<RelayedCall>): Promise<readonly string[]> =>
+  const headersFor = async (fields: Partial<RelayedRequest>): Promise<readonly string[]> =>
     (await ask(fields)).response.headers
   expect(await headersFor({ authorization: 'ann' })).toEqual(['ratelimit', 'ann'])
   expect(await headersFor({ authorization: 'nobody' })).toEqual(['ratelimit', 'nobody'])

@@ -1,20 +1,20 @@
 import { expect, test } from '@jest/globals'
 import { ManualClock } from '@sluice/foundation/testing'
 import type { AccessKey } from '@sluice/metadata'
-import { CallLimits } from '../src/call-limits.js'
+import { RequestLimits } from '../src/request-limits.js'
 
 const LIMIT = { perSecond: 10, burst: 30 }
 const keyOf = (id: string): AccessKey => ({ id, hash: '', scopes: [], createdAt: 0, limit: LIMIT })
 
 /** How many of `count` calls that come at once are let through. */
-function allowed(limits: CallLimits, count: number, id = 'a'): number {
+function allowed(limits: RequestLimits, count: number, id = 'a'): number {
   const admissions = Array.from({ length: count }, () => limits.admit(keyOf(id), LIMIT))
   return admissions.filter(({ rejection }) => rejection === undefined).length
 }
 
 test('a key may make a burst, and then so many calls a second; other keys have their own', () => {
   const clock = new ManualClock()
-  const limits = new CallLimits(clock)
+  const limits = new RequestLimits(clock)
   expect([allowed(limits, 50), allowed(limits, 50), allowed(limits, 50, 'b')]).toEqual([30, 0, 30])
   clock.advance(1000)
   expect(allowed(limits, 50)).toBe(10)
@@ -28,7 +28,7 @@ test('a key may make a burst, and then so many calls a second; other keys have t
 
 test('of several managers each lets its share through in the long run', () => {
   const clock = new ManualClock()
-  const managers = [1, 2, 3, 4, 5].map(() => new CallLimits(clock))
+  const managers = [1, 2, 3, 4, 5].map(() => new RequestLimits(clock))
   for (const limits of managers) limits.shareAmong(managers.length)
   for (const limits of managers) allowed(limits, 50)
   let count = 0
@@ -41,7 +41,7 @@ test('of several managers each lets its share through in the long run', () => {
 
 test('answers say what is left, and when a call may come again', () => {
   const clock = new ManualClock()
-  const limits = new CallLimits(clock)
+  const limits = new RequestLimits(clock)
   const headers = (): Record<string, string> => {
     const all = limits.admit(keyOf('a'), LIMIT).headers
     return Object.fromEntries(all.flatMap((name, i) => (i % 2 === 0 ? [[name, all[i + 1]!]] : [])))

@@ -13,7 +13,7 @@ const start = async (limits: Partial<LoadBalancerConfig> = {}): Promise<void> =>
 /** How the manager is told of the calls that it got. */
 const identities = (): object[] =>
   [...world.write, ...world.read]
-    .flatMap(({ calls }) => calls)
+    .flatMap(({ requests }) => requests)
     .map(({ headers }) => ({
       id: headers['x-request-id'],
       isClients: headers['x-sluice-id-origin'] === 'client',

@@ -2,7 +2,7 @@ import { openApiDocument } from '../openapi.js'
 import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
 
 /** A request for one operation of the OpenAPI document. Its ids refer to resources that do not exist. */
-export interface GuardedCall {
+export interface GuardedRequest {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** The path as the OpenAPI document writes it. */
   readonly template: string
@@ -39,7 +39,7 @@ const PARAMETERS: Readonly<Record<string, string>> = { broker_id: '77', group: '
 const OWN_TOPIC = 'other.mine'
 
 /** Returns a request about `topic` for every operation of the OpenAPI document. */
-export function guardedCalls(topic: string): readonly GuardedCall[] {
+export function guardedRequests(topic: string): readonly GuardedRequest[] {
   const paths = openApiDocument('0')['paths'] as Record<string, Record<string, Operation>>
   return Object.entries(paths).flatMap(([template, operations]) =>
     Object.entries(operations).map(([method, { security, requestBody }]) => {
@@ -58,7 +58,7 @@ export function guardedCalls(topic: string): readonly GuardedCall[] {
         ...(isForTopic ? [] : [`admin:${topic}`]),
       ]
       return {
-        method: method.toUpperCase() as GuardedCall['method'],
+        method: method.toUpperCase() as GuardedRequest['method'],
         template,
         url: hasTopicField && !hasBody ? `${path}?topic_name=${topic}` : path,
         body: hasBody ? (hasTopicField ? { topic_name: topic } : {}) : undefined,

@@ -2,7 +2,7 @@ import { type ConsumerId, toConsumerId, type TopicName } from '@sluice/domain'
 import { type RequestFields, TOPIC_SPELLINGS } from '../request-fields.js'
 
 /** The consumer that a request is about. */
-export interface ConsumerCall {
+export interface ConsumerRequest {
   readonly consumerId: ConsumerId
   readonly topic: TopicName
   /**
@@ -12,9 +12,9 @@ export interface ConsumerCall {
   readonly topicField: string
 }
 
-export const CONSUMER_CALL_FIELDS = ['consumer_id', ...TOPIC_SPELLINGS] as const
+export const CONSUMER_REQUEST_FIELDS = ['consumer_id', ...TOPIC_SPELLINGS] as const
 
-export function consumerCallOf(fields: RequestFields): ConsumerCall {
+export function consumerRequestOf(fields: RequestFields): ConsumerRequest {
   return {
     consumerId: toConsumerId(fields.value('consumer_id')),
     topic: fields.topic(),

@@ -1,5 +1,5 @@
 import { type Clock, TurnoverMap } from '@sluice/foundation'
-import type { Call } from './call.js'
+import type { ForwardedRequest } from './forwarded-request.js'
 
 /**
  * The interval at which the deadlines of in-flight requests are checked, and therefore the most by which a timeout
@@ -8,9 +8,9 @@ import type { Call } from './call.js'
 const sweepIntervalMs = 50
 
 /** Tracks in-flight requests. One shared timer checks all their deadlines, instead of one timer per request. */
-export class OpenCalls {
+export class OpenRequests {
   readonly #clock: Clock
-  readonly #calls = new TurnoverMap<number, Call>()
+  readonly #requests = new TurnoverMap<number, ForwardedRequest>()
   #timer: NodeJS.Timeout | undefined
 
   constructor(clock: Clock) {
@@ -18,21 +18,21 @@ export class OpenCalls {
   }
 
   get count(): number {
-    return this.#calls.size
+    return this.#requests.size
   }
 
-  add(call: Call): void {
-    this.#calls.set(call.number, call)
+  add(request: ForwardedRequest): void {
+    this.#requests.set(request.number, request)
     this.#timer ??= setInterval(() => this.#sweep(), sweepIntervalMs).unref()
   }
 
-  delete(call: Call): void {
-    this.#calls.delete(call.number)
+  delete(request: ForwardedRequest): void {
+    this.#requests.delete(request.number)
   }
 
   /** Fails every in-flight request with SHUTTING_DOWN. */
   stopAll(): void {
-    for (const call of [...this.#calls.values()]) call.stop()
+    for (const request of [...this.#requests.values()]) request.stop()
   }
 
   close(): void {
@@ -42,6 +42,6 @@ export class OpenCalls {
 
   #sweep(): void {
     const now = this.#clock.monotonic()
-    for (const call of [...this.#calls.values()]) if (call.deadlineMs <= now) call.expire()
+    for (const request of [...this.#requests.values()]) if (request.deadlineMs <= now) request.expire()
   }
 }

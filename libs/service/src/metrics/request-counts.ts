@@ -12,7 +12,7 @@ const OTHER = 'other'
 const WAITING = 'waitForMessages'
 
 /** The request durations of one operation by outcome, in seconds. */
-export class OperationCalls {
+export class OperationRequests {
   readonly success = new Histogram(LATENCY_BOUNDS)
   /** Requests that ended with a client error (HTTP 4xx). */
   readonly refused = new Histogram(LATENCY_BOUNDS)
@@ -39,10 +39,10 @@ export class OperationCalls {
 }
 
 /** The request metrics of a process, by operation. The number of series does not grow with the number of clients. */
-export class CallCounts {
+export class RequestCounts {
   /** Operation names by route, then by method. */
   readonly #names = new Map<string, Map<string, string>>()
-  readonly #operations = new Map<string, OperationCalls>()
+  readonly #operations = new Map<string, OperationRequests>()
 
   constructor() {
     for (const { method, route, id } of OPERATIONS) {
@@ -55,21 +55,21 @@ export class CallCounts {
    * Returns the request metrics of the API operation with this method and route.
    * @param route the registered route pattern, such as `/topics/:topic`
    */
-  of(method: string, route: string | undefined): OperationCalls {
+  of(method: string, route: string | undefined): OperationRequests {
     return this.#named(this.#names.get(route ?? '')?.get(method) ?? OTHER)
   }
 
   /** The metrics of long-polling consume requests, in processes that distinguish them from other consume requests. */
-  get waiting(): OperationCalls {
+  get waiting(): OperationRequests {
     return this.#named(WAITING)
   }
 
-  #named(name: string): OperationCalls {
+  #named(name: string): OperationRequests {
     const known = this.#operations.get(name)
     if (known !== undefined) return known
-    const calls = new OperationCalls()
-    this.#operations.set(name, calls)
-    return calls
+    const requests = new OperationRequests()
+    this.#operations.set(name, requests)
+    return requests
   }
 
   *durations(): Iterable<readonly [Labels, Histogram]> {

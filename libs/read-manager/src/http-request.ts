@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { type CallFacts, readCallFacts } from '@sluice/contracts'
+import { type RequestFacts, readRequestFacts } from '@sluice/contracts'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Caller } from './consume/caller.js'
 import type { StreamClient } from './stream/stream-client.js'
@@ -8,10 +8,10 @@ import type { StreamClient } from './stream/stream-client.js'
  * Reads the request id and retry information that the load balancer adds to a request. Brokers identify the request by
  * that id. A request without one gets a new id.
  */
-export function callFactsOf({
+export function requestFactsOf({
   headers,
-}: FastifyRequest): Pick<CallFacts, 'isRetry' | 'tryNumber'> & { readonly requestId: string } {
-  const { requestId = randomBytes(16).toString('hex'), isRetry, tryNumber } = readCallFacts(headers)
+}: FastifyRequest): Pick<RequestFacts, 'isRetry' | 'tryNumber'> & { readonly requestId: string } {
+  const { requestId = randomBytes(16).toString('hex'), isRetry, tryNumber } = readRequestFacts(headers)
   return { requestId, isRetry, tryNumber }
 }
 

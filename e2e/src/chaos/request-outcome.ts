@@ -2,7 +2,7 @@ import { delay, type Random } from '@sluice/foundation'
 import type { Reply, Api } from '../api.js'
 
 /** The outcome of one attempt, as the client sees it. */
-export type CallOutcome =
+export type RequestOutcome =
   | { readonly kind: 'success'; readonly body: Record<string, unknown> }
   /** The request definitely had no effect. */
   | { readonly kind: 'refused'; readonly retriable: boolean; readonly response: Reply }
@@ -15,7 +15,7 @@ export async function attempt(
   path: string,
   body: unknown,
   headers: Readonly<Record<string, string>> = {},
-): Promise<CallOutcome> {
+): Promise<RequestOutcome> {
   let response: Reply
   try {
     response = await api.raw('POST', path, JSON.stringify(body), headers)

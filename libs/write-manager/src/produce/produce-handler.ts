@@ -1,8 +1,8 @@
-import { type AccessControl, admitRelayedCall } from '@sluice/access'
+import { type AccessControl, admitRelayedRequest } from '@sluice/access'
 import { API, encodeJson, parseProduceRequest } from '@sluice/contracts'
 import { RelayServer, type RelayServerOptions } from '@sluice/relay'
-import { type HttpServiceOptions, relayedCalls, strangerLog } from '@sluice/service'
-import type { CallIdentity } from './call-identity.js'
+import { type HttpServiceOptions, relayedRequests, strangerLog } from '@sluice/service'
+import type { RequestIdentity } from './request-identity.js'
 import type { Publishing } from './produce-service.js'
 
 export interface ProduceParts {
@@ -13,13 +13,13 @@ export interface ProduceParts {
 /** Stores the messages of a produce request, and returns the response with their offsets. */
 export async function produce(
   body: unknown,
-  identity: CallIdentity,
+  identity: RequestIdentity,
   { publishing, messageBytesMax }: ProduceParts,
 ): Promise<object> {
-  const call = parseProduceRequest(body, { messageBytesMax })
-  const { messages, durability } = await publishing.publish(call, identity)
-  const message = `Producer ID ${call.producerId} published in topic ${call.topic}`
-  if (call.single) {
+  const request = parseProduceRequest(body, { messageBytesMax })
+  const { messages, durability } = await publishing.publish(request, identity)
+  const message = `Producer ID ${request.producerId} published in topic ${request.topic}`
+  if (request.single) {
     const { partition, offset, timestamp, duplicate } = messages[0]!
     return { status: 'success', partition, offset, timestamp, duplicate, durability, message }
   }
@@ -37,7 +37,7 @@ export function relayedProduce(
       readonly access: AccessControl
     },
 ): RelayServer {
-  const handle = relayedCalls(
+  const handle = relayedRequests(
     new Map([
       [
         API.produce.path,
@@ -48,7 +48,7 @@ export function relayedProduce(
       ],
     ]),
     parts.service,
-    (call, responseHeaders) => admitRelayedCall(parts.access, call, responseHeaders),
+    (request, responseHeaders) => admitRelayedRequest(parts.access, request, responseHeaders),
   )
   const { nodeId, credentials, service, access } = parts
   return new RelayServer({

@@ -5,11 +5,11 @@ import { Attempt, type AttemptListener, type Try } from './attempt.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { Manager, UpstreamRequest, Waiting } from './manager.js'
 import { RelayedAttempt } from './relayed-attempt.js'
-import { TRIES_PER_CALL } from './try-numbers.js'
+import { TRIES_PER_REQUEST } from './try-numbers.js'
 import type { Undelivered } from './undelivered.js'
 import { FAILURES, type UpstreamFailure } from './upstream-failure.js'
 
-export interface CallOptions {
+export interface ForwardedRequestOptions {
   /** The number that identifies this request among the load balancer's in-flight requests. */
   readonly number: number
   readonly group: ManagerGroup
@@ -35,22 +35,22 @@ export interface CallOptions {
 }
 
 /** Called once, with either the manager's response or the error to send to the client. */
-export type CallDone = (response: Reply | undefined, error: BrokerError | undefined) => void
+export type RequestDone = (response: Reply | undefined, error: BrokerError | undefined) => void
 
 /**
  * Forwards one client request, and retries it on other managers. Every result passes through `#finish`, so the client
  * receives exactly one response: the manager's, or an error after a failure, a timeout or a shutdown.
  */
-export class Call implements AttemptListener, Waiting {
-  readonly #options: CallOptions
-  readonly #done: CallDone
+export class ForwardedRequest implements AttemptListener, Waiting {
+  readonly #options: ForwardedRequestOptions
+  readonly #done: RequestDone
   readonly #tried: Manager[] = []
   readonly #failures: UpstreamFailure[] = []
   #attempt: Try | undefined
   #everSent = false
   #finished = false
 
-  constructor(options: CallOptions, done: CallDone) {
+  constructor(options: ForwardedRequestOptions, done: RequestDone) {
     this.#options = options
     this.#done = done
   }
@@ -125,7 +125,7 @@ export class Call implements AttemptListener, Waiting {
 
   #try(): void {
     const { group } = this.#options
-    const manager = this.#tried.length < TRIES_PER_CALL ? group.next(this.#tried) : undefined
+    const manager = this.#tried.length < TRIES_PER_REQUEST ? group.next(this.#tried) : undefined
     if (manager === undefined) {
       this.#finish(undefined, this.#exhausted())
       return
@@ -141,26 +141,26 @@ export class Call implements AttemptListener, Waiting {
     const { relayed } = request
     const link = relayed === undefined ? undefined : manager.relay(relayed)
     if (relayed === undefined || link === undefined) return undefined
-    const { call } = relayed
+    const { request: original } = relayed
     return new RelayedAttempt({
       address: manager.address.label,
       listener: this,
       link,
       undelivered,
       responseBytesMax,
-      call: {
-        path: call.path,
-        requestId: call.requestId,
-        logId: call.logId,
+      request: {
+        path: original.path,
+        requestId: original.requestId,
+        logId: original.logId,
         tryNumber,
-        isRetry: this.#everSent || call.isClientsId,
-        isClientsId: call.isClientsId,
-        wantsProblem: call.wantsProblem,
-        isQuery: call.isQuery,
-        contentType: call.contentType,
-        traceparent: call.traceparent,
-        authorization: call.authorization,
-        body: call.body,
+        isRetry: this.#everSent || original.isClientsId,
+        isClientsId: original.isClientsId,
+        wantsProblem: original.wantsProblem,
+        isQuery: original.isQuery,
+        contentType: original.contentType,
+        traceparent: original.traceparent,
+        authorization: original.authorization,
+        body: original.body,
       },
       // Longer than the request's timeout, so that the request's own deadline expires first.
       timeoutMs: timeoutMs * 2,

@@ -76,14 +76,14 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'The log is truncated up to the commit index, even if the database does not have those entries.',
     changes: [
       {
-        file: 'libs/broker/dist/upkeep/log-compaction.js',
-        find: 'compact(group, flushedIndex);',
-        replace: 'compact(group, group.commit);',
+        file: 'libs/broker/dist/upkeep/log-truncation.js',
+        find: 'truncate(group, flushedIndex);',
+        replace: 'truncate(group, group.commit);',
       },
       {
-        file: 'libs/broker/dist/upkeep/log-compaction.js',
-        find: 'compact(metadata.group, metadata.snapshotIndex);',
-        replace: 'compact(metadata.group, metadata.group.commit);',
+        file: 'libs/broker/dist/upkeep/log-truncation.js',
+        find: 'truncate(metadata.group, metadata.snapshotIndex);',
+        replace: 'truncate(metadata.group, metadata.group.commit);',
       },
     ],
     faults: ['postgres-stop-all', 'kill-all'],

@@ -100,7 +100,7 @@ describe('the metadata follower', () => {
 
   test('starts from a snapshot when the broker no longer has the commands', async () => {
     createTopic('orders', 2)
-    cluster.metadata.compactedIndex = cluster.metadata.version
+    cluster.metadata.truncatedIndex = cluster.metadata.version
     const late = connect()
     try {
       await eventually(() => expect(late.metadata.ready).toBe(true))

@@ -10,7 +10,7 @@ import type { PartitionReplica } from './replica/partition-replica.js'
 import { returnLeaderships } from './placement/leadership-balancer.js'
 import type { Placement } from './placement/open-placement.js'
 import type { BackgroundTask } from './upkeep/background-tasks.js'
-import { compactLogs } from './upkeep/log-compaction.js'
+import { truncateLogs } from './upkeep/log-truncation.js'
 import type { Upkeep } from './upkeep/open-upkeep.js'
 
 export interface BackgroundWorkParts extends Pick<
@@ -133,7 +133,7 @@ function freeLog(
   replicas: readonly PartitionReplica[],
 ): void {
   if (!upkeep.databaseWatch.isSafe) return
-  compactLogs({
+  truncateLogs({
     host,
     wal,
     limits: config,

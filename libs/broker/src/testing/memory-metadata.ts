@@ -13,7 +13,7 @@ export class MemoryMetadata {
   readonly #waiters = new Set<() => void>()
   #index = 0
   /** Managers that request the metadata changes from before this log index receive a snapshot instead. */
-  compactedIndex = 0
+  truncatedIndex = 0
 
   get version(): number {
     return this.#index
@@ -43,7 +43,7 @@ export class MemoryMetadata {
   async respondToFollow(payload: Uint8Array): Promise<Uint8Array> {
     const { from, waitMs } = decodeJson(payload) as { from: number; waitMs: number }
     if (this.#index <= from) await this.#updates(waitMs)
-    const isOld = from < this.compactedIndex
+    const isOld = from < this.truncatedIndex
     return encodeJson({
       ...(isOld ? { snapshot: this.state.toJSON() } : {}),
       entries: isOld ? [] : this.log.filter(([index]) => index > from),

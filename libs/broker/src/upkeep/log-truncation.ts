@@ -2,7 +2,7 @@ import type { RaftGroup, RaftHost, Wal } from '@sluice/raft'
 import type { BrokerConfig } from '../config.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-export interface CompactionParts {
+export interface LogTruncationParts {
   readonly host: RaftHost
   readonly wal: Wal
   readonly limits: Pick<BrokerConfig, 'logBytesMax'>
@@ -14,12 +14,12 @@ export interface CompactionParts {
  * Truncates the Raft logs. Entries that are not in the database are always kept. Entries that a lagging replica needs
  * are kept until the write-ahead log exceeds its size limit; that replica then catches up from a snapshot.
  */
-export function compactLogs({ host, wal, limits, replicas, metadata }: CompactionParts): void {
+export function truncateLogs({ host, wal, limits, replicas, metadata }: LogTruncationParts): void {
   const isTooLarge = wal.stats().diskBytes > limits.logBytesMax
-  const compact = (group: RaftGroup, stored: number): void => {
+  const truncate = (group: RaftGroup, stored: number): void => {
     if (stored <= group.log.compactedIndex) return
     host.compact(group, isTooLarge ? stored : Math.min(stored, group.compactionLimit()))
   }
-  for (const { group, flushedIndex } of replicas) compact(group, flushedIndex)
-  compact(metadata.group, metadata.snapshotIndex)
+  for (const { group, flushedIndex } of replicas) truncate(group, flushedIndex)
+  truncate(metadata.group, metadata.snapshotIndex)
 }

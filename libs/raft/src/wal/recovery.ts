@@ -30,7 +30,7 @@ import type { Segment, SegmentStore } from './segment-store.js'
 /** The position at which writing to the write-ahead log resumes after recovery. */
 export interface LogPosition {
   readonly segmentSeq: number
-  /** Byte offset of the next batch in the last segment. */
+  /** Byte offset in the last segment file at which the next batch will be written. */
   readonly offset: number
   readonly lastLsn: number
   readonly lastCrc: number

@@ -12,6 +12,10 @@ const { values } = parseArgs({
 })
 const KEYS = 5
 const SAMPLE_MS = 20_000
+/** Just enough messages to keep a worker busy for one sample. This separates the worker's load from the backlog's cost. */
+const SMALL_BACKLOG = 20_000
+/** The time that brokers get to flush a filled topic to PostgreSQL before a sample starts. */
+const SETTLE_MS = 3000
 const VALUE = 'x'.repeat(100)
 
 const cluster = await LocalCluster.start()
@@ -39,28 +43,38 @@ async function publishP99(): Promise<number> {
   return quantile(latencies, 0.99)
 }
 
-async function measureKeys(count: number): Promise<void> {
-  await sluice.createTopic('other', { partitions: 3 })
-  await fill('keyed', count, (i) => `key-${i % KEYS}`)
-  await publishP99()
-  const idle = await publishP99()
+/** Runs a worker in key order on a new topic while it samples the publish latency on another topic. */
+async function besideWorker(topic: string, count: number): Promise<{ p99: number; summary: string }> {
+  await fill(topic, count, (i) => `key-${i % KEYS}`)
+  await delay(SETTLE_MS)
   const stop = new AbortController()
   const started = performance.now()
   let firstMs: number | undefined
   let handled = 0
-  const working = sluice.work('keyed', { order: 'key', concurrency: 16, signal: stop.signal }, () => {
+  const working = sluice.work(topic, { order: 'key', concurrency: 16, signal: stop.signal }, () => {
     firstMs ??= performance.now() - started
     handled++
   })
-  const busy = await publishP99()
+  const p99 = await publishP99()
   stop.abort()
   await working
-  say(
-    `${count} messages over ${KEYS} keys: the first after ${firstMs?.toFixed(0)} ms, then ${((handled * 1000) / SAMPLE_MS).toFixed(0)} msg/s`,
-  )
-  say(
-    `publish p99 on another topic: ${idle.toFixed(1)} ms idle, ${busy.toFixed(1)} ms meanwhile (${(busy / idle).toFixed(2)} ×)`,
-  )
+  const rate = ((handled * 1000) / SAMPLE_MS).toFixed(0)
+  return {
+    p99,
+    summary: `${count} messages over ${KEYS} keys (the first after ${firstMs?.toFixed(0)} ms, then ${rate} msg/s)`,
+  }
+}
+
+async function measureKeys(count: number): Promise<void> {
+  await sluice.createTopic('other', { partitions: 3 })
+  // Lets the JIT compiler finish with both the publish path and the delivery path.
+  for (const topic of ['warm-up-1', 'warm-up-2']) await besideWorker(topic, SMALL_BACKLOG)
+  const idle = await publishP99()
+  say(`publish p99 on another topic: ${idle.toFixed(1)} ms on an idle cluster`)
+  for (const [topic, messages] of Object.entries({ small: SMALL_BACKLOG, large: count })) {
+    const { p99, summary } = await besideWorker(topic, messages)
+    say(`  ${p99.toFixed(1)} ms (${(p99 / idle).toFixed(2)} ×) beside a worker on ${summary}`)
+  }
 }
 
 async function measureBackoff(count: number): Promise<void> {

@@ -87,7 +87,9 @@ export async function reasonToEnd(
       const openness = await askCluster()
       if (openness === 'open') return new PublicAccessError(problem)
       if (openness === 'older')
-        logger.warn(`${problem}. This cluster was created by an earlier version, so it stays open`)
+        logger.warn(
+          `${problem}. This cluster was created by an earlier version, so it keeps accepting requests without an access key`,
+        )
     } catch {
       // The process is stopping.
     }

@@ -77,7 +77,8 @@ export function encodeAdminResponse(response: AdminResponse): Uint8Array {
 export function decodeAdminResponse(bytes: Uint8Array): AdminResponse {
   const value = parse(bytes, ADMIN_RESPONSE_BYTES_MAX)
   const { kind, message, code, outcome, values } = value
-  if (typeof message !== 'string') throw new AdminProtocolError('the admin response has no message')
+  if (typeof message !== 'string')
+    throw new AdminProtocolError('the admin response lacks the string field `message`')
   if (kind === 'refused' && typeof code === 'string' && (outcome === 'no' || outcome === 'unknown'))
     return { kind, code, outcome, message }
   if (kind !== 'ok' || !isObject(values)) throw new AdminProtocolError('unknown admin response kind')

@@ -15,7 +15,10 @@ interface Left {
 }
 
 interface RedriveResult extends RedriveCounts, Left {
-  /** A sentence that suggests the dead-letter topic if the request named an empty source topic, or an empty string. */
+  /**
+   * Normally an empty string. If a redrive request named a topic without messages instead of that topic's dead-letter
+   * topic, this is a sentence that suggests the dead-letter topic.
+   */
   readonly hint: string
 }
 

@@ -1,4 +1,4 @@
-import { keyHashes, offsetsIn } from '@sluice/domain'
+import { keyHashes, readBatchHeader } from '@sluice/domain'
 import type { KeyBacklog } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
@@ -8,7 +8,7 @@ export interface KeyRun {
   readonly to: number
 }
 
-/** The key hashes of a batch's messages, indexed by offset relative to its first message. */
+/** The key hashes of a batch's messages, indexed by offset relative to its base offset (`first`). */
 interface BatchKeys {
   readonly first: number
   readonly keys: readonly (number | undefined)[]
@@ -20,12 +20,9 @@ const keysOfBatches = new WeakMap<Uint8Array, BatchKeys>()
 function keysOf(batch: Uint8Array): BatchKeys {
   const known = keysOfBatches.get(batch)
   if (known !== undefined) return known
-  const offsets = offsetsIn(batch, 0, Number.MAX_SAFE_INTEGER)
-  const first = offsets[0] ?? 0
-  const keys: (number | undefined)[] = []
-  for (const [i, key] of keyHashes(batch).entries()) keys[offsets[i]! - first] = key
-  keysOfBatches.set(batch, { first, keys })
-  return { first, keys }
+  const hashed = { first: readBatchHeader(batch).baseOffset, keys: keyHashes(batch) }
+  keysOfBatches.set(batch, hashed)
+  return hashed
 }
 
 /** Looks up the key hashes of a range of messages. */

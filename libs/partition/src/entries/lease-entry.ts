@@ -60,8 +60,9 @@ type Field = number | string | { readonly requestId: string }
  * operation needs level 5.
  */
 export function encodeLease(operation: LeaseOperation): Uint8Array {
-  const [op, ...rest] = fieldsOf(operation)
-  const fields = [operation.consumerId, ...rest]
+  const all = fieldsOf(operation)
+  const [op] = all
+  const fields = all.with(0, operation.consumerId)
   const bytes = new Uint8Array(fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2))
   bytes[0] = op > Op.SET_ASIDE ? LEASES : LEASE
   bytes[1] = op
@@ -111,12 +112,16 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
     }
     case 'block': {
       const { from, to, keys } = operation
-      const backlogs = keys.flatMap(({ key, offsets }) => [
-        key,
-        offsets.length,
-        ...offsets.map((offset, i) => offset - (offsets[i - 1] ?? from)),
-      ])
-      return [Op.BLOCK, from, to, keys.length, ...backlogs]
+      const fields: [number, ...number[]] = [Op.BLOCK, from, to, keys.length]
+      for (const { key, offsets } of keys) {
+        fields.push(key, offsets.length)
+        let previous = from
+        for (const offset of offsets) {
+          fields.push(offset - previous)
+          previous = offset
+        }
+      }
+      return fields
     }
     case 'report-skipped':
       return [Op.REPORT_SKIPPED, operation, operation.attempt]

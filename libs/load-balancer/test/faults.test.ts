@@ -209,7 +209,7 @@ describe('readiness', () => {
     const managers = [...world.write, ...world.read]
     await until(() => managers.every(({ checks }) => checks > 0), 30_000)
     for (const manager of managers) manager.ready = true
-    await until(async () => (await world.get('/health/ready')).status === 200, 30_000)
+    await eventually(async () => expect((await world.get('/health/ready')).status).toBe(200), 30_000)
   })
 })
 

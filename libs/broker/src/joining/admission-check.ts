@@ -89,7 +89,9 @@ export async function withOthers<T>(
     signal.throwIfAborted()
     return result
   } finally {
-    ended.abort(new Error('the admission check has finished'))
+    ended.abort(
+      new Error('cancelled, because the check whether the cluster admits this broker has already finished'),
+    )
     await peers.close()
   }
 }

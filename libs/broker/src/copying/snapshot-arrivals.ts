@@ -73,7 +73,7 @@ export class SnapshotArrivals {
       if (!signal.aborted)
         logger.warn(
           { err, partition: info.name },
-          'could not complete a snapshot; waiting for the leader to send another',
+          'could not read a received snapshot or fetch its missing batches; waiting for a new snapshot',
         )
       await source.close()
     }

@@ -14,7 +14,7 @@ interface Attempt {
   readonly consumerId: number
   readonly requestId: string
   readonly attempt: number
-  /** If true, messages delivered to an earlier attempt of the same consume request also match. */
+  /** If true, `take` also returns a delivery that went to an earlier attempt of the same consume request. */
   readonly orEarlier: boolean
 }
 

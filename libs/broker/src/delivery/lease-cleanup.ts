@@ -45,8 +45,8 @@ export async function passGaps(
 }
 
 /**
- * Ends the expired leases of messages that retention has deleted, so that they count as skipped. Resolves once that is
- * committed.
+ * Ends the expired leases of messages that retention has deleted, so that the messages count as skipped (deleted before
+ * the consumer processed them). Resolves once that is committed. Returns `undefined` if there are no such leases.
  */
 export function dropAbandoned(replica: PartitionReplica, consumerId: number): Promise<unknown> | undefined {
   const messages = proposedLeases(replica, consumerId).abandoned()

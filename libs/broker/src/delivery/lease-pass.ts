@@ -31,8 +31,8 @@ const DEAD_MAX = 100
 const DEFERRED_MAX = 1000
 
 /**
- * What the loop that serves a lease request does next: continue, return the response, or wait for a promise that
- * decides.
+ * What the loop that serves a lease request does next: `continue`, or return the response (`done`). An asynchronous
+ * step returns a promise of one of these.
  */
 type Step = Next | Promise<Next>
 type Next = 'continue' | 'done'

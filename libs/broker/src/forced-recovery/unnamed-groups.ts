@@ -14,9 +14,9 @@ interface OpenGroups {
 }
 
 /**
- * Returns the partitions that are in a broker's write-ahead log but not in its metadata. A newly added broker receives
- * partition replicas before its metadata replica, so it cannot open them if it restarts while no other broker is
- * reachable.
+ * Returns the partitions that are in a broker's write-ahead log but not in its metadata. This can happen on a newly
+ * added broker, which receives partition replicas before its metadata replica. If it restarts in between while no other
+ * broker is reachable, it has no metadata for those partitions and cannot open them.
  */
 export function unnamedGroups(
   wal: LoggedGroups,

@@ -24,9 +24,7 @@ export interface RegistrationParts {
   readonly config: Pick<BrokerConfig, 'rack' | 'replicationFactor' | 'deadAfterMs'>
 }
 
-/**
- * Returns false while the metadata has an outdated address for this broker, and true if it does not list the broker.
- */
+/** Returns true if the metadata has this broker's current address, or does not list this broker at all. */
 export function isWhereKnown({
   source,
   brokerId,

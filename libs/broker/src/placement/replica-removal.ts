@@ -61,9 +61,9 @@ export class ReplicaRemoval {
   }
 
   /**
-   * Finishes the deletions of partitions that a crash interrupted.
-   * @param isOwn true if `state` is the metadata that this broker would load on restart; tombstones for the partitions
-   * that it lists as deleted are then no longer needed
+   * Finishes the partition deletions that a crash interrupted.
+   * @param isOwn true if `state` is the metadata that this broker would load on restart. If so, this also removes the
+   * tombstones of partitions that `state` lists as deleted and that have no data left here.
    */
   async sweep(state: MetadataState, isOwn: boolean): Promise<void> {
     const found = new Set([...(await this.#parts.store.stored()), ...this.#parts.logged()])

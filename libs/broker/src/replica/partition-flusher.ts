@@ -75,7 +75,7 @@ export class PartitionFlusher {
     readonly store: DeltaStore
     readonly clock: Clock
     readonly logger: Logger
-    /** Waits for more entries to join a transaction. Defaults to `delay`. */
+    /** Sleeps before a database flush, so that more Raft entries share its transaction. Defaults to `delay`. */
     readonly linger?: typeof delay
   }) {
     this.#store = parts.store

@@ -131,8 +131,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * Gets each replica's hash of an offset range. If only one of that replica and this broker has applied a compaction,
-   * the hashes cannot be compared, and the reply holds a reason instead.
+   * Gets each replica's hash of an offset range. A replica's hash cannot be compared with this broker's while only one
+   * of the two has applied a compaction. That replica's reply then holds a reason instead of a hash.
    */
   async #askAll(
     replicas: readonly number[],

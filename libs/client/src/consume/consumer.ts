@@ -405,8 +405,8 @@ export class Consumer implements DeliveryOwner {
   }
 
   /**
-   * Requeues messages with a nack, on a cluster that is too old to release them. A nack would dead-letter a message on
-   * its final delivery unprocessed, so such a message is kept and handled instead.
+   * Requeues messages with a nack, on a cluster that is too old to release them. A message on its last delivery attempt
+   * is kept for a handler instead, if possible, because a nack would dead-letter it before it was processed.
    */
   #keepOrNack(deliveries: readonly Delivery[]): void {
     const now = performance.now()

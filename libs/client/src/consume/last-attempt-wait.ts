@@ -38,7 +38,8 @@ export class LastAttemptWait<Batch> {
   }
 
   /**
-   * Cancels the timeout of the fetch pause and resets its duration, because the worker no longer holds any messages.
+   * Ends the pause in fetching that precedes a message's last delivery attempt, because the worker no longer holds any
+   * messages. Cancels the pause's timeout and resets its duration.
    */
   end(): void {
     if (this.#timer === undefined) return

@@ -133,7 +133,7 @@ export class Leases {
   }
 }
 
-/** Resolves when the extensions in flight for these deliveries have ended. */
+/** Resolves when the lease extension requests in flight for these deliveries have ended. */
 export async function extensionsOf(deliveries: Iterable<Delivery>): Promise<void> {
   for (const extension of new Set(Array.from(deliveries, (delivery) => delivery.extension))) await extension
 }

@@ -15,7 +15,7 @@ export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped'> {
 interface Entry {
   readonly kind: OpenRequest['kind']
   readonly stopping: AbortController
-  /** Undefined when the consumer could not be registered. */
+  /** Resolves with the consumer once it is registered, or with undefined if it could not be registered. */
   readonly consumer: Promise<Consumer | undefined>
 }
 

@@ -36,8 +36,9 @@ export function isNavigation(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * True for a request that a page of another origin could only send after a CORS preflight, and therefore with an
- * `Origin` header. That includes every request that a load balancer forwards, because it adds `X-Request-ID`.
+ * Returns true if the request has a header that a page of another origin can send only after a CORS preflight. From
+ * such a page, the request would also have an `Origin` header. The result is true for every request that a load
+ * balancer forwards, because the load balancer adds `X-Request-ID`.
  */
 function needsPreflight(headers: IncomingHttpHeaders): boolean {
   return (

@@ -32,8 +32,8 @@ interface ConsumeParts extends ModeParts {
 }
 
 /**
- * The number of random values that are added to a time-based attempt number, to distinguish attempts of a request that
- * start in the same millisecond.
+ * The number of attempt numbers per millisecond. A request without an attempt number gets the current time multiplied
+ * by this value, plus a random integer below it, to distinguish attempts that start in the same millisecond.
  */
 const TRIES_PER_MS = 1024
 

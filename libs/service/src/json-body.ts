@@ -85,7 +85,7 @@ function rejectHalfCharacters(text: string, body: unknown): void {
   )
 }
 
-/** A value in the body, with the path to it. */
+/** A value in a parsed JSON request body. Its name and its chain of parents give the path to it. */
 interface Place {
   readonly value: unknown
   readonly name: string

@@ -53,7 +53,8 @@ export interface WalOptions {
   readonly sealAfterMs?: number
   /**
    * A Raft group is reported as slow when its oldest entries are this many segments older than the newest segment. At
-   * twice this distance, those entries are copied into the newest segment if they are few. At least 1. Default 8.
+   * twice this distance, those entries are copied into the newest segment, unless they exceed 4 MiB for one group or a
+   * quarter of a segment for all groups together. At least 1. Default 8.
    */
   readonly slowGroupSegments?: number
   /**

@@ -46,7 +46,7 @@ export interface WriterStats {
 /** A queued switch to a new write-ahead log segment, with the checkpoint batch that the new segment starts with. */
 interface Rollover {
   readonly checkpoint: Batch
-  /** Byte offset of the end of the old segment. */
+  /** Byte offset at which the batches of the segment that is being closed end. Its END batch is written there. */
   readonly oldEnd: number
   /** Capacity of the new segment. */
   readonly capacityBytes: number

@@ -12,7 +12,8 @@ export interface ConsumeInFlight extends ConsumerIdentity {
    */
   readonly hasOthers?: true | undefined
   /**
-   * True if a message on its last delivery attempt, which waits for an idle worker, may be overtaken by later messages.
+   * A message on its last delivery attempt is delivered only to a worker that has no other messages. If this is true, a
+   * busy worker may skip such a message and receive later ones.
    */
   readonly defersLast?: true | undefined
   /** The name of the consumer group member that sends the request. Only used with `order: partition`. */

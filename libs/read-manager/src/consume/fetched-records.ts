@@ -46,8 +46,8 @@ function checkedRecords(
 ): readonly (readonly StoredRecord[])[] {
   const found = ranges.map((): StoredRecord[] => [])
   /**
-   * The index of the first offset range whose records are not all decoded yet. `next` is the next offset that this
-   * range needs.
+   * `at` is the index in `ranges` of the first range that still has records to decode. `next` is the offset of the next
+   * record to decode in that range.
    */
   let at = 0
   let next = ranges[0]?.from ?? 0

@@ -5,7 +5,10 @@ import type { Move } from './message-mover.js'
 
 const EXPIRED =
   'The lease expired before a worker acked or nacked the message. The worker crashed, disconnected or took too long.'
-/** The error of a dead letter in a cluster that may have 0.3.0 read managers, which record nothing for a nack without an error. */
+/**
+ * The error text for a dead letter with no recorded error, in a cluster that may have read managers of version 0.3.0.
+ * They record nothing for a nack without an error, so such a nack looks like an expired lease.
+ */
 const EXPIRED_OR_NACKED = 'The lease expired, or a worker nacked the message without giving an error.'
 
 /**

@@ -87,7 +87,10 @@ export class DeadLetterSweep {
     this.#moves.set(key, move)
     move.done = drain()
       .catch((error: unknown) =>
-        this.#parts.logger.warn({ ...backlog, reason: messageOf(error) }, 'could not lease dead letters'),
+        this.#parts.logger.warn(
+          { ...backlog, reason: messageOf(error) },
+          'could not lease failed messages to move them to the dead-letter topic',
+        ),
       )
       .finally(() => this.#moves.delete(key))
   }

@@ -68,8 +68,8 @@ export class LeasedMessages {
   }
 
   /**
-   * Requeues messages that partitions may have leased in responses that were lost, and returns the description of what
-   * the consume request delivers.
+   * Ends the round of reads. Requeues the messages that partitions may have leased in responses that were lost, and
+   * returns the receipt and counts of the messages in the consume response, with a function that watches for more.
    */
   finish(): Delivery {
     const { requeues, directory, members, watch } = this.#parts

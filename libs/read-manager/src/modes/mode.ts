@@ -18,7 +18,10 @@ export interface ModeParts extends PassParts {
   readonly counts: DeliveryCounts
 }
 
-/** What a consume request has to know about the messages that it has read, in addition to the messages themselves. */
+/**
+ * The result of one round of reads over a topic's partitions, apart from the messages: how to requeue them, which were
+ * leased, and how to wait for more.
+ */
 export interface Delivery {
   /**
    * Identifies the messages to requeue if the client does not receive the response. Undefined if there is nothing to

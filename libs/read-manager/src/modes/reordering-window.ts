@@ -20,8 +20,8 @@ export class ReorderingWindow<T extends Timed> {
   readonly #heap = new PriorityQueue<T>((a, b) => a.time - b.time || a.appendedAt - b.appendedAt)
   readonly #taken = new Set<T>()
   /**
-   * The index in `#arrived` of the oldest message that may not have been released yet. `#entered` is the index of the
-   * first message that is not in the heap yet.
+   * The index in `#arrived` of the oldest message that `next` may not have returned yet. `#entered` is the index of the
+   * first message that has not been added to `#heap`, which sorts messages by timestamp.
    */
   #oldest = 0
   #entered = 0

@@ -48,8 +48,9 @@ export async function redeliver(
 }
 
 /**
- * Redrives or discards the original messages of dead letters in their source partitions, with one request for each
- * consumer and partition.
+ * Applies a redrive or a discard to the original messages of dead letters, in the partitions that they came from. A
+ * redrive makes each message available to its consumer again, and a discard unblocks the message key or partition that
+ * it blocks. Sends one request for each consumer and partition.
  */
 export async function resolveOriginals(
   parts: RedriveParts,

@@ -37,7 +37,7 @@ export interface TimeSample {
   /** The correction to add to the local clock to get the server's time. */
   readonly offsetMs: number
   readonly roundTripMs: number
-  /** The maximum error of the offset, unless one of the clocks is faulty. */
+  /** The maximum error of `offsetMs`, unless the local clock or the NTP server's clock is faulty. */
   readonly errorMsMax: number
 }
 

@@ -63,8 +63,8 @@ const RUN_CONTENT_BYTES_MAX = 256 * 1024
 const ANY_PARTITION = 0
 
 /**
- * The load balancer's retry of a request that spans several partitions is rejected if the topic got a partition within
- * this many milliseconds, because the first attempt may have split the messages differently.
+ * If a partition was added to the topic less than this many milliseconds ago, the load balancer's retry of a request
+ * that spans several partitions is rejected, because the first attempt may have split the messages differently.
  */
 const GROWN_MS = 60_000
 
@@ -313,8 +313,9 @@ function placesOf(topic: TopicInfo, now: number): readonly (readonly PartitionIn
 }
 
 /**
- * Returns, for each closing partition of a topic, the partitions that accepted messages just before it was closed. The
- * newest partition was closed first.
+ * Returns one set of partitions for each closing partition of a topic, in the order in which they were closed. Each set
+ * holds the partitions that accepted messages just before that partition was closed. Partitions are closed newest
+ * first.
  */
 function closedOneByOne(topic: TopicInfo): readonly (readonly PartitionInfo[])[] {
   return topic.closing.map((_number, i) => openPartitions({ ...topic, closing: topic.closing.slice(0, i) }))

@@ -83,9 +83,10 @@ export class PartitionGrowth {
   }
 
   /**
-   * Records a stored batch, and starts adding a partition if the topic exceeds its limit per partition. Partitions that
-   * this process has not written to count as empty, so a partition may be added late. The leaders confirm the topic's
-   * size first, so that none is added early.
+   * Records a stored batch, and starts adding a partition if the topic exceeds its limit per partition. The size
+   * estimate counts partitions that this process has not written to as empty, so a partition may be added late. For a
+   * limit on messages or bytes, the partition leaders are first asked for the real message count, so that no partition
+   * is added early.
    */
   note(topic: TopicInfo, { groupId, end, records, bytes }: StoredNote): void {
     const { clock, limits, spreads } = this.#parts

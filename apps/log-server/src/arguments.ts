@@ -23,7 +23,10 @@ export interface LogServerArguments {
   readonly nodeId: number
   /** The addresses of all nodes, in order of id. */
   readonly nodes: readonly Address[]
-  /** The 16-byte id of the Raft group, derived from the output id and the node list. */
+  /**
+   * The 16-byte id of the Raft group, derived from the node list and from `outputId`, the command-line argument with
+   * which the names of the output files begin.
+   */
   readonly groupUuid: Uint8Array
 }
 

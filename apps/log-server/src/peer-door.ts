@@ -11,8 +11,8 @@ export class PeerDoor {
   readonly #onFrame: (from: number, frame: Uint8Array) => void
   readonly #sockets = new Set<Duplex>()
   /**
-   * The first process id (`boot`) that each peer presented. A peer with a different one has restarted, and is rejected
-   * because it has lost its Raft state.
+   * The `boot` id that each peer presented on its first connection. A node generates this random id at every start, so
+   * a peer that presents a different one has restarted. It is rejected, because it has lost its Raft state.
    */
   readonly #boots = new Map<number, string>()
   #isOpen = true

@@ -74,8 +74,9 @@ export class LeaseClient {
   }
 
   /**
-   * Returns the timestamps and arrival times of the messages that are available to a timestamp-ordered consumer. Leases
-   * from an earlier attempt of the same request are released.
+   * Lists the messages that are available to a timestamp-ordered consumer, each with its timestamp and the time at
+   * which it was appended to the partition. If the consume request is a retry, the messages that were leased to its
+   * earlier attempt are released first.
    */
   async arrivals(
     groupId: GroupId,

@@ -66,7 +66,10 @@ export interface BrokerConfig {
    * cluster; `PATCH /settings` changes it afterwards.
    */
   readonly deadAfterMs: ClusterSettings['deadAfterMs']
-  /** Delay before a fully consumed, closed partition is deleted, so that clients can retry after a lost response. */
+  /**
+   * How long a partition that was closed to new messages is kept after it has been fully consumed, so that clients can
+   * retry requests whose responses were lost. The partition is then deleted.
+   */
   readonly closedPartitionGraceMs: number
   /** Interval between replica comparisons. A shorter interval finds corruption sooner but reads more data. */
   readonly replicaCheckMs: number

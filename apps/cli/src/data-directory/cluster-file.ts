@@ -123,7 +123,7 @@ function parseEntry(value: unknown): ProcessEntry {
   const { name, kind, id, pid, port, database, hostStartedAt } = toRecord(value, 'a process')
   if (typeof name !== 'string') throw new Error('the name of a process is not a string')
   const known = PROCESS_KINDS.find((one) => one === kind)
-  if (known === undefined) throw new Error(`${name} has an unknown kind`)
+  if (known === undefined) throw new Error(`process ${name} has an unknown kind`)
   return {
     name,
     kind: known,

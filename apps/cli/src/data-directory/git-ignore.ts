@@ -4,8 +4,9 @@ import { basename, join } from 'node:path'
 const TEXT = '# Sluice keeps messages and secrets in this directory.\n*\n'
 
 /**
- * Creates a data directory with a `.gitignore`, because it usually lies inside the user's project. A directory that has
- * other content gets none, unless it has the default name: the file would hide the user's own files from Git.
+ * Creates a data directory with a `.gitignore` that ignores everything in it, because the directory usually lies inside
+ * the user's project. The file could hide the user's own files from Git, so it is written only if the directory is
+ * empty or has the default name, `.sluice`.
  */
 export function prepareGitIgnore(directory: string): void {
   mkdirSync(directory, { recursive: true })

@@ -109,7 +109,10 @@ export function makePlan(survivors: readonly Survivor[], now: Date): RecoveryPla
   checkLost(views, lost)
   const lostIds = lost.map(({ broker_id: id }) => id)
   const metadata = decide(views, { name: METADATA }, lostIds)
-  if (metadata.kind === 'gone') throw new RecoveryError(`no survivor has the metadata: ${metadata.why}`)
+  if (metadata.kind === 'gone')
+    throw new RecoveryError(
+      `no surviving broker has a usable replica of the cluster metadata: ${metadata.why}`,
+    )
   const partitions: GroupPlan[] = []
   const gone: LeftOut[] = []
   const later: LeftOut[] = []
@@ -340,7 +343,9 @@ function informed(views: readonly RecoveryView[]): RecoveryView {
   const best = bestSurvivor(holdersOf(views, METADATA).map(({ log }) => log))
   const found = views.find(({ broker_id }) => broker_id === best?.node)
   if (found === undefined)
-    throw new RecoveryError(`no survivor has the metadata: ${whyGone(views, METADATA)}`)
+    throw new RecoveryError(
+      `no surviving broker has a usable replica of the cluster metadata: ${whyGone(views, METADATA)}`,
+    )
   return found
 }
 

@@ -31,7 +31,8 @@ export interface ClusterShape {
 }
 
 /**
- * The host on which the processes connect to each other. Only the public address may be reachable from other machines.
+ * The host on which the processes connect to each other. It is the loopback address, because other machines must be
+ * able to reach nothing but the load balancers' public address.
  */
 export const INTERNAL_HOST = '127.0.0.1'
 

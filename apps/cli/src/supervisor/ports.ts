@@ -51,7 +51,8 @@ export async function choosePorts(
       const probe = await firstFree(host, wish, claims)
       probes.push(probe)
       const address = probe.address()
-      if (address === null || typeof address === 'string') throw new Error('the probe has no port')
+      if (address === null || typeof address === 'string')
+        throw new Error('the socket opened to find a free port has no port number')
       ports.set(wish.name, address.port)
     }
     return ports

@@ -17,7 +17,10 @@ const one = (): number => 1
 const two = (): number => 2
 const minority = (serverCount: number): number => Math.floor((serverCount - 1) / 2)
 
-/** The demo's scenarios by name. `0` to `4` reproduce the workloads of the log server's existing clients. */
+/**
+ * The demo's scenarios by name. `0` to `4` reproduce the scenarios with those numbers in `log-client.py`, the external
+ * test client that the log server is compatible with.
+ */
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   '0': { entryCount: 20, pause: [2, 3], crashLasts: [0, 0], crashPause: [0, 0], crashThreads: none },
   '1': { entryCount: 20, pause: [2, 3], crashLasts: [5, 15], crashPause: [5, 7], crashThreads: one },

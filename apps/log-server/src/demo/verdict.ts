@@ -1,6 +1,9 @@
 /** The crash from which a server never recovered. */
 export interface LastCrash {
-  /** When the response to `/crash` arrived, in milliseconds; `undefined` if the server was up at the end. */
+  /**
+   * When the client received the response to `/crash`, in milliseconds on the monotonic clock; `undefined` if the
+   * server was up at the end of the demo run.
+   */
   readonly crashedAtMs: number | undefined
 }
 

@@ -33,7 +33,7 @@ export function addConsumeCommand(program: Command, context: MessageContext): vo
     )
     .option(
       '--until <time>',
-      'stop each partition before its first message with this timestamp or a later one',
+      'stop reading each partition before its first message with this timestamp or a later one',
       (text) => parseTime(text, clock.now()),
     )
     .addOption(

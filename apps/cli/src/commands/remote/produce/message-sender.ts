@@ -67,8 +67,8 @@ export class MessageSender {
 
   /**
    * Returns the producer id and partition for the next batch, choosing partitions round-robin. Without an explicit
-   * partition, the cluster would check every recently added partition for a duplicate of each message, which is several
-   * times slower.
+   * partition, the cluster would choose one by hashing each message's id. After partitions were added to the topic, it
+   * would then also look for a duplicate in the partitions that the id hashed to before, which is several times slower.
    */
   async target(): Promise<Target> {
     const { sluice, topic } = this.#parts

@@ -42,7 +42,7 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
     )
     .option(
       '--dedup-key <text>',
-      'deduplication key for a single message, which is skipped if the topic has a recent message with the same one',
+      'deduplication key for a single message; the message is skipped if the topic has a recent message with this dedup key',
     )
     .addOption(
       new Option('--header <name=value>', 'header for all messages; may be repeated')

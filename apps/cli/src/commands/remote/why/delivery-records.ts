@@ -34,7 +34,7 @@ interface OpenMessages {
     /** The messages are not redelivered before this time, in milliseconds since the epoch. */
     readonly until: number
     readonly deliveries: number
-    /** Times of the most recent deliveries. */
+    /** Times of the messages' most recent delivery attempts, oldest first, in milliseconds since the epoch. */
     readonly deliveredAt: readonly number[]
     /** The error from the last nack. Absent if the messages have not been nacked. */
     readonly error?: string

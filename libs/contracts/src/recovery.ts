@@ -25,8 +25,8 @@ export interface GroupView {
   /** Why the replica is unreliable, if its log or database lost data that has not been restored. */
   readonly unfit: string | null
   /**
-   * The work that the broker must finish before it can report this replica's state. Null if there is none, and absent
-   * before version 0.2.
+   * Why the broker cannot report this replica's state yet: the replica is still opening, or still applying committed
+   * log entries. Null if the state is ready, and absent before version 0.2.
    */
   readonly unsettled?: string | null
   /** True if the Raft group is in the broker's write-ahead log, but not yet in its copy of the cluster metadata. */

@@ -43,7 +43,10 @@ export interface SparseBatchInput {
   readonly records: readonly { readonly delta: number; readonly record: RecordData }[]
   /** Number of offsets that the batch spans. */
   readonly offsetCount: number
-  /** Lower bound for the batch's maximum timestamp, in milliseconds since the epoch. */
+  /**
+   * The maximum timestamp to write in the batch header, unless a record has a later one. In milliseconds since the
+   * epoch.
+   */
   readonly maxTimestamp: number
 }
 
@@ -77,7 +80,7 @@ function encode(
   places: {
     readonly lastOffsetDelta: number
     readonly offsetDeltaOf: (index: number) => number
-    /** Lower bound for the batch's maximum timestamp. */
+    /** The maximum timestamp to write in the batch header, unless a record has a later one. */
     readonly maxTimestamp: number
   },
 ): Uint8Array {

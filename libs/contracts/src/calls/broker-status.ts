@@ -19,7 +19,10 @@ export interface BrokerStatus {
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number }
   /** The Raft groups that the broker leads, each with the approximate size of its partition in the database. */
   readonly led: readonly (readonly [groupId: number, bytes: number])[]
-  /** Total number of messages ever appended to the partitions that the broker leads. Absent from version 0.2.0. */
+  /**
+   * Total number of messages ever appended to the partitions that the broker leads. Brokers of version 0.2.0 do not
+   * report it.
+   */
   readonly appended?: number
   /** The replication lag of each follower broker in log entries, summed over the Raft groups that this broker leads. */
   readonly behind: readonly (readonly [brokerId: number, entries: number])[]

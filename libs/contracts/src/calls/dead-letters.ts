@@ -55,7 +55,7 @@ export function decodeResolveDeadCall(bytes: Uint8Array): ResolveDeadCall {
   if (action === undefined || count > RESOLVED_DEAD_MAX)
     throw new BrokerError(
       'INVALID_REQUEST',
-      `Expected a redrive or discard of up to ${RESOLVED_DEAD_MAX} messages.`,
+      `A dead-letter request must have the action redrive or discard, and at most ${RESOLVED_DEAD_MAX} offsets.`,
     )
   const offsets = Array.from({ length: count }, () => reader.natural())
   reader.end()

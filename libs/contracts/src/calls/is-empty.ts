@@ -21,8 +21,9 @@ export interface IsEmptyCall extends IsEmptyRequest {
 
 export interface IsEmptyResponse {
   /**
-   * Whether the partition has nothing to deliver to the consumer. True is as reliable as an empty fetch. False does not
-   * guarantee that there is a message.
+   * Whether the partition has nothing to deliver to the consumer. True is as reliable as a fetch that returns no
+   * messages: the leader confirms its leadership and reads committed state. False does not guarantee that there is a
+   * message.
    */
   readonly isEmpty: boolean
   /**

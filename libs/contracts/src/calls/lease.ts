@@ -18,7 +18,7 @@ export interface LeaseRequest {
   readonly bytesMax: number
   readonly leaseMs: number
   readonly deliveriesMax: number
-  /** The worker holds other messages, so it must not receive the final attempt at a message. */
+  /** True if the worker holds other messages, and so must not receive a message on its final delivery attempt. */
   readonly hasOthers: boolean
   /**
    * With `hasOthers`: while a message waits for its final delivery attempt, later messages are leased before it, if the
@@ -33,8 +33,8 @@ export interface LeaseRequest {
   readonly skipDeleted: boolean
   readonly order: LeaseOrder
   /**
-   * Whether dead letters block their key or partition (`on_dead_letter: block`). With `order: partition`, a message that
-   * must be dead-lettered is then the last one in the response.
+   * Whether dead letters block their key or partition (`on_dead_letter: block`). If true with `order: partition`, the
+   * response ends after a message that must move to the dead-letter topic.
    */
   readonly parksDead?: boolean
 }
@@ -194,7 +194,11 @@ export function decodeLeaseResponse(bytes: Uint8Array): LeaseResponse {
   while (reader.remaining > 0) {
     const [at, attempts, stack] = [reader.u32(), reader.u32(), reader.text()]
     const part = parts[at]
-    if (part === undefined) throw new BrokerError('INVALID_REQUEST', `A lease response has no part ${at}.`)
+    if (part === undefined)
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        `A lease response has dead-letter details for message range ${at}, but contains only ${parts.length} ranges.`,
+      )
     parts[at] = { ...part, death: { attempts, stack } }
   }
   return { parts, skipped, lastWaits, batches, ...(hasMore ? { hasMore } : {}) }

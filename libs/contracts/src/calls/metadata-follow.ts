@@ -7,9 +7,11 @@ import { BrokerError } from '@sluice/domain'
 export interface MetadataFollowCall {
   /** The version of the cluster metadata that the requesting process already has. */
   readonly from: number
-  /** How long the broker may wait for a first change, in milliseconds. */
+  /** How long the broker may wait for the first metadata change after version `from`, in milliseconds. */
   readonly waitMs: number
-  /** How long the broker may wait for further changes after the first one, in milliseconds. */
+  /**
+   * How long the broker may delay its response after the first metadata change to batch further ones, in milliseconds.
+   */
   readonly gatherMs: number
 }
 

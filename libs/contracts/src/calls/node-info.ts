@@ -9,7 +9,7 @@ export interface NodeInfoResponse {
    * False until the bootstrap members of a new cluster have agreed on their membership. Absent before version 0.2.0.
    */
   readonly isPlaced: boolean
-  /** The bootstrap members of the cluster that this broker knows, with the ids of their data directories. */
+  /** The cluster's bootstrap members, as far as this broker knows them, with the UUIDs of their data directories. */
   readonly founders: readonly { readonly id: number; readonly uuid: string }[]
   readonly state: 'waiting' | 'serving'
   /** The version of the RPC methods and metadata commands that the broker uses (`CLUSTER_PROTOCOL`). */

@@ -12,8 +12,8 @@ export const RpcMethod = {
   RELEASE: 6,
   RESOLVE_KEYS: 7,
   /**
-   * Returns a partition's start and end offsets, a consumer's offset in it, and the number of messages that were not
-   * delivered to that consumer.
+   * Returns a partition's start and end offsets, a consumer's offset in it, and the number of messages that are still
+   * to be delivered to that consumer.
    */
   POSITION: 8,
   /** Leases messages to one worker of a consumer with per-message acknowledgement. */

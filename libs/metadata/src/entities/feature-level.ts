@@ -74,13 +74,20 @@ export const ACCESS_KEYS_LEVEL = 4
  */
 export const RACK_PLACEMENT_LEVEL = 5
 
-/** From this feature level on, the messages of a produce request that go to one partition share one deduplication id. */
+/**
+ * From this feature level on, the messages of a produce request that go to one partition share one idempotency key,
+ * instead of having one each.
+ */
 export const SHARED_DEDUP_IDS_LEVEL = 5
 
 /** From this feature level on, the cluster settings record when the feature level was last raised. */
 export const RAISE_TIME_LEVEL = 5
 
-/** From this feature level on, leased messages can be released, rejected, parked and redriven to one consumer. */
+/**
+ * From this feature level on, a worker can release a leased message (requeue it without using up an attempt) or reject
+ * it (send it straight to the dead-letter topic). A dead letter can also block its key or partition (state `parked`),
+ * and be redriven to a single consumer.
+ */
 export const DELIVERY_STATES_LEVEL = 5
 
 /** From this feature level on, the settings of a consumer can change. */

@@ -122,7 +122,10 @@ export class LeaseIndex {
     return first?.key === key ? first : undefined
   }
 
-  /** Returns the last lease of a message key that starts before `offset`, ignoring one that a worker holds. */
+  /**
+   * Returns the last lease that has this message key hash and starts before `offset`. Leases that a worker holds are
+   * ignored.
+   */
   lastOfKey(key: number, offset = Infinity): Lease | undefined {
     const last = this.#keyed.nextLowerKey(probe('ready', offset, key))
     return last?.key === key && last.state !== 'leased' ? last : undefined

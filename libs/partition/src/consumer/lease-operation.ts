@@ -38,8 +38,9 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | (LeasedMessages & {
       readonly kind: 'lease'
       /**
-       * The attempt number (first try or retry) of the consume request, or 0 when the leader leases offsets only to
-       * skip them.
+       * The attempt number (first try or retry) of the consume request. It is 0 when there is no such request: to move
+       * a consumer past offsets whose messages compaction has removed, the leader leases and immediately acknowledges
+       * them.
        */
       readonly attempt: number
       /** The leader's current time. Like `until`, it is in milliseconds since the epoch. */

@@ -179,9 +179,9 @@ export class LeaseTable {
   }
 
   /**
-   * Releases the messages that a consume request leased from an offset on, because its response was lost. From offset
-   * 0, the count of deleted messages that the request reported is restored too.
-   * @returns false if the request holds nothing
+   * Releases the messages at or after offset `from` that are leased to a consume request, because its response was
+   * lost. If `from` is 0, the count of deleted messages in that response is restored too, so that it is reported again.
+   * @returns false if there was nothing to release or restore
    */
   takeBack(
     { requestId, from }: Omit<LeasedMessages, 'to'>,

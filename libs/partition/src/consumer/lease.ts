@@ -61,7 +61,7 @@ export interface LeaseRange extends DeliveryHistory {
  */
 interface BlockedMessages {
   readonly state: 'blocked'
-  /** The offset of the first waiting message. */
+  /** The offset of the first of these blocked messages, which is `offsets[0]`. */
   readonly from: number
   readonly key: number
   /** The offsets of the messages that wait for an earlier message of their key, in ascending order. Never empty. */

@@ -218,7 +218,7 @@ function unreadable(kind: number): BrokerError {
     ? new BrokerError('CORRUPT_BATCH', `a partition command of kind ${kind} has the wrong size`)
     : new BrokerError(
         'UNSUPPORTED_VERSION',
-        `a partition command of kind ${kind} was written by a later version than ${BUILD_VERSION}: start that version`,
+        `a partition command of kind ${kind} was written by a later version than ${BUILD_VERSION}: start the later version`,
         { component: 'broker', outcome: 'no' },
       )
 }

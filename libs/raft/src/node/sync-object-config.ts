@@ -50,8 +50,8 @@ export interface SyncObjectConfig {
    */
   readonly commandBytesMax: number
   /**
-   * Bounds of the randomised election timeout. The random part is as long as `electionMinMs`, so `electionMaxMs` must
-   * be at least twice that value. Default 700 and 1400.
+   * Bounds of the election timeout, which is chosen at random between `electionMinMs` and twice that value.
+   * `electionMaxMs` must therefore be at least twice `electionMinMs`. Default 700 and 1400.
    */
   readonly electionMinMs: number
   readonly electionMaxMs: number

@@ -22,7 +22,7 @@ export class TickScheduler implements TurnScheduler {
     }
   }
 
-  /** Runs every periodic callback that was registered with `every` once. */
+  /** Runs each periodic callback once. The callbacks are those that were registered with `every`. */
   tick(): void {
     for (const run of [...this.#runs]) run()
   }

@@ -58,8 +58,8 @@ export class Receptions {
   }
 
   /**
-   * Deletes a Raft group's partially received snapshots up to log index `index`, unless one is being received. The
-   * caller must serialise this with the group's other snapshot operations.
+   * Deletes a Raft group's partially received snapshots up to log index `index`. Deletes nothing while the group is
+   * receiving any snapshot. The caller must serialise this with the group's other snapshot operations.
    */
   async prune(group: RaftGroupId, index: number): Promise<void> {
     if (this.#active.has(group)) return

@@ -45,7 +45,8 @@ export interface SnapshotExchangeOptions {
   readonly uuidOf: (group: RaftGroupId) => Uint8Array | undefined
   /**
    * Called when a snapshot from a peer is complete and durable in the store. The Raft group receives no other snapshot
-   * until `source` is closed. The snapshot may have been delivered before, or be newer than the one that the peer sent.
+   * until `source` is closed. The same snapshot may be passed to this callback more than once. If the store already had
+   * a newer snapshot than the one that the peer offered, the newer one is passed instead.
    */
   readonly onReceived: (
     group: RaftGroupId,

@@ -16,7 +16,7 @@ export interface NetworkFaults {
 export interface DiskTimes {
   /** Maximum duration of a normal fsync, in milliseconds. */
   readonly syncMs: number
-  /** Fraction of fsyncs that take up to fifty times as long. */
+  /** Fraction of fsyncs that are slow: they take up to fifty times `syncMs`. */
   readonly slowPart: number
 }
 

@@ -11,7 +11,7 @@ export interface RunCounts {
   /** Reads that succeeded. */
   reads: number
   elections: number
-  /** Membership changes that a leader accepted. */
+  /** Number of Raft membership changes that a leader accepted. */
   configurationChanges: number
   snapshotsMade: number
   snapshotsInstalled: number
@@ -24,7 +24,7 @@ export interface RunCounts {
   framesDamaged: number
   /** Number of times that a replica quiesced: stopped its heartbeats and timers because its Raft group was idle. */
   sleeps: number
-  /** Reads of entries from disk instead of memory. */
+  /** Number of times that Raft entries were read from the simulated disk instead of memory. */
   slowReads: number
 }
 

@@ -43,7 +43,10 @@ export class SimLog implements GroupStorage {
     from: Pick<DurableLog, 'uuid' | 'name'> & Partial<Pick<DurableLog, 'log' | 'hardState'>>,
     parts: {
       readonly cachedEntries: number
-      /** Called on a cache miss, after which the caller continues asynchronously. */
+      /**
+       * Called when `slice` does not find the requested Raft entries in memory, so that its caller has to read them
+       * asynchronously.
+       */
       readonly missed: () => void
       readonly slowRead: SlowRead
     },

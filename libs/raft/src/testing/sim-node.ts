@@ -275,8 +275,8 @@ export class SimNode {
   }
 
   /**
-   * Truncates the Raft log entries that this node does not need for a restart. Without snapshots, it keeps the entries
-   * that another member needs.
+   * Truncates the Raft log entries that this node does not need for a restart, except for the last `keep` of them. If
+   * the simulation runs without snapshots, `keep` is ignored, and the entries that another member needs are kept.
    */
   compact(id: RaftGroupId, keep: number): void {
     this.enter((host) => {

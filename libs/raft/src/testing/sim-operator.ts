@@ -190,8 +190,8 @@ export class SimOperator {
   }
 
   /**
-   * Erases a node's Raft logs, unless another node is still recovering from such a loss. Otherwise an entry could be
-   * left on no disk, and be lost permanently.
+   * Erases a node's Raft logs, unless a Raft group needs the node for a quorum, or any node is still recovering from
+   * such a loss. Two overlapping losses could erase every copy of an entry.
    */
   #loseLog({ node, ms, machine }: DecisionOf<'loseLog'>): void {
     const target = this.#cluster.node(node)

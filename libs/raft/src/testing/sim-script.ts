@@ -40,7 +40,10 @@ export function parseScript(text: string): SimScript {
   if (head === null)
     throw new ScriptError('the first line of a script must give its seed, nodes, groups and heal time')
   const json = /^conditions (\{.*\})$/.exec(lines[1] ?? '')
-  if (json === null) throw new ScriptError('the second line of a script must give its conditions')
+  if (json === null)
+    throw new ScriptError(
+      'the second line of a script must be "conditions" and the simulation parameters as JSON',
+    )
   const [seed, nodeCount, groupCount, healAtMs] = head.slice(1).map(Number) as [
     number,
     number,

@@ -54,7 +54,10 @@ export class CopyForward {
   readonly #options: CopyForwardOptions
   #lookedAt = 0
   #oldest = { segmentSeq: 0, reportedAt: 0, isUnreadable: false, reported: new Set<RaftGroupId>() }
-  /** True while entries are being read from old segments, or their copies are not durable yet. */
+  /**
+   * True from when reading entries from old write-ahead log segments starts until their copies in the newest segment
+   * are durable, or none is left to copy.
+   */
   #isCopying = false
   #reading: Promise<void> = Promise.resolve()
   #isClosed = false

@@ -5,8 +5,8 @@ import { cachedBytes, type EntryTail } from './entry-tail.js'
 interface Chunk {
   readonly tail: EntryTail
   /**
-   * How often the Raft log had discarded conflicting entries when this chunk was cached. The chunk is obsolete once
-   * that count has changed.
+   * Number of times that the Raft log had discarded conflicting entries when this range of entries was cached. The
+   * range is obsolete once that count has changed.
    */
   readonly cuts: number
   upTo: LogIndex

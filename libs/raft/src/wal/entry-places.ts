@@ -7,8 +7,9 @@ import { EntryIndex, type EntryLocation } from './entry-index.js'
  *
  *   truncated | copied: a newer segment | rest: in order | last
  *
- * During replay there may be a gap between the copied entries and the rest. It consists of entries whose segments
- * were deleted, because a later record copies, truncates or discards them.
+ * While the write-ahead log is replayed at startup, there may be a gap between the copied entries and the rest. The gap
+ * consists of entries whose segments were deleted. A record later in the replay copies, truncates or discards those
+ * entries, which closes the gap.
  */
 export class EntryPlaces {
   #copied: EntryIndex | undefined
@@ -24,7 +25,8 @@ export class EntryPlaces {
   }
 
   /**
-   * Returns the highest Raft log index whose disk location is unknown, or `compactedIndex` if all locations are known.
+   * Returns the highest Raft log index whose entry has no known location in the write-ahead log. If every entry has
+   * one, returns `compactedIndex`, the last index that was truncated from the Raft log.
    */
   missingTo(compactedIndex: LogIndex): LogIndex {
     const { base } = this.#rest

@@ -118,7 +118,7 @@ class NodeFile implements WalFile {
 
 /** A file on Linux, where a write to a descriptor opened with O_DSYNC includes an `fdatasync` of its bytes. */
 class LinuxFile extends NodeFile {
-  /** Path of the file through its descriptor, because the file may have been renamed. */
+  /** The file's path under `/proc/self/fd`, which stays valid if the file is renamed. */
   readonly #path: string
   #through: FileHandle | undefined
   #opening: Promise<void> | undefined

@@ -33,8 +33,9 @@ export class CommitLedger implements InvariantCheck {
   }
 
   /**
-   * Records the entries that a Raft leader has committed, before its followers learn of them. For a node that is not
-   * the leader, it records the applied entries, because a leader steps down as soon as it commits its own removal.
+   * Records the entries that a Raft leader has committed, before its followers learn of them. For any other node, it
+   * records the applied entries. That covers a leader that commits its own removal, because it has already stepped down
+   * when this is called.
    */
   stepped(replica: ObservedReplica): void {
     this.#record(replica, replica.role === Role.LEADER ? replica.commit : replica.applied)

@@ -21,8 +21,8 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
   const leaderships = new Map<NodeId, { opening: number; term: Term; floorBytes: number; last: LogIndex }>()
   const pending = new Set<Call>()
   /**
-   * Size of the largest Raft entry so far. The check allows for it, because one append may exceed the in-flight limit,
-   * and one entry may exceed the size limit of an append.
+   * Size of the largest Raft entry so far. This invariant's byte limits include a margin based on it, because one
+   * append may exceed the in-flight limit, and one entry may exceed the size limit of an append.
    */
   let entryBytesMax = 0
 

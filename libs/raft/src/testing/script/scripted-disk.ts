@@ -42,8 +42,9 @@ export class ScriptedDisk {
   }
 
   /**
-   * Truncates the Raft log's prefix up to `index`, in both the written and the durable copy. Applied entries are
-   * durable, so both copies have them, unless an unsynced snapshot replaced them.
+   * Truncates the Raft log's prefix up to the applied entry at `index`, in both the written and the durable copy.
+   * Applied entries are durable, so both copies have that entry. Has no effect if the written copy already starts after
+   * `index`, for example because of a snapshot that is not durable yet.
    */
   compact(index: LogIndex): void {
     if (index <= this.#log.compactedIndex) return

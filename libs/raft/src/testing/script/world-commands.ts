@@ -233,7 +233,9 @@ function setElectionTimeout(world: ScriptWorld, line: CommandLine): void {
   const ticks = line.takeNumber()
   const shortest = node.settings.electionTicks ?? DEFAULT_ELECTION_TICKS
   if (ticks < shortest || ticks >= 2 * shortest)
-    throw new ScenarioError(`the election timeout must be in [${shortest}, ${2 * shortest})`)
+    throw new ScenarioError(
+      `the election timeout must be in [${shortest}, ${2 * shortest}) ticks, not ${ticks}`,
+    )
   node.random.value = ticks - shortest
 }
 

@@ -9,8 +9,8 @@ import type { CursorDelivery, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
 /**
- * The prefix for dedup key hashes in a map that also holds idempotency keys. Clients choose idempotency keys freely, so
- * the two could otherwise collide.
+ * The prefix for the hashes of dedup keys (message ids that the application chooses) in a map that also holds the
+ * idempotency keys of produce requests. Clients choose idempotency keys freely, so the two could otherwise collide.
  */
 const KEY_HASH_PREFIX = 'k'
 
@@ -25,7 +25,10 @@ export type AppendPlan =
 
 /** The messages that an earlier attempt of a consume request received. */
 export interface EarlierDelivery extends CursorDelivery {
-  /** The Raft log index of the consumer's newest unapplied entry, which may be this delivery. 0 if all are applied. */
+  /**
+   * The index of the newest unapplied Raft log entry that changes the consumer, or 0 if there is none. That entry may
+   * be the one that records this delivery.
+   */
   readonly index: number
 }
 

@@ -29,15 +29,16 @@ export interface CursorDelivery {
   /** Number of messages before `from` that were deleted before the consumer read them. */
   readonly skipped?: number
   /**
-   * The number of the consume request's attempt (first try or retry) that sends the messages to the client. Later
-   * attempts have higher numbers. Only this attempt or a later one may requeue the messages. If absent, they can never
-   * be requeued. Databases and snapshots store the number under the name `holder`.
+   * Identifies which attempt of the consume request (the first try or a retry) sends the messages to the client. Later
+   * attempts have higher numbers. Only this attempt or a later one may requeue the messages. If this field is absent,
+   * the messages can never be requeued. Databases and snapshots store it under the name `holder`.
    */
   readonly holder?: number
   /** Set if the messages were requeued. They are redelivered before any message that has never been delivered. */
   readonly released?: true
   /**
-   * The messages' lease in the older storage format. They are not redelivered until it expires. Only with `released`.
+   * The messages' lease, in the storage format of cluster feature level 4. The messages are not redelivered until the
+   * lease expires. Present only if `released` is set.
    */
   readonly lease?: StoredLease
 }

@@ -168,8 +168,9 @@ export class PartitionState {
   }
 
   /**
-   * Returns the estimated size in bytes of all consumers' leases in the partition. Returns infinity until the Raft log
-   * shows that every replica stores each lease in its own database row, which large numbers of leases require.
+   * Returns the estimated size in bytes of all consumers' leases in the partition. Large numbers of leases require
+   * every replica to store each lease in its own database row. Until the Raft log shows that they all do, this returns
+   * infinity, so that the partition counts as being over its size limit for leases.
    */
   readonly leaseBytes = (): number => {
     if (!this.#hasLeaseRows) return Infinity
@@ -190,7 +191,10 @@ export class PartitionState {
     })
   }
 
-  /** Counts the messages that the consumer has not finished. */
+  /**
+   * Counts the retained messages that are still to be delivered to the consumer, including requeued ones. With
+   * per-message acknowledgement, it also counts those that are leased or backing off.
+   */
   countUnread(consumerId: number): number {
     const consumer = this.#consumers.get(consumerId) ?? NEW_CONSUMER
     return consumer.countUnread({ logStart: this.#logStart, end: this.#nextOffset })

@@ -101,7 +101,10 @@ export async function newestSlice(db: Database): Promise<number> {
 export interface SliceRange {
   readonly slice: number
   readonly firstOffset: number
-  /** The range's batches have base offsets before this offset. */
+  /**
+   * Exclusive upper bound on the base offsets of the range's batches: the first offset of the topic partition's next
+   * range, or `Number.MAX_SAFE_INTEGER` if there is none.
+   */
   readonly end: number
 }
 

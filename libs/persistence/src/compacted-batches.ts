@@ -20,8 +20,9 @@ interface Replaced {
 
 /**
  * Replaces all stored batches in a compacted batch's offset range with that batch, which goes into the table partition
- * (slice) of the first replaced batch. The caller must have locked the partition's state row.
- * If the stored batch was copied from a broker that had already compacted further, it is kept.
+ * (slice) of the first replaced batch. The caller must have locked the partition's state row. Changes nothing if one
+ * stored batch covers the whole range and has the same or a later Raft index, as when it was copied from a broker that
+ * had already compacted further.
  * @returns false if a stored batch only partly overlaps the range, which no valid Raft log can cause
  */
 export async function replaceBatches(

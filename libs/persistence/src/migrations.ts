@@ -108,7 +108,7 @@ async function rejectIncompatible(db: Database, unknown: readonly string[]): Pro
     SELECT version FROM ${sql.table(INCOMPATIBLE)} WHERE name = ${name}`.execute(db)
   throw new BrokerError(
     'UNSUPPORTED_VERSION',
-    `version ${rows[0]?.version ?? 'unknown'} migrated this database (${name}), and version ${BUILD_VERSION} cannot run on the new tables: start the later version; nothing was changed`,
+    `version ${rows[0]?.version ?? 'unknown'} migrated this database (migration ${name}), and version ${BUILD_VERSION} cannot run on the new tables: start the later version; nothing was changed`,
     { component: 'broker', outcome: 'no' },
   )
 }

@@ -12,8 +12,8 @@ export interface RetentionLimits {
   /** The current time. Batches with a later arrival time were stamped by a server whose clock was ahead. */
   readonly now?: number
   /**
-   * The offsets before which messages are known to have expired, and from which they are known not to have, measured on
-   * the broker's monotonic clock. They take precedence over timestamps.
+   * Two offsets: messages before the first are known to have expired, and messages from the second on are known not to
+   * have. They come from ages measured on the broker's monotonic clock, and take precedence over timestamps.
    */
   readonly arrivals?: ArrivalBounds
   /** At least this many bytes of the newest record batches are kept. */

@@ -31,7 +31,10 @@ export async function writeDedupKeys(
     )`.execute(transaction)
 }
 
-/** Returns the packed dedup keys of each partition that has any, oldest first, by Raft group id. */
+/**
+ * Returns each partition's dedup keys (message ids that the application chooses), serialised into one buffer, oldest
+ * first. The result is keyed by Raft group id, and omits partitions without dedup keys.
+ */
 export async function readDedupKeys(
   db: Database,
   groupIds: readonly number[],

@@ -382,8 +382,8 @@ export class RaftGroup {
 
   /**
    * Collects this Raft group's log writes for the host's next batched write, and saves the group's other output for
-   * `carryOut`. Nothing else may happen until the writes are passed to the log store, so that the Raft algorithm never
-   * sees an outdated log.
+   * `carryOut`. The host must pass the writes to the log store before it calls this group again, so that the Raft
+   * algorithm never sees an outdated log.
    */
   collect(writes: LogWrite[], completions: Completion[]): void {
     if (this.#closed || !this.#completed().hasOutput()) return

@@ -195,5 +195,5 @@ test('databases are compared only where both have what was compacted', async () 
       batches: [],
       digest: (await ranges.digest(database.db, { ...range, to: 4 }))!.digest,
     }),
-  ).rejects.toThrow('compacted in the meantime')
+  ).rejects.toThrow('compaction has since merged them')
 })

@@ -5,21 +5,21 @@ export function checkReplicas(contents: Contents, replicationFactor: number): re
   const violations: Violation[] = []
   const names = new Set(contents.replicas.flatMap(({ partitions }) => [...partitions.keys()]))
   for (const partition of names) {
-    const attempts = contents.replicas.flatMap(({ brokerId, partitions, starts }) => {
+    const replicas = contents.replicas.flatMap(({ brokerId, partitions, starts }) => {
       const stored = partitions.get(partition)
       const start = starts.get(partition) ?? 0
       return stored === undefined ? [] : [{ name: `broker ${brokerId}`, stored, start }]
     })
-    if (attempts.length !== replicationFactor)
+    if (replicas.length !== replicationFactor)
       violations.push({
         check: 'replica-count',
-        detail: `${partition} is on ${attempts.map(({ name }) => name).join(', ')}, not on ${replicationFactor} brokers`,
+        detail: `${partition} is on ${replicas.map(({ name }) => name).join(', ')}, not on ${replicationFactor} brokers`,
       })
     const read = contents.read.get(partition)
     const all =
       read === undefined
-        ? attempts
-        : [...attempts, { name: 'the API', stored: read, start: logStartOf(partition, contents) }]
+        ? replicas
+        : [...replicas, { name: 'the API', stored: read, start: logStartOf(partition, contents) }]
     for (const one of all) violations.push(...checkDense(partition, one))
     const [first, ...others] = all
     for (const other of others) {

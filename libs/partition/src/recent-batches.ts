@@ -14,7 +14,7 @@ export class RecentBudget {
   /** The partitions that can evict a batch that is already flushed to the database, in round-robin order. */
   readonly #givers = new Set<RecentBatches>()
   /** The partitions that have batch bytes in memory. */
-  readonly #attempts = new Set<RecentBatches>()
+  readonly #owners = new Set<RecentBatches>()
 
   constructor(bounds: {
     /** Memory limit above which record batches that are already flushed to the database are evicted. */
@@ -48,9 +48,9 @@ export class RecentBudget {
       owner.dropOldest()
       this.changed(owner)
     }
-    for (const owner of this.#attempts) {
+    for (const owner of this.#owners) {
       if (this.#usedBytes <= this.#heldBytesMax) return
-      this.#attempts.delete(owner)
+      this.#owners.delete(owner)
       owner.pageOutOldest()
       this.changed(owner)
     }
@@ -70,8 +70,8 @@ export class RecentBudget {
   changed(owner: RecentBatches): void {
     if (owner.canDrop) this.#givers.add(owner)
     else this.#givers.delete(owner)
-    if (owner.holds) this.#attempts.add(owner)
-    else this.#attempts.delete(owner)
+    if (owner.holds) this.#owners.add(owner)
+    else this.#owners.delete(owner)
   }
 }
 

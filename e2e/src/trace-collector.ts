@@ -43,13 +43,13 @@ export class TraceCollector {
   }
 
   /** Starts a collector. With `answers: false`, it accepts requests but never responds. */
-  static async start({ responses = true }: { readonly responses?: boolean } = {}): Promise<TraceCollector> {
+  static async start({ responds = true }: { readonly responds?: boolean } = {}): Promise<TraceCollector> {
     const server = createServer((request, response) => {
       collector.requestCount++
       const chunks: Buffer[] = []
       request.on('data', (chunk: Buffer) => chunks.push(chunk))
       request.on('end', () => {
-        if (!responses) return
+        if (!responds) return
         collector.#take(JSON.parse(Buffer.concat(chunks).toString()) as Export)
         response.setHeader('content-type', 'application/json').end('{}')
       })

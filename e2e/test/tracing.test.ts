@@ -10,7 +10,7 @@ afterEach(async () => {
 })
 
 async function tracedCluster(
-  collectorOptions: { readonly responses?: boolean },
+  collectorOptions: { readonly responds?: boolean },
   { env, ...options }: ClusterOptions,
 ): Promise<{ readonly cluster: LocalCluster; readonly collector: TraceCollector }> {
   const collector = await TraceCollector.start(collectorOptions)
@@ -95,7 +95,7 @@ test('messages of the client library belong to the traces that their headers nam
 
 test('a collector that never answers holds up no call, and no stop', async () => {
   const { cluster, collector } = await tracedCluster(
-    { responses: false },
+    { responds: false },
     { single: true, env: { OTEL_BSP_MAX_QUEUE_SIZE: '10' } },
   )
   const producer = await cluster.api.registerProducer('orders')

@@ -1,7 +1,7 @@
 import { useCallback, useEffect, useState } from 'preact/hooks'
 import { ApiFailure, request } from './api.js'
 
-export interface Reply<T> {
+export interface ResponseState<T> {
   /** The latest successful response. It is kept when a later request fails. */
   readonly data: T | undefined
   /** When the request that returned the latest successful response was sent, in milliseconds since the epoch. */
@@ -21,7 +21,7 @@ interface State<T> {
  * Sends a GET request to the API and returns the response as component state.
  * @param everyMs polling interval; polling pauses while the tab is hidden
  */
-export function useResponse<T>(path: string, everyMs?: number): Reply<T> {
+export function useResponse<T>(path: string, everyMs?: number): ResponseState<T> {
   const [state, setState] = useState<State<T>>({ path, at: 0 })
   const [turn, setTurn] = useState(0)
   useEffect(() => {

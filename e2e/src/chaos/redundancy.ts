@@ -42,14 +42,14 @@ export function missingCopies(
   views: readonly (RecoveryView | undefined)[],
   goals: Map<string, number>,
 ): readonly string[] {
-  const responded = views.flatMap((view) => view ?? [])
-  if (responded.length < views.length) return [`${views.length - responded.length} brokers do not respond`]
+  const received = views.flatMap((view) => view ?? [])
+  if (received.length < views.length) return [`${views.length - received.length} brokers do not respond`]
   // A broker's metadata may lag, so check every partition that any broker knows.
-  const placed = new Map(responded.flatMap(({ partitions }) => partitions.map((one) => [one.name, one])))
+  const placed = new Map(received.flatMap(({ partitions }) => partitions.map((one) => [one.name, one])))
   const missing: string[] = []
   for (const { name, replicas } of placed.values()) {
     if (replicas.length < REPLICAS) missing.push(`${name} has replicas on ${replicas.join(', ')} only`)
-    const groups = responded.flatMap(({ broker_id: id, groups: all }) =>
+    const groups = received.flatMap(({ broker_id: id, groups: all }) =>
       replicas.includes(id) ? all.flatMap((group) => (group.name === name ? [{ id, group }] : [])) : [],
     )
     const goal = goals.get(name) ?? Math.max(0, ...groups.map(({ group }) => group.commit))

@@ -112,7 +112,7 @@ async function whileDown(
     for (const { pid } of processes) process.kill(pid, signal)
     for (const { port } of processes)
       await until(
-        async () => !(await responses(port)),
+        async () => !(await isResponding(port)),
         LIMIT_MS,
         () => `port ${port} still answers`,
       )
@@ -126,13 +126,13 @@ async function whileDown(
   await until(areBack, LIMIT_MS, () => `no server came back:\n${chat.command.lines.join('\n')}`)
   for (const { port } of processes)
     await until(
-      () => responses(port),
+      () => isResponding(port),
       LIMIT_MS,
       () => `port ${port} does not answer again`,
     )
 }
 
-function responses(port: number): Promise<boolean> {
+function isResponding(port: number): Promise<boolean> {
   return fetch(`http://127.0.0.1:${port}/health/ready`).then(
     () => true,
     () => false,

@@ -74,8 +74,8 @@ export class ActivityReporter {
     try {
       await this.#send({ now: this.#clock.now(), producers, consumers, brokers: [] })
     } catch (error) {
-      for (const [id] of producers) this.#release('producer', id)
-      for (const [id] of consumers) this.#release('consumer', id)
+      for (const [id] of producers) this.#markUnreported('producer', id)
+      for (const [id] of consumers) this.#markUnreported('consumer', id)
       this.#logger.debug({ err: error }, 'could not report producer and consumer activity')
     }
   }
@@ -97,7 +97,7 @@ export class ActivityReporter {
     return taken
   }
 
-  #release(kind: ActorKind, id: number): void {
+  #markUnreported(kind: ActorKind, id: number): void {
     if (this.#seen[kind].has(id)) this.#unreported[kind].add(id)
   }
 }

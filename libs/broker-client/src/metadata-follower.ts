@@ -252,7 +252,7 @@ export class MetadataFollower {
         // The poll was aborted deliberately, to switch to a source that is more up to date.
         if (this.#polling.signal.aborted) continue
         failures++
-        if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') this.#reject(error)
+        if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') this.#markUnsupported(error)
         this.#logger.debug(
           { broker: addressText(source), err: error },
           'could not fetch metadata from a broker',
@@ -262,7 +262,7 @@ export class MetadataFollower {
     }
   }
 
-  #reject(error: BrokerError): void {
+  #markUnsupported(error: BrokerError): void {
     if (this.#unsupported === undefined)
       this.#logger.error({ err: error }, 'this version is older than the cluster: upgrade this process')
     this.#unsupported = error

@@ -20,7 +20,7 @@ function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
     repairSchema: () => Promise.resolve(),
     lost: () => undefined,
     checkMetadata: () => Promise.resolve(),
-    responseMs: 20,
+    timeoutMs: 20,
     logger,
     ...parts,
   })
@@ -40,8 +40,8 @@ test('a database that does not answer is failing while it is waited for, and not
 })
 
 test('a database that refuses is failing, for its own reason', async () => {
-  const rejected = (): Promise<never> => Promise.reject(new Error('connect ECONNREFUSED'))
-  const database = start({ appliedIndexes: rejected })
+  const unreachable = (): Promise<never> => Promise.reject(new Error('connect ECONNREFUSED'))
+  const database = start({ appliedIndexes: unreachable })
   await eventually(() => expect(database.failure).toBe('connect ECONNREFUSED'))
 })
 

@@ -33,12 +33,12 @@ export class StubCluster {
         body: (text === '' ? {} : JSON.parse(text)) as Record<string, unknown>,
       }
       stub.requests.push(received)
-      const responded = respond(received, stub.requests.filter(({ path }) => path === received.path).length)
-      if (responded === 'hang up') request.socket.destroy()
-      else if ('html' in responded) response.writeHead(responded.html as number).end('<html>')
+      const reply = respond(received, stub.requests.filter(({ path }) => path === received.path).length)
+      if (reply === 'hang up') request.socket.destroy()
+      else if ('html' in reply) response.writeHead(reply.html as number).end('<html>')
       else {
-        if (responded['code'] === 'RATE_LIMITED') response.writeHead(429, { 'retry-after': '60' })
-        response.end(JSON.stringify({ status: 'success', ...responded }))
+        if (reply['code'] === 'RATE_LIMITED') response.writeHead(429, { 'retry-after': '60' })
+        response.end(JSON.stringify({ status: 'success', ...reply }))
       }
     }
     const server = createServer((request, response) => void serve(request, response))

@@ -50,7 +50,7 @@ export class DeliveryWatch {
    * Starts tracking a consume response, so that its messages are requeued if the client does not receive it. Call this
    * before writing the response.
    */
-  responding(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
+  track(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
     const watched = this.#watched.get(socket) ?? this.#watch(socket)
     watched.receipt = receipt
     watched.resetsUntilMs = response.shouldKeepAlive ? this.#clock.monotonic() + RESET_MS : 0

@@ -187,7 +187,7 @@ export class Forwarder {
         this.#undelivered.add(receipt)
         return
       }
-      this.#deliveries.responding(request.socket, response, receipt)
+      this.#deliveries.track(request.socket, response, receipt)
     }
     const headers = [...reply.headers, 'content-length', String(reply.body.length), 'x-request-id', id]
     if (this.#stopping) headers.push('connection', 'close')

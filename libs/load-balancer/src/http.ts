@@ -65,9 +65,9 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
     await parts.access.checkView(authorization)
     return parts.clocks(authorization)
   })
-  const response = responding(parts)
-  for (const [path, rules] of rulesByPath(ROUTES)) addRoutes(app, path, rules, response)
-  serveDirectly(app, response, parts)
+  const respond = createResponder(parts)
+  for (const [path, rules] of rulesByPath(ROUTES)) addRoutes(app, path, rules, respond)
+  serveDirectly(app, respond, parts)
   serveWebSockets(app, parts)
   return app
 }
@@ -106,7 +106,7 @@ function addRoutes(
 }
 
 /** Returns a handler that reads a request's body and forwards the request to a manager. */
-function responding(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
+function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
   return (rule, incoming) =>

@@ -56,7 +56,7 @@ async function visit({ leaves, size }: { readonly leaves: boolean; readonly size
       })
       // Block this thread, so that it writes the response before it can notice the disconnect.
       if (leaves) Atomics.wait(new Int32Array(left), 0, 0, 10_000)
-      watch.responding(socket, response, Buffer.from('receipt'))
+      watch.track(socket, response, Buffer.from('receipt'))
       response.end(`${'x'.repeat(size)}the end`)
     })
   })
@@ -97,7 +97,7 @@ describe('an answer that lies unread when its client resets the connection', () 
     const closed = new Promise<void>((resolve) => {
       server = createServer((request: IncomingMessage, response: ServerResponse) => {
         request.socket.once('close', () => resolve())
-        watch.responding(request.socket, response, Buffer.from('receipt'))
+        watch.track(request.socket, response, Buffer.from('receipt'))
         response.end('an answer', () => {
           passes(clock)
           client.resetAndDestroy()

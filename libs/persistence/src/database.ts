@@ -56,8 +56,8 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
   pool.on('error', onError)
   // The pool handles errors of idle connections only. One that breaks inside a transaction must not crash the process.
   pool.on('connect', (client) => client.on('error', onError))
-  const responded = timedPool(pool, options.statementTimeoutMs ?? STATEMENT_TIMEOUT_MS)
-  const db = new Kysely<Tables>({ dialect: new CrashSafeDialect({ pool: responded }) })
+  const timed = timedPool(pool, options.statementTimeoutMs ?? STATEMENT_TIMEOUT_MS)
+  const db = new Kysely<Tables>({ dialect: new CrashSafeDialect({ pool: timed }) })
   try {
     await checkVersion(db)
     await checkCrashSafety(db, options.mayBeOff ?? [])

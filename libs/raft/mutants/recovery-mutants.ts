@@ -26,8 +26,8 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     id: 'recovered-before-caught-up',
     bug: 'A node that lost its log votes before it has the entries that it helped to commit.',
     file: 'core/recovery.js',
-    find: 'return commit >= target && log.durableIndex >= target && this.#hasResponse(membership.configuration);',
-    replace: 'return this.#hasResponse(membership.configuration);',
+    find: 'return commit >= target && log.durableIndex >= target && this.#enoughResponded(membership.configuration);',
+    replace: 'return this.#enoughResponded(membership.configuration);',
     caughtBy: recovery('votes only once it has'),
   },
   {

@@ -68,9 +68,9 @@ describe('I13, applied once', () => {
     const check = appliedOnce()
     check.applied?.(replica(), entry(1, 1, 77))
     expectBroken('a command has only one index', () => check.applied?.(replica(), entry(2, 1, 77)))
-    const responded = call()
-    check.responded?.(responded)
-    expectBroken('a call completes only once', () => check.responded?.(responded))
+    const completed = call()
+    check.answered?.(completed)
+    expectBroken('a call completes only once', () => check.answered?.(completed))
   })
 })
 
@@ -78,7 +78,7 @@ describe('I14, nothing acknowledged is lost', () => {
   test('finds a member without what was acknowledged', () => {
     const check = nothingAcknowledgedIsLost()
     check.applied?.(replica(), entry(1, 1, 7))
-    check.responded?.(call({ serial: 7, index: 1 }))
+    check.answered?.(call({ serial: 7, index: 1 }))
     check.converged?.([replica({ applied: 1 })])
     expectBroken('nothing acknowledged is lost', () =>
       check.converged?.([replica({ applied: 1 }), replica({ node: id(2), applied: 0 })]),
@@ -88,18 +88,18 @@ describe('I14, nothing acknowledged is lost', () => {
   test('finds what was acknowledged at one place and stands at another', () => {
     const check = nothingAcknowledgedIsLost()
     check.applied?.(replica(), entry(2, 1, 7))
-    check.responded?.(call({ serial: 7, index: 1 }))
+    check.answered?.(call({ serial: 7, index: 1 }))
     expectBroken('nothing acknowledged is lost', () => check.converged?.([replica({ applied: 2 })]))
   })
 
   test('finds what was refused and is done all the same, whatever comes first', () => {
     const before = nothingAcknowledgedIsLost()
-    before.responded?.(call({ serial: 7, outcome: 'refused' }))
+    before.answered?.(call({ serial: 7, outcome: 'refused' }))
     expectBroken('a rejected write is never applied', () => before.applied?.(replica(), entry(1, 1, 7)))
     const after = nothingAcknowledgedIsLost()
     after.applied?.(replica(), entry(1, 1, 7))
     expectBroken('a rejected write is never applied', () =>
-      after.responded?.(call({ serial: 7, outcome: 'refused' })),
+      after.answered?.(call({ serial: 7, outcome: 'refused' })),
     )
   })
 })
@@ -110,7 +110,7 @@ describe('I15, linearizable', () => {
     const first = call({ serial: 7, index: 1 })
     check.invoked?.(first)
     check.applied?.(replica(), entry(1, 1, 7))
-    check.responded?.(first)
+    check.answered?.(first)
     return check
   }
 
@@ -118,21 +118,21 @@ describe('I15, linearizable', () => {
     const check = written()
     const read = call({ kind: 'read', previous: 0, index: 0, applied: 0 })
     check.invoked?.(read)
-    expectBroken('reads are fresh', () => check.responded?.(read))
+    expectBroken('reads are fresh', () => check.answered?.(read))
   })
 
   test('finds a read of something that is not in the log there', () => {
     const check = written()
     const read = call({ kind: 'read', previous: 8, index: 1, applied: 1 })
     check.invoked?.(read)
-    expectBroken('a read result matches the log', () => check.responded?.(read))
+    expectBroken('a read result matches the log', () => check.answered?.(read))
   })
 
   test('finds a write that begins later and stands earlier', () => {
     const check = written()
     const late = call({ serial: 8, index: 1 })
     check.invoked?.(late)
-    expectBroken('a later write has a higher index', () => check.responded?.(late))
+    expectBroken('a later write has a higher index', () => check.answered?.(late))
   })
 
   test('finds a write that is told of another value before it', () => {
@@ -140,7 +140,7 @@ describe('I15, linearizable', () => {
     const second = call({ serial: 8, index: 2, previous: 0 })
     check.invoked?.(second)
     check.applied?.(replica(), entry(2, 1, 8))
-    expectBroken('a write result matches the log', () => check.responded?.(second))
+    expectBroken('a write result matches the log', () => check.answered?.(second))
   })
 
   test('finds a command that nobody asked for', () => {
@@ -225,7 +225,7 @@ describe('I19, everything is bounded', () => {
     const waiting = call({ outcome: 'pending' })
     check.invoked?.(waiting)
     expectBroken('every call eventually completes', () => check.converged?.([]))
-    check.responded?.(waiting)
+    check.answered?.(waiting)
     check.converged?.([])
   })
 })

@@ -476,7 +476,7 @@ describe('the throttle', () => {
 })
 
 describe('transfers end', () => {
-  async function inFlight(): Promise<{
+  async function startTransfer(): Promise<{
     network: SnapshotNetwork
     sender: ExchangeNode
     receiver: ExchangeNode
@@ -489,7 +489,7 @@ describe('transfers end', () => {
   }
 
   test('when the group closes at the sender, and the receiver keeps what it has', async () => {
-    const { network, sender, receiver } = await inFlight()
+    const { network, sender, receiver } = await startTransfer()
     sender.exchange.cancel(GROUP)
     await network.tick(200)
     expect([...sender.sent, ...sender.failed, ...receiver.deliveries]).toEqual([])
@@ -502,7 +502,7 @@ describe('transfers end', () => {
   })
 
   test('when the group closes at the receiver', async () => {
-    const { network, sender, receiver } = await inFlight()
+    const { network, sender, receiver } = await startTransfer()
     receiver.uuids.delete(GROUP)
     receiver.exchange.cancel(GROUP)
     await network.tick(10)
@@ -511,7 +511,7 @@ describe('transfers end', () => {
   })
 
   test('when the term in which they were offered is over', async () => {
-    const { network, sender, receiver } = await inFlight()
+    const { network, sender, receiver } = await startTransfer()
     sender.exchange.termChanged(GROUP, 3)
     expect(sender.openSources).toBe(1)
     sender.exchange.termChanged(GROUP, 4)
@@ -521,7 +521,7 @@ describe('transfers end', () => {
   })
 
   test('when the exchange is closed, which waits for reads and writes under way', async () => {
-    const { network, sender, receiver } = await inFlight()
+    const { network, sender, receiver } = await startTransfer()
     const reading = deferred<Uint8Array>()
     sender.offerSource(3, { ...inMemory(dataOf(SIZE)), read: () => reading.promise })
     await receiver.exchange.close()

@@ -242,7 +242,7 @@ export class RpcLink {
       const version = commonVersion(response.headers.upgrade)
       const reply = proof.respond(response.headers, peer)
       const rejection =
-        this.#rejects(peer, response.headers.upgrade) ?? (reply === undefined ? STRANGER : undefined)
+        this.#peerRejection(peer, response.headers.upgrade) ?? (reply === undefined ? STRANGER : undefined)
       if (this.#attempt !== request || rejection !== undefined || version === undefined) {
         socket.destroy()
         failed(this.#failure(rejection?.code ?? 'REFUSED', rejection?.message ?? 'closed'))
@@ -255,7 +255,7 @@ export class RpcLink {
     request.end()
   }
 
-  #rejects(peer: RpcPeer, protocol: string | undefined): Rejection | undefined {
+  #peerRejection(peer: RpcPeer, protocol: string | undefined): Rejection | undefined {
     const { expectNode, identity } = this.#options
     if (commonVersion(protocol) === undefined)
       return {

@@ -52,7 +52,7 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
     throw new BackupError(`${source} is not a backup of a whole cluster: it has no ${CLUSTER_FILE}`)
   if (existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0)
     throw new BackupError(`${dataDirectory} is not empty: use --data-dir to restore into a new directory`)
-  await rejectRunning(options.fetchBroker, state)
+  await throwIfRunning(options.fetchBroker, state)
   prepareGitIgnore(dataDirectory)
   const paths = dataPaths(dataDirectory)
   await writeDurably(paths.unfinishedRestore, `${source}\n`)
@@ -68,7 +68,7 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
  * Throws if the cluster that was backed up is still running, because it and the restored cluster would mistake each
  * other's brokers for their own.
  */
-async function rejectRunning(
+async function throwIfRunning(
   fetchBroker: BrokerFetch,
   { clusterId, processes }: ClusterState,
 ): Promise<void> {
@@ -76,7 +76,7 @@ async function rejectRunning(
   for (const { kind, id, port } of processes) {
     if (kind !== 'broker' || port === null) continue
     const address = `${INTERNAL_HOST}:${port}`
-    if (await client.responses(address, { clusterId, brokerId: id }))
+    if (await client.isResponding(address, { clusterId, brokerId: id }))
       throw new BackupError(
         `the cluster of this backup is still running: one of its brokers responds on ${address}. Stop it first`,
       )

@@ -76,7 +76,7 @@ async function check(plan: RecoveryPlan, brokers: BrokerClient): Promise<void> {
   const back = await Promise.all(
     plan.lost.map(async ({ broker_id, address }) => ({
       text: `broker ${broker_id} responds at ${address}, so it is not lost`,
-      isBack: await brokers.responses(address, { clusterId: plan.cluster_id, brokerId: broker_id }),
+      isBack: await brokers.isResponding(address, { clusterId: plan.cluster_id, brokerId: broker_id }),
     })),
   )
   problems.push(...back.flatMap(({ text, isBack }) => (isBack ? [text] : [])))

@@ -60,7 +60,7 @@ export class BrokerClient {
    * Whether the broker with this cluster id and broker id responds at the address. Also true for any broker that
    * demands the cluster secret, because its ids cannot be checked.
    */
-  async responses(
+  async isResponding(
     address: string,
     broker: { readonly clusterId: string; readonly brokerId: number },
   ): Promise<boolean> {

@@ -65,7 +65,7 @@ export class PartitionFetches {
     if (earlier !== undefined) return this.#giveAgain(request, earlier)
     const forgotten = this.#forgottenOf(request, { orEarlier: true })
     if (forgotten !== undefined) {
-      await this.#release(request, forgotten)
+      await this.#requeueForgotten(request, forgotten)
       return this.fetch(request)
     }
     if (request.lookupOnly) return this.#lookUp(request)
@@ -117,7 +117,7 @@ export class PartitionFetches {
     const leases = proposedLeases(this.#replica, request.consumerId)
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
-      if (forgotten !== undefined) return this.#release(request, forgotten, request.from)
+      if (forgotten !== undefined) return this.#requeueForgotten(request, forgotten, request.from)
       // An earlier attempt of this release may be in flight, so success is reported only after that one commits.
       return confirmConsumer(this.#replica, request.consumerId)
     }
@@ -186,7 +186,7 @@ export class PartitionFetches {
       if (range === undefined) continue
       const isCompacted = from < to && range.count === 0
       if (isCompacted && (await this.#takeBack(request))) return this.fetch(request)
-      return this.#respond(request.consumerId, range, {
+      return this.#responseOf(request.consumerId, range, {
         delivered: true,
         skipped: skipped + from - delivered,
       })
@@ -209,7 +209,7 @@ export class PartitionFetches {
    * Requeues the messages of a delivery that newer deliveries have evicted from the replicated partition state.
    * @param start messages before this offset reached the client and are not requeued
    */
-  async #release(
+  async #requeueForgotten(
     { consumerId, requestId }: RequestAttempt,
     forgotten: CursorDelivery,
     start = 0,
@@ -268,7 +268,7 @@ export class PartitionFetches {
         })
         continue
       }
-      return this.#respond(request.consumerId, range, { delivered: false, skipped })
+      return this.#responseOf(request.consumerId, range, { delivered: false, skipped })
     }
   }
 
@@ -323,7 +323,7 @@ export class PartitionFetches {
         )
       const { skipped, forgotten } = given
       if (forgotten !== undefined) this.#forgotten.add(this.#groupId, request.consumerId, forgotten)
-      return this.#respond(request.consumerId, range, { delivered: true, skipped })
+      return this.#responseOf(request.consumerId, range, { delivered: true, skipped })
     }
   }
 
@@ -381,10 +381,10 @@ export class PartitionFetches {
   #nothing(consumerId: number): FetchResponse {
     const cursor = this.#committedStart(consumerId)
     // Skipped messages are reported with the next non-empty response.
-    return this.#respond(consumerId, nothingAt(cursor), { delivered: false, skipped: 0 })
+    return this.#responseOf(consumerId, nothingAt(cursor), { delivered: false, skipped: 0 })
   }
 
-  #respond(
+  #responseOf(
     consumerId: number,
     range: MessageRange,
     given: { readonly delivered: boolean; readonly skipped: number },

@@ -100,7 +100,7 @@ export class LeasePass {
     } finally {
       await leased.committed()
     }
-    return leased.respond()
+    return leased.toResponse()
   }
 
   #step(leases: ConsumerLeases, now: number): Step {

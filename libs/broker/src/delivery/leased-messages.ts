@@ -133,7 +133,7 @@ export class LeasedMessages {
     }
   }
 
-  respond(): LeaseResponse {
+  toResponse(): LeaseResponse {
     const { lastWaits } = this
     const response = { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
     return this.hasMore ? { ...response, hasMore: true } : response

@@ -118,7 +118,7 @@ export class TimeOrderedLeases {
       leased.reportSkipped(leases)
     this.#delivered.delivered(groupId, consumerId, request.newest)
     await leased.committed()
-    return leased.respond()
+    return leased.toResponse()
   }
 
   #leases(consumerId: number): ConsumerLeases {

@@ -87,7 +87,7 @@ export class ReplicaMover {
     const seen = new Map<number, SeenGroup>()
     const reports: MetadataCommand[] = []
     for (const { info, group } of replicas) {
-      if (info.moveId === 0 || !group.isLeader || !isInFlight(info, group)) continue
+      if (info.moveId === 0 || !group.isLeader || !isMoveInProgress(info, group)) continue
       const { configuration, commit, isConfigurationCommitted } = group
       const before = this.#seen.get(info.groupId)
       if (isConfigurationCommitted) seen.set(info.groupId, { configuration, commit })
@@ -114,7 +114,7 @@ export class ReplicaMover {
   }
 }
 
-function isInFlight({ move, moveId, departed, departing }: PartitionInfo, group: RaftGroup): boolean {
+function isMoveInProgress({ move, moveId, departed, departing }: PartitionInfo, group: RaftGroup): boolean {
   return (
     move !== undefined ||
     moveIdOf(group.configuration) !== moveId ||

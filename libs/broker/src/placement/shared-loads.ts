@@ -18,20 +18,20 @@ export class SharedLoads<T> {
   load(id: number): Promise<T | undefined> {
     const known = this.#asked.get(id)
     if (known !== undefined) return known.promise
-    const response = deferred<T | undefined>()
-    this.#asked.set(id, response)
-    if (this.#asked.size === 1) setImmediate(() => void this.#respond())
-    return response.promise
+    const load = deferred<T | undefined>()
+    this.#asked.set(id, load)
+    if (this.#asked.size === 1) setImmediate(() => void this.#loadAsked())
+    return load.promise
   }
 
-  async #respond(): Promise<void> {
+  async #loadAsked(): Promise<void> {
     const asked = this.#asked
     this.#asked = new Map()
     try {
       const found = await this.#loadAll([...asked.keys()])
-      for (const [id, response] of asked) response.resolve(found.get(id))
+      for (const [id, load] of asked) load.resolve(found.get(id))
     } catch (error) {
-      for (const response of asked.values()) response.reject(toError(error))
+      for (const load of asked.values()) load.reject(toError(error))
     }
   }
 }

@@ -5,7 +5,7 @@ import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import { type RpcPeer, RpcServer } from '@sluice/rpc'
 
-type ScriptedResponse = (
+type ScriptedHandler = (
   method: number,
   payload: Uint8Array,
   peer: RpcPeer,
@@ -13,7 +13,7 @@ type ScriptedResponse = (
 
 /** A fake broker that accepts real RPC connections from managers and responds as a test directs. */
 export class ScriptedBroker {
-  readonly #response: ScriptedResponse
+  readonly #respond: ScriptedHandler
   readonly #clusterId: () => string
   readonly #nodeId: string
   #http: Server | undefined
@@ -23,11 +23,11 @@ export class ScriptedBroker {
   constructor(parts: {
     readonly nodeId: string
     readonly clusterId: () => string
-    readonly respond: ScriptedResponse
+    readonly respond: ScriptedHandler
   }) {
     this.#nodeId = parts.nodeId
     this.#clusterId = parts.clusterId
-    this.#response = parts.respond
+    this.#respond = parts.respond
   }
 
   get port(): number {
@@ -43,7 +43,7 @@ export class ScriptedBroker {
     const rpc = new RpcServer({
       identity: () => ({ clusterId: this.#clusterId(), nodeId: this.#nodeId, role: 'broker' }),
       handlers: {
-        request: (method, payload, peer) => this.#response(method, payload, peer),
+        request: (method, payload, peer) => this.#respond(method, payload, peer),
         message: () => undefined,
       },
       encodeError: (error) => ({

@@ -21,7 +21,7 @@ export interface DatabaseWatchParts {
   /** Checks that the database still has the metadata. */
   readonly checkMetadata: () => Promise<void>
   /** Timeout after which an unresponsive database counts as failing. */
-  readonly responseMs: number
+  readonly timeoutMs: number
   readonly logger: Logger
 }
 
@@ -55,11 +55,11 @@ export class DatabaseWatch {
 
   /** Checks once that the database responds, is crash-safe and has lost no data, and updates `failure`. */
   async look(): Promise<void> {
-    const { responseMs, logger } = this.#parts
+    const { timeoutMs, logger } = this.#parts
     const silence = setTimeout(() => {
-      this.#failure = `PostgreSQL has not responded for ${responseMs} ms`
+      this.#failure = `PostgreSQL has not responded for ${timeoutMs} ms`
       logger.error('the database is not responding')
-    }, responseMs)
+    }, timeoutMs)
     try {
       await this.#checkSafety()
       if (!(await this.#hasSameChecksum())) await this.#findLost()

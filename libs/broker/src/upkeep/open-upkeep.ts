@@ -22,7 +22,7 @@ import { Retention } from './retention.js'
 import { TopicCompaction } from './topic-compaction.js'
 
 /** Timeout after which an unresponsive database counts as failing. */
-const DATABASE_RESPONSE_MS = 5000
+const DATABASE_TIMEOUT_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
@@ -118,7 +118,7 @@ function openDatabaseWatch({ config, database, partitions, metadata, reopen, log
     },
     lost: reopen,
     checkMetadata: metadata.checkDatabase,
-    responseMs: DATABASE_RESPONSE_MS,
+    timeoutMs: DATABASE_TIMEOUT_MS,
     logger: logger.child({ part: 'database-watch' }),
   })
 }

@@ -43,7 +43,7 @@ export interface CheckCounters {
 const ALARMS_MAX = 100
 /** Maximum number of attempts to compare a lagging replica, when the comparison is asked to wait for such replicas. */
 const BEHIND_TRIES = 20
-const TIMEOUT_MS = 250
+const RETRY_DELAY_MS = 250
 
 interface Reply {
   readonly broker: number
@@ -151,7 +151,7 @@ export class ReplicaCheck {
             ? { broker: response.broker, reason: 'the range was just compacted', isBehind: true }
             : response,
         )
-      await delay(TIMEOUT_MS)
+      await delay(RETRY_DELAY_MS)
     }
   }
 
@@ -159,7 +159,7 @@ export class ReplicaCheck {
     for (let attempt = 1; ; attempt++) {
       const response = await this.#askOnce(broker, range)
       if (response.isBehind !== true || !awaitReplicas || attempt === BEHIND_TRIES) return response
-      await delay(TIMEOUT_MS)
+      await delay(RETRY_DELAY_MS)
     }
   }
 

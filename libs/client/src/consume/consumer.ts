@@ -318,7 +318,7 @@ export class Consumer implements DeliveryOwner {
   #receive({ messages, lease_ms, max_deliveries }: Fetched): void {
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
     const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
-    this.#leases?.deliver(deliveries, lease_ms)
+    this.#leases?.track(deliveries, lease_ms)
     this.#policy.reset()
     // A last attempt runs alone, because a crash that another message causes would dead-letter it.
     if (deliveries.some(({ isLastAttempt }) => isLastAttempt)) this.#policy.fetchWhenIdle()

@@ -42,7 +42,7 @@ export class Leases {
    * @param leaseMs the lease duration that the fetch response reported, which changes with the consumer group's
    * settings
    */
-  deliver(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
+  track(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
     if (leaseMs !== this.#leaseMs) {
       this.#leaseMs = leaseMs
       clearInterval(this.#timer)

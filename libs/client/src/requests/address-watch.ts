@@ -2,7 +2,7 @@ import { Client } from 'undici'
 import { SluiceError } from '../sluice-error.js'
 
 /** How long a request waits for its response before the address gets a liveness check, in milliseconds. */
-const TIMEOUT_MS = 1500
+const LIVENESS_CHECK_MS = 1500
 /**
  * The number of failed liveness checks after which an address counts as unreachable. A busy load balancer may miss one.
  */
@@ -45,7 +45,7 @@ export class AddressWatch {
   }
 
   #schedule(): void {
-    this.#timer ??= setTimeout(() => void this.#check(), TIMEOUT_MS).unref()
+    this.#timer ??= setTimeout(() => void this.#check(), LIVENESS_CHECK_MS).unref()
   }
 
   #stop(): void {
@@ -55,7 +55,7 @@ export class AddressWatch {
 
   async #check(): Promise<void> {
     const now = performance.now()
-    const late = Array.from(this.#waiting).filter(({ since }) => now - since >= TIMEOUT_MS / 2)
+    const late = Array.from(this.#waiting).filter(({ since }) => now - since >= LIVENESS_CHECK_MS / 2)
     if (late.length > 0 && !(await this.#isThere()))
       for (const request of late) {
         this.#waiting.delete(request)
@@ -75,9 +75,9 @@ export class AddressWatch {
     const { origin, pathname } = new URL(this.#base)
     for (let failures = 0; failures < FAILURES_MAX; failures++) {
       const client = new Client(origin, {
-        connect: { ...this.#connect, timeout: TIMEOUT_MS },
-        headersTimeout: TIMEOUT_MS,
-        bodyTimeout: TIMEOUT_MS,
+        connect: { ...this.#connect, timeout: LIVENESS_CHECK_MS },
+        headersTimeout: LIVENESS_CHECK_MS,
+        bodyTimeout: LIVENESS_CHECK_MS,
       })
       try {
         const { body } = await client.request({ method: 'GET', path: `${pathname}health/live` })

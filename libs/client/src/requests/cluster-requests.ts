@@ -25,7 +25,7 @@ export interface RequestOptions {
  * How long the client waits for a response, in milliseconds. It exceeds the load balancer's default timeout of 15 s, so
  * that the client receives the load balancer's error first.
  */
-const RESPONSE_MS = 30_000
+const RESPONSE_TIMEOUT_MS = 30_000
 const CONNECT_MS = 5000
 /**
  * How long requests to a cluster that has never responded are retried, in milliseconds. The limit is short, because the
@@ -104,7 +104,7 @@ export class ClusterRequests {
     for (let failures = 1; ; failures++) {
       const index = this.#current
       try {
-        const timeoutMs = RESPONSE_MS + waitMs
+        const timeoutMs = RESPONSE_TIMEOUT_MS + waitMs
         const trying = attempt(this.#dispatcher, this.#addresses[index]!, { ...request, timeoutMs, signal })
         const response = await this.#watches[index]!.guard(trying)
         this.#wasReached = true

@@ -140,8 +140,8 @@ export class RaftCore {
    * The Raft group's members that have not yet responded to this node's request to recover from data loss. Empty once
    * enough have responded.
    */
-  get pending(): readonly NodeId[] {
-    return this.#recovery?.pending ?? []
+  get unanswered(): readonly NodeId[] {
+    return this.#recovery?.unanswered ?? []
   }
 
   /**
@@ -588,7 +588,7 @@ export class RaftCore {
     if (election === undefined || preVote !== (election.kind === 'pre-vote')) return
     // A rejected pre-vote carries the current term, and a granted one carries the proposed term.
     if (preVote && message.term !== this.#state.term + (message.reject ? 0 : 1)) return
-    election.respond(message)
+    election.recordResponse(message)
     this.#settleElection()
   }
 

@@ -44,7 +44,7 @@ export class Election {
     if (this.#responses.has(this.#state.id)) this.#askAll()
   }
 
-  respond(message: RaftMessage): void {
+  recordResponse(message: RaftMessage): void {
     const voter = message.from
     if (!this.#state.membership.isVotingPeer(voter) || this.#responses.get(voter) === true) return
     this.#responses.set(voter, !message.reject)

@@ -120,7 +120,7 @@ export class Progress implements PeerProgress {
    *
    * @param agreement the highest index at which the peer's and the leader's logs may match
    */
-  reject(rejected: LogIndex, agreement: LogIndex): boolean {
+  recordRejection(rejected: LogIndex, agreement: LogIndex): boolean {
     if (this.state === 'replicate') {
       if (rejected <= this.match) return false
       this.probe()

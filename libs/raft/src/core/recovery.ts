@@ -79,7 +79,7 @@ export class Recovery {
    * The Raft group's members that have not yet responded to this node's recovery request. Empty once enough have
    * responded.
    */
-  get pending(): readonly NodeId[] {
+  get unanswered(): readonly NodeId[] {
     if (!this.#isAsking) return []
     return [...this.#others()].filter((id) => !this.#responses.has(id))
   }
@@ -94,7 +94,7 @@ export class Recovery {
     const { commit, log, membership } = this.#state
     const target = this.#target
     if (this.#isAsking || target === undefined) return false
-    return commit >= target && log.durableIndex >= target && this.#hasResponse(membership.configuration)
+    return commit >= target && log.durableIndex >= target && this.#enoughResponded(membership.configuration)
   }
 
   /**
@@ -110,7 +110,7 @@ export class Recovery {
 
   tick(): void {
     const { membership } = this.#state
-    const knowsAll = this.#target !== undefined && this.#hasResponse(membership.configuration)
+    const knowsAll = this.#target !== undefined && this.#enoughResponded(membership.configuration)
     if ((!this.#isAsking && knowsAll) || --this.#ticksToAsk > 0) return
     this.#ticksToAsk = this.#state.limits.heartbeatTicks
     const { id, term, log, outgoing } = this.#state
@@ -148,7 +148,7 @@ export class Recovery {
       rejoinIndex: response.hint === 1 ? response.commit : 0,
     })
     const isFirst = this.#isAsking
-    if (isFirst && !this.#hasResponse(this.#newestConfiguration())) return undefined
+    if (isFirst && !this.#enoughResponded(this.#newestConfiguration())) return undefined
     this.#isAsking = false
     const responses = [...this.#responses.values()]
     const term = Math.max(this.#state.term, ...responses.map((response) => response.term))
@@ -158,7 +158,7 @@ export class Recovery {
     return isFirst || term > this.#state.term ? term : undefined
   }
 
-  #hasResponse(configuration: Configuration): boolean {
+  #enoughResponded(configuration: Configuration): boolean {
     if (configuration.voters.length === 0) return false
     return meetsEveryMajorityOf(this.#state.id, configuration, (id) => this.#responses.has(id))
   }

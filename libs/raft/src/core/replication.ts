@@ -52,7 +52,7 @@ export class Replication {
       return true
     }
     const agreement = this.#state.log.conflictBackOff({ index: response.hint, term: response.hintTerm })
-    return progress.reject(response.index, agreement.index)
+    return progress.recordRejection(response.index, agreement.index)
   }
 
   /**

@@ -178,8 +178,8 @@ export class RaftGroup {
    * The Raft group's members that have not yet responded to this node's request to recover from data loss. Empty once
    * enough have responded.
    */
-  get pending(): readonly NodeId[] {
-    return this.#core.pending
+  get unanswered(): readonly NodeId[] {
+    return this.#core.unanswered
   }
 
   /** False while the latest membership change in the Raft log is uncommitted. */

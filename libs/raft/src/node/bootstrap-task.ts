@@ -95,7 +95,7 @@ export class BootstrapTask {
     try {
       const body = encodeBootstrapView(this.#view())
       const payload = encodeNodeRequest({ kind: NodeRequestKind.BOOTSTRAP, group: NO_GROUP, body })
-      const view = await responseOf(transport.request(id, payload, ASK_TIMEOUT_MS))
+      const view = await viewOf(transport.request(id, payload, ASK_TIMEOUT_MS))
       if (view !== 'none') this.#hear(text, view)
     } catch (error) {
       failed(toError(error))
@@ -119,7 +119,7 @@ export class BootstrapTask {
  * Awaits and decodes a peer's response to a bootstrap request. Returns `undefined` if the peer runs an older version
  * that does not support the request, or 'none' if the request must be retried.
  */
-async function responseOf(response: Promise<Uint8Array>): Promise<BootstrapView | undefined | 'none'> {
+async function viewOf(response: Promise<Uint8Array>): Promise<BootstrapView | undefined | 'none'> {
   try {
     return decodeBootstrapView(await response)
   } catch (error) {

@@ -157,7 +157,7 @@ export class HostedGroup {
    * Handles another node's request to this Raft group: forwarded commands, an admin request, or a request to be added
    * as a non-voting observer.
    */
-  respond(from: NodeId, request: NodeRequest): Promise<Uint8Array> {
+  answer(from: NodeId, request: NodeRequest): Promise<Uint8Array> {
     switch (request.kind) {
       case NodeRequestKind.COMMANDS:
         return Promise.resolve(this.node.receiveForwarded(request.body))

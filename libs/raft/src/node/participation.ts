@@ -77,7 +77,7 @@ export class Participation {
     if (this.#identity.participation === 'blank') return this.#bootstrap.missing
     const missing = this.#parts.groups().flatMap(({ node }) => {
       const members = node.membership.members()
-      return node.group.pending.map((id) => members.get(id)?.text ?? `node ${id}`)
+      return node.group.unanswered.map((id) => members.get(id)?.text ?? `node ${id}`)
     })
     return [...new Set(missing)].sort()
   }

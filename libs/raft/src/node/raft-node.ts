@@ -293,12 +293,12 @@ export class RaftNode {
   }
 
   /** Handles an encoded request from another Raft node, and returns the encoded response. */
-  async respond(from: NodeId, payload: Uint8Array): Promise<Uint8Array> {
+  async answer(from: NodeId, payload: Uint8Array): Promise<Uint8Array> {
     const request = decodeNodeRequest(payload)
     if (request.kind === NodeRequestKind.BOOTSTRAP) return this.#participation.respond(from, request.body)
     const group = this.#groups.get(request.group)
     if (group === undefined) throw new Error(`Raft group ${request.group} is not open on this node`)
-    return group.respond(from, request)
+    return group.answer(from, request)
   }
 
   /**
@@ -310,7 +310,7 @@ export class RaftNode {
   }
 
   /** Handles an operator's admin request, which always applies to the first Raft group that was opened on this node. */
-  async respondToOperator(payload: Uint8Array): Promise<Uint8Array> {
+  async answerOperator(payload: Uint8Array): Promise<Uint8Array> {
     const [group] = this.#groups.values()
     if (group === undefined) throw new Error('no Raft group is open on this node')
     return group.operators.respondToOperator(payload)
@@ -420,7 +420,7 @@ function handlersOf(late: { readonly node?: RaftNode }): NodeTransportHandlers {
     notBound: (error) => node().notBound(error),
     replaced: (by) => node().replaced(by),
     peerDown: (peer) => node().host.peerDown(peer),
-    request: (from, payload) => node().respond(from, payload),
-    admin: (payload) => node().respondToOperator(payload),
+    request: (from, payload) => node().answer(from, payload),
+    admin: (payload) => node().answerOperator(payload),
   }
 }

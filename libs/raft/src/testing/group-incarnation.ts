@@ -91,6 +91,6 @@ const NO_CHECKS: Required<InvariantCheck> = {
   applied: nothing,
   snapshot: nothing,
   invoked: nothing,
-  responded: nothing,
+  answered: nothing,
   converged: nothing,
 }

@@ -61,7 +61,7 @@ export class SimClients {
         call.outcome = 'refused'
         call.answeredAt = this.#counts.events
         this.#counts.refused++
-        incarnation.checks.responded(call)
+        incarnation.checks.answered(call)
       }
     }
     if (target === undefined) reject()

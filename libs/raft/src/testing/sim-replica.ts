@@ -21,7 +21,7 @@ import { DurableLog, SimLog } from './sim-log.js'
 import type { SimMachine } from './sim-machine.js'
 import type { Dependencies } from './dependencies.js'
 
-type Reply = Exclude<CallOutcome, 'pending'>
+type FinalOutcome = Exclude<CallOutcome, 'pending'>
 
 interface Proposal {
   readonly call: Call
@@ -248,7 +248,7 @@ export class SimReplica implements ObservedReplica {
   }
 
   /** Completes the pending client writes for which `outcomeOf` returns an outcome. */
-  #settle(outcomeOf: (proposal: Proposal) => Reply | undefined): void {
+  #settle(outcomeOf: (proposal: Proposal) => FinalOutcome | undefined): void {
     if (this.#proposals.length === 0) return
     const proposals = this.#proposals
     this.#proposals = []
@@ -279,13 +279,13 @@ export class SimReplica implements ObservedReplica {
     }
   }
 
-  #respond(call: Call, outcome: Reply): void {
+  #respond(call: Call, outcome: FinalOutcome): void {
     const { counts } = this.#around
     if (outcome !== 'done') counts[outcome]++
     else if (call.kind === 'read') counts.reads++
     else counts.acknowledged++
     call.outcome = outcome
     call.answeredAt = counts.events
-    this.incarnation.checks.responded(call)
+    this.incarnation.checks.answered(call)
   }
 }

@@ -49,8 +49,8 @@ export async function introduceDialer(parts: HandshakeParts, target: NodeId | 0)
   channel.write(FrameKind.HELLO, own)
   const theirs = await channel.read(FrameKind.HELLO)
   const peer = decodeHello(theirs)
-  rejectFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
-  rejectFor(respondToMistake(peer, target))
+  throwIfRejected(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
+  throwIfRejected(responseMistake(peer, target))
   const key = await keyOf?.(peer.clusterId)
   const transcript = transcriptOf(own, theirs)
   channel.write(FrameKind.PROOF, proofOf(key, 'dialer', transcript))
@@ -74,16 +74,16 @@ export async function introduceAcceptor(
   const { channel, identity, keyOf } = parts
   const theirs = await channel.read(FrameKind.HELLO)
   const peer = decodeHello(theirs)
-  rejectFor(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
-  rejectFor(callMistake(identity, peer))
+  throwIfRejected(clusterMistake(identity, peer) ?? secretMistake(peer, keyOf !== undefined))
+  throwIfRejected(callMistake(identity, peer))
   const own = encodeHello(ownHello(parts, peer.id))
   channel.write(FrameKind.HELLO, own)
   const key = await keyOf?.(identity.clusterId)
   const transcript = transcriptOf(theirs, own)
   const proof = await channel.read(FrameKind.PROOF)
   if (!isProof(key, 'dialer', transcript, proof))
-    rejectFor({ code: 'SECRET_WRONG', message: 'the shared secrets do not match' })
-  rejectFor(await admit(peer))
+    throwIfRejected({ code: 'SECRET_WRONG', message: 'the shared secrets do not match' })
+  throwIfRejected(await admit(peer))
   channel.write(FrameKind.PROOF, proofOf(key, 'acceptor', transcript))
   return introduction(parts, key, 'acceptor', { peer, transcript })
 }
@@ -122,7 +122,7 @@ function secretMistake(peer: Hello, hasSecret: boolean): Rejection | undefined {
  * Returns the reason to reject the peer that this side connected to, given the peer's handshake message, if there is
  * one.
  */
-function respondToMistake(peer: Hello, target: NodeId | 0): Rejection | undefined {
+function responseMistake(peer: Hello, target: NodeId | 0): Rejection | undefined {
   if (target !== 0 && peer.id !== target)
     return {
       code: 'WRONG_NODE',
@@ -160,6 +160,6 @@ function isProof(
   return key === undefined ? proof.length === 0 : key.isProof(side, transcript, proof)
 }
 
-function rejectFor(rejection: Rejection | undefined): void {
+function throwIfRejected(rejection: Rejection | undefined): void {
   if (rejection !== undefined) throw new RefusedError(rejection, 'self')
 }

@@ -15,7 +15,7 @@ export interface ResolvedAddress {
 /** Resolves a host name to all its addresses. Rejects if it has none. */
 export type LookupFunction = (host: string) => Promise<readonly ResolvedAddress[]>
 
-interface Reply {
+interface Resolution {
   /** The cached IP addresses of a host name. Empty if the name has never been resolved. */
   readonly addresses: readonly ResolvedAddress[]
   readonly error: TransportError | undefined
@@ -36,8 +36,8 @@ export class NameCache {
   readonly #cacheTimeMs: number
   readonly #failCacheTimeMs: number
   readonly #clock: Clock
-  readonly #responses = new Map<string, Reply>()
-  readonly #inFlight = new Map<string, Promise<Reply>>()
+  readonly #resolutions = new Map<string, Resolution>()
+  readonly #inFlight = new Map<string, Promise<Resolution>>()
 
   constructor(parts: {
     readonly lookup: LookupFunction
@@ -60,11 +60,11 @@ export class NameCache {
   async resolve(host: string): Promise<readonly ResolvedAddress[]> {
     const family = isIP(host)
     if (family !== 0) return [{ address: host, family }]
-    let response = this.#responses.get(host)
-    if (response === undefined || response.expiresAt <= this.#clock.monotonic())
-      response = await this.#ask(host)
-    if (response.addresses.length === 0) throw response.error!
-    return response.addresses
+    let resolution = this.#resolutions.get(host)
+    if (resolution === undefined || resolution.expiresAt <= this.#clock.monotonic())
+      resolution = await this.#ask(host)
+    if (resolution.addresses.length === 0) throw resolution.error!
+    return resolution.addresses
   }
 
   /**
@@ -72,25 +72,25 @@ export class NameCache {
    * moved.
    */
   doubt(host: string): void {
-    const response = this.#responses.get(host)
-    if (response === undefined) return
+    const resolution = this.#resolutions.get(host)
+    if (resolution === undefined) return
     const soon = this.#clock.monotonic() + Math.min(this.#failCacheTimeMs, this.#cacheTimeMs)
-    if (response.expiresAt > soon) this.#responses.set(host, { ...response, expiresAt: soon })
+    if (resolution.expiresAt > soon) this.#resolutions.set(host, { ...resolution, expiresAt: soon })
   }
 
-  #ask(host: string): Promise<Reply> {
+  #ask(host: string): Promise<Resolution> {
     const asked = this.#inFlight.get(host)
     if (asked !== undefined) return asked
-    const asking = this.#responseOf(host).then((response) => {
+    const asking = this.#resolutionOf(host).then((resolution) => {
       this.#inFlight.delete(host)
-      this.#keep(host, response)
-      return response
+      this.#keep(host, resolution)
+      return resolution
     })
     this.#inFlight.set(host, asking)
     return asking
   }
 
-  async #responseOf(host: string): Promise<Reply> {
+  async #resolutionOf(host: string): Promise<Resolution> {
     try {
       const found = await this.#lookup(host)
       if (found.length === 0) throw new Error('the name has no address')
@@ -103,18 +103,18 @@ export class NameCache {
         { cause },
       )
       return {
-        addresses: this.#responses.get(host)?.addresses ?? [],
+        addresses: this.#resolutions.get(host)?.addresses ?? [],
         error,
         expiresAt: this.#clock.monotonic() + this.#failCacheTimeMs,
       }
     }
   }
 
-  #keep(host: string, response: Reply): void {
-    this.#responses.delete(host)
-    const [oldest] = this.#responses.keys()
-    if (this.#responses.size >= NAMES_MAX && oldest !== undefined) this.#responses.delete(oldest)
-    this.#responses.set(host, response)
+  #keep(host: string, resolution: Resolution): void {
+    this.#resolutions.delete(host)
+    const [oldest] = this.#resolutions.keys()
+    if (this.#resolutions.size >= NAMES_MAX && oldest !== undefined) this.#resolutions.delete(oldest)
+    this.#resolutions.set(host, resolution)
   }
 }
 

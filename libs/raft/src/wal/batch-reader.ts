@@ -102,21 +102,21 @@ export class BatchReader {
 }
 
 async function readBatch(segment: Segment, at: number): Promise<Uint8Array> {
-  const reject = (reason: string): WalCorruptError =>
+  const corruption = (reason: string): WalCorruptError =>
     new WalCorruptError({ file: segment.path, offset: at, reason: `cannot read an entry: ${reason}` })
   const head = new Uint8Array(BATCH_HEADER_BYTES)
   if ((await readWhole(segment.file, head, at)) < head.length)
-    throw reject('the file ends before the batch that holds the entry')
+    throw corruption('the file ends before the batch that holds the entry')
   // Before allocating memory for a large batch, check that the file is as long as the header claims.
   let header = decodeBatchHeader(viewOf(head), 0, Number.MAX_SAFE_INTEGER)
   if (typeof header !== 'string' && header.sizeBytes > UNCHECKED_BYTES_MAX)
     header = decodeBatchHeader(viewOf(head), 0, (await segment.file.size()) - at)
-  if (typeof header === 'string') throw reject(header)
+  if (typeof header === 'string') throw corruption(header)
   const batch = new Uint8Array(header.sizeBytes)
   if ((await readWhole(segment.file, batch, at)) < batch.length)
-    throw reject('the file ends within the batch that holds the entry')
+    throw corruption('the file ends within the batch that holds the entry')
   if (!isBatchIntact(batch, segment.salt))
-    throw reject('the checksum of the batch that holds the entry does not match')
+    throw corruption('the checksum of the batch that holds the entry does not match')
   return batch
 }
 

@@ -73,25 +73,25 @@ export class Replay {
         return
       case RecordType.TRUNCATE: {
         const log = this.#group(record.group)
-        reject(log.rejectionOfTruncate(record.from))
+        throwIfRejected(log.rejectionOfTruncate(record.from))
         log.truncateFrom(record.from, source.header.lsn)
         return
       }
       case RecordType.COMPACT: {
         const log = this.#group(record.group)
-        reject(log.rejectionOfCompact(record.index, record.term))
+        throwIfRejected(log.rejectionOfCompact(record.index, record.term))
         log.compactTo(record.index, record.term)
         return
       }
       case RecordType.SNAPSHOT: {
         const log = this.#group(record.group)
-        reject(log.rejectionOfSnapshot(record.snapshot))
+        throwIfRejected(log.rejectionOfSnapshot(record.snapshot))
         log.restart(record.snapshot, source.header.lsn)
         return
       }
       case RecordType.COPIES: {
         const log = this.#group(record.group)
-        reject(log.rejectionOfCopies(record.copies))
+        throwIfRejected(log.rejectionOfCopies(record.copies))
         const { segmentSeq, at: batchAt } = source
         log.recoverCopies(record.copies, { segmentSeq, batchAt, dataAt: batchAt + record.dataAt })
         return
@@ -114,7 +114,7 @@ export class Replay {
   #entries(record: RecordOf<typeof RecordType.ENTRIES>, source: BatchSource): void {
     const log = this.#group(record.group)
     const { term, first, lengths, kinds } = record
-    reject(log.rejectionOfEntry(first, term))
+    throwIfRejected(log.rejectionOfEntry(first, term))
     let dataAt = source.at + record.dataAt
     for (let i = 0; i < lengths.length; i++) {
       const lengthBytes = lengths[i]!
@@ -176,7 +176,7 @@ export class Replay {
   }
 }
 
-function reject(reason: string | undefined): void {
+function throwIfRejected(reason: string | undefined): void {
   if (reason !== undefined) throw new RecordError(reason)
 }
 

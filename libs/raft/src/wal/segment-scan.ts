@@ -61,11 +61,11 @@ export function scanSegment(image: SegmentImage, start: ScanStart): ScannedSegme
       reason = header
       break
     }
-    const reject = (why: string): WalCorruptError =>
+    const corruption = (why: string): WalCorruptError =>
       new WalCorruptError({ file: image.path, offset: at, reason: why })
-    if (header.lsn !== lsn) throw reject(`expected batch ${lsn}, but found batch ${header.lsn}`)
+    if (header.lsn !== lsn) throw corruption(`expected batch ${lsn}, but found batch ${header.lsn}`)
     if (prevCrc !== undefined && header.prevCrc !== prevCrc)
-      throw reject('the batch does not contain the checksum of the previous batch')
+      throw corruption('the batch does not contain the checksum of the previous batch')
     if (header.flags === BatchFlag.END) {
       hasEnd = true
       break

@@ -24,7 +24,7 @@ export class WebSocketClient implements StreamClient {
   readonly #socket: WebSocket
   readonly #commands = new Set<Promise<void>>()
   readonly #closed: Promise<boolean>
-  #responsesPings = true
+  #respondsToPings = true
   #endCode = GOING_AWAY
 
   constructor(socket: WebSocket, handle: CommandHandler) {
@@ -38,7 +38,7 @@ export class WebSocketClient implements StreamClient {
     })
     // Errors of frames and connections are ignored, because a `close` event follows.
     socket.on('error', () => undefined)
-    socket.on('pong', () => (this.#responsesPings = true))
+    socket.on('pong', () => (this.#respondsToPings = true))
     socket.on('message', (data: Buffer, isBinary: boolean) => {
       const command = this.#respond(handle, isBinary ? '' : data.toString()).finally(() => {
         this.#commands.delete(command)
@@ -91,11 +91,11 @@ export class WebSocketClient implements StreamClient {
 
   #ping(): void {
     // Pongs are not read while the socket is paused.
-    if (!this.#responsesPings && !this.#socket.isPaused) {
+    if (!this.#respondsToPings && !this.#socket.isPaused) {
       this.#socket.terminate()
       return
     }
-    this.#responsesPings = false
+    this.#respondsToPings = false
     if (!this.gone) this.#socket.ping()
   }
 }

@@ -15,7 +15,7 @@ export interface SkewChange {
 
 type TellSkew = (change: SkewChange) => Promise<void>
 
-const RESPONSE_MS = 2000
+const RESPONSE_TIMEOUT_MS = 2000
 /**
  * How many times each NTP server is queried per synchronisation. The queries are `ROUND_PAUSE_MS` apart, as NTP servers
  * expect.
@@ -113,7 +113,7 @@ export class ClockSync {
     let failure: string | undefined
     for (let round = 0; round < ROUNDS && servers.length > 0; round++) {
       if (round > 0) await delay(ROUND_PAUSE_MS, signal)
-      const options = { clock: this.#source, timeoutMs: RESPONSE_MS, signal }
+      const options = { clock: this.#source, timeoutMs: RESPONSE_TIMEOUT_MS, signal }
       const responses = await Promise.allSettled(servers.map((server) => askTime(server, options)))
       signal.throwIfAborted()
       const rejecting = new Set<number>()

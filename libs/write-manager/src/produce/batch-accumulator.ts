@@ -229,7 +229,7 @@ export class BatchAccumulator {
   }
 
   /** Rejects the queued records and all future ones, because the partition has been deleted. */
-  reject(): void {
+  markDeleted(): void {
     this.#rejectAll(
       new BrokerError('TOPIC_NOT_FOUND', `the topic of ${this.#name} was deleted`, { outcome: 'no' }),
     )

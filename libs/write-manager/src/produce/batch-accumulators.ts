@@ -111,7 +111,7 @@ export class BatchAccumulators implements PartitionLoad {
   retain(exists: (groupId: number) => boolean): void {
     for (const [groupId, accumulator] of this.#accumulators) {
       if (exists(groupId)) continue
-      accumulator.reject()
+      accumulator.markDeleted()
       this.#accumulators.delete(groupId)
     }
   }

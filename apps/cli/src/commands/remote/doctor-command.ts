@@ -23,7 +23,7 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
     const results = await examine(sluice, settings, context)
     const faultCount = CHECKS.reduce((sum, name) => sum + results[name].findings.length, 0)
     const uncheckedCount = CHECKS.reduce((sum, name) => sum + (results[name].unchecked?.length ?? 0), 0)
-    if (flags.json === true) say(jsonText(responseOf(results)))
+    if (flags.json === true) say(jsonText(reportOf(results)))
     else {
       for (const name of CHECKS) tell(name, results[name], context)
       say(faultCount === 0 ? 'No faults found.' : `${counted(faultCount, 'fault')} found.`)
@@ -33,7 +33,7 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
   })
 }
 
-function responseOf(results: Readonly<Record<CheckName, CheckResult>>): object {
+function reportOf(results: Readonly<Record<CheckName, CheckResult>>): object {
   return {
     findings: CHECKS.flatMap((check) => results[check].findings.map((finding) => ({ check, ...finding }))),
     unchecked: CHECKS.flatMap((check) => results[check].unchecked ?? []),

@@ -61,7 +61,7 @@ export function allInvariants(group: ObservedGroup): Required<InvariantCheck> {
     applied: toAll(checks, 'applied'),
     snapshot: toAll(checks, 'snapshot'),
     invoked: toAll(checks, 'invoked'),
-    responded: toAll(checks, 'responded'),
+    answered: toAll(checks, 'answered'),
     converged: toAll(checks, 'converged'),
   }
 }

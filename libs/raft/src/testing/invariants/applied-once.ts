@@ -36,7 +36,7 @@ export function appliedOnce(): InvariantCheck {
           () => `command ${serial} is at log indexes ${index} and ${entry.index}`,
         )
     },
-    responded({ serial }) {
+    answered({ serial }) {
       holds(!responded.has(serial), 'a call completes only once', () => `operation ${serial} completed twice`)
       responded.add(serial)
     },

@@ -74,7 +74,7 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
     invoked(call) {
       pending.add(call)
     },
-    responded(call) {
+    answered(call) {
       pending.delete(call)
     },
     converged() {

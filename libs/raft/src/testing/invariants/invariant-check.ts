@@ -100,7 +100,7 @@ export interface InvariantCheck {
     about: { readonly stateHash: number; readonly isRestored: boolean },
   ): void
   invoked?(call: Call): void
-  responded?(call: Call): void
+  answered?(call: Call): void
   /** Called at the end of a simulation, when all faults are healed and all members have the same log and state. */
   converged?(members: readonly ObservedReplica[]): void
 }

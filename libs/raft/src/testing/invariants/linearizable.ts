@@ -73,7 +73,7 @@ export function linearizable(): InvariantCheck {
     applied(_replica, entry) {
       replay(entry)
     },
-    responded(call) {
+    answered(call) {
       if (call.outcome !== 'done') return
       const { serial, kind, index, previous, applied } = call
       const floor = floors.get(serial) ?? 0

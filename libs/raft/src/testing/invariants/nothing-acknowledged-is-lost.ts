@@ -11,7 +11,7 @@ export function nothingAcknowledgedIsLost(): InvariantCheck {
   const rejected = new Set<number>()
   const indexOfSerial = new Map<number, LogIndex>()
   return {
-    responded({ serial, kind, outcome, index }) {
+    answered({ serial, kind, outcome, index }) {
       if (kind === 'read') return
       if (outcome === 'done') done.set(serial, index)
       if (outcome !== 'refused') return

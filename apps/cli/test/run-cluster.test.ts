@@ -97,12 +97,14 @@ describe('a cluster on a slow machine', () => {
     world.order('write-manager', 'late')
     const given = { ...(await parts()), clock, openDatabases: () => server.promise }
     running = runCluster(given, stop.signal, () => undefined)
-    await Promise.race([running, until(() => world.printed.includes('load balancer ready'), 20_000)])
+    await Promise.race([running, until(() => world.events.includes('started write-manager'), 20_000)])
     clock.advance(hour)
+    server.resolve(world.databaseServer)
+    await Promise.race([running, until(() => world.printed.includes('brokers ready 3/3'), 20_000)])
+    // The write manager fails a few readiness checks, and the hour that it has waited does not count against it.
     const readBefore = clock.readCount
     await Promise.race([running, until(() => clock.readCount > readBefore + 10, 20_000)])
     world.order('write-manager', '')
-    server.resolve(world.databaseServer)
     await Promise.race([running, until(() => world.printed.includes('Sluice is ready'), 20_000)])
     expect(world.printed).toContain('Sluice is ready')
   })
@@ -114,8 +116,16 @@ describe('a cluster on a slow machine', () => {
     const start = runCluster({ ...(await parts()), clock }, stop.signal, () => undefined)
     start.catch(() => undefined)
     running = start
-    const others = ['brokers ready 2/3', 'read managers ready 2/2', 'load balancer ready']
-    await until(() => others.every((text) => world.printed.includes(text)), 20_000)
+    const logOf = (name: string): string => readFileSync(join(world.directory, 'logs', `${name}.log`), 'utf8')
+    await until(() => world.printed.includes('brokers ready 2/3'), 20_000)
+    // A first log line counts as progress, and would restart the timeout.
+    await until(
+      () =>
+        state().processes.every(
+          ({ name, kind }) => kind === 'supervisor' || logOf(name).includes('listening'),
+        ),
+      20_000,
+    )
     clock.advance(hour)
     await expect(start).rejects.toThrow(/^broker-2 was not ready within .* SLUICE_START_TIMEOUT_MS/)
   })

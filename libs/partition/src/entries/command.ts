@@ -10,8 +10,8 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *
  *     append  : 1 | one record batch, base offset and leader epoch filled in
  *     trim    : 3 | log start f64
- *     cursors : 4 | count u32 | count × (op u8 | consumer u32 | request 16 bytes | a f64 | b f64 | holder f64)
- *               op 1, grant: a = from, b = to        op 2, set: a = offset, b = 1 if forward only
+ *     cursors : 4 | count u32 | count × (op u8 | consumer u32 | request 16 bytes | a f64 | b f64 | attempt f64)
+ *               op 1, deliver: a = from, b = to      op 2, set: a = offset, b = 1 if forward only
  *               op 3, hold: a and b are unused       op 4, release: a = from, b = 1 if for this attempt only
  *     void    : 5 | idempotency keys to fence, 16 bytes each
  *     cursors : 2 | like 4 without holders, ops 1 and 2 only; still read, but no longer written

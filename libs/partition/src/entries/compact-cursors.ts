@@ -8,8 +8,8 @@ import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
  * The varint encoding of the Raft log entries that change consumers' offsets:
  *
  *     cursors : 6 | count | count × (op u8 | consumer | request 16 bytes | fields of the op)
- *               op 1, grant: from, to, holder         op 2, set: offset      op 3, set, forward only: offset
- *               op 4, hold: holder                    op 5, release: from, holder
+ *               op 1, deliver: from, to, attempt      op 2, set: offset      op 3, set, forward only: offset
+ *               op 4, hold: attempt                   op 5, release: from, attempt
  *               op 6, release, including an earlier attempt's delivery: from, holder
  *     return  : 7 | consumer | request 16 bytes | from | to
  *

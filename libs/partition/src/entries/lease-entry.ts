@@ -11,7 +11,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     leases    : 10 | operation | operation | …     feature level 5
  *     operation : op u8 | consumer | fields of the op
  *
- *      1 lease               request | from | to | holder | at | until
+ *      1 lease               request | from | to | attempt | at | until
  *      2 acknowledge         messages
  *      3 extend              until | messages
  *      4 nack                until | error | messages
@@ -24,7 +24,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     11 reject              error | stack | messages
  *     12 park                messages
  *     13 block               from | to | count × (key | count × distance from the previous offset, at first from `from`)
- *     14 report skipped      request | holder
+ *     14 report skipped      request | attempt
  *     15 redrive             offset
  *     16 redrive with a key  offset | key
  *

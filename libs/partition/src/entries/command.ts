@@ -14,7 +14,7 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *               op 1, deliver: a = from, b = to      op 2, set: a = offset, b = 1 if forward only
  *               op 3, hold: a and b are unused       op 4, release: a = from, b = 1 if for this attempt only
  *     void    : 5 | idempotency keys to fence, 16 bytes each
- *     cursors : 2 | like 4 without holders, ops 1 and 2 only; still read, but no longer written
+ *     cursors : 2 | like 4 without attempt numbers, ops 1 and 2 only; still read, but no longer written
  *     cursors : 6 | the operations of 4 in a compact encoding, see `compact-cursors.ts`
  *     return  : 7 | requeues a delivery that is no longer tracked, see `compact-cursors.ts`
  *     lease   : 8 | one operation for a consumer with per-message acknowledgement, see `lease-entry.ts`

@@ -10,7 +10,7 @@ import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
  *     cursors : 6 | count | count × (op u8 | consumer | request 16 bytes | fields of the op)
  *               op 1, deliver: from, to, attempt      op 2, set: offset      op 3, set, forward only: offset
  *               op 4, hold: attempt                   op 5, release: from, attempt
- *               op 6, release, including an earlier attempt's delivery: from, holder
+ *               op 6, release, including an earlier attempt's delivery: from, attempt
  *     return  : 7 | consumer | request 16 bytes | from | to
  *
  * Every number is a varint, so a delivery takes 26 to 45 bytes instead of the fixed-width format's 45. This matters

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { type EntryPoint, exportedMembers } from './exported-members.js'
 
 interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>
@@ -39,18 +40,20 @@ const PUBLISHED = ['libs/client', 'libs/foundation', 'libs/raft']
 
 /**
  * Lists the public surface of a built checkout, one item per line: routes with their parameters and fields, settings,
- * commands with their flags, error codes, and exports. Removing a line is a breaking change.
+ * commands with their flags, error codes, and exports with their members. Removing a line is a breaking change.
  *
  * @param bundles bundles to run instead of the linked commands, by command name, because they start faster
  */
 export function publicSurface(root: string, bundles: Readonly<Record<string, string>> = {}): string[] {
+  const entryPoints = PUBLISHED.flatMap((folder) => entryPointsOf(root, folder))
   return [
     ...new Set([
       ...routes(read(root, 'docs/openapi.json')),
       ...settings(read(root, '.env.example')),
       ...errorCodes(read(root, 'libs/domain/src/errors.ts')),
       ...commands(root, bundles),
-      ...PUBLISHED.flatMap((folder) => exported(root, folder)),
+      ...entryPoints.flatMap(exported),
+      ...exportedMembers(root, entryPoints),
     ]),
   ].sort()
 }
@@ -161,15 +164,18 @@ function commandLine(name: string, args: readonly string[]): string[] {
   ]
 }
 
-/** Lists the names that a package's entry points export. */
-function exported(root: string, folder: string): string[] {
+function entryPointsOf(root: string, folder: string): EntryPoint[] {
   const { name } = JSON.parse(read(root, `${folder}/package.json`)) as Manifest
-  const doors = ['', '/testing'].filter((door) => existsSync(join(root, `${folder}/src${door}/index.ts`)))
-  return doors.flatMap((door) =>
-    [...read(root, `${folder}/src${door}/index.ts`).matchAll(/^export (?:type )?\{([^}]*)\}/gm)]
-      .flatMap(([, list]) => list!.split(','))
-      .map((entry) => entry.trim().replace(/^type |.* as /g, ''))
-      .filter((entry) => entry !== '')
-      .map((entry) => `export ${name}${door} ${entry}`),
-  )
+  return ['', '/testing']
+    .map((subpath) => ({ name: name + subpath, file: join(root, `${folder}/src${subpath}/index.ts`) }))
+    .filter(({ file }) => existsSync(file))
+}
+
+/** Lists the names that an entry point exports. */
+function exported({ name, file }: EntryPoint): string[] {
+  return [...readFileSync(file, 'utf8').matchAll(/^export (?:type )?\{([^}]*)\}/gm)]
+    .flatMap(([, list]) => list!.split(','))
+    .map((entry) => entry.trim().replace(/^type |.* as /g, ''))
+    .filter((entry) => entry !== '')
+    .map((entry) => `export ${name} ${entry}`)
 }

@@ -165,7 +165,7 @@ test('a dead letter whose original was deleted is republished only when no other
     moved: 1,
     skipped: 1,
     left: 1,
-    message: expect.stringContaining('lost its original'),
+    message: expect.stringContaining('its original message was deleted'),
   })
   expect(await mail.drain()).toEqual(['b'])
   await other.post('deregister')

@@ -36,7 +36,7 @@ export class FetchFences {
   /**
    * Checks that an attempt of a consume request may receive messages. An attempt that only looks up an earlier delivery
    * is recorded as the latest one.
-   * @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   * @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a retry of this request has superseded it
    */
   pass(
     groupId: number,

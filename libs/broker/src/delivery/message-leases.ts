@@ -54,7 +54,7 @@ export class MessageLeases {
 
   /**
    * Leases the next messages to a request, after releasing any that an earlier attempt of the request received.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a retry of this request has superseded it
    */
   async lease(request: LeaseRequest): Promise<LeaseResponse> {
     this.#parts.fences.pass(this.#replica.info.groupId, request)

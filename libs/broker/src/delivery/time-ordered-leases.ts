@@ -53,7 +53,7 @@ export class TimeOrderedLeases {
 
   /**
    * Lists the timestamps of the messages that the consumer can lease.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a retry of this request has superseded it
    */
   async arrivals(request: ArrivalsRequest): Promise<ArrivalsResponse> {
     const { consumerId } = request
@@ -85,7 +85,7 @@ export class TimeOrderedLeases {
 
   /**
    * Leases the messages that the read manager has chosen as the oldest across the topic's partitions.
-   * @throws BrokerError MANAGER_UNAVAILABLE if a later attempt has superseded this one
+   * @throws BrokerError MANAGER_UNAVAILABLE if a retry of this request has superseded it
    */
   async lease(request: LeaseChosenRequest): Promise<LeaseResponse> {
     const { consumerId } = request

@@ -14,7 +14,7 @@ export interface NetworkFaults {
 }
 
 export interface DiskTimes {
-  /** Maximum duration of a normal fsync, in milliseconds. */
+  /** Maximum duration of an fsync on the simulated disk, in milliseconds, unless it is picked to be a slow one. */
   readonly syncMs: number
   /** Fraction of fsyncs that are slow: they take up to fifty times `syncMs`. */
   readonly slowPart: number

@@ -492,7 +492,7 @@ test('a topic whose creation was stored and not answered is kept, and needs a pl
   expect(first.output).toMatch(/early\.1: /)
   expect(first.output).not.toMatch(/late\.1/)
   const { code, output } = await apply(running, first.id)
-  expect(output).toMatch(/late\.1: .*Create another plan now/)
+  expect(output).toMatch(/late\.1: .*create and apply a second one/)
   expect(code).toBe(0)
   const second = await plan(running, [leader], 'second.json')
   expect(second.output).toMatch(/late\.1: no message is known to be committed/)

@@ -156,7 +156,7 @@ class Recovery {
     const more = withoutMajority(this.#options.plan, await this.#views())
     if (more.length > 0)
       this.#options.say(
-        `${shortened(more)}: also without a quorum, but not in this plan, because the survivors' metadata was incomplete. Create another plan now`,
+        `${shortened(more)}: also without a quorum, but not in this plan, because the survivors' metadata was incomplete. This plan has been applied; create and apply a second one to recover these partitions`,
       )
   }
 

@@ -13,7 +13,10 @@ export interface TopicCodec<Input, Output> {
 
 const ENABLE_TOMBSTONES = 'pass { tombstones: true } to sluice.topic()'
 
-/** Returns a codec for JSON values that match a schema. It encodes the schema's input, because consumers apply the schema themselves. */
+/**
+ * Returns a codec for JSON values that match a schema. It validates a value, but encodes the original rather than the
+ * schema's transformed output, because consumers run the schema again when they decode.
+ */
 export function schemaCodec<Input, Output>(
   topic: string,
   schema: StandardSchema<Input, Output>,

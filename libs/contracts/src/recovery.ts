@@ -118,8 +118,9 @@ export interface ForceRequest {
 }
 
 /**
- * The result of forcing a new membership on one Raft group. `done`: this request or an earlier one applied it. `wait`:
- * the broker's copy of the cluster metadata does not reflect it yet. `refused`: the broker rejected it.
+ * The result of forcing a new membership on one Raft group. `done`: this request or an earlier one applied the
+ * membership. `wait`: the broker cannot apply it until the recovery has reached the broker's copy of the cluster
+ * metadata, so the request should be retried. `refused`: the broker rejected the membership.
  */
 export type ForceOutcome = 'done' | 'wait' | 'refused'
 

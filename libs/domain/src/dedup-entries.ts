@@ -35,7 +35,10 @@ export interface DedupEntry {
   /** Index in the record batch of the first message that was published under this idempotency key. */
   readonly first: number
   readonly count: number
-  /** The hash of the message's application-chosen dedup key, as 32 hex digits. An entry with one has one message. */
+  /**
+   * The hash of the message's application-chosen dedup key, as 32 hex digits. If it is set, this deduplication entry
+   * covers exactly one message.
+   */
   readonly keyHash?: string | undefined
 }
 

@@ -8,8 +8,8 @@ export interface Capacity {
   /** The maximum number of messages to prefetch. */
   readonly aheadMax: number
   /**
-   * Whether the user set the prefetch limit `aheadMax` explicitly. Otherwise a group with `maxDeliveries: 1` prefetches
-   * nothing.
+   * Whether the user set the prefetch limit `aheadMax` explicitly. If false, and the consumer's group has
+   * `maxDeliveries: 1`, the consumer prefetches nothing.
    */
   readonly isAheadChosen: boolean
   /**

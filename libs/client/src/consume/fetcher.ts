@@ -25,8 +25,9 @@ export interface Fetched {
 }
 
 /**
- * How long a consumer without leases retries a fetch, in milliseconds. After ten minutes the cluster would have forgotten the
- * request, and would skip the messages of a lost response.
+ * How long a consumer without per-message acknowledgement retries a fetch, in milliseconds. It must stay below the ten
+ * minutes for which the cluster remembers a request. A later retry would count as a new fetch, and the consumer would
+ * never receive the messages of a lost response.
  */
 const RETRY_MS = 300_000
 const NOTHING: Fetched = { messages: [] }
@@ -106,8 +107,9 @@ export class Fetcher {
   }
 
   /**
-   * Recovers the messages of an aborted fetch. Its response may already have been sent, and the leases would then
-   * expire and count as attempts. A retry with the same idempotency key makes the cluster requeue the messages.
+   * Makes the cluster requeue any messages that it leased to an aborted fetch, by retrying the fetch with the same
+   * idempotency key. Otherwise their leases would expire, and each message would lose a delivery attempt. Returns the
+   * retry's response, which may contain a message.
    */
   async #recall(idempotencyKey: string): Promise<Fetched> {
     const { member, isGroup, leases } = this.#registration

@@ -4,8 +4,9 @@ import { SluiceError } from '../sluice-error.js'
 import type { Registration } from './registration.js'
 
 /**
- * Sends a consumer request with fields that version 0.3.0 rejects, and omits those fields for such a cluster. During a
- * rolling upgrade, a request may reach an older read manager than the registration did.
+ * Sends a consumer request, including the `newer` fields only if the registration showed that the cluster supports them
+ * (version 0.3.0 does not). If one of them is rejected anyway, resends the request without them: during a rolling
+ * upgrade, the request may reach an older read manager than the registration did.
  */
 export async function postWithNewerFields(
   { requests, identity, leases }: Registration,

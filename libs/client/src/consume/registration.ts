@@ -105,8 +105,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
 }
 
 /**
- * Leaves the consumer group, or deregisters a consumer that has no group. Failures are ignored: an inactive member is
- * removed when its lease expires, and an unused consumer costs only a database row.
+ * Leaves the consumer group, or deregisters a consumer that has no group. Failures are ignored: the cluster removes a
+ * member that has been inactive for the group's `leaseMs`, and an unused consumer costs only a database row.
  */
 export async function leave({ requests, identity, isGroup, member }: Registration): Promise<void> {
   if (isGroup && member === undefined) return

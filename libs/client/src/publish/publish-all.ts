@@ -57,7 +57,10 @@ export async function publishAll(messages: Messages, parts: PublishAllParts): Pr
   return publishedCount
 }
 
-/** @throws SluiceError INVALID_MESSAGE when the source yields a bare value */
+/**
+ * Checks one item of the iterable that was passed to `publishAll`.
+ * @throws SluiceError INVALID_MESSAGE unless the item is an object with a `value` property
+ */
 export function checkOutgoing<Value>(message: OutgoingMessage<Value>): OutgoingMessage<Value> {
   const given: unknown = message
   if (typeof given === 'object' && given !== null && 'value' in given) return message

@@ -6,8 +6,8 @@ export const CHALLENGE = 'Bearer realm="sluice", Basic realm="sluice"'
 
 /**
  * Returns the `Authorization` header of a request. Basic credentials are ignored if a page of another origin may have
- * caused the request, because browsers add cached passwords automatically. This includes allowed origins, whose pages
- * send a key as `Bearer`.
+ * caused the request, because browsers add cached passwords automatically. They are ignored even if CORS allows that
+ * origin, so its pages must send their access key as a `Bearer` token.
  */
 export function authorizationOf(headers: IncomingHttpHeaders): string | undefined {
   const { authorization } = headers

@@ -36,9 +36,9 @@ export function isNavigation(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Returns true if the request has a header that a page of another origin can send only after a CORS preflight. From
- * such a page, the request would also have an `Origin` header. The result is true for every request that a load
- * balancer forwards, because the load balancer adds `X-Request-ID`.
+ * Returns true if the request has a header that a page of another origin can send only after a CORS preflight. Such a
+ * cross-origin request always has an `Origin` header, so a true result without `Origin` rules out a page of another
+ * origin. The result is true for every request that a load balancer forwards, because it adds `X-Request-ID`.
  */
 function needsPreflight(headers: IncomingHttpHeaders): boolean {
   return (

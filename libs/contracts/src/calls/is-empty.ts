@@ -27,7 +27,8 @@ export interface IsEmptyResponse {
    */
   readonly isEmpty: boolean
   /**
-   * The partition's end offset. If the partition is empty for the consumer, its next new message will have this offset.
+   * The partition's end offset: the offset that the next appended message will get. If `isEmpty` is true, that message
+   * is the next new one for the consumer.
    */
   readonly end: number
 }

@@ -34,7 +34,8 @@ export interface LeaseRequest {
   readonly order: LeaseOrder
   /**
    * Whether dead letters block their key or partition (`on_dead_letter: block`). If true with `order: partition`, the
-   * response ends after a message that must move to the dead-letter topic.
+   * broker stops leasing once it has leased a message that must move to the dead-letter topic, so the response has no
+   * later messages.
    */
   readonly parksDead?: boolean
 }

@@ -25,8 +25,8 @@ export interface ProduceResponse {
  */
 export interface RepeatedResponse {
   /**
-   * What happened to the earlier request with each reused idempotency key (stored, or fenced so that it never will be),
-   * by the key's index in the batch.
+   * The outcome of the earlier request with each reused idempotency key, by the key's index in the batch. Either its
+   * messages were stored, or the key was fenced: the partition stored nothing and now rejects messages with that key.
    */
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }

@@ -59,8 +59,9 @@ const PROBLEM = 1
 const HEADERS = 2
 const NO_HEADERS: readonly string[] = []
 /**
- * Matches the W3C `traceparent` that a relayed request carries as a parameter of its content type, which managers of
- * every version accept. A separate field would shift the body, which older managers read as the rest of the frame.
+ * Matches the W3C `traceparent` at the end of a relayed request's content type. It is sent there because managers of
+ * every version accept content type parameters. A new field in the binary frame would break older managers, which treat
+ * all bytes after the fields that they know as the request body.
  */
 const TRACE_PARAMETER = /; sluice-trace=(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})$/
 

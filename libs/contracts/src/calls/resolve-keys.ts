@@ -27,7 +27,10 @@ export function decodeResolveKeysCall(bytes: Uint8Array): ResolveKeysCall {
   return { groupId, ids }
 }
 
-/** Encodes whether each requested idempotency key was stored (and at which offset) or fenced, in request order. */
+/**
+ * Encodes the outcome of each requested idempotency key, in request order: either the offset at which its messages were
+ * stored, or that the key is fenced (nothing was stored, and the partition now rejects messages with that key).
+ */
 export function encodeResolveKeysResponse(outcomes: readonly KeyOutcome[]): Uint8Array {
   const writer = new BinaryWriter(4 + outcomes.length * KEY_OUTCOME_BYTES).u32(outcomes.length)
   for (const outcome of outcomes) writeKeyOutcome(writer, outcome)

@@ -36,7 +36,11 @@ export const RpcMethod = {
   NODE_JOIN: 21,
   ACTIVITY: 22,
   BROKER_STATUS: 23,
-  /** A broker whose database has lost a partition or the metadata copies it from another broker's database. */
+  /**
+   * Opens a snapshot of a partition in the broker's database, for another broker whose database has lost that
+   * partition. COPY_READ then reads the snapshot. META_COPY returns the cluster metadata to a broker that has lost its
+   * own copy.
+   */
   COPY_OPEN: 24,
   COPY_READ: 25,
   META_COPY: 26,

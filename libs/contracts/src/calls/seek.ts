@@ -2,8 +2,8 @@ import { BrokerError } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 /**
- * The position to which a seek moves a consumer's offset (cursor) in a partition. With `acknowledge`, the offset never
- * moves backwards.
+ * The position to which a seek moves a consumer's offset (cursor) in a partition. A target of kind `acknowledge` only
+ * moves the offset forwards; the other kinds can also move it backwards.
  */
 export type SeekTarget =
   | { readonly kind: 'offset'; readonly offset: number }

@@ -27,7 +27,10 @@ export function renamed<Name extends keyof typeof FORMER_NAMES, T>(
   return { [name]: withAlias } as Record<Name, Field<T>>
 }
 
-/** Rewrites an error that names a field by its former name, if the request body used the standard name. */
+/**
+ * Replaces a renamed field's former name with its current name in an error, unless the request body used the former
+ * name.
+ */
 export function withClientSpelling(error: unknown, body: unknown): unknown {
   if (!(error instanceof BrokerError)) return error
   const names = Object.entries(FORMER_NAMES).find(([, former]) => former === error.field)

@@ -3,7 +3,10 @@ export interface RetryRule {
   readonly failsOver: boolean
   /** The client can choose the request's identity with the `Idempotency-Key` header. */
   readonly takesIdempotencyKey: boolean
-  /** A failure with an unknown outcome warns the client that the request may have taken effect. */
+  /**
+   * Whether the load balancer adds "the request may or may not have taken effect" to the message of an error whose
+   * outcome is unknown.
+   */
   readonly warnsOfUnknownOutcome: boolean
   readonly description: string
 }

@@ -9,8 +9,8 @@ export interface ConsumeRequest extends ConsumerRequest {
   /** The worker holds other messages, so it must not receive a message on its last delivery attempt. */
   readonly hasOthers?: true
   /**
-   * The worker will not be idle soon, so later messages are delivered before a message that waits for its last delivery
-   * attempt. It implies `hasOthers`.
+   * Set if the worker will be busy for a while. A message's last delivery attempt needs an idle worker, so the cluster
+   * passes over such a message and delivers later ones, if the consumer's order allows that. Implies `hasOthers`.
    */
   readonly defersLast?: true
   /** The worker's name, in a consumer group that assigns each partition to one member. */

@@ -1,7 +1,10 @@
 import { openApiDocument } from '../openapi.js'
 import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
 
-/** A request for one operation of the OpenAPI document. Its ids refer to resources that do not exist. */
+/**
+ * A sample request with which tests check the access control of one API operation. The ids in it, such as a broker id,
+ * deliberately refer to resources that do not exist.
+ */
 export interface GuardedRequest {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** The path as the OpenAPI document writes it. */

@@ -15,7 +15,7 @@ export interface BrowserGuardOptions {
 
 /**
  * Matches the loopback host names, which no DNS server can point elsewhere. `0.0.0.0` reaches loopback too, but is
- * excluded because browsers send no `Sec-Fetch` headers to it.
+ * excluded: browsers send it no `Sec-Fetch` headers, which the server needs to recognise requests from other websites.
  */
 const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/
 /**

@@ -12,8 +12,9 @@ interface Fetched {
 }
 
 /**
- * The maximum timeout for retrying a fetch whose response was lost, in milliseconds. The other partitions are not read
- * meanwhile, because the fetch may have consumed messages.
+ * The maximum timeout for retrying a fetch from a partition after its response was lost, in milliseconds. The lost
+ * fetch may have advanced the consumer's offset, so the other partitions are not read until the retry ends. Otherwise
+ * their messages would be delivered ahead of those in the lost response.
  */
 const IN_DOUBT_MS = 5000
 /**

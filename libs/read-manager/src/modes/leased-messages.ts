@@ -12,7 +12,8 @@ export class LeasedMessages {
   /** The number of messages in the consume response, by their partition's Raft group id. */
   readonly counts = new Map<number, number>()
   /**
-   * True when a message in the response is on its last delivery attempt, so its worker must not receive other messages.
+   * True when a message in the response is on its last delivery attempt. The worker must then receive no other
+   * messages, so that a crash caused by another message cannot use up that attempt.
    */
   hasLast = false
   /**

@@ -152,7 +152,8 @@ class Merge {
 
   /**
    * Leases the chosen messages from their partitions.
-   * @param skipping partitions that have deleted messages to report, even if none of their messages was chosen
+   * @param skipping partitions in which retention deleted messages that the consumer had not read. They get a lease
+   * request even if none of their messages was chosen, because the response says how many were deleted.
    * @returns the messages for the worker by Raft group id and offset, and the number of leased offset ranges, including
    * those to be dead-lettered
    */

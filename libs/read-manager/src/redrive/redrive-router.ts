@@ -73,8 +73,8 @@ export class RedriveRouter {
   }
 
   /**
-   * Returns a function that builds the error if the caller may neither redrive nor discard this dead letter, and
-   * undefined otherwise.
+   * Checks whether the caller may redrive or discard this dead letter; the same rules apply to both actions.
+   * @returns undefined if the caller may, or else a function that builds the error
    */
   rejectionOf(letter: Letter): (() => BrokerError) | undefined {
     const { origin, partition } = letter

@@ -37,8 +37,9 @@ export interface OpenStreamRequest extends StreamRequest {
 }
 
 /**
- * The maximum time for which a stream batches messages, because a write costs more than the messages in it. The
- * batching delay grows with the number of open streams.
+ * The maximum time for which a stream waits to collect messages into one socket write, in milliseconds. Batching saves
+ * CPU time, because most of a write's cost does not depend on its number of messages. The wait grows with the number of
+ * open streams, up to this limit.
  */
 const GATHER_MS_MAX = 100
 const GATHER_MS_PER_STREAM = 0.2

@@ -166,9 +166,10 @@ export class Administration {
   }
 
   /**
-   * Deletes a topic with its messages, producers and consumers. If the response is lost, the command is retried,
-   * because it identifies the topic by the Raft group id of its first partition. A cluster whose feature level is too
-   * low for that gets no retry, which could delete a new topic of the same name.
+   * Deletes a topic with its messages, producers and consumers. If the metadata leader's response is lost, the command
+   * is retried. The retry cannot delete a new topic of the same name, because the command identifies the topic by the
+   * Raft group id of its first partition. If the cluster's feature level is too low for the command to carry that id,
+   * the command is not retried.
    * @throws BrokerError TOPIC_NOT_FOUND
    */
   async deleteTopic(request: TopicRequest, by: string): Promise<void> {

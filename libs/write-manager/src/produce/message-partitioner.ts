@@ -196,9 +196,11 @@ export class MessagePartitioner {
   }
 
   /**
-   * Chooses a message's partition in a way that adding partitions to the topic does not change. Unkeyed messages that
-   * share a request with keyed ones go to one of the topic's original partitions, so that they can share an idempotency
-   * key with the keyed ones and keep their order.
+   * Chooses a message's partition so that the choice stays the same when partitions are added to the topic. A message
+   * with an explicit partition or a key goes where that says. Any other message goes to one of the topic's original
+   * partitions, by the hash of `wish.id`. A request that mixes both kinds needs this: its messages are grouped by
+   * partition, each group is stored in request order under one idempotency key, and a retry must form the same groups
+   * even if a partition was added meanwhile.
    */
   #choosePermanently(topic: TopicInfo, wish: Wish): PartitionInfo {
     if (wish.partition !== undefined || wish.key !== null) return this.#choose(topic, wish)
@@ -206,8 +208,9 @@ export class MessagePartitioner {
   }
 
   /**
-   * Chooses the partition for a message with a `dedup_key`. It must be one of the topic's original partitions, because
-   * those are never removed, and a key never moves between them.
+   * Chooses the partition for a message with a `dedup_key`. It must be one of the partitions that the topic was created
+   * with: those are never removed, and their number is fixed, so a message key or `dedup_key` always hashes to the same
+   * one.
    */
   #chooseForDedupKey(topic: TopicInfo, wish: Wish): PartitionInfo {
     const partition = this.#choosePermanently(topic, wish)

@@ -47,9 +47,10 @@ const TURN_MS = 20
 const TURN_BYTES = 64 * 1024
 
 /**
- * Chooses a message's partition: the one that the client specified, else by key, else round-robin, where concurrent
- * messages stay together. Keys are hashed only to the topic's original partitions, so adding partitions does not
- * reorder the messages of a key.
+ * Chooses a message's partition: the one that the client specified, else by hashing its key, else by hashing its
+ * request or message id if one is passed, else round-robin. Round-robin stays briefly on a busy partition, so that
+ * concurrent messages are batched. Keys are hashed only to the topic's original partitions, so adding partitions does
+ * not reorder the messages of a key.
  */
 export class PartitionChooser {
   readonly #turns = new Map<string, Turn>()

@@ -4,8 +4,9 @@ import type { ProducerId, RecordData } from '@sluice/domain'
 import type { FastifyRequest } from 'fastify'
 
 /**
- * The bytes that describe each message in the data that is hashed to an idempotency key for several messages: its index
- * in the request, and the lengths of its key, value and headers.
+ * An idempotency key for several messages is a hash of their content and of one descriptor per message. This is the
+ * size of a descriptor in bytes: four 32-bit integers, for the message's index in the request and the lengths of its
+ * key, value and headers.
  */
 const LAYOUT_BYTES = 16
 

@@ -49,8 +49,9 @@ export class ConsumeService {
   }
 
   /**
-   * Returns a consumer's next messages. The result is empty only if every partition is empty for the consumer, or the
-   * consumer is paused. A retry still receives the messages that its earlier attempt received before the pause.
+   * Returns a consumer's next messages. The result is empty only if no partition has a message for the consumer, or the
+   * consumer is paused. Even for a paused consumer, a retried request returns the messages that were delivered to its
+   * earlier attempt before the pause.
    * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH, OFFSET_OUT_OF_RANGE; NO_QUORUM,
    * TIMEOUT and others if a partition was unavailable and no other had messages; MANAGER_UNAVAILABLE if the client
    * disconnected before the request started

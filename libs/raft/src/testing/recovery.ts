@@ -104,7 +104,10 @@ export class Recovery {
     await this.#untilDone(reads, 'every member reads it')
   }
 
-  /** Retries rejected client operations until all succeed, because a leader may be transferring leadership at first. */
+  /**
+   * Runs client operations until all have succeeded, and retries those that are rejected. A rejection is not a failure
+   * here, because a leadership transfer may still be in progress just after the simulated faults are healed.
+   */
   async #untilDone(attempts: readonly (() => Call)[], promise: string): Promise<void> {
     const calls = attempts.map((attempt) => attempt())
     const pending = (): string | undefined => {

@@ -44,8 +44,8 @@ export class SimLog implements GroupStorage {
     parts: {
       readonly cachedEntries: number
       /**
-       * Called when `slice` does not find the requested Raft entries in memory, so that its caller has to read them
-       * asynchronously.
+       * Called on a cache miss: the simulated log's `slice` method did not find the requested Raft entries in memory,
+       * so they have to be read asynchronously from the simulated disk.
        */
       readonly missed: () => void
       readonly slowRead: SlowRead

@@ -47,8 +47,8 @@ export class SimNode {
   #pausedUntilMs = 0
   #ticksFirst = false
   /**
-   * Raft groups whose output is suspended after they are reopened, until the writes from before they were closed are
-   * durable.
+   * Raft groups that were closed on this node while they had writes that are still not durable. If such a group is
+   * reopened, its Raft output (log writes and messages) is not processed until those writes are durable.
    */
   #held = new Set<RaftGroupId>()
   /** Raft groups that are restoring a snapshot from another node. */
@@ -275,8 +275,9 @@ export class SimNode {
   }
 
   /**
-   * Truncates the Raft log entries that this node does not need for a restart, except for the last `keep` of them. If
-   * the simulation runs without snapshots, `keep` is ignored, and the entries that another member needs are kept.
+   * Truncates the prefix of a Raft group's log, up to `keep` entries before the last one that the state machine has
+   * durably applied. If the simulation runs without snapshots, `keep` is ignored, and truncation also stops before any
+   * entry that another member still needs.
    */
   compact(id: RaftGroupId, keep: number): void {
     this.enter((host) => {

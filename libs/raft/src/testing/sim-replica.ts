@@ -139,8 +139,9 @@ export class SimReplica implements ObservedReplica {
   }
 
   /**
-   * Proposes client writes to Raft as one batch. Half of the single writes use the Raft group's `reserve` method
-   * instead of `propose`, so that faults hit both code paths.
+   * Proposes client writes to Raft as one batch. About half of the batches that hold only one write go through the Raft
+   * group's `reserve` method (which takes a log index first, and the command's bytes later) instead of `propose`, so
+   * that injected faults hit both code paths.
    */
   propose(calls: readonly Call[], sizeBytes: number): void {
     const { tag } = this.incarnation

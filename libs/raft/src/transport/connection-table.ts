@@ -92,10 +92,10 @@ export class ConnectionTable {
 }
 
 /**
- * Returns a rejection if a new connection comes from a duplicate of a node that is already connected. A node opens one
- * connection at a time, so a second one from the same process or after a restart means that the first is dead. A
- * connection from an older process or a different disk comes from a copy of the node, and must not replace the existing
- * one.
+ * Returns a rejection if a new connection claims the id of a connected node, but comes from a process that started
+ * earlier or has a different data directory UUID. That process is a duplicate of the node, and must not replace the
+ * existing connection. A new connection from the same process, or from a restarted one, is accepted: a node opens one
+ * connection at a time, so the existing one must be dead.
  */
 function duplicate(hello: PeerHello, connected: PeerHello | undefined): Rejection | undefined {
   if (connected === undefined) return undefined

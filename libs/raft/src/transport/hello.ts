@@ -40,8 +40,8 @@ export interface Hello extends PeerHello {
 const PROTOCOL_VERSION_MIN = 1
 const PROTOCOL_VERSION_MAX = 2
 /**
- * The first protocol version in which a node that lost its data recovers that data before it takes part in Raft. Nodes
- * with earlier versions do not.
+ * The first transport protocol version in which a node that lost its Raft logs recovers them from its peers before it
+ * takes part in Raft again. A node with an earlier version has no such recovery step.
  */
 export const RECOVERS_SINCE_VERSION = 2
 export const CLUSTER_ID_BYTES = 16

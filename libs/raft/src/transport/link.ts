@@ -199,8 +199,9 @@ export class Link {
   }
 
   /**
-   * Parses received bytes, after any decryption, and resets the idle timeout. With encryption, only complete encrypted
-   * records reset it. Otherwise a corrupted length field could stall the connection forever.
+   * Parses received bytes, after any decryption, and resets the idle timeout. On an encrypted connection, only a
+   * complete encrypted record resets the timeout. If every received byte did, a record with a corrupted length field
+   * could keep the connection open forever while it waits for the rest of that record.
    */
   #opened(plain: Uint8Array): void {
     if (this.#closed) return

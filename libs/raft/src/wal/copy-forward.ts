@@ -55,8 +55,8 @@ export class CopyForward {
   #lookedAt = 0
   #oldest = { segmentSeq: 0, reportedAt: 0, isUnreadable: false, reported: new Set<RaftGroupId>() }
   /**
-   * True from when reading entries from old write-ahead log segments starts until their copies in the newest segment
-   * are durable, or none is left to copy.
+   * True while Raft entries are being copied from old write-ahead log segments into the newest one. That lasts from the
+   * first read until the copies are durable, or until it turns out that there is nothing left to copy.
    */
   #isCopying = false
   #reading: Promise<void> = Promise.resolve()
@@ -67,8 +67,8 @@ export class CopyForward {
   }
 
   /**
-   * Looks for Raft groups that pin old segments. It is called after each durable batch, but checks only once per
-   * segment.
+   * Looks for Raft groups whose entries keep old write-ahead log segments from being deleted. It is called each time a
+   * batch becomes durable, but does nothing if it has already looked since the log last started a new segment.
    */
   durable(): void {
     const { segmentSeq } = this.#options.writer

@@ -17,8 +17,10 @@ const RESERVE_FILE = 'wal-reserve'
 const DRAFT_FILE = 'wal-reserve.tmp'
 
 /**
- * Returns the free space below which a disk counts as nearly full. It allows for the write-ahead log's next segments,
- * and for the space that other logs on the same disk have reserved, which they release one after another.
+ * Returns the free space below which a disk counts as nearly full: the size of four segments. That leaves room for the
+ * write-ahead log's next segments. It also allows for several logs on one full disk, which delete their emergency
+ * reserve files one after another: the space that the first ones free should not make the disk look healthy to the
+ * others.
  */
 export function nearlyFullBytes(segmentBytes: number): number {
   return 4 * segmentBytes

@@ -15,7 +15,7 @@ export interface EntryLocation {
 const WORDS = 5
 /**
  * Minimum capacity of the ring buffer, in entries. A typed array this small stays on the JavaScript heap. A larger one
- * would cost an idle Raft group several times its size.
+ * needs a separate allocation, whose overhead is several times the size of the array, even for an idle Raft group.
  */
 const CAPACITY_MIN = 2
 /** An empty array, shared by all entry indexes that have never held an entry. Never modified. */

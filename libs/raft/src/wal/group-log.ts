@@ -194,8 +194,9 @@ export class GroupLog implements GroupStorage {
   }
 
   /**
-   * The Raft group's state, for the checkpoint at the start of a segment. During replay, its `lastTerm` is valid only
-   * once the group's last entry has been read (`isLastFound`).
+   * The Raft group's state, for the checkpoint that starts each write-ahead log segment. While the write-ahead log is
+   * replayed at startup, the summary's `lastTerm` is valid only once the group's last entry has been read
+   * (`isLastFound`).
    */
   get summary(): GroupSummary {
     const { id, uuid, name, hardState, compactedIndex, compactedTerm, lastIndex } = this

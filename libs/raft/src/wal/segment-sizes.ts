@@ -43,9 +43,11 @@ export class SegmentSizes {
   }
 
   /**
-   * Returns the size of the segment that follows one of `previousBytes` (0 in a new log). The size doubles, unless the
-   * disk is nearly full. It shrinks only if the log was opened with too little free space for the previous size. That
-   * can happen after a full disk, if the reserved space was sized for smaller segments.
+   * Returns the size of the write-ahead log's next segment, within the configured limits. It is twice the previous
+   * size, or the same size if the disk is nearly full. It is smaller only if the disk has never had `previousBytes`
+   * free since the log was opened. That can happen on a restart after the disk filled up, if the file that the log
+   * deleted to free space was smaller than the previous segment.
+   * @param previousBytes the size of the previous segment, or 0 in a new log
    */
   after(previousBytes: number): number {
     const grown = this.capacityOf(2 * previousBytes)

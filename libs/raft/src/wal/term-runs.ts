@@ -53,7 +53,11 @@ export class TermRuns {
     this.#terms = this.#terms.slice(0, count)
   }
 
-  /** Sets the Raft terms of the oldest entries that are not truncated, in a log that ends at index `last`. */
+  /**
+   * Overwrites the Raft terms of the log's first `terms.length` entries, starting just after the last truncated index.
+   * Later entries keep their terms.
+   * @param last the index of the log's last entry
+   */
   setFirst(terms: readonly Term[], last: LogIndex): void {
     const runs = new TermRuns(this.compactedIndex, this.compactedTerm)
     for (const [i, term] of terms.entries()) runs.add(this.compactedIndex + 1 + i, term)

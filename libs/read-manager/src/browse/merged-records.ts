@@ -32,8 +32,9 @@ export function mergeRecords(
 }
 
 /**
- * Returns the running maximum of one partition's timestamps. Sorting by these times keeps the offset order, so the
- * first messages of a merged list are the first of each partition.
+ * Returns a sort time for each record of one partition: the highest timestamp among that record and all earlier ones.
+ * Unlike timestamps, these sort times never decrease with the offset. So when several partitions are merged by sort
+ * time and only the start of the list is kept, each partition keeps its lowest offsets, without gaps.
  */
 function risingTimes(records: readonly StoredRecord[]): readonly number[] {
   let latest = -Infinity
@@ -41,8 +42,9 @@ function risingTimes(records: readonly StoredRecord[]): readonly number[] {
 }
 
 /**
- * Returns the running minimum of one partition's timestamps, computed from the last record backwards. Sorting by these
- * times keeps the offset order, so the last messages of a merged list are the last of each partition.
+ * Returns a sort time for each record of one partition: the lowest timestamp among that record and all later ones.
+ * Unlike timestamps, these sort times never decrease with the offset. So when several partitions are merged by sort
+ * time and only the end of the list is kept, each partition keeps its highest offsets, without gaps.
  */
 function timesBeforeLater(records: readonly StoredRecord[]): readonly number[] {
   let earliest = Infinity

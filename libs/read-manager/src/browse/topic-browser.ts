@@ -158,8 +158,9 @@ export class TopicBrowser {
   }
 
   /**
-   * Reads as many messages at offsets [first, last) of a partition as fit into one broker response. Going forwards, it
-   * reads from `first`. Going backwards, it halves the range until the messages up to `last` fit.
+   * Reads a partition's messages at offsets [first, last), or a part of them if they do not fit into one broker
+   * response. With `isForward`, that part starts at `first`. Otherwise it ends at `last`: the older half of the range
+   * is dropped repeatedly until the rest fits.
    */
   async #read(
     groupId: PartitionInfo['groupId'],

@@ -12,8 +12,9 @@ export interface ConsumeInFlight extends ConsumerIdentity {
    */
   readonly hasOthers?: true | undefined
   /**
-   * A message on its last delivery attempt is delivered only to a worker that has no other messages. If this is true, a
-   * busy worker may skip such a message and receive later ones.
+   * True if a busy worker may receive later messages ahead of a message that waits for its last delivery attempt,
+   * provided that the consumer's ordering allows it. Such a message waits because a last attempt is delivered only to a
+   * worker that is processing no other messages.
    */
   readonly defersLast?: true | undefined
   /** The name of the consumer group member that sends the request. Only used with `order: partition`. */

@@ -78,7 +78,10 @@ export class Pass {
   readonly #parts: PassParts
   readonly #deadline: number
   readonly #delivered = new Set<number>()
-  /** Partitions that are not known to be empty, with the error that says why. */
+  /**
+   * Partitions that this consume request could not finish reading, so that they may still have messages. Each has an
+   * error that gives the cause, such as a failed request or a timeout.
+   */
   readonly #unfinished = new Map<PartitionInfo, { readonly error: Error; readonly hasMore?: true }>()
   #bytesLeft: number
   #isStopped = false
@@ -140,8 +143,9 @@ export class Pass {
   }
 
   /**
-   * Returns a receipt that identifies the messages which some partitions delivered to this consume request, so that any
-   * read manager can requeue them. By default it covers the partitions whose messages are in the response.
+   * Returns a receipt that identifies the messages that the given partitions delivered to this consume request. With
+   * it, any read manager (a process that serves consume requests) can requeue those messages.
+   * @param groupIds the partitions' Raft group ids. Default: the partitions whose messages are in the response.
    */
   receipt(groupIds: ReadonlySet<number> = this.#delivered): DeliveryReceipt | undefined {
     const { consumer, requestId, tryNumber } = this.request
@@ -214,8 +218,8 @@ export class Pass {
   }
 
   /**
-   * Takes messages from one partition at a time until the consume response is full. If no partition has messages, the
-   * partitions that failed are retried.
+   * Takes messages from one partition at a time until the consume response is full or each partition has been read. If
+   * that yields no message, it retries the partitions whose requests failed.
    */
   async takeInTurn(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { served, suspects } = this.#parts

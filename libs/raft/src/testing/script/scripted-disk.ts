@@ -42,9 +42,10 @@ export class ScriptedDisk {
   }
 
   /**
-   * Truncates the Raft log's prefix up to the applied entry at `index`, in both the written and the durable copy.
-   * Applied entries are durable, so both copies have that entry. Has no effect if the written copy already starts after
-   * `index`, for example because of a snapshot that is not durable yet.
+   * Truncates the Raft log's prefix up to the applied entry at `index`. The simulated disk keeps two versions of the
+   * log, one with all writes and one with only the durable writes. Both are truncated: applied entries are durable, so
+   * both have that entry. Has no effect if the version with all writes already starts after `index`, for example
+   * because of a snapshot that is not durable yet.
    */
   compact(index: LogIndex): void {
     if (index <= this.#log.compactedIndex) return

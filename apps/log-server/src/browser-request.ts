@@ -4,8 +4,8 @@ const LOOPBACK = /^(?:localhost|127(?:\.\d+){3}|\[?::1\]?)$/i
 
 /**
  * Returns the reason to reject a request that may come from a web page, or `undefined` to allow it. This server has no
- * pages of its own, and other sites must not stop a node or read its log. A page whose name resolves to loopback (DNS
- * rebinding) can be recognised only by `Host`.
+ * pages of its own, and other sites must not stop a node or read its log. The `Host` header is checked too, because
+ * nothing else reveals a request from a page whose domain name resolves to a loopback address (DNS rebinding).
  * @param ownHost the host that this node listens on
  */
 export function browserProblem(headers: IncomingHttpHeaders, ownHost: string): string | undefined {

@@ -80,8 +80,9 @@ function isCurvePoint(bytes: Buffer): boolean {
 }
 
 /**
- * True if the text looks like the bare member `n` of a JWK. An RSA modulus has no small factor, whereas 19 of 20 random
- * numbers have one.
+ * True if the text looks like an RSA public key's modulus in base64url, as copied from the `n` field of a JSON Web Key.
+ * Trial division tells it from a random secret: an RSA modulus has no small factor, whereas 19 of 20 random numbers
+ * have one.
  */
 function isRsaModulus(text: string): boolean {
   if (!MODULUS_CHARACTERS.has(text.length) || !/^[\w-]+$/.test(text) || !/[_-]/.test(text)) return false

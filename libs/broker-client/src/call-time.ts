@@ -5,8 +5,8 @@ export interface CallTime {
 
 export interface FetchTime extends CallTime {
   /**
-   * Whether the client still waits for the messages. Checked before each attempt, so that a stale retry cannot overtake
-   * a later request.
+   * Whether the client is still waiting for the response to its fetch request. Checked before each attempt, so that a
+   * retry of an abandoned fetch cannot take messages ahead of the client's next fetch.
    */
   readonly isWanted?: () => Promise<boolean>
 }

@@ -40,7 +40,10 @@ export interface BackupResult {
   readonly pausedMs: number | undefined
 }
 
-/** Limit on attempts to pause the brokers. If a paused broker holds a database lock, it is resumed and paused again. */
+/**
+ * Maximum number of attempts to pause the brokers for a backup. If a paused broker holds a database lock that blocks
+ * the backup, all brokers are resumed and then paused again.
+ */
 const ATTEMPTS_MAX = 20
 const LOCK_NOT_AVAILABLE = '55P03'
 

@@ -13,8 +13,8 @@ import { stopCluster } from './stop-command.js'
 import { stopSignals } from '../supervisor/stop-signals.js'
 
 /**
- * `sluice stop` waits for this multiple of the per-process stop timeout, because load balancers, managers, brokers and
- * PostgreSQL stop in sequence.
+ * The timeout of `sluice stop`, as a multiple of the per-process stop timeout. It allows for four stages that stop in
+ * sequence (load balancers, managers, brokers and PostgreSQL), plus a margin.
  */
 const STOP_STEPS = 6
 

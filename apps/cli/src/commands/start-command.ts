@@ -141,8 +141,9 @@ function lockDirectory(paths: DataPaths): DataLock {
 }
 
 /**
- * Returns the environment for the cluster's processes. It points to the data directory's `admin.key`, which is created
- * if access control needs it, unless the settings already provide an admin key.
+ * Returns the environment for the cluster's processes. If the settings provide an admin key, the environment is
+ * unchanged. Otherwise the data directory's `admin.key` is created if access control needs it, and
+ * SLUICE_ADMIN_KEY_FILE is set to that file if it exists.
  */
 function withAdminKey(
   { baseEnv, accessControl = false }: StartParts,

@@ -379,8 +379,9 @@ function checkSettled(views: readonly RecoveryView[], name: string): void {
 }
 
 /**
- * Throws unless the Raft group has been leaderless for long enough to justify a forced recovery. A leader does not
- * notice immediately that it has lost its quorum, so a reported leader is no proof of a quorum.
+ * Throws unless every surviving replica of the Raft group has had no leader for long enough to justify a forced
+ * recovery. If a replica still reports a leader, the error tells the operator to wait: that leader may have lost its
+ * quorum without noticing yet.
  */
 function checkQuiet(views: readonly RecoveryView[], holders: readonly Holder[]): void {
   for (const { brokerId, group } of holders) {

@@ -3,7 +3,7 @@ import { INTERNAL_HOST } from './cluster-plan.js'
 
 const RETRY_MS = 250
 const REQUEST_TIMEOUT_MS = 10_000
-/** Timeout of requests to the cluster whose failure is ignored. */
+/** Timeout of the request that lists removed brokers. It is short, because a failure of that request is ignored. */
 const LOOK_TIMEOUT_MS = 1000
 
 /**

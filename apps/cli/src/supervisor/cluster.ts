@@ -73,8 +73,9 @@ export class Cluster implements ProcessListener {
    * Starts all processes, and resolves when they are ready. Managers and load balancers start concurrently with
    * PostgreSQL, and wait for the brokers. After a failed start, processes keep running until `stop` is called.
    *
-   * In an existing cluster, a broker that exits is restarted in the background, and the start fails only if all brokers
-   * exit. The other processes then wait without a timeout, so that the cluster can be inspected and repaired.
+   * In an existing cluster, a broker that exits during startup is restarted in the background, and the start timeout of
+   * the other processes is disabled, so that the cluster can be inspected and repaired. Broker exits fail the start of
+   * such a cluster only if all brokers exit.
    *
    * @throws ProcessStartError or a database error
    */
@@ -208,7 +209,11 @@ export class Cluster implements ProcessListener {
     )
   }
 
-  /** Returns the time from which a process's start timeout counts. No process times out once a broker has failed to start. */
+  /**
+   * Returns the time from which a process's start timeout counts: the cluster's last startup progress. Once a broker
+   * has failed to start, returns the current time instead, so that no process times out and the cluster can be
+   * repaired.
+   */
   #progressAt(): number {
     const hasFailed = [...this.#failed].some(({ plan: { kind } }) => kind === 'broker')
     return hasFailed ? this.#parts.clock.monotonic() : this.#progress.at

@@ -36,9 +36,10 @@ export function redactedUrl(connectionString: string): string {
 }
 
 /**
- * Whether a part of a URL after the host may contain a password. An unescaped `/`, `?` or `#` in a password ends the
- * host early, so that the rest of the password follows the host. A wrong separator makes `password=` part of the path
- * or of another parameter.
+ * Whether a part of a URL after the host may contain a password. This happens in two kinds of malformed URL. If a
+ * password has an unescaped `/`, `?` or `#`, the parser ends the host there and takes the rest of the password for the
+ * path, query or fragment. If the `?` or `&` before `password=` is mistyped, the password becomes part of the path or
+ * of another query parameter.
  */
 function mayHoldPassword(part: string): boolean {
   return (part.includes('@') && !part.startsWith('user=')) || /password=/i.test(part)

@@ -1,8 +1,8 @@
 /**
- * Settings for glibc's allocator, which other C libraries ignore. By default glibc retains ever larger freed blocks, so
- * a broker under full write load occupies a sixth more memory than it uses. It also keeps a separate arena for each
- * thread. The mmap threshold is below the size of the largest messages, whose freed copies would otherwise fragment the
- * heap.
+ * Environment variables that reduce the memory overhead of glibc's allocator. Other C libraries ignore them. By default
+ * glibc keeps a separate arena for each thread and retains ever larger freed blocks, so a broker under full write load
+ * occupies a sixth more memory than it uses. The mmap threshold is set below the size of the largest messages, so that
+ * their buffers are returned to the operating system when freed, instead of fragmenting the heap.
  */
 export const ALLOCATOR = {
   MALLOC_MMAP_THRESHOLD_: '524288',
@@ -16,10 +16,11 @@ export function nodeArguments(kind: string, v8Version = process.versions.v8): re
 }
 
 /**
- * Returns the V8 flags that tune garbage collection for a service. New buffers count towards the limit at which V8
- * collects the old generation, and V8 sets that limit only slightly above a slowly growing heap, so a process that
- * handles large batches would spend up to two thirds of its time in GC. A broker's heap grows with its partitions, so
- * its limit is set to a multiple of the heap size, and a smaller young generation offsets the extra memory.
+ * Returns the V8 flags that tune garbage collection (GC) for a service. V8 collects the old generation when memory use,
+ * including new buffers, reaches a threshold. By default that threshold is only slightly above the size of a slowly
+ * growing heap, so a process that handles large batches would spend up to two thirds of its time in GC. The flags raise
+ * the threshold. A broker's heap grows with the number of partitions, so a broker's threshold is a multiple of its heap
+ * size, and a smaller young generation offsets the extra memory.
  */
 function heapArguments(kind: string): readonly string[] {
   return kind === 'broker'

@@ -14,8 +14,8 @@ type SignalSource = Pick<NodeJS.Process, 'on' | 'off' | 'exit'>
 
 /**
  * Handles the signals that stop a cluster.
- * @param hasTerminal whether this process is attached to a terminal. If not, SIGHUP is ignored: Node resets the SIGHUP
- * disposition that `nohup` set, and under `nohup` no terminal is attached.
+ * @param hasTerminal whether this process is attached to a terminal. If not, it may be running under `nohup`, so SIGHUP
+ * is ignored here. `nohup` alone is not enough, because Node restores the default handling of SIGHUP at startup.
  */
 export function stopSignals(
   source: SignalSource,

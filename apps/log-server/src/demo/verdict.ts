@@ -19,8 +19,8 @@ export interface Verdict {
   /** Safety violations: lost, invented, duplicated or reordered entries. */
   readonly faults: readonly string[]
   /**
-   * Entries missing from a server that crashed before they were written and never recovered. These are not faults,
-   * because a crashed server is not allowed to contact its peers.
+   * Entries that a server lacks because they were acknowledged to the client after that server's final crash. These are
+   * not faults, because a crashed server is not allowed to fetch entries from its peers.
    */
   readonly unavoidableMisses: readonly string[]
 }

@@ -1,9 +1,9 @@
 import type { Message } from '@sluice/client'
 
 /**
- * Implements `sluice consume --until`. Each partition ends before its first message whose timestamp is at or after the
- * given time, which is exactly where `--from` starts. A run with `--until T` and a run with `--from T` therefore print
- * every message once between them.
+ * Implements `sluice consume --until`. In each partition, consuming stops before the first message whose timestamp is
+ * at or after the given time. `--from` with the same time starts at exactly that message, so a run with `--until T` and
+ * a run with `--from T` together print every message exactly once.
  */
 export class TimeLimit {
   readonly #untilMs: number
@@ -16,8 +16,8 @@ export class TimeLimit {
   }
 
   /**
-   * Whether a message comes before the point at which `--until` ends its partition. Must be called in offset order
-   * within each partition.
+   * Whether to print a message: true if it and all earlier messages that were read from its partition have timestamps
+   * before the `--until` time. Must be called in offset order within each partition.
    */
   includes({ partition, timestamp }: Pick<Message, 'partition' | 'timestamp'>): boolean {
     if (timestamp >= this.#untilMs) this.#open.delete(partition)

@@ -64,7 +64,8 @@ function checkPorts({ processes, state }: LocalSite, settings: ClusterSettings):
 
 /**
  * Returns the open-file limits of the cluster's running processes. If none is running, returns the limit of this
- * process, which a new cluster would inherit. PostgreSQL is left out, because it stays within its limit.
+ * process, which a new cluster would inherit. PostgreSQL is left out, because it adapts the number of files that it
+ * keeps open to whatever limit it has.
  */
 function limitedProcesses({ processes }: LocalSite): Parameters<typeof checkOpenFiles>[0] {
   const running = processes.flatMap(({ name, kind, pid, isAlive }) =>

@@ -66,9 +66,10 @@ export class MessageSender {
   }
 
   /**
-   * Returns the producer id and partition for the next batch, choosing partitions round-robin. Without an explicit
-   * partition, the cluster would choose one by hashing each message's id. After partitions were added to the topic, it
-   * would then also look for a duplicate in the partitions that the id hashed to before, which is several times slower.
+   * Returns the producer id and partition for the next batch, choosing partitions round-robin. Naming the partition
+   * keeps publishing fast. Without it, the cluster would choose a partition by hashing each message's id and, if the
+   * topic has gained partitions, would also search for a duplicate in the partitions to which that id hashed before.
+   * That search makes publishing several times slower.
    */
   async target(): Promise<Target> {
     const { sluice, topic } = this.#parts

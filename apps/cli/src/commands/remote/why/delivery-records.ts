@@ -64,8 +64,9 @@ const CONSUMERS = `SELECT c.id::float8, c.group_name, c.ack, c.paused, c.leases,
   WHERE c.topic = $2 ORDER BY c.id LIMIT ${CONSUMERS_MAX}`
 
 /**
- * SQL that selects each consumer's lease rows that may cover an offset: the nearest offset range that starts at or
- * before it, and any row that lists it as blocked by an earlier message with the same key.
+ * SQL that selects each consumer's lease rows that may cover a given message offset: the row whose offset range starts
+ * closest to that offset without starting after it, and any row that lists the message as blocked by an earlier message
+ * with the same key.
  */
 const LEASES = `SELECT c.consumer_id::float8 AS consumer, l.lease
   FROM consumer_cursors c, LATERAL (

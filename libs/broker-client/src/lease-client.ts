@@ -55,7 +55,8 @@ export class LeaseClient {
   /**
    * Leases the next available messages to a consumer with per-message acknowledgement. After a failure with outcome
    * `unknown`, a retry of the same request releases the earlier leases and leases again.
-   * @throws BrokerError MANAGER_UNAVAILABLE when `isWanted` returned false
+   * @throws BrokerError MANAGER_UNAVAILABLE if the `isWanted` callback, which is checked before each attempt, reports
+   * that the client no longer waits for the messages
    */
   async lease(
     groupId: GroupId,

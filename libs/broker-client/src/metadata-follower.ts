@@ -109,8 +109,8 @@ export class MetadataFollower {
   }
 
   /**
-   * True once the metadata of a running cluster has arrived, as long as this version of Sluice supports all metadata
-   * updates.
+   * True if this process has received the cluster's metadata. False before that, and while the metadata log has a
+   * command that this version of Sluice does not support.
    */
   get ready(): boolean {
     return this.#state.clusterId !== '' && this.#unsupported === undefined
@@ -302,9 +302,10 @@ export class MetadataFollower {
   }
 
   /**
-   * Updates the list of brokers that can be polled for metadata. Polling stays with the current broker, because it
-   * responds, while the other addresses may be out of date. After a broker's removal, polling restarts at the first
-   * broker, because the polled one may be the removed broker, which receives no more updates.
+   * Updates the list of brokers that can be polled for metadata. The broker that is being polled is kept, because it is
+   * known to respond, whereas the other addresses may be out of date.
+   * @param isRemoval true if a broker was removed from the cluster. Polling then restarts at the first broker in the
+   * list, in case the removed broker, which receives no more updates, was the one being polled.
    */
   #learnMembers(isRemoval: boolean): void {
     const source = this.#members[this.#source % this.#members.length]!

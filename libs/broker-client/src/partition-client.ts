@@ -93,7 +93,8 @@ export class PartitionClient {
   /**
    * Fetches a consumer's next messages. After a failure with outcome `unknown`, a retry of the same request returns the
    * same messages.
-   * @throws BrokerError MANAGER_UNAVAILABLE when `isWanted` returned false
+   * @throws BrokerError MANAGER_UNAVAILABLE if the `isWanted` callback, which is checked before each attempt, reports
+   * that the client no longer waits for the messages
    */
   async fetch(
     groupId: GroupId,

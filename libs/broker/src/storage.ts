@@ -102,8 +102,8 @@ async function checkUnused(database: Database, { dataDirectory }: BrokerConfig):
 }
 
 /**
- * Opens the write-ahead log and starts monitoring its disk. The monitor starts first, because the log reserves spare
- * disk space only while the disk has enough.
+ * Opens the write-ahead log and starts monitoring its disk. The monitor starts first, because the log asks it whether
+ * there is enough free space to preallocate the next segment file.
  */
 async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
   const { config, identity, metrics, closers, logger, onFatal } = needs

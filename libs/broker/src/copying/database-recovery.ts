@@ -71,11 +71,13 @@ export class DatabaseRecovery {
 
   /**
    * Returns true if a partition's Raft log continues from the state that the database has stored. False means that
-   * there is a gap between the two, or that the database is from another broker or another history.
+   * there is a gap between the two, or that the database was built from different log entries, for example by another
+   * broker.
    *
    * A database that was restored from a snapshot newer than the end of the log is accepted, and the log restarts from
-   * that snapshot. If the log has a different entry at the stored index, the database is trusted only if this process
-   * restored the snapshot: a crash before the log was updated looks the same as a backup of another history.
+   * that snapshot. If the log has a different entry at the stored index, the database is accepted only if this process
+   * itself restored the snapshot. After a restart, a snapshot restore that crashed before it updated the log cannot be
+   * told apart from an unrelated database backup.
    */
   fitsLog(groupId: number, stored: StoredPartition | undefined): boolean {
     if (stored?.isRestoring === true) return false

@@ -11,10 +11,11 @@ export interface LogRecoveryParts {
 
 /**
  * Tracks the recovery from a damaged or missing write-ahead log. The broker has forgotten its Raft votes and the
- * entries that it acknowledged, so it takes part in a Raft group again only after the other members have reported the
- * state that it may have lost.
- * Until all Raft groups have recovered, every one of them is opened in recovery mode, even after a restart. Raft groups
- * created since this process started are exempt.
+ * entries that it acknowledged. It therefore opens each Raft group in recovery mode, in which it does not vote until
+ * the other members have reported the state that it may have lost.
+ *
+ * If the broker restarts before all Raft groups have recovered, all are opened in recovery mode again. Raft groups
+ * created since this process started are exempt, because they were not in the lost log.
  */
 export class LogRecovery {
   readonly #parts: LogRecoveryParts

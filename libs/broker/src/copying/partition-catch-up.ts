@@ -107,8 +107,8 @@ export class PartitionCatchUp {
   }
 
   /**
-   * Deletes the batches in the staging table that have since arrived through the Raft log. Call it before the first
-   * `prepare`.
+   * Cleans up the staging table, which holds record batches copied from other brokers: deletes the copies of batches
+   * that this broker has also received through Raft replication and stored. Call it before the first `prepare`.
    */
   open(): Promise<void> {
     return this.#copied.removeStored(this.#database)

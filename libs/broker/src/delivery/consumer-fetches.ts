@@ -165,8 +165,8 @@ export class PartitionFetches {
 
   /**
    * Responds to a retried consume request with the messages that its earlier attempt received, omitting any that have
-   * since been deleted. If none remain, or if the consumer does not allow skipping deleted messages, the earlier
-   * delivery is requeued instead, so that the next fetch reports the deletion.
+   * since been deleted. If all were deleted, or if some were and the request does not allow skipping deleted messages,
+   * the earlier delivery is undone instead. The request is then handled as a new fetch, which reports the deletion.
    */
   async #giveAgain(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier

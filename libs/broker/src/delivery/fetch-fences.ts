@@ -12,9 +12,10 @@ interface RequestName {
 const FENCES_MAX = 10_000
 
 /**
- * Rejects (fences) stale attempts of a retried consume request. It records which attempt last looked up or requeued the
- * request's messages. An earlier attempt that arrives late must receive nothing, because the client has already been
- * told the result.
+ * Rejects (fences) stale attempts of a retried consume request. For each request, it records the latest attempt that
+ * asked which messages the request had received, or that requeued those messages. If an earlier attempt reaches the
+ * broker after that, it must receive no messages, because the client has already been told the request's result.
+ *
  * A deregistered consumer also receives nothing: its cursor is deleted, so it would get every message again.
  *
  * The attempt numbers are kept in memory only. If a new leader delivers messages to a stale attempt, the read manager
@@ -34,8 +35,8 @@ export class FetchFences {
   }
 
   /**
-   * Checks that an attempt of a consume request may receive messages. An attempt that only looks up an earlier delivery
-   * is recorded as the latest one.
+   * Checks that an attempt of a consume request may receive messages. A retry with `lookupOnly`, which asks for no new
+   * messages but only for what earlier attempts received, is recorded so that those attempts are rejected from then on.
    * @throws BrokerError CONSUMER_NOT_FOUND; MANAGER_UNAVAILABLE if a retry of this request has superseded it
    */
   pass(

@@ -11,11 +11,9 @@ import { deletedUnleased } from './offset-errors.js'
 import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-/**
- * Maximum number of messages, and approximate bytes, that are read at once to find their keys for a consumer with
- * per-key ordering.
- */
+/** Maximum number of messages that are read at once to find their keys, for a consumer with per-key ordering. */
 const KEYS_AT_ONCE = 1000
+/** Approximate limit on the bytes of messages that are read at once to find their keys. */
 const KEYS_BYTES = 1024 * 1024
 /**
  * Maximum number of blocked messages (each waiting for an earlier one with the same key) that a lease request skips
@@ -25,8 +23,9 @@ const BLOCKED_MAX = 50_000
 /** Maximum number of messages for the dead-letter topic in one response. */
 const DEAD_MAX = 100
 /**
- * Maximum number of times that one lease request skips messages on their last delivery attempt. Those messages wait for
- * a worker that holds no other messages.
+ * Maximum number of times that one lease request skips messages that have only one delivery attempt left. Such a
+ * message is leased only to a worker that is processing nothing else, so that a crash caused by another message cannot
+ * use up that attempt.
  */
 const DEFERRED_MAX = 1000
 
@@ -51,8 +50,9 @@ export class LeasePass {
   #loads = 0
   #deferred = 0
   /**
-   * This request has skipped all available messages before this offset, because they are on their last delivery attempt
-   * and must wait for a worker that holds no other messages.
+   * The offset from which this lease request continues its search. It has skipped the available messages before this
+   * offset: they have only one delivery attempt left, so they may be leased only to a worker that is processing nothing
+   * else.
    */
   #deferredTo = 0
   #blocked = 0

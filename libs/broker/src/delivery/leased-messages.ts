@@ -40,7 +40,8 @@ export class LeasedMessages {
   deadCount = 0
   bytes = 0
   /**
-   * True if the next message is on its last delivery attempt, and must wait for a worker that holds no other messages.
+   * True if a message was withheld from this lease request because it has only one delivery attempt left. Such a
+   * message is leased only to a worker that is processing nothing else.
    */
   lastWaits = false
   /**

@@ -143,7 +143,8 @@ export class TimeOrderedLeases {
 
   /**
    * Scans the messages that a consumer can lease, and collects their timestamps.
-   * @param gaps receives the offset gaps left by compaction that the consumer can skip now
+   * @param gaps an output array for the offset ranges whose messages were removed by compaction. A range that was never
+   * delivered is added only if it starts at the consumer's cursor, because the cursor must advance in order.
    * @returns `undefined` if messages were deleted in the meantime
    */
   async #look(

@@ -281,9 +281,10 @@ const NOT_YET: Verdict = {
 
 /**
  * Returns the reason why a forced recovery cannot replace the voters of a partition's Raft group yet, or `undefined` if
- * it can. The metadata must first list the same replicas as the operator's order.
- * A replica move that adds replicas may have been planned since then. That move cannot have started without a leader,
- * and the recovered Raft group will carry it out.
+ * it can. The partition's replicas in the metadata must be exactly the new voters that the operator has requested.
+ *
+ * A newer replica move that is planned to add replicas is not an obstacle. It cannot have started while the Raft group
+ * had no leader, and the Raft group will carry it out after the recovery.
  */
 export function obstacleInMetadata(
   state: Pick<MetadataState, 'recoveries' | 'partitionByGroup'>,

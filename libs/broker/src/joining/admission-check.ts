@@ -7,8 +7,8 @@ import type { BrokerAddress } from '../broker-address.js'
 import { BrokerPeers } from '../broker-peers.js'
 
 /**
- * How long a starting broker waits for other brokers that do not respond immediately, for example when all start
- * together.
+ * How long a starting broker waits for the other brokers to say whether it has been removed from the cluster. They may
+ * be slow to respond, for example when all brokers start together. Also the timeout of each NODE_INFO request to them.
  */
 const WAIT_MS = 2000
 const RETRY_MS = 50

@@ -19,8 +19,8 @@ export interface MetadataGroupView {
   readonly isCommitted: boolean
   readonly leader: number
   /**
-   * The broker ids of the members that are caught up: their Raft logs have reached the commit index of the previous
-   * check.
+   * The broker ids of the members that are caught up: their Raft logs have reached the index that was committed at the
+   * previous periodic check of the metadata Raft group's membership.
    */
   readonly caughtUp: ReadonlySet<number>
 }

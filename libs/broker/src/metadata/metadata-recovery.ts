@@ -21,7 +21,10 @@ export interface MetadataRecoveryParts {
   readonly stored: StoredMetadata | undefined
   /** The Raft log, which holds the entries after `compactedIndex` up to `lastIndex`. */
   readonly log: { readonly compactedIndex: number; readonly lastIndex: number } | undefined
-  /** True if the write-ahead log lost durable data, so a missing Raft log does not mean that the broker is new. */
+  /**
+   * True if the write-ahead log has lost durable data. A missing metadata Raft log normally means that the broker is
+   * new, but in this case that Raft log may have been lost.
+   */
   readonly isLogLost: boolean
   readonly links: readonly RpcLink[]
   readonly flush: (delta: MetadataDelta) => Promise<unknown>

@@ -12,8 +12,8 @@ export interface GroupView {
   /** True if no configuration change is in progress. */
   readonly isCommitted: boolean
   /**
-   * The broker ids of the members that are caught up: their Raft logs have reached the commit index of the previous
-   * check, which includes the current configuration.
+   * The broker ids of the members that are caught up: their Raft logs have reached the index that was committed when
+   * the leader last checked the replica move. Empty unless the current Raft configuration was already committed then.
    */
   readonly caughtUp: ReadonlySet<number>
 }

@@ -62,8 +62,9 @@ export class ReplicaRemoval {
 
   /**
    * Finishes the partition deletions that a crash interrupted.
-   * @param isOwn true if `state` is the metadata that this broker would load on restart. If so, this also removes the
-   * tombstones of partitions that `state` lists as deleted and that have no data left here.
+   * @param isOwn true if `state` is this broker's own stored metadata, so that a restart cannot load an older version.
+   * The method then also removes the tombstones (records that stop a deleted partition from being reopened) of
+   * partitions that `state` lists as deleted and that have no data left on this broker.
    */
   async sweep(state: MetadataState, isOwn: boolean): Promise<void> {
     const found = new Set([...(await this.#parts.store.stored()), ...this.#parts.logged()])

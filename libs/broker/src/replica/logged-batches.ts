@@ -7,8 +7,9 @@ import type { GroupStorage } from '@sluice/raft'
 const READ_BYTES = 4 * 1024 * 1024
 
 /**
- * Returns the batches with their bytes, reading from the Raft log any that were evicted from memory. The batches are
- * already applied, so the log entry at each one's index is that batch until the log is truncated.
+ * Returns the batches with their bytes, reading from the Raft log any that were evicted from memory. Each batch is
+ * found by its Raft log index. That is safe because the batches are committed, so a new leader cannot have overwritten
+ * their log entries.
  * @param batches batches of one partition, in order
  * @throws WalRangeError if the log has been truncated past the first batch
  * @throws WalCorruptError if the data on disk is corrupt

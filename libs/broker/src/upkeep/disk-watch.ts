@@ -17,13 +17,13 @@ const MIB = 1024 * 1024
 
 /**
  * Monitors the free space on the write-ahead log's disk. When the disk is nearly full, the broker rejects new messages
- * and the log frees the spare space that it had reserved, so that the remaining space can be used to flush acknowledged
- * messages.
- * Publishing resumes when the free space is twice the nearly-full threshold, because spare space freed by other brokers
- * on the same disk briefly looks like free space.
+ * and the log gives up the space that it had preallocated for its next segment. This leaves room to flush acknowledged
+ * messages to the database. Publishing resumes only when the free space reaches twice the nearly-full threshold. The
+ * margin is needed because other brokers on the same disk also give up their preallocated space, which raises the free
+ * space only temporarily.
  *
- * If a majority of brokers still have space, this broker keeps accepting messages until its log fills the disk. It then
- * exits, and the other brokers take over.
+ * There is one exception: if a majority of brokers still have space, this broker keeps accepting messages until its log
+ * fills the disk. It then exits, and the other brokers take over.
  */
 export class DiskWatch {
   readonly #parts: DiskWatchParts

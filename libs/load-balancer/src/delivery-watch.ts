@@ -15,9 +15,9 @@ interface Watched {
 
 const NOTHING = Buffer.from('\r\n')
 /**
- * How long after a response a connection reset counts as a failed delivery. A client that closes its socket with unread
- * data resets the connection. But some proxies also reset connections that have been idle for seconds, or that they
- * marked with `Connection: close`, so those resets are ignored.
+ * How long after a response a connection reset counts as a failed delivery, because a client that closes its socket
+ * with unread data resets the connection. Later resets are ignored, and so are resets after a response with
+ * `Connection: close`, because some proxies reset idle or closing connections even though they have read the response.
  */
 const RESET_MS = 1000
 

@@ -25,8 +25,8 @@ export interface UpstreamFailure {
 }
 
 /**
- * The error code and outcome that the client receives for each kind of failure. The outcome is `no` only if the manager
- * certainly did not process the request.
+ * The error code that the client receives for each kind of failure, and the error's `outcome` field, which says whether
+ * the request took effect: `no` if the manager certainly did not process it, and otherwise `unknown`.
  */
 export const FAILURES = {
   refused: { code: 'MANAGER_UNAVAILABLE', outcome: 'no' },

@@ -6,9 +6,9 @@ const MARKS_PER_AGE = 16
 
 /** The offsets that bound which messages of a partition are known to be older, or newer, than a given age. */
 export interface ArrivalBounds {
-  /** Messages before this offset are older than the given age. */
+  /** Messages before this offset are known to have arrived at least the retention period ago. */
   readonly olderBefore: number
-  /** Messages from this offset on are newer than the given age. */
+  /** Messages from this offset on are known to have arrived less than the retention period ago. */
   readonly youngerFrom: number
 }
 

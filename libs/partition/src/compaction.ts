@@ -27,12 +27,15 @@ const OFFSETS_MAX = 2 ** 30
 /** Maximum spread of timestamps in one batch. They are stored as deltas, and clients can send any value. */
 const TIMES_APART_MAX = 2 ** 50
 /**
- * The placeholder idempotency key of a compacted batch. Batches store arrival times with their idempotency keys, and a
- * compacted batch needs one for the arrival time of its newest message.
+ * The placeholder idempotency key of a compacted batch. A compacted batch must keep the arrival time of its newest
+ * message for retention, and stores that time in an idempotency key entry, which requires a key.
  */
 const NO_CALL = '0'.repeat(32)
 
-/** Returns when a batch's newest messages arrived at the broker or write manager, in milliseconds since the epoch. */
+/**
+ * Returns when a batch's newest messages arrived, in milliseconds since the epoch. Uses the first of these that the
+ * batch has: the leader's append time, the time stored with its last idempotency key, or its maximum timestamp.
+ */
 export function arrivalOf(bytes: Uint8Array): number {
   return appendTimeOf(bytes) ?? readDedupEntries(bytes).at(-1)?.at ?? readBatchHeader(bytes).maxTimestamp
 }

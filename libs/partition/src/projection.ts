@@ -26,8 +26,8 @@ export type AppendPlan =
 /** The messages that an earlier attempt of a consume request received. */
 export interface EarlierDelivery extends CursorDelivery {
   /**
-   * The index of the newest unapplied Raft log entry that changes the consumer, or 0 if there is none. That entry may
-   * be the one that records this delivery.
+   * The index of the newest unapplied Raft log entry that changes the consumer, or 0 if there is none. If it is not 0,
+   * the delivery of these messages to the earlier attempt may itself still be unapplied.
    */
   readonly index: number
 }
@@ -146,7 +146,10 @@ export class LeaderProjection {
     return known === undefined ? undefined : { known, index: 0 }
   }
 
-  /** Records that the leader has proposed blocking unused idempotency keys, so that no message is stored under them. */
+  /**
+   * Records that the leader has proposed fencing these idempotency keys. No message is stored under them yet, and
+   * fencing ensures that none will be, even if a delayed produce request arrives.
+   */
   fenced(index: number, ids: readonly string[]): void {
     for (const id of ids) this.#keys.set(id, { index, known: { kind: 'fenced' } })
     this.#pending.push({ index, consumerIds: [], producerId: -1n, ids })

@@ -20,8 +20,9 @@ export class RecentBudget {
     /** Memory limit above which record batches that are already flushed to the database are evicted. */
     readonly bytesMax: number
     /**
-     * Memory limit above which unflushed record batches are dropped from memory too, and then read from the Raft log. A
-     * value below `bytesMax` is raised to it.
+     * Memory limit in bytes above which even record batches that are not yet flushed to the database are dropped from
+     * memory, and read from the Raft log when needed. If it is below `bytesMax`, the limit for flushed batches,
+     * `bytesMax` is used instead.
      */
     readonly heldBytesMax: number
     /** Overhead that is counted for each batch in addition to its bytes. Defaults to 0. */

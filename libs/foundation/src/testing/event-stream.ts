@@ -24,7 +24,7 @@ export class EventStream {
     this.#blocks = blocksOf(response)
   }
 
-  /** Id of the newest event that had one. */
+  /** The `id` field of the last Server-Sent Event that had an `id` field. */
   get lastEventId(): string {
     return this.#id
   }

@@ -36,9 +36,9 @@ function canSpread(partition: PartitionInfo, takers: readonly BrokerInfo[]): boo
 }
 
 /**
- * Returns the Raft group ids of the partitions in a rebalance plan that an operator cancelled, so that they do not
- * trigger the same plan again. Plans for a dead or leaving broker are excluded: they are cancelled because the broker
- * stays, which is unrelated to racks.
+ * Returns the Raft group ids of the partitions in a cancelled rebalance plan, so that a rebalance to spread their
+ * replicas over racks and hosts does not start again automatically. Returns an empty set if the plan drained a dead or
+ * leaving broker: such a plan is cancelled because the broker stays, not because an operator declined the spreading.
  */
 function declinedGroups(plan: BalancePlan | undefined): ReadonlySet<number> {
   const isDeclined =

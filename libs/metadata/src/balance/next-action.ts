@@ -165,8 +165,8 @@ function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | un
 
 /**
  * Returns the reason to record for a rebalance plan that spreads replicas over racks and hosts: the most accurate one
- * that all brokers can parse at the cluster's feature level. The plan lists its replica moves, so every version applies
- * it identically.
+ * that all brokers can parse at the cluster's feature level. A less accurate reason does no harm, because brokers of
+ * every version execute the replica moves that the plan lists instead of deriving them from the reason.
  */
 function spreadReason({ settings }: MetadataState): PlanReason {
   if (settings.featureLevel >= RACK_PLACEMENT_LEVEL) return 'replicas-colocated'

@@ -241,7 +241,10 @@ type RecoveryCommand =
 
 export interface RecoveredPartition {
   readonly groupId: number
-  /** The partition's new replica move id, which is higher than any that its Raft group may have seen. */
+  /**
+   * The partition's replica move id after the forced recovery. Each change of a partition's replicas has a higher id
+   * than the last, so this one exceeds every id that the partition's Raft group may have seen.
+   */
   readonly moveId: number
   /** The ids of the brokers that hold the partition's surviving replicas. The first is the preferred leader. */
   readonly replicas: readonly number[]

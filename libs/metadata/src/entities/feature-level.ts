@@ -62,7 +62,10 @@ export const STREAMS_LEVEL = 4
 /** From this feature level on, the audit trail records processes with skewed clocks. */
 export const CLOCK_EVENTS_LEVEL = 4
 
-/** From this feature level on, batches carry the leader's append time, and messages their producer's clock offset. */
+/**
+ * From this feature level on, a batch carries the time at which the leader appended it, and a message can carry the
+ * skew of its producer's clock (clock offset), with which its timestamp is corrected.
+ */
 export const APPEND_TIMES_LEVEL = 4
 
 /** From this feature level on, access keys can be created. */

@@ -17,8 +17,9 @@ export interface MoveRejection {
  *          │                                  ▼                                 │
  *      departed ◀── deletes its data ──── departing ◀───────────────────────────┘
  *
- * A departed broker has forgotten its votes and acknowledgements, so it may return only when no replica still relies on
- * them. The leader reports the move as settled once no broker is departing and every replica has the new configuration.
+ * A departed broker has deleted its Raft votes and the log entries that it acknowledged. It may rejoin only after the
+ * move settles, because a replica with the old Raft configuration could still count it towards a quorum. The leader
+ * reports the move as settled once no broker is departing and every replica has the new configuration.
  */
 export function isHolder(partition: PartitionInfo, brokerId: number): boolean {
   return includes(partition.replicas, brokerId) || includes(partition.move?.joining ?? [], brokerId)
@@ -108,9 +109,9 @@ export function forgetBroker(partition: PartitionInfo, brokerId: BrokerId): Part
 }
 
 /**
- * Sets a partition's replicas to the survivors of a forced recovery, without waiting for the lost brokers. Survivors
- * that are no longer replicas delete their data, as after any replica move.
- * The offsets of individually deleted messages are cleared, because new messages may reuse the offsets of lost ones.
+ * Sets a partition's replicas to the brokers that a forced recovery chose, without waiting for the lost brokers. Any
+ * other surviving broker that had a replica deletes its data, as after any replica move. The partition's list of
+ * individually deleted offsets is cleared, because new messages may reuse the offsets of lost ones.
  */
 export function forceReplicas(
   partition: PartitionInfo,

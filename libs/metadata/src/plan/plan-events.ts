@@ -10,9 +10,8 @@ export interface PlanEvent {
 }
 
 /**
- * Returns the audit events for a change to the newest rebalance plan. The completion of a running replica move is not
- * included: it is recorded with the change to its partition.
- *
+ * Returns the audit events for a change to the newest rebalance plan. There is no event for a replica move that goes
+ * from `moving` to `done`, because the command that updates the partition's replicas records that event.
  * @param nameOf returns the name of a Raft group's partition, or `undefined` if it was deleted
  * @param why the reason why the plan was cancelled
  */

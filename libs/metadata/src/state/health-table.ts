@@ -50,8 +50,8 @@ export class HealthTable {
 
   /**
    * Records activity of brokers, producers or consumers, and ignores unknown ids. One that is marked as dead becomes
-   * alive again, unless the activity is older than `deadAfterMs`.
-   * The last-seen time never decreases, except that `goesBack` allows correcting one that is in the future.
+   * alive again, unless the activity is older than `deadAfterMs`. A last-seen time never decreases, with one exception:
+   * if `goesBack` is true, a last-seen time that lies in the future is replaced by the time of the reported activity.
    * @returns the health records that changed, and those among them that became alive again
    */
   seen(
@@ -91,11 +91,11 @@ export class HealthTable {
   }
 
   /**
-   * Returns the brokers, producers and consumers that count as alive but have exceeded their inactivity timeout. If
-   * there are many producers and consumers, each call checks only the next share of them.
-   *
-   * @param heardSince when the leader started collecting activity; inactivity is counted from this time at the earliest
-   * @param goesBack if false, a last-seen time in the future postpones the timeout until after that time
+   * Returns the brokers, producers and consumers that count as alive but have exceeded their inactivity timeout. Each
+   * call checks all brokers, and up to `CHECKED_PER_ROUND` producers and as many consumers, in round-robin order.
+   * @param heardSince when the leader started tracking activity; inactivity is counted from this time at the earliest
+   * @param goesBack how to treat a last-seen time in the future: if true, inactivity is counted from `heardSince`; if
+   *   false, from that future time
    */
   silent(
     now: number,

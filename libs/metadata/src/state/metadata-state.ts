@@ -245,7 +245,8 @@ export class MetadataState {
   /**
    * Returns the brokers, producers and consumers that the metadata leader should mark as dead, because they have been
    * inactive for too long.
-   * @param heardSince the time since which the leader has collected activity without a jump in its clock
+   * @param heardSince inactivity is counted from this time at the earliest: when the leader started to track activity,
+   *   or when its clock last jumped
    */
   silentActors(now: number, heardSince: number): readonly Mark[] {
     const { deadAfterMs, featureLevel } = this.#tables.settings

@@ -53,8 +53,9 @@ export function beginRecovery(tables: ClusterTables, command: CommandOf<'begin-r
 }
 
 /**
- * Sets partitions' replicas to the brokers that survived, as a step of a forced recovery. A partition whose replica
- * move id has already reached the command's is left unchanged, so the command is safe to retry.
+ * Sets partitions' replicas to the brokers that survived, as a step of a forced recovery. The command gives each
+ * partition a new, higher replica move id. A partition whose move id is already at least that high is left unchanged,
+ * so the command is safe to retry.
  */
 export function recoverPartitions(tables: ClusterTables, command: CommandOf<'recover-partitions'>): Outcome {
   const { planId } = command
@@ -99,7 +100,8 @@ export function endRecovery(tables: ClusterTables, command: CommandOf<'end-recov
 
 /**
  * Advances the id counters past the ids that lost metadata log entries may have assigned. Producer and consumer ids
- * advance by `clientIds`. Clients never see Raft group ids, so a small fixed step is enough for those.
+ * advance by `clientIds`, so that an id that a client still uses is not assigned again. Clients never hold Raft group
+ * ids, so those advance only by a small fixed step, as do broker ids.
  */
 function skipIds({ nextIds }: ClusterTables, clientIds: number): void {
   nextIds.group += IDS_SKIPPED

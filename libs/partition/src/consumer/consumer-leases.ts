@@ -42,8 +42,9 @@ export interface ConsumerLeasesParts {
   /** The leader's time, in milliseconds since the epoch. */
   readonly now: number
   /**
-   * Returns the size in bytes of all consumers' leases in the partition, or infinity if the cluster's feature level
-   * does not allow large numbers of leases.
+   * Returns the size in bytes of all consumers' leases in the partition. If the cluster's feature level does not allow
+   * large numbers of leases, returns infinity, so that the partition counts as over its size limit and each consumer is
+   * limited to `LEASED_MESSAGES_MAX` unacknowledged messages.
    */
   readonly partitionBytes: () => number
 }
@@ -145,8 +146,9 @@ export class ConsumerLeases {
   }
 
   /**
-   * Returns true if any message is in backoff, leased to another request, or a dead letter that blocks later messages.
-   * A consumer that is ordered by partition then receives nothing from this partition.
+   * Returns true if any of the consumer's messages is in backoff, is leased to a consume request other than
+   * `requestId`, or is a dead letter that blocks later messages. A consumer that is ordered by partition then receives
+   * nothing from this partition.
    */
   isBusy(requestId?: string): boolean {
     for (const lease of this.#index.waiting()) if (lease.requestId !== requestId) return true
@@ -154,8 +156,8 @@ export class ConsumerLeases {
   }
 
   /**
-   * Returns true if a consume request has received leased messages or a count of deleted messages. Both must be taken
-   * back if its response is lost.
+   * Returns true if a consume request holds leases, or was told how many unread messages retention had deleted. If its
+   * response is lost, the leased messages must be requeued, and that number must be reported again.
    */
   hasReceived(requestId: string): boolean {
     return this.#table.reportOf(requestId) !== undefined || this.countHeldBy(requestId) > 0

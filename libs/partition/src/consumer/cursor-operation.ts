@@ -45,7 +45,10 @@ export type FirstCursorOperation =
       readonly forwardOnly: boolean
     }
 
-/** Requeues messages that never reached the client, after the partition has evicted its record of their delivery. */
+/**
+ * Requeues messages that never reached the client, when their delivery is too old to be in the partition's bounded list
+ * of the consumer's recent deliveries.
+ */
 export interface ReturnOperation {
   readonly kind: 'return'
   readonly consumerId: number

@@ -33,7 +33,10 @@ export interface CursorOutcome {
 
 /** The next unread messages of a consumer. */
 export interface Unread {
-  /** The consumer's offset in the partition. It is before `from` if retention has deleted unread messages. */
+  /**
+   * The consumer's offset in the partition. If retention has deleted unread messages, this is lower than the first
+   * offset that can still be delivered (`from`).
+   */
   readonly position: number
   /** The first offset that can be delivered to the consumer. */
   readonly from: number
@@ -96,8 +99,9 @@ export function countUnread(
 }
 
 /**
- * Applies an operation to a consumer's offset (cursor). A retried request gets its earlier result and changes nothing.
- * A delivery that does not start at the next unread message is empty, because another request has moved the cursor.
+ * Applies an operation to a consumer's offset (cursor). A retried request does not move the cursor again: it gets its
+ * earlier result. A `deliver` operation whose range does not start at the next unread message delivers nothing, because
+ * another request has moved the cursor since the range was chosen.
  */
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
   const earlier = deliveryOf(row, operation.requestId)
@@ -171,8 +175,8 @@ function hold(row: CursorRow, held: CursorDelivery, attempt: number): CursorOutc
 }
 
 /**
- * Returns true if an attempt of a consume request may requeue the messages that attempt number `held` received: it is
- * the same attempt or, with `orEarlier`, a later one.
+ * Returns true if a `release` operation may requeue the messages that attempt number `held` of a consume request
+ * received. The operation's `attempt` must equal `held`, or may also be higher if its `orEarlier` is set.
  */
 export function isHeldBy(held: number | undefined, { attempt, orEarlier }: Operation<'release'>): boolean {
   return held === attempt || (orEarlier && held !== undefined && held < attempt)
@@ -192,8 +196,8 @@ function release(row: CursorRow, held: CursorDelivery, operation: Operation<'rel
 }
 
 /**
- * Requeues messages whose delivery the partition no longer remembers, unless they already count as unread, for example
- * after a seek.
+ * Requeues messages whose delivery is too old to be in the consumer's list of recent deliveries. Does nothing if any of
+ * the messages already counts as unread, for example after a seek to an earlier offset.
  */
 function takeBack(row: CursorRow, { requestId, from, to }: Operation<'return'>): CursorOutcome {
   const isUnread = row.grants.some((one) => one.released === true && one.from < to && from < one.to)

@@ -27,7 +27,7 @@ export interface MemberView {
 
 interface Times {
   readonly now: number
-  /** The wall-clock time in milliseconds since the epoch. `now` is monotonic. */
+  /** The current wall-clock time in milliseconds since the epoch, whereas the `now` field is monotonic time. */
   readonly date: number
 }
 

@@ -7,12 +7,12 @@ import type { CursorDelivery, CursorRow } from '../rows.js'
 const HASHED_DIGITS = 7
 
 /**
- * A consumer's offset (cursor) and recent deliveries in one partition, plus a hash of each delivery's request id. It is
- * used only while the consumer has no requeued messages.
+ * A consumer's offset (cursor) and recent deliveries in one partition, plus a hash of each delivery's request id.
  *
- * For every consume request, each replica checks whether the consumer has a delivery with that request id or any
- * requeued messages. It nearly always has neither, and the hashes show this without visiting each delivery.
- * The hashes are private, so a copy or JSON form of this object is a plain `CursorRow`, which is searched linearly.
+ * For every consume request, each replica checks whether the consumer has a delivery with that request id, and whether
+ * it has requeued messages. Both results are nearly always no, and this class gives them without reading the delivery
+ * objects: the hashes rule out the request id, and the class is used only while no messages are requeued. The hashes
+ * are private, so a copy or JSON form of this object is a plain `CursorRow`, which is searched linearly.
  */
 export class IndexedCursor implements CursorRow {
   readonly consumerId: number

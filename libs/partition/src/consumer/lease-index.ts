@@ -123,8 +123,8 @@ export class LeaseIndex {
   }
 
   /**
-   * Returns the last lease that has this message key hash and starts before `offset`. Leases that a worker holds are
-   * ignored.
+   * Returns the last lease that has this message key hash and starts before `offset`, among the leases that are not in
+   * state `leased` (delivered to a worker).
    */
   lastOfKey(key: number, offset = Infinity): Lease | undefined {
     const last = this.#keyed.nextLowerKey(probe('ready', offset, key))

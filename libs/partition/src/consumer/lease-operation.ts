@@ -43,7 +43,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
        * them.
        */
       readonly attempt: number
-      /** The leader's current time. Like `until`, it is in milliseconds since the epoch. */
+      /** The leader's time when it granted the lease, in milliseconds since the epoch, like the expiry time `until`. */
       readonly at: number
       readonly until: number
       /** The hash of the message's key, when a single new message is leased to a consumer that is ordered by key. */

@@ -57,7 +57,8 @@ export interface LeaseRange extends DeliveryHistory {
 }
 
 /**
- * Undelivered messages that wait for an earlier message of their key. Each costs one number, so backlogs can be long.
+ * Undelivered messages that wait for an earlier message with the same key. Only the offset of each is stored, so even a
+ * long backlog takes little memory.
  */
 interface BlockedMessages {
   readonly state: 'blocked'

@@ -33,7 +33,8 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
 
 /**
  * Returns a consumer's database row together with all its leases.
- * @param asDeliveries if true, lists the leases among the row's deliveries, which is the format of feature level 4
+ * @param asDeliveries if true, uses the format of feature level 4, which stores the leases in the row's list of
+ *   delivered offset ranges (`grants`) instead of in its `leases` field
  */
 export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
   const deliveries = [...row.grants, ...skipCounts(table)]

@@ -22,6 +22,10 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *     leases  : 10 | several lease operations
  *     close   : 16 | no fields
  *
+ * The `cursors` operations act on a consumer's offset: `deliver` gives an offset range to a consume request, `set`
+ * moves the offset, `hold` hands a request's messages over to its retry, and `release` requeues them. To fence an
+ * idempotency key is to ensure that no message is ever stored under it.
+ *
  * Numbers are little endian. `entry-level.ts` lists the feature level that each kind requires.
  */
 export type PartitionCommand =

@@ -3,7 +3,8 @@ import { BrokerError } from '@sluice/domain'
 /** From this cluster feature level on, operations on consumers' offsets are logged in the smaller varint encoding. */
 export const COMPACT_CURSORS_LEVEL = 3
 /**
- * From this feature level on, messages can be requeued after the partition has evicted the record of their delivery.
+ * From this feature level on, messages that never reached the client can be requeued even if their delivery is too old
+ * to be in the partition's bounded list of the consumer's recent deliveries.
  */
 export const RETURN_LEVEL = 4
 /** From this feature level on, consumers can use per-message acknowledgement. */

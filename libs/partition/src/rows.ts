@@ -2,7 +2,10 @@ import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup/dedup-keys.js'
 import type { Lease } from './consumer/lease.js'
 
-/** A message lease in the older storage format, which clusters at feature level 4 use. */
+/**
+ * A message lease in the older storage format, which is used while the cluster's feature level (the version of its
+ * storage formats) is 4.
+ */
 interface StoredLease {
   /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. */
   readonly until: number
@@ -37,8 +40,8 @@ export interface CursorDelivery {
   /** Set if the messages were requeued. They are redelivered before any message that has never been delivered. */
   readonly released?: true
   /**
-   * The messages' lease, in the storage format of cluster feature level 4. The messages are not redelivered until the
-   * lease expires. Present only if `released` is set.
+   * The messages' lease, in the older storage format (cluster feature level 4). That format stores leased messages as a
+   * requeued range that is not redelivered until the lease expires, so this field is present only if `released` is set.
    */
   readonly lease?: StoredLease
 }
@@ -54,8 +57,8 @@ export interface CursorRow {
   /** The offset ranges that the most recent consume requests received, oldest first, and the requeued ranges. */
   readonly grants: readonly CursorDelivery[]
   /**
-   * The consumer's leases: all of them in a snapshot, and only the changed ones in a flush to the database. Used from
-   * cluster feature level 5 on.
+   * The consumer's leases: all of them in a snapshot, and only the changed ones in a flush to the database. Used only
+   * once the cluster's feature level (the version of its storage formats) is 5 or higher.
    */
   readonly leases?: readonly Lease[]
   /** In a flush to the database: the first offsets of the stored leases to delete before `leases` are written. */

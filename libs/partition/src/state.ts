@@ -63,8 +63,9 @@ export class PartitionState {
   readonly #consumers = new Map<number, Consumer>()
   readonly #leasing = new Map<number, Consumer>()
   /**
-   * True if leases are stored in their own database rows. It is set by the first lease entry of cluster feature level
-   * 5, after which no broker of version 0.3.0 reads this partition's rows.
+   * True if each lease is stored in its own database row. It becomes true when such rows are loaded, or when the first
+   * Raft log entry in the newer lease format (cluster feature level 5) is applied. By then the cluster has no broker of
+   * version 0.3.0, which cannot read such rows.
    */
   #hasLeaseRows = false
   readonly #sequences = new Map<bigint, SequenceRow>()
@@ -137,7 +138,10 @@ export class PartitionState {
     return this.#consumers.get(consumerId)?.row
   }
 
-  /** Returns the outcome for an idempotency key, if the key is still remembered. */
+  /**
+   * Returns whether the produce request with this idempotency key was stored or blocked (fenced), or `undefined` if the
+   * partition does not remember the key.
+   */
   keyOutcome(id: string): KeyOutcome | undefined {
     return this.#duplicates.get(id)
   }
@@ -168,9 +172,9 @@ export class PartitionState {
   }
 
   /**
-   * Returns the estimated size in bytes of all consumers' leases in the partition. Large numbers of leases require
-   * every replica to store each lease in its own database row. Until the Raft log shows that they all do, this returns
-   * infinity, so that the partition counts as being over its size limit for leases.
+   * Returns the estimated size in bytes of all consumers' leases in the partition. While the partition still uses the
+   * older storage format, which puts all leases of a consumer in one database row and so cannot hold many, it returns
+   * Infinity instead. The partition then counts as being over its size limit for leases.
    */
   readonly leaseBytes = (): number => {
     if (!this.#hasLeaseRows) return Infinity

@@ -35,8 +35,9 @@ export interface RangeDigest {
   /** The end offset of the flushed messages. */
   readonly nextOffset: number
   /**
-   * The partition's applied Raft index in this database. Brokers of version 0.2.0, which has no compaction, omit this
-   * field and `newestIndex`.
+   * The partition's applied Raft index in this database. This field and `newestIndex` are used to detect that one
+   * replica has applied a key compaction and another has not. Brokers of version 0.2.0 have no key compaction, and omit
+   * both fields.
    */
   readonly appliedIndex?: number
   /** The highest Raft log index of any batch in the hashed offset range. */

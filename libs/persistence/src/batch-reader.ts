@@ -83,11 +83,11 @@ export class BatchReader {
 }
 
 /**
- * Builds the COPY statement that reads a partition's batches from an offset, up to `bytesMax`. It returns no rows if
- * the batches have moved to another table partition (slice), or if the offset was deleted, even though its batch may
- * still exist in a shared slice.
- * It scans the index only up to the first batch that does not fit, since a value's size is known without reading it.
- * COPY takes no parameters, so the numbers are inlined.
+ * Builds the COPY statement that reads a partition's batches from an offset, up to `bytesMax`. The statement returns no
+ * rows if the batches have moved to another table partition (slice), or if the offset is before the log start offset,
+ * even if the deleted batch's row still exists. It scans the index only up to the first batch that exceeds the limit,
+ * and PostgreSQL knows each batch's size without reading its bytes. COPY takes no parameters, so the numbers are
+ * inlined.
  */
 function pageStatement(
   {

@@ -21,7 +21,10 @@ export interface DatabaseShape {
 }
 
 const CONNECT_TIMEOUT_MS = 15_000
-/** The lock timeout of a backup. It is short, because a frozen broker may hold a lock indefinitely. */
+/**
+ * How long a backup waits for a table lock. It is short, because the backup pauses the broker processes, and a paused
+ * broker cannot release a lock that it holds.
+ */
 const LOCK_TIMEOUT_MS = 500
 const APPLICATION = 'sluice backup'
 

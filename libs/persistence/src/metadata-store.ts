@@ -58,7 +58,7 @@ export class MetadataStore {
   /**
    * Writes a set of metadata changes in one transaction. Returns false, and skips the changes, if the tables are
    * already at or past the changes' Raft index, as after a restart from an older snapshot.
-   * @throws MetadataLostError if the tables are older than the previous flush
+   * @throws MetadataLostError if the tables' Raft index is below that of the previous flush (`delta.previousIndex`)
    */
   flush(db: Database, delta: MetadataDelta): Promise<boolean> {
     return db.transaction().execute(async (transaction) => {

@@ -51,7 +51,10 @@ export async function migrate(db: Database, only?: readonly string[]): Promise<v
   if (error !== undefined) throw toError(error)
 }
 
-/** Returns a migration for each `.sql` file, plus a no-op for each completed migration of a later version. */
+/**
+ * Returns a migration for each `.sql` file, plus a no-op for each migration that a later Sluice version has run on this
+ * database and that this version has no file for.
+ */
 async function migrationsFor(db: Database): Promise<Record<string, Migration>> {
   const known = await sqlFiles()
   const unknown = (await namesIn(db, DONE)).filter((name) => !(name in known))

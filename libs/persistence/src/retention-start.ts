@@ -12,8 +12,9 @@ export interface RetentionLimits {
   /** The current time. Batches with a later arrival time were stamped by a server whose clock was ahead. */
   readonly now?: number
   /**
-   * Two offsets: messages before the first are known to have expired, and messages from the second on are known not to
-   * have. They come from ages measured on the broker's monotonic clock, and take precedence over timestamps.
+   * Two offsets for retention by age: messages before `olderBefore` have expired, and messages from `youngerFrom` on
+   * have not. Both offsets come from ages measured on the broker's monotonic clock, and take precedence over the
+   * batches' stored timestamps.
    */
   readonly arrivals?: ArrivalBounds
   /** At least this many bytes of the newest record batches are kept. */
@@ -30,9 +31,9 @@ interface State {
 }
 
 /**
- * Returns a partition's new log start offset: the highest one that deletes no message that the retention limits keep.
- * It is a batch's base offset or the partition's end offset. Only a few rows are read, unless the partition is
- * compacted.
+ * Returns a partition's new log start offset: the highest offset before which the retention limits allow every message
+ * to be deleted. That offset is a batch's base offset or the partition's end offset. Only a few rows are read, unless
+ * the partition is compacted.
  */
 export async function retentionStart(
   db: Database,

@@ -29,8 +29,9 @@ export interface ServerSetup {
 }
 
 /**
- * Writes the authentication rules and the superuser's password into a PostgreSQL data directory, where they are missing
- * or differ. `pg_hba.conf` is left alone, so that the Sluice release that created the directory can still start on it.
+ * Writes the authentication rules and the superuser's password into a PostgreSQL data directory, unless the files
+ * already have that content. The rules go into `sluice_hba.conf`. `pg_hba.conf` is not changed, so that an older Sluice
+ * release that created the directory, and relies on that file, can still start PostgreSQL on it.
  *
  * @param wanted the password to use; defaults to the stored password, or a new one if none is stored
  * @returns the password, which the server may not know yet

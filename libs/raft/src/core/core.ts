@@ -643,8 +643,9 @@ export class RaftCore {
   }
 
   /**
-   * Returns the heartbeat with its log indexes set to 0 if the Raft leader may not know yet that this node lost its
-   * log.
+   * Returns a received heartbeat, with `commit` and `index` set to 0 if this node lost its log and the Raft leader has
+   * not yet allowed it to rejoin. The leader may not know of the loss, so those indexes may refer to entries that this
+   * node no longer has.
    */
   #asFarAsKnown(heartbeat: RaftMessage): RaftMessage {
     return !this.takesLog ? { ...heartbeat, commit: 0, index: 0 } : heartbeat

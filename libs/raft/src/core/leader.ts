@@ -225,9 +225,9 @@ export class Leader {
 
   /**
    * Handles a recovery request from a peer that lost its disk, and so forgot the entries it acknowledged and the votes
-   * it granted. The Raft leader appends an entry that no candidate holding one of those forgotten votes can have. Once
-   * enough other voters have that entry, no such candidate can be elected, and the peer may rejoin. See
-   * `docs/lost-data.md`.
+   * it granted. The Raft leader appends a new entry. A candidate that the peer voted for before the loss started its
+   * election without that entry. Once enough other voters have the entry, they reject such a candidate, so the
+   * forgotten vote cannot elect it, and the peer may rejoin. See `docs/lost-data.md`.
    *
    * @param question the peer's RECOVERY message, which it resends periodically
    * @returns the log index of the appended entry, or 0 until enough other voters have it

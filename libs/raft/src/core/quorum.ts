@@ -37,8 +37,9 @@ export function isQuorum(configuration: Configuration, isIn: (voter: NodeId) => 
 }
 
 /**
- * Returns true if every majority that can have included node `self` contains another voter that `isIn` selects. At
- * least one selected voter then knows about each Raft decision that `self` took part in.
+ * Returns true if every possible majority that includes node `self` also includes another voter for which `isIn`
+ * returns true. `self` is counted as a voter even if it is not one now. At least one of those other voters then knows
+ * about each Raft decision that `self` took part in.
  */
 export function meetsEveryMajorityOf(
   self: NodeId,

@@ -68,8 +68,8 @@ export class Replication {
   }
 
   /**
-   * Returns true if every majority of voters that can include `peer` has another member whose Raft log is durable up to
-   * `index`.
+   * Returns true if every possible majority that includes `peer` also includes another voter whose Raft log is durable
+   * up to `index`. `peer` is counted as a voter even if it is not one now.
    */
   isStoredWithout(peer: NodeId, index: LogIndex): boolean {
     const { configuration } = this.#state.membership
@@ -115,7 +115,10 @@ export class Replication {
     this.#heldFrom = Math.min(this.#heldFrom, from)
   }
 
-  /** Allows the Raft log entries whose replication was deferred to be sent. Returns true if there were any. */
+  /**
+   * Allows the Raft log entries whose replication was deferred to be sent. Returns true if any entries had been
+   * deferred.
+   */
   release(): boolean {
     const held = this.#heldFrom !== Infinity
     this.#heldFrom = Infinity

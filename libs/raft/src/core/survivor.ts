@@ -53,9 +53,9 @@ export function lastTermOf({ tail }: SurvivorLog): Term {
 /**
  * Chooses the surviving member whose log the others adopt, after a Raft group has lost its majority. That log must
  * contain every entry that any survivor knows to be committed. Without a majority, the election restriction alone (Raft
- * paper §5.4.1) does not guarantee that. A leader may tell a follower that an entry of an earlier term is committed
- * before it sends the entry of its own term that committed it. A node that led in between, and replicated nothing, then
- * looks more up to date but lacks the entry.
+ * paper §5.4.1) does not guarantee that. For example, the leader of term 4 tells a follower that entry E of term 2 is
+ * committed, before sending that follower any entry of term 4. A node that led term 3, and replicated nothing, then
+ * looks more up to date than the follower but lacks E.
  */
 export function bestSurvivor(survivors: readonly SurvivorLog[]): SurvivorLog | undefined {
   const knowing = survivors.reduce<SurvivorLog | undefined>(

@@ -82,9 +82,10 @@ export interface GroupSettings {
    */
   readonly isRecovering?: boolean
   /**
-   * If true, each new Raft commit index is written to the log before anything that is appended later. If applying an
-   * entry stores other data, a crash then cannot keep that data and lose the record that the entry was committed.
-   * Default false: after a restart, the node may have to learn the commit index from its peers.
+   * If true, each new Raft commit index is written to the log before anything that is appended later. Use it if
+   * applying an entry causes further writes to the write-ahead log, such as creating another Raft group's log: if those
+   * writes survive a crash, so does the record that the entry was committed. Default false: after a restart, the node
+   * may have to learn the commit index from its peers.
    */
   readonly keepsCommit?: boolean
   /**

@@ -9,9 +9,10 @@ export interface BootstrapView {
   /** True if the node is a full member of the Raft group, with its durable state intact. */
   readonly isMember: boolean
   /**
-   * The UUIDs of the initial members that are known to be blank (to have no Raft data yet), by address, including the
-   * node itself. On a member, these are the UUIDs that the Raft group was bootstrapped with. Empty on a node that is
-   * recovering or has recovered.
+   * Data directory UUIDs of the Raft group's initial members, by address. A node that is still bootstrapping lists
+   * itself and the members that it knows to be blank (to have no Raft data yet). A node that has completed bootstrap
+   * lists the UUIDs that the group was bootstrapped with. A node that is recovering or has recovered from data loss
+   * lists none.
    */
   readonly blank: Readonly<Record<string, string>>
 }
@@ -24,12 +25,14 @@ export type BootstrapDecision =
 
 /**
  * Determines whether a node without data is an initial member of a new Raft group, or has lost its data. An empty
- * directory looks the same in both cases, so the node asks the other initial members:
+ * directory looks the same in both cases, so the node asks the other initial members. Each data directory has a random
+ * UUID, and is called blank from its creation until its node first takes part in Raft.
  *
- * - If any initial member is already taking part, the group exists.
- * - The group is new once every initial member reports the same UUIDs for all of them. Each has then heard from all the
- * others while it was still blank. A UUID is blank from its creation until its node takes part, so at one moment all of
- * them were blank, and no node had any data of a group.
+ * - If a member is already taking part, the group exists, and this node must recover. The exception is a group that was
+ *   bootstrapped with this node's current UUID: this node has then lost nothing, and completes the bootstrap.
+ * - The group is new once all initial members report the same list of blank directories, one for each member. Every
+ *   directory was then still blank after all the others had been created. So at one moment all were blank, and no node
+ *   had any Raft data.
  *
  * As long as one initial member keeps its data, no second group is bootstrapped, however many others lose theirs.
  */

@@ -88,7 +88,8 @@ export class CommandRouter {
   }
 
   /**
-   * Appends the commands that another node forwarded to the Raft log, and returns the encoded response.
+   * Handles a batch of commands forwarded by another node: appends them to the Raft log, and returns the encoded
+   * response.
    * @throws EnvelopeError if the bytes are invalid
    */
   receive(bytes: Uint8Array): Uint8Array {

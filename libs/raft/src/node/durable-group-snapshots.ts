@@ -5,8 +5,8 @@ import type { SnapshotStore } from '../snapshot/snapshot-store.js'
 import type { GroupSnapshots } from './snapshot-service.js'
 
 /**
- * Number of snapshots kept per Raft group. Only the latest is useful, because the log entries that follow an older one
- * have been truncated.
+ * Number of snapshots kept per Raft group. The log is truncated after each snapshot, so restoring an older snapshot
+ * would need log entries that may no longer exist.
  */
 const KEEP_COUNT = 1
 

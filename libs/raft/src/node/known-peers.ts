@@ -10,8 +10,8 @@ const UUID_HEX = /^[0-9a-f]{32}$/
 /** Maximum number of peers whose UUID a node remembers. No real cluster has more. */
 const PEERS_MAX = 4096
 /**
- * Maximum number of remembered UUIDs of data directories that peers have since replaced. A limit is needed because a
- * node without a data directory gets a new UUID at each start.
+ * Maximum number of peers' former data directory UUIDs that this node remembers in order to reject them. A limit is
+ * needed because a peer that keeps its state only in memory gets a new UUID at each start.
  */
 const REPLACED_MAX = 4096
 

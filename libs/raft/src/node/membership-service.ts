@@ -39,7 +39,10 @@ export class MembershipService {
     return new Map(membersOf(configuration).map((id) => [id, known.get(id)]))
   }
 
-  /** Returns the addresses of the Raft group's members, and of the nodes that are about to join. */
+  /**
+   * Returns the addresses of the Raft group's initial members, and all addresses stored in the membership
+   * configuration. This includes nodes that are being added and are not voters yet.
+   */
   addresses(configuration: Configuration = this.#group.configuration): Map<NodeId, NodeAddress> {
     return addressesById([...this.#first, ...decodeAddressBook(configuration.context).values()])
   }

@@ -9,8 +9,8 @@ interface MissingMembersParts {
   readonly missing: () => readonly string[]
   readonly clock: Clock
   /**
-   * How long a node without data waits for the same Raft members to respond before it reports them in an event, in
-   * milliseconds.
+   * Delay before a node without data emits an event that lists the Raft members whose response it is waiting for, in
+   * milliseconds. The delay restarts whenever that list changes.
    */
   readonly toldAfterMs: number
   readonly onEvent: (event: NodeEvent) => void

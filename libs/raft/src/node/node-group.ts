@@ -248,8 +248,8 @@ export class NodeGroup {
   }
 
   /**
-   * Appends the commands that another node forwarded to the Raft log, if this node is the leader. Returns the encoded
-   * response.
+   * Handles a batch of commands forwarded by another node: appends them to the Raft log if this node is the leader.
+   * Returns the encoded response.
    * @throws EnvelopeError
    */
   receiveForwarded(bytes: Uint8Array): Uint8Array {

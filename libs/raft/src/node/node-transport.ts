@@ -39,8 +39,8 @@ export interface NodeTransportHandlers {
   peerReplaced(peer: NodeId): void
   peerDown(peer: NodeId): void
   /**
-   * Called when the peer at address `by` rejects this node with NODE_REPLACED, because it knows this node with a
-   * different data directory.
+   * Called when the peer at address `by` rejects this node with NODE_REPLACED, because the data directory UUID that the
+   * peer has recorded for this node's id differs from the one that this node presented.
    */
   replaced(by: string): void
   /** Called when the node cannot listen on its address yet. The transport retries. */

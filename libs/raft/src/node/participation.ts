@@ -17,8 +17,8 @@ interface ParticipationParts {
   readonly clock: Clock
   readonly groups: () => readonly HostedGroup[]
   /**
-   * How long a node without data waits for the same Raft members to respond before it reports them in an event, in
-   * milliseconds.
+   * Delay before a node without data emits an event that lists the Raft members whose response it is waiting for, in
+   * milliseconds. The delay restarts whenever that list changes.
    */
   readonly toldAfterMs: number
   /** Called when the node may start sending and receiving Raft messages. */

@@ -183,8 +183,9 @@ export class PendingCommands<Result> {
   }
 
   /**
-   * Fails the pending commands that an installed snapshot, whose last entry has Raft term `term`, may contain, because
-   * this node cannot observe their outcome.
+   * Called after a snapshot is installed. Fails, with an unknown outcome, the pending commands that were sent in Raft
+   * terms up to `term`, the term of the snapshot's last entry. The snapshot may already include those commands, in
+   * which case this node would never see them applied.
    */
   skippedTo(term: Term): void {
     for (const { sequence, term: sentIn } of [...this.#bySequence.values()])

@@ -255,8 +255,9 @@ export class RaftNode {
   }
 
   /**
-   * Handles a peer's report that it knows this node with a newer data directory. Stops the node with an IdentityError,
-   * unless the node is recovering or has no address.
+   * Handles a peer's report that this node's data directory is outdated: the peer has seen a newer directory under the
+   * same node id. Stops this node with an IdentityError, unless it started without data and has not finished bootstrap
+   * or recovery, or is an observer (a non-voting node without an address).
    */
   replaced(by: string): void {
     // Peers that run an older version also reject a recovering node. It keeps waiting for them instead of failing.

@@ -50,8 +50,9 @@ export interface SyncObjectConfig {
    */
   readonly commandBytesMax: number
   /**
-   * Bounds of the election timeout, which is chosen at random between `electionMinMs` and twice that value.
-   * `electionMaxMs` must therefore be at least twice `electionMinMs`. Default 700 and 1400.
+   * The election timeout is chosen at random between `electionMinMs` (default 700) and twice that value.
+   * `electionMaxMs` (default 1400) must be at least twice `electionMinMs`. Raising `electionMaxMs` does not widen the
+   * random range.
    */
   readonly electionMinMs: number
   readonly electionMaxMs: number

@@ -6,8 +6,9 @@ export interface TableMethod extends MethodDefinition {
 }
 
 /**
- * Assigns an id to each replicated method of all objects, by which Raft log entries name it. Methods are ordered by
- * version first, so adding methods in a later code version does not change the ids of existing ones.
+ * Assigns an id to each method of the replicated objects. Raft log entries refer to methods by these ids. Methods are
+ * numbered in order of the application code version that introduced them, so adding methods in a later version does not
+ * change existing ids.
  */
 export class MethodTable {
   readonly #methods: readonly TableMethod[]
@@ -37,8 +38,8 @@ export class MethodTable {
   }
 
   /**
-   * Returns the replicated method with this id, or `undefined`. A running node has every method that its Raft group may
-   * use, so an id that is unknown here is unknown on every node.
+   * Returns the replicated method with this id, or `undefined`. A node stops if it lacks the version of the
+   * application's methods that its Raft group has enabled, so all running nodes resolve that version's ids identically.
    */
   at(id: number): TableMethod | undefined {
     return this.#methods[id]

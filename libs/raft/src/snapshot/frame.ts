@@ -78,7 +78,10 @@ interface AckFrame extends FrameHead {
   readonly kind: typeof SnapshotFrameKind.ACK
   /** The receiver has written all snapshot data before this byte offset. */
   readonly offset: number
-  /** True if the receiver found data missing before the last chunk. The sender must resend from `offset`. */
+  /**
+   * True if the receiver got a snapshot chunk but is missing data that precedes that chunk. The sender must resend from
+   * `offset`.
+   */
   readonly isGap: boolean
 }
 

@@ -45,8 +45,8 @@ export class ReceivingSnapshot implements IncomingSnapshot {
     readonly sizeBytes: number
     readonly crc: number | undefined
     /**
-     * Gives the complete, closed snapshot file its final name, unless its Raft group was removed. It never runs
-     * concurrently with the group's other snapshot operations.
+     * Renames the complete, closed snapshot file to its final name, unless the snapshot's Raft group was removed. The
+     * rename never runs concurrently with the group's other snapshot operations.
      */
     readonly commit: (info: SnapshotFileInfo, checkWanted: () => void) => Promise<ContentSource>
     /** Deletes the received data. */

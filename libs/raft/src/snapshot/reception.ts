@@ -16,8 +16,8 @@ export interface Reception {
   readonly key: ReceptionKey
   from: NodeId
   /**
-   * The sender's announcement of the snapshot that is being received. It is replaced when another sender of the same
-   * data takes over.
+   * The frame in which the sender offered the snapshot that is being received. If another sender continues the transfer
+   * with identical snapshot data, this field holds the new sender's offer.
    */
   offer: OfferFrame
   phase: 'opening' | 'receiving' | 'finishing' | 'delivered'

@@ -203,8 +203,8 @@ export class SnapshotExchange implements SnapshotCarrier {
   }
 
   /**
-   * Cancels a Raft group's outgoing snapshot transfers that began in an earlier term, without reporting them as sent or
-   * failed.
+   * Cancels a Raft group's outgoing snapshot transfers whose Raft term is lower than `term`. They are reported neither
+   * as sent nor as failed.
    */
   termChanged(group: RaftGroupId, term: Term): void {
     for (const outgoing of this.#outgoing.of(group)) if (outgoing.sender.term < term) this.#drop(outgoing)

@@ -92,7 +92,10 @@ export class SnapshotSender {
   #ticksToOffer = 0
   #ticksWithoutProgress = 0
   #silentTicks = 0
-  /** Number of timer ticks for which the receiver has only responded that it is busy. */
+  /**
+   * Number of timer ticks since the receiver began rejecting the snapshot as busy. `undefined` before that, and after
+   * any response that is not a rejection.
+   */
   #busyTicks: number | undefined
   #frames: SenderFrame[] = []
   #outcome: SendOutcome | undefined

@@ -118,8 +118,8 @@ export class Cluster implements ReplicaFinder {
   }
 
   /**
-   * Returns the node that a simulated client operation is sent to. Node id 0 selects the Raft group's leader, or else
-   * the first running node.
+   * Returns the node that a simulated client operation is sent to. Node id 0 selects the Raft group's leader or, if the
+   * group has no leader, the first running node.
    */
   target({ group, node }: { readonly group: number; readonly node: number }): SimNode | undefined {
     if (node > 0) return this.node(node)
@@ -134,8 +134,8 @@ export class Cluster implements ReplicaFinder {
   }
 
   /**
-   * Returns true if a Raft membership configuration can elect a leader without the nodes that are destroyed or
-   * recovering from data loss, and without the node `without`.
+   * Returns true if a Raft membership configuration has enough available voters to elect a leader. A node is
+   * unavailable if it is destroyed, is recovering from data loss, or is the one passed as `without`.
    */
   canLive(group: number, configuration: Configuration, without?: NodeId): boolean {
     const { voters, votersOutgoing, promotable } = configuration

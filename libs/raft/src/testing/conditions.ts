@@ -50,7 +50,10 @@ export interface Conditions {
    * membership never changes.
    */
   readonly snapshots: boolean
-  /** Maximum time to open, to send and to restore a snapshot, each in milliseconds. */
+  /**
+   * Upper bound of the random simulated delay of each snapshot operation (opening, sending or restoring), in
+   * milliseconds.
+   */
   readonly snapshotMs: number
   /** Fraction of snapshot transfers that fail. */
   readonly snapshotLost: number
@@ -102,7 +105,10 @@ const OPERATIONS = [
   'recreate',
 ] as const satisfies readonly DecisionKind[]
 
-/** The simulated operator actions that change a Raft group's membership, and therefore need snapshots. */
+/**
+ * The simulated operator actions that change a Raft group's membership. They occur only in simulation runs that have
+ * snapshots enabled.
+ */
 const MEMBERSHIP = [
   'addVoter',
   'addLearner',

@@ -14,7 +14,10 @@ export interface Dependencies {
   readonly counts: RunCounts
   readonly now: () => number
   readonly later: (delayMs: number, run: () => void) => void
-  /** Signals that promises were created or settled, so that their continuations run before the next event. */
+  /**
+   * Tells the simulator that promises were created or settled. It then lets pending promise callbacks run before it
+   * executes the next simulation event.
+   */
   readonly promisesMoved: () => void
   readonly diskTimes: () => DiskTimes
   /** Returns the fraction of snapshot transfers that fail. */

@@ -35,7 +35,9 @@ export class GroupIncarnation implements ObservedGroup {
 
   constructor(parts: {
     readonly id: RaftGroupId
-    /** How many Raft groups have had this id, including this one. */
+    /**
+     * Counts the successive Raft groups that reuse this id: 1 for the first group, 2 for its replacement, and so on.
+     */
     readonly number: number
     readonly voters: readonly NodeId[]
     readonly learners: readonly NodeId[]

@@ -31,7 +31,10 @@ export class VirtualTime {
     this.#events.add(Math.max(atMs, this.#nowMs), run)
   }
 
-  /** Signals that promises were created or settled, so that their continuations run before the next event. */
+  /**
+   * Tells the simulator that promises were created or settled. It then lets pending promise callbacks run before it
+   * executes the next simulation event.
+   */
   readonly promisesMoved = (): void => {
     this.#promisesMoved = true
   }

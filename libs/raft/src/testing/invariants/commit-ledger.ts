@@ -6,7 +6,10 @@ import type { InvariantCheck, ObservedReplica } from './invariant-check.js'
 export interface CommittedEntry {
   readonly term: Term
   readonly fingerprint: number
-  /** The Raft term that a node was in when it became the first to be seen committing the entry. */
+  /**
+   * The current Raft term of the first node on which the entry was seen as committed, at that moment. It may be later
+   * than the entry's own term.
+   */
   readonly committedIn: Term
 }
 
@@ -33,9 +36,9 @@ export class CommitLedger implements InvariantCheck {
   }
 
   /**
-   * Records the entries that a Raft leader has committed, before its followers learn of them. For any other node, it
-   * records the applied entries. That covers a leader that commits its own removal, because it has already stepped down
-   * when this is called.
+   * Records a replica's entries as committed: up to the commit index on a Raft leader, and up to the last applied index
+   * on any other node. The second case is needed for a leader that has just committed its own removal from the group,
+   * and so is no longer the leader when this method is called.
    */
   stepped(replica: ObservedReplica): void {
     this.#record(replica, replica.role === Role.LEADER ? replica.commit : replica.applied)

@@ -21,8 +21,9 @@ export function everythingBounded(group: Pick<ObservedGroup, 'limits'>): Invaria
   const leaderships = new Map<NodeId, { opening: number; term: Term; floorBytes: number; last: LogIndex }>()
   const pending = new Set<Call>()
   /**
-   * Size of the largest Raft entry so far. This invariant's byte limits include a margin based on it, because one
-   * append may exceed the in-flight limit, and one entry may exceed the size limit of an append.
+   * Size of the largest Raft entry so far. The checks on uncommitted and in-flight bytes use it to allow for legitimate
+   * overshoot: a leader may exceed its in-flight limit by one append message, and an append message may exceed its size
+   * limit by one entry.
    */
   let entryBytesMax = 0
 

@@ -65,7 +65,10 @@ export interface ObservedGroup {
   readonly electionTicks: number
   /** Returns the durable state on a node's disk. A destroyed node keeps its last state. */
   disk(node: NodeId): ObservedDisk | undefined
-  /** Returns the durable state that a node's disk lost, until the node has recovered. */
+  /**
+   * Returns the durable state that a node had before it lost its data. Returns `undefined` if the node has lost
+   * nothing, or has since recovered.
+   */
   lostDisk(node: NodeId): ObservedDisk | undefined
   /** Returns true if a node's disk has ever lost durable state. */
   hasLost(node: NodeId): boolean

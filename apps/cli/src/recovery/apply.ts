@@ -57,7 +57,7 @@ export async function applyPlan(options: ApplyOptions): Promise<void> {
     say('the metadata has a leader again')
   }
   await recovery.record()
-  say(`brokers ${plan.lost.map(({ broker_id }) => broker_id).join(', ')} are evicted`)
+  say(`evicted the lost brokers ${plan.lost.map(({ broker_id }) => broker_id).join(', ')} from the cluster`)
   await recovery.force(plan.partitions)
   await recovery.end()
 }

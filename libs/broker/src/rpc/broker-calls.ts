@@ -19,8 +19,8 @@ type MemberMethod = (typeof RpcMethod)[Exclude<
 >]
 
 /**
- * The handler of each RPC method. The type requires an entry for every method, so a new method without a handler does
- * not compile.
+ * The handler of each RPC method. A `satisfies` clause after the table requires an entry for every method, so a new
+ * method without a handler does not compile.
  */
 const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.PRODUCE]: (parts, payload) => partitions.produce(parts, payload, 'quorum'),

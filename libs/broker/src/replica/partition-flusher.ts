@@ -264,7 +264,10 @@ export class PartitionFlusher {
       replica.flushed(delta)
       this.#bytes -= bytes
       if (this.#rejected.delete(replica))
-        this.#logger.info({ partition: replica.info.name }, 'flushes of the rejected partition have resumed')
+        this.#logger.info(
+          { partition: replica.info.name },
+          "the database accepts this partition's flushes again",
+        )
     }
   }
 

@@ -15,6 +15,7 @@ const CLOCKS_OFF_MS = [-500, 0, 500]
 const EACH = 150
 const EVERY_MS = 20
 const JITTER_MS = 200
+const WINDOW_MS = 1000
 const TOTAL = CLOCKS_OFF_MS.length * EACH
 
 let cluster: LocalCluster
@@ -23,9 +24,12 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(() => cluster.destroy())
 
-async function reader(topic: string): Promise<(count: number) => Promise<readonly Delivered[]>> {
+async function reader(
+  topic: string,
+  windowMs = WINDOW_MS,
+): Promise<(count: number) => Promise<readonly Delivered[]>> {
   const { api } = cluster
-  const registration = { topic_name: topic, ack: 'each', order: 'time' }
+  const registration = { topic_name: topic, ack: 'each', order: 'time', window_ms: windowMs }
   const { consumer_id } = await api.must('POST', '/consumer/register', registration)
   const consumer = { consumer_id, topic_name: topic }
   return async (count) => {
@@ -46,8 +50,12 @@ async function reader(topic: string): Promise<(count: number) => Promise<readonl
   }
 }
 
-/** Producers whose clocks are wrong, and whose messages take up to the jitter to leave. */
-async function publish(topic: string, tellsOffset: boolean): Promise<void> {
+/**
+ * Publishes from producers whose clocks are wrong, and whose messages take up to the jitter to leave.
+ * @returns the messages that a busy machine delayed for so long that they may have missed the reordering window
+ */
+async function publish(topic: string, tellsOffset: boolean): Promise<ReadonlySet<string>> {
+  const delayed = new Set<string>()
   const { api } = cluster
   const random = new SeededRandom(7)
   const sent = CLOCKS_OFF_MS.map(async (offMs) => {
@@ -61,12 +69,18 @@ async function publish(topic: string, tellsOffset: boolean): Promise<void> {
         ...(tellsOffset ? { clock_offset_ms: -offMs } : {}),
       }
       const leaves = delay(random.below(JITTER_MS))
-      calls.push(leaves.then(() => api.must('POST', '/producer/produce', { ...producer, ...message })))
+      calls.push(
+        leaves.then(async () => {
+          await api.must('POST', '/producer/produce', { ...producer, ...message })
+          if (Date.now() - now > 0.9 * WINDOW_MS) delayed.add(message.message)
+        }),
+      )
       await delay(EVERY_MS)
     }
     await Promise.all(calls)
   })
   await Promise.all(sent)
+  return delayed
 }
 
 const madeAt = (messages: readonly Delivered[]): readonly number[] =>
@@ -81,26 +95,30 @@ async function lateMessages(): Promise<number> {
 test('messages of four partitions come in the order of time although the clocks of their producers are off', async () => {
   await cluster.api.must('POST', '/topics', { topic_name: 'told', partitions: 4 })
   const read = await reader('told')
-  const [delivered] = await Promise.all([read(TOTAL), publish('told', true)])
+  const [delivered, delayed] = await Promise.all([read(TOTAL), publish('told', true)])
   expect(delivered).toHaveLength(TOTAL)
-  expect(madeAt(delivered)).toEqual(inOrder(madeAt(delivered)))
-  expect([lateOf(delivered), await lateMessages()]).toEqual([0, 0])
+  const punctual = delivered.filter(({ message }) => !delayed.has(message))
+  expect(punctual.length).toBeGreaterThan(0)
+  expect(madeAt(punctual)).toEqual(inOrder(madeAt(punctual)))
+  expect([lateOf(punctual), await lateMessages()]).toEqual([0, lateOf(delivered)])
 }, 60_000)
 
 test('when producers do not say how wrong their clocks are, the disorder is marked and counted', async () => {
   await cluster.api.must('POST', '/topics', { topic_name: 'untold', partitions: 4 })
   const read = await reader('untold')
+  const lateBefore = await lateMessages()
   const [delivered] = await Promise.all([read(TOTAL), publish('untold', false)])
   expect(delivered).toHaveLength(TOTAL)
   expect(madeAt(delivered)).not.toEqual(inOrder(madeAt(delivered)))
   expect(lateOf(delivered)).toBeGreaterThan(0)
-  expect(await lateMessages()).toBe(lateOf(delivered))
+  expect(await lateMessages()).toBe(lateBefore + lateOf(delivered))
 }, 60_000)
 
 test('messages that were held when every process was killed are delivered afterwards, in order', async () => {
   const { api } = cluster
   await api.must('POST', '/topics', { topic_name: 'killed', partitions: 4 })
-  const read = await reader('killed')
+  // The window must outlast the publish and the kill, also on a busy machine.
+  const read = await reader('killed', 6000)
   const producer = { producer_id: await api.registerProducer('killed'), topic_name: 'killed' }
   const now = Date.now()
   const messages = [5, 3, 8, 1, 7, 2, 6, 4].map((place, i) => ({

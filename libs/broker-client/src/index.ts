@@ -16,3 +16,4 @@ export {
   type RunningManager,
   startManager,
 } from './manager/start-manager.js'
+export type { Pushed, Subscription } from './subscription.js'

@@ -36,6 +36,7 @@ import type { BrokerLinks } from './broker-links.js'
 import { AWAIT_SLACK_MS, type CallTime, type FetchTime } from './call-time.js'
 import type { MetadataFollower } from './metadata-follower.js'
 import type { PartitionLeaders } from './partition-leaders.js'
+import { Subscription, type SubscriptionRequest } from './subscription.js'
 
 /**
  * Sends brokers the requests of consumers with per-message acknowledgement: leases, acks and nacks, dead letters, and
@@ -72,6 +73,15 @@ export class LeaseClient {
       kind: 'question',
     })
     return decodeLeaseResponse(response)
+  }
+
+  /**
+   * Gives the leaders of the partitions credit to lease their next messages to a waiting consume request. Requires the
+   * feature level `DELIVERY_STATES_LEVEL`.
+   * @param wake called when the subscription has something to report
+   */
+  subscribe(groupIds: readonly GroupId[], request: SubscriptionRequest, wake: () => void): Subscription {
+    return new Subscription({ leaders: this.#leaders, links: this.#links }, groupIds, request, wake)
   }
 
   /**

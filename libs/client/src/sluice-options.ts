@@ -44,6 +44,11 @@ export interface SluiceOptions {
    * Node trusts.
    */
   readonly caFile?: string | undefined
+  /**
+   * How messages are sent and received. With `auto`, the default, the client uses one WebSocket connection where the
+   * cluster offers it, and HTTP otherwise. With `http`, it uses only HTTP.
+   */
+  readonly transport?: 'auto' | 'http' | undefined
   /** Called with the error before each retry of a request. */
   readonly onRetry?: ((error: SluiceError) => void) | undefined
 }
@@ -66,6 +71,7 @@ const CHECKS: Readonly<Record<keyof SluiceOptions, Check>> = {
   headers: ofType('function'),
   clockOffsetMs: number(-CLOCK_OFFSET_MS_MAX, CLOCK_OFFSET_MS_MAX),
   caFile: ofType('string'),
+  transport: mustBe('"auto" or "http"', (value) => value === 'auto' || value === 'http'),
   onRetry: ofType('function'),
 }
 

@@ -194,6 +194,7 @@ export class Sluice {
   async close(options: CloseOptions = {}): Promise<void> {
     await this.#consumers.close(closeTimeoutOf(options))
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.close()))
+    this.#requests.close()
   }
 
   #openConsumers(): OpenConsumers {

@@ -30,8 +30,17 @@ export function parseAckId(value: unknown, field: string): DeliveredMessage {
     partition: Number(parts[1]),
     offset: Number(parts[2]),
     deliveries: Number(parts[3]),
-    requestId: Buffer.from(parts[4]!, 'base64url').toString('hex'),
+    requestId: requestIdOf(parts[4]!),
   }
+}
+
+/** The suffix that was decoded last. The ack ids of one request nearly always share it. */
+let decoded = { suffix: '', requestId: '' }
+
+function requestIdOf(suffix: string): string {
+  if (suffix !== decoded.suffix)
+    decoded = { suffix, requestId: Buffer.from(suffix, 'base64url').toString('hex') }
+  return decoded.requestId
 }
 
 export function ackIdOf({ partition, offset, deliveries, requestId }: DeliveredMessage): string {

@@ -206,3 +206,24 @@ export type { LeaseCounts } from './calls/lease-counts.js'
 export { decodeTrimCall, encodeTrimCall, type TrimCall } from './calls/trim.js'
 export { parseSqlCall, type SqlResponse, type SqlCall } from './calls/sql.js'
 export { decodeTimeOffsetCall, encodeTimeOffsetCall, type TimeOffsetCall } from './calls/time-offset.js'
+export {
+  decodeSubscribeCall,
+  decodeSubscribeResponse,
+  decodeUnsubscribeCall,
+  encodeSubscribeCall,
+  encodeSubscribeResponse,
+  encodeUnsubscribeCall,
+  type SubscribeCall,
+  type SubscribeResponse,
+  type SubscriptionId,
+} from './calls/subscribe.js'
+export { attachValues, BINARY_BODY_TYPE, splitBinaryBody } from './connection/binary-body.js'
+export {
+  type ClientFrame,
+  CONNECTION,
+  decodeClientFrames,
+  encodeServerFrames,
+  type RequestFrame,
+  type ServerFrame,
+  serverFrameBytes,
+} from './connection/frames.js'

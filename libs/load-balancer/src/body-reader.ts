@@ -3,7 +3,7 @@ import type { Transform } from 'node:stream'
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib'
 import { authorizationOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { BodyBudget } from './body-budget.js'
+import type { BodyBudget } from './body-budget.js'
 import { type BodyDone, BodyUpload, SMALL_BODY_BYTES, tooLarge } from './body-upload.js'
 import type { ClientAccess } from './client-access.js'
 
@@ -16,7 +16,7 @@ const UNPACKERS: ReadonlyMap<string, () => Transform> = new Map<string, () => Tr
 
 interface BodyReaderParts {
   readonly bodyBytesMax: number
-  readonly bodiesBytesMax: number
+  readonly budget: BodyBudget
   readonly access: Pick<ClientAccess, 'authenticate'>
 }
 
@@ -29,9 +29,9 @@ export class BodyReader {
   readonly #budget: BodyBudget
   readonly #access: BodyReaderParts['access']
 
-  constructor({ bodyBytesMax, bodiesBytesMax, access }: BodyReaderParts) {
+  constructor({ bodyBytesMax, budget, access }: BodyReaderParts) {
     this.#bodyBytesMax = bodyBytesMax
-    this.#budget = new BodyBudget(bodiesBytesMax)
+    this.#budget = budget
     this.#access = access
   }
 

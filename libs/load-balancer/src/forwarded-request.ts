@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Reply } from './response.js'
 import { Attempt, type AttemptListener, type Try } from './attempt.js'
 import type { ManagerGroup } from './manager-group.js'
-import type { Manager, UpstreamRequest, Waiting } from './manager.js'
+import type { HttpRequest, Manager, UpstreamRequest, Waiting } from './manager.js'
 import { RelayedAttempt } from './relayed-attempt.js'
 import { TRIES_PER_REQUEST } from './try-numbers.js'
 import type { Undelivered } from './undelivered.js'
@@ -13,6 +13,8 @@ export interface ForwardedRequestOptions {
   /** The number that identifies this request among the load balancer's in-flight requests. */
   readonly number: number
   readonly group: ManagerGroup
+  /** The manager to try first. Default: the next one in round-robin order. */
+  readonly first: Manager | undefined
   readonly request: UpstreamRequest
   /** True if a retry is safe: managers deduplicate the request by its ID, or the request changes nothing. */
   readonly repeatable: boolean
@@ -34,7 +36,10 @@ export interface ForwardedRequestOptions {
   readonly firstTry: number
 }
 
-/** Called once, with either the manager's response or the error to send to the client. */
+/**
+ * Called once, with either the manager's response or the error to send to the client. Both are `undefined` if the
+ * request has a binary body that the manager cannot take, so that the client has to resend it over HTTP.
+ */
 export type RequestDone = (response: Reply | undefined, error: BrokerError | undefined) => void
 
 /**
@@ -63,6 +68,11 @@ export class ForwardedRequest implements AttemptListener, Waiting {
     return this.#options.deadlineMs
   }
 
+  /** True if an attempt that failed may have taken effect. */
+  get isInDoubt(): boolean {
+    return this.#everSent
+  }
+
   /** Starts the first attempt, unless the request has already ended, for example because the client disconnected. */
   start(): void {
     if (!this.#finished) this.#try()
@@ -70,7 +80,8 @@ export class ForwardedRequest implements AttemptListener, Waiting {
 
   responded(response: Reply): void {
     this.#settle()
-    this.#finish(response, undefined)
+    const isUnderstood = this.#options.request.http !== undefined || response.isBinary === true
+    this.#finish(isUnderstood ? response : undefined, undefined)
   }
 
   failed(failure: UpstreamFailure): void {
@@ -124,8 +135,10 @@ export class ForwardedRequest implements AttemptListener, Waiting {
   }
 
   #try(): void {
-    const { group } = this.#options
-    const manager = this.#tried.length < TRIES_PER_REQUEST ? group.next(this.#tried) : undefined
+    const { group, first, request } = this.#options
+    const count = this.#tried.length
+    const manager =
+      (count === 0 ? first : undefined) ?? (count < TRIES_PER_REQUEST ? group.next(this.#tried) : undefined)
     if (manager === undefined) {
       this.#finish(undefined, this.#exhausted())
       return
@@ -133,7 +146,13 @@ export class ForwardedRequest implements AttemptListener, Waiting {
     this.#tried.push(manager)
     manager.awaited(this)
     const tryNumber = this.#options.firstTry + this.#tried.length - 1
-    this.#attempt = this.#relay(manager, tryNumber) ?? this.#send(manager, tryNumber)
+    this.#attempt =
+      this.#relay(manager, tryNumber) ?? (request.http && this.#send(manager, request.http, tryNumber))
+    if (this.#attempt !== undefined) return
+    // A binary request cannot reach this manager until its relay connection is open.
+    this.#settle()
+    if (group.hasOther(this.#tried)) this.#try()
+    else this.#finish(undefined, undefined)
   }
 
   #relay(manager: Manager, tryNumber: number): Try | undefined {
@@ -153,7 +172,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
         requestId: original.requestId,
         logId: original.logId,
         tryNumber,
-        isRetry: this.#everSent || original.isClientsId,
+        isRetry: this.#everSent || relayed.isRetry,
         isClientsId: original.isClientsId,
         wantsProblem: original.wantsProblem,
         isQuery: original.isQuery,
@@ -167,8 +186,8 @@ export class ForwardedRequest implements AttemptListener, Waiting {
     })
   }
 
-  #send(manager: Manager, tryNumber: number): Try {
-    const { request, responseBytesMax } = this.#options
+  #send(manager: Manager, request: HttpRequest, tryNumber: number): Try {
+    const { responseBytesMax } = this.#options
     const attempt = new Attempt(manager.address.label, responseBytesMax, this)
     const given = request.headers()
     const headers = [

@@ -1,21 +1,32 @@
 import type { Socket } from 'node:net'
-import { authorizationOf, ManagerHeader } from '@sluice/contracts'
+import { CONNECTION } from '@sluice/contracts'
 import { arrivalsSeen, type Clock } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
-import { type RequestCounts, type Tracing, wantsProblem } from '@sluice/service'
+import { type RequestCounts, type Tracing } from '@sluice/service'
 import type { Reply } from './response.js'
 import type { ResponseEncoding } from './response-encoding.js'
-import { ForwardedRequest } from './forwarded-request.js'
+import { ForwardedRequest, type RequestDone } from './forwarded-request.js'
 import { beginTrace } from './request-trace.js'
-import type { RequestIdentities, RequestIdentity } from './request-identity.js'
+import type { RequestIdentities } from './request-identity.js'
 import { DeliveryWatch } from './delivery-watch.js'
 import { respondWithFailure, type Exchange, hasLeft } from './exchange.js'
 import type { ManagerGroup } from './manager-group.js'
-import type { RelayableRequest, UpstreamRequest } from './manager.js'
+import type { Manager, UpstreamRequest } from './manager.js'
 import { OpenRequests } from './open-requests.js'
 import type { RouteRule } from './routes.js'
 import { TryNumbers } from './try-numbers.js'
 import type { Undelivered } from './undelivered.js'
+import { upstreamRequest } from './upstream-request.js'
+
+/** The managers to which a request is forwarded, and how. */
+interface Route {
+  readonly rule: RouteRule
+  readonly group: ManagerGroup
+  /** The manager to try first. Default: the next one in round-robin order. */
+  readonly first: Manager | undefined
+  /** True if the request may long-poll for messages. */
+  readonly waits: boolean
+}
 
 export interface ForwarderLimits {
   /** The request timeout, in milliseconds. */
@@ -30,12 +41,6 @@ export interface ForwarderLimits {
    */
   readonly responseBytesMax: number
 }
-
-/**
- * Request headers that are copied to the manager unchanged. The list must never include an internal header
- * (`ManagerHeader`), which clients may not set.
- */
-const passedOn = ['content-type', 'accept', 'user-agent', 'traceparent'] as const
 
 /** Forwards client requests to managers, and the managers' responses to the clients. */
 export class Forwarder {
@@ -111,38 +116,17 @@ export class Forwarder {
    * invalid
    */
   forward(rule: RouteRule, group: ManagerGroup, exchange: Exchange): void {
-    if (this.#open.count >= this.#limits.requestsMax) {
-      throw new BrokerError(
-        'OVERLOADED',
-        `${this.#limits.requestsMax} requests are already in flight at this load balancer; retry later`,
-        {
-          component: 'load-balancer',
-        },
-      )
-    }
     const { request, response, body } = exchange
     const { socket } = request
-    const path = request.url ?? '/'
-    const waits = rule.waits && asksToWait(path, body)
-    const timeoutMs = waits ? this.#limits.waitTimeoutMs : this.#limits.requestTimeoutMs
+    const waits = rule.waits && asksToWait(request.url ?? '/', body)
     const counts = waits ? this.#requests.waiting : this.#requests.of(rule.method, rule.path)
     const startedMs = this.#clock.monotonic()
     const identity = this.#identities.of(rule, exchange)
     const step =
       rule.relayed && this.#tracing !== undefined ? beginTrace(this.#tracing, rule, exchange) : undefined
-    const forwarded = new ForwardedRequest(
-      {
-        group,
-        request: upstreamRequest(rule, exchange, identity, step?.traceparent),
-        repeatable: rule.failsOver,
-        leavesDoubt: rule.warnsOfUnknownOutcome,
-        deadlineMs: startedMs + timeoutMs,
-        timeoutMs,
-        responseBytesMax: this.#limits.responseBytesMax,
-        undelivered: this.#undelivered,
-        firstTry: this.#tries.next(),
-        number: this.#nextNumber(),
-      },
+    const forwarded = this.open(
+      { rule, group, first: undefined, waits },
+      upstreamRequest(rule, exchange, identity, step?.traceparent),
       (response, error) => {
         if (response !== undefined) {
           // The request counts as in flight while its response is compressed, so that a shutdown waits for it.
@@ -158,7 +142,6 @@ export class Forwarder {
         respondWithFailure(exchange, error)
       },
     )
-    this.#open.add(forwarded)
     response.once('close', () => {
       this.#open.delete(forwarded)
       forwarded.cancel()
@@ -172,6 +155,41 @@ export class Forwarder {
     if (rule.waits)
       void arrivalsSeen().then(() => (hasLeft(exchange) ? forwarded.cancel() : forwarded.start()))
     else forwarded.start()
+  }
+
+  /**
+   * Creates a request, which counts as in flight until the caller passes it to `ended`. The caller starts it.
+   * @throws BrokerError OVERLOADED if too many requests are in flight
+   */
+  open({ rule, group, first, waits }: Route, request: UpstreamRequest, done: RequestDone): ForwardedRequest {
+    const { requestsMax, waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
+    if (this.#open.count >= requestsMax) {
+      const message = `${requestsMax} requests are already in flight at this load balancer; retry later`
+      throw new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
+    }
+    const timeoutMs = waits ? waitTimeoutMs : requestTimeoutMs
+    const forwarded = new ForwardedRequest(
+      {
+        group,
+        first,
+        request,
+        repeatable: rule.failsOver,
+        leavesDoubt: rule.warnsOfUnknownOutcome,
+        deadlineMs: this.#clock.monotonic() + timeoutMs,
+        timeoutMs,
+        responseBytesMax,
+        undelivered: this.#undelivered,
+        firstTry: this.#tries.next(),
+        number: this.#nextNumber(),
+      },
+      done,
+    )
+    this.#open.add(forwarded)
+    return forwarded
+  }
+
+  ended(forwarded: ForwardedRequest): void {
+    this.#open.delete(forwarded)
   }
 
   #nextNumber(): number {
@@ -191,6 +209,8 @@ export class Forwarder {
     }
     const headers = [...reply.headers, 'content-length', String(reply.body.length), 'x-request-id', id]
     if (this.#stopping) headers.push('connection', 'close')
+    // The client library sends a key with its requests, so other clients' responses need not grow.
+    else if ('idempotency-key' in request.headers) headers.push(CONNECTION.offerHeader, CONNECTION.protocol)
     response.writeHead(reply.status, headers)
     response.end(reply.body)
   }
@@ -202,81 +222,6 @@ export class Forwarder {
  */
 const REQUEST_NUMBERS = 2 ** 30
 const NO_RECEIPT = new Uint8Array(0)
-/**
- * Request bodies above this size are sent to a manager over a separate connection for bulk traffic, so that they do not
- * delay small requests.
- */
-const BULK_BYTES = 16 * 1024
-/**
- * Request bodies above this size are forwarded to a manager over HTTP, which streams them, instead of as one frame on
- * the multiplexed (relay) connection.
- */
-const RELAYED_BYTES_MAX = 32 * 1024 * 1024
-
-function upstreamRequest(
-  rule: RouteRule,
-  exchange: Exchange,
-  identity: RequestIdentity,
-  traceparent: string | undefined,
-): UpstreamRequest {
-  const { request, body } = exchange
-  const path = request.url ?? '/'
-  return {
-    // Managers accept every relayed operation as a POST, so a GET with a body is forwarded as one.
-    method: rule.relayed && body !== null ? 'POST' : rule.method,
-    path,
-    headers: () => upstreamHeaders(exchange, identity),
-    body,
-    relayed:
-      rule.relayed && (body?.length ?? 0) <= RELAYED_BYTES_MAX
-        ? relayedRequest(rule, exchange, identity, traceparent)
-        : undefined,
-  }
-}
-
-function relayedRequest(
-  rule: RouteRule,
-  { request, body, id: logId }: Exchange,
-  { id, isClients }: RequestIdentity,
-  traceparent: string | undefined,
-): RelayableRequest {
-  const { url = '/', headers } = request
-  const contentType = headers['content-type'] ?? ''
-  const input = body ?? Buffer.from(url.slice(url.indexOf('?') + 1 || url.length))
-  return {
-    request: {
-      path: rule.path,
-      requestId: id,
-      logId,
-      isClientsId: isClients,
-      wantsProblem: wantsProblem(headers.accept),
-      isQuery: body === null,
-      contentType,
-      traceparent,
-      authorization: authorizationOf(headers) ?? '',
-      body: input,
-    },
-    isBulk: input.length > BULK_BYTES || (rule.waits && input.includes('max_messages')),
-  }
-}
-
-function upstreamHeaders(
-  { request: { headers: given }, id: logId }: Exchange,
-  { id, isClients }: RequestIdentity,
-): string[] {
-  const headers = ['x-request-id', id]
-  if (logId !== id) headers.push(ManagerHeader.LOG_ID, logId)
-  // An ID chosen by the client may belong to an earlier request, in which case the manager must return the same result.
-  if (isClients) headers.push(ManagerHeader.RETRY, '1', ManagerHeader.ID_ORIGIN, 'client')
-  const authorization = authorizationOf(given)
-  if (authorization !== undefined) headers.push('authorization', authorization)
-  for (const name of passedOn) {
-    const value = given[name]
-    if (typeof value === 'string') headers.push(name, value)
-  }
-  return headers
-}
-
 function asksToWait(path: string, body: Buffer | null): boolean {
   return path.includes('wait_ms') || (body?.includes('wait_ms') ?? false)
 }

@@ -1,13 +1,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
-import { API, authorizationOf, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
+import { API, authorizationOf, CONNECTION, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { type BrowserGuard, createHttpService, type Metrics, responseOn, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
+import type { BodyBudget } from './body-budget.js'
 import { BodyReader } from './body-reader.js'
 import type { ClientAccess } from './client-access.js'
+import type { ClientConnections } from './connection/client-connections.js'
 import { respondWithFailure, type Exchange } from './exchange.js'
 import type { Forwarder } from './forwarder.js'
 import type { ManagerGroup } from './manager-group.js'
@@ -23,6 +25,7 @@ export interface HttpParts {
   readonly metrics: Metrics
   readonly forwarder: Forwarder
   readonly streams: StreamForwarder
+  readonly connections: ClientConnections
   readonly writeManagers: ManagerGroup
   readonly readManagers: ManagerGroup
   /** Builds the response to `GET /time`. */
@@ -31,7 +34,7 @@ export interface HttpParts {
   readonly browsers: BrowserGuard
   readonly requestIds: RequestIds
   readonly bodyBytesMax: number
-  readonly bodiesBytesMax: number
+  readonly budget: BodyBudget
   readonly idleTimeoutMs: number
   /** Returns true once the load balancer has started to shut down. */
   readonly stopping: () => boolean
@@ -164,11 +167,11 @@ function serveDirectly(
 }
 
 /**
- * Accepts WebSocket upgrades on the stream routes. Any other upgrade is ignored, and the request is served as plain
+ * Accepts WebSocket upgrades on the stream routes, and for the client library's connection. Any other upgrade is ignored, and the request is served as plain
  * HTTP.
  */
 function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
-  const { streams, readManagers, browsers, requestIds, stopping } = parts
+  const { streams, connections, readManagers, browsers, requestIds, stopping } = parts
   const paths = new Set(ROUTES.filter(({ isStream }) => isStream).map(({ path }) => path))
   app.server.on('upgrade', (request, socket, head) => {
     // A TCP server always passes a `Socket`, but the declared type allows other streams.
@@ -178,20 +181,25 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
     }
     const { url = '/', headers } = request
     const path = url.split('?')[0]!.replace(/\/$/, '')
-    const isStream = paths.has(path) && headers.upgrade?.toLowerCase() === 'websocket'
-    if (!isStream || request.method !== 'GET' || stopping()) {
+    const isServed =
+      (paths.has(path) || path === CONNECTION.path) && headers.upgrade?.toLowerCase() === 'websocket'
+    if (!isServed || request.method !== 'GET' || stopping()) {
       serveWithoutUpgrade(app.server, request, socket, head)
       return
     }
     socket.on('error', () => socket.destroy())
     const id = givenRequestId(headers['x-request-id']) ?? requestIds.next()
     const exchange = { request, response: responseOn(request, socket), id, body: null }
-    try {
-      browsers.check(request, path)
-      streams.connect(readManagers, exchange, head)
-    } catch (error) {
+    const reject = (error: unknown): void => {
       if (!(error instanceof BrokerError)) throw error
       respondWithFailure(exchange, error)
+    }
+    try {
+      browsers.check(request, path)
+      if (path === CONNECTION.path) connections.accept(exchange, head).catch(reject)
+      else streams.connect(readManagers, exchange, head)
+    } catch (error) {
+      reject(error)
     }
   })
 }

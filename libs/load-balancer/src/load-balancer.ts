@@ -14,9 +14,11 @@ import {
 import type { Logger } from 'pino'
 import { gzipWhereTaken, identity } from './response-encoding.js'
 import { RequestIdentities } from './request-identity.js'
+import { BodyBudget } from './body-budget.js'
 import { ClientAccess } from './client-access.js'
 import { describeClocks } from './clocks.js'
 import type { LoadBalancerConfig } from './config.js'
+import { ClientConnections } from './connection/client-connections.js'
 import { Forwarder } from './forwarder.js'
 import { buildHttp } from './http.js'
 import { ManagerGroup } from './manager-group.js'
@@ -96,8 +98,22 @@ export async function startLoadBalancer(
       requests: metrics.requests,
       tracing,
     })
-    describeLoad(metrics, { forwarder, streams, managers: [writeManagers, readManagers] })
     const access = new ClientAccess([...writeManagers.managers, ...readManagers.managers], clock)
+    const budget = new BodyBudget(config.bodiesBytesMax)
+    const connections = new ClientConnections({
+      forwarder,
+      managers: { write: writeManagers, read: readManagers },
+      access,
+      budget,
+      undelivered,
+      requestIds,
+      requests: metrics.requests,
+      bodyBytesMax: config.bodyBytesMax,
+      stopping: () => stopping,
+      clock,
+      tracing,
+    })
+    describeLoad(metrics, { forwarder, streams, connections, managers: [writeManagers, readManagers] })
     const browsers = await BrowserGuard.create({
       settings: config.access.browsers,
       hosts: [config.publishedHost === '' ? config.host : config.publishedHost],
@@ -108,6 +124,7 @@ export async function startLoadBalancer(
       metrics,
       forwarder,
       streams,
+      connections,
       writeManagers,
       readManagers,
       clocks: (authorization) =>
@@ -116,11 +133,12 @@ export async function startLoadBalancer(
       browsers,
       requestIds,
       bodyBytesMax: config.bodyBytesMax,
-      bodiesBytesMax: config.bodiesBytesMax,
+      budget,
       idleTimeoutMs: config.idleTimeoutMs,
       stopping: () => stopping,
     })
     closers.add('http server', () => app.close())
+    closers.add('client connections', () => connections.close())
     secureService(app, config.certificates, logger, { asksForCertificate: false })
     const { tls } = config.credentials
     if (tls !== undefined && tls !== config.certificates) {

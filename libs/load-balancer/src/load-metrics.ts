@@ -1,18 +1,21 @@
 import type { Metrics } from '@sluice/service'
+import type { ClientConnections } from './connection/client-connections.js'
 import type { Forwarder } from './forwarder.js'
 import type { ManagerGroup } from './manager-group.js'
 import type { StreamForwarder } from './stream-forwarder.js'
 
-/** Registers the gauges for in-flight requests, open streams and manager health. */
+/** Registers the gauges for in-flight requests, open streams and connections, and manager health. */
 export function describeLoad(
   metrics: Metrics,
   {
     forwarder,
     streams,
+    connections,
     managers,
   }: {
     readonly forwarder: Pick<Forwarder, 'openCount'>
     readonly streams: Pick<StreamForwarder, 'openCount'>
+    readonly connections: Pick<ClientConnections, 'openCount'>
     readonly managers: readonly ManagerGroup[]
   },
 ): void {
@@ -21,6 +24,11 @@ export function describeLoad(
     'sluice_open_streams',
     'Open message streams, over Server-Sent Events or WebSocket',
     () => streams.openCount,
+  )
+  metrics.gauge(
+    'sluice_client_connections',
+    'Open WebSocket connections of client libraries',
+    () => connections.openCount,
   )
   metrics.gauge('sluice_manager_up', '1 if the manager passes its health check, 0 otherwise', () =>
     managers.flatMap((group) =>

@@ -10,15 +10,10 @@ import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
 
-/** A request to forward to a manager. */
+/** A request to forward to a manager, in at least one of two forms. */
 export interface UpstreamRequest {
-  readonly method: HttpMethod
-  /** The URL path, including the query string. */
-  readonly path: string
-  /** Returns alternating header names and values. Called only if the request is sent over HTTP. */
-  readonly headers: () => readonly string[]
-  /** The request body. It must not be modified while the request is in flight, because a retry sends it again. */
-  readonly body: Buffer | null
+  /** The request as HTTP, or `undefined` if it has a binary body, which managers accept only when it is relayed. */
+  readonly http: HttpRequest | undefined
   /**
    * The request in the format of the multiplexed (relay) connection to a manager, or `undefined` if it must be sent
    * over HTTP.
@@ -26,10 +21,22 @@ export interface UpstreamRequest {
   readonly relayed: RelayableRequest | undefined
 }
 
+export interface HttpRequest {
+  readonly method: HttpMethod
+  /** The URL path, including the query string. */
+  readonly path: string
+  /** Returns alternating header names and values. Called only if the request is sent over HTTP. */
+  readonly headers: () => readonly string[]
+  /** The request body. It must not be modified while the request is in flight, because a retry sends it again. */
+  readonly body: Buffer | null
+}
+
 export interface RelayableRequest {
   readonly request: Omit<RelayedRequest, 'tryNumber' | 'isRetry'>
   /** True if the request is large or its response may be large. */
   readonly isBulk: boolean
+  /** True if the client may have sent the request before. */
+  readonly isRetry: boolean
 }
 
 export interface ManagerLimits {
@@ -199,7 +206,7 @@ export class Manager {
     this.#waiting.set(waiting.number, waiting)
   }
 
-  dispatch({ method, path, body }: UpstreamRequest, headers: string[], attempt: Attempt): void {
+  dispatch({ method, path, body }: HttpRequest, headers: string[], attempt: Attempt): void {
     this.#pool.dispatch({ method, path, body, headers, reset: false }, attempt)
   }
 

@@ -48,7 +48,7 @@ export class RelayedAttempt implements Try {
     this.#listener.failed({ kind: 'lost', address: this.#address, reason })
   }
 
-  #responded({ status, isProblem, headers: more, receipt, body }: RelayedResponse): void {
+  #responded({ status, isProblem, isBinary, headers: more, receipt, body }: RelayedResponse): void {
     if (this.#ended) {
       // The manager responded before it learned that the attempt was cancelled, so any messages must be requeued.
       this.#undelivered.add(receipt)
@@ -70,7 +70,7 @@ export class RelayedAttempt implements Try {
     const contentType = isProblem ? 'application/problem+json' : 'application/json; charset=utf-8'
     const headers = ['content-type', contentType, ...more]
     if (status === 401) headers.push('www-authenticate', CHALLENGE)
-    this.#listener.responded({ status, headers, body: bytes, receipt })
+    this.#listener.responded({ status, headers, body: bytes, receipt, isBinary })
   }
 
   #failed(error: unknown): void {

@@ -11,12 +11,12 @@ import type { RouteRule } from './routes.js'
 export function beginTrace(
   tracing: Tracing,
   { managers, path }: RouteRule,
-  { request, body }: Pick<Exchange, 'request' | 'body'>,
+  { request, body }: Pick<Exchange, 'body'> & Partial<Pick<Exchange, 'request'>>,
 ): TracedStep | undefined {
   const traces = managers === 'write' && body !== null ? tracesOfMessages(body) : []
-  const given = request.headers['traceparent']
+  const given = request?.headers['traceparent']
   const parent = typeof given === 'string' ? given : traces[0]
-  const method = request.method ?? 'GET'
+  const method = request?.method ?? 'POST'
   const step = tracing.begin(`${method} ${path}`, {
     parent,
     attributes: { 'http.request.method': method, 'http.route': path },

@@ -12,6 +12,8 @@ export interface Reply {
    * client does not receive the response. Absent or empty if there is nothing to requeue.
    */
   readonly receipt?: Uint8Array
+  /** Set if the manager understood that the request had a binary body. */
+  readonly isBinary?: true | undefined
 }
 
 /**

@@ -32,6 +32,13 @@ export interface EarlierDelivery extends CursorDelivery {
   readonly index: number
 }
 
+/** A record batch that the leader has proposed, and that is not applied yet. */
+interface ProposedBatch {
+  readonly baseOffset: number
+  readonly lastOffset: number
+  readonly bytes: Uint8Array
+}
+
 interface Ahead<T> {
   readonly index: number
   readonly row: T
@@ -53,6 +60,8 @@ export class LeaderProjection {
   readonly #cursors = new TurnoverMap<number, Ahead<Consumer>>()
   readonly #sequences = new TurnoverMap<bigint, Ahead<SequenceRow>>()
   readonly #keys = new TurnoverMap<string, { readonly index: number; readonly known: KeyOutcome }>()
+  /** The unapplied batches that may be leased, in offset order. */
+  #batches: ProposedBatch[] = []
   // The entries in flight, in log order. Applied entries are removed from the front.
   #pending: {
     readonly index: number
@@ -71,6 +80,24 @@ export class LeaderProjection {
   /** The partition's log start offset, including deletions by retention that are proposed but not yet applied. */
   get logStart(): number {
     return this.#logStart
+  }
+
+  /** The partition's end offset, including batches that are proposed but not yet applied. */
+  get nextOffset(): number {
+    return this.#nextOffset
+  }
+
+  /**
+   * Keeps the bytes of the batch that was proposed last until it is applied, so that its messages can be leased before
+   * it is committed. Such a lease follows the batch in the Raft log, so it cannot be committed without the batch.
+   */
+  keepBatch(baseOffset: number, bytes: Uint8Array): void {
+    this.#batches.push({ baseOffset, lastOffset: this.#nextOffset - 1, bytes })
+  }
+
+  /** Returns the proposed batch that contains an offset, or `undefined` if no unapplied batch does. */
+  batchAt(offset: number): ProposedBatch | undefined {
+    return this.#batches.find(({ baseOffset, lastOffset }) => baseOffset <= offset && offset <= lastOffset)
   }
 
   get isClosed(): boolean {
@@ -224,7 +251,10 @@ export class LeaderProjection {
       if (entry.producerId >= 0n && this.#sequences.get(entry.producerId)?.index === entry.index)
         this.#sequences.delete(entry.producerId)
     }
-    if (done > 0) this.#pending = this.#pending.slice(done)
+    if (done === 0) return
+    this.#pending = this.#pending.slice(done)
+    const end = this.#state.nextOffset
+    if (this.#batches.length > 0) this.#batches = this.#batches.filter(({ lastOffset }) => lastOffset >= end)
   }
 
   #append(): AppendPlan {

@@ -23,6 +23,7 @@ import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
 import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
+import { PushWaits } from './modes/push-waits.js'
 import { Redrive } from './redrive/redrive.js'
 import { addRoutes } from './routes.js'
 import { MessageStreams } from './stream/message-streams.js'
@@ -67,12 +68,22 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   closers.add('dead-letter sweep', () => sweep.close())
   const members = new MemberPartitions({ directory, leaseClient, clock, timeoutMs })
   const { partitionTimeoutMs, responseBytesMax } = config
+  const pushWaits = new PushWaits({
+    directory,
+    metadata,
+    leaseClient,
+    members,
+    longPoll,
+    clock,
+    responseBytesMax,
+  })
   const consumeService = new ConsumeService({
     directory,
     partitions,
     leaseClient,
     activity,
     longPoll,
+    pushWaits,
     watch,
     requeues,
     deadLetters,
@@ -138,6 +149,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         nodeId: config.id,
         credentials: config.credentials,
         consumeService,
+        settlement,
+        offsets,
         service,
         access,
       })

@@ -4,7 +4,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from './consume/caller.js'
-import type { ConsumeInFlight } from './consume/consume-request.js'
+import type { ConsumeInFlight, PushResult } from './consume/consume-request.js'
 import type { LongPoll } from './consume/long-poll.js'
 import type { MessageJson } from './consume/message-json.js'
 import { Pass } from './consume/pass.js'
@@ -13,6 +13,7 @@ import { autoAck } from './modes/auto-ack.js'
 import { leased } from './modes/leased.js'
 import { manualAck } from './modes/manual-ack.js'
 import type { Delivery, Mode, ModeParts } from './modes/mode.js'
+import type { PushWaits } from './modes/push-waits.js'
 import { timeOrdered } from './modes/time-ordered.js'
 
 /** The result of a consume request. */
@@ -28,6 +29,7 @@ interface ConsumeParts extends ModeParts {
   readonly directory: ConsumerDirectory
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly longPoll: LongPoll
+  readonly pushWaits: PushWaits
   readonly random: Random
 }
 
@@ -39,7 +41,8 @@ const TRIES_PER_MS = 1024
 
 /**
  * Serves consume requests. It asks the topic's partitions for messages in the way that the consumer's ack mode
- * requires. If there are none, it long-polls and asks again.
+ * requires. If there are none, it waits: for the leaders to push messages if the consumer has leases, and otherwise for
+ * a long poll to report messages, after which it asks again.
  */
 export class ConsumeService {
   readonly #parts: ConsumeParts
@@ -57,19 +60,22 @@ export class ConsumeService {
    * disconnected before the request started
    */
   async consume(request: ConsumeInFlight): Promise<Consumed> {
-    const { directory, activity, longPoll, counts, clock, random } = this.#parts
-    const { messagesMax, hasOthers, defersLast, member, requestId } = request
+    const { directory, activity, longPoll, pushWaits, counts, clock, random } = this.#parts
+    const { messagesMax, hasOthers, defersLast, member, requestId, isBinary = false } = request
     const startedMs = clock.monotonic()
     const tryNumber = request.tryNumber ?? clock.now() * TRIES_PER_MS + random.below(TRIES_PER_MS)
     const caller = new CallerWatch(request.caller, clock)
+    const leftMs = (): number => (longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic())
     // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
-    for (let { isRetry } = request; ; isRetry = false) {
+    let pushed: PushResult | undefined
+    for (let isFirst = true; ; isFirst = false) {
       // The consumer may have been paused, changed or deregistered during a wait.
       const consumer = await directory.reader(request)
       activity.seen('consumer', consumer.id)
       if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
-      const pass = new Pass(this.#parts, {
+      const isRetry = isFirst && request.isRetry
+      const passRequest = {
         consumer,
         messagesMax,
         hasOthers,
@@ -77,37 +83,61 @@ export class ConsumeService {
         member,
         requestId,
         isRetry,
+        isBinary,
         tryNumber,
         caller,
         startedMs,
-      })
-      const { watch, ...delivery } = await modeOf(consumer)(this.#parts, pass)
-      const { messages, skipped, failure } = pass
-      if (messages.count === 0) {
-        if (failure !== undefined) {
-          // The skipped counts of the other partitions are requeued, so that a later request reports them.
-          if (skipped.size > 0) this.undelivered(delivery.receipt)
-          throw failure
-        }
-        // A consumer that was removed during the pass gets an error, not an empty response.
-        await directory.consumer(request)
+        pushed,
       }
-      const leftMs = startedMs + request.waitMs - clock.monotonic()
+      // A request that is going to wait needs no proof that the partitions are empty now.
+      if (
+        isFirst &&
+        !isRetry &&
+        leftMs() > 0 &&
+        pushWaits.accepts(consumer) &&
+        !pushWaits.hasBacklog(consumer)
+      ) {
+        pushed = await pushWaits.wait(passRequest, leftMs())
+        continue
+      }
+      const pass = new Pass(this.#parts, passRequest)
+      const { watch, ...delivery } = await this.#read(pass)
+      const { messages, skipped } = pass
+      if (consumer.leases !== undefined)
+        pushWaits.setBacklog(consumer, pass.room === 0 && (pushed?.leased.size ?? 0) === 0)
       // Partitions report deleted messages only once, so that report is returned without waiting for messages.
-      const hasNews = messages.count > 0 || skipped.size > 0 || delivery.leased?.lastWaits === true
-      if (hasNews || leftMs <= 0 || caller.gone || longPoll.isStopped) {
+      const hasNews = pass.hasNews || delivery.leased?.lastWaits === true
+      const timeoutMs = leftMs()
+      if (hasNews || caller.gone || (timeoutMs <= 0 && pushed === undefined)) {
+        // A consumer that was removed during the pass gets an error, not an empty response.
+        if (messages.count === 0) await directory.consumer(request)
         // The code that sends the response checks whether the client has disconnected, so that state must be current.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)
         return { consumer, messages, skipped, ...delivery }
       }
-      await longPoll.wait(consumer, watch, { timeoutMs: leftMs, caller })
+      // A subscription that failed would probably fail again at once.
+      const hasFailed = (pushed?.inDoubt.size ?? 0) > 0
+      pushed = undefined
+      if (timeoutMs <= 0) continue
+      if (!hasFailed && pushWaits.accepts(consumer)) pushed = await pushWaits.wait(passRequest, timeoutMs)
+      else await longPoll.wait(consumer, watch, { timeoutMs, caller })
     }
   }
 
   /** Requeues the messages of a consume response that did not reach its client. */
   undelivered(receipt: DeliveryReceipt | undefined): void {
     if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
+  }
+
+  /** Reads the partitions once. @throws the error of a partition that failed, if no other one had messages */
+  async #read(pass: Pass): Promise<Delivery> {
+    const delivery = await modeOf(pass.request.consumer)(this.#parts, pass)
+    const { messages, skipped, failure } = pass
+    if (messages.count > 0 || failure === undefined) return delivery
+    // The skipped counts of the other partitions are requeued, so that a later request reports them.
+    if (skipped.size > 0) this.undelivered(delivery.receipt)
+    throw failure
   }
 }
 

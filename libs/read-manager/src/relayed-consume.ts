@@ -1,27 +1,39 @@
 import { type AccessControl, admitRelayedRequest } from '@sluice/access'
-import { API, decodeReceipt, encodeReceipt, parseConsumeRequest } from '@sluice/contracts'
+import {
+  API,
+  BINARY_BODY_TYPE,
+  decodeReceipt,
+  encodeJson,
+  encodeReceipt,
+  type Operation,
+  parseConsumeRequest,
+} from '@sluice/contracts'
+import { arrivalsSeen } from '@sluice/foundation'
 import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
-import { type HttpServiceOptions, relayedRequests, strangerLog } from '@sluice/service'
+import { type HttpServiceOptions, type RelayedRoute, relayedRequests, strangerLog } from '@sluice/service'
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
+import { type SettlementParts, settlementHandlers } from './settlement-handlers.js'
 
 /**
- * Serves the consume requests that load balancers forward over multiplexed (relay) connections, with the same responses
+ * Serves the consume and ack requests that load balancers forward over multiplexed (relay) connections, with the same responses
  * as over HTTP.
  */
 export function relayedConsume(
-  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {
-    readonly consumeService: ConsumeService
-    readonly service: HttpServiceOptions
-    readonly access: AccessControl
-  },
+  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials'> &
+    SettlementParts & {
+      readonly consumeService: ConsumeService
+      readonly service: HttpServiceOptions
+      readonly access: AccessControl
+    },
 ): RelayServer {
   const { nodeId, credentials, consumeService, service, access } = parts
   const handle: RelayHandler = relayedRequests(
-    new Map([
+    new Map<string, RelayedRoute>([
+      ...settlementRoutes(parts),
       [
         API.consumeByBody.path,
-        async (input, { requestId, isRetry, tryNumber }, caller) => {
+        async (input, { requestId, isRetry, tryNumber, contentType }, caller) => {
           const request = parseConsumeRequest(input)
           const delivery = await consumeService.consume({
             consumerId: request.consumerId,
@@ -34,6 +46,8 @@ export function relayedConsume(
             messagesMax: request.messagesMax ?? 1,
             requestId,
             isRetry,
+            // A response with a single message has no list, and so no binary form.
+            isBinary: contentType === BINARY_BODY_TYPE && request.messagesMax !== undefined,
             tryNumber,
             caller,
           })
@@ -54,4 +68,27 @@ export function relayedConsume(
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),
   })
+}
+
+function settlementRoutes(parts: SettlementParts): readonly [string, RelayedRoute][] {
+  const handlers = settlementHandlers(parts)
+  return [
+    routeOf(API.acknowledge, handlers.acknowledge),
+    routeOf(API.nack, handlers.nack),
+    routeOf(API.release, handlers.release),
+    routeOf(API.extend, handlers.extend),
+  ]
+}
+
+function routeOf<Request>(
+  { path, request }: Operation<Request>,
+  handle: (request: Request) => Promise<object>,
+): [string, RelayedRoute] {
+  const route: RelayedRoute = async (body) => {
+    const parsed = request.parse({ body })
+    // A consume request that arrived together with this one waits as long, so the broker receives both at once.
+    await arrivalsSeen()
+    return { body: encodeJson({ status: 'success', ...(await handle(parsed)) }) }
+  }
+  return [path, route]
 }

@@ -14,6 +14,7 @@ import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { Redrive } from './redrive/redrive.js'
 import { callerOf, requestFactsOf, streamClientOf } from './http-request.js'
+import { settlementHandlers } from './settlement-handlers.js'
 import type { MessageStreams } from './stream/message-streams.js'
 
 export interface RouteParts {
@@ -195,30 +196,18 @@ function addBrowseRoutes(app: FastifyInstance, { browser }: RouteParts): void {
   })
 }
 
-/** Routes for consumers with per-message acknowledgement. */
-function addLeaseRoutes(app: FastifyInstance, { settlement, members, directory }: RouteParts): void {
+/** Routes for acknowledging messages, and for the members of consumer groups. */
+function addLeaseRoutes(app: FastifyInstance, { settlement, offsets, members, directory }: RouteParts): void {
   serve(app, API.leave, async ({ member, ...consumer }) => {
     await members.leave(await directory.consumer(consumer), member)
     return { member, message: `Member ${member} left, and its partitions are reassigned` }
   })
 
-  serve(app, API.nack, async (request) => {
-    await settlement.nack(request)
-    const returned = request.messages.length
-    return { returned, message: `${returned} messages were nacked` }
-  })
-
-  serve(app, API.release, async (request) => {
-    await settlement.release(request)
-    const released = request.messages.length
-    return { released, message: `${released} messages were released` }
-  })
-
-  serve(app, API.extend, async (request) => {
-    await settlement.extend(request)
-    const extended = request.messages.length
-    return { extended, message: `${extended} leases were extended` }
-  })
+  const handlers = settlementHandlers({ settlement, offsets })
+  serve(app, API.acknowledge, handlers.acknowledge)
+  serve(app, API.nack, handlers.nack)
+  serve(app, API.release, handlers.release)
+  serve(app, API.extend, handlers.extend)
 }
 
 function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): void {
@@ -244,18 +233,7 @@ function addDeadLetterRoutes(app: FastifyInstance, { redrive }: RouteParts): voi
   })
 }
 
-function addOffsetRoutes(app: FastifyInstance, { offsets, settlement }: RouteParts): void {
-  serve(app, API.acknowledge, async (request) => {
-    if ('messages' in request) {
-      await settlement.ack(request)
-      const acknowledged = request.messages.length
-      return { acknowledged, message: `${acknowledged} messages were acknowledged` }
-    }
-    const acknowledged = await offsets.acknowledge(request)
-    const message = `Consumer ID ${request.consumerId} acknowledged ${acknowledged.partition} up to ${request.offset}`
-    return { ...acknowledged, message }
-  })
-
+function addOffsetRoutes(app: FastifyInstance, { offsets }: RouteParts): void {
   serve(app, API.seek, async (request) => {
     const partitions = await offsets.seek(request)
     return { partitions, message: `Consumer ID ${request.consumerId} moved to the new position` }

@@ -113,6 +113,7 @@ async function round(
     isRetry: false,
     caller: { gone: false, isThere: () => Promise.resolve(true) },
     startedMs: clock.monotonic(),
+    pushed: undefined,
   })
   const { receipt, heldMs } = await timeOrdered(parts, pass)
   const { messages, failure } = pass

@@ -1,5 +1,12 @@
 import { parse as parseQuery } from 'node:querystring'
-import { type RelayedResponse, type RelayedRequest, relayedMethodOf } from '@sluice/contracts'
+import {
+  attachValues,
+  BINARY_BODY_TYPE,
+  splitBinaryBody,
+  type RelayedResponse,
+  type RelayedRequest,
+  relayedMethodOf,
+} from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { asBuffer, systemClock } from '@sluice/foundation'
 import type { RelayedCaller, RelayHandler } from '@sluice/relay'
@@ -11,7 +18,7 @@ import type { Tracing } from './tracing/tracing.js'
 
 /** The response to a successful relayed request. */
 export interface RelayedSuccess {
-  /** The response body as JSON. */
+  /** The response body: JSON, or a binary body if the request had one. */
   readonly body: Uint8Array
   /**
    * An opaque record of the delivered messages. The load balancer sends it back to a manager if the response does not
@@ -50,7 +57,7 @@ export function relayedRequests(
   parts: FailureParts & { readonly metrics: Metrics; readonly tracing?: Tracing | undefined },
   admit: Admit,
 ): RelayHandler {
-  const handle: RelayHandler = async (request, caller) => {
+  const respond: RelayHandler = async (request, caller) => {
     const startedMs = systemClock.monotonic()
     const headers: string[] = []
     const counts = parts.metrics.requests.of(relayedMethodOf(request), request.path)
@@ -78,6 +85,10 @@ export function relayedRequests(
       return response
     }
   }
+  const handle: RelayHandler = (request, caller) =>
+    request.contentType === BINARY_BODY_TYPE
+      ? respond(request, caller).then((response) => ({ ...response, isBinary: true }))
+      : respond(request, caller)
   return parts.tracing === undefined ? handle : tracedRelay(handle, parts.tracing)
 }
 
@@ -90,6 +101,12 @@ const JSON_TYPE = /^application\/json\s*(;|$)/i
 function inputOf({ isQuery, body, contentType }: RelayedRequest): unknown {
   const bytes = asBuffer(body)
   if (isQuery) return parseQuery(bytes.toString())
+  if (contentType === BINARY_BODY_TYPE) {
+    const { json, values } = splitBinaryBody(bytes)
+    const input = parseJsonBody(json, {})
+    attachValues(input, values)
+    return input
+  }
   if (bytes.length > 0 && !JSON_TYPE.test(contentType)) throw notJson()
   return parseJsonBody(bytes, { 'content-type': contentType })
 }

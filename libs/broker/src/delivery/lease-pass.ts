@@ -38,7 +38,8 @@ type Next = 'continue' | 'done'
 
 /**
  * Builds the response to one lease request on a partition's leader. Each step chooses messages and proposes their lease
- * to Raft without awaiting in between, so no two requests get the same message.
+ * to Raft without awaiting in between, so no two requests get the same message. It also leases messages that are not
+ * committed yet, because the response waits for the lease, which follows them in the Raft log.
  */
 export class LeasePass {
   readonly #replica: PartitionReplica
@@ -111,7 +112,7 @@ export class LeasePass {
     if (order === 'partition' && leases.isBusy(requestId))
       return isFirst ? this.#replica.barrier().then(() => 'done') : 'done'
     const next = leases.next(this.#deferredTo)
-    const isEmpty = next.from >= this.#replica.nextOffset
+    const isEmpty = next.from >= this.#replica.projection().nextOffset
     if (isEmpty && this.#deferred > 0) return 'done'
     // Below feature level 5, deleted messages are reported only together with the next delivered messages.
     if (leases.skipped > 0 && (!isEmpty || this.#replica.hasLeaseTable)) {
@@ -161,13 +162,14 @@ export class LeasePass {
       bytesMax: this.#request.bytesMax - leased.bytes,
       // At the cursor, the limit counts messages rather than offsets, because compaction leaves gaps.
       end: earlier === undefined ? (run?.to ?? Infinity) : to,
+      withProposed: true,
     }
     const { range, missing } = this.#reader.peek(this.#replica, from, bounds)
     if (missing !== undefined && this.#loads >= PAGES_PER_READ && range === undefined && leased.count > 0)
       return 'done'
     if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
       return this.#load(missing)
-    invariant(range !== undefined, `offset ${from} is committed`)
+    invariant(range !== undefined, `offset ${from} is in the partition`)
     leased.lease(range, { earlier, now, skipped: leases.skipped, key: run?.key })
     if (range.count === 0) return 'continue'
     const blocksPartition = dead && this.#request.order === 'partition' && this.#request.parksDead === true
@@ -206,7 +208,12 @@ export class LeasePass {
 
   #keysAt({ from, to }: Available): KeyRuns | Step {
     if (this.#keys?.has(from) === true) return this.#keys
-    const bounds = { messagesMax: Math.min(to - from, KEYS_AT_ONCE), bytesMax: KEYS_BYTES, isWhole: true }
+    const bounds = {
+      messagesMax: Math.min(to - from, KEYS_AT_ONCE),
+      bytesMax: KEYS_BYTES,
+      isWhole: true,
+      withProposed: true,
+    }
     const { range, missing } = this.#reader.peek(this.#replica, from, bounds)
     if (range === undefined) return this.#load(missing!)
     return (this.#keys = new KeyRuns(range))

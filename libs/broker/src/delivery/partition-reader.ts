@@ -38,6 +38,11 @@ interface BoundsTo extends ReadBounds {
   readonly end?: number
   /** If true, whole batches are returned even when only a few of their messages are requested. */
   readonly isWhole?: boolean
+  /**
+   * If true, the read includes the batches that the leader has proposed but not committed. The caller must not reveal
+   * their messages before a later log entry is committed.
+   */
+  readonly withProposed?: boolean
 }
 
 /** An offset range [from, to) whose messages were all removed by compaction. */
@@ -88,15 +93,18 @@ export class PartitionReader {
    */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const batches: HeldBatch[] = []
-    const end = Math.min(bounds.end ?? Number.POSITIVE_INFINITY, replica.nextOffset)
+    const projection = bounds.withProposed === true ? replica.projection() : undefined
+    const end = Math.min(bounds.end ?? Number.POSITIVE_INFINITY, (projection ?? replica).nextOffset)
     let bytesLeft = bounds.bytesMax
     let count = 0
     let at = from
     while (at < end && count < bounds.messagesMax && (bytesLeft > 0 || count === 0)) {
       const messagesMax = Math.min(bounds.messagesMax - count, end - at)
       const part =
-        replica.recent.read(at, bytesLeft, messagesMax) ??
-        replica.pages.read(at, { bytesMax: bytesLeft, messagesMax })
+        at >= replica.nextOffset
+          ? [projection!.batchAt(at)!]
+          : (replica.recent.read(at, bytesLeft, messagesMax) ??
+            replica.pages.read(at, { bytesMax: bytesLeft, messagesMax }))
       if (part === undefined) break
       // A part always includes its first batch, even if that exceeds the byte limit.
       if (count > 0 && part[0]!.bytes.length > bytesLeft) {

@@ -58,6 +58,11 @@ export class EndWaiters {
     if (this.#waiters.length > 0) this.#release((waiter) => waiter.offset < end)
   }
 
+  /** Ends the waits of consumers with leases, which need not wait until a proposed batch is committed. */
+  proposed(): void {
+    if (this.#waiters.length > 0) this.#release((waiter) => waiter.consumerId !== 0)
+  }
+
   settled(consumerId: number): void {
     if (this.#waiters.length > 0) this.#release((waiter) => waiter.consumerId === consumerId)
   }

@@ -43,6 +43,7 @@ interface Replica {
   readonly shortage: string | undefined
   readonly dedupKeys: DedupKeys
   projection(): LeaderProjection
+  batchProposed(): void
   barrier(): Promise<void>
   appliedTo(index: number): Promise<void>
 }
@@ -121,6 +122,8 @@ export class PartitionAppends {
     const isEarly = acks === 'leader' && this.#limits.earlyResponses.hasRoomFor(command.length)
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     projection.appended(index, header, plan.baseOffset, entries)
+    projection.keepBatch(plan.baseOffset, batchOf(command))
+    this.#replica.batchProposed()
     if (isEarly) {
       this.#replication.soon(this.#replica.group)
       const onPersisted = (done: () => void): void => this.#replica.group.onPersisted(index, done)

@@ -296,6 +296,8 @@ export class PartitionReplica implements StateMachine {
     const projection = this.projection()
     const { index, place, decided } = this.#proposals.move(operation)
     projection.moved(index, [operation])
+    // A subscription can lease the freed messages in the same log entry.
+    if (FREES_MESSAGES.has(operation.kind)) this.#waiters.settled(operation.consumerId)
     const applied = await decided
     invariant(
       applied.kind === 'cursors',
@@ -369,7 +371,15 @@ export class PartitionReplica implements StateMachine {
     return this.#state.nextOffset
   }
 
-  /** Resolves when new messages arrive, when the consumer's leases change, or after `waitMs`. */
+  /** Wakes the subscriptions of this partition, so that they lease the batch that was just proposed. */
+  batchProposed(): void {
+    this.#waiters.proposed()
+  }
+
+  /**
+   * Resolves after `waitMs`, or when new messages or changes to the consumer's leases are proposed, and again when they
+   * are applied.
+   */
   async awaitNews(consumerId: number, waitMs: number): Promise<void> {
     this.projection()
     await this.#waiters.wait({ offset: this.#state.nextOffset, consumerId }, waitMs)

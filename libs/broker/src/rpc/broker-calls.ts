@@ -1,5 +1,7 @@
 import { encodeJson, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import type { RpcConnection } from '@sluice/rpc'
+import { Subscriptions } from '../delivery/subscriptions.js'
 import { type CallParts, reading } from './call-parts.js'
 import * as cursors from './cursor-calls.js'
 import * as groups from './group-calls.js'
@@ -7,7 +9,11 @@ import * as leases from './lease-calls.js'
 import * as metadata from './metadata-calls.js'
 import * as partitions from './partition-calls.js'
 
-type Handler = (parts: CallParts, payload: Uint8Array) => Uint8Array | Promise<Uint8Array>
+type Handler = (
+  parts: CallParts,
+  payload: Uint8Array,
+  connection: RpcConnection,
+) => Uint8Array | Promise<Uint8Array>
 
 /**
  * The RPC methods that a broker can serve only as a cluster member. `rpc-server.ts` handles the remaining methods
@@ -39,6 +45,8 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.AWAIT]: cursors.awaitEnd,
 
   [RpcMethod.LEASE]: leases.lease,
+  [RpcMethod.SUBSCRIBE]: leases.subscribe,
+  [RpcMethod.UNSUBSCRIBE]: leases.unsubscribe,
   [RpcMethod.SETTLE]: leases.settle,
   [RpcMethod.HELD]: leases.held,
   [RpcMethod.AWAIT_LEASE]: leases.awaitLease,
@@ -73,12 +81,15 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
 export class BrokerCalls {
   readonly #parts: CallParts
 
-  constructor(parts: CallParts) {
-    this.#parts = parts
+  constructor(parts: Omit<CallParts, 'subscriptions'>) {
+    const subscriptions = new Subscriptions(leases.leaseParts(parts), (groupId) =>
+      parts.replicas.get(groupId),
+    )
+    this.#parts = { ...parts, subscriptions }
   }
 
   /** Runs the handler of an RPC method, and returns the encoded response. @throws BrokerError */
-  async respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
+  async respond(method: number, payload: Uint8Array, connection: RpcConnection): Promise<Uint8Array> {
     const handler = HANDLERS[method]
     if (handler === undefined)
       throw new BrokerError(
@@ -88,6 +99,6 @@ export class BrokerCalls {
           outcome: 'no',
         },
       )
-    return handler(this.#parts, payload)
+    return handler(this.#parts, payload, connection)
   }
 }

@@ -4,6 +4,7 @@ import { type Clock, toError } from '@sluice/foundation'
 import type { DatabaseCopies } from '../copying/database-copies.js'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
+import type { Subscriptions } from '../delivery/subscriptions.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
@@ -17,6 +18,7 @@ const FETCH_BYTES_MAX = 8 * 1024 * 1024
 export interface CallParts {
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly fetches: ConsumerFetches
+  readonly subscriptions: Subscriptions
   readonly clock: Clock
   readonly metadata: MetadataReplica
   /** Returns true if the Raft group belongs to a deleted partition. */

@@ -9,6 +9,8 @@ import {
   decodeOffsetsCall,
   decodeResolveDeadCall,
   decodeSettleCall,
+  decodeSubscribeCall,
+  decodeUnsubscribeCall,
   encodeArrivalsResponse,
   encodeHeldRanges,
   encodeIsEmptyResponse,
@@ -16,11 +18,13 @@ import {
   encodeLeaseResponse,
   encodePosition,
   encodeRanges,
+  encodeSubscribeResponse,
   type LeaseResponse,
   type LeaseCall,
   WAIT_MS_MAX,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import type { RpcConnection } from '@sluice/rpc'
 import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, reading, replicaOf } from './call-parts.js'
@@ -34,8 +38,31 @@ const DEAD_BACKLOGS_MAX = 10_000
 
 export async function lease(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const request = bounded(decodeLeaseCall(payload), 'lease')
+  // The read manager may have lost track of the request's subscription, which must not lease messages later.
+  parts.subscriptions.unsubscribe(request)
   const leases = leasesOf(parts, request.groupId)
   return encodeLeased(parts, request, await reading(() => leases.lease(request)))
+}
+
+export async function subscribe(
+  parts: CallParts,
+  payload: Uint8Array,
+  connection: RpcConnection,
+): Promise<Uint8Array> {
+  const given = decodeSubscribeCall(payload)
+  const call = {
+    ...given,
+    waitMs: Math.min(given.waitMs, WAIT_MS_MAX),
+    request: bounded(given.request, 'lease'),
+  }
+  const pushed = await reading(() => parts.subscriptions.subscribe(call, connection))
+  if (pushed.kind === 'leased') countLeased(parts, pushed.groupId, pushed.response)
+  return encodeSubscribeResponse(pushed)
+}
+
+export function unsubscribe({ subscriptions }: CallParts, payload: Uint8Array): Uint8Array {
+  subscriptions.unsubscribe(decodeUnsubscribeCall(payload))
+  return new Uint8Array(0)
 }
 
 export async function leaseDead(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
@@ -127,12 +154,16 @@ export async function isEmpty(parts: CallParts, payload: Uint8Array): Promise<Ui
 
 /** Counts the leased messages for the metrics, and encodes the response. */
 function encodeLeased(
-  { replicas }: CallParts,
+  parts: CallParts,
   { groupId, isLegacy }: Pick<LeaseCall, 'groupId' | 'isLegacy'>,
   response: LeaseResponse,
 ): Uint8Array {
-  replicas.get(groupId)?.wasRead(response.parts.reduce((sum, { from, to }) => sum + to - from, 0))
+  countLeased(parts, groupId, response)
   return encodeLeaseResponse(response, isLegacy)
+}
+
+function countLeased({ replicas }: CallParts, groupId: number, response: LeaseResponse): void {
+  replicas.get(groupId)?.wasRead(response.parts.reduce((sum, { from, to }) => sum + to - from, 0))
 }
 
 function leasesOf(parts: CallParts, groupId: number): MessageLeases {
@@ -143,6 +174,6 @@ function timeOrderedOf(parts: CallParts, groupId: number): TimeOrderedLeases {
   return new TimeOrderedLeases(replicaOf(parts, groupId), leaseParts(parts), parts.fetches.delivered)
 }
 
-function leaseParts({ fetches, clock }: CallParts): LeaseParts {
+export function leaseParts({ fetches, clock }: Pick<CallParts, 'fetches' | 'clock'>): LeaseParts {
   return { reader: fetches.reader, fences: fetches.fences, clock }
 }

@@ -2,7 +2,7 @@ import { decodeJson, encodeJson, errorBody, type NodeInfoResponse, RpcMethod } f
 import { BrokerError } from '@sluice/domain'
 import { messageOf, systemClock } from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
-import { type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
+import { type RpcConnection, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
 import type { Logger } from 'pino'
 import { brokerIdOf, nodeName } from '../broker-peers.js'
@@ -42,7 +42,7 @@ export function createRpcServer(parts: RpcParts): RpcServer {
   return new RpcServer({
     identity: () => endpoint.identity,
     handlers: {
-      request: (method, payload, peer) => endpoint.respond(method, payload, peer),
+      request: (method, payload, peer, connection) => endpoint.respond(method, payload, peer, connection),
       message: (method, payload, peer) => endpoint.receive(method, payload, peer),
     },
     admit: (peer) => endpoint.admit(peer),
@@ -72,7 +72,12 @@ class RpcEndpoint {
     return { clusterId, nodeId, role: 'broker', credentials: this.#parts.config.credentials }
   }
 
-  async respond(method: number, payload: Uint8Array, peer: RpcPeer): Promise<Uint8Array> {
+  async respond(
+    method: number,
+    payload: Uint8Array,
+    peer: RpcPeer,
+    connection: RpcConnection,
+  ): Promise<Uint8Array> {
     const { membership, time, callTimes } = this.#parts
     if (method === RpcMethod.NODE_INFO) return encodeJson(membership.info)
     if (method === RpcMethod.CLOCK) return encodeJson(time.report)
@@ -94,8 +99,10 @@ class RpcEndpoint {
     const startedMs = systemClock.monotonic()
     try {
       const response = await (this.#tracedCommits === undefined
-        ? member.calls.respond(method, payload)
-        : this.#tracedCommits.during(method, payload, () => member.calls.respond(method, payload)))
+        ? member.calls.respond(method, payload, connection)
+        : this.#tracedCommits.during(method, payload, () =>
+            member.calls.respond(method, payload, connection),
+          ))
       callTimes.succeeded(method, startedMs)
       return response
     } catch (error) {

@@ -4,6 +4,7 @@ import { type Clock, SeededRandom, systemClock } from '@sluice/foundation'
 import { dedupWindowMsOf, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
+import type { RpcConnection } from '@sluice/rpc'
 import { BrokerCalls } from '../rpc/broker-calls.js'
 import { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { DedupKeyPolicy } from '../replica/dedup-key-policy.js'
@@ -26,7 +27,9 @@ const noDatabase = (): Promise<never> => Promise.reject(new Error('A test cluste
 export class MemoryPartitions {
   readonly #state: MetadataState
   readonly #partitions = new Map<number, MemoryPartition>()
-  readonly #calls: BrokerCalls
+  readonly #parts: ConstructorParameters<typeof BrokerCalls>[0]
+  /** The RPC handlers of each broker. They share the partitions, but each has its own subscriptions. */
+  readonly #calls = new Map<number, BrokerCalls>()
   readonly #host = new RaftHost({
     nodeId: NODE,
     store: new VolatileStore(),
@@ -55,7 +58,7 @@ export class MemoryPartitions {
       isGone: (groupId: number) => state.wasRemoved(groupId),
     }
     // Requests for partitions use no other parts.
-    this.#calls = new BrokerCalls(parts as unknown as ConstructorParameters<typeof BrokerCalls>[0])
+    this.#parts = parts as unknown as ConstructorParameters<typeof BrokerCalls>[0]
     this.#host.start()
   }
 
@@ -69,8 +72,17 @@ export class MemoryPartitions {
     return partition
   }
 
-  respond(method: number, payload: Uint8Array): Promise<Uint8Array> {
-    return this.#calls.respond(method, payload)
+  respond(
+    {
+      method,
+      payload,
+      brokerId,
+    }: { readonly method: number; readonly payload: Uint8Array; readonly brokerId: number },
+    connection: RpcConnection,
+  ): Promise<Uint8Array> {
+    const calls = this.#calls.get(brokerId) ?? new BrokerCalls(this.#parts)
+    this.#calls.set(brokerId, calls)
+    return calls.respond(method, payload, connection)
   }
 
   close(): void {

@@ -3,12 +3,13 @@ import type { AddressInfo } from 'node:net'
 import { errorBody } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
-import { type RpcPeer, RpcServer } from '@sluice/rpc'
+import { type RpcConnection, type RpcPeer, RpcServer } from '@sluice/rpc'
 
 type ScriptedHandler = (
   method: number,
   payload: Uint8Array,
   peer: RpcPeer,
+  connection: RpcConnection,
 ) => Uint8Array | Promise<Uint8Array>
 
 /** A fake broker that accepts real RPC connections from managers and responds as a test directs. */
@@ -43,7 +44,7 @@ export class ScriptedBroker {
     const rpc = new RpcServer({
       identity: () => ({ clusterId: this.#clusterId(), nodeId: this.#nodeId, role: 'broker' }),
       handlers: {
-        request: (method, payload, peer) => this.#respond(method, payload, peer),
+        request: this.#respond,
         message: () => undefined,
       },
       encodeError: (error) => ({

@@ -1,8 +1,15 @@
 import type { BrokerAddress } from '@sluice/broker-client'
 import { type ClusterSettings, DEFAULT_SETTINGS } from '@sluice/metadata'
-import { decodeJson, encodeJson, RpcMethod } from '@sluice/contracts'
+import {
+  decodeJson,
+  decodeSubscribeCall,
+  encodeJson,
+  encodeSubscribeResponse,
+  RpcMethod,
+} from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION } from '@sluice/foundation'
+import type { RpcConnection } from '@sluice/rpc'
 import { ScriptedBroker } from './scripted-broker.js'
 import { MemoryMetadata } from './memory-metadata.js'
 import { type MemoryPartition, MemoryPartitions } from './memory-partitions.js'
@@ -42,7 +49,8 @@ export class TestCluster {
       const broker = new ScriptedBroker({
         nodeId: `broker-${id}`,
         clusterId: () => cluster.clusterId,
-        respond: (method, payload) => cluster.#respond({ method, brokerId: id, payload }),
+        respond: (method, payload, _peer, connection) =>
+          cluster.#respond({ method, brokerId: id, payload }, connection),
       })
       await broker.start()
       cluster.#brokers.set(id, broker)
@@ -98,12 +106,17 @@ export class TestCluster {
     await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.stop()))
   }
 
-  #respond(call: BrokerCall): Uint8Array | Promise<Uint8Array> {
+  #respond(call: BrokerCall, connection: RpcConnection): Uint8Array | Promise<Uint8Array> {
     this.calls.push(call)
-    return this.script(call, () => this.#carryOut(call))
+    return this.script(call, () => this.#carryOut(call, connection))
   }
 
-  #carryOut({ method, payload, brokerId }: BrokerCall): Uint8Array | Promise<Uint8Array> {
+  #carryOut(
+    { method, payload, brokerId }: BrokerCall,
+    connection: RpcConnection,
+  ): Uint8Array | Promise<Uint8Array> {
+    const respond = (): Promise<Uint8Array> =>
+      this.#partitions.respond({ method, payload, brokerId }, connection)
     switch (method) {
       case RpcMethod.META_FOLLOW:
         return this.metadata.respondToFollow(payload)
@@ -129,13 +142,20 @@ export class TestCluster {
           led: 0,
         })
       case RpcMethod.FIND_DEAD:
-        return this.#partitions.respond(method, payload)
+      case RpcMethod.UNSUBSCRIBE:
+        return respond()
+      case RpcMethod.SUBSCRIBE: {
+        const groupIds = decodeSubscribeCall(payload).groupIds.filter(
+          (one) => this.leaderOf(one) !== brokerId,
+        )
+        return groupIds.length === 0 ? respond() : encodeSubscribeResponse({ kind: 'ended', groupIds })
+      }
       default: {
         const groupId = new DataView(payload.buffer, payload.byteOffset).getUint32(0, true)
         const partition = this.#partitions.get(groupId)
-        if (partition === undefined) return this.#partitions.respond(method, payload)
+        if (partition === undefined) return respond()
         this.#leads(this.leaderOf(groupId), brokerId)
-        return partition.leader().then(() => this.#partitions.respond(method, payload))
+        return partition.leader().then(respond)
       }
     }
   }

@@ -288,7 +288,23 @@ export class Consumer implements DeliveryOwner {
     if (this.#isFetching || this.#phase !== 'open') return
     const load = this.#load()
     const count = this.#policy.countFor(load, isStarved, this.#deliveriesMax)
-    if (count > 0) void this.#fetch(count, isIdle(load))
+    if (count === 0) return
+    if (isStarved || !this.#policy.hasBacklog) void this.#fetch(count, isIdle(load))
+    else void this.#fetchAfterTurn()
+  }
+
+  /**
+   * Fetches at the end of this turn of the event loop. Fast handlers have finished by then, so one request asks for all
+   * the room that they freed, and is sent together with their acks.
+   */
+  async #fetchAfterTurn(): Promise<void> {
+    this.#isFetching = true
+    await nextTurn()
+    const load = this.#load()
+    const count = this.#phase === 'open' ? this.#policy.countFor(load, false, this.#deliveriesMax) : 0
+    if (count > 0) return this.#fetch(count, isIdle(load))
+    this.#isFetching = false
+    this.#wake()
   }
 
   async #fetch(countMax: number, wasIdle: boolean): Promise<void> {
@@ -298,6 +314,7 @@ export class Consumer implements DeliveryOwner {
       const defers = this.#lastAttemptWait.isDeferring
       const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
       const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, wasIdle ? {} : holding)
+      this.#policy.hasBacklog = fetched.messages.length >= countMax
       this.#receive(fetched)
       this.#reportSkipped(fetched.skipped)
       if (fetched.last_attempt_waits === true) {

@@ -33,6 +33,8 @@ const DRAIN_POLL_MS = 500
 
 /** Decides when a consumer fetches, how many messages, and how long the request waits. */
 export class FetchPolicy {
+  /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
+  hasBacklog = false
   readonly #capacity: Capacity
   readonly #isPartitionOrdered: boolean
   readonly #isGroup: boolean
@@ -65,7 +67,9 @@ export class FetchPolicy {
       return Math.min(room, this.#isPartitionOrdered ? batchSize : MESSAGES_MAX)
     }
     const surplus = Math.max(load.prefetched - room, 0)
-    if (surplus <= aheadMax / 2) return aheadMax - surplus
+    // Without a backlog, a consumer asks for less, so that a burst of messages is spread over the group's workers.
+    const idle = this.hasBacklog && concurrency > 1 ? Math.max(room - load.prefetched, 0) : 0
+    if (surplus <= aheadMax / 2) return Math.min(idle + aheadMax - surplus, MESSAGES_MAX)
     return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0
   }
 

@@ -115,9 +115,11 @@ export class Fetcher {
     const { member, isGroup, leases } = this.#registration
     if (!isGroup || leases?.isLegacy !== false) return NOTHING
     const fields = { member, max_messages: 1, wait_ms: 0 }
-    return this.#consume(fields, { has_others: true }, { ...cleanupOptions(), idempotencyKey }).catch(
-      () => NOTHING,
-    )
+    return this.#consume(
+      fields,
+      { has_others: true },
+      { ...cleanupOptions(), idempotencyKey, isRetry: true },
+    ).catch(() => NOTHING)
   }
 
   async #consume(fields: object, newer: object, options: RequestOptions): Promise<Fetched> {

@@ -15,12 +15,12 @@ export async function postWithNewerFields(
   options: RequestOptions,
 ): Promise<Reply> {
   const body = { ...identity, ...fields }
-  if (leases?.isLegacy === false)
-    try {
-      return await requests.post(path, { ...body, ...newer }, options)
-    } catch (error) {
-      const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
-      if (!isUnknown || !Object.hasOwn(newer, String(error.response['field']))) throw error
-    }
-  return requests.post(path, body, options)
+  if (leases?.isLegacy !== false) return requests.post(path, body, options)
+  try {
+    return await requests.post(path, { ...body, ...newer }, options)
+  } catch (error) {
+    const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
+    if (!isUnknown || !Object.hasOwn(newer, String(error.response['field']))) throw error
+    return requests.post(path, body, { ...options, isRetry: true })
+  }
 }

@@ -8,7 +8,8 @@ export interface MessageFields {
   readonly partition: string
   readonly offset: number
   readonly timestamp: number
-  readonly message?: string
+  /** The value. It is bytes only if it is not UTF-8, and arrived over the WebSocket connection. */
+  readonly message?: string | Uint8Array
   readonly message_base64?: string
   readonly key?: string
   readonly key_base64?: string

@@ -28,13 +28,19 @@ export interface Published {
   readonly durability: 'quorum' | 'leader'
 }
 
-/** A message that is encoded as JSON, ready for the publish queue. */
+/** A message that is ready for the publish queue. */
 export interface EncodedMessage {
-  /** An entry of `messages` in a produce request. */
-  readonly json: string
+  readonly value: string | Buffer
+  readonly valueBytes: number
+  /** The message's other fields in a produce request, as JSON, each with a comma before it. */
+  readonly fields: string
+  /** The approximate size of the message in a produce request. */
   readonly sizeBytes: number
   readonly acks: PublishOptions['acks']
 }
+
+/** The size of the JSON around a message's value. */
+const ENTRY_BYTES = '{"message":""}'.length
 
 /**
  * Encodes a message for a produce request. String and binary values are sent unchanged, and any other value as JSON.
@@ -43,17 +49,25 @@ export interface EncodedMessage {
  * @throws SluiceError INVALID_MESSAGE
  */
 export function encodeMessage(
-  value: unknown,
+  given: unknown,
   options: PublishOptions,
   commonHeaders: PublishOptions['headers'],
 ): EncodedMessage {
-  const { key, headers, partition, id, dedupKey, acks } = options
+  const bytes = typeof given === 'string' ? undefined : bytesOf(given)
+  // The bytes are copied, because the caller may reuse its buffer.
+  const value = bytes === undefined ? textOf(given) : Buffer.from(bytes)
+  const valueBytes = Buffer.byteLength(value)
+  const fields = fieldsOf(options, commonHeaders)
+  const sizeBytes = ENTRY_BYTES + valueBytes + (fields === '' ? 0 : Buffer.byteLength(fields))
+  return { value, valueBytes, fields, sizeBytes, acks: options.acks }
+}
+
+function fieldsOf(options: PublishOptions, commonHeaders: PublishOptions['headers']): string {
+  const { key, headers, partition, id, dedupKey } = options
   const timestamp = options.timestamp ?? undefined
-  const valueBytes = typeof value === 'string' ? undefined : bytesOf(value)
+  if ((key ?? headers ?? commonHeaders ?? timestamp ?? partition ?? id ?? dedupKey) === undefined) return ''
   const keyBytes = typeof key === 'object' ? bytesOf(key) : undefined
   const json = JSON.stringify({
-    message: valueBytes === undefined ? textOf(value) : undefined,
-    message_base64: valueBytes?.toString('base64'),
     key: keyBytes === undefined ? key : undefined,
     key_base64: keyBytes?.toString('base64'),
     headers: commonHeaders === undefined ? headers : { ...commonHeaders, ...headers },
@@ -62,7 +76,7 @@ export function encodeMessage(
     message_id: id,
     dedup_key: dedupKey,
   })
-  return { json, sizeBytes: Buffer.byteLength(json), acks }
+  return `,${json.slice(1, -1)}`
 }
 
 /** Converts a time to milliseconds. It rejects an invalid date, which JSON would send as `null`. */

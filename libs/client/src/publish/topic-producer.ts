@@ -1,12 +1,13 @@
 import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import type { EncodedMessage, Published } from './outgoing-message.js'
+import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
 import type { QueueBytes } from './queue-bytes.js'
 
 interface BatchLimits {
   readonly batchMessagesMax: number
-  /** The maximum size of the messages in one request, as JSON. */
+  /** The maximum size of the messages in one request, in bytes. */
   readonly batchBytesMax: number
   /** How long the first message of a batch waits for more messages, in milliseconds. */
   readonly batchWaitMs: number
@@ -74,13 +75,13 @@ export class TopicProducer {
    * Adds a message to the publish queue synchronously, and resolves when the cluster has stored it.
    * @throws SluiceError QUEUE_FULL
    */
-  publish({ json, sizeBytes, acks }: EncodedMessage): Promise<Published> {
+  publish({ value, valueBytes, fields, sizeBytes, acks }: EncodedMessage): Promise<Published> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
     this.#queuedCount++
     return new Promise((resolve, reject) => {
       const deadline = performance.now() + limits.timeoutMs
-      this.#queue.push({ json, acks, sizeBytes, deadline, resolve, reject })
+      this.#queue.push({ value, valueBytes, fields, acks, sizeBytes, deadline, resolve, reject })
       if (!this.#isRunning) void this.#run()
       else if (this.#queue.length >= limits.batchMessagesMax) this.#hurry?.()
     })
@@ -175,20 +176,13 @@ export class TopicProducer {
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
     this.#producerId ??= await registerProducer(requests, topic, deadline)
-    const messages = batch.map(({ json }) => json).join(',')
     const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
     const head = `{"producer_id":${this.#producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
-    const response = await requests.post('producer/produce', `${head},"messages":[${messages}]}`, {
-      deadline,
-    })
-    const places = response['messages']
-    if (Array.isArray(places) && places.length === batch.length) {
-      // An older cluster does not report the durability, and always waits for a quorum.
-      const durability = response['durability'] === 'leader' ? 'leader' : 'quorum'
-      return (places as Omit<Published, 'durability'>[]).map((place) => ({ ...place, durability }))
-    }
+    const response = await requests.postBody('producer/produce', produceBody(head, batch), { deadline })
+    const published = publishedOf(response, batch.length)
+    if (published !== undefined) return published
     throw new SluiceError(
       'NOT_SLUICE',
       'the response to a produce request lacks the offsets of the messages',

@@ -1,8 +1,12 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { Client } from 'undici'
 import { SluiceError } from '../sluice-error.js'
+import type { Connection } from './connection/connection.js'
 
 /** How long a request waits for its response before the address gets a liveness check, in milliseconds. */
 const LIVENESS_CHECK_MS = 1500
+/** How long a liveness check waits for the response to a ping before it opens a new connection, in milliseconds. */
+const PONG_MS = 250
 /**
  * The number of failed liveness checks after which an address counts as unreachable. A busy load balancer may miss one.
  */
@@ -20,12 +24,17 @@ interface WaitingRequest {
 export class AddressWatch {
   readonly #base: string
   readonly #connect: object
+  readonly #connection: () => Connection | undefined
   /** The requests in flight, oldest first. */
   readonly #waiting = new Set<WaitingRequest>()
   #timer: NodeJS.Timeout | undefined
 
-  /** @param connect the connection options for undici */
-  constructor(base: string, connect: object) {
+  /**
+   * @param connect the connection options for undici
+   * @param connection returns the WebSocket connection to the address, if there is one
+   */
+  constructor(base: string, connect: object, connection: () => Connection | undefined) {
+    this.#connection = connection
     this.#base = base
     this.#connect = connect
   }
@@ -70,8 +79,23 @@ export class AddressWatch {
     if (this.#waiting.size > 0) this.#schedule()
   }
 
-  /** Checks liveness over a new connection, because the open connections may lead to a host that is gone. */
+  /** Checks liveness with a ping on the WebSocket connection, and closes that connection if it stays silent. */
   async #isThere(): Promise<boolean> {
+    const connection = this.#connection()
+    if (connection?.isReady !== true) return this.#acceptsConnections()
+    const wasHeard = connection.ping()
+    await delay(PONG_MS, undefined, { ref: false })
+    if (wasHeard()) return true
+    const isThere = await this.#acceptsConnections()
+    // A live host may be slow to read its connection.
+    if (isThere && !wasHeard()) await delay(LIVENESS_CHECK_MS, undefined, { ref: false })
+    if (wasHeard()) return true
+    connection.abandon('it has stopped responding')
+    return isThere
+  }
+
+  /** Checks liveness over a new connection, because the open connections may lead to a host that is gone. */
+  async #acceptsConnections(): Promise<boolean> {
     const { origin, pathname } = new URL(this.#base)
     for (let failures = 0; failures < FAILURES_MAX; failures++) {
       const client = new Client(origin, {

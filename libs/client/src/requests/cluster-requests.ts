@@ -1,12 +1,12 @@
-import { randomBytes } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Agent } from 'undici'
 import { SluiceError } from '../sluice-error.js'
-import { AddressWatch } from './address-watch.js'
-import { attempt } from './attempt.js'
 import { backOffMs } from './back-off.js'
 import { readCaFile } from './ca-file.js'
-import type { Reply, Attempt } from './request.js'
+import { Endpoint } from './endpoint.js'
+import { type Attempt, jsonBody, type Reply, type RequestBody } from './request.js'
+import { inDoubt } from './response.js'
 import type { ClusterAddress } from './cluster-address.js'
 
 export interface RequestOptions {
@@ -17,6 +17,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** The idempotency key of a POST request. Pass one to be able to retry the request later. Default: a new key. */
   readonly idempotencyKey?: string
+  /** True if a request with the same `idempotencyKey` has been sent before. */
+  readonly isRetry?: boolean
   /** Called with the error of every failed attempt, including attempts that are retried. */
   readonly onFailure?: (error: SluiceError) => void
 }
@@ -37,10 +39,8 @@ const ELSEWHERE = new Set(['UNREACHABLE', 'NOT_SLUICE', 'SHUTTING_DOWN', 'MANAGE
 
 /** Sends requests to the cluster, and retries retriable failures until the deadline. */
 export class ClusterRequests {
-  readonly #addresses: readonly ClusterAddress[]
+  readonly #endpoints: readonly Endpoint[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
-  readonly #dispatcher: Agent
-  readonly #watches: readonly AddressWatch[]
   #current = 0
   #wasReached = false
 
@@ -53,30 +53,34 @@ export class ClusterRequests {
     {
       onRetry,
       caFile,
+      transport,
     }: {
       readonly onRetry?: ((error: SluiceError) => void) | undefined
       readonly caFile?: string | undefined
+      readonly transport?: 'auto' | 'http' | undefined
     },
   ) {
-    this.#addresses = addresses
     this.#onRetry = onRetry
     const ca = caFile === undefined ? {} : { ca: readCaFile(caFile) }
     const connect = { timeout: CONNECT_MS, ...ca }
-    this.#dispatcher = new Agent({ connect })
-    this.#watches = addresses.map(({ base }) => new AddressWatch(base, connect))
+    const parts = { dispatcher: new Agent({ connect }), connect, mayConnect: transport !== 'http' }
+    this.#endpoints = addresses.map((address) => new Endpoint(address, parts))
   }
 
   /**
    * Sends a POST request with an idempotency key, so that it takes effect only once even if it is retried.
    * @param path the URL path, without a leading slash
-   * @param body an object, or its JSON
    * @throws SluiceError the last failure, with outcome `unknown` if any attempt may have taken effect; or the abort
    * reason of `signal`
    */
-  post(path: string, body: object | string, options: RequestOptions): Promise<Reply> {
-    const text = typeof body === 'string' ? body : JSON.stringify(body)
+  post(path: string, fields: object, options: RequestOptions): Promise<Reply> {
+    return this.postBody(path, jsonBody(fields), options)
+  }
+
+  /** Like `post`, for a body that contains message values. */
+  postBody(path: string, body: RequestBody, options: RequestOptions): Promise<Reply> {
     const { idempotencyKey = newKey() } = options
-    return this.#repeat({ method: 'POST', path, body: text, idempotencyKey }, options)
+    return this.#repeat({ method: 'POST', path, body, idempotencyKey }, options)
   }
 
   /**
@@ -89,14 +93,23 @@ export class ClusterRequests {
     body: object | undefined,
     options: RequestOptions,
   ): Promise<Reply> {
-    const text = body === undefined ? undefined : JSON.stringify(body)
-    const request = { method, path: path.replace(/^\//, ''), body: text, idempotencyKey: undefined }
+    const request = {
+      method,
+      path: path.replace(/^\//, ''),
+      body: body && jsonBody(body),
+      idempotencyKey: undefined,
+    }
     return this.#repeat(request, options, method === 'GET')
   }
 
+  /** Closes the WebSocket connections once their requests have ended. */
+  close(): void {
+    for (const endpoint of this.#endpoints) endpoint.close()
+  }
+
   async #repeat(
-    request: Omit<Attempt, 'timeoutMs' | 'signal'>,
-    { deadline, waitMs = 0, signal, onFailure }: RequestOptions,
+    { method, path, body, idempotencyKey }: Omit<Attempt, 'isRetry' | 'timeoutMs' | 'signal'>,
+    { deadline, waitMs = 0, signal, onFailure, isRetry: wasSent = false }: RequestOptions,
     mayRepeat = true,
   ): Promise<Reply> {
     const firstContactDeadline = performance.now() + FIRST_CONTACT_MS
@@ -105,8 +118,16 @@ export class ClusterRequests {
       const index = this.#current
       try {
         const timeoutMs = RESPONSE_TIMEOUT_MS + waitMs
-        const trying = attempt(this.#dispatcher, this.#addresses[index]!, { ...request, timeoutMs, signal })
-        const response = await this.#watches[index]!.guard(trying)
+        const isRetry = wasSent || failures > 1
+        const response = await this.#endpoints[index]!.send({
+          method,
+          path,
+          body,
+          idempotencyKey,
+          isRetry,
+          timeoutMs,
+          signal,
+        })
         this.#wasReached = true
         return response
       } catch (error) {
@@ -119,7 +140,7 @@ export class ClusterRequests {
         const isOver = performance.now() + pauseMs > lastTryAt
         if (!error.retriable || isOver || (isInDoubt && !mayRepeat)) throw isInDoubt ? inDoubt(error) : error
         if (ELSEWHERE.has(error.code) && this.#current === index)
-          this.#current = (index + 1) % this.#addresses.length
+          this.#current = (index + 1) % this.#endpoints.length
         this.#onRetry?.(error)
         await delay(pauseMs, undefined, signal === undefined ? {} : { signal })
       }
@@ -127,14 +148,7 @@ export class ClusterRequests {
   }
 }
 
-/** Sets the outcome of an error to `unknown`, because an earlier attempt may have taken effect. */
-function inDoubt(error: SluiceError): SluiceError {
-  if (error.outcome === 'unknown') return error
-  const { code, message, retriable, retryAfterMs, response } = error
-  const details = { retriable, outcome: 'unknown', retryAfterMs, response, cause: error } as const
-  return new SluiceError(code, message, details)
-}
-
 export function newKey(): string {
-  return randomBytes(16).toString('hex')
+  // Unlike `randomBytes`, this draws from a buffer, which makes it several times faster.
+  return randomUUID().replaceAll('-', '')
 }

@@ -1,14 +1,37 @@
 /** The JSON body of a successful response. */
 export type Reply = Readonly<Record<string, unknown>>
 
+/** A request body whose message values follow the JSON as raw bytes. The JSON has their lengths in their place. */
+export interface BinaryBody {
+  readonly json: string
+  /** The values in order. A string is sent as UTF-8, and must be well formed. */
+  readonly values: readonly (string | Uint8Array)[]
+  readonly valuesBytes: number
+}
+
+/** The body of a request, in the form for each transport. */
+export interface RequestBody {
+  /** Returns the body for HTTP. */
+  json(): string
+  /** Returns the body for the WebSocket connection. */
+  binary(): BinaryBody
+}
+
+/** Returns the body of a request that has no message values. */
+export function jsonBody(fields: object): RequestBody {
+  const json = JSON.stringify(fields)
+  return { json: () => json, binary: () => ({ json, values: [], valuesBytes: 0 }) }
+}
+
 export interface Attempt {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
   /** The URL path, without a leading slash. */
   readonly path: string
-  /** The request body as JSON. */
-  readonly body: string | undefined
+  readonly body: RequestBody | undefined
   /** The cluster executes requests with the same key only once. */
   readonly idempotencyKey: string | undefined
+  /** True if a request with the same idempotency key may have been sent before. */
+  readonly isRetry: boolean
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
 }

@@ -37,6 +37,11 @@ export interface RelayedResponse {
   readonly status: number
   /** The body is RFC 9457 problem details instead of plain JSON. */
   readonly isProblem: boolean
+  /**
+   * Set if the manager understood that the request had a binary body (`BINARY_BODY_TYPE`). A manager of version 0.3.0
+   * rejects such a request, and does not set it.
+   */
+  readonly isBinary?: true
   /** Additional response headers, as alternating names and values. */
   readonly headers: readonly string[]
   /**
@@ -57,6 +62,7 @@ const OWN_LOG_ID = 16
 /** The flag bits of an encoded relayed response. */
 const PROBLEM = 1
 const HEADERS = 2
+const BINARY = 4
 const NO_HEADERS: readonly string[] = []
 /**
  * Matches the W3C `traceparent` at the end of a relayed request's content type. It is sent there because managers of
@@ -119,7 +125,7 @@ export function encodeRelayedResponse(response: RelayedResponse): Uint8Array {
   const headersBytes = headers === undefined ? 0 : 4 + headers.length
   const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length + body.length)
     .u32(status)
-    .u8((isProblem ? PROBLEM : 0) | (headers === undefined ? 0 : HEADERS))
+    .u8((isProblem ? PROBLEM : 0) | (headers === undefined ? 0 : HEADERS) | (response.isBinary ? BINARY : 0))
   if (headers !== undefined) writer.u32(headers.length).raw(headers)
   return writer.u32(receipt.length).raw(receipt).raw(body).bytes
 }
@@ -132,6 +138,7 @@ export function decodeRelayedResponse(bytes: Uint8Array): RelayedResponse {
   return {
     status,
     isProblem: (flags & PROBLEM) !== 0,
+    ...((flags & BINARY) === 0 ? {} : { isBinary: true }),
     headers: (flags & HEADERS) === 0 ? NO_HEADERS : reader.text().split('\n'),
     receipt: reader.bytes(reader.u32()),
     body: reader.rest(),

@@ -83,6 +83,9 @@ export const RpcMethod = {
   RESOLVE_DEAD: 43,
   /** Counts a consumer's unacknowledged messages in a partition by state, such as leased or waiting for a retry. */
   LEASE_COUNTS: 44,
+  /** Waits for the next messages of the partitions that a broker leads, and leases them as soon as they arrive. */
+  SUBSCRIBE: 45,
+  UNSUBSCRIBE: 46,
   /**
    * Looks up whether messages with these deduplication key hashes were stored. It has the wire format of RESOLVE_KEYS,
    * but does not block later messages with a key that was not found.

@@ -107,14 +107,23 @@ function parseList(
   if (!Array.isArray(list) || list.length === 0 || list.length > MESSAGES_PER_REQUEST_MAX)
     throw invalidField('messages', `must be an array of 1 to ${MESSAGES_PER_REQUEST_MAX} messages`)
   return list.map((entry: unknown, i) => {
-    if (typeof entry === 'string') return parseText(entry, i, limits)
+    if (isValue(entry)) return parseValue(entry, i, limits)
     const path = `messages[${i}]`
     return at(path, () => parseMessage(new RequestFields(entry, IN_LIST), topic, limits, `${path}.`))
   })
 }
 
-/** Parses an item of `messages` that is a plain string. */
-function parseText(value: string, index: number, { messageBytesMax }: MessageLimits): MessageInput {
+/** Returns whether a field is a string, or bytes from a binary request body. */
+function isValue(field: unknown): field is string | Uint8Array {
+  return typeof field === 'string' || field instanceof Uint8Array
+}
+
+/** Parses an item of `messages` that is only a value. */
+function parseValue(
+  value: string | Uint8Array,
+  index: number,
+  { messageBytesMax }: MessageLimits,
+): MessageInput {
   const message = {
     value,
     key: undefined,
@@ -216,7 +225,7 @@ function textOrBytes(fields: RequestFields, name: string, path: string): string 
   const text = fields.value(name)
   const base64 = fields.value(`${name}_base64`)
   if (base64 === undefined)
-    return text === undefined || typeof text === 'string' ? text : STRING.parse(text, `${path}${name}`)
+    return text === undefined || isValue(text) ? text : STRING.parse(text, `${path}${name}`)
   if (text !== undefined)
     throw invalidField(`${path}${name}_base64`, `cannot be combined with ${path}${name}`)
   return BASE64.parse(base64, `${path}${name}_base64`)

@@ -1,3 +1,4 @@
+import type { Pushed } from '@sluice/broker-client'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerIdentity } from '../consumer-directory.js'
 import type { Caller, CallerWatch } from './caller.js'
@@ -29,16 +30,41 @@ export interface ConsumeInFlight extends ConsumerIdentity {
    */
   readonly tryNumber: number | undefined
   readonly caller: Caller
+  /** True if the messages' values follow the response's JSON as raw bytes. */
+  readonly isBinary?: boolean
 }
 
 /** The parameters of a consume request for one round of reads (a pass) over the topic's partitions. */
 export interface PassRequest extends Pick<
   ConsumeInFlight,
-  'messagesMax' | 'hasOthers' | 'defersLast' | 'member' | 'requestId' | 'isRetry'
+  'messagesMax' | 'hasOthers' | 'defersLast' | 'member' | 'requestId' | 'isRetry' | 'isBinary'
 > {
   readonly consumer: ConsumerInfo
   readonly tryNumber: number
   readonly caller: Pick<CallerWatch, 'gone' | 'isThere'>
   /** Monotonic time at which the request arrived, in milliseconds. */
   readonly startedMs: number
+  /**
+   * The result of the subscription with which the request has just waited. If set, the pass reads only the partitions
+   * that reported messages, so it cannot prove that the topic is empty.
+   */
+  readonly pushed: PushResult | undefined
+}
+
+export interface PushResult extends Pushed {
+  /** The consumer's lease settings when the subscription began. */
+  readonly terms: ConsumerInfo['leases']
+}
+
+/** The fields that every fetch or lease request to a partition has. */
+export interface FetchIdentity {
+  readonly consumerId: number
+  readonly requestId: string
+  readonly attempt: number
+  readonly skipDeleted: boolean
+}
+
+export function identityOf({ consumer, requestId, tryNumber }: PassRequest): FetchIdentity {
+  const skipDeleted = consumer.autoOffsetReset !== 'none'
+  return { consumerId: consumer.id, requestId, attempt: tryNumber, skipDeleted }
 }

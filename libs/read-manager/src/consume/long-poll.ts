@@ -31,12 +31,12 @@ export class LongPoll {
   }
 
   /**
-   * Waits until there may be messages for a consumer, the consumer is paused, resumed or removed, the number of
+   * Waits until there may be messages for a consumer, the consumer is paused, resumed, changed or removed, the number of
    * partitions changes, the client disconnects, or the timeout expires.
    * @param consumer the consumer's metadata when its partitions were last read
    */
   wait(
-    { id, topic, isPaused }: ConsumerInfo,
+    { id, topic, isPaused, leases }: ConsumerInfo,
     watch: Watch,
     { timeoutMs, caller }: { readonly timeoutMs: number; readonly caller: CallerWatch },
   ): Promise<void> {
@@ -58,13 +58,13 @@ export class LongPoll {
       const wakeIfChanged = (): void => {
         const { state } = this.#metadata
         const consumer = state.consumer(id)
-        const isOther = consumer === undefined || consumer.isPaused !== isPaused
+        const isOther = consumer === undefined || consumer.isPaused !== isPaused || consumer.leases !== leases
         if (isOther || state.partitionsOf(topic).length !== count) wake()
       }
       const stopListening = this.#metadata.onChange(wakeIfChanged)
       stops.push(() => stopListening())
       wakeIfChanged()
-      if (isPaused !== true) stops.push(...watch(wake))
+      if (isPaused !== true && !wait.isOver) stops.push(...watch(wake))
       // `wake` may have run before all watches were registered.
       if (wait.isOver) for (const stop of stops) stop()
     })

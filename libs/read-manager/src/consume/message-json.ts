@@ -24,6 +24,7 @@ const INT32_MAX = 0x7fff_ffff
 /** A lookup table by byte value: 1 if the byte is not ASCII, or needs an escape sequence in a JSON string. */
 const IS_SPECIAL = IS_ESCAPED.map((isEscaped, byte) => (byte < 0x80 ? isEscaped : 1))
 const MESSAGE_HEAD = Buffer.from(',"message":"')
+const LENGTH_HEAD = Buffer.from(',"message":')
 const KEY_HEAD = Buffer.from(',"key":"')
 const NOTHING: Uint8Array = new Uint8Array(0)
 
@@ -44,12 +45,21 @@ export class MessageJson {
   /** The cached JSON field for `#timestamp`, which the messages of one produce request share. */
   #timestampField = NOTHING
 
+  /** For a binary body: the messages' values, which follow the JSON. */
+  readonly #values: Uint8Array[] | undefined
+  #valuesBytes = 0
+
+  /** @param isBinary true to build a binary body, whose JSON has the length of each value in its place */
+  constructor({ isBinary = false }: { readonly isBinary?: boolean } = {}) {
+    this.#values = isBinary ? [] : undefined
+  }
+
   get count(): number {
     return this.#ends.length
   }
 
   get sizeBytes(): number {
-    return this.#length - HEAD_BYTES
+    return this.#length - HEAD_BYTES + this.#valuesBytes
   }
 
   /** The messages as comma-separated JSON objects. The buffer is valid only until the next message is added. */
@@ -109,7 +119,7 @@ export class MessageJson {
     this.#natural(record.offset)
     this.#raw(this.#timestampField)
     if (clockOffsetMs !== undefined) this.#text(`,"clock_offset_ms":${clockOffsetMs}`)
-    this.#bytesField('message', value ?? NOTHING)
+    this.#value(value ?? NOTHING)
     if (key !== null) this.#bytesField('key', key)
     if (headers.length > 0) this.#headers(headers)
     if (more !== '') this.#text(more)
@@ -121,8 +131,24 @@ export class MessageJson {
     const start = from - Buffer.byteLength(head)
     invariant(start >= 0, 'the start of a response fits before its messages')
     this.#text(tail)
+    if (this.#values !== undefined && this.count > 0) {
+      this.#reserve(1 + this.#valuesBytes)
+      this.#byte(0)
+      for (const value of this.#values) this.#raw(value)
+    }
     this.#bytes.write(head, start)
     return this.#bytes.subarray(start, this.#length)
+  }
+
+  #value(value: Uint8Array): void {
+    if (this.#values === undefined) {
+      this.#bytesField('message', value)
+      return
+    }
+    this.#raw(LENGTH_HEAD)
+    this.#natural(value.length)
+    this.#values.push(value)
+    this.#valuesBytes += value.length
   }
 
   #headers(headers: StoredRecord['headers']): void {

@@ -3,7 +3,7 @@ import { BrokerError, type StoredRecord } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
-import type { PassRequest } from './consume-request.js'
+import { type FetchIdentity, identityOf, type PassRequest } from './consume-request.js'
 import { sizeOfRecord } from './fetched-records.js'
 import { LookAhead } from './look-ahead.js'
 import { MessageJson } from './message-json.js'
@@ -62,7 +62,7 @@ export const RETRY_MS_MIN = 500
  */
 export class Pass {
   readonly request: PassRequest
-  readonly messages = new MessageJson()
+  readonly messages: MessageJson
   /** The number of messages that were deleted before the consumer read them, by partition name. */
   readonly skipped = new Map<string, number>()
   /**
@@ -90,6 +90,7 @@ export class Pass {
   constructor(parts: PassParts, request: PassRequest) {
     this.#parts = parts
     this.request = request
+    this.messages = new MessageJson({ isBinary: request.isBinary === true })
     this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs
     this.#bytesLeft = parts.limits.responseBytesMax
   }
@@ -100,6 +101,11 @@ export class Pass {
    */
   get failure(): Error | undefined {
     return this.#fatal ?? this.#unfinished.values().next().value?.error
+  }
+
+  /** True if the response has messages, or reports deleted ones. */
+  get hasNews(): boolean {
+    return this.messages.count > 0 || this.skipped.size > 0
   }
 
   /** How many more messages fit into the response. */
@@ -123,15 +129,8 @@ export class Pass {
     return this.#isStopped || this.request.caller.gone || this.timeLeftMs <= 0
   }
 
-  /** The fields that every fetch or lease request to a partition has. */
-  get identity(): { consumerId: number; requestId: string; attempt: number; skipDeleted: boolean } {
-    const { consumer, requestId, tryNumber } = this.request
-    return {
-      consumerId: consumer.id,
-      requestId,
-      attempt: tryNumber,
-      skipDeleted: consumer.autoOffsetReset !== 'none',
-    }
+  get identity(): FetchIdentity {
+    return identityOf(this.request)
   }
 
   /**

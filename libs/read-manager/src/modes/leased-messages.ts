@@ -1,6 +1,7 @@
 import { ackIdSuffix, type LeaseResponse } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
+import type { PushResult } from '../consume/consume-request.js'
 import type { Pass } from '../consume/pass.js'
 import { type LeasedMessage, messagesOf } from '../leases/leased-message.js'
 import type { Delivery, ModeParts } from './mode.js'
@@ -66,6 +67,40 @@ export class LeasedMessages {
     this.#pass.add(partition, record, `${fields},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`)
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast
+  }
+
+  /**
+   * Adds the messages that brokers pushed to the request's subscription. Several brokers may have used the same credit,
+   * so a partition's messages are left out if they no longer fit into the response.
+   * @returns the Raft group ids of the partitions that may hold leases for messages that are not in the response
+   */
+  addPushed({ leased, inDoubt, terms }: PushResult): ReadonlySet<number> {
+    const { consumer } = this.#pass.request
+    const isCurrent = consumer.leases === terms && consumer.isPaused !== true
+    const leftOut = new Set(inDoubt)
+    for (const [groupId, response] of leased) {
+      const partition = this.#parts.directory
+        .partitions(consumer.topic)
+        .find((one) => one.groupId === groupId)
+      if (partition === undefined || !isCurrent || !this.#fits(response)) leftOut.add(groupId)
+      else {
+        for (const message of this.receive(partition, response).live) this.add(message)
+        this.lastWaits ||= response.lastWaits
+      }
+    }
+    return leftOut
+  }
+
+  #fits({ parts, batches }: LeaseResponse): boolean {
+    const pass = this.#pass
+    if (pass.messages.count === 0) return true
+    const live = parts.filter(({ deliveries }) => deliveries <= this.#deliveriesMax)
+    return (
+      !this.hasLast &&
+      !live.some(({ deliveries }) => isLastDelivery(deliveries, this.#deliveriesMax)) &&
+      live.reduce((sum, { from, to }) => sum + to - from, 0) <= pass.room &&
+      batches.reduce((sum, { length }) => sum + length, 0) <= pass.bytesLeft
+    )
   }
 
   /**

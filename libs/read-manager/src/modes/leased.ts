@@ -2,16 +2,18 @@ import type { LeaseResponse } from '@sluice/contracts'
 import { endedWithin } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionSource } from '../consume/pass.js'
+import { leaseRequestOf } from './lease-request.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { Mode } from './mode.js'
+
+const NONE: ReadonlySet<number> = new Set()
 
 /**
  * Serves a consumer with per-message acknowledgement (`ack: each`): every message is leased to one worker at a time.
  */
 export const leased: Mode = async (parts, pass) => {
-  const { partitions, leaseClient, members, limits } = parts
-  const { consumer, member, isRetry, hasOthers = false, defersLast = false } = pass.request
-  const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = consumer.leases!
+  const { directory, partitions, leaseClient, members, limits } = parts
+  const { consumer, member, isRetry, defersLast = false, pushed } = pass.request
   const messages = new LeasedMessages(parts, pass)
   /**
    * The moves to the dead-letter topic that are in flight, by Raft group id, for partitions that this request has to
@@ -26,18 +28,12 @@ export const leased: Mode = async (parts, pass) => {
   ): Promise<LeaseResponse> =>
     leaseClient.lease(
       groupId,
-      {
-        ...pass.identity,
+      leaseRequestOf(pass.request, {
         messagesMax: pass.room,
         bytesMax: pass.bytesLeft,
-        hasOthers: hasOthers || pass.messages.count > 0,
-        defersLast,
+        hasOthers: pass.messages.count > 0,
         lookupOnly,
-        leaseMs,
-        deliveriesMax,
-        order,
-        parksDead,
-      },
+      }),
       pass.within(timeoutMs),
     )
 
@@ -66,9 +62,21 @@ export const leased: Mode = async (parts, pass) => {
       (await partitions.isEmpty(groupId, { ...pass.identity, isLeased: true }, { timeoutMs })).isEmpty,
   }
 
+  const inDoubt = pushed === undefined ? NONE : messages.addPushed(pushed)
+  if (pass.hasNews || messages.lastWaits) {
+    for (const groupId of inDoubt) pass.inDoubt.add(groupId)
+    return messages.finish()
+  }
   const isRead = member === undefined ? () => true : await members.readBy(consumer, member)
   // The partitions release the leases of an earlier attempt, so that other workers need not wait for them to expire.
-  if (isRetry) await pass.lookUp((partition) => lease(partition, limits.partitionTimeoutMs, true))
-  await pass.visitAll((all) => pass.takeInTurn(all.filter(isRead), source))
+  if (isRetry || inDoubt.size > 0)
+    await pass.lookUp((partition) => lease(partition, limits.partitionTimeoutMs, true))
+  for (const groupId of inDoubt) if (pass.notLookedUp.has(groupId)) pass.inDoubt.add(groupId)
+  if (pushed === undefined || inDoubt.size > 0)
+    await pass.visitAll((all) => pass.takeInTurn(all.filter(isRead), source))
+  else if (consumer.isPaused !== true) {
+    const ready = directory.partitions(consumer.topic).filter(({ groupId }) => pushed.ready.has(groupId))
+    await pass.takeInTurn(ready.filter(isRead), source)
+  }
   return messages.finish()
 }

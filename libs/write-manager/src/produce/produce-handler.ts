@@ -1,20 +1,24 @@
 import { type AccessControl, admitRelayedRequest } from '@sluice/access'
-import { API, encodeJson, parseProduceRequest } from '@sluice/contracts'
+import { API, BINARY_BODY_TYPE, encodeJson, parseProduceRequest } from '@sluice/contracts'
 import { RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedRequests, strangerLog } from '@sluice/service'
 import type { RequestIdentity } from './request-identity.js'
-import type { Publishing } from './produce-service.js'
+import type { Publishing, PublishResult } from './produce-service.js'
 
 export interface ProduceParts {
   readonly publishing: Publishing
   readonly messageBytesMax: number
 }
 
-/** Stores the messages of a produce request, and returns the response with their offsets. */
+/**
+ * Stores the messages of a produce request, and returns the response with their offsets.
+ * @param inRuns true to give messages at consecutive offsets one entry with a `count`
+ */
 export async function produce(
   body: unknown,
   identity: RequestIdentity,
   { publishing, messageBytesMax }: ProduceParts,
+  inRuns = false,
 ): Promise<object> {
   const request = parseProduceRequest(body, { messageBytesMax })
   const { messages, durability } = await publishing.publish(request, identity)
@@ -23,7 +27,29 @@ export async function produce(
     const { partition, offset, timestamp, duplicate } = messages[0]!
     return { status: 'success', partition, offset, timestamp, duplicate, durability, message }
   }
-  return { status: 'success', count: messages.length, durability, messages, message }
+  return {
+    status: 'success',
+    count: messages.length,
+    durability,
+    messages: inRuns ? runsOf(messages) : messages,
+    message,
+  }
+}
+
+/** Merges the positions of messages that differ only in their consecutive offsets. */
+function runsOf(messages: PublishResult['messages']): readonly object[] {
+  const runs: (PublishResult['messages'][number] & { count: number })[] = []
+  for (const message of messages) {
+    const last = runs.at(-1)
+    const continues =
+      last?.partition === message.partition &&
+      last.offset + last.count === message.offset &&
+      last.timestamp === message.timestamp &&
+      last.duplicate === message.duplicate
+    if (continues) last.count++
+    else runs.push({ ...message, count: 1 })
+  }
+  return runs
 }
 
 /**
@@ -41,9 +67,9 @@ export function relayedProduce(
     new Map([
       [
         API.produce.path,
-        async (body, { requestId, isClientsId, isRetry }) => {
+        async (body, { requestId, isClientsId, isRetry, contentType }) => {
           const identity = { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
-          return { body: encodeJson(await produce(body, identity, parts)) }
+          return { body: encodeJson(await produce(body, identity, parts, contentType === BINARY_BODY_TYPE)) }
         },
       ],
     ]),

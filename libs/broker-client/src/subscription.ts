@@ -1,0 +1,123 @@
+import {
+  decodeSubscribeResponse,
+  encodeSubscribeCall,
+  encodeUnsubscribeCall,
+  type LeaseResponse,
+  RpcMethod,
+  type SubscribeCall,
+} from '@sluice/contracts'
+import type { GroupId } from '@sluice/domain'
+import { endedWithin } from '@sluice/foundation'
+import { RpcError } from '@sluice/rpc'
+import { addressText, type BrokerAddress } from './broker-address.js'
+import type { BrokerLinks } from './broker-links.js'
+import { AWAIT_SLACK_MS } from './call-time.js'
+import type { PartitionLeaders } from './partition-leaders.js'
+
+/** What the leaders of a topic's partitions reported to a subscription. Partitions are named by their Raft group ids. */
+export interface Pushed {
+  /** The messages that were leased, by partition, in the order in which they arrived. */
+  readonly leased: ReadonlyMap<number, LeaseResponse>
+  /** The partitions that need a lease request, because they have a backlog or their leader is not known. */
+  readonly ready: ReadonlySet<number>
+  /** The partitions whose broker failed or did not respond. They may have leased messages, or may still do so. */
+  readonly inDoubt: ReadonlySet<number>
+}
+
+export type SubscriptionRequest = Omit<SubscribeCall, 'groupIds' | 'isOnlyBroker'>
+
+/** The partitions that one broker is expected to lead. */
+interface Share {
+  readonly broker: BrokerAddress
+  readonly groupIds: number[]
+}
+
+/** How long a subscription that has ended waits for a broker to confirm that, in milliseconds. */
+const END_MS = 100
+
+/**
+ * Waits for messages on behalf of one consume request, with one RPC to each broker that leads any of the partitions.
+ * Each broker leases messages as soon as it has any, so several may do so before the subscription is ended.
+ */
+export class Subscription {
+  readonly #links: BrokerLinks
+  readonly #request: SubscriptionRequest
+  readonly #wake: () => void
+  /** The brokers that have not responded yet. */
+  readonly #open = new Map<Share, Promise<void>>()
+  readonly #leased = new Map<number, LeaseResponse>()
+  readonly #ready = new Set<number>()
+  readonly #inDoubt = new Set<number>()
+
+  /** @param wake called whenever a broker responds or fails; the caller should then call `end` */
+  constructor(
+    { leaders, links }: { readonly leaders: PartitionLeaders; readonly links: BrokerLinks },
+    groupIds: readonly GroupId[],
+    request: SubscriptionRequest,
+    wake: () => void,
+  ) {
+    this.#links = links
+    this.#request = request
+    this.#wake = wake
+    const shares = new Map<string, Share>()
+    for (const groupId of groupIds) {
+      const broker = leaders.of(groupId).likely
+      if (broker === undefined) this.#ready.add(groupId)
+      else {
+        const share = shares.get(addressText(broker)) ?? { broker, groupIds: [] }
+        shares.set(addressText(broker), share)
+        share.groupIds.push(groupId)
+      }
+    }
+    if (this.#ready.size > 0) wake()
+    for (const share of shares.values()) {
+      const responded = this.#subscribe(share, shares.size === 1).then(() => {
+        this.#open.delete(share)
+        this.#wake()
+      })
+      this.#open.set(share, responded)
+    }
+  }
+
+  /** Withdraws the credit from the brokers that have not responded, and returns what all of them reported. */
+  async end(): Promise<Pushed> {
+    if (this.#open.size > 0) {
+      const payload = encodeUnsubscribeCall(this.#request.request)
+      // The subscription's own response says how it ended.
+      for (const { broker } of this.#open.keys())
+        this.#send(broker, RpcMethod.UNSUBSCRIBE, payload, AWAIT_SLACK_MS).catch(() => undefined)
+      await endedWithin(this.#open.values(), END_MS)
+    }
+    const silent = [...this.#open.keys()].flatMap(({ groupIds }) => groupIds)
+    return {
+      leased: new Map(this.#leased),
+      ready: new Set(this.#ready),
+      inDoubt: new Set([...this.#inDoubt, ...silent]),
+    }
+  }
+
+  /** Sends the subscription to one broker, and records its response or failure. */
+  async #subscribe({ broker, groupIds }: Share, isOnlyBroker: boolean): Promise<void> {
+    try {
+      const payload = encodeSubscribeCall({ ...this.#request, groupIds, isOnlyBroker })
+      const timeoutMs = this.#request.waitMs + AWAIT_SLACK_MS
+      const response = decodeSubscribeResponse(
+        await this.#send(broker, RpcMethod.SUBSCRIBE, payload, timeoutMs),
+      )
+      if (response.kind === 'leased') this.#leased.set(response.groupId, response.response)
+      else for (const groupId of response.groupIds) this.#ready.add(groupId)
+    } catch (error) {
+      const isUnsent = error instanceof RpcError && error.code !== 'REMOTE' && error.outcome === 'no'
+      for (const groupId of groupIds) (isUnsent ? this.#ready : this.#inDoubt).add(groupId)
+    }
+  }
+
+  async #send(
+    broker: BrokerAddress,
+    method: number,
+    payload: Uint8Array,
+    timeoutMs: number,
+  ): Promise<Uint8Array> {
+    return this.#links.to(broker).request(method, payload, { timeoutMs })
+  }
+}

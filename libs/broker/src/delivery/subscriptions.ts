@@ -1,0 +1,176 @@
+import type { LeaseRequest, SubscribeCall, SubscribeResponse, SubscriptionId } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { RpcConnection } from '@sluice/rpc'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { proposedLeases } from './consumer-state.js'
+import { type LeaseParts, MessageLeases } from './message-leases.js'
+
+/** The credit of one waiting consume request, for all partitions of its topic that this broker leads. */
+interface Subscription {
+  readonly request: LeaseRequest
+  /** The monotonic time at which the consume request began to wait, in milliseconds. */
+  readonly sinceMs: number
+  /** Removes the subscription, and sends the response to the read manager. */
+  readonly end: (response: SubscribeResponse | Promise<SubscribeResponse>) => void
+}
+
+/**
+ * The longest time for which a partition sleeps before it checks again whether a consumer still has subscriptions, in
+ * milliseconds.
+ */
+const SLEEP_MS_MAX = 10_000
+const NOTHING: SubscribeResponse = { kind: 'ended', groupIds: [] }
+
+/**
+ * Pushes messages to the consume requests that wait for them. When a partition's leader proposes a record batch, it
+ * leases the messages to one subscription in the same turn of the event loop, so that one disk sync commits both.
+ * Subscriptions are kept only in memory, and each ends with its first delivery.
+ */
+export class Subscriptions {
+  readonly #parts: LeaseParts
+  readonly #replicaOf: (groupId: number) => PartitionReplica | undefined
+  readonly #byId = new Map<string, Subscription>()
+  /** The subscriptions of each consumer in each partition. */
+  readonly #queues = new WeakMap<PartitionReplica, Map<number, Set<Subscription>>>()
+  /** The subscriptions of each read manager. The limit on a connection's requests in flight bounds their number. */
+  readonly #byConnection = new WeakMap<RpcConnection, Set<Subscription>>()
+
+  constructor(parts: LeaseParts, replicaOf: (groupId: number) => PartitionReplica | undefined) {
+    this.#parts = parts
+    this.#replicaOf = replicaOf
+  }
+
+  /**
+   * Waits for the next messages of any of the partitions, and leases them. A backlog is only reported, unless it is the
+   * only one that the request could receive: otherwise each broker would fill the request's whole credit.
+   * @throws BrokerError if the lease fails, in which case it may nevertheless have been committed
+   */
+  subscribe(call: SubscribeCall, connection: RpcConnection): Promise<SubscribeResponse> {
+    this.unsubscribe(call.request)
+    const empty: PartitionReplica[] = []
+    const groupIds: number[] = []
+    for (const groupId of call.groupIds) {
+      const replica = this.#replicaOf(groupId)
+      if (replica?.isLeading === true && !hasNews(replica, call.request)) empty.push(replica)
+      else groupIds.push(groupId)
+    }
+    if (groupIds.length === 0 && !connection.isClosed) return this.#wait(call, empty, connection)
+    const only = call.isOnlyBroker && groupIds.length === 1 ? this.#replicaOf(groupIds[0]!) : undefined
+    if (only?.isLeading === true) return this.#lease(only, call.request)
+    return Promise.resolve({ kind: 'ended', groupIds })
+  }
+
+  /** Ends a subscription, unless it has already been served. */
+  unsubscribe(id: SubscriptionId): void {
+    if (this.#byId.size > 0) this.#byId.get(keyOf(id))?.end(NOTHING)
+  }
+
+  #wait(
+    { request, waitMs, waitedMs }: SubscribeCall,
+    replicas: readonly PartitionReplica[],
+    connection: RpcConnection,
+  ): Promise<SubscribeResponse> {
+    return new Promise((resolve) => {
+      const key = keyOf(request)
+      const sets = [this.#subscriptionsOf(connection)]
+      const subscription: Subscription = {
+        request,
+        sinceMs: this.#parts.clock.monotonic() - waitedMs,
+        end: (response) => {
+          clearTimeout(timer)
+          this.#byId.delete(key)
+          for (const set of sets) set.delete(subscription)
+          resolve(response)
+        },
+      }
+      const timer = setTimeout(subscription.end, waitMs, NOTHING)
+      this.#byId.set(key, subscription)
+      sets[0]!.add(subscription)
+      for (const replica of replicas) sets.push(this.#enqueue(replica, subscription))
+    })
+  }
+
+  #subscriptionsOf(connection: RpcConnection): Set<Subscription> {
+    const known = this.#byConnection.get(connection)
+    if (known !== undefined) return known
+    const subscriptions = new Set<Subscription>()
+    this.#byConnection.set(connection, subscriptions)
+    connection.onClose(() => {
+      for (const { end } of subscriptions) end(NOTHING)
+    })
+    return subscriptions
+  }
+
+  /** Adds a subscription to its consumer's queue in a partition, and returns that queue. */
+  #enqueue(replica: PartitionReplica, subscription: Subscription): Set<Subscription> {
+    const queues = this.#queues.get(replica) ?? new Map<number, Set<Subscription>>()
+    this.#queues.set(replica, queues)
+    const { consumerId } = subscription.request
+    const known = queues.get(consumerId)
+    if (known !== undefined) return known.add(subscription)
+    const queue = new Set([subscription])
+    queues.set(consumerId, queue)
+    void this.#serve(replica, queue, () => queues.delete(consumerId))
+    return queue
+  }
+
+  /** Serves a consumer's subscriptions in one partition until none is left. Never rejects. */
+  async #serve(replica: PartitionReplica, queue: Set<Subscription>, forget: () => void): Promise<void> {
+    try {
+      // A new subscription must be in all of its queues before it is served, so that it is removed from each.
+      await Promise.resolve()
+      for (let next = nextOf(queue); next !== undefined; next = nextOf(queue)) {
+        const { request } = next
+        if (hasNews(replica, request)) next.end(this.#lease(replica, request))
+        else {
+          const expiry = proposedLeases(replica, request.consumerId).nextExpiry() ?? Infinity
+          const waitMs = Math.min(Math.max(expiry - replica.appendTime, 1), SLEEP_MS_MAX)
+          await replica.awaitNews(request.consumerId, waitMs)
+        }
+      }
+    } catch (error) {
+      // After a change of leader, the read manager's lease request finds the new one.
+      const isDeposed = error instanceof BrokerError && error.code === 'NOT_LEADER'
+      for (const { end } of queue)
+        end(isDeposed ? { kind: 'ended', groupIds: [replica.info.groupId] } : Promise.reject(error as Error))
+    } finally {
+      forget()
+    }
+  }
+
+  /** Leases a partition's next messages. The lease is proposed to Raft before this method returns its promise. */
+  async #lease(replica: PartitionReplica, request: LeaseRequest): Promise<SubscribeResponse> {
+    const { groupId } = replica.info
+    // A lease would release what the request already holds. A delayed subscription must not do that.
+    if (proposedLeases(replica, request.consumerId).hasReceived(request.requestId))
+      return { kind: 'ended', groupIds: [groupId] }
+    return { kind: 'leased', groupId, response: await new MessageLeases(replica, this.#parts).lease(request) }
+  }
+}
+
+/**
+ * Returns whether a lease request would find messages, or report deleted ones, once the leader's proposals are
+ * committed.
+ * @throws BrokerError NOT_LEADER
+ */
+function hasNews(replica: PartitionReplica, { consumerId, order }: LeaseRequest): boolean {
+  const leases = proposedLeases(replica, consumerId)
+  if (leases.abandoned().length > 0) return true
+  if (order === 'partition' && leases.isBusy()) return false
+  return leases.skipped > 0 || leases.next().from < replica.projection().nextOffset
+}
+
+/** Returns the subscription to serve next: idle workers come before busy ones, and then the one that waited longest. */
+function nextOf(queue: ReadonlySet<Subscription>): Subscription | undefined {
+  let next: Subscription | undefined
+  for (const other of queue) {
+    const isBusy = other.request.hasOthers
+    if (next === undefined || (isBusy === next.request.hasOthers ? other.sinceMs < next.sinceMs : !isBusy))
+      next = other
+  }
+  return next
+}
+
+function keyOf({ consumerId, requestId, attempt }: SubscriptionId): string {
+  return `${consumerId}/${requestId}/${attempt}`
+}

@@ -1,0 +1,58 @@
+import type { Reply, RequestBody } from '../requests/request.js'
+import type { EncodedMessage, Published } from './outgoing-message.js'
+
+/** A position in a produce response. Over the connection, it stands for `count` messages at consecutive offsets. */
+interface Run extends Omit<Published, 'durability'> {
+  readonly count?: number
+}
+
+/**
+ * Returns the body of a produce request, which is encoded only for the transport that sends it.
+ * @param head the request's JSON up to its `messages` field
+ */
+export function produceBody(head: string, batch: readonly EncodedMessage[]): RequestBody {
+  return {
+    json: () => `${head},"messages":[${batch.map(entryOf).join(',')}]}`,
+    binary: () => {
+      const entries: (string | number)[] = []
+      const values: (string | Uint8Array)[] = []
+      let valuesBytes = 0
+      for (const message of batch) {
+        const { value, valueBytes, fields } = message
+        // UTF-8 would replace a lone surrogate. As JSON, it is rejected by the cluster.
+        if (typeof value === 'string' && !value.isWellFormed()) entries.push(entryOf(message))
+        else {
+          entries.push(fields === '' ? valueBytes : `{"message":${valueBytes}${fields}}`)
+          values.push(value)
+          valuesBytes += valueBytes
+        }
+      }
+      return { json: `${head},"messages":[${entries.join(',')}]}`, values, valuesBytes }
+    },
+  }
+}
+
+function entryOf({ value, fields }: EncodedMessage): string {
+  return typeof value === 'string'
+    ? `{"message":${JSON.stringify(value)}${fields}}`
+    : `{"message_base64":"${value.toString('base64')}"${fields}}`
+}
+
+/** Returns the position of each message from a produce response, or `undefined` unless there are `count` of them. */
+export function publishedOf(response: Reply, count: number): readonly Published[] | undefined {
+  const runs = response['messages']
+  if (!Array.isArray(runs)) return undefined
+  // An older cluster does not report the durability, and always waits for a quorum.
+  const durability = response['durability'] === 'leader' ? 'leader' : 'quorum'
+  const published: Published[] = []
+  for (const { partition, offset, timestamp, duplicate, count: length = 1 } of runs as readonly Run[]) {
+    if (published.length + length > count) return undefined
+    for (let i = 0; i < length; i++)
+      published.push(
+        duplicate === undefined
+          ? { partition, offset: offset + i, timestamp, durability }
+          : { partition, offset: offset + i, timestamp, duplicate, durability },
+      )
+  }
+  return published.length === count ? published : undefined
+}

@@ -1,0 +1,178 @@
+import type { Socket } from 'node:net'
+import { WebSocket } from 'ws'
+import type { SluiceError } from '../../sluice-error.js'
+import type { ClusterAddress } from '../cluster-address.js'
+import { unreachable } from '../response.js'
+import {
+  decodeServerFrames,
+  encodeCancel,
+  encodeRequest,
+  type RequestFrame,
+  type ServerFrame,
+} from './frames.js'
+
+/** The WebSocket subprotocol. A load balancer that supports it names it in the response header `OFFER_HEADER`. */
+export const PROTOCOL = 'sluice.v1'
+export const OFFER_HEADER = 'sluice-connection'
+const BYTES_MAX_HEADER = 'sluice-message-bytes-max'
+/** The maximum number of requests in flight, and of frames in one message, that a load balancer accepts. */
+const REQUESTS_MAX = 1024
+/** The maximum size of a load balancer's WebSocket message, in bytes. It is above the largest consume response. */
+const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
+const IDS_MAX = 2 ** 30
+
+export interface ConnectOptions {
+  /** The timeout for connecting, in milliseconds. */
+  readonly timeout: number
+  /** The CA certificates to trust. */
+  readonly ca?: string[]
+}
+
+interface Pending {
+  readonly resolve: (response: ServerFrame) => void
+  readonly reject: (error: unknown) => void
+  /** Stops the request's timeout, and its listening for an abort. */
+  readonly release: () => void
+}
+
+/**
+ * One WebSocket connection to a load balancer, over which requests are pipelined. The requests of one turn of the event
+ * loop are sent as one message. It keeps the process alive only while a request is in flight, and never reconnects.
+ */
+export class Connection {
+  readonly #base: string
+  readonly #webSocket: WebSocket
+  readonly #pending = new Map<number, Pending>()
+  #socket: Socket | undefined
+  /** The maximum size of a message to the load balancer, in bytes. It is 0 until the handshake is complete. */
+  #bytesMax = 0
+  #queue: Buffer[] = []
+  #queuedBytes = 0
+  #lastId = 0
+  /** The number of messages and pongs that have arrived. */
+  #heardCount = 0
+  #isRetired = false
+
+  /** @param onClose called once, with whether the connection had been established */
+  constructor(
+    { base, authorization }: ClusterAddress,
+    { timeout, ca }: ConnectOptions,
+    onClose: (wasOpen: boolean) => void,
+  ) {
+    this.#base = base
+    const webSocket = new WebSocket(`${base}connection`, PROTOCOL, {
+      headers: authorization === undefined ? {} : { authorization },
+      handshakeTimeout: timeout,
+      perMessageDeflate: false,
+      maxPayload: RESPONSE_BYTES_MAX,
+      ...(ca === undefined ? {} : { ca }),
+      finishRequest: (request) => request.once('socket', (socket) => (this.#socket = socket.unref())).end(),
+    })
+    this.#webSocket = webSocket
+    webSocket.once('upgrade', ({ headers }) => {
+      webSocket.once('open', () => (this.#bytesMax = Number(headers[BYTES_MAX_HEADER] ?? 0)))
+    })
+    webSocket.on('message', (message: Buffer) => this.#received(message))
+    webSocket.on('pong', () => this.#heardCount++)
+    webSocket.on('error', (error) => this.#fail(error))
+    webSocket.once('close', (code, reason) => {
+      this.#fail(new Error(`the connection was closed (${[code, reason.toString()].join(' ').trim()})`))
+      onClose(this.#bytesMax > 0)
+    })
+  }
+
+  /** Whether the connection is open, and has room for another request. */
+  get isReady(): boolean {
+    return (
+      this.#webSocket.readyState === WebSocket.OPEN && !this.#isRetired && this.#pending.size < REQUESTS_MAX
+    )
+  }
+
+  /**
+   * Sends a request once. Call it only while `isReady`.
+   * @returns the load balancer's frame, or `undefined` without sending anything if the request is too large
+   * @throws SluiceError UNREACHABLE, or the abort reason of `signal`
+   */
+  request(
+    { path, isRetry, key, body }: Omit<RequestFrame, 'id'>,
+    { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal | undefined },
+  ): Promise<ServerFrame> | undefined {
+    const id = (this.#lastId = (this.#lastId + 1) % IDS_MAX)
+    const frame = encodeRequest({ id, path, isRetry, key, body })
+    if (frame.length > this.#bytesMax) return undefined
+    return new Promise((resolve, reject) => {
+      const cancel = (): void => {
+        this.#send(encodeCancel(id))
+        this.#take(id)?.reject(signal!.reason)
+      }
+      // A load balancer responds to every request within its own timeout, so this one is broken.
+      const timer = setTimeout(() => this.#fail(new Error(`no response within ${timeoutMs} ms`)), timeoutMs)
+      signal?.addEventListener('abort', cancel)
+      const release = (): void => {
+        clearTimeout(timer)
+        signal?.removeEventListener('abort', cancel)
+      }
+      this.#pending.set(id, { resolve, reject, release })
+      this.#send(frame)
+    })
+  }
+
+  /** Sends a ping, and returns a function that says whether anything has arrived since. */
+  ping(): () => boolean {
+    const before = this.#heardCount
+    if (this.#webSocket.readyState === WebSocket.OPEN) this.#webSocket.ping()
+    return () => this.#heardCount > before
+  }
+
+  /** Accepts no further requests, and closes the connection once those in flight have ended. */
+  retire(): void {
+    this.#isRetired = true
+    if (this.#pending.size > 0) return
+    this.#flush()
+    // The closing handshake would start a timer that keeps the process alive.
+    if (this.#webSocket.readyState === WebSocket.OPEN) this.#socket?.destroySoon()
+    else this.#webSocket.terminate()
+  }
+
+  /** Closes the connection at once, and fails the requests in flight. */
+  abandon(reason: string): void {
+    this.#fail(new Error(reason))
+  }
+
+  #send(frame: Buffer): void {
+    if (this.#queuedBytes + frame.length > this.#bytesMax || this.#queue.length === REQUESTS_MAX)
+      this.#flush()
+    if (this.#queue.push(frame) === 1) setImmediate(this.#flush)
+    this.#queuedBytes += frame.length
+  }
+
+  readonly #flush = (): void => {
+    const frames = this.#queue
+    this.#queue = []
+    this.#queuedBytes = 0
+    if (frames.length > 0 && this.#webSocket.readyState === WebSocket.OPEN)
+      this.#webSocket.send(frames.length === 1 ? frames[0]! : Buffer.concat(frames))
+  }
+
+  #received(message: Buffer): void {
+    this.#heardCount++
+    const frames = decodeServerFrames(message)
+    if (frames === undefined) this.#fail(new Error('it sent a malformed frame'))
+    else for (const frame of frames) this.#take(frame.id)?.resolve(frame)
+  }
+
+  /** Removes a request from those in flight, and returns it. */
+  #take(id: number): Pending | undefined {
+    const pending = this.#pending.get(id)
+    this.#pending.delete(id)
+    pending?.release()
+    if (this.#isRetired) this.retire()
+    return pending
+  }
+
+  #fail(cause: Error): void {
+    this.#webSocket.terminate()
+    const error: SluiceError = unreachable(this.#base, cause, 'unknown')
+    for (const id of [...this.#pending.keys()]) this.#take(id)?.reject(error)
+  }
+}

@@ -1,0 +1,131 @@
+import { BrokerError } from '@sluice/domain'
+
+/**
+ * The protocol of the persistent WebSocket connection between a client and a load balancer. `docs/internals/connection.md`
+ * describes it, and `libs/client` implements the client's side.
+ */
+export const CONNECTION = {
+  path: '/connection',
+  /** The WebSocket subprotocol. */
+  protocol: 'sluice.v1',
+  /** The response header with which a load balancer offers the connection. Its value is the subprotocol. */
+  offerHeader: 'sluice-connection',
+  /** The header of the handshake response that gives the maximum size of a client's WebSocket message, in bytes. */
+  bytesMaxHeader: 'sluice-message-bytes-max',
+  /** The paths of the operations. A request frame names its operation by its position in this list, from 1. */
+  operations: [
+    '/producer/produce',
+    '/consumer/consume',
+    '/consumer/ack',
+    '/consumer/nack',
+    '/consumer/release',
+    '/consumer/extend',
+  ],
+} as const
+
+export interface RequestFrame {
+  readonly kind: 'request'
+  /** The number by which the client matches the response to this request. */
+  readonly id: number
+  readonly path: (typeof CONNECTION.operations)[number]
+  /** True if the client may have sent a request with this idempotency key before, over any transport. */
+  readonly isRetry: boolean
+  /** The idempotency key, as 32 hex digits. */
+  readonly key: string
+  /** The request's binary body: JSON, which message values may follow. It is a view of the received buffer. */
+  readonly body: Buffer
+}
+
+/** A frame from a client: a request, or the cancellation of one. */
+export type ClientFrame = RequestFrame | { readonly kind: 'cancel'; readonly id: number }
+
+export type ServerFrame = { readonly id: number } & (
+  | {
+      readonly kind: 'response'
+      /** The HTTP status of the same response. */
+      readonly status: number
+      readonly retryAfterSeconds: number
+      readonly body: Uint8Array
+    }
+  /**
+   * The request must be sent again over HTTP, and the connection should no longer be used. `isInDoubt` says whether the
+   * request may already have taken effect.
+   */
+  | { readonly kind: 'use-http'; readonly isInDoubt: boolean }
+)
+
+const REQUEST = 1
+const CANCEL = 2
+const RESPONSE = 3
+const USE_HTTP = 4
+const RETRY = 1
+/** The size of the fields that every frame starts with: its size, type and request id. */
+const HEAD_BYTES = 9
+const REQUEST_HEAD_BYTES = HEAD_BYTES + 18
+const RESPONSE_HEAD_BYTES = HEAD_BYTES + 6
+
+/**
+ * Splits a client's WebSocket message into its frames.
+ * @throws BrokerError INVALID_REQUEST if any frame is malformed, or there are more than `framesMax`
+ */
+export function decodeClientFrames(message: Buffer, framesMax: number): readonly ClientFrame[] {
+  const frames: ClientFrame[] = []
+  for (let at = 0; at < message.length;) {
+    const size = message.length - at < HEAD_BYTES ? 0 : message.readUInt32LE(at)
+    if (size < HEAD_BYTES || size > message.length - at)
+      throw malformed('its size does not match the message')
+    if (frames.length === framesMax) throw malformed(`a message may have at most ${framesMax} frames`)
+    frames.push(decodeFrame(message.subarray(at, at + size)))
+    at += size
+  }
+  return frames
+}
+
+function decodeFrame(frame: Buffer): ClientFrame {
+  const [type, id] = [frame[4]!, frame.readUInt32LE(5)]
+  if (type === CANCEL && frame.length === HEAD_BYTES) return { kind: 'cancel', id }
+  if (type !== REQUEST || frame.length < REQUEST_HEAD_BYTES)
+    throw malformed(`no frame of type ${type} has ${frame.length} bytes`)
+  const [operation, flags] = [frame[9]!, frame[10]!]
+  const path = CONNECTION.operations[operation - 1]
+  if (path === undefined) throw malformed(`operation ${operation} is unknown`)
+  if (flags > RETRY) throw malformed(`the flags ${flags} are unknown`)
+  const key = frame.toString('hex', 11, REQUEST_HEAD_BYTES)
+  return {
+    kind: 'request',
+    id,
+    path,
+    isRetry: flags === RETRY,
+    key,
+    body: frame.subarray(REQUEST_HEAD_BYTES),
+  }
+}
+
+/** Returns the size of a frame once it is encoded, in bytes. */
+export function serverFrameBytes(frame: ServerFrame): number {
+  return frame.kind === 'response' ? RESPONSE_HEAD_BYTES + frame.body.length : HEAD_BYTES + 1
+}
+
+/** Joins frames into one WebSocket message for a client. */
+export function encodeServerFrames(frames: readonly ServerFrame[]): Buffer {
+  const message = Buffer.allocUnsafe(frames.reduce((sum, frame) => sum + serverFrameBytes(frame), 0))
+  let at = 0
+  for (const frame of frames) {
+    const size = serverFrameBytes(frame)
+    message.writeUInt32LE(size, at)
+    message[at + 4] = frame.kind === 'response' ? RESPONSE : USE_HTTP
+    message.writeUInt32LE(frame.id, at + 5)
+    if (frame.kind === 'use-http') message[at + HEAD_BYTES] = frame.isInDoubt ? 1 : 0
+    else {
+      message.writeUInt16LE(frame.status, at + HEAD_BYTES)
+      message.writeUInt32LE(frame.retryAfterSeconds, at + HEAD_BYTES + 2)
+      message.set(frame.body, at + RESPONSE_HEAD_BYTES)
+    }
+    at += size
+  }
+  return message
+}
+
+function malformed(why: string): BrokerError {
+  return new BrokerError('INVALID_REQUEST', `a frame is malformed: ${why}`)
+}

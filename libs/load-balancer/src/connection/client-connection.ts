@@ -1,0 +1,121 @@
+import type { Socket } from 'node:net'
+import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { messageOf } from '@sluice/foundation'
+import type { WebSocket } from 'ws'
+import type { BodyBudget } from '../body-budget.js'
+import type { Manager } from '../manager.js'
+import type { Undelivered } from '../undelivered.js'
+import { ClientSocket, CloseCode } from './client-socket.js'
+import { FrameRequest, type FrameRequestParts, failureFrame, managersOf } from './frame-request.js'
+
+export interface ConnectionParts extends FrameRequestParts {
+  readonly budget: BodyBudget
+  readonly undelivered: Pick<Undelivered, 'add'>
+  /** Returns true once the load balancer has started to shut down. */
+  readonly stopping: () => boolean
+}
+
+interface Client {
+  readonly webSocket: WebSocket
+  readonly socket: Socket
+  readonly authorization: string | undefined
+}
+
+/** The maximum number of requests in flight on one connection. Further requests are rejected with OVERLOADED. */
+const REQUESTS_MAX = 1024
+/** The number of consume responses whose messages a late cancellation can still requeue. */
+const RECEIPTS_MAX = 64
+
+/**
+ * Serves the requests that one client pipelines over its WebSocket connection. Each is forwarded to a manager like an
+ * HTTP request, and its response is sent as soon as it arrives, in any order.
+ */
+export class ClientConnection {
+  readonly #parts: ConnectionParts
+  readonly #socket: ClientSocket
+  readonly #authorization: string
+  readonly #open = new Map<number, FrameRequest>()
+  /** The receipts that identify the messages of the latest consume responses, by request id, oldest first. */
+  readonly #receipts = new Map<number, Uint8Array>()
+
+  constructor(parts: ConnectionParts, { webSocket, socket, authorization = '' }: Client) {
+    this.#parts = parts
+    this.#authorization = authorization
+    this.#socket = new ClientSocket(webSocket, socket, parts.budget)
+    webSocket.on('message', (message: Buffer, isBinary) => this.#received(message, isBinary))
+    webSocket.once('close', () => {
+      for (const request of this.#open.values()) request.cancel()
+    })
+  }
+
+  ping(): void {
+    this.#socket.ping()
+  }
+
+  close(): void {
+    this.#socket.close(CloseCode.STOPPING, 'the load balancer is stopping')
+  }
+
+  #received(message: Buffer, isBinary: boolean): void {
+    if (!this.#socket.isOpen) return
+    let frames: readonly ClientFrame[]
+    try {
+      if (!isBinary) throw new Error('this connection takes only binary messages')
+      frames = decodeClientFrames(message, REQUESTS_MAX)
+    } catch (error) {
+      this.#socket.close(CloseCode.MALFORMED, messageOf(error))
+      return
+    }
+    // The requests of one message go to the same manager, so that an ack and the next lease share a log entry.
+    const chosen: Partial<Record<'write' | 'read', Manager | undefined>> = {}
+    for (const frame of frames) {
+      if (frame.kind === 'cancel') this.#cancel(frame.id)
+      else if (this.#open.has(frame.id)) {
+        this.#socket.close(CloseCode.MALFORMED, `a request with the id ${frame.id} is already in flight`)
+        return
+      } else {
+        const kind = managersOf(frame)
+        this.#forward(frame, (chosen[kind] ??= this.#parts.managers[kind].next([])))
+      }
+    }
+  }
+
+  #forward(frame: RequestFrame, manager: Manager | undefined): void {
+    const { id } = frame
+    this.#receipts.delete(id)
+    if (this.#parts.stopping()) this.#socket.send({ kind: 'use-http', id, isInDoubt: false })
+    else if (this.#open.size >= REQUESTS_MAX) this.#socket.send(failureFrame(frame, tooManyRequests()))
+    else {
+      const request = new FrameRequest(this.#parts, frame, (response, receipt) =>
+        this.#respond(response, receipt),
+      )
+      this.#open.set(id, request)
+      request.start({ authorization: this.#authorization, manager })
+    }
+  }
+
+  #respond(response: ServerFrame, receipt: Uint8Array | undefined): void {
+    this.#open.delete(response.id)
+    this.#socket.send(response)
+    if (receipt === undefined || receipt.length === 0) return
+    if (!this.#socket.isOpen) this.#parts.undelivered.add(receipt)
+    // The receipt is a view of the whole response, which it must not keep in memory.
+    else this.#receipts.set(response.id, new Uint8Array(receipt))
+    if (this.#receipts.size > RECEIPTS_MAX) this.#receipts.delete(this.#receipts.keys().next().value!)
+  }
+
+  /** Cancels a request. If its response has crossed the cancellation, the client ignores it, so it is requeued. */
+  #cancel(id: number): void {
+    this.#open.get(id)?.cancel()
+    this.#open.delete(id)
+    const receipt = this.#receipts.get(id)
+    this.#receipts.delete(id)
+    if (receipt !== undefined) this.#parts.undelivered.add(receipt)
+  }
+}
+
+function tooManyRequests(): BrokerError {
+  const message = `${REQUESTS_MAX} requests are already in flight on this connection; retry later`
+  return new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
+}

@@ -1,0 +1,99 @@
+import { Socket } from 'node:net'
+import { authorizationOf, CONNECTION } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { responseOn } from '@sluice/service'
+import { WebSocketServer } from 'ws'
+import type { ClientAccess } from '../client-access.js'
+import { type Exchange, respondWithFailure } from '../exchange.js'
+import { ClientConnection, type ConnectionParts } from './client-connection.js'
+
+interface Parts extends ConnectionParts {
+  readonly access: Pick<ClientAccess, 'authenticate'>
+  readonly bodyBytesMax: number
+}
+
+const CONNECTIONS_MAX = 10_000
+/** The maximum size of a client's WebSocket message, in bytes. Clients send larger requests over HTTP. */
+const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
+/** The interval between pings, in milliseconds. It is below the idle timeouts of common proxies. */
+const PING_MS = 15_000
+
+/** Accepts the persistent WebSocket connections over which clients send their produce, consume and ack requests. */
+export class ClientConnections {
+  readonly #parts: Parts
+  readonly #server: WebSocketServer
+  readonly #open = new Set<ClientConnection>()
+  readonly #timer = setInterval(() => this.#ping(), PING_MS).unref()
+  #isClosed = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    const maxPayload = Math.min(parts.bodyBytesMax, MESSAGE_BYTES_MAX)
+    this.#server = new WebSocketServer({
+      noServer: true,
+      maxPayload,
+      perMessageDeflate: false,
+      clientTracking: false,
+      handleProtocols: () => CONNECTION.protocol,
+    })
+    this.#server.on('headers', (lines) => lines.push(`${CONNECTION.bytesMaxHeader}: ${maxPayload}`))
+    this.#server.on('wsClientError', (error, socket, request) => {
+      const failure = new BrokerError(
+        'INVALID_REQUEST',
+        `the WebSocket handshake is invalid: ${error.message}`,
+      )
+      if (socket instanceof Socket)
+        respondWithFailure(
+          { request, response: responseOn(request, socket), id: parts.requestIds.next() },
+          failure,
+        )
+    })
+  }
+
+  get openCount(): number {
+    return this.#open.size
+  }
+
+  /**
+   * Authenticates a client, and completes its WebSocket handshake. The managers check the access key again for every
+   * request.
+   * @param head the bytes that the client sent after its upgrade request
+   * @throws BrokerError INVALID_REQUEST, UNAUTHENTICATED, OVERLOADED, MANAGER_UNAVAILABLE, SHUTTING_DOWN
+   */
+  async accept({ request, response }: Exchange, head: Buffer): Promise<void> {
+    const { socket, headers } = request
+    const authorization = authorizationOf(headers)
+    await this.#parts.access.authenticate(authorization)
+    if (headers['sec-websocket-protocol']?.split(/\s*,\s*/).includes(CONNECTION.protocol) !== true)
+      throw new BrokerError(
+        'INVALID_REQUEST',
+        `the connection requires the WebSocket subprotocol ${CONNECTION.protocol}`,
+      )
+    if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
+    if (this.#open.size >= CONNECTIONS_MAX)
+      throw new BrokerError(
+        'OVERLOADED',
+        `${CONNECTIONS_MAX} clients are already connected to this load balancer; use HTTP`,
+        {
+          component: 'load-balancer',
+        },
+      )
+    response.detachSocket(socket)
+    this.#server.handleUpgrade(request, socket, head, (webSocket) => {
+      const connection = new ClientConnection(this.#parts, { webSocket, socket, authorization })
+      this.#open.add(connection)
+      webSocket.once('close', () => this.#open.delete(connection))
+    })
+  }
+
+  /** Sends the remaining responses, and closes every connection. */
+  close(): void {
+    this.#isClosed = true
+    clearInterval(this.#timer)
+    for (const connection of this.#open) connection.close()
+  }
+
+  #ping(): void {
+    for (const connection of this.#open) connection.ping()
+  }
+}

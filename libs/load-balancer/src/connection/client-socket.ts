@@ -1,0 +1,112 @@
+import type { Socket } from 'node:net'
+import { encodeServerFrames, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
+import type { WebSocket } from 'ws'
+import type { BodyBudget } from '../body-budget.js'
+import { SMALL_BODY_BYTES } from '../body-upload.js'
+
+/** The WebSocket close codes that the load balancer sends (RFC 6455 §7.4). */
+export const CloseCode = { STOPPING: 1001, MALFORMED: 1002, OVERLOADED: 1013 } as const
+
+const MIB = 1024 * 1024
+/** Responses are joined into one WebSocket message until it has this many bytes. */
+const MESSAGE_BYTES = MIB
+/** While this many bytes of responses wait to be sent, no further requests are read. */
+const PAUSE_BYTES = 16 * MIB
+/** A client that leaves this many bytes of responses unread is disconnected. */
+const UNREAD_BYTES_MAX = 256 * MIB
+/** A client is disconnected after it has ignored this many pings in a row. */
+const PINGS_MAX = 4
+/** How long a client may take to confirm that the connection is closed, in milliseconds. */
+const CLOSE_MS = 500
+/** The size of the header of a client's WebSocket frame, in bytes: the least, and the most. */
+const HEADER_BYTES = { min: 6, max: 14 } as const
+/** The maximum length of the reason in a WebSocket close frame, in bytes. */
+const REASON_BYTES_MAX = 123
+
+/**
+ * The WebSocket of one client. It batches the responses of one turn of the event loop, and bounds the memory that a
+ * client can occupy by sending or reading slowly.
+ */
+export class ClientSocket {
+  readonly #webSocket: WebSocket
+  readonly #socket: Socket
+  readonly #budget: BodyBudget
+  #queue: ServerFrame[] = []
+  #queuedBytes = 0
+  /** The bytes that have arrived of a WebSocket message that is not complete yet. */
+  #partialBytes = 0
+  /** The part of `#partialBytes` that counts against the memory budget. */
+  #countedBytes = 0
+  #pingCount = 0
+
+  /** @param budget the memory budget for request bodies, against which incomplete messages count */
+  constructor(webSocket: WebSocket, socket: Socket, budget: BodyBudget) {
+    this.#webSocket = webSocket
+    this.#socket = socket
+    this.#budget = budget
+    // The library reports a protocol error, such as an oversized message, to the client and closes the connection.
+    webSocket.on('error', () => this.#destroySoon())
+    webSocket.on('message', ({ length }: Buffer) => (this.#partialBytes -= length + HEADER_BYTES.max))
+    webSocket.on('ping', ({ length }) => (this.#partialBytes -= length + HEADER_BYTES.min))
+    webSocket.on('pong', ({ length }) => {
+      this.#partialBytes -= length + HEADER_BYTES.min
+      this.#pingCount = 0
+    })
+    webSocket.once('close', () => this.#count(0))
+    // This listener runs after the library's own, which has parsed the chunk by then.
+    socket.on('data', ({ length }: Buffer) => this.#received(length))
+    socket.on('drain', () => webSocket.isPaused && webSocket.resume())
+  }
+
+  get isOpen(): boolean {
+    return this.#webSocket.readyState === this.#webSocket.OPEN
+  }
+
+  send(frame: ServerFrame): void {
+    if (this.#queue.push(frame) === 1) setImmediate(this.#flush)
+    this.#queuedBytes += serverFrameBytes(frame)
+    if (this.#queuedBytes >= MESSAGE_BYTES) this.#flush()
+  }
+
+  ping(): void {
+    if (this.#pingCount++ >= PINGS_MAX) this.#webSocket.terminate()
+    else this.#webSocket.ping()
+  }
+
+  /** Sends the queued responses, and closes the connection. @param reason ASCII text */
+  close(code: number, reason: string): void {
+    this.#flush()
+    this.#webSocket.close(code, reason.slice(0, REASON_BYTES_MAX))
+    this.#destroySoon()
+  }
+
+  readonly #flush = (): void => {
+    const frames = this.#queue
+    this.#queue = []
+    this.#queuedBytes = 0
+    if (frames.length === 0 || !this.isOpen) return
+    this.#webSocket.send(encodeServerFrames(frames))
+    const { bufferedAmount } = this.#webSocket
+    if (bufferedAmount > UNREAD_BYTES_MAX) this.#webSocket.terminate()
+    else if (bufferedAmount > PAUSE_BYTES) this.#webSocket.pause()
+  }
+
+  #received(sizeBytes: number): void {
+    this.#partialBytes = Math.max(this.#partialBytes + sizeBytes, 0)
+    this.#count(0)
+    if (this.#partialBytes <= SMALL_BODY_BYTES || !this.isOpen) return
+    const rejection = this.#budget.rejection(this.#partialBytes)
+    if (rejection === undefined) this.#count(this.#partialBytes)
+    else this.close(CloseCode.OVERLOADED, rejection.message)
+  }
+
+  #count(sizeBytes: number): void {
+    this.#budget.release(this.#countedBytes)
+    this.#budget.take(sizeBytes)
+    this.#countedBytes = sizeBytes
+  }
+
+  #destroySoon(): void {
+    setTimeout(() => this.#socket.destroy(), CLOSE_MS).unref()
+  }
+}

@@ -1,0 +1,174 @@
+import {
+  BINARY_BODY_TYPE,
+  CONNECTION,
+  PROBLEMS,
+  type RequestFrame,
+  type ServerFrame,
+  splitBinaryBody,
+} from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import { failureResponse, type RequestCounts, type TracedStep, type Tracing } from '@sluice/service'
+import type { BodyBudget } from '../body-budget.js'
+import { SMALL_BODY_BYTES } from '../body-upload.js'
+import type { ForwardedRequest } from '../forwarded-request.js'
+import type { Forwarder } from '../forwarder.js'
+import type { ManagerGroup } from '../manager-group.js'
+import type { Manager, UpstreamRequest } from '../manager.js'
+import type { RequestIds } from '../request-id.js'
+import { beginTrace } from '../request-trace.js'
+import type { Reply } from '../response.js'
+import { ROUTES, type RouteRule } from '../routes.js'
+import { BULK_BYTES } from '../upstream-request.js'
+
+export interface FrameRequestParts {
+  readonly forwarder: Pick<Forwarder, 'open' | 'ended'>
+  readonly managers: Readonly<Record<RouteRule['managers'], ManagerGroup>>
+  readonly budget: BodyBudget
+  readonly requestIds: RequestIds
+  readonly requests: RequestCounts
+  readonly clock: Clock
+  readonly tracing?: Tracing | undefined
+}
+
+/** Called once with the frame for the client, and with the receipt of a consume response's messages. */
+type Respond = (response: ServerFrame, receipt: Uint8Array | undefined) => void
+
+const RULES = Object.fromEntries(
+  CONNECTION.operations.map((path) => [
+    path,
+    ROUTES.find((rule) => rule.method === 'POST' && rule.path === path)!,
+  ]),
+) as Readonly<Record<RequestFrame['path'], RouteRule>>
+
+/** Forwards one request from a client's WebSocket connection to a manager, and records its metrics and its span. */
+export class FrameRequest {
+  readonly #parts: FrameRequestParts
+  readonly #frame: RequestFrame
+  readonly #rule: RouteRule
+  readonly #respond: Respond
+  readonly #startedMs: number
+  readonly #waits: boolean
+  #forwarded: ForwardedRequest | undefined
+  #step: TracedStep | undefined
+  /** The bytes of the request's body that count against the memory budget. */
+  #countedBytes = 0
+
+  constructor(parts: FrameRequestParts, frame: RequestFrame, respond: Respond) {
+    this.#parts = parts
+    this.#frame = frame
+    this.#rule = RULES[frame.path]
+    this.#respond = respond
+    this.#startedMs = parts.clock.monotonic()
+    this.#waits = this.#rule.waits && frame.body.includes('wait_ms')
+  }
+
+  /** @param manager the manager to try first */
+  start({
+    authorization,
+    manager,
+  }: {
+    readonly authorization: string
+    readonly manager: Manager | undefined
+  }): void {
+    const { forwarder, managers, budget, tracing } = this.#parts
+    const { body } = this.#frame
+    const rule = this.#rule
+    try {
+      if (body.length > SMALL_BODY_BYTES) {
+        const rejection = budget.rejection(body.length)
+        if (rejection !== undefined) throw rejection
+        budget.take((this.#countedBytes = body.length))
+      }
+      if (tracing !== undefined && rule.relayed)
+        this.#step = beginTrace(tracing, rule, { body: splitBinaryBody(body).json })
+      const route = { rule, group: managers[rule.managers], first: manager, waits: this.#waits }
+      this.#forwarded = forwarder.open(route, this.#upstream(authorization), (reply, error) =>
+        this.#finish(reply, error),
+      )
+    } catch (error) {
+      if (!(error instanceof BrokerError)) throw error
+      this.#finish(undefined, error)
+    }
+    this.#forwarded?.start()
+  }
+
+  /** Ends the request without a response, because the client has cancelled it or has disconnected. */
+  cancel(): void {
+    this.#forwarded?.cancel()
+    this.#end(undefined)
+  }
+
+  #upstream(authorization: string): UpstreamRequest {
+    const { path, key, isRetry, body } = this.#frame
+    const logId = this.#parts.requestIds.next()
+    const isClientsId = this.#rule.takesIdempotencyKey
+    const request = {
+      path,
+      requestId: isClientsId ? key : logId,
+      logId,
+      isClientsId,
+      wantsProblem: false,
+      isQuery: false,
+      contentType: BINARY_BODY_TYPE,
+      traceparent: this.#step?.traceparent,
+      authorization,
+      body,
+    }
+    // Acks take the same connection to the manager as consume requests, so that they stay together.
+    const isBulk = this.#rule.managers === 'read' || body.length > BULK_BYTES
+    return { http: undefined, relayed: { request, isBulk, isRetry } }
+  }
+
+  #finish(reply: Reply | undefined, error: BrokerError | undefined): void {
+    const { id } = this.#frame
+    if (error !== undefined) {
+      this.#counts.failedWith(error.code)
+      this.#end(PROBLEMS[error.code].status)
+      this.#respond(failureFrame(this.#frame, error), undefined)
+    } else if (reply === undefined) {
+      this.#end(undefined)
+      this.#respond({ kind: 'use-http', id, isInDoubt: this.#forwarded!.isInDoubt }, undefined)
+    } else {
+      const { status, body, receipt } = reply
+      this.#end(status)
+      this.#respond({ kind: 'response', id, status, retryAfterSeconds: retryAfterOf(reply), body }, receipt)
+    }
+  }
+
+  get #counts(): RequestCounts['waiting'] {
+    const { requests } = this.#parts
+    return this.#waits ? requests.waiting : requests.of(this.#rule.method, this.#rule.path)
+  }
+
+  /** @param status the status of the response, or `undefined` if there is none */
+  #end(status: number | undefined): void {
+    const { forwarder, budget, clock } = this.#parts
+    if (this.#forwarded !== undefined) forwarder.ended(this.#forwarded)
+    budget.release(this.#countedBytes)
+    const seconds = (clock.monotonic() - this.#startedMs) / 1000
+    if (status === undefined) this.#counts.abandoned.observe(seconds)
+    else this.#counts.responded(status, seconds)
+    this.#step?.end(status)
+  }
+}
+
+/** Returns the kind of manager that serves a request. */
+export function managersOf({ path }: RequestFrame): RouteRule['managers'] {
+  return RULES[path].managers
+}
+
+/** Builds the response to a request that the load balancer itself has failed. */
+export function failureFrame({ id, path }: RequestFrame, error: BrokerError): ServerFrame {
+  const { status, body } = failureResponse(error, {
+    component: 'load-balancer',
+    wantsProblem: false,
+    url: path,
+  })
+  return { kind: 'response', id, status, retryAfterSeconds: 0, body: Buffer.from(body) }
+}
+
+function retryAfterOf({ headers }: Reply): number {
+  const at = headers.indexOf('retry-after')
+  return at === -1 ? 0 : Number(headers[at + 1]) >>> 0
+}

@@ -1,0 +1,27 @@
+import type { LeaseRequest } from '@sluice/contracts'
+import { identityOf, type PassRequest } from '../consume/consume-request.js'
+
+/** The fields of a lease request that change while a consume request collects its messages. */
+type Room = Pick<LeaseRequest, 'messagesMax' | 'bytesMax'> &
+  Partial<Pick<LeaseRequest, 'hasOthers' | 'lookupOnly'>>
+
+/** Builds the request with which a consume request leases a partition's messages. */
+export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
+  const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = request.consumer.leases!
+  const { consumerId, requestId, attempt, skipDeleted } = identityOf(request)
+  return {
+    consumerId,
+    requestId,
+    attempt,
+    skipDeleted,
+    messagesMax: room.messagesMax,
+    bytesMax: room.bytesMax,
+    hasOthers: request.hasOthers === true || room.hasOthers === true,
+    defersLast: request.defersLast === true,
+    lookupOnly: room.lookupOnly === true,
+    leaseMs,
+    deliveriesMax,
+    order,
+    parksDead,
+  }
+}

@@ -1,0 +1,106 @@
+import type { LeaseClient, MetadataFollower, Subscription } from '@sluice/broker-client'
+import type { Clock } from '@sluice/foundation'
+import { type ConsumerInfo, DELIVERY_STATES_LEVEL } from '@sluice/metadata'
+import type { ConsumerDirectory } from '../consumer-directory.js'
+import type { LongPoll } from '../consume/long-poll.js'
+import type { CallerWatch } from '../consume/caller.js'
+import type { PassRequest, PushResult } from '../consume/consume-request.js'
+import type { MemberPartitions } from '../leases/member-partitions.js'
+import { leaseRequestOf } from './lease-request.js'
+
+interface PushParts {
+  readonly directory: Pick<ConsumerDirectory, 'partitions'>
+  readonly metadata: Pick<MetadataFollower, 'state'>
+  readonly leaseClient: Pick<LeaseClient, 'subscribe'>
+  readonly members: Pick<MemberPartitions, 'readBy' | 'watch'>
+  readonly longPoll: LongPoll
+  readonly clock: Clock
+  readonly responseBytesMax: number
+}
+
+/**
+ * How long one subscription lasts, in milliseconds. A leader that hangs cannot report that it was replaced, so this
+ * bounds how long a waiting request misses the new leader's messages.
+ */
+const SUBSCRIPTION_MS = 5000
+/**
+ * The maximum number of consume requests that have a subscription at once. Each occupies one of the 4096 requests that
+ * may be in flight to a broker. Further requests share long polls instead.
+ */
+const SUBSCRIPTIONS_MAX = 2000
+/** The maximum number of consumers that are remembered as having a backlog. */
+const BACKLOGS_MAX = 50_000
+
+/**
+ * Lets consume requests with per-message acknowledgement wait at the partitions' leaders, which push messages to them
+ * as they arrive.
+ */
+export class PushWaits {
+  readonly #parts: PushParts
+  /** The ids of the consumers whose last response from this process was full, and was not pushed. */
+  readonly #backlogs = new Set<number>()
+  #count = 0
+
+  constructor(parts: PushParts) {
+    this.#parts = parts
+  }
+
+  /** Returns whether a consume request of this consumer can wait with a subscription now. */
+  accepts({ leases }: ConsumerInfo): boolean {
+    return (
+      leases !== undefined &&
+      leases.windowMs === undefined &&
+      this.#count < SUBSCRIPTIONS_MAX &&
+      this.#parts.metadata.state.settings.featureLevel >= DELIVERY_STATES_LEVEL
+    )
+  }
+
+  /** Returns whether a consumer probably has a backlog, so that a lease request is faster than a subscription. */
+  hasBacklog({ id }: ConsumerInfo): boolean {
+    return this.#backlogs.has(id)
+  }
+
+  setBacklog({ id }: ConsumerInfo, hasBacklog: boolean): void {
+    if (this.#backlogs.size >= BACKLOGS_MAX) this.#backlogs.clear()
+    if (hasBacklog) this.#backlogs.add(id)
+    else this.#backlogs.delete(id)
+  }
+
+  /**
+   * Subscribes to the request's partitions until a broker responds, or until anything else ends a long poll.
+   * @throws BrokerError if the partitions of a consumer group member cannot be looked up
+   */
+  async wait(
+    request: PassRequest & { readonly caller: CallerWatch },
+    timeoutMs: number,
+  ): Promise<PushResult> {
+    const { directory, leaseClient, members, longPoll, clock, responseBytesMax } = this.#parts
+    const { consumer, member, caller, messagesMax, startedMs } = request
+    const opened: Subscription[] = []
+    this.#count++
+    try {
+      const isRead = member === undefined ? () => true : await members.readBy(consumer, member)
+      const watch = (wake: () => void): readonly (() => void)[] => {
+        const groupIds = directory
+          .partitions(consumer.topic)
+          .filter(isRead)
+          .map(({ groupId }) => groupId)
+        const call = {
+          request: leaseRequestOf(request, { messagesMax, bytesMax: responseBytesMax }),
+          waitMs: SUBSCRIPTION_MS,
+          waitedMs: Math.round(clock.monotonic() - startedMs),
+        }
+        if (!caller.gone) opened.push(leaseClient.subscribe(groupIds, call, wake))
+        return member === undefined ? [] : [members.watch(consumer, member, wake)]
+      }
+      await longPoll.wait(consumer, watch, { timeoutMs, caller })
+      const pushed = await opened[0]?.end()
+      return {
+        terms: consumer.leases,
+        ...(pushed ?? { leased: new Map(), ready: new Set(), inDoubt: new Set() }),
+      }
+    } finally {
+      this.#count--
+    }
+  }
+}

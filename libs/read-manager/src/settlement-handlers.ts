@@ -1,0 +1,47 @@
+import type { API, ResponseOf } from '@sluice/contracts'
+import type { ConsumerOffsets } from './consumer-offsets.js'
+import type { MessageSettlement } from './leases/message-settlement.js'
+
+export interface SettlementParts {
+  readonly settlement: MessageSettlement
+  readonly offsets: Pick<ConsumerOffsets, 'acknowledge'>
+}
+
+type Handlers = {
+  readonly [Name in 'acknowledge' | 'nack' | 'release' | 'extend']: (
+    request: ReturnType<(typeof API)[Name]['request']['parse']>,
+  ) => Promise<WithoutStatus<ResponseOf<Name>>>
+}
+
+type WithoutStatus<Response> = Response extends unknown ? Omit<Response, 'status'> : never
+
+/** Returns the handlers of ack, nack, release and extend requests, which arrive over HTTP or as relayed frames. */
+export function settlementHandlers({ settlement, offsets }: SettlementParts): Handlers {
+  return {
+    async acknowledge(request) {
+      if ('messages' in request) {
+        await settlement.ack(request)
+        const acknowledged = request.messages.length
+        return { acknowledged, message: `${acknowledged} messages were acknowledged` }
+      }
+      const acknowledged = await offsets.acknowledge(request)
+      const message = `Consumer ID ${request.consumerId} acknowledged ${acknowledged.partition} up to ${request.offset}`
+      return { ...acknowledged, message }
+    },
+    async nack(request) {
+      await settlement.nack(request)
+      const returned = request.messages.length
+      return { returned, message: `${returned} messages were nacked` }
+    },
+    async release(request) {
+      await settlement.release(request)
+      const released = request.messages.length
+      return { released, message: `${released} messages were released` }
+    },
+    async extend(request) {
+      await settlement.extend(request)
+      const extended = request.messages.length
+      return { extended, message: `${extended} leases were extended` }
+    },
+  }
+}

@@ -33,9 +33,9 @@ export class ChildProgram {
   }
 
   /** Waits for the child's next IPC message. @throws Error when the child exits first */
-  async heard<T>(): Promise<T> {
+  async heard<T>(limitMs = RESPONSE_LIMIT_MS): Promise<T> {
     const unwanted = new AbortController()
-    const signal = AbortSignal.any([unwanted.signal, AbortSignal.timeout(RESPONSE_LIMIT_MS)])
+    const signal = AbortSignal.any([unwanted.signal, AbortSignal.timeout(limitMs)])
     try {
       const ended = this.#exited.then(() => {
         throw new Error(`${this.#name} exited before it responded`)
@@ -48,8 +48,8 @@ export class ChildProgram {
   }
 
   /** Sends an IPC message to the child, and resolves with its response. */
-  ask<T>(question: object): Promise<T> {
-    const response = this.heard<T>()
+  ask<T>(question: object, limitMs?: number): Promise<T> {
+    const response = this.heard<T>(limitMs)
     this.#child.send(question)
     return response
   }

@@ -33,3 +33,11 @@ const TMPFS = 0x0102_1994
 export function syncsReachDisk(directory = tmpdir()): boolean {
   return statfsSync(directory).type !== TMPFS
 }
+
+/** @throws Error if the temporary directory is on tmpfs, because such results must not be published */
+export function requireDisk(): void {
+  if (!syncsReachDisk())
+    throw new Error(
+      'The data would be on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.',
+    )
+}

@@ -1,3 +1,13 @@
+export interface Table {
+  readonly headings: readonly string[]
+  readonly rows: readonly (readonly string[])[]
+}
+
+/** Formats a table as Markdown, without aligning its columns. */
+export function markdownTable({ headings, rows }: Table): string {
+  return [headings, headings.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |`).join('\n')
+}
+
 /** Formats a table as lines of text. The first column is left-aligned, and the others are right-aligned. */
 export function tableLines(headings: readonly string[], rows: readonly (readonly string[])[]): string[] {
   const widths = headings.map((heading, column) =>

@@ -1,11 +1,24 @@
 import { median } from '@sluice/foundation'
-import { tableLines } from '../table.js'
+import { type Table, tableLines } from '../table.js'
 import type { BenchRow } from './bench-row.js'
 
 const HEADINGS = ['workload', 'req/s', 'msg/s', 'vs bare', 'p50 ms', 'p99 ms', 'CPU ms/request']
 
 /** Formats the results as a table, followed by the CPU time per process and the faults. */
 export function describeBench(rows: readonly BenchRow[]): readonly string[] {
+  const costs = rows.map((row) => `${row.title}: ${describeCosts(row)}`)
+  const faults = rows.flatMap(({ title, faults }) => faults.map((fault) => `FAILED ${title}: ${fault}`))
+  return [
+    ...tableLines(HEADINGS, throughputTable(rows).rows),
+    ...describeSecurity(rows),
+    '',
+    'CPU time per request, in milliseconds',
+    ...costs,
+    ...(faults.length > 0 ? ['', ...faults] : []),
+  ]
+}
+
+export function throughputTable(rows: readonly BenchRow[]): Table {
   const cells = rows.map((row) => [
     row.title,
     row.callsPerSecond.toFixed(0),
@@ -15,16 +28,7 @@ export function describeBench(rows: readonly BenchRow[]): readonly string[] {
     row.p99Ms.toFixed(2),
     total(row).toFixed(3),
   ])
-  const costs = rows.map((row) => `${row.title}: ${describeCosts(row)}`)
-  const faults = rows.flatMap(({ title, faults }) => faults.map((fault) => `FAILED ${title}: ${fault}`))
-  return [
-    ...tableLines(HEADINGS, cells),
-    ...describeSecurity(rows),
-    '',
-    'CPU time per request, in milliseconds',
-    ...costs,
-    ...(faults.length > 0 ? ['', ...faults] : []),
-  ]
+  return { headings: HEADINGS, rows: cells }
 }
 
 /**

@@ -2,12 +2,14 @@ import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { messageOf, systemClock } from '@sluice/foundation'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { parseWhole } from '../behind/options.js'
+import { checkBlocks, PERFORMANCE_PAGE, writeBlocks } from '../generated-blocks.js'
 import { interruptionSignal } from '../interruption.js'
-import { describeMachine, syncsReachDisk, thisMachine } from '../machine.js'
+import { describeMachine, requireDisk, syncsReachDisk, thisMachine } from '../machine.js'
 import { describeBench } from './bench-report.js'
 import { runBench } from './bench-run.js'
+import { BENCH_BLOCKS } from './manual-blocks.js'
 import { parseShortSeconds, parseWorks } from './options.js'
 import { DEFAULT_WORKS, WORK_NAMES } from './work-names.js'
 
@@ -17,6 +19,7 @@ interface Flags {
   readonly seconds: number
   readonly brokers: number
   readonly json: string
+  readonly writeDocs?: true
 }
 
 const program = new Command('bench')
@@ -28,6 +31,9 @@ const program = new Command('bench')
   .option('--seconds <number>', 'duration of each workload in each round', parseShortSeconds, 3)
   .option('--brokers <number>', 'number of brokers in the full cluster', parseWhole(1, 9), 3)
   .option('--json <file>', 'JSON file for the results', 'node_modules/.cache/bench.json')
+  .addOption(
+    new Option('--write-docs', `write the tables to ${PERFORMANCE_PAGE}`).conflicts(['works', 'brokers']),
+  )
   .addHelpText(
     'after',
     `
@@ -40,12 +46,16 @@ Examples:
   )
 
 try {
-  const { json, ...flags } = program.parse().opts<Flags>()
+  const { json, writeDocs, ...flags } = program.parse().opts<Flags>()
   const at = new Date(systemClock.now()).toISOString()
   const machine = thisMachine()
   // Fail now if the file cannot be written, not after minutes of measuring.
   mkdirSync(path.dirname(json), { recursive: true })
   appendFileSync(json, '')
+  if (writeDocs) {
+    requireDisk()
+    await checkBlocks(BENCH_BLOCKS)
+  }
   const rows = await runBench({
     ...flags,
     programs: fileURLToPath(new URL('..', import.meta.url)),
@@ -57,7 +67,12 @@ try {
   if (!syncsReachDisk())
     lines.push('The data was on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.')
   process.stdout.write(`\n${lines.join('\n')}\n`)
-  process.exitCode = rows.some(({ faults }) => faults.length > 0) ? 1 : 0
+  const hasFaults = rows.some(({ faults }) => faults.length > 0)
+  if (writeDocs) {
+    if (hasFaults) throw new Error(`${PERFORMANCE_PAGE} was not changed, because a request failed.`)
+    await writeBlocks(BENCH_BLOCKS, { machine, ...flags, rows })
+  }
+  process.exitCode = hasFaults ? 1 : 0
 } catch (error) {
   process.stderr.write(`The benchmark was aborted: ${messageOf(error)}\n`)
   process.exitCode = 1

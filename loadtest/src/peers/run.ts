@@ -1,38 +1,90 @@
-import { measureSystem, type PeerSample, type PeerWorkload } from './measure.js'
-import { nats } from './nats.js'
-import type { PeerName } from './peer-names.js'
-import { rabbitmq } from './rabbitmq.js'
-import { sluice } from './sluice.js'
-import type { System } from './system.js'
+import { readFileSync } from 'node:fs'
+import { Closers, onAbort } from '@sluice/foundation'
+import { ClientProcess } from './client-process.js'
+import type { Comparison, ComparisonPlan, MeasuredSystem, PeerSample } from './comparison.js'
+import { untilMachineIsIdle } from './idle-machine.js'
+import { bullmq } from './servers/bullmq.js'
+import { nats } from './servers/nats.js'
+import { pgBoss } from './servers/pg-boss.js'
+import { rabbitmq } from './servers/rabbitmq.js'
+import { single, sluice } from './servers/sluice.js'
+import type { PeerName, System } from './system.js'
+import { BULK_PUBLISH, publishWorkload, runsOn, WORKERS } from './workloads.js'
 
-const PEERS: Readonly<Record<PeerName, System>> = { nats, rabbitmq }
+const PEERS: Readonly<Record<PeerName, System>> = { rabbitmq, nats, single, bullmq, 'pg-boss': pgBoss }
 
-export interface PeerRun {
-  readonly samples: readonly PeerSample[]
-  /** A description of each system's durability guarantee. */
-  readonly meanings: readonly string[]
-}
+const WARM_UP_WORKLOADS = [publishWorkload(64), WORKERS, publishWorkload(1), BULK_PUBLISH]
+/** The warm-up is split into about this many workloads. */
+const WARM_UP_STEPS = 12
 
-export interface PeerOptions extends PeerWorkload {
+interface PeerOptions extends ComparisonPlan {
   readonly peers: readonly PeerName[]
-  readonly rounds: number
   readonly say: (text: string) => void
   readonly signal: AbortSignal
 }
 
-/** Measures Sluice and its peers alternately, one at a time, so that background load affects all of them equally. */
-export async function runPeers({ peers, rounds, say, signal, ...workload }: PeerOptions): Promise<PeerRun> {
+interface Contender {
+  readonly system: MeasuredSystem
+  readonly client: ClientProcess
+}
+
+/**
+ * Starts and warms up Sluice and its peers, and measures them in turn, so that background load affects all of them
+ * equally. Only one system is under load at a time. The others keep running, so that they stay warm.
+ */
+export async function runPeers({ peers, say, signal, ...plan }: PeerOptions): Promise<Comparison> {
   const systems = [sluice, ...peers.map((name) => PEERS[name])]
-  for (const system of systems) system.checkInstalled()
-  const samples: PeerSample[] = []
-  for (let round = 1; round <= rounds; round++)
+  for (const system of systems) system.checkInstalled?.()
+  const closers = new Closers()
+  try {
+    const contenders: Contender[] = []
     for (const system of systems) {
-      say(`${system.name}, round ${round} of ${rounds}`)
-      samples.push(...(await measureSystem(system, workload, signal)))
+      say(`${system.name}: starting`)
+      contenders.push(await start(system, closers, signal))
     }
-  const meanings = systems.map(({ name, stored }) => {
-    const version = samples.find(({ system }) => system === name)?.version ?? 'unknown'
-    return `${name} ${version}: ${stored}`
-  })
-  return { samples, meanings }
+    for (const { system, client } of contenders) {
+      say(`${system.name}: warming up`)
+      await warmUp(client, plan.warmUpSeconds)
+    }
+    const samples: PeerSample[] = []
+    for (let round = 1; round <= plan.rounds; round++)
+      for (const { system, client } of contenders) {
+        say(`${system.name}: round ${round} of ${plan.rounds}`)
+        for (const workload of plan.workloads.filter((each) => runsOn(each, system.name))) {
+          const startedIdle = await untilMachineIsIdle(signal)
+          const measurement = await client.measure(workload, plan.seconds)
+          samples.push({ system: system.name, work: workload.name, round, startedIdle, ...measurement })
+        }
+      }
+    return { ...plan, systems: contenders.map(({ system }) => system), samples }
+  } catch (error) {
+    signal.throwIfAborted()
+    throw error
+  } finally {
+    await closers.closeAll()
+  }
+}
+
+async function start(system: System, closers: Closers, signal: AbortSignal): Promise<Contender> {
+  const address = await system.start(closers, signal)
+  signal.throwIfAborted()
+  const client = new ClientProcess(system.name)
+  closers.add(`the client of ${system.name}`, () => client.stop())
+  // Stopping the client process fails the workload in progress.
+  onAbort(signal, () => void client.stop())
+  const serverVersion = await client.connect(address)
+  return { system: { ...system, serverVersion, libraryVersion: versionOf(system.library) }, client }
+}
+
+async function warmUp(client: ClientProcess, seconds: number): Promise<void> {
+  const endsAt = performance.now() + seconds * 1000
+  for (let step = 0; performance.now() < endsAt; step++)
+    await client.measure(WARM_UP_WORKLOADS[step % WARM_UP_WORKLOADS.length]!, seconds / WARM_UP_STEPS)
+}
+
+/** Returns the exact version to which this package pins a library. */
+function versionOf(library: string): string {
+  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
+  const { dependencies } = JSON.parse(manifest) as { readonly dependencies: Record<string, string> }
+  return dependencies[library] ?? 'unknown'
 }

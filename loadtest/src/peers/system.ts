@@ -1,38 +1,30 @@
 import type { Closers } from '@sluice/foundation'
 
-/** A connection that publishes. */
-export interface Producer {
-  /** Publishes `count` messages, and resolves once all are acknowledged as described by `System.stored`. */
-  send(count: number): Promise<void>
+/** The systems that `--peers` can name. `single` is Sluice in one process. */
+export const PEER_NAMES = ['rabbitmq', 'nats', 'single', 'bullmq', 'pg-boss'] as const
+export type PeerName = (typeof PEER_NAMES)[number]
+export type SystemName = 'sluice' | PeerName
+
+/** The text that describes a system in a report. */
+export interface SystemDescription {
+  readonly name: SystemName
+  readonly title: string
+  /** The name of the server software, to which its version is appended. */
+  readonly server: string
+  /** The npm package of the client library. */
+  readonly library: string
+  /** What has happened to a message when its publish is acknowledged. */
+  readonly durability: string
+  /** How a worker fetches and acknowledges messages. */
+  readonly workers: string
 }
 
-/** A connection that consumes a topic from the beginning. */
-export interface Reader {
-  /** Reads and acknowledges the next messages, and returns their number. Returns 0 if none arrive within a second. */
-  read(): Promise<number>
-}
-
-/** A system that was started for a benchmark. Its connections are closed when it stops. */
-export interface RunningSystem {
-  readonly version: string
-  /** Creates a single partition, stream or queue, replicated on all three nodes. */
-  createTopic(name: string): Promise<void>
-  openProducer(topic: string): Promise<Producer>
-  openReader(topic: string): Promise<Reader>
-}
-
-export interface System {
-  readonly name: string
-  /** A description of what a publish acknowledgement guarantees. */
-  readonly stored: string
+export interface System extends SystemDescription {
   /** @throws Error that names the package to install if the system's programs are missing */
-  checkInstalled(): void
-  /** Starts three nodes on this machine, on free ports of 127.0.0.1, with their data in a temporary folder. */
-  start(closers: Closers, signal: AbortSignal): Promise<RunningSystem>
+  checkInstalled?(): void
+  /**
+   * Starts the servers on free ports of 127.0.0.1, with their data in a temporary folder.
+   * @returns the address that the system's client library connects to
+   */
+  start(closers: Closers, signal: AbortSignal): Promise<string>
 }
-
-/** The payload of every message. */
-export const MESSAGE = 'x'.repeat(100)
-
-/** The maximum number of messages that a consumer receives before it acknowledges them. */
-export const PREFETCH = 1000

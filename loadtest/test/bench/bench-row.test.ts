@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals'
 import { describeBench } from '../../src/bench/bench-report.js'
 import { benchRow } from '../../src/bench/bench-row.js'
+import { BENCH_BLOCKS } from '../../src/bench/manual-blocks.js'
 import type { Sample } from '../../src/bench/sample.js'
 
 function sample(callsPerSecond: number, more: Partial<Sample> = {}): Sample {
@@ -55,4 +56,14 @@ test('the report has a line for each work, and what a call costs in each process
 test('the report says when the system does not tell processor time', () => {
   const row = benchRow({ name: 'consume', title: 'consume' }, [sample(500, { processorMs: {} })], bare)
   expect(describeBench([row])).toContain('consume: not available on this system')
+})
+
+test('the manual gets the throughput of every workload, and the CPU time per process of the whole cluster', () => {
+  const rows = ['raft', 'produce'].map((name) => benchRow({ name, title: name }, [sample(500)], bare))
+  const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
+  const [throughput, cpuTime] = BENCH_BLOCKS.map(
+    ({ render }) => render({ machine, rounds: 1, seconds: 3, rows })[0],
+  )
+  expect(throughput).toContain('| raft | 500 | 500 | 50 % | 1.00 | 2.00 | 0.002 |')
+  expect(cpuTime).toBe('| workload | brokers |\n| --- | --- |\n| produce | 0.002 |')
 })

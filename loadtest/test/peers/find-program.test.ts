@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { findProgram, foldersOf } from '../../src/peers/find-program.js'
+import { findProgram, foldersOf } from '../../src/peers/servers/find-program.js'
 
 let folder: string
 

@@ -1,80 +1,89 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from '@jest/globals'
-import type { Closers } from '@sluice/foundation'
-import { measureSystem } from '../../src/peers/measure.js'
-import type { RunningSystem, System } from '../../src/peers/system.js'
+import { bodyOf, DeliveryCheck } from '../../src/peers/client/delivery-check.js'
+import type { Driver, Queue, WorkerOptions } from '../../src/peers/client/driver.js'
+import { WorkloadRunner } from '../../src/peers/client/measure.js'
+import { allWorkloads, BULK_PUBLISH, WORKERS } from '../../src/peers/workloads.js'
 
-/** Counts the messages of each topic. */
-class FakeSystem implements System {
-  readonly name = 'fake'
-  readonly stored = 'they were counted'
-  readonly #loses: number
-  readonly #counts = new Map<string, number>()
-  isRunning = false
-
-  constructor({ loses = 0 }: { readonly loses?: number } = {}) {
-    this.#loses = loses
-  }
-
-  checkInstalled(): void {
-    // It always is.
-  }
-
-  start(closers: Closers): Promise<RunningSystem> {
-    this.isRunning = true
-    closers.add('the fake', () => (this.isRunning = false))
-    return Promise.resolve({
-      version: '1.2',
-      createTopic: (topic) => {
-        this.#counts.set(topic, -this.#loses)
-        return Promise.resolve()
-      },
-      openProducer: (topic) => Promise.resolve({ send: (count) => this.#add(topic, count) }),
-      openReader: (topic) => Promise.resolve({ read: () => this.#takeAll(topic) }),
-    })
-  }
-
-  #add(topic: string, count: number): Promise<void> {
-    this.#counts.set(topic, this.#counts.get(topic)! + count)
-    return Promise.resolve()
-  }
-
-  #takeAll(topic: string): Promise<number> {
-    const count = this.#counts.get(topic)!
-    this.#counts.set(topic, 0)
-    return Promise.resolve(count)
-  }
+interface Faults {
+  /** Changes the backlog before it is delivered. */
+  readonly tamper?: (backlog: string[]) => string[]
+  readonly onStop?: (worker: WorkerOptions) => unknown
+  readonly publish?: () => Promise<unknown>
 }
 
-const workload = { connections: [1, 3], seconds: 0.01 }
-const { signal } = new AbortController()
-
-test('every work of a system is measured, and the system is stopped', async () => {
-  const system = new FakeSystem()
-  const samples = await measureSystem(system, workload, signal)
-  expect(samples.map(({ work }) => work)).toEqual([
-    'produce, 1 at a time',
-    'produce, 3 at a time',
-    'produce, 2000 at a time',
-    'consume',
-  ])
-  for (const sample of samples) {
-    expect(sample).toMatchObject({ system: 'fake', version: '1.2' })
-    expect(sample.messagesPerSecond).toBeGreaterThan(0)
+/** Returns a runner for in-memory queues, which deliver to the worker that started last. */
+function runnerWith({ tamper = (backlog) => backlog, onStop, publish }: Faults = {}): WorkloadRunner {
+  const createQueue = (): Promise<Queue> => {
+    const backlog: string[] = []
+    let deliver = (body: string): void => void backlog.push(body)
+    return Promise.resolve({
+      publish: publish ?? ((body) => Promise.resolve(deliver(body))),
+      startWorker(worker) {
+        deliver = worker.handle
+        for (const body of tamper(backlog.splice(0))) deliver(body)
+        return Promise.resolve({ stop: async () => void (await onStop?.(worker)) })
+      },
+    })
   }
-  expect(system.isRunning).toBe(false)
+  const driver: Driver = { serverVersion: '1.2', createQueue }
+  return new WorkloadRunner(driver, 10)
+}
+
+const INSTANT = 1e-9
+
+test.each(allWorkloads())('$name measures the values that apply to it', async (workload) => {
+  const { messages, messagesPerSecond, p50Ms } = await runnerWith().measure(workload, INSTANT)
+  expect(messages).toBeGreaterThan(0)
+  expect(messagesPerSecond === null).toBe(workload.kind === 'latency')
+  expect(p50Ms === null).toBe(workload.kind === 'workers')
 })
 
-test('a system that loses an acknowledged message has no figures', async () => {
-  const system = new FakeSystem({ loses: 1 })
-  await expect(measureSystem(system, workload, signal)).rejects.toThrow(
-    /^fake: \d+ messages were stored, but \d+ were read$/,
+test('a failed publish fails the workload', async () => {
+  let calls = 0
+  const publish = () => (++calls === 5 ? Promise.reject(new Error('disk full')) : Promise.resolve())
+  await expect(runnerWith({ publish }).measure(BULK_PUBLISH, INSTANT)).rejects.toThrow(
+    'a publish failed: disk full',
   )
-  expect(system.isRunning).toBe(false)
 })
 
-test('an interrupted measurement says why it ended', async () => {
-  const interruption = AbortSignal.abort(new Error('interrupted by SIGINT'))
-  await expect(measureSystem(new FakeSystem(), workload, interruption)).rejects.toThrow(
-    'interrupted by SIGINT',
+test('a lost message fails the workload, even if a redelivery makes up the count', async () => {
+  const runner = runnerWith({ tamper: (backlog) => [...backlog.slice(1), backlog[1]!] })
+  await expect(runner.measure(WORKERS, INSTANT)).rejects.toThrow(
+    '2000 publishes were acknowledged, but 1999 were handled',
   )
+})
+
+test('a message that was not published fails the workload', async () => {
+  const runner = runnerWith({ tamper: (backlog) => [...backlog, bodyOf(backlog.length)] })
+  await expect(runner.measure(WORKERS, INSTANT)).rejects.toThrow('a message that was not published')
+})
+
+test('order is checked only within a key', async () => {
+  const runner = runnerWith({ tamper: (backlog) => backlog.reverse() })
+  await expect(runner.measure(WORKERS, INSTANT)).resolves.toMatchObject({ messages: 2000 })
+  await expect(runner.measure({ ...WORKERS, keys: 1000 }, INSTANT)).rejects.toThrow(
+    'message 1999 was handled before an earlier message with the same key',
+  )
+  const check = new DeliveryCheck(4, 2)
+  for (const sequence of [1, 3, 0, 2]) check.handle(bodyOf(sequence))
+  await expect(check.untilHandled(10)).resolves.toBeUndefined()
+})
+
+test('an acknowledgement that fails after the last handler fails the workload', async () => {
+  const runner = runnerWith({ onStop: ({ onError }) => onError(new Error('the ack failed')) })
+  await expect(runner.measure(WORKERS, INSTANT)).rejects.toThrow('the ack failed')
+})
+
+test('the clock runs until the server has recorded the acknowledgements', async () => {
+  const { messages, messagesPerSecond } = await runnerWith({ onStop: () => sleep(60) }).measure(
+    WORKERS,
+    INSTANT,
+  )
+  expect(messages / messagesPerSecond!).toBeGreaterThan(0.05)
+})
+
+test('the backlog grows until it lasts for most of the planned duration', async () => {
+  const { messages, messagesPerSecond } = await runnerWith().measure(WORKERS, 0.03)
+  expect(messages / messagesPerSecond!).toBeGreaterThan(0.019)
 })

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { createConnection } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '@sluice/foundation'
 
@@ -60,4 +61,11 @@ export class ServerProcess {
   get #hasEnded(): boolean {
     return this.#child.exitCode !== null || this.#child.signalCode !== null
   }
+}
+
+/** @throws Error unless a server accepts connections on this port of 127.0.0.1 */
+export async function checkListens(port: number): Promise<void> {
+  const socket = createConnection(port, '127.0.0.1')
+  await once(socket, 'connect')
+  socket.destroy()
 }

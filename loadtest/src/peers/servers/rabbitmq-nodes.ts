@@ -1,13 +1,11 @@
 import { execFile } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdir, writeFile } from 'node:fs/promises'
-import { createConnection } from 'node:net'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { freePort } from '@sluice/e2e'
 import type { Closers } from '@sluice/foundation'
 import { findProgram, foldersOf } from './find-program.js'
-import { ServerProcess } from './server-process.js'
+import { checkListens, ServerProcess } from './server-process.js'
 import { temporaryFolder } from './temporary-folder.js'
 
 interface Programs {
@@ -81,12 +79,6 @@ export async function startRabbitmqNodes(
   // A node that failed to join would run alone, and its queues would have only one replica.
   const wait = ['-n', nodeName(0), 'await_online_nodes', String(ports.length), '--timeout', '30']
   await promisify(execFile)(control, wait, { env: common, signal })
-}
-
-async function checkListens(port: number): Promise<void> {
-  const socket = createConnection(port, '127.0.0.1')
-  await once(socket, 'connect')
-  socket.destroy()
 }
 
 function nodeName(index: number): string {

@@ -1,0 +1,47 @@
+import { fileURLToPath } from 'node:url'
+import { messageOf } from '@sluice/foundation'
+import { ChildProgram } from '../child-program.js'
+import type { Measurement } from './client/measure.js'
+import type { ClientResponse, ConnectRequest, MeasureRequest } from './client/protocol.js'
+import type { SystemName } from './system.js'
+import type { Workload } from './workloads.js'
+
+/** The time limit of a workload, in multiples of its planned duration. Building a backlog takes most of that. */
+const DURATIONS_MAX = 30
+const LIMIT_MARGIN_MS = 120_000
+
+/** A child process that runs one system's client library, so that no two libraries share JIT state or a heap. */
+export class ClientProcess {
+  readonly #system: SystemName
+  readonly #child = new ChildProgram(fileURLToPath(new URL('./client/main.js', import.meta.url)))
+
+  constructor(system: SystemName) {
+    this.#system = system
+  }
+
+  /** Connects the library, and returns the version of the server. */
+  connect(address: string): Promise<string> {
+    return this.#request('connecting', { system: this.#system, address }, LIMIT_MARGIN_MS)
+  }
+
+  measure(workload: Workload, seconds: number): Promise<Measurement> {
+    const limitMs = Math.ceil(seconds * 1000 * DURATIONS_MAX) + LIMIT_MARGIN_MS
+    return this.#request(workload.name, { workload, seconds }, limitMs)
+  }
+
+  stop(): Promise<void> {
+    return this.#child.stop()
+  }
+
+  async #request<Result>(
+    step: string,
+    request: ConnectRequest | MeasureRequest,
+    limitMs: number,
+  ): Promise<Result> {
+    const response = await this.#child
+      .ask<ClientResponse<Result>>(request, limitMs)
+      .catch((error: unknown) => ({ error: messageOf(error) }))
+    if ('error' in response) throw new Error(`${this.#system}, ${step}: ${response.error}`)
+    return response.result
+  }
+}

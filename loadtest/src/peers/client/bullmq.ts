@@ -1,0 +1,29 @@
+import { Queue, Worker } from 'bullmq'
+import { Redis } from 'ioredis'
+import { CONCURRENCY } from '../workloads.js'
+import type { Driver } from './driver.js'
+
+export async function openDriver(url: string): Promise<Driver> {
+  const producer = new Redis(url)
+  // BullMQ requires this option for the connection of a worker.
+  const consumer = new Redis(url, { maxRetriesPerRequest: null })
+  return {
+    serverVersion: /redis_version:(\S+)/.exec(await producer.info('server'))?.[1] ?? 'unknown',
+    async createQueue(name) {
+      const queue = new Queue<string>(name, { connection: producer })
+      await queue.waitUntilReady()
+      return {
+        publish: (body) => queue.add('job', body, { removeOnComplete: true }),
+        async startWorker({ handle, onError }) {
+          const worker = new Worker<string>(name, ({ data }) => Promise.resolve(handle(data)), {
+            connection: consumer,
+            concurrency: CONCURRENCY,
+          })
+          worker.on('error', onError)
+          await worker.waitUntilReady()
+          return { stop: () => worker.close() }
+        },
+      }
+    },
+  }
+}

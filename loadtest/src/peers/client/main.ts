@@ -1,0 +1,34 @@
+/** The client process of one system. It loads only that system's library, and runs workloads on request. */
+import { messageOf } from '@sluice/foundation'
+import type { SystemName } from '../system.js'
+import type { Driver } from './driver.js'
+import { WorkloadRunner } from './measure.js'
+import type { ClientResponse, ConnectRequest, MeasureRequest } from './protocol.js'
+
+const DRIVERS: Readonly<Record<SystemName, () => Promise<{ openDriver(address: string): Promise<Driver> }>>> =
+  {
+    sluice: () => import('./sluice.js'),
+    single: () => import('./sluice.js'),
+    rabbitmq: () => import('./rabbitmq.js'),
+    nats: () => import('./nats.js'),
+    bullmq: () => import('./bullmq.js'),
+    'pg-boss': () => import('./pg-boss.js'),
+  }
+
+process.once('disconnect', () => process.exit())
+process.once('message', (request: ConnectRequest) => respond(connect(request)))
+
+async function connect({ system, address }: ConnectRequest): Promise<string> {
+  const driver = await (await DRIVERS[system]()).openDriver(address)
+  const runner = new WorkloadRunner(driver)
+  process.on('message', ({ workload, seconds }: MeasureRequest) => respond(runner.measure(workload, seconds)))
+  return driver.serverVersion
+}
+
+function respond(outcome: Promise<unknown>): void {
+  const send = (response: ClientResponse<unknown>): void => void process.send?.(response)
+  outcome.then(
+    (result) => send({ result }),
+    (error: unknown) => send({ error: messageOf(error) }),
+  )
+}

@@ -1,0 +1,56 @@
+import PgBoss from 'pg-boss'
+import { CONCURRENCY } from '../workloads.js'
+import type { Driver, Worker, WorkerOptions } from './driver.js'
+import { PG_BOSS_WORK_OPTIONS } from './pg-boss-options.js'
+import { untilAcknowledged } from './until-acknowledged.js'
+
+interface JobData {
+  readonly body: string
+}
+
+export async function openDriver(url: string): Promise<Driver> {
+  const boss = await new PgBoss(url).start()
+  const { rows } = await boss.getDb().executeSql('SHOW server_version', [])
+  const [{ server_version: serverVersion }] = rows as [{ readonly server_version: string }]
+  return {
+    serverVersion,
+    async createQueue(name) {
+      await boss.createQueue(name)
+      return {
+        publish: (body) => boss.send(name, { body }),
+        insert: (bodies) => boss.insert(bodies.map((body) => ({ name, data: { body } }))),
+        startWorker: (options) => startWorker(boss, name, options),
+      }
+    },
+  }
+}
+
+async function startWorker(boss: PgBoss, name: string, { handle, onError }: WorkerOptions): Promise<Worker> {
+  await analyze(boss, name)
+  boss.on('error', onError)
+  for (let started = 0; started < CONCURRENCY; started++)
+    await boss.work<JobData>(name, PG_BOSS_WORK_OPTIONS, (jobs) => {
+      for (const { data } of jobs) handle(data.body)
+      return Promise.resolve()
+    })
+  return {
+    async stop() {
+      await boss.offWork(name)
+      await untilAcknowledged(() => boss.getQueueSize(name, { before: 'completed' }))
+      boss.off('error', onError)
+    },
+  }
+}
+
+/**
+ * Collects the statistics that autovacuum would have for a long-lived queue. Without them, PostgreSQL chooses a plan
+ * that takes seconds to complete one batch.
+ */
+async function analyze(boss: PgBoss, queue: string): Promise<void> {
+  const database = boss.getDb()
+  const { rows } = await database.executeSql('SELECT partition_name FROM pgboss.queue WHERE name = $1', [
+    queue,
+  ])
+  const [{ partition_name: table }] = rows as [{ readonly partition_name: string }]
+  await database.executeSql(`ANALYZE pgboss.${table}`, [])
+}

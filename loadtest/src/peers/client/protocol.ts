@@ -1,0 +1,16 @@
+import type { SystemName } from '../system.js'
+import type { Workload } from '../workloads.js'
+
+/** The first IPC message to a client process. Its result is the server's version. */
+export interface ConnectRequest {
+  readonly system: SystemName
+  readonly address: string
+}
+
+/** Every later IPC message to a client process. Its result is a `Measurement`. */
+export interface MeasureRequest {
+  readonly workload: Workload
+  readonly seconds: number
+}
+
+export type ClientResponse<Result> = { readonly result: Result } | { readonly error: string }

@@ -1,0 +1,80 @@
+import { median } from '@sluice/foundation'
+import type { Measurement } from './client/measure.js'
+import type { SystemDescription, SystemName } from './system.js'
+import type { Workload } from './workloads.js'
+
+export interface MeasuredSystem extends SystemDescription {
+  readonly serverVersion: string
+  readonly libraryVersion: string
+}
+
+/** The results of one workload on one system in one round. */
+export interface PeerSample extends Measurement {
+  readonly system: SystemName
+  /** The name of the workload. */
+  readonly work: string
+  readonly round: number
+  /** Whether the CPUs were mostly idle when the workload started. */
+  readonly startedIdle: boolean
+}
+
+export interface ComparisonPlan {
+  readonly workloads: readonly Workload[]
+  readonly rounds: number
+  /** The planned duration of each workload. */
+  readonly seconds: number
+  readonly warmUpSeconds: number
+}
+
+/** The results of a whole run. */
+export interface Comparison extends ComparisonPlan {
+  readonly systems: readonly MeasuredSystem[]
+  readonly samples: readonly PeerSample[]
+}
+
+export type Metric = 'messagesPerSecond' | 'p50Ms' | 'p99Ms'
+
+/** Identifies a value that is measured once in each round. */
+export interface Series {
+  readonly system: SystemName
+  readonly work: string
+  readonly metric: Metric
+}
+
+export interface Spread {
+  readonly median: number
+  readonly lowest: number
+  readonly highest: number
+}
+
+/** Summarizes a series over all rounds, or returns undefined if it was not measured. */
+export function valueOf(samples: readonly PeerSample[], series: Series): Spread | undefined {
+  return spreadOf([...byRound(samples, series).values()])
+}
+
+/** Divides two series within each round, when both had similar background load, and summarizes the ratios. */
+export function ratioOf(
+  samples: readonly PeerSample[],
+  { dividend, divisor }: { readonly dividend: Series; readonly divisor: Series },
+): Spread | undefined {
+  const divisors = byRound(samples, divisor)
+  const ratios = [...byRound(samples, dividend)].flatMap(([round, value]) => {
+    const other = divisors.get(round)
+    return other === undefined ? [] : [value / other]
+  })
+  return spreadOf(ratios)
+}
+
+function byRound(samples: readonly PeerSample[], { system, work, metric }: Series): Map<number, number> {
+  const values = new Map<number, number>()
+  for (const sample of samples) {
+    const value = sample[metric]
+    if (sample.system === system && sample.work === work && value !== null) values.set(sample.round, value)
+  }
+  return values
+}
+
+function spreadOf(values: readonly number[]): Spread | undefined {
+  if (values.length === 0) return undefined
+  return { median: median(values), lowest: Math.min(...values), highest: Math.max(...values) }
+}

@@ -1,0 +1,75 @@
+import type { SystemName } from './system.js'
+
+export const MESSAGE_BYTES = 100
+/** The number of concurrent handlers in a worker. */
+export const CONCURRENCY = 64
+/** The pause between two publishes of a latency workload. */
+export const LATENCY_PAUSE_MS = 10
+
+interface Named {
+  readonly name: string
+  readonly title: string
+  /** Runs only on the three-broker Sluice cluster, because the peers have no equivalent. */
+  readonly isSluiceOnly?: true
+}
+
+export interface PublishWorkload extends Named {
+  readonly kind: 'publish'
+  readonly inFlight: number
+}
+
+export interface WorkersWorkload extends Named {
+  readonly kind: 'workers'
+  /** The number of distinct keys. If it is set, the messages of each key must be handled in order. */
+  readonly keys?: number
+}
+
+export interface LatencyWorkload extends Named {
+  readonly kind: 'latency'
+  readonly partitions: number
+  readonly workers: number
+}
+
+export type Workload = PublishWorkload | WorkersWorkload | LatencyWorkload
+
+export function publishWorkload(inFlight: number): PublishWorkload {
+  return { kind: 'publish', name: `publish-${inFlight}`, title: `Publish, ${inFlight} in flight`, inFlight }
+}
+
+export const BULK_PUBLISH = publishWorkload(2000)
+
+export const WORKERS: WorkersWorkload = {
+  kind: 'workers',
+  name: 'workers',
+  title: `${CONCURRENCY} concurrent handlers`,
+}
+
+/** The workloads that run a worker. */
+export const WORKER_WORKLOADS: readonly Workload[] = [
+  WORKERS,
+  {
+    kind: 'workers',
+    name: 'workers-keyed',
+    title: `${WORKERS.title}, 1000 ordered keys`,
+    keys: 1000,
+    isSluiceOnly: true,
+  },
+  { kind: 'latency', name: 'latency', title: 'Publish to handler', partitions: 1, workers: 1 },
+  {
+    kind: 'latency',
+    name: 'latency-partitions',
+    title: 'Publish to handler, 16 partitions, 8 workers',
+    partitions: 16,
+    workers: 8,
+    isSluiceOnly: true,
+  },
+]
+
+/** Returns all workloads. @param inFlight the publish concurrencies to measure besides that of `BULK_PUBLISH` */
+export function allWorkloads(inFlight: readonly number[] = [1, 64]): Workload[] {
+  return [...Array.from(new Set(inFlight), publishWorkload), BULK_PUBLISH, ...WORKER_WORKLOADS]
+}
+
+export function runsOn({ isSluiceOnly }: Workload, system: SystemName): boolean {
+  return isSluiceOnly !== true || system === 'sluice'
+}

@@ -45,7 +45,7 @@ export const WORKERS: WorkersWorkload = {
 }
 
 /** The workloads that run a worker. */
-export const WORKER_WORKLOADS: readonly Workload[] = [
+const WORKER_WORKLOADS: readonly Workload[] = [
   WORKERS,
   {
     kind: 'workers',

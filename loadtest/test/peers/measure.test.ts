@@ -18,11 +18,15 @@ function runnerWith({ tamper = (backlog) => backlog, onStop, publish }: Faults =
     const backlog: string[] = []
     let deliver = (body: string): void => void backlog.push(body)
     return Promise.resolve({
-      publish: publish ?? ((body) => Promise.resolve(deliver(body))),
+      publish: publish ?? ((body) => Promise.resolve(body).then(deliver)),
       startWorker(worker) {
         deliver = worker.handle
         for (const body of tamper(backlog.splice(0))) deliver(body)
-        return Promise.resolve({ stop: async () => void (await onStop?.(worker)) })
+        return Promise.resolve({
+          stop: async () => {
+            await onStop?.(worker)
+          },
+        })
       },
     })
   }

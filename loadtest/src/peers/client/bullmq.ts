@@ -1,4 +1,4 @@
-import { Queue, Worker } from 'bullmq'
+import { type Job, Queue, Worker } from 'bullmq'
 import { Redis } from 'ioredis'
 import { CONCURRENCY } from '../workloads.js'
 import type { Driver } from './driver.js'
@@ -15,7 +15,11 @@ export async function openDriver(url: string): Promise<Driver> {
       return {
         publish: (body) => queue.add('job', body, { removeOnComplete: true }),
         async startWorker({ handle, onError }) {
-          const worker = new Worker<string>(name, ({ data }) => Promise.resolve(handle(data)), {
+          const processor = ({ data }: Job<string>): Promise<void> => {
+            handle(data)
+            return Promise.resolve()
+          }
+          const worker = new Worker<string>(name, processor, {
             connection: consumer,
             concurrency: CONCURRENCY,
           })

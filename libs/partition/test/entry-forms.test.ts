@@ -83,6 +83,10 @@ const LEASES_OF_LEVEL_5: typeof LEASES = [
   [`0e03${ids.requestId}07`, { kind: 'report-skipped', ...ids, attempt: 7 }],
   ['0f0305', { kind: 'redrive', consumerId: 3, offset: 5 }],
   ['10030509', { kind: 'redrive', consumerId: 3, offset: 5, key: 9 }],
+  [
+    `1103${ids.requestId}05070700ac020904`,
+    { kind: 'lease', ...ids, from: 5, to: 7, attempt: 7, at: 0, until: 300, keys: [9, 4] },
+  ],
 ]
 const ALL_LEASES = [...LEASES, ...LEASES_OF_LEVEL_5]
 const ID = ids.requestId

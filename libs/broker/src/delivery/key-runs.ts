@@ -3,7 +3,7 @@ import type { KeyBacklog } from '@sluice/partition'
 import type { MessageRange } from './partition-reader.js'
 
 /** Consecutive messages with the same key, or with no key. Offsets removed by compaction count as having no key. */
-export interface KeyRun {
+interface KeyRun {
   readonly key: number | undefined
   readonly to: number
 }
@@ -55,6 +55,20 @@ export class KeyRuns {
     let to = from + 1
     while (to < Math.min(end, this.#to) && this.keyAt(to) === key) to++
     return { key, to }
+  }
+
+  /**
+   * Returns the key hashes of the consecutive messages that can be leased together, from offset `from` up to `end`. Stops
+   * at the first message that has no key, or whose key is blocked or has already occurred.
+   */
+  distinctAt(from: number, end: number, isBlocked: (key: number) => boolean): readonly number[] {
+    const keys = new Set<number>()
+    for (let offset = from; offset < Math.min(end, this.#to); offset++) {
+      const key = this.keyAt(offset)
+      if (key === undefined || keys.has(key) || isBlocked(key)) break
+      keys.add(key)
+    }
+    return [...keys]
   }
 
   /**

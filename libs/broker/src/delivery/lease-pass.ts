@@ -5,7 +5,7 @@ import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
 import { dropAbandoned } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
-import { type KeyRun, KeyRuns } from './key-runs.js'
+import { KeyRuns } from './key-runs.js'
 import { LeasedMessages } from './leased-messages.js'
 import { deletedUnleased } from './offset-errors.js'
 import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
@@ -35,6 +35,11 @@ const DEFERRED_MAX = 1000
  */
 type Step = Next | Promise<Next>
 type Next = 'continue' | 'done'
+
+interface Run {
+  readonly to: number
+  readonly keys?: readonly number[]
+}
 
 /**
  * Builds the response to one lease request on a partition's leader. Each step chooses messages and proposes their lease
@@ -129,21 +134,22 @@ export class LeasePass {
     if (order !== 'key' || next.earlier !== undefined) return this.#lease(next, leases, now)
     const keys = this.#keysAt(next)
     if (!(keys instanceof KeyRuns)) return keys
-    const key = keys.keyAt(next.from)
-    if (key !== undefined && leases.hasKey(key)) return this.#block(next, keys, leases)
-    return this.#lease(
-      next,
-      leases,
-      now,
-      key === undefined ? keys.runAt(next.from, next.to) : { key, to: next.from + 1 },
-    )
+    if (keys.keyAt(next.from) === undefined)
+      return this.#lease(next, leases, now, { to: keys.runAt(next.from, next.to).to })
+    // Below feature level 5, a lease operation holds only one key.
+    const room = this.#replica.hasLeaseTable ? this.#request.messagesMax - this.#leased.liveCount : 1
+    const end = Math.min(next.to, next.from + Math.max(room, 1))
+    const free = keys.distinctAt(next.from, end, (key) => leases.hasKey(key))
+    if (free.length === 0) return this.#block(next, keys, leases)
+    return this.#lease(next, leases, now, { to: next.from + free.length, keys: free })
   }
 
   /**
    * Leases the first messages of an available offset range, within the request's limits.
-   * @param run for a consumer with per-key ordering, the consecutive same-key messages at the cursor
+   * @param run for a consumer with per-key ordering, the new messages to lease: their end offset, and the hash of
+   * each one's key, unless they have no keys
    */
-  #lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: KeyRun): Step {
+  #lease({ from, to, earlier }: Available, leases: ConsumerLeases, now: number, run?: Run): Step {
     const { deliveriesMax, messagesMax, hasOthers } = this.#request
     const leased = this.#leased
     const dead = isDead(earlier, deliveriesMax)
@@ -170,7 +176,7 @@ export class LeasePass {
     if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
       return this.#load(missing)
     invariant(range !== undefined, `offset ${from} is in the partition`)
-    leased.lease(range, { earlier, now, skipped: leases.skipped, key: run?.key })
+    leased.lease(range, { earlier, now, skipped: leases.skipped, keys: run?.keys })
     if (range.count === 0) return 'continue'
     const blocksPartition = dead && this.#request.order === 'partition' && this.#request.parksDead === true
     return isLast || blocksPartition ? 'done' : 'continue'

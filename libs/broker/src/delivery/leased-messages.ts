@@ -27,8 +27,8 @@ interface Delivery {
   readonly now: number
   /** Number of the consumer's messages that were deleted before it received them, and that it has not been told of. */
   readonly skipped: number
-  /** The hash of the messages' key, for a consumer with per-key ordering. */
-  readonly key?: number | undefined
+  /** For a consumer with per-key ordering: the hashes of the keys of new messages, starting with the first one leased. */
+  readonly keys?: readonly number[] | undefined
 }
 
 /**
@@ -70,7 +70,7 @@ export class LeasedMessages {
   }
 
   /** Leases a range of messages to the request, and acknowledges any offsets in it that no longer have a message. */
-  lease(range: MessageRange, { earlier, now, skipped, key }: Delivery): void {
+  lease(range: MessageRange, { earlier, now, skipped, keys }: Delivery): void {
     const { consumerId, requestId, attempt, leaseMs, deliveriesMax } = this.#request
     const { from, to, batches, count } = range
     const dead = isDead(earlier, deliveriesMax)
@@ -85,7 +85,7 @@ export class LeasedMessages {
       to,
       at: now,
       until: now + Math.min(leaseMs, LEASE_MS_MAX),
-      ...(key === undefined ? {} : { key }),
+      ...(keys === undefined ? {} : to - from === 1 ? { key: keys[0]! } : { keys: keys.slice(0, to - from) }),
       ...(isMove ? { isDead: true } : {}),
     })
     settleGaps(this.#replica, this.#request, gapsIn(range))

@@ -37,6 +37,12 @@ interface Waiting extends EncodedMessage {
   readonly reject: (error: unknown) => void
 }
 
+/** A batch whose request has ended, with the result of each message. */
+interface Sent {
+  readonly batch: readonly Waiting[]
+  readonly results: readonly (Published | { readonly error: unknown })[]
+}
+
 /**
  * Error codes that a single message may have caused. The batch is then split, so that the other messages are stored.
  */
@@ -109,14 +115,34 @@ export class TopicProducer {
     this.#isRunning = true
     while (this.#queue.length > 0) {
       await this.#gather()
-      const batch = this.#takeBatch()
-      await this.#send(batch)
-      this.#settledCount += batch.length
-      this.#parts.queueBytes.release(batch.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
-      for (const { resolve } of this.#flushes.filter(({ upTo }) => upTo <= this.#settledCount)) resolve()
-      this.#flushes = this.#flushes.filter(({ upTo }) => upTo > this.#settledCount)
+      for (let sending: Promise<Sent> | undefined = this.#sendNext(); sending !== undefined;) {
+        const sent: Sent = await sending
+        // A full batch is sent first, so that the cluster stores it while the callers of the previous one resume.
+        sending = this.#queue.length >= this.#parts.limits.batchMessagesMax ? this.#sendNext() : undefined
+        this.#settle(sent)
+      }
     }
     this.#isRunning = false
+  }
+
+  async #sendNext(): Promise<Sent> {
+    const batch = this.#takeBatch()
+    return { batch, results: await this.#send(batch) }
+  }
+
+  /** Resolves or rejects the publish promise of each message in a batch. */
+  #settle({ batch, results }: Sent): void {
+    let sizeBytes = 0
+    for (const [i, message] of batch.entries()) {
+      const result = results[i]!
+      sizeBytes += message.sizeBytes
+      if ('error' in result) message.reject(result.error)
+      else message.resolve(result)
+    }
+    this.#settledCount += batch.length
+    this.#parts.queueBytes.release(sizeBytes)
+    for (const { resolve } of this.#flushes.filter(({ upTo }) => upTo <= this.#settledCount)) resolve()
+    this.#flushes = this.#flushes.filter(({ upTo }) => upTo > this.#settledCount)
   }
 
   /** Waits for more messages to batch: until the next turn of the event loop, or for `batchWaitMs`. */
@@ -149,11 +175,10 @@ export class TopicProducer {
     return this.#queue.splice(0, count)
   }
 
-  /** Sends a batch, and resolves or rejects the publish promise of each message in it. Never throws. */
-  async #send(batch: readonly Waiting[], mayRegister = true): Promise<void> {
+  /** Sends a batch, and returns the result of each message in it. Never throws. */
+  async #send(batch: readonly Waiting[], mayRegister = true): Promise<Sent['results']> {
     try {
-      const places = await this.#sendBatch(batch)
-      for (const [i, { resolve }] of batch.entries()) resolve(places[i]!)
+      return await this.#sendBatch(batch)
     } catch (error) {
       const { code, outcome } =
         error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
@@ -165,9 +190,9 @@ export class TopicProducer {
       }
       if (batch.length > 1 && outcome === 'no' && PERHAPS_ONE.has(code)) {
         const middle = batch.length >> 1
-        await this.#send(batch.slice(0, middle))
-        await this.#send(batch.slice(middle))
-      } else for (const { reject } of batch) reject(error)
+        return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]
+      }
+      return batch.map(() => ({ error }))
     }
   }
 

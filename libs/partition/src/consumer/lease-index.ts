@@ -9,6 +9,8 @@ type Sorted<Element> = Tree<Element, undefined>
 /** Maximum number of expired leases and backoffs that one check of the clock makes available for redelivery. */
 const ADVANCED_MAX = 10_000
 
+const NEVER: readonly number[] = []
+
 const byOffset = (a: number, b: number): number => a - b
 const byUntil = (a: LeaseRange, b: LeaseRange): number => a.until - b.until || a.from - b.from
 const byRequest = (a: LeaseRange, b: LeaseRange): number =>
@@ -26,7 +28,7 @@ const byAttempts = (a: LeaseRange, b: LeaseRange): number => attemptsOf(b) - att
 
 /** Returns a dummy lease that serves as a search key in the B-trees of leases. */
 function probe(state: LeaseRange['state'], from: number, key: number, requestId = NO_REQUEST): LeaseRange {
-  return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: [], key }
+  return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: NEVER, key }
 }
 
 /**

@@ -48,6 +48,8 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly until: number
       /** The hash of the message's key, when a single new message is leased to a consumer that is ordered by key. */
       readonly key?: number
+      /** In place of `key`, for several new messages: the hash of each one's key. The hashes are all different. */
+      readonly keys?: readonly number[]
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
     })

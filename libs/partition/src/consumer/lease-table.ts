@@ -98,8 +98,24 @@ export class LeaseTable {
 
   /** Leases messages that the consumer has just reached, and that have never been delivered. */
   leaseNew(operation: LeaseOf): void {
-    const { from, to, key } = operation
-    this.add(leased(ready(from, to, key), operation))
+    const { from, to, key, keys, requestId, attempt, at, until } = operation
+    if (keys === undefined) this.add(leased(ready(from, to, key), operation))
+    else {
+      // This runs for every message of a consumer with per-key ordering. A literal is much faster than a spread.
+      const deliveredAt = [at]
+      for (let i = 0; i < keys.length; i++)
+        this.add({
+          state: 'leased',
+          from: from + i,
+          to: from + i + 1,
+          requestId,
+          until,
+          deliveries: 1,
+          deliveredAt,
+          key: keys[i]!,
+          attempt,
+        })
+    }
   }
 
   /**

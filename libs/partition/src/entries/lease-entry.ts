@@ -27,6 +27,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     14 report skipped      request | attempt
  *     15 redrive             offset
  *     16 redrive with a key  offset | key
+ *     17 lease with keys     as 1 | one key for each offset
  *
  * Every number is a varint, a request id is 16 bytes, and a string is its length and UTF-8.
  * `messages` is count × (request | from | to).
@@ -51,6 +52,7 @@ const Op = {
   REPORT_SKIPPED: 14,
   REDRIVE: 15,
   REDRIVE_KEY: 16,
+  LEASE_KEYS: 17,
 } as const
 
 type Field = number | string | { readonly requestId: string }
@@ -101,9 +103,10 @@ function bytesMaxOf(field: Field): number {
 function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: Field[]] {
   switch (operation.kind) {
     case 'lease': {
-      const { from, to, attempt, at, until, key, isDead } = operation
+      const { from, to, attempt, at, until, key, keys, isDead } = operation
       const fields = [operation, from, to, attempt, at, until]
       if (isDead === true) return [Op.LEASE_DEAD, ...fields]
+      if (keys !== undefined) return [Op.LEASE_KEYS, ...fields, ...keys]
       return key === undefined ? [Op.LEASE, ...fields] : [Op.LEASE_KEY, ...fields, key]
     }
     case 'set-aside': {
@@ -178,6 +181,7 @@ function readOperation(reader: FieldReader): LeaseOperation {
   switch (op) {
     case Op.LEASE:
     case Op.LEASE_KEY:
+    case Op.LEASE_KEYS:
     case Op.LEASE_DEAD: {
       const requestId = reader.requestId()
       const [from, to, attempt, at, until] = [
@@ -189,6 +193,7 @@ function readOperation(reader: FieldReader): LeaseOperation {
       ]
       const lease = { kind: 'lease', consumerId, requestId, from, to, attempt, at, until } as const
       if (op === Op.LEASE) return lease
+      if (op === Op.LEASE_KEYS) return { ...lease, keys: reader.list(() => reader.number(), to - from) }
       return op === Op.LEASE_KEY ? { ...lease, key: reader.number() } : { ...lease, isDead: true }
     }
     case Op.SET_ASIDE:
@@ -271,9 +276,9 @@ class FieldReader extends VarintReader {
     return this.list(() => ({ requestId: this.requestId(), from: this.number(), to: this.number() }))
   }
 
-  list<Element>(read: () => Element): readonly Element[] {
+  list<Element>(read: () => Element, length = this.number()): readonly Element[] {
     const elements: Element[] = []
-    for (let count = this.number(); count > 0; count--) elements.push(read())
+    for (let count = length; count > 0; count--) elements.push(read())
     return elements
   }
 }

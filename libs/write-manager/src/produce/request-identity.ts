@@ -64,14 +64,16 @@ export function sharedIdempotencyKey(
   // The lengths keep the fields apart. One buffer is much faster to hash than three for each message.
   const layout = new DataView(new ArrayBuffer(places.length * LAYOUT_BYTES))
   const content: Uint8Array[] = [new Uint8Array(layout.buffer)]
-  for (const [i, { key, value }] of records.entries()) {
+  const add = (at: number, field: Uint8Array | null): void => {
+    layout.setInt32(at, field?.length ?? -1)
+    if (field !== null) content.push(field)
+  }
+  for (let i = 0, at = 0; i < records.length; i++, at += LAYOUT_BYTES) {
     const { headers } = messages[places[i]!]!
-    const headerBytes = headers === undefined ? null : Buffer.from(JSON.stringify(headers))
-    layout.setInt32(i * LAYOUT_BYTES, places[i]!)
-    for (const [k, field] of [key, value, headerBytes].entries()) {
-      layout.setInt32(i * LAYOUT_BYTES + 4 * (k + 1), field?.length ?? -1)
-      if (field !== null) content.push(field)
-    }
+    layout.setInt32(at, places[i]!)
+    add(at + 4, records[i]!.key)
+    add(at + 8, records[i]!.value)
+    add(at + 12, headers === undefined ? null : Buffer.from(JSON.stringify(headers)))
   }
   return digest(`s/${requestId}/${places.length}/`, Buffer.concat(content))
 }

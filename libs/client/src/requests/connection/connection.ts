@@ -19,6 +19,8 @@ const BYTES_MAX_HEADER = 'sluice-message-bytes-max'
 const REQUESTS_MAX = 1024
 /** The maximum size of a load balancer's WebSocket message, in bytes. It is above the largest consume response. */
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
+/** Queued frames of this total size are sent at once, because batching them further would save little. */
+const FLUSH_BYTES = 16 * 1024
 const IDS_MAX = 2 ** 30
 
 export interface ConnectOptions {
@@ -144,6 +146,7 @@ export class Connection {
       this.#flush()
     if (this.#queue.push(frame) === 1) setImmediate(this.#flush)
     this.#queuedBytes += frame.length
+    if (this.#queuedBytes >= FLUSH_BYTES) this.#flush()
   }
 
   readonly #flush = (): void => {

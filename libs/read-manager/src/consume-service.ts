@@ -71,7 +71,15 @@ export class ConsumeService {
     let pushed: PushResult | undefined
     for (let isFirst = true; ; isFirst = false) {
       // The consumer may have been paused, changed or deregistered during a wait.
-      const consumer = await directory.reader(request)
+      let consumer: ConsumerInfo
+      try {
+        consumer = await directory.reader(request)
+      } catch (error) {
+        // Otherwise the pushed messages would stay leased, and use up a delivery attempt.
+        const groupIds = pushed === undefined ? [] : [...pushed.leased.keys(), ...pushed.inDoubt]
+        this.undelivered({ consumerId: request.consumerId, requestId, tryNumber, groupIds })
+        throw error
+      }
       activity.seen('consumer', consumer.id)
       if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
       const isRetry = isFirst && request.isRetry

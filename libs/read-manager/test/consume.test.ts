@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { RpcMethod } from '@sluice/contracts'
+import { decodeLeaseCall, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -190,7 +190,7 @@ describe('waiting', () => {
     async (ack) => {
       await running.createTopic('A')
       const consumer = await running.register('A', { ack })
-      const method = ack === 'each' ? RpcMethod.AWAIT_LEASE : RpcMethod.AWAIT
+      const method = ack === 'each' ? RpcMethod.SUBSCRIBE : RpcMethod.AWAIT
       const consumed = running.consume(consumer, 'A', { wait_ms: 20_000 })
       await eventually(() => expect(running.cluster.callsOf(method).length).toBeGreaterThan(0))
       const request = { consumer_id: consumer, topic: 'A' }
@@ -315,15 +315,21 @@ describe('a consumer that is paused', () => {
       await running.createTopic('A')
       const consumer = await running.register('A', { ack })
       const [awaited, fetched] =
-        ack === 'each' ? [RpcMethod.AWAIT_LEASE, RpcMethod.LEASE] : [RpcMethod.AWAIT, RpcMethod.FETCH]
+        ack === 'each' ? [RpcMethod.SUBSCRIBE, RpcMethod.LEASE] : [RpcMethod.AWAIT, RpcMethod.FETCH]
+      await running.cluster.partition('A').leader()
       const consumed = running.consume(consumer, 'A', { wait_ms: 20_000 })
       await eventually(() => expect(running.cluster.callsOf(awaited)).toHaveLength(1))
       await pause(consumer)
-      const fetches = running.cluster.callsOf(fetched).length
+      // A lookup takes no messages. It releases any that were pushed before the subscription was withdrawn.
+      const fetchCount = (): number =>
+        running.cluster
+          .callsOf(fetched)
+          .filter(({ payload }) => ack !== 'each' || !decodeLeaseCall(payload).lookupOnly).length
+      const fetches = fetchCount()
       await publish(running.cluster, { topic: 'A' }, ['m'])
       // Once a later request has returned, the waiting request has had time to start.
       expect(await statusAfterWait(consumer)).toBe(404)
-      expect(running.cluster.callsOf(fetched)).toHaveLength(fetches)
+      expect(fetchCount()).toBe(fetches)
       await pause(consumer, 'resume')
       expect((await consumed).body).toMatchObject({ message: 'm' })
     },

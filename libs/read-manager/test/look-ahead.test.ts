@@ -1,5 +1,11 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
-import { decodeFetchCall, decodeIsEmptyCall, decodeLeaseCall, RpcMethod } from '@sluice/contracts'
+import {
+  decodeFetchCall,
+  decodeIsEmptyCall,
+  decodeLeaseCall,
+  decodeSubscribeCall,
+  RpcMethod,
+} from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -62,8 +68,16 @@ describe.each(['auto', 'manual', 'each'])('a consumer of 32 partitions with "ack
 
   test('is woken by a message in a partition that was only looked at', async () => {
     const consumed = consume({ wait_ms: 30_000 })
-    const waits = ack === 'each' ? RpcMethod.AWAIT_LEASE : RpcMethod.AWAIT
-    await eventually(() => expect(running.cluster.callsOf(waits).length).toBeGreaterThanOrEqual(32))
+    const { cluster } = running
+    const watchedCount = (): number =>
+      ack === 'each'
+        ? new Set(
+            cluster
+              .callsOf(RpcMethod.SUBSCRIBE)
+              .flatMap(({ payload }) => decodeSubscribeCall(payload).groupIds),
+          ).size
+        : cluster.callsOf(RpcMethod.AWAIT).length
+    await eventually(() => expect(watchedCount()).toBeGreaterThanOrEqual(32))
     await store(20)
     expect(await consumed).toEqual(['m20'])
   })

@@ -19,6 +19,8 @@ interface Subscription {
  * milliseconds.
  */
 const SLEEP_MS_MAX = 10_000
+/** The minimum interval at which subscriptions make a replica confirm that it is still the leader, in milliseconds. */
+const CONFIRM_MS = 20_000
 const NOTHING: SubscribeResponse = { kind: 'ended', groupIds: [] }
 
 /**
@@ -34,6 +36,8 @@ export class Subscriptions {
   readonly #queues = new WeakMap<PartitionReplica, Map<number, Set<Subscription>>>()
   /** The subscriptions of each read manager. The limit on a connection's requests in flight bounds their number. */
   readonly #byConnection = new WeakMap<RpcConnection, Set<Subscription>>()
+  /** The monotonic time at which each replica last began to confirm its leadership, in milliseconds. */
+  readonly #confirmedMs = new WeakMap<PartitionReplica, number>()
 
   constructor(parts: LeaseParts, replicaOf: (groupId: number) => PartitionReplica | undefined) {
     this.#parts = parts
@@ -72,10 +76,11 @@ export class Subscriptions {
   ): Promise<SubscribeResponse> {
     return new Promise((resolve) => {
       const key = keyOf(request)
+      const nowMs = this.#parts.clock.monotonic()
       const sets = [this.#subscriptionsOf(connection)]
       const subscription: Subscription = {
         request,
-        sinceMs: this.#parts.clock.monotonic() - waitedMs,
+        sinceMs: nowMs - waitedMs,
         end: (response) => {
           clearTimeout(timer)
           this.#byId.delete(key)
@@ -86,8 +91,21 @@ export class Subscriptions {
       const timer = setTimeout(subscription.end, waitMs, NOTHING)
       this.#byId.set(key, subscription)
       sets[0]!.add(subscription)
-      for (const replica of replicas) sets.push(this.#enqueue(replica, subscription))
+      for (const replica of replicas) {
+        sets.push(this.#enqueue(replica, subscription))
+        this.#confirmLeader(replica, nowMs)
+      }
     })
+  }
+
+  /**
+   * Wakes an idle Raft group from time to time. Its leader sends no heartbeats, so it would not notice that it was cut
+   * off and replaced. A leader that finds no quorum steps down, which ends its subscriptions.
+   */
+  #confirmLeader(replica: PartitionReplica, nowMs: number): void {
+    if (nowMs - (this.#confirmedMs.get(replica) ?? -Infinity) < CONFIRM_MS) return
+    this.#confirmedMs.set(replica, nowMs)
+    replica.barrier().catch(() => undefined)
   }
 
   #subscriptionsOf(connection: RpcConnection): Set<Subscription> {

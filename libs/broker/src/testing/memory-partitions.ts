@@ -98,7 +98,8 @@ export class MemoryPartition {
   aheadMs = 0
   #isClosed = false
 
-  constructor(host: RaftHost, info: PartitionInfo, state: MetadataState) {
+  /** @param voters the members of the partition's Raft group; by default, only this replica */
+  constructor(host: RaftHost, info: PartitionInfo, state: MetadataState, voters = [NODE]) {
     const clock: Clock = { now: () => Date.now() + this.aheadMs, monotonic: () => systemClock.monotonic() }
     this.replica = new PartitionReplica({
       info,
@@ -124,7 +125,7 @@ export class MemoryPartition {
     const id = info.groupId as number as RaftGroupId
     const uuid = new Uint8Array(16)
     this.replica.attach(
-      host.openGroup({ id, uuid, name: info.name, voters: [NODE], applied: 0, machine: this.replica }),
+      host.openGroup({ id, uuid, name: info.name, voters, applied: 0, machine: this.replica }),
     )
     this.replica.group.campaign()
   }

@@ -63,7 +63,7 @@ export const leased: Mode = async (parts, pass) => {
   }
 
   const inDoubt = pushed === undefined ? NONE : messages.addPushed(pushed)
-  if (pass.hasNews || messages.lastWaits) {
+  if (pass.hasNews || (messages.lastWaits && !defersLast)) {
     for (const groupId of inDoubt) pass.inDoubt.add(groupId)
     return messages.finish()
   }

@@ -150,7 +150,11 @@ export class ChaosRun {
   /** Runs all checks. A failure to read the replicas also counts as a violation. */
   async #judge(cluster: ChaosCluster, workload: Workload): Promise<readonly Violation[]> {
     const limitMs = this.#timeout(CONVERGENCE_LIMIT_MS)
-    const violations = [...this.#violations, ...(await awaitConvergence(cluster, limitMs))]
+    const violations = [
+      ...this.#violations,
+      ...workload.checkCoverage(),
+      ...(await awaitConvergence(cluster, limitMs)),
+    ]
     try {
       await awaitMetadata(cluster, this.#timeout(limitMs))
       this.#say('reading every replica')

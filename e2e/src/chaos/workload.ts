@@ -1,10 +1,10 @@
 import { setMaxListeners } from 'node:events'
 import { delay, type Random } from '@sluice/foundation'
-import { Api } from '../api.js'
 import { attempt } from './request-outcome.js'
 import { ConsumerReader } from './consumer-reader.js'
-import type { Acknowledgement, History, WrongResponse } from './history.js'
+import type { Acknowledgement, History, Violation, WrongResponse } from './history.js'
 import { LeasedWorkers } from './leased-workers.js'
+import { MixedTransports } from './mixed-transports.js'
 import { ProducerLane } from './producer-lane.js'
 import { Registrar } from './registrar.js'
 
@@ -36,9 +36,9 @@ const WATCH_MS = 1000
 /** Clients that keep making progress for this multiple of the timeout without finishing are considered livelocked. */
 const FINISH_LIMITS_MAX = 5
 
-/** The clients of a run. They use both load balancers round robin, and record every outcome. */
+/** The clients of a run. They use both load balancers and both transports round robin, and record every outcome. */
 export class Workload {
-  readonly #api: Api
+  readonly #api: MixedTransports
   readonly #lanes: ProducerLane[] = []
   readonly #readers: ConsumerReader[] = []
   readonly #workers: LeasedWorkers[] = []
@@ -56,7 +56,7 @@ export class Workload {
   #working: Promise<unknown> = Promise.resolve()
   #readingDeadLetters: Promise<unknown> = Promise.resolve()
 
-  private constructor(api: Api) {
+  private constructor(api: MixedTransports) {
     // All clients listen to the same signals.
     const ends = [this.#stopProducing, this.#drain, this.#worked, this.#giveUp]
     setMaxListeners(0, ...ends.map(({ signal }) => signal))
@@ -80,7 +80,7 @@ export class Workload {
 
   /** Creates the topics, registers all clients, and starts them. */
   static async start(ports: readonly number[], random: Random): Promise<Workload> {
-    const api = new Api(...ports)
+    const api = new MixedTransports(...ports)
     for (const { topic, partitions } of TOPICS)
       await api.must('POST', '/topics', { topic_name: topic, partitions })
     await api.must('POST', '/topics', {
@@ -147,6 +147,11 @@ export class Workload {
     for (const { history } of [...this.#readers, ...this.#deadLetterReaders])
       for (const { kind } of history.events) if (kind !== 'empty') steps++
     return steps
+  }
+
+  /** Returns violations if the run did not test the WebSocket connection. */
+  checkCoverage(): readonly Violation[] {
+    return this.#api.checkCoverage()
   }
 
   history(): History {

@@ -17,6 +17,7 @@ export interface CampaignOptions {
 export interface CampaignResult {
   /** By seed. */
   readonly results: ReadonlyMap<number, ScenarioResult>
+  readonly deliveryCounts: Relay['deliveryCounts']
   readonly stallCount: number
   readonly longestStallMs: number
 }
@@ -44,7 +45,8 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRes
   }
   try {
     await Promise.all(Array.from({ length: concurrency }, runSeeds))
-    return { results, stallCount: relay.stallCount, longestStallMs: relay.longestStallMs }
+    const { deliveryCounts, stallCount, longestStallMs } = relay
+    return { results, deliveryCounts, stallCount, longestStallMs }
   } finally {
     await admin.close()
     relay.close()

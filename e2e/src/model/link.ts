@@ -1,4 +1,4 @@
-import type { ServerResponse } from 'node:http'
+import type { Writable } from 'node:stream'
 import type { Delivery, History } from './history.js'
 
 interface Fetched {
@@ -10,7 +10,7 @@ interface Fetched {
 export class Link {
   readonly id: number
   readonly #history: () => History
-  readonly #responses = new Set<ServerResponse>()
+  readonly #responses = new Set<Writable>()
   /** By ack id. */
   readonly #unsettled = new Map<string, Delivery>()
   /** By partition: deleted messages in responses that were sent to the worker, and that it has not reported yet. */
@@ -45,8 +45,11 @@ export class Link {
     for (const delivery of this.#unsettled.values()) delivery.wasStalled = true
   }
 
-  /** Tracks a request in flight. @returns a function that tells whether a cut has dropped it */
-  carry(response: ServerResponse): () => boolean {
+  /**
+   * Tracks an HTTP request in flight, or a WebSocket connection.
+   * @returns a function that tells whether a cut has dropped it
+   */
+  carry(response: Writable): () => boolean {
     const cutCount = this.#cutCount
     this.#responses.add(response)
     response.once('close', () => this.#responses.delete(response))

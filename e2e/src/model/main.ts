@@ -55,10 +55,13 @@ async function main(): Promise<number> {
     `${failedCount} of ${doneCount} seeds failed in ${Math.round((performance.now() - startedAt) / 1000)} s: ` +
       `${totalOf(campaign, 'attemptCount')} attempts, ${totalOf(campaign, 'deadLetterCount')} dead letters, ` +
       `${totalOf(campaign, 'skippedCount')} skipped, ${totalOf(campaign, 'lostCount')} deliveries lost to faults, ` +
+      `${campaign.deliveryCounts.connection} deliveries over WebSocket and ${campaign.deliveryCounts.http} over HTTP, ` +
       `${campaign.stallCount} stalls of this machine (longest ${Math.round(campaign.longestStallMs)} ms)`,
   )
   const counts = ['deadLetterCount', 'skippedCount', 'lostCount'] as const
-  const missing = seedCount < 100 ? [] : counts.filter((count) => totalOf(campaign, count) === 0)
+  const missing: string[] = seedCount < 100 ? [] : counts.filter((count) => totalOf(campaign, count) === 0)
+  for (const [transport, count] of Object.entries(campaign.deliveryCounts))
+    if (count === 0 && seedCount >= 10) missing.push(`deliveryCounts.${transport}`)
   if (missing.length > 0) console.log(`The scenarios tested too little: ${missing.join(' and ')} is 0.`)
   return failedCount === 0 && doneCount === seedCount && missing.length === 0 ? 0 : 1
 }

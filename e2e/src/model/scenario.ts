@@ -22,6 +22,8 @@ const STUCK_MS = 20_000
 const ROUND_MS_MAX = 300_000
 const RESTART_MS = 25
 const LAG_CHECK_MS = 300
+/** Every nth worker of a scenario uses only HTTP. */
+const HTTP_EVERY = 3
 
 /** Runs the plan of one seed against a cluster, on topics of its own. */
 export class Scenario {
@@ -35,6 +37,7 @@ export class Scenario {
   readonly #histories: History[] = []
   readonly #violations: Violation[] = []
   #workers: Worker[] = []
+  #startedCount = 0
 
   constructor(plan: Plan, admin: Sluice, relay: Relay) {
     this.#plan = plan
@@ -47,6 +50,7 @@ export class Scenario {
       published: new Set(),
       history: () => this.#history,
       nextBehaviour: (id) => this.#nextBehaviour(id),
+      isNextHttp: () => ++this.#startedCount % HTTP_EVERY === 0,
       report: (check, detail) => this.#violations.push({ check, detail }),
     }
   }

@@ -17,6 +17,8 @@ export interface Application {
   readonly published: Set<number>
   readonly history: () => History
   readonly nextBehaviour: (id: number) => Behaviour
+  /** Returns whether the next worker uses only HTTP, instead of the WebSocket connection. */
+  readonly isNextHttp: () => boolean
   readonly report: (check: string, detail: string) => void
 }
 
@@ -49,7 +51,7 @@ export class Worker {
     const { link, url } = app.relay.connect(app.history)
     this.#app = app
     this.#link = link
-    this.#sluice = new Sluice(url, { timeoutMs: 10_000 })
+    this.#sluice = new Sluice(url, { timeoutMs: 10_000, ...(app.isNextHttp() ? { transport: 'http' } : {}) })
     this.ended = this.#live(plan)
   }
 

@@ -167,8 +167,8 @@ function serveDirectly(
 }
 
 /**
- * Accepts WebSocket upgrades on the stream routes, and for the client library's connection. Any other upgrade is ignored, and the request is served as plain
- * HTTP.
+ * Accepts WebSocket upgrades on the stream routes, and for the client library's connection. Any other upgrade is
+ * ignored, and the request is served as plain HTTP.
  */
 function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
   const { streams, connections, readManagers, browsers, requestIds, stopping } = parts
@@ -189,7 +189,9 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
     }
     socket.on('error', () => socket.destroy())
     const id = givenRequestId(headers['x-request-id']) ?? requestIds.next()
-    const exchange = { request, response: responseOn(request, socket), id, body: null }
+    const response = responseOn(request, socket)
+    if (response === undefined) return
+    const exchange = { request, response, id, body: null }
     const reject = (error: unknown): void => {
       if (!(error instanceof BrokerError)) throw error
       respondWithFailure(exchange, error)

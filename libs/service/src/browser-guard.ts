@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { isNavigation, sourceOf } from '@sluice/contracts'
+import { CONNECTION, isNavigation, sourceOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { FastifyInstance } from 'fastify'
 import { type BrowserSettings, hostNameOf } from './browser-settings.js'
@@ -23,8 +23,12 @@ const LOOPBACK_NAME = /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/
  * change nothing.
  */
 const PAGE = /^\/(?:openapi\.json|(?:console|docs)\/?)?$/
-/** Routes on which a GET consumes messages. */
-const CONSUMING: ReadonlySet<string | undefined> = new Set(['/consumer/consume', '/consumer/stream'])
+/** Routes on which a GET can consume messages. */
+const CONSUMING: ReadonlySet<string | undefined> = new Set([
+  '/consumer/consume',
+  '/consumer/stream',
+  CONNECTION.path,
+])
 
 const EXPOSED_HEADERS = 'x-request-id, ratelimit, ratelimit-policy, retry-after'
 const PREFLIGHT_MAX_AGE_SECONDS = 600

@@ -1,3 +1,4 @@
+import { MESSAGES_PER_REQUEST_MAX } from '../parsers/produce-request.js'
 import { invalidField } from '../request-fields.js'
 
 /**
@@ -23,6 +24,8 @@ export function splitBinaryBody(body: Buffer): { readonly json: Buffer; readonly
 export function attachValues(body: unknown, values: Uint8Array): void {
   const { messages } = (body ?? {}) as { readonly messages?: unknown }
   const list: unknown[] = Array.isArray(messages) ? messages : []
+  // The parser rejects such a list. A view for each of its entries would take fifty times the memory of the body.
+  if (list.length > MESSAGES_PER_REQUEST_MAX) return
   const { buffer, byteOffset } = values
   let at = 0
   const next = (length: number, index: number): Uint8Array => {

@@ -32,7 +32,7 @@ export interface RequestFrame {
   readonly isRetry: boolean
   /** The idempotency key, as 32 hex digits. */
   readonly key: string
-  /** The request's binary body: JSON, which message values may follow. It is a view of the received buffer. */
+  /** The request's binary body: JSON, which message values may follow. It may be a view of the received buffer. */
   readonly body: Buffer
 }
 
@@ -63,6 +63,8 @@ const RETRY = 1
 const HEAD_BYTES = 9
 const REQUEST_HEAD_BYTES = HEAD_BYTES + 18
 const RESPONSE_HEAD_BYTES = HEAD_BYTES + 6
+/** The size up to which a WebSocket message may stay in memory for the sake of any one of its frames. */
+const SMALL_MESSAGE_BYTES = 64 * 1024
 
 /**
  * Splits a client's WebSocket message into its frames.
@@ -75,7 +77,10 @@ export function decodeClientFrames(message: Buffer, framesMax: number): readonly
     if (size < HEAD_BYTES || size > message.length - at)
       throw malformed('its size does not match the message')
     if (frames.length === framesMax) throw malformed(`a message may have at most ${framesMax} frames`)
-    frames.push(decodeFrame(message.subarray(at, at + size)))
+    const frame = message.subarray(at, at + size)
+    // A view would keep the whole message in memory for as long as this request waits, outside any budget.
+    const isCopied = message.length > SMALL_MESSAGE_BYTES && size < message.length / 2
+    frames.push(decodeFrame(isCopied ? Buffer.from(frame) : frame))
     at += size
   }
   return frames

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { messageOf } from '@sluice/foundation'
+import { arrivalsSeen, messageOf } from '@sluice/foundation'
 import type { WebSocket } from 'ws'
 import type { BodyBudget } from '../body-budget.js'
 import type { Manager } from '../manager.js'
@@ -40,9 +40,10 @@ export class ClientConnection {
   readonly #receipts = new Map<number, Uint8Array>()
 
   constructor(parts: ConnectionParts, { webSocket, socket, authorization = '' }: Client) {
+    const { budget, clock } = parts
     this.#parts = parts
     this.#authorization = authorization
-    this.#socket = new ClientSocket(webSocket, socket, parts.budget)
+    this.#socket = new ClientSocket(webSocket, socket, { budget, clock, onUnsent: (id) => this.#requeue(id) })
     webSocket.on('message', (message: Buffer, isBinary) => this.#received(message, isBinary))
     webSocket.once('close', () => {
       for (const request of this.#open.values()) request.cancel()
@@ -91,7 +92,14 @@ export class ClientConnection {
         this.#respond(response, receipt),
       )
       this.#open.set(id, request)
-      request.start({ authorization: this.#authorization, manager })
+      request.open({ authorization: this.#authorization, manager })
+      if (managersOf(frame) === 'write') request.start()
+      // Do not fetch messages for a client that has disconnected: it may already have retried on another connection.
+      // Acks wait too, so that they stay together with the consume request.
+      else
+        void arrivalsSeen().then(() => {
+          if (this.#socket.isOpen) request.start()
+        })
     }
   }
 
@@ -109,6 +117,11 @@ export class ClientConnection {
   #cancel(id: number): void {
     this.#open.get(id)?.cancel()
     this.#open.delete(id)
+    this.#requeue(id)
+  }
+
+  /** Requeues the messages of a consume response that the client does not receive. */
+  #requeue(id: number): void {
     const receipt = this.#receipts.get(id)
     this.#receipts.delete(id)
     if (receipt !== undefined) this.#parts.undelivered.add(receipt)

@@ -42,11 +42,9 @@ export class ClientConnections {
         'INVALID_REQUEST',
         `the WebSocket handshake is invalid: ${error.message}`,
       )
-      if (socket instanceof Socket)
-        respondWithFailure(
-          { request, response: responseOn(request, socket), id: parts.requestIds.next() },
-          failure,
-        )
+      const response = socket instanceof Socket ? responseOn(request, socket) : undefined
+      if (response !== undefined)
+        respondWithFailure({ request, response, id: parts.requestIds.next() }, failure)
     })
   }
 

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { encodeServerFrames, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
+import type { Clock } from '@sluice/foundation'
 import type { WebSocket } from 'ws'
 import type { BodyBudget } from '../body-budget.js'
 import { SMALL_BODY_BYTES } from '../body-upload.js'
@@ -18,10 +19,20 @@ const UNREAD_BYTES_MAX = 256 * MIB
 const PINGS_MAX = 4
 /** How long a client may take to confirm that the connection is closed, in milliseconds. */
 const CLOSE_MS = 500
-/** The size of the header of a client's WebSocket frame, in bytes: the least, and the most. */
-const HEADER_BYTES = { min: 6, max: 14 } as const
+/** The interval between unsolicited pongs while a message is arriving, in milliseconds. */
+const PROGRESS_MS = 500
+/** The size of the header of a client's ping or pong, in bytes. */
+const CONTROL_HEADER_BYTES = 6
 /** The maximum length of the reason in a WebSocket close frame, in bytes. */
 const REASON_BYTES_MAX = 123
+
+interface ClientSocketParts {
+  /** The memory budget for request bodies, against which incomplete messages count. */
+  readonly budget: BodyBudget
+  readonly clock: Pick<Clock, 'monotonic'>
+  /** Called with the request id of each response that is dropped, because the connection has closed. */
+  readonly onUnsent: (id: number) => void
+}
 
 /**
  * The WebSocket of one client. It batches the responses of one turn of the event loop, and bounds the memory that a
@@ -30,7 +41,7 @@ const REASON_BYTES_MAX = 123
 export class ClientSocket {
   readonly #webSocket: WebSocket
   readonly #socket: Socket
-  readonly #budget: BodyBudget
+  readonly #parts: ClientSocketParts
   #queue: ServerFrame[] = []
   #queuedBytes = 0
   /** The bytes that have arrived of a WebSocket message that is not complete yet. */
@@ -38,19 +49,29 @@ export class ClientSocket {
   /** The part of `#partialBytes` that counts against the memory budget. */
   #countedBytes = 0
   #pingCount = 0
+  /** The monotonic time at which the client was last told that its message is still arriving. */
+  #progressMs = -Infinity
 
-  /** @param budget the memory budget for request bodies, against which incomplete messages count */
-  constructor(webSocket: WebSocket, socket: Socket, budget: BodyBudget) {
+  constructor(webSocket: WebSocket, socket: Socket, parts: ClientSocketParts) {
     this.#webSocket = webSocket
     this.#socket = socket
-    this.#budget = budget
+    this.#parts = parts
     // The library reports a protocol error, such as an oversized message, to the client and closes the connection.
     webSocket.on('error', () => this.#destroySoon())
-    webSocket.on('message', ({ length }: Buffer) => (this.#partialBytes -= length + HEADER_BYTES.max))
-    webSocket.on('ping', ({ length }) => (this.#partialBytes -= length + HEADER_BYTES.min))
-    webSocket.on('pong', ({ length }) => {
-      this.#partialBytes -= length + HEADER_BYTES.min
+    webSocket.on('message', () => {
+      // The count restarts after the current chunk, so that the headers of fragments do not accumulate in it.
+      this.#partialBytes = -Infinity
       this.#pingCount = 0
+    })
+    webSocket.on('ping', ({ length }) => {
+      this.#partialBytes -= length + CONTROL_HEADER_BYTES
+      // The library has queued a pong.
+      this.#limitUnread()
+    })
+    webSocket.on('pong', ({ length }) => {
+      this.#partialBytes -= length + CONTROL_HEADER_BYTES
+      // A client must not hold a part of the budget forever with a message that it never completes.
+      if (this.#countedBytes === 0) this.#pingCount = 0
     })
     webSocket.once('close', () => this.#count(0))
     // This listener runs after the library's own, which has parsed the chunk by then.
@@ -84,8 +105,14 @@ export class ClientSocket {
     const frames = this.#queue
     this.#queue = []
     this.#queuedBytes = 0
-    if (frames.length === 0 || !this.isOpen) return
-    this.#webSocket.send(encodeServerFrames(frames))
+    if (!this.isOpen) for (const { id } of frames) this.#parts.onUnsent(id)
+    else if (frames.length > 0) {
+      this.#webSocket.send(encodeServerFrames(frames))
+      this.#limitUnread()
+    }
+  }
+
+  #limitUnread(): void {
     const { bufferedAmount } = this.#webSocket
     if (bufferedAmount > UNREAD_BYTES_MAX) this.#webSocket.terminate()
     else if (bufferedAmount > PAUSE_BYTES) this.#webSocket.pause()
@@ -94,15 +121,25 @@ export class ClientSocket {
   #received(sizeBytes: number): void {
     this.#partialBytes = Math.max(this.#partialBytes + sizeBytes, 0)
     this.#count(0)
-    if (this.#partialBytes <= SMALL_BODY_BYTES || !this.isOpen) return
-    const rejection = this.#budget.rejection(this.#partialBytes)
+    if (this.#partialBytes === 0 || !this.isOpen) return
+    this.#reportProgress()
+    if (this.#partialBytes <= SMALL_BODY_BYTES) return
+    const rejection = this.#parts.budget.rejection(this.#partialBytes)
     if (rejection === undefined) this.#count(this.#partialBytes)
     else this.close(CloseCode.OVERLOADED, rejection.message)
   }
 
+  /** Shows the client that the connection is alive. On a slow link, its own ping waits behind its message. */
+  #reportProgress(): void {
+    const now = this.#parts.clock.monotonic()
+    if (now - this.#progressMs < PROGRESS_MS) return
+    this.#progressMs = now
+    this.#webSocket.pong()
+  }
+
   #count(sizeBytes: number): void {
-    this.#budget.release(this.#countedBytes)
-    this.#budget.take(sizeBytes)
+    this.#parts.budget.release(this.#countedBytes)
+    this.#parts.budget.take(sizeBytes)
     this.#countedBytes = sizeBytes
   }
 

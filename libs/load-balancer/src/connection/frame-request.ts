@@ -63,8 +63,11 @@ export class FrameRequest {
     this.#waits = this.#rule.waits && frame.body.includes('wait_ms')
   }
 
-  /** @param manager the manager to try first */
-  start({
+  /**
+   * Admits the request, or responds with the reason why it is rejected.
+   * @param manager the manager to try first
+   */
+  open({
     authorization,
     manager,
   }: {
@@ -90,6 +93,10 @@ export class FrameRequest {
       if (!(error instanceof BrokerError)) throw error
       this.#finish(undefined, error)
     }
+  }
+
+  /** Sends the request to a manager, unless it has already ended. */
+  start(): void {
     this.#forwarded?.start()
   }
 

@@ -135,7 +135,7 @@ function reject(
     url: request.url ?? PATH,
   })
   responseOn(request, socket)
-    .writeHead(status, [
+    ?.writeHead(status, [
       'content-type',
       contentType,
       'content-length',

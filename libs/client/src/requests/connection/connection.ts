@@ -51,8 +51,6 @@ export class Connection {
   #queue: Buffer[] = []
   #queuedBytes = 0
   #lastId = 0
-  /** The number of messages and pongs that have arrived. */
-  #heardCount = 0
   #isRetired = false
 
   /** @param onClose called once, with whether the connection had been established */
@@ -72,10 +70,11 @@ export class Connection {
     })
     this.#webSocket = webSocket
     webSocket.once('upgrade', ({ headers }) => {
-      webSocket.once('open', () => (this.#bytesMax = Number(headers[BYTES_MAX_HEADER] ?? 0)))
+      const bytesMax = Number(headers[BYTES_MAX_HEADER])
+      if (bytesMax > 0) webSocket.once('open', () => (this.#bytesMax = bytesMax))
+      else webSocket.terminate()
     })
     webSocket.on('message', (message: Buffer) => this.#received(message))
-    webSocket.on('pong', () => this.#heardCount++)
     webSocket.on('error', (error) => this.#fail(error))
     webSocket.once('close', (code, reason) => {
       this.#fail(new Error(`the connection was closed (${[code, reason.toString()].join(' ').trim()})`))
@@ -119,11 +118,11 @@ export class Connection {
     })
   }
 
-  /** Sends a ping, and returns a function that says whether anything has arrived since. */
+  /** Sends a ping, and returns a function that says whether anything has arrived since, even part of a message. */
   ping(): () => boolean {
-    const before = this.#heardCount
+    const before = this.#socket?.bytesRead
     if (this.#webSocket.readyState === WebSocket.OPEN) this.#webSocket.ping()
-    return () => this.#heardCount > before
+    return () => this.#socket?.bytesRead !== before
   }
 
   /** Accepts no further requests, and closes the connection once those in flight have ended. */
@@ -158,7 +157,6 @@ export class Connection {
   }
 
   #received(message: Buffer): void {
-    this.#heardCount++
     const frames = decodeServerFrames(message)
     if (frames === undefined) this.#fail(new Error('it sent a malformed frame'))
     else for (const frame of frames) this.#take(frame.id)?.resolve(frame)

@@ -1,0 +1,141 @@
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import type { ServerFrame } from '@sluice/contracts'
+import { eventually, ManualClock } from '@sluice/foundation/testing'
+import { WebSocket, WebSocketServer } from 'ws'
+import { BodyBudget } from '../src/body-budget.js'
+import { ClientSocket } from '../src/connection/client-socket.js'
+
+const MIB = 1024 * 1024
+const PART = Buffer.alloc(200_000)
+
+let server: WebSocketServer
+let client: WebSocket
+/** The load balancer's end of the connection. */
+let accepted: WebSocket
+let socket: ClientSocket
+let budget: BodyBudget
+let clock: ManualClock
+let unsent: number[]
+
+beforeEach(async () => {
+  server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
+  await once(server, 'listening')
+  budget = new BodyBudget(MIB)
+  clock = new ManualClock()
+  unsent = []
+  server.once('connection', (webSocket, request: IncomingMessage) => {
+    accepted = webSocket
+    socket = new ClientSocket(webSocket, request.socket, {
+      budget,
+      clock,
+      onUnsent: (id) => void unsent.push(id),
+    })
+  })
+  client = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  await once(client, 'open')
+})
+
+afterEach(() => {
+  client.terminate()
+  accepted.terminate()
+  server.close()
+})
+
+const isBudgetFree = (): boolean => budget.rejection(MIB) === undefined
+
+function response(id: number, sizeBytes = 0): ServerFrame {
+  return { kind: 'response', id, status: 200, retryAfterSeconds: 0, body: Buffer.alloc(sizeBytes) }
+}
+
+async function pingFourTimes(): Promise<void> {
+  for (let count = 0; count < 4; count++) {
+    socket.ping()
+    await once(accepted, 'pong')
+  }
+}
+
+test('the responses of one turn of the event loop share one message', async () => {
+  socket.send(response(1))
+  socket.send(response(2))
+  expect((await once(client, 'message'))[0]).toHaveLength(30)
+})
+
+test('responses that are still queued when the connection closes are reported as unsent', async () => {
+  socket.send(response(1))
+  await once(client, 'message')
+  socket.send(response(2))
+  accepted.terminate()
+  await eventually(() => expect(unsent).toEqual([2]))
+})
+
+test.each(['completes', 'disconnects'])('an incomplete message counts until the client %s', async (how) => {
+  client.send(PART, { fin: false })
+  await eventually(() => expect(isBudgetFree()).toBe(false))
+  if (how === 'completes') client.send(PART)
+  else client.terminate()
+  await eventually(() => expect(isBudgetFree()).toBe(true))
+})
+
+test('the headers of fragments do not count once their message is complete', async () => {
+  for (let count = 0; count < 12_000; count++) client.send(Buffer.of(1), { fin: count % 1000 === 999 })
+  client.ping()
+  await once(accepted, 'ping')
+  expect(isBudgetFree()).toBe(true)
+})
+
+test('a message that exceeds the memory budget closes the connection with 1013', async () => {
+  client.send(Buffer.alloc(2 * MIB))
+  expect((await once(client, 'close'))[0]).toBe(1013)
+  await eventually(() => expect(isBudgetFree()).toBe(true))
+})
+
+test('a client stays connected while it responds to pings, and is disconnected after ignoring four', async () => {
+  await pingFourTimes()
+  client.pause()
+  for (let count = 0; count < 4; count++) socket.ping()
+  expect(socket.isOpen).toBe(true)
+  socket.ping()
+  expect(socket.isOpen).toBe(false)
+})
+
+test('a client that never completes a large message is disconnected, although it responds to pings', async () => {
+  client.send(PART, { fin: false })
+  await eventually(() => expect(isBudgetFree()).toBe(false))
+  await pingFourTimes()
+  socket.ping()
+  expect(socket.isOpen).toBe(false)
+})
+
+test('a client receives pongs while its message arrives slowly', async () => {
+  let pongCount = 0
+  client.on('pong', () => pongCount++)
+  for (const count of [1, 2]) {
+    client.send(Buffer.of(1), { fin: false })
+    await eventually(() => expect(pongCount).toBe(count))
+    clock.advance(500)
+  }
+})
+
+test('no requests are read from a client that does not read its responses, until it does', async () => {
+  client.pause()
+  for (let id = 0; id < 64 && !accepted.isPaused; id++) socket.send(response(id, MIB))
+  expect(accepted.isPaused).toBe(true)
+  client.resume()
+  await eventually(() => expect(accepted.isPaused).toBe(false), 60_000)
+})
+
+test.each([
+  { unreadMib: 17, isPaused: true, isOpen: true },
+  { unreadMib: 257, isPaused: false, isOpen: false },
+])(
+  'the pongs for a client with $unreadMib MiB unread are bounded too',
+  async ({ unreadMib, ...expected }) => {
+    Object.defineProperty(accepted, 'bufferedAmount', { value: unreadMib * MIB })
+    client.ping()
+    await once(accepted, 'ping')
+    expect({ isPaused: accepted.isPaused, isOpen: socket.isOpen }).toEqual(expected)
+  },
+)

@@ -1,0 +1,130 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { text } from 'node:stream/consumers'
+import { afterEach, expect, test } from '@jest/globals'
+import { Sluice, type SluiceOptions } from '@sluice/client'
+import { Closers, delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { generate } from 'selfsigned'
+import { Offset, RelayWorld } from './relay-world.js'
+
+const CONNECTIONS = 'sluice_client_connections'
+
+let closers = new Closers()
+afterEach(async () => {
+  await closers.closeAll()
+  closers = new Closers()
+})
+
+async function startWorld(env?: Record<string, string>, ca?: string): Promise<RelayWorld> {
+  const world = await RelayWorld.start(env, ca)
+  closers.add('world', () => world.stop())
+  return world
+}
+
+/** Returns a client that has opened its connection. */
+async function connectedClient(urls: string | string[], options: SluiceOptions = {}): Promise<Sluice> {
+  const sluice = new Sluice(urls, options)
+  closers.add('client', () => sluice.close())
+  await eventually(async () => expect(await offsetOf(sluice)).toBe(Offset.CONNECTION), 60_000)
+  return sluice
+}
+
+async function offsetOf(sluice: Sluice, value = 'value'): Promise<number> {
+  return (await sluice.publish('t', value)).offset
+}
+
+test('a client opens one connection for all its topics, and close() closes it', async () => {
+  const world = await startWorld()
+  const sluice = await connectedClient(world.url)
+  expect(await sluice.publish('other', 'value')).toMatchObject({ offset: Offset.CONNECTION })
+  await world.untilGauge(CONNECTIONS, 1)
+  await sluice.close()
+  await world.untilGauge(CONNECTIONS, 0)
+})
+
+test("a client with transport: 'http' opens no connection", async () => {
+  const world = await startWorld()
+  const sluice = new Sluice(world.url, { transport: 'http' })
+  closers.add('client', () => sluice.close())
+  await offsetOf(sluice)
+  await connectedClient(world.url)
+  expect(await offsetOf(sluice)).toBe(Offset.HTTP)
+  await world.untilGauge(CONNECTIONS, 1)
+})
+
+test('a request above the size limit of the connection uses HTTP, and the connection stays open', async () => {
+  const sluice = await connectedClient((await startWorld()).url)
+  expect(await offsetOf(sluice, 'x'.repeat(8 * 1024 * 1024))).toBe(Offset.HTTP)
+  expect(await offsetOf(sluice)).toBe(Offset.CONNECTION)
+})
+
+test('a request that an older manager rejects is resent over HTTP with the same key, without an error', async () => {
+  const world = await startWorld()
+  const retries: unknown[] = []
+  const sluice = await connectedClient(world.url, { onRetry: (error) => void retries.push(error) })
+  world.knowsBinary = false
+  world.requests.length = 0
+  expect(await offsetOf(sluice)).toBe(Offset.HTTP)
+  const [binary, json] = await world.received(2)
+  expect(json!.requestId).toBe(binary!.requestId)
+  expect(retries).toEqual([])
+  await world.untilGauge(CONNECTIONS, 0)
+})
+
+test('a client leaves a stopping load balancer for the next one, and still receives its responses', async () => {
+  const [first, second] = [await startWorld(), await startWorld()]
+  const sluice = await connectedClient([first.url, second.url])
+  first.requests.length = 0
+  const inFlight = sluice.publish('slow', 'hold')
+  const [held] = await first.received(1)
+  const stopped = first.stopBalancer()
+  await offsetOf(sluice)
+  expect([first.requests.length, second.requests.length]).toEqual([1, 1])
+  held!.release()
+  expect(await inFlight).toMatchObject({ offset: Offset.CONNECTION })
+  await stopped
+  await second.untilGauge(CONNECTIONS, 1)
+})
+
+test('the connection uses TLS with the certificates of caFile', async () => {
+  const { cert, private: key } = await generate([{ name: 'commonName', value: 'load balancer' }], {
+    keyType: 'ec',
+    algorithm: 'sha256',
+    extensions: [{ name: 'subjectAltName', altNames: [{ type: 7, ip: '127.0.0.1' }] }],
+  })
+  const folder = await mkdtemp(path.join(tmpdir(), 'sluice-connection-'))
+  closers.add('folder', () => rm(folder, { recursive: true }))
+  const [caFile, keyFile] = [path.join(folder, 'cert.pem'), path.join(folder, 'key.pem')]
+  await writeFile(caFile, cert)
+  await writeFile(keyFile, key, { mode: 0o600 })
+  const world = await startWorld(
+    { LOAD_BALANCER_TLS_CERT_FILE: caFile, LOAD_BALANCER_TLS_KEY_FILE: keyFile },
+    cert,
+  )
+  await connectedClient(world.url, { caFile })
+  await world.untilGauge(CONNECTIONS, 1)
+})
+
+test('a process stays alive while a request is in flight, and exits without close() once it is idle', async () => {
+  const world = await startWorld()
+  const script = `
+    import { Sluice } from '@sluice/client'
+    const sluice = new Sluice('${world.url}')
+    while ((await sluice.publish('t', 'value')).offset !== ${Offset.CONNECTION});
+    console.log((await sluice.publish('t', 'hold')).offset)`
+  const child = spawn(process.execPath, ['--input-type=module', '-e', script], {
+    cwd: new URL('.', import.meta.url),
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  closers.add('child', () => void child.kill())
+  const ended = Promise.all([text(child.stdout), once(child, 'exit')])
+  await eventually(() => expect(Buffer.from(world.requests.at(-1)!.body).includes('hold')).toBe(true), 60_000)
+  // Gives a process that nothing keeps alive the time to exit.
+  await delay(200)
+  world.requests.at(-1)!.release()
+  expect(await ended).toEqual([`${Offset.CONNECTION}\n`, [0, null]])
+})

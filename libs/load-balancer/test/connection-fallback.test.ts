@@ -105,7 +105,8 @@ test('the connection uses TLS with the certificates of caFile', async () => {
     { LOAD_BALANCER_TLS_CERT_FILE: caFile, LOAD_BALANCER_TLS_KEY_FILE: keyFile },
     cert,
   )
-  await connectedClient(world.url, { caFile })
+  const sluice = await connectedClient(world.url, { caFile })
+  expect(await offsetOf(sluice)).toBe(Offset.CONNECTION)
   await world.untilGauge(CONNECTIONS, 1)
 })
 

@@ -33,7 +33,7 @@ class CountingStore extends VolatileStore {
   readonly entryCounts: number[] = []
 
   override append(writes: readonly LogWrite[], done?: () => void): void {
-    const count = writes.reduce((sum, { entries }) => sum + entries.length, 0)
+    const count = writes.reduce((sum, { entries = [] }) => sum + entries.length, 0)
     if (count > 0) this.entryCounts.push(count)
     super.append(writes, done)
   }
@@ -93,7 +93,7 @@ beforeEach(async () => {
   subscriptions = new Subscriptions(parts, () => partition.replica)
   closeListeners = []
   const onClose = (listener: () => void): void => void closeListeners.push(listener)
-  connection = { isClosed: false, onClose } as unknown as RpcConnection
+  connection = { isClosed: false, onClose }
 })
 
 afterEach(async () => {

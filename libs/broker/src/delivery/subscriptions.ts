@@ -1,5 +1,6 @@
 import type { LeaseRequest, SubscribeCall, SubscribeResponse, SubscriptionId } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { toError } from '@sluice/foundation'
 import type { RpcConnection } from '@sluice/rpc'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { proposedLeases } from './consumer-state.js'
@@ -150,7 +151,7 @@ export class Subscriptions {
       // After a change of leader, the read manager's lease request finds the new one.
       const isDeposed = error instanceof BrokerError && error.code === 'NOT_LEADER'
       for (const { end } of queue)
-        end(isDeposed ? { kind: 'ended', groupIds: [replica.info.groupId] } : Promise.reject(error as Error))
+        end(isDeposed ? { kind: 'ended', groupIds: [replica.info.groupId] } : Promise.reject(toError(error)))
     } finally {
       forget()
     }

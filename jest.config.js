@@ -1,3 +1,5 @@
+import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
+
 /** The one test of a whole cluster that `npm test` runs. */
 const CLUSTER = ['e2e/test/real-input.test.ts']
 
@@ -22,6 +24,7 @@ const shared = {
   testEnvironment: '<rootDir>/scripts/jest-environment.js',
   setupFilesAfterEnv: ['<rootDir>/scripts/jest-limits.js', '<rootDir>/scripts/jest-stalls.js'],
   moduleNameMapper: {
+    ...BUNDLED_DEPENDENCIES,
     '^(\\.{1,2}/.*)\\.js$': '$1',
     '^@sluice/([^/]+)/testing$': '<rootDir>/libs/$1/src/testing/index.ts',
     '^@sluice/e2e$': '<rootDir>/e2e/src/index.ts',

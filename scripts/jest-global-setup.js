@@ -5,11 +5,11 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bundleDependencies } from './jest-dependencies.js'
+import { buildPrograms, PROGRAMS } from './jest-programs.js'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const door = new URL('../libs/postgres/dist/index.js', import.meta.url)
-
-const PROGRAMS = ['cli', 'broker', 'write-manager', 'read-manager', 'load-balancer']
 
 export default async function setup() {
   // Every Node process parses these certificates at startup, and only the tests that run npm need them.
@@ -18,6 +18,7 @@ export default async function setup() {
   delete process.env.NODE_EXTRA_CA_CERTS
   for (const name of ['foundation', 'postgres'])
     if (!existsSync(join(root, 'libs', name, 'dist/index.js'))) build()
+  await bundleDependencies()
   const { startTemporaryPostgres } = await import(door.href)
   const server = await startTemporaryPostgres({ name: 'jest' })
   globalThis.sluiceTestPostgres = server
@@ -25,20 +26,16 @@ export default async function setup() {
   process.env.SLUICE_TEST_PACKAGE_DIR = realpathSync(mkdtempSync(join(tmpdir(), 'sluice-package-')))
   process.env.SLUICE_CACHE_DIR = join(root, 'node_modules/.cache/sluice')
   if (PROGRAMS.every((app) => existsSync(join(root, 'apps', app, 'dist/main.js'))))
-    process.env.SLUICE_TEST_CLI = bundle()
+    process.env.SLUICE_TEST_CLI = await buildPrograms(programsFolder())
 }
 
-/**
- * Bundles the programs as in the npm package, which halves their start time in cluster tests. Each Jest run has its own
- * copy, because runs can be concurrent.
- */
-function bundle() {
+/** Returns the folder for the programs of cluster tests. Each Jest run has its own, because runs can be concurrent. */
+function programsFolder() {
   const folder = join(root, '.sluice/tested', String(process.pid))
   for (const pid of existsSync(dirname(folder)) ? readdirSync(dirname(folder)) : [])
     if (!isAlive(Number(pid))) rmSync(join(dirname(folder), pid), { recursive: true, force: true })
   globalThis.sluiceTestedPrograms = folder
-  execFileSync(process.execPath, [join(root, 'scripts/bundle.js'), folder], { stdio: 'inherit' })
-  return join(folder, 'apps/cli/dist/main.js')
+  return folder
 }
 
 function isAlive(pid) {

@@ -1,0 +1,49 @@
+/** Runs a program that `jest-programs.js` has built. This file is copied next to the programs' script. */
+import { createRequire } from 'node:module'
+
+const require = createRequire(import.meta.url)
+// Importing a built-in module would also load all of its lazy members.
+const { existsSync, readFileSync, renameSync, writeFileSync } = require('node:fs')
+const { fileURLToPath } = require('node:url')
+const { cachedDataVersionTag, setFlagsFromString } = require('node:v8')
+const { Script } = require('node:vm')
+
+export async function runProgram(name) {
+  // A command, a supervisor and a single-process cluster run different code, so each has its own cache.
+  const role = [name, ...['start', '--single'].filter((word) => process.argv.includes(word))].join('-')
+  if (role !== 'cli') optimiseOnlyHotCode()
+  const module = {}
+  compile(role).runInThisContext()(module, require, (specifier) => import(specifier), import.meta.url)
+  await module.exports[name]()
+}
+
+/**
+ * Makes V8 optimise functions much later than it does for users. Most processes of a test exit before the optimised code
+ * has saved as much CPU time as its compilation took. Node versions after 20 reject this flag.
+ */
+function optimiseOnlyHotCode() {
+  if (process.versions.v8.startsWith('11.3.')) setFlagsFromString('--interrupt-budget=600000')
+}
+
+/** The first process of a role that exits successfully saves the bytecode of all the functions that it has run. */
+function compile(role) {
+  const filename = fileURLToPath(new URL('programs.js', import.meta.url))
+  const cache = fileURLToPath(new URL(`../../../${role}-${cachedDataVersionTag()}.cache`, import.meta.url))
+  const cachedData = existsSync(cache) ? readFileSync(cache) : undefined
+  const script = new Script(readFileSync(filename, 'latin1'), { filename, cachedData })
+  if (cachedData === undefined)
+    process.once('exit', (code) => {
+      if (code === 0) save(cache, script.createCachedData())
+    })
+  return script
+}
+
+/** Replaces the file atomically, because V8 does not detect a partly written cache. */
+function save(file, bytes) {
+  try {
+    writeFileSync(`${file}.${process.pid}`, bytes)
+    renameSync(`${file}.${process.pid}`, file)
+  } catch {
+    // The test may already have deleted this build. A missing cache only slows down the next process.
+  }
+}

@@ -236,7 +236,7 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/partition/dist/consumer/consumer-leases.js',
-        find: 'return this.#index.firstOfKey(key) !== undefined;',
+        find: 'return this.#index.holderOfKey(key) !== undefined;',
         replace: 'return false;',
       },
     ],

@@ -394,6 +394,20 @@ describe('messages under lease', () => {
     expect(await resolve('redrive', 0)).toEqual(['deleted'])
   })
 
+  test('with many recently leased keys are not skipped at once, but a stuck key holds up no others', async () => {
+    const keys = Array.from({ length: 300 }, (_, i) => String.fromCodePoint(0x100 + i))
+    await partition.replica.appends.produce(keyedBatch([...keys, `${keys[0]}2`, `${keys[1]}2`, 'a']))
+    const keyed = { order: 'key', messagesMax: 1000 } as const
+    const first = await lease(1, keyed)
+    expect(first.parts).toMatchObject([{ from: 0, to: 300 }])
+    const waiting = take(2, { ...keyed, messagesMax: 1 })
+    await settle({ kind: 'acknowledge' }, [[1, 0]])
+    expect(await waiting).toEqual([`${keys[0]}2`])
+    expect((await partition.leases.counts(CONSUMER)).blocked).toBe(0)
+    expect(await take(3, keyed)).toEqual(['a'])
+    expect(await partition.leases.counts(CONSUMER)).toMatchObject({ leased: 301, blocked: 1 })
+  })
+
   test('of many keys share one log entry', async () => {
     await partition.replica.appends.produce(keyedBatch('a b c d e f g h'.split(' ')))
     const before = partition.replica.appliedIndex

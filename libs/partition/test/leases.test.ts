@@ -358,7 +358,15 @@ test.each([4, 5].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [level, see
         pass(from + 1)
         return
       }
-      const end = Math.min(to, from + (seed % 2 === 0 ? 1 : 1 + random.below(12)))
+      const keys = key === undefined ? [] : [key]
+      while (keys.length > 0 && level === 5 && random.below(5) > 0) {
+        const next = keyOf(from + keys.length)
+        if (next === undefined || keys.includes(next)) break
+        assert.equal(partition.leases(now).hasKey(next), firstOfKey(next) !== undefined)
+        if (firstOfKey(next) !== undefined) break
+        keys.push(next)
+      }
+      const end = Math.min(to, from + (seed % 2 === 0 ? Math.max(keys.length, 1) : 1 + random.below(12)))
       const lease = {
         kind: 'lease',
         requestId: id(step),
@@ -368,7 +376,9 @@ test.each([4, 5].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [level, see
         at: now,
         until: now + 200,
       } as const
-      reported += partition.move(key === undefined ? lease : { ...lease, key }).skipped
+      reported += partition.move(
+        key === undefined ? lease : keys.length > 1 ? { ...lease, keys } : { ...lease, key },
+      ).skipped
       assert.equal(reported, skipped)
       pass(end)
       for (const message of messages.slice(from, end)) {

@@ -3,6 +3,8 @@ import type { SystemName } from './system.js'
 export const MESSAGE_BYTES = 100
 /** The number of concurrent handlers in a worker. */
 export const CONCURRENCY = 64
+/** The largest prefetch that Sluice's library chooses for a worker. */
+export const LARGE_PREFETCH = 1000
 /** The pause between two publishes of a latency workload. */
 export const LATENCY_PAUSE_MS = 10
 
@@ -22,6 +24,8 @@ export interface WorkersWorkload extends Named {
   readonly kind: 'workers'
   /** The number of distinct keys. If it is set, the messages of each key must be handled in order. */
   readonly keys?: number
+  /** The prefetch of the systems that need one, instead of `CONCURRENCY`. Only the clusters of three nodes run this. */
+  readonly prefetch?: number
 }
 
 export interface LatencyWorkload extends Named {
@@ -49,6 +53,12 @@ const WORKER_WORKLOADS: readonly Workload[] = [
   WORKERS,
   {
     kind: 'workers',
+    name: 'workers-prefetch',
+    title: `${WORKERS.title}, peers prefetch ${LARGE_PREFETCH}`,
+    prefetch: LARGE_PREFETCH,
+  },
+  {
+    kind: 'workers',
     name: 'workers-keyed',
     title: `${WORKERS.title}, 1000 ordered keys`,
     keys: 1000,
@@ -70,6 +80,7 @@ export function allWorkloads(inFlight: readonly number[] = [1, 64]): Workload[] 
   return [...Array.from(new Set(inFlight), publishWorkload), BULK_PUBLISH, ...WORKER_WORKLOADS]
 }
 
-export function runsOn({ isSluiceOnly }: Workload, system: SystemName): boolean {
-  return isSluiceOnly !== true || system === 'sluice'
+export function runsOn(workload: Workload, system: SystemName): boolean {
+  if ('prefetch' in workload) return system === 'sluice' || system === 'rabbitmq' || system === 'nats'
+  return workload.isSluiceOnly !== true || system === 'sluice'
 }

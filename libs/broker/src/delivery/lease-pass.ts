@@ -20,6 +20,15 @@ const KEYS_BYTES = 1024 * 1024
  * without finding a message to lease. The request yields to other work after every `KEYS_AT_ONCE` messages.
  */
 const BLOCKED_MAX = 50_000
+/**
+ * While a consumer has this many messages in flight, its lease requests do not skip a blocked message whose key was
+ * leased within the last `RECENT_MS`. That key is probably free soon, and a skipped message costs several times as much
+ * to deliver.
+ */
+const MANY_IN_FLIGHT = 200
+const RECENT_MS = 100
+/** Maximum number of times that one lease request waits for such a key, and the longest wait, in milliseconds. */
+const KEY_WAITS = { countMax: 4, eachMs: 25 } as const
 /** Maximum number of messages for the dead-letter topic in one response. */
 const DEAD_MAX = 100
 /**
@@ -61,6 +70,7 @@ export class LeasePass {
    * else.
    */
   #deferredTo = 0
+  #keyWaits = 0
   #blocked = 0
   #blockedAtLastYield = 0
 
@@ -187,6 +197,11 @@ export class LeasePass {
     const { consumerId, messagesMax } = this.#request
     const leased = this.#leased
     if (leased.liveCount >= messagesMax) return 'done'
+    const isFreeSoon =
+      leases.counts.leased >= MANY_IN_FLIGHT && leases.wasKeyLeasedWithin(keys.keyAt(from)!, RECENT_MS)
+    if (isFreeSoon && leased.count > 0) return 'done'
+    if (isFreeSoon && this.#keyWaits++ < KEY_WAITS.countMax)
+      return this.#replica.awaitNews(consumerId, KEY_WAITS.eachMs).then(() => 'continue')
     if (this.#blocked - this.#blockedAtLastYield >= KEYS_AT_ONCE) {
       leased.hasMore = leased.count === 0 && this.#blocked >= BLOCKED_MAX
       if (leased.count > 0 || leased.hasMore) return 'done'

@@ -83,7 +83,9 @@ export class Consumer implements DeliveryOwner {
     this.#parts = parts
     this.#deliveriesMax = registration.leases?.deliveriesMax ?? Infinity
     this.#fetcher = new Fetcher(registration, (skipped) => this.#reportSkipped(skipped))
-    this.#policy = new FetchPolicy(parts.capacity, registration)
+    this.#policy = new FetchPolicy(parts.capacity, registration, (keptCount) =>
+      this.#releasePrefetched((_delivery, place) => place >= keptCount),
+    )
     this.#leases =
       registration.leases &&
       new Leases({
@@ -228,6 +230,7 @@ export class Consumer implements DeliveryOwner {
   async #close(): Promise<void> {
     while (this.#running.size > 0 || !this.#isQuiet()) await this.#change()
     this.#leases?.close()
+    this.#policy.close()
     this.#lastAttemptWait.end()
     await leave(this.#registration)
   }
@@ -314,7 +317,8 @@ export class Consumer implements DeliveryOwner {
       const defers = this.#lastAttemptWait.isDeferring
       const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
       const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, wasIdle ? {} : holding)
-      this.#policy.hasBacklog = fetched.messages.length >= countMax
+      const count = fetched.messages.length
+      this.#policy.fetched({ count, countMax, load: this.#load(), deliveriesMax: this.#deliveriesMax })
       this.#receive(fetched)
       this.#reportSkipped(fetched.skipped)
       if (fetched.last_attempt_waits === true) {
@@ -407,7 +411,7 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  #releasePrefetched(isReleased: (delivery: Delivery) => boolean): void {
+  #releasePrefetched(isReleased: (delivery: Delivery, place: number) => boolean): void {
     this.#releaseAll(this.#prefetched.filter(isReleased))
     this.#prefetched = this.#prefetched.filter(({ state }) => state === 'prefetched')
     this.#wake()

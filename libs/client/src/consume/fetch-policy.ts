@@ -1,12 +1,15 @@
 import { MESSAGES_MAX } from './options.js'
+import { PrefetchWindow } from './prefetch-window.js'
 import type { Registration } from './registration.js'
 
 export interface Capacity {
   /** The maximum number of batches that handlers process concurrently. */
   readonly concurrency: number
   readonly batchSize: number
-  /** The maximum number of messages to prefetch. */
+  /** The maximum number of messages to prefetch, unless `grows` is set. */
   readonly aheadMax: number
+  /** Whether the consumer prefetches more than `aheadMax` while its handlers would otherwise wait for the network. */
+  readonly grows: boolean
   /**
    * Whether the user set the prefetch limit `aheadMax` explicitly. If false, and the consumer's group has
    * `maxDeliveries: 1`, the consumer prefetches nothing.
@@ -27,24 +30,54 @@ export interface Load {
   readonly isSettling: boolean
 }
 
+interface FetchOutcome {
+  /** The number of messages that the fetch returned, of the `countMax` that it asked for. */
+  readonly count: number
+  readonly countMax: number
+  /** The consumer's work before those messages are added. */
+  readonly load: Load
+  readonly deliveriesMax: number
+}
+
+/**
+ * The lowest `maxDeliveries` with which the prefetch grows. A crash costs each prefetched message an attempt, so with a
+ * lower limit all of them would be on their last attempt, and would have to run one at a time.
+ */
+const GROWING_DELIVERIES_MIN = 3
 const LONG_POLL_MS = 20_000
 /** How long a fetch waits for messages that exist but cannot be delivered yet, with `follow: false`. */
 const DRAIN_POLL_MS = 500
 
 /** Decides when a consumer fetches, how many messages, and how long the request waits. */
 export class FetchPolicy {
-  /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
-  hasBacklog = false
   readonly #capacity: Capacity
   readonly #isPartitionOrdered: boolean
   readonly #isGroup: boolean
+  readonly #window: PrefetchWindow
+  readonly #mayGrow: boolean
+  #hasBacklog = false
+  /** The size of the prefetch window when the last fetch was sent. */
+  #askedWith = 0
   #waitsForIdle = false
   #drainPollMs = 0
 
-  constructor(capacity: Capacity, { isPartitionOrdered, isGroup }: Registration) {
+  /** @param onSurplus called when the consumer should release all but this many prefetched messages */
+  constructor(
+    capacity: Capacity,
+    { isPartitionOrdered, isGroup, leases }: Registration,
+    onSurplus: (keptCount: number) => void,
+  ) {
+    this.#window = new PrefetchWindow(capacity.aheadMax, onSurplus)
+    // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
+    this.#mayGrow = capacity.grows && !isPartitionOrdered && leases?.isLegacy === false
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
     this.#isGroup = isGroup
+  }
+
+  /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
+  get hasBacklog(): boolean {
+    return this.#hasBacklog
   }
 
   get waitMs(): number {
@@ -57,7 +90,8 @@ export class FetchPolicy {
    * @param deliveriesMax the consumer group's current limit on delivery attempts
    */
   countFor(load: Load, isStarved: boolean, deliveriesMax: number): number {
-    const { concurrency, batchSize, aheadMax, isAheadChosen } = this.#capacity
+    const { concurrency, batchSize, isAheadChosen } = this.#capacity
+    const aheadMax = (this.#askedWith = this.#window.size)
     if (this.#waitsForIdle && !isIdle(load)) return 0
     const room = (concurrency - load.running) * batchSize
     // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
@@ -68,9 +102,23 @@ export class FetchPolicy {
     }
     const surplus = Math.max(load.prefetched - room, 0)
     // Without a backlog, a consumer asks for less, so that a burst of messages is spread over the group's workers.
-    const idle = this.hasBacklog && concurrency > 1 ? Math.max(room - load.prefetched, 0) : 0
+    const idle = this.#hasBacklog && concurrency > 1 ? Math.max(room - load.prefetched, 0) : 0
     if (surplus <= aheadMax / 2) return Math.min(idle + aheadMax - surplus, MESSAGES_MAX)
     return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0
+  }
+
+  /** Adapts the prefetch to a fetch response. */
+  fetched({ count, countMax, load, deliveriesMax }: FetchOutcome): void {
+    const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.running < this.#capacity.concurrency
+    this.#hasBacklog = count >= countMax
+    this.#window.received(this.#askedWith)
+    if (deliveriesMax < GROWING_DELIVERIES_MIN) this.#window.shrinkTo(0)
+    else if (!this.#hasBacklog) this.#window.shrinkTo(count / 2)
+    else if (wasStarved && this.#mayGrow) this.#window.grow()
+  }
+
+  close(): void {
+    this.#window.close()
   }
 
   /** Restores normal fetching after `fetchWhenIdle` or `pollForRest`. Call it for every fetch response. */

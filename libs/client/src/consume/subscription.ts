@@ -26,6 +26,7 @@ async function* messagesOf(
   options: SubscribeOptions,
 ): AsyncGenerator<Message, void, undefined> {
   const capacity = {
+    grows: false,
     concurrency: 1,
     batchSize: 1,
     aheadMax: options.aheadMax ?? (options.group === undefined ? AHEAD_MAX : AHEAD_MAX_GROUP),

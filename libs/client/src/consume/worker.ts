@@ -95,7 +95,7 @@ async function run(
   const concurrency = options.concurrency ?? 1
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
   const aheadMax = Math.min(concurrency * batchSize, MESSAGES_MAX)
-  const capacity = { concurrency, batchSize, aheadMax, isAheadChosen: false, follows: true }
+  const capacity = { concurrency, batchSize, aheadMax, grows: true, isAheadChosen: false, follows: true }
   const onLost = options.onError ?? printError
   const consumer = await consumers.open({ kind: 'worker', topic, options, capacity, onLost })
   if (consumer === undefined) return

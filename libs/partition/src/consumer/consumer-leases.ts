@@ -142,7 +142,13 @@ export class ConsumerLeases {
 
   /** Returns true if a message with this key hash is unacknowledged, so that later ones with the key must wait. */
   hasKey(key: number): boolean {
-    return this.#index.firstOfKey(key) !== undefined
+    return this.#index.holderOfKey(key) !== undefined
+  }
+
+  /** Returns true if a worker holds a message with this key hash, and received it within the last `ms` milliseconds. */
+  wasKeyLeasedWithin(key: number, ms: number): boolean {
+    const first = this.#index.holderOfKey(key)
+    return first?.state === 'leased' && this.#parts.now - (first.deliveredAt.at(-1) ?? 0) < ms
   }
 
   /**

@@ -26,6 +26,15 @@ const attemptsOf = (lease: LeaseRange): number =>
   lease.isDead === true ? Number.MAX_SAFE_INTEGER : lease.deliveries
 const byAttempts = (a: LeaseRange, b: LeaseRange): number => attemptsOf(b) - attemptsOf(a) || a.from - b.from
 
+/** The `keys` of leases as sets. Only a partition's leader looks keys up, so they are built on first use. */
+const keySets = new WeakMap<readonly number[], ReadonlySet<number>>()
+
+function keySetOf(keys: readonly number[]): ReadonlySet<number> {
+  let set = keySets.get(keys)
+  if (set === undefined) keySets.set(keys, (set = new Set(keys)))
+  return set
+}
+
 /** Returns a dummy lease that serves as a search key in the B-trees of leases. */
 function probe(state: LeaseRange['state'], from: number, key: number, requestId = NO_REQUEST): LeaseRange {
   return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: NEVER, key }
@@ -47,6 +56,8 @@ export class LeaseIndex {
   readonly #available: Tree<number, Lease>
   /** The failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
   readonly #failed: Sorted<LeaseRange>
+  /** The leases with `keys`. The list is replaced instead of changed, because copies of the index share it. */
+  #multiKeyed: readonly LeaseRange[] = []
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
   #advancedTo: number
 
@@ -69,6 +80,7 @@ export class LeaseIndex {
     this.#waiting = source.#waiting.clone()
     this.#available = source.#available.clone()
     this.#failed = source.#failed.clone()
+    this.#multiKeyed = source.#multiKeyed
     this.#counts = { ...source.#counts }
     this.#advancedTo = source.#advancedTo
   }
@@ -119,7 +131,18 @@ export class LeaseIndex {
     return this.#leased.keys()
   }
 
-  firstOfKey(key: number): Lease | undefined {
+  /** The leases that hold messages of several keys. */
+  get multiKeyed(): readonly LeaseRange[] {
+    return this.#multiKeyed
+  }
+
+  /** Returns the lease that later messages with this key hash have to wait for. */
+  holderOfKey(key: number): Lease | undefined {
+    for (const lease of this.#multiKeyed) if (keySetOf(lease.keys!).has(key)) return lease
+    return this.#keyed.isEmpty ? undefined : this.#firstOfKey(key)
+  }
+
+  #firstOfKey(key: number): Lease | undefined {
     const first = this.#keyed.nextHigherKey(probe('leased', -1, key))
     return first?.key === key ? first : undefined
   }
@@ -174,8 +197,9 @@ export class LeaseIndex {
     this.#all.set(lease.from, lease)
     this.#count(lease, 1)
     if (lease.state === 'leased') this.#leased.set(lease, undefined)
+    if (lease.state === 'leased' && lease.keys !== undefined) this.#multiKeyed = [...this.#multiKeyed, lease]
     if (lease.key !== undefined) {
-      const first = this.firstOfKey(lease.key)
+      const first = this.#firstOfKey(lease.key)
       this.#keyed.set(lease, undefined)
       if (first !== undefined && byKey(first, lease) < 0) return
       if (first !== undefined) this.#unschedule(first)
@@ -187,10 +211,12 @@ export class LeaseIndex {
     this.#all.delete(lease.from)
     this.#count(lease, -1)
     if (lease.state === 'leased') this.#leased.delete(lease)
+    if (lease.state === 'leased' && lease.keys !== undefined)
+      this.#multiKeyed = this.#multiKeyed.filter((other) => other !== lease)
     this.#unschedule(lease)
     if (lease.key === undefined) return
     this.#keyed.delete(lease)
-    const first = this.firstOfKey(lease.key)
+    const first = this.#firstOfKey(lease.key)
     if (first !== undefined && byKey(lease, first) < 0) this.#schedule(first)
   }
 

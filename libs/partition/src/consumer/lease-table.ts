@@ -24,6 +24,9 @@ const REPORTS_MAX = 16
  */
 const BLOCKED_TOGETHER_MAX = 128
 
+/** Maximum number of leases that hold several keys. Looking up a key checks each of them. */
+const MULTI_KEYED_MAX = 8
+
 /** Records how many messages a consume request was told that retention had deleted before they were consumed. */
 export interface SkipReport {
   readonly requestId: string
@@ -98,24 +101,10 @@ export class LeaseTable {
 
   /** Leases messages that the consumer has just reached, and that have never been delivered. */
   leaseNew(operation: LeaseOf): void {
-    const { from, to, key, keys, requestId, attempt, at, until } = operation
-    if (keys === undefined) this.add(leased(ready(from, to, key), operation))
-    else {
-      // This runs for every message of a consumer with per-key ordering. A literal is much faster than a spread.
-      const deliveredAt = [at]
-      for (let i = 0; i < keys.length; i++)
-        this.add({
-          state: 'leased',
-          from: from + i,
-          to: from + i + 1,
-          requestId,
-          until,
-          deliveries: 1,
-          deliveredAt,
-          key: keys[i]!,
-          attempt,
-        })
-    }
+    const { from, to, key, keys } = operation
+    const range = leased(ready(from, to, key), operation)
+    this.add(keys === undefined ? range : { ...range, keys })
+    this.#splitByKey(MULTI_KEYED_MAX)
   }
 
   /**
@@ -124,6 +113,7 @@ export class LeaseTable {
    */
   leaseAgain(operation: LeaseOf): boolean {
     const { from, to } = operation
+    this.#splitByKey()
     const found = this.#index.within(from, to)
     const [first] = found
     if (first?.state === 'blocked') {
@@ -149,6 +139,7 @@ export class LeaseTable {
    * all other unacknowledged messages.
    */
   block({ key, offsets }: KeyBacklog): void {
+    this.#splitByKey()
     const last = this.#index.lastOfKey(key)
     let all = offsets
     if (last?.state === 'blocked' && last.offsets.length < BLOCKED_TOGETHER_MAX) {
@@ -184,13 +175,16 @@ export class LeaseTable {
    */
   settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
     const rejected: LeasedMessages[] = []
-    for (const { requestId, from, to } of messages)
+    if (settlement.kind !== 'acknowledge') this.#splitByKey()
+    for (const { requestId, from, to } of messages) {
       for (const lease of this.#index.within(from, to)) {
         const end = lease.state === 'blocked' ? lease.from + 1 : lease.to
         if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
           this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
         else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
       }
+      this.#splitByKey(MULTI_KEYED_MAX)
+    }
     return rejected
   }
 
@@ -204,6 +198,7 @@ export class LeaseTable {
     isOwnAttempt: (attempt: number | undefined) => boolean,
     logStart: number,
   ): boolean {
+    this.#splitByKey()
     const held = this.#index.heldBy(requestId).filter(({ to, attempt }) => to > from && isOwnAttempt(attempt))
     for (const range of held)
       this.#put(settled(this.#cutOut(range, from, range.to), { kind: 'unlease' }), logStart)
@@ -215,6 +210,7 @@ export class LeaseTable {
   }
 
   redrive(offset: number, key: number | undefined): void {
+    this.#splitByKey()
     for (const lease of this.#index.within(offset, offset + 1)) {
       if (lease.state === 'blocked') return
       this.#cutOut(lease, offset, offset + 1)
@@ -228,6 +224,7 @@ export class LeaseTable {
    */
   dropBefore(offset: number): number {
     let count = 0
+    this.#splitByKey()
     for (const lease of this.#index.within(0, offset))
       if (lease.state === 'blocked') {
         const kept = lease.offsets.filter((one) => one >= offset)
@@ -252,9 +249,35 @@ export class LeaseTable {
   #cutOut(range: LeaseRange, from: number, to: number): LeaseRange {
     this.#remove(range)
     if (from <= range.from && range.to <= to) return range
-    if (range.from < from) this.add({ ...range, to: from })
-    if (to < range.to) this.add({ ...range, from: to })
-    return { ...range, from: Math.max(range.from, from), to: Math.min(range.to, to) }
+    if (range.from < from) this.add(partOf(range, range.from, from))
+    if (to < range.to) this.add(partOf(range, to, range.to))
+    return partOf(range, Math.max(range.from, from), Math.min(range.to, to))
+  }
+
+  /** Replaces the leases that hold several keys with one lease per message, if there are more than `keptMax` of them. */
+  #splitByKey(keptMax = 0): void {
+    const { multiKeyed } = this.#index
+    if (multiKeyed.length <= keptMax) return
+    for (const range of multiKeyed) {
+      const { requestId, until, deliveries, deliveredAt } = range
+      const attempt = range.attempt!
+      this.#remove(range)
+      // A literal is much faster than a spread.
+      for (const [i, key] of range.keys!.entries()) {
+        const from = range.from + i
+        this.add({
+          state: 'leased',
+          from,
+          to: from + 1,
+          requestId,
+          until,
+          deliveries,
+          deliveredAt,
+          key,
+          attempt,
+        })
+      }
+    }
   }
 
   #keepBlocked(lease: Lease & { readonly state: 'blocked' }, offsets: readonly number[]): void {
@@ -271,6 +294,11 @@ export class LeaseTable {
   #touch(from: number, isStored: boolean): void {
     if (this.#changed?.has(from) === false) this.#changed.set(from, isStored)
   }
+}
+
+function partOf(range: LeaseRange, from: number, to: number): LeaseRange {
+  if (range.keys === undefined) return { ...range, from, to }
+  return { ...range, from, to, keys: range.keys.slice(from - range.from, to - range.from) }
 }
 
 function ready(from: number, to: number, key: number | undefined): LeaseRange {

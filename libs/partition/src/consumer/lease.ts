@@ -54,6 +54,12 @@ export interface LeaseRange extends DeliveryHistory {
   readonly until: number
   /** The hash of the message's key, for a consumer that is ordered by key. Such a range has exactly one message. */
   readonly key?: number
+  /**
+   * In place of `key`, for new messages that were leased together: the hash of each one's key. The hashes are all
+   * different, and no other unacknowledged message has one of them, so the range needs no entries in the index by key.
+   * It is split into single messages before that could change, and before any update other than an ack.
+   */
+  readonly keys?: readonly number[]
 }
 
 /**
@@ -86,5 +92,11 @@ export function isExpired(until: number, now: number): boolean {
 /** Estimates the size of a lease as JSON, which is also about what it takes in memory. */
 export function sizeOf(lease: Lease): number {
   if (lease.state === 'blocked') return 100 + 10 * lease.offsets.length
-  return 200 + 14 * lease.deliveredAt.length + (lease.error?.length ?? 0) + (lease.stack?.length ?? 0)
+  return (
+    200 +
+    14 * lease.deliveredAt.length +
+    11 * (lease.keys?.length ?? 0) +
+    (lease.error?.length ?? 0) +
+    (lease.stack?.length ?? 0)
+  )
 }

@@ -190,11 +190,10 @@ interface Share {
 
 /** Merges consecutive offsets that were leased by the same request into ranges. */
 function rangesOf(messages: readonly DeliveredMessage[]): readonly LeasedRange[] {
-  const ranges: LeasedRange[] = []
+  const ranges: { requestId: string; from: number; to: number }[] = []
   for (const { offset, requestId } of messages.toSorted((a, b) => a.offset - b.offset)) {
     const last = ranges.at(-1)
-    if (last?.requestId === requestId && last.to === offset)
-      ranges[ranges.length - 1] = { ...last, to: offset + 1 }
+    if (last?.requestId === requestId && last.to === offset) last.to++
     else if (last?.requestId !== requestId || last.to !== offset + 1)
       ranges.push({ requestId, from: offset, to: offset + 1 })
   }

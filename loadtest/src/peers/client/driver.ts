@@ -17,6 +17,8 @@ export interface Queue {
 export interface WorkerOptions {
   readonly handle: (body: string) => void
   readonly onError: (error: unknown) => void
+  /** The maximum number of unacknowledged messages, for RabbitMQ and NATS. */
+  readonly prefetch: number
   /** Only Sluice supports `key`. */
   readonly order: 'any' | 'key'
 }

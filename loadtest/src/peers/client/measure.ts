@@ -3,6 +3,7 @@ import { quantile, unreachable } from '@sluice/foundation'
 import { closedLoop } from '../../closed-loop.js'
 import {
   BULK_PUBLISH,
+  CONCURRENCY,
   LATENCY_PAUSE_MS,
   type LatencyWorkload,
   type PublishWorkload,
@@ -71,11 +72,12 @@ export class WorkloadRunner {
   }
 
   /** Sizes the backlog for each system, because one that occupies the fastest would take minutes on the slowest. */
-  async #workers({ name, keys }: WorkersWorkload, seconds: number): Promise<Measurement> {
+  async #workers(workload: WorkersWorkload, seconds: number): Promise<Measurement> {
+    const { name } = workload
     for (;;) {
       const expected = Math.ceil((this.#drainRates.get(name) ?? 0) * seconds)
       const messages = Math.min(Math.max(expected, BACKLOG_MIN), BACKLOG_MAX)
-      const elapsed = await this.#drainBacklog(messages, keys)
+      const elapsed = await this.#drainBacklog(messages, workload)
       const messagesPerSecond = messages / elapsed
       this.#drainRates.set(name, messagesPerSecond)
       if (elapsed >= seconds * DRAIN_SHARE_MIN || messages === BACKLOG_MAX)
@@ -84,12 +86,17 @@ export class WorkloadRunner {
   }
 
   /** Returns the seconds from the first handler call until the server has recorded the last acknowledgement. */
-  async #drainBacklog(messages: number, keys: number | undefined): Promise<number> {
+  async #drainBacklog(messages: number, { keys, prefetch = CONCURRENCY }: WorkersWorkload): Promise<number> {
     const queue = await this.#createQueue()
     await fill(queue, messages, keys)
     const check = new DeliveryCheck(messages, keys)
     const { handle, onError } = check
-    const worker = await queue.startWorker({ handle, onError, order: keys === undefined ? 'any' : 'key' })
+    const worker = await queue.startWorker({
+      handle,
+      onError,
+      prefetch,
+      order: keys === undefined ? 'any' : 'key',
+    })
     await check.untilHandled(this.#stallMs)
     await worker.stop()
     const endedAt = performance.now()
@@ -104,7 +111,9 @@ export class WorkloadRunner {
     const check = new DeliveryCheck(leadIn + messages)
     const { handle, onError } = check
     const started = await Promise.all(
-      Array.from({ length: workers }, () => queue.startWorker({ handle, onError, order: 'any' })),
+      Array.from({ length: workers }, () =>
+        queue.startWorker({ handle, onError, prefetch: CONCURRENCY, order: 'any' }),
+      ),
     )
     const publishedAt: number[] = []
     for (let sequence = 0; sequence < leadIn + messages; sequence++) {

@@ -1,6 +1,5 @@
 import { AckPolicy, jetstream, jetstreamManager, StorageType } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
-import { CONCURRENCY } from '../workloads.js'
 import type { Driver, Worker, WorkerOptions } from './driver.js'
 import { untilAcknowledged } from './until-acknowledged.js'
 
@@ -26,13 +25,13 @@ export async function openDriver(addresses: string): Promise<Driver> {
 async function startWorker(
   connection: NatsConnection,
   stream: string,
-  { handle }: WorkerOptions,
+  { handle, prefetch }: WorkerOptions,
 ): Promise<Worker> {
   const manager = await jetstreamManager(connection)
   await manager.consumers.add(stream, { durable_name: 'workers', ack_policy: AckPolicy.Explicit })
   const consumer = await jetstream(connection).consumers.get(stream, 'workers')
   const messages = await consumer.consume({
-    max_messages: CONCURRENCY,
+    max_messages: prefetch,
     callback: (message) => {
       handle(message.string())
       message.ack()

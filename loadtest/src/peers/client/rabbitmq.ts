@@ -1,6 +1,5 @@
 import { type ChannelModel, connect } from 'amqplib'
 import { toError } from '@sluice/foundation'
-import { CONCURRENCY } from '../workloads.js'
 import type { Driver, Worker, WorkerOptions } from './driver.js'
 
 export async function openDriver(url: string): Promise<Driver> {
@@ -32,11 +31,11 @@ export async function openDriver(url: string): Promise<Driver> {
 async function startWorker(
   connection: ChannelModel,
   queue: string,
-  { handle, onError }: WorkerOptions,
+  { handle, onError, prefetch }: WorkerOptions,
 ): Promise<Worker> {
   const channel = await connection.createChannel()
   channel.on('error', onError)
-  await channel.prefetch(CONCURRENCY)
+  await channel.prefetch(prefetch)
   const { consumerTag } = await channel.consume(queue, (message) => {
     if (message === null) {
       onError(new Error('RabbitMQ cancelled the consumer'))

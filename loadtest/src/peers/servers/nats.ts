@@ -17,7 +17,7 @@ export const nats: System = {
   server: 'NATS',
   library: '@nats-io/jetstream',
   durability: 'written on 2 of 3 nodes, not fsynced',
-  workers: `A pull consumer with \`max_messages: ${CONCURRENCY}\`, and an explicit \`ack\` for each message.`,
+  workers: `A pull consumer with \`max_messages: ${CONCURRENCY}\` unless the workload names another prefetch, and an explicit \`ack\` for each message.`,
   checkInstalled: () => void programFile(),
   async start(closers, signal) {
     const folder = await temporaryFolder('nats', closers)

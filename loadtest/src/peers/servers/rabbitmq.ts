@@ -10,7 +10,7 @@ export const rabbitmq: System = {
   server: 'RabbitMQ',
   library: 'amqplib',
   durability: 'fsynced on 2 of 3 nodes',
-  workers: `A prefetch of ${CONCURRENCY}, and an \`ack\` for each message. The client connects to the queue's leader.`,
+  workers: `A prefetch of ${CONCURRENCY} unless the workload names another, and an \`ack\` for each message. The client connects to the queue's leader.`,
   checkInstalled: () => void rabbitmqPrograms(),
   async start(closers, signal) {
     const ports = await freePorts(3)

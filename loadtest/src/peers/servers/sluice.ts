@@ -1,7 +1,7 @@
 import { LocalCluster } from '@sluice/e2e'
 import type { Closers } from '@sluice/foundation'
 import type { System } from '../system.js'
-import { CONCURRENCY } from '../workloads.js'
+import { CONCURRENCY, LARGE_PREFETCH } from '../workloads.js'
 
 export const sluice: System = {
   name: 'sluice',
@@ -9,7 +9,7 @@ export const sluice: System = {
   server: 'Sluice',
   library: '@sluice/client',
   durability: 'fsynced on 2 of 3 nodes',
-  workers: `\`work\` with \`concurrency: ${CONCURRENCY}\`. The library prefetches more messages, and batches acknowledgements.`,
+  workers: `\`work\` with \`concurrency: ${CONCURRENCY}\`. The library adapts its prefetch from ${CONCURRENCY} up to ${LARGE_PREFETCH}, and batches acknowledgements.`,
   start: (closers) => start({ brokers: 3 }, closers),
 }
 

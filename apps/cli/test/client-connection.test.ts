@@ -175,7 +175,7 @@ describe('both transports', () => {
   })
 })
 
-test('a worker extends, releases, nacks and acks over the connection', async () => {
+test('a worker releases, nacks and acks over the connection, and extends leases over HTTP', async () => {
   const { sluice, overHttp } = await connectedClient()
   await sluice.publish('settled', 'one')
   const attempts: number[] = []
@@ -187,7 +187,7 @@ test('a worker extends, releases, nacks and acks over the connection', async () 
   })
   await broker.drained('settled', 'settled')
   expect(attempts).toEqual([1, 1, 2])
-  expect(overHttp()).toEqual([])
+  expect(new Set(overHttp())).toEqual(new Set(['/consumer/extend']))
 })
 
 test('a malformed body fails only its own request', async () => {

@@ -202,7 +202,7 @@ describe('a consumer that acknowledges each message', () => {
     'and wants order %s is given what is left, and nothing of what was compacted under a lease',
     async (order) => {
       await produce(...manyUpdates)
-      expect(await lease({ order, messagesMax: 3 })).toHaveLength(order === 'key' ? 3 : 1)
+      expect(await lease({ order, messagesMax: 3 })).toEqual(['a0,b1,c2'])
       await compact()
       await restart()
       const left: string[] = []

@@ -461,3 +461,34 @@ test('many workers share one listener of their signal, and remove it', async () 
   await Promise.all(workers)
   expect(getEventListeners(stop.signal, 'abort')).toHaveLength(0)
 })
+
+test.each([
+  ['released if it was leased as soon as the fetch arrived', 0, [1], [0]],
+  ['handled if it was leased at the end of the wait', 31_000, [0, 1], []],
+])(
+  'a message whose response is read after more than a lease is %s',
+  async (_name, waitedMs, handled, released) => {
+    const respond = ({ path }: ReceivedRequest, nth: number) => {
+      if (path !== '/consumer/consume' || nth > 2) return undefined
+      if (nth === 1) clock.advance(31_000)
+      return { messages: [leased(nth - 1)], max_deliveries: 5, waited_ms: nth === 1 ? waitedMs : 0 }
+    }
+    await start([], { respond })
+    const seen: number[] = []
+    void sluice.work('t', ({ offset }) => void seen.push(offset))
+    await until(() => idsOf('ack').length + idsOf('release').length === 2)
+    expect([seen, idsOf('release')]).toEqual([handled, released])
+  },
+)
+
+test('a worker makes progress although every response arrives after its lease has expired', async () => {
+  const respond = ({ path }: ReceivedRequest, nth: number) => {
+    if (path !== '/consumer/consume' || nth > 2) return undefined
+    clock.advance(31_000)
+    return { messages: [leased(0)], max_deliveries: 5, waited_ms: 0 }
+  }
+  await start([], { respond })
+  void sluice.work('t', () => undefined)
+  await until(() => idsOf('ack').length + idsOf('release').length === 2)
+  expect([idsOf('release'), idsOf('ack')]).toEqual([[0], [0]])
+})

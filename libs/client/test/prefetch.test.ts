@@ -73,3 +73,10 @@ test('the prefetch does not grow while the handlers are slower than the fetches'
   }
   expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(4)
 })
+
+test('aheadMax limits the prefetch of a worker', async () => {
+  await start()
+  void sluice.work('t', { concurrency: 2, aheadMax: 10 }, () => undefined)
+  await eventually(() => expect(fetchSizes().length).toBeGreaterThan(20), 30_000)
+  expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(12)
+})

@@ -8,13 +8,16 @@ import type { Consumed } from './consume-service.js'
  */
 export function consumeResponse(
   request: ConsumeRequest,
-  { consumer, messages, skipped, heldMs, leased }: Consumed,
+  { consumer, messages, skipped, heldMs, leased, waitedMs }: Consumed,
 ): Buffer {
   const { count } = messages
   const { isPaused = false, leases } = consumer
   const lost = skipped.size === 0 ? '' : `,"skipped":${JSON.stringify(Object.fromEntries(skipped))}`
+  const waited = request.waitMs > 0 && count > 0 ? `,"waited_ms":${waitedMs}` : ''
   const lease =
-    leases === undefined ? '' : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}`
+    leases === undefined
+      ? ''
+      : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}${waited}`
   const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
   if (request.messagesMax !== undefined)
     return messages.finishList(

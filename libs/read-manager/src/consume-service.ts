@@ -21,6 +21,8 @@ export interface Consumed extends Omit<Delivery, 'watch'> {
   /** The consumer's metadata at the time of the delivery. */
   readonly consumer: ConsumerInfo
   readonly messages: MessageJson
+  /** How long the request waited before it received the messages, in milliseconds. */
+  readonly waitedMs: number
   /** The number of messages that were deleted before the consumer read them, by partition name. */
   readonly skipped: ReadonlyMap<string, number>
 }
@@ -108,6 +110,7 @@ export class ConsumeService {
         pushed = await pushWaits.wait(passRequest, leftMs())
         continue
       }
+      const waitedMs = Math.floor(clock.monotonic() - startedMs)
       const pass = new Pass(this.#parts, passRequest)
       const { watch, ...delivery } = await this.#read(pass)
       const { messages, skipped } = pass
@@ -122,7 +125,7 @@ export class ConsumeService {
         // The code that sends the response checks whether the client has disconnected, so that state must be current.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)
-        return { consumer, messages, skipped, ...delivery }
+        return { consumer, messages, skipped, waitedMs, ...delivery }
       }
       // A subscription that failed would probably fail again at once.
       const hasFailed = (pushed?.inDoubt.size ?? 0) > 0

@@ -81,6 +81,18 @@ describe('a consumer that acknowledges each message', () => {
     expect(await next).toMatchObject([{ message: 'a', delivery_count: 2 }])
   })
 
+  test('is told how long a long poll waited before its messages were leased', async () => {
+    // The partitions elect their leaders on first use.
+    await take(1)
+    const waiting = running.consume(consumer, 'A', { max_messages: 1, wait_ms: 20_000 })
+    await eventually(() =>
+      expect(running.cluster.calls.map(({ method }) => method)).toContain(RpcMethod.SUBSCRIBE),
+    )
+    running.clock.advance(700)
+    await publish(running.cluster, { topic: 'A', partition: 1 }, ['a'])
+    expect((await waiting).body).toMatchObject({ count: 1, waited_ms: 700 })
+  })
+
   test('gets a message alone when it is delivered for the last time, whatever comes in other partitions', async () => {
     await publish(running.cluster, { topic: 'A', partition: 1 }, ['poison'])
     const first = await take(9)

@@ -336,10 +336,11 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  #receive({ messages, lease_ms, max_deliveries }: Fetched): void {
+  #receive(fetched: Fetched): void {
+    const { messages, lease_ms, max_deliveries } = fetched
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
     const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
-    this.#leases?.track(deliveries, lease_ms)
+    this.#leases?.track(deliveries, this.#fetcher.leasedAt(fetched), lease_ms)
     this.#policy.reset()
     // A last attempt runs alone, because a crash that another message causes would dead-letter it.
     if (deliveries.some(({ isLastAttempt }) => isLastAttempt)) this.#policy.fetchWhenIdle()

@@ -6,10 +6,10 @@ export interface Capacity {
   /** The maximum number of batches that handlers process concurrently. */
   readonly concurrency: number
   readonly batchSize: number
-  /** The maximum number of messages to prefetch, unless `grows` is set. */
+  /** The maximum number of messages to prefetch, unless the prefetch has grown. */
   readonly aheadMax: number
-  /** Whether the consumer prefetches more than `aheadMax` while its handlers would otherwise wait for the network. */
-  readonly grows: boolean
+  /** The number of messages to which the prefetch may grow while handlers would otherwise wait for the network. */
+  readonly grownMax: number
   /**
    * Whether the user set the prefetch limit `aheadMax` explicitly. If false, and the consumer's group has
    * `maxDeliveries: 1`, the consumer prefetches nothing.
@@ -67,9 +67,9 @@ export class FetchPolicy {
     { isPartitionOrdered, isGroup, leases }: Registration,
     onSurplus: (keptCount: number) => void,
   ) {
-    this.#window = new PrefetchWindow(capacity.aheadMax, onSurplus)
+    this.#window = new PrefetchWindow({ min: capacity.aheadMax, max: capacity.grownMax }, onSurplus)
     // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
-    this.#mayGrow = capacity.grows && !isPartitionOrdered && leases?.isLegacy === false
+    this.#mayGrow = !isPartitionOrdered && leases?.isLegacy === false
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
     this.#isGroup = isGroup

@@ -19,6 +19,8 @@ export interface Fetched {
   readonly lease_ms?: number
   /** The consumer group's current limit on delivery attempts. Clusters before 0.4.0 do not report it. */
   readonly max_deliveries?: number
+  /** How long the request waited before its messages were leased, in milliseconds. */
+  readonly waited_ms?: number
   /** With `order: 'time'`: set if messages are being held back until their reordering window ends. */
   readonly held?: boolean
   readonly paused?: boolean
@@ -38,6 +40,8 @@ export class Fetcher {
   readonly #stopping = new AbortController()
   readonly #onFailure: (error: SluiceError) => void
   #previousLag: number | undefined
+  /** The monotonic time before which the latest attempt of a fetch was not sent, in milliseconds. */
+  #sentAt = 0
 
   /**
    * @param onSkipped called when a failed request reports deleted messages, because the retry will not report them
@@ -45,7 +49,20 @@ export class Fetcher {
    */
   constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
-    this.#onFailure = ({ response }) => onSkipped(response['skipped'] as Skipped | undefined)
+    this.#onFailure = ({ response }) => {
+      this.#sentAt = performance.now()
+      onSkipped(response['skipped'] as Skipped | undefined)
+    }
+  }
+
+  /**
+   * Returns the monotonic time at which the leases of the latest response began, in milliseconds. The response may be
+   * much older than it seems, if this process was paused or its event loop was blocked while the fetch was waiting.
+   */
+  leasedAt({ waited_ms, max_deliveries }: Fetched): number {
+    const now = performance.now()
+    // Clusters before 0.4.0 report neither field.
+    return max_deliveries === undefined ? now : Math.min(this.#sentAt + (waited_ms ?? 0), now)
   }
 
   /** Aborts the fetch request in flight. `fetch` may still return messages, which the caller has to release. */
@@ -65,6 +82,7 @@ export class Fetcher {
     const fields = { member, max_messages: countMax, wait_ms: waitMs }
     const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
     const idempotencyKey = newKey()
+    this.#sentAt = performance.now()
     try {
       return await this.#consume(fields, holding, { deadline, waitMs, signal, idempotencyKey })
     } catch (error) {

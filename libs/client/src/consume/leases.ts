@@ -25,6 +25,8 @@ export class Leases {
   readonly #held = new Set<Delivery>()
   #leaseMs: number
   #timer: NodeJS.Timeout
+  /** Whether the messages of the previous fetch were released because their leases had expired on arrival. */
+  #wasExpired = false
 
   constructor(parts: LeasesParts) {
     this.#parts = parts
@@ -41,19 +43,26 @@ export class Leases {
    * Starts extending the leases of newly fetched messages.
    * @param leaseMs the lease duration that the fetch response reported, which changes with the consumer group's
    * settings
+   * @param leasedAt the monotonic time at which the leases began
    */
-  track(deliveries: readonly Delivery[], leaseMs = this.#leaseMs): void {
+  track(deliveries: readonly Delivery[], leasedAt: number, leaseMs = this.#leaseMs): void {
     if (leaseMs !== this.#leaseMs) {
       this.#leaseMs = leaseMs
       clearInterval(this.#timer)
       this.#timer = this.#startTimer()
       void this.extendDue()
     }
-    const expiresAt = performance.now() + leaseMs
+    if (deliveries.length === 0) return
+    const now = performance.now()
+    const isExpired = leasedAt + leaseMs <= now
+    // If two responses in a row arrive expired, the link is slower than the lease, and releasing would never end.
+    const expiresAt = (isExpired && this.#wasExpired ? now : leasedAt) + leaseMs
+    this.#wasExpired = isExpired && !this.#wasExpired
     for (const delivery of deliveries) {
       delivery.expiresAt = expiresAt
       this.add(delivery)
     }
+    if (!isExpired && now - leasedAt > leaseMs * EXTEND_AFTER) void this.extendDue()
   }
 
   add(delivery: Delivery): void {

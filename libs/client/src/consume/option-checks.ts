@@ -53,6 +53,7 @@ const CONSUMER = {
 const WORK = {
   ...CONSUMER,
   concurrency: integer(1, Number.POSITIVE_INFINITY),
+  aheadMax: integerOrDigits(1, MESSAGES_MAX),
   handlerTimeoutMs: integer(1, TIMER_MS_MAX),
   onError: callback,
 }
@@ -83,7 +84,7 @@ const CONSUMER_HINTS = hintsFor({
 const WORK_HINTS = {
   ...CONSUMER_HINTS,
   ...hintsFor({
-    '"concurrency"': ['localConcurrency', 'teamSize', 'prefetch', 'aheadMax'],
+    '"concurrency"': ['localConcurrency', 'teamSize', 'prefetch'],
     '"handlerTimeoutMs"': ['timeout', 'timeoutMs', 'expireInSeconds', 'handleMessageTimeout'],
     '"onError"': ['onLost'],
     'subscribe() for a loop that ends': ['follow'],

@@ -91,6 +91,11 @@ export interface WorkOptions extends ConsumerOptions {
   /** The number of handler calls that may run concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /**
+   * The maximum number of messages to prefetch, 1 to 10,000. A worker starts with one message or batch per handler, and
+   * prefetches more while fast handlers wait for a backlog. By default, that growth ends at 1000.
+   */
+  readonly aheadMax?: number | undefined
+  /**
    * Fails an attempt whose handler runs longer than this, in milliseconds. `message.signal` aborts and the next message
    * starts, even for the same key, so the handler should stop on that signal. Default: no timeout.
    */

@@ -1,5 +1,3 @@
-/** The largest number of messages to which a worker's prefetch grows. */
-const GROWN_MAX = 1000
 /** How long messages beyond a worker's minimum prefetch may wait for a handler before they are released, in milliseconds. */
 const SURPLUS_MS = 250
 
@@ -10,13 +8,18 @@ const SURPLUS_MS = 250
  */
 export class PrefetchWindow {
   readonly #min: number
+  readonly #max: number
   readonly #onSurplus: (keptCount: number) => void
   #size: number
   #timer: NodeJS.Timeout | undefined
 
   /** @param onSurplus called when the worker should release all but this many prefetched messages */
-  constructor(min: number, onSurplus: (keptCount: number) => void) {
+  constructor(
+    { min, max }: { readonly min: number; readonly max: number },
+    onSurplus: (keptCount: number) => void,
+  ) {
     this.#min = min
+    this.#max = max
     this.#size = min
     this.#onSurplus = onSurplus
   }
@@ -26,7 +29,7 @@ export class PrefetchWindow {
   }
 
   grow(): void {
-    this.#size = Math.max(Math.min(this.#size * 2, GROWN_MAX), this.#min)
+    this.#size = Math.max(Math.min(this.#size * 2, this.#max), this.#min)
   }
 
   /** Reduces the window to at most this many messages, but not below its minimum. */

@@ -26,7 +26,7 @@ async function* messagesOf(
   options: SubscribeOptions,
 ): AsyncGenerator<Message, void, undefined> {
   const capacity = {
-    grows: false,
+    grownMax: 0,
     concurrency: 1,
     batchSize: 1,
     aheadMax: options.aheadMax ?? (options.group === undefined ? AHEAD_MAX : AHEAD_MAX_GROUP),

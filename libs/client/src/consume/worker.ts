@@ -23,6 +23,8 @@ export type WorkArguments<Options, Callback> = [handler: Callback] | [options: O
 
 const GROUP = 'workers'
 const BATCH_SIZE = 100
+/** The number of messages to which a worker's prefetch may grow by default. */
+const GROWN_MAX = 1000
 
 /** @throws TypeError when the arguments are neither a handler, nor options and a handler */
 export function optionsAndHandler<Options extends WorkOptions, Callback>(
@@ -94,8 +96,9 @@ async function run(
 ): Promise<void> {
   const concurrency = options.concurrency ?? 1
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
-  const aheadMax = Math.min(concurrency * batchSize, MESSAGES_MAX)
-  const capacity = { concurrency, batchSize, aheadMax, grows: true, isAheadChosen: false, follows: true }
+  const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
+  const grownMax = Number(options.aheadMax ?? GROWN_MAX)
+  const capacity = { concurrency, batchSize, aheadMax, grownMax, isAheadChosen: false, follows: true }
   const onLost = options.onError ?? printError
   const consumer = await consumers.open({ kind: 'worker', topic, options, capacity, onLost })
   if (consumer === undefined) return

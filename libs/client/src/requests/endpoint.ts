@@ -48,7 +48,7 @@ export class Endpoint {
     signal?.throwIfAborted()
     const connection = this.#connection
     const responded =
-      connection?.isReady === true && key !== undefined && body !== undefined && hasOperation(path)
+      connection?.isReady === true && key !== undefined && body !== undefined && isPipelined(path)
         ? connection.request({ path, key, isRetry, body: body.binary() }, request)
         : undefined
     return this.#watch.guard(
@@ -88,4 +88,9 @@ export class Endpoint {
   #pause(durationMs: number): void {
     this.#connectAt = Math.max(this.#connectAt, performance.now() + durationMs)
   }
+}
+
+/** Lease extensions always use HTTP, because a lease could expire while its extension waits behind a large message. */
+function isPipelined(path: string): boolean {
+  return path !== 'consumer/extend' && hasOperation(path)
 }

@@ -44,6 +44,11 @@ export const parseConsume = (parts: RequestParts): ConsumeRequest => parseConsum
 
 const deliveryFields = {
   lease_ms: Type.Optional(Positive('With `ack: each`: duration of the leases, in milliseconds.')),
+  waited_ms: Type.Optional(
+    Count(
+      'With `ack: each` and `wait_ms`: how long the request waited before its messages were leased, in milliseconds. The leases began about this long after the request was sent, however late the response is read.',
+    ),
+  ),
   max_deliveries: Type.Optional(
     Positive(
       'With `ack: each`: the current delivery limit. A message whose `delivery_count` has reached it moves to the dead-letter topic if this delivery fails.',

@@ -30,7 +30,7 @@ export interface Published {
 
 /** A message that is ready for the publish queue. */
 export interface EncodedMessage {
-  readonly value: string | Buffer
+  readonly value: string | Uint8Array
   readonly valueBytes: number
   /** The message's other fields in a produce request, as JSON, each with a comma before it. */
   readonly fields: string

@@ -1,5 +1,6 @@
 import type { Reply, RequestBody } from '../requests/request.js'
 import type { EncodedMessage, Published } from './outgoing-message.js'
+import { bytesOf } from './publish-options.js'
 
 /** A position in a produce response. Over the connection, it stands for `count` messages at consecutive offsets. */
 interface Run extends Omit<Published, 'durability'> {
@@ -35,7 +36,7 @@ export function produceBody(head: string, batch: readonly EncodedMessage[]): Req
 function entryOf({ value, fields }: EncodedMessage): string {
   return typeof value === 'string'
     ? `{"message":${JSON.stringify(value)}${fields}}`
-    : `{"message_base64":"${value.toString('base64')}"${fields}}`
+    : `{"message_base64":"${bytesOf(value)!.toString('base64')}"${fields}}`
 }
 
 /** Returns the position of each message from a produce response, or `undefined` unless there are `count` of them. */

@@ -97,7 +97,7 @@ async function run(
   const concurrency = options.concurrency ?? 1
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
   const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
-  const grownMax = Number(options.aheadMax ?? GROWN_MAX)
+  const grownMax = options.aheadMax ?? GROWN_MAX
   const capacity = { concurrency, batchSize, aheadMax, grownMax, isAheadChosen: false, follows: true }
   const onLost = options.onError ?? printError
   const consumer = await consumers.open({ kind: 'worker', topic, options, capacity, onLost })

@@ -492,3 +492,15 @@ test('a worker makes progress although every response arrives after its lease ha
   await until(() => idsOf('ack').length + idsOf('release').length === 2)
   expect([idsOf('release'), idsOf('ack')]).toEqual([[0], [0]])
 })
+
+test('a worker that stalls twice in a row releases the expired message both times', async () => {
+  const respond = ({ path }: ReceivedRequest, nth: number) => {
+    if (path !== '/consumer/consume' || nth > 2) return undefined
+    clock.advance(31_000)
+    return { messages: [leased(nth)], max_deliveries: 5, waited_ms: 0 }
+  }
+  await start([], { respond })
+  void sluice.work('t', () => undefined)
+  await until(() => idsOf('ack').length + idsOf('release').length === 2)
+  expect([idsOf('release'), idsOf('ack')]).toEqual([[1, 2], []])
+})

@@ -25,8 +25,8 @@ export class Leases {
   readonly #held = new Set<Delivery>()
   #leaseMs: number
   #timer: NodeJS.Timeout
-  /** Whether the messages of the previous fetch were released because their leases had expired on arrival. */
-  #wasExpired = false
+  /** The partition and offset of the previous response's first message, if its lease had expired on arrival. */
+  #expiredOnArrival: string | undefined
 
   constructor(parts: LeasesParts) {
     this.#parts = parts
@@ -55,9 +55,12 @@ export class Leases {
     if (deliveries.length === 0) return
     const now = performance.now()
     const isExpired = leasedAt + leaseMs <= now
-    // If two responses in a row arrive expired, the link is slower than the lease, and releasing would never end.
-    const expiresAt = (isExpired && this.#wasExpired ? now : leasedAt) + leaseMs
-    this.#wasExpired = isExpired && !this.#wasExpired
+    const { partition, offset } = deliveries[0]!.message
+    const expired = isExpired ? `${partition}/${offset}` : undefined
+    // If the same message arrives expired twice in a row, the link is slower than the lease, and releasing would never end.
+    const isRepeated = isExpired && expired === this.#expiredOnArrival
+    const expiresAt = (isRepeated ? now : leasedAt) + leaseMs
+    this.#expiredOnArrival = isRepeated ? undefined : expired
     for (const delivery of deliveries) {
       delivery.expiresAt = expiresAt
       this.add(delivery)

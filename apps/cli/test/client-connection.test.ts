@@ -271,6 +271,39 @@ describe('access control', () => {
   })
 })
 
+describe('pipelined batches', () => {
+  const numbers = Array.from({ length: 60 }, (_, n) => String(n))
+
+  test('keep their order when a batch in the middle is split around a rejected message', async () => {
+    const { sluice } = await connectedClient({ batchMessagesMax: 4 })
+    await admin.createTopic('split', { partitions: 1 })
+    await sluice.publish('split', 'first')
+    const publishes = numbers.map((text) =>
+      sluice.publish('split', text, text === '9' ? { partition: 2 } : {}),
+    )
+    const results = await Promise.allSettled(publishes)
+    expect(results.flatMap(({ status }, at) => (status === 'rejected' ? [at] : []))).toEqual([9])
+    expect(await textsIn('split')).toEqual(['first', ...numbers.toSpliced(9, 1)])
+  })
+
+  test.each([
+    ['requests', 100],
+    ['requests', 700],
+    ['responses', 0],
+    ['responses', 900],
+  ] as const)('are stored once and in order when %s are cut after %i bytes', async (direction, bytes) => {
+    const topic = `pipelined-${direction}-${bytes}`
+    const { sluice, proxy } = await connectedClient({ batchMessagesMax: 4 })
+    await admin.createTopic(topic, { partitions: 1 })
+    await sluice.publish(topic, 'first')
+    proxy.cutAfter(direction, bytes)
+    const published = await Promise.all(numbers.map((text) => sluice.publish(topic, text)))
+    expect(proxy.cutCount).toBe(1)
+    expect(published.map(({ offset }) => String(offset - 1))).toEqual(numbers)
+    expect(await textsIn(topic)).toEqual(['first', ...numbers])
+  })
+})
+
 describe('a faulty network', () => {
   test('that rejects upgrades leaves the client on HTTP after one handshake', async () => {
     const { sluice, proxy, overHttp } = await proxiedClient()

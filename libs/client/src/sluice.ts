@@ -24,7 +24,8 @@ import {
   type PublishOptions,
 } from './publish/publish-options.js'
 import { QueueBytes } from './publish/queue-bytes.js'
-import { registerProducer, TopicProducer } from './publish/topic-producer.js'
+import { registerProducer } from './publish/batch-sender.js'
+import { TopicProducer } from './publish/topic-producer.js'
 import { shown } from './shown.js'
 import { invalidMessage, SluiceError } from './sluice-error.js'
 import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'

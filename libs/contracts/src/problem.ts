@@ -54,6 +54,7 @@ export const PROBLEMS = {
   TIMEOUT: { status: 504, title: 'The request timed out' },
   SQL_ROLE_MISSING: { status: 409, title: 'PostgreSQL has no role for queries' },
   STALE_SEQUENCE: { status: 409, title: 'A newer batch is already stored' },
+  OUT_OF_ORDER: { status: 409, title: 'The previous request is not stored' },
   UNSUPPORTED_VERSION: { status: 501, title: 'Not supported by this version' },
   CORRUPT_BATCH: { status: 400, title: 'The record batch is corrupt' },
   MANAGER_UNAVAILABLE: { status: 503, title: 'No manager can be reached' },

@@ -113,6 +113,10 @@ export const ERROR_CODES = {
     retriable: false,
     summary: 'the sequence number of the batch is older than that of a batch already stored',
   },
+  OUT_OF_ORDER: {
+    retriable: false,
+    summary: 'the produce request that `after` names is not known to be stored; resend without `after`',
+  },
   UNSUPPORTED_VERSION: {
     retriable: false,
     summary: 'the request requires a newer version of a component, or a higher cluster feature level',

@@ -382,3 +382,45 @@ test('dedup keys and their window are rejected below their feature level', async
   expect((await produce(first, { message: 'a', dedup_key: 'k' })).body).toMatchObject(rejected)
   expect((await first.request('PATCH', '/topics/A', { dedup_window_ms: 1000 })).body).toMatchObject(rejected)
 })
+
+describe('a request with `after`', () => {
+  const batch = (n: number, fields: object = {}, manager = first) =>
+    produce(manager, { messages: [`m${n}`], ...fields }, { ...CLIENTS, ...requestId(n) })
+  const after = (n: number) => ({ after: requestId(n)['x-request-id'] })
+
+  test('fails without storing anything unless this write manager has stored the previous one', async () => {
+    expect((await batch(1)).status).toBe(200)
+    expect((await batch(2, { messages: [{ message: 'x', partition: 9 }] })).status).toBe(404)
+    const rejected = [await batch(3, after(1), second), await batch(4, after(2)), await batch(5, after(5))]
+    for (const { body } of rejected) expect(body).toMatchObject({ code: 'OUT_OF_ORDER', outcome: 'no' })
+    expect((await batch(6, after(1))).status).toBe(200)
+    expect(stored()).toEqual(['m1', 'm6'])
+  })
+
+  test('fails if the previous one fails while both are in flight', async () => {
+    const { promise: arrived, resolve: arrive } = withResolvers()
+    const { promise: failing, resolve: fail } = withResolvers()
+    first.cluster.script = async (call, next) => {
+      if (call.method !== RpcMethod.PRODUCE) return next()
+      first.cluster.script = (_call, proceed) => proceed()
+      arrive()
+      await failing
+      throw new BrokerError('CORRUPT_BATCH', 'damaged', { outcome: 'no' })
+    }
+    const previous = batch(1)
+    await arrived
+    const pipelined = batch(2, after(1))
+    await first.request('GET', '/topics/A')
+    fail()
+    expect([(await previous).body['code'], (await pipelined).body['code']]).toEqual([
+      'CORRUPT_BATCH',
+      'OUT_OF_ORDER',
+    ])
+    expect(stored()).toEqual([])
+  })
+})
+
+function withResolvers(): { promise: Promise<void>; resolve: () => void } {
+  let resolve = (): void => undefined
+  return { promise: new Promise<void>((done) => (resolve = done)), resolve }
+}

@@ -1,8 +1,11 @@
-import type { ClusterRequests } from '../requests/cluster-requests.js'
-import { SluiceError } from '../sluice-error.js'
+import {
+  BatchSender,
+  type BatchSenderParts,
+  type Flight,
+  type QueuedMessage,
+  type Sent,
+} from './batch-sender.js'
 import type { EncodedMessage, Published } from './outgoing-message.js'
-import { produceBody, publishedOf } from './produce-body.js'
-import type { PublishOptions } from './publish-options.js'
 import type { QueueBytes } from './queue-bytes.js'
 
 interface BatchLimits {
@@ -15,66 +18,35 @@ interface BatchLimits {
   readonly timeoutMs: number
 }
 
-export interface TopicProducerParts {
-  readonly topic: string
-  readonly requests: ClusterRequests
+export interface TopicProducerParts extends BatchSenderParts {
   readonly queueBytes: QueueBytes
   readonly limits: BatchLimits
-  /**
-   * The id of an existing producer to publish as. If undefined, a producer is registered for the first message and
-   * deregistered on close.
-   */
-  readonly producerId: number | undefined
-  /** The correction to add to this machine's clock, in milliseconds. It is sent with every produce request. */
-  readonly clockOffsetMs: number | undefined
 }
 
 /** A queued message whose offset is not known yet. */
-interface Waiting extends EncodedMessage {
-  /** The monotonic time after which the message is no longer retried, in milliseconds. */
-  readonly deadline: number
+interface Waiting extends QueuedMessage {
   readonly resolve: (place: Published) => void
   readonly reject: (error: unknown) => void
 }
 
-/** A batch whose request has ended, with the result of each message. */
-interface Sent {
-  readonly batch: readonly Waiting[]
-  readonly results: readonly (Published | { readonly error: unknown })[]
-}
-
 /**
- * Error codes that a single message may have caused. The batch is then split, so that the other messages are stored.
- */
-const PERHAPS_ONE = new Set([
-  'INVALID_REQUEST',
-  'MESSAGE_TOO_LARGE',
-  'PAYLOAD_TOO_LARGE',
-  'PARTITION_NOT_FOUND',
-  'PARTITION_CLOSED',
-])
-
-/** How long deregistering a producer is retried, in milliseconds. */
-const END_MS = 2000
-
-/**
- * Publishes to one topic, one batch at a time, in the order of the `publish` calls. The next batch is sent only when
- * the previous one has succeeded or failed, so a retry cannot reorder messages.
+ * Publishes to one topic in batches, in the order of the `publish` calls. A full batch is pipelined: it is sent while
+ * the previous one is in flight. Every other batch waits until the previous one has succeeded or failed.
  */
 export class TopicProducer {
   readonly #parts: TopicProducerParts
-  #producerId: number | undefined
+  readonly #sender: BatchSender
   #queue: Waiting[] = []
   #queuedCount = 0
   #settledCount = 0
   #isRunning = false
-  /** Sends the pending batch now, without waiting for `batchWaitMs`. */
+  /** Ends the wait for more messages. It is called when a batch is full, and by `flush`. */
   #hurry: (() => void) | undefined
   #flushes: { readonly upTo: number; readonly resolve: () => void }[] = []
 
   constructor(parts: TopicProducerParts) {
     this.#parts = parts
-    this.#producerId = parts.producerId
+    this.#sender = new BatchSender(parts)
   }
 
   /**
@@ -89,7 +61,7 @@ export class TopicProducer {
       const deadline = performance.now() + limits.timeoutMs
       this.#queue.push({ value, valueBytes, fields, acks, sizeBytes, deadline, resolve, reject })
       if (!this.#isRunning) void this.#run()
-      else if (this.#queue.length >= limits.batchMessagesMax) this.#hurry?.()
+      else if (this.#isBatchFull) this.#hurry?.()
     })
   }
 
@@ -103,35 +75,47 @@ export class TopicProducer {
   /** Flushes, and deregisters the producer if this object registered it. */
   async close(): Promise<void> {
     await this.flush()
-    if (this.#producerId === undefined || this.#parts.producerId !== undefined) return
-    const { requests, topic } = this.#parts
-    const body = { producer_id: this.#producerId, topic_name: topic }
-    const deadline = performance.now() + END_MS
-    // A failure is ignored, because an unused producer costs only a row.
-    await requests.post('producer/deregister', body, { deadline }).catch(() => undefined)
+    await this.#sender.close()
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#queue.length > 0) {
       await this.#gather()
-      for (let sending: Promise<Sent> | undefined = this.#sendNext(); sending !== undefined;) {
-        const sent: Sent = await sending
+      for (
+        let flight: Flight<Waiting> | undefined = this.#sender.send(this.#takeBatch());
+        flight !== undefined;
+      ) {
+        await this.#untilFullOrSent(flight)
+        let next: Flight<Waiting> | undefined =
+          this.#isBatchFull && this.#sender.mayPipeline
+            ? this.#sender.send(this.#takeBatch(), flight)
+            : undefined
+        const sent: Sent<Waiting> = await flight.sent
         // A full batch is sent first, so that the cluster stores it while the callers of the previous one resume.
-        sending = this.#queue.length >= this.#parts.limits.batchMessagesMax ? this.#sendNext() : undefined
+        if (this.#isBatchFull) next ??= this.#sender.send(this.#takeBatch())
         this.#settle(sent)
+        flight = next
       }
     }
     this.#isRunning = false
   }
 
-  async #sendNext(): Promise<Sent> {
-    const batch = this.#takeBatch()
-    return { batch, results: await this.#send(batch) }
+  get #isBatchFull(): boolean {
+    return this.#queue.length >= this.#parts.limits.batchMessagesMax
+  }
+
+  async #untilFullOrSent({ sent }: Flight<Waiting>): Promise<void> {
+    if (this.#isBatchFull) return
+    await new Promise((resolve) => {
+      this.#hurry = () => resolve(undefined)
+      void sent.then(resolve)
+    })
+    this.#hurry = undefined
   }
 
   /** Resolves or rejects the publish promise of each message in a batch. */
-  #settle({ batch, results }: Sent): void {
+  #settle({ batch, results }: Sent<Waiting>): void {
     let sizeBytes = 0
     for (const [i, message] of batch.entries()) {
       const result = results[i]!
@@ -147,8 +131,8 @@ export class TopicProducer {
 
   /** Waits for more messages to batch: until the next turn of the event loop, or for `batchWaitMs`. */
   async #gather(): Promise<void> {
-    const { batchMessagesMax, batchWaitMs } = this.#parts.limits
-    if (this.#queue.length >= batchMessagesMax) return
+    const { batchWaitMs } = this.#parts.limits
+    if (this.#isBatchFull) return
     await new Promise<void>((resolve) => {
       if (batchWaitMs === 0 || this.#flushes.length > 0) {
         setImmediate(resolve)
@@ -174,63 +158,4 @@ export class TopicProducer {
     }
     return this.#queue.splice(0, count)
   }
-
-  /** Sends a batch, and returns the result of each message in it. Never throws. */
-  async #send(batch: readonly Waiting[], mayRegister = true): Promise<Sent['results']> {
-    try {
-      return await this.#sendBatch(batch)
-    } catch (error) {
-      const { code, outcome } =
-        error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
-      const isOwn = this.#parts.producerId === undefined
-      if (isOwn && (code === 'PRODUCER_NOT_FOUND' || code === 'TOPIC_NOT_FOUND')) {
-        this.#producerId = undefined
-        // The topic was deleted and created again, so it needs a new producer.
-        if (code === 'PRODUCER_NOT_FOUND' && mayRegister) return this.#send(batch, false)
-      }
-      if (batch.length > 1 && outcome === 'no' && PERHAPS_ONE.has(code)) {
-        const middle = batch.length >> 1
-        return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]
-      }
-      return batch.map(() => ({ error }))
-    }
-  }
-
-  async #sendBatch(batch: readonly Waiting[]): Promise<readonly Published[]> {
-    const { topic, requests, clockOffsetMs = 0 } = this.#parts
-    // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
-    const { deadline } = batch.at(-1)!
-    this.#producerId ??= await registerProducer(requests, topic, deadline)
-    const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
-    const acks = acksOf(batch)
-    const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
-    const head = `{"producer_id":${this.#producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
-    const response = await requests.postBody('producer/produce', produceBody(head, batch), { deadline })
-    const published = publishedOf(response, batch.length)
-    if (published !== undefined) return published
-    throw new SluiceError(
-      'NOT_SLUICE',
-      'the response to a produce request lacks the offsets of the messages',
-      {
-        retriable: false,
-        outcome: 'unknown',
-      },
-    )
-  }
-}
-
-/** Returns the weakest `acks` that satisfies every message of a batch, or undefined to use the topic's setting. */
-function acksOf(batch: readonly Waiting[]): PublishOptions['acks'] {
-  if (batch.some(({ acks }) => acks === 'quorum')) return 'quorum'
-  return batch.every(({ acks }) => acks === 'leader') ? 'leader' : undefined
-}
-
-/** Registers a producer, and creates the topic if it does not exist. */
-export async function registerProducer(
-  requests: ClusterRequests,
-  topic: string,
-  deadline: number,
-): Promise<number> {
-  const response = await requests.post('producer/register', { topic_name: topic }, { deadline })
-  return Number(response['producer_id'])
 }

@@ -67,6 +67,11 @@ export class ClusterRequests {
     this.#endpoints = addresses.map((address) => new Endpoint(address, parts))
   }
 
+  /** True if requests currently use a WebSocket connection, over which they arrive in the order of sending. */
+  get isConnected(): boolean {
+    return this.#endpoints[this.#current]!.isConnected
+  }
+
   /**
    * Sends a POST request with an idempotency key, so that it takes effect only once even if it is retried.
    * @param path the URL path, without a leading slash

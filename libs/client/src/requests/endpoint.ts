@@ -39,6 +39,11 @@ export class Endpoint {
     this.#watch = new AddressWatch(address.base, parts.connect, () => this.#connection)
   }
 
+  /** True while the WebSocket connection is open. */
+  get isConnected(): boolean {
+    return this.#connection?.isReady === true
+  }
+
   /**
    * Sends a request once.
    * @throws SluiceError, or the abort reason of its signal

@@ -6,6 +6,7 @@ import { Count, List, Marker, Strict, Success } from '../definition/response.js'
 import { BASE64, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
 import {
   ACKS,
+  AFTER,
   CLOCK_OFFSET_MS_MAX,
   HEADERS_MAX,
   MESSAGE_ID,
@@ -52,6 +53,10 @@ const body = {
   acks: optional(
     ACKS,
     "When the response is sent. `quorum`: once a majority of the replicas has the messages on disk. `leader`: once the partition's leader has them on disk, so they are lost if the leader fails before it replicates them. The default is the topic's `acks`.",
+  ),
+  after: optional(
+    AFTER,
+    "For pipelining: the `Idempotency-Key` of this producer's previous batch, which may still be in flight. This request is stored only after that one, and otherwise fails with `OUT_OF_ORDER`.",
   ),
   clock_offset_ms: optional(
     {
@@ -107,7 +112,13 @@ export const produce = defineOperation({
   example: {
     body: { ...EXAMPLE_PRODUCER, key: 'customer-7', message: 'one tea, please', headers: { source: 'shop' } },
   },
-  errors: [...PRODUCER_ERRORS, 'PARTITION_NOT_FOUND', 'PARTITION_CLOSED', 'MESSAGE_TOO_LARGE'],
+  errors: [
+    ...PRODUCER_ERRORS,
+    'PARTITION_NOT_FOUND',
+    'PARTITION_CLOSED',
+    'MESSAGE_TOO_LARGE',
+    'OUT_OF_ORDER',
+  ],
 })
 
 function unparsed(value: unknown): unknown {

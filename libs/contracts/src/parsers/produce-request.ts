@@ -7,7 +7,14 @@ import {
   toProducerId,
   type TopicName,
 } from '@sluice/domain'
-import { BASE64, choice, nonEmptyString, STRING, toPartitionNumber } from '../definition/value-types.js'
+import {
+  BASE64,
+  choice,
+  matching,
+  nonEmptyString,
+  STRING,
+  toPartitionNumber,
+} from '../definition/value-types.js'
 import { invalidField, RequestFields, shown, TOPIC_SPELLINGS } from '../request-fields.js'
 import { toTimestamp } from '../timestamp.js'
 
@@ -41,6 +48,8 @@ export interface ProduceRequest {
   readonly clockOffsetMs: number | undefined
   /** The durability that the response waits for. If absent, the topic's setting applies. */
   readonly acks: Durability | undefined
+  /** The idempotency key of the producer's previous request, which must be stored before this one. */
+  readonly after: string | undefined
   /** The request has `message` instead of `messages`, so the response has one offset instead of a list. */
   readonly single: boolean
 }
@@ -53,6 +62,7 @@ export const MESSAGES_PER_REQUEST_MAX = 10_000
 export const HEADERS_MAX = 100
 export const CLOCK_OFFSET_MS_MAX = 86_400_000
 export const MESSAGE_ID = nonEmptyString(200)
+export const AFTER = matching(/^[0-9a-f]{32}$/, 'an idempotency key of 32 lowercase hex digits')
 export const ACKS = choice(DURABILITIES)
 
 const MESSAGE_FIELDS = [
@@ -71,6 +81,7 @@ const SINGLE: ReadonlySet<string> = new Set([
   'producer_id',
   'clock_offset_ms',
   'acks',
+  'after',
   'topic_name',
   'topic',
   'messages',
@@ -89,10 +100,12 @@ export function parseProduceRequest(body: unknown, limits: MessageLimits): Produ
   const clockOffsetMs = parseClockOffset(fields.value('clock_offset_ms'))
   const durability = fields.value('acks')
   const acks = durability === undefined ? undefined : ACKS.parse(durability, 'acks')
+  const previous = fields.value('after')
+  const after = previous === undefined ? undefined : AFTER.parse(previous, 'after')
   const list = fields.value('messages')
   const single = list === undefined
   const messages = single ? [parseMessage(fields, topic, limits, '')] : parseList(fields, list, topic, limits)
-  return { producerId, topic, topicField, messages, clockOffsetMs, acks, single }
+  return { producerId, topic, topicField, messages, clockOffsetMs, acks, after, single }
 }
 
 function parseList(

@@ -27,6 +27,7 @@ import {
   type Placing,
 } from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
+import { RequestOrder } from './request-order.js'
 import type { StoredPart, Storing } from './stored-part.js'
 import type { TracedBatches } from './traced-batches.js'
 
@@ -56,6 +57,8 @@ export interface PublishingLimits extends PartLimits {
   readonly produceTimeoutMs: number
 }
 
+type Turn = ReturnType<RequestOrder['turnOf']>
+
 interface StoreOptions {
   readonly tries: EarlierTries
   readonly acks: Durability
@@ -81,6 +84,7 @@ export class Publishing {
   readonly #clock: Clock
   readonly #partitioner: MessagePartitioner
   readonly #dedupKeys: DedupKeyGuard
+  readonly #order = new RequestOrder()
   readonly #timeoutMs: number
   readonly #traced: Pick<TracedBatches, 'note'> | undefined
   /** The monotonic time of the last metadata refresh, in milliseconds. */
@@ -117,22 +121,28 @@ export class Publishing {
    * of it. A message is stored when a quorum of its partition's replicas has it, or when the leader has it if the
    * request or the topic has `acks: leader`.
    * @throws BrokerError TOPIC_NOT_FOUND, PRODUCER_NOT_FOUND, PRODUCER_TOPIC_MISMATCH, PARTITION_NOT_FOUND,
-   * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
+   * MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION, OUT_OF_ORDER, OVERLOADED or NO_QUORUM if nothing is stored; TIMEOUT with outcome
    * `unknown` if messages may be stored. If only some messages are stored, the error says which.
    */
-  async publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
+  publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
+    const published = this.#publish(request, identity, this.#order.turnOf(request))
+    if (identity.isClients && !request.single) this.#order.remember(request, identity.requestId, published)
+    return published
+  }
+
+  async #publish(request: ProduceRequest, identity: RequestIdentity, turn: Turn): Promise<PublishResult> {
     await this.#checkProducer(request)
     if (request.clockOffsetMs !== undefined) await this.#checkLevel('clock_offset_ms', APPEND_TIMES_LEVEL)
     if (hasDedupKey(request)) await this.#checkLevel('dedup_key', DEDUP_KEYS_LEVEL)
     this.#activity.seen('producer', request.producerId)
     try {
-      return await this.#publishTo(await this.#topicFor(request, identity), request, identity)
+      return await this.#publishTo(await this.#topicFor(request, identity), request, identity, turn)
     } catch (error) {
       if (!isClosed(error) || request.messages.some(({ partition }) => partition !== undefined)) throw error
       // The partition was closed before this process learned of it. Messages that name no partition are placed again.
       await this.#refresh()
       await this.#checkProducer(request)
-      return this.#publishTo(await this.#topicFor(request, identity), request, identity)
+      return this.#publishTo(await this.#topicFor(request, identity), request, identity, turn)
     }
   }
 
@@ -150,6 +160,7 @@ export class Publishing {
     topic: TopicInfo,
     request: ProduceRequest,
     identity: RequestIdentity,
+    turn: Turn,
   ): Promise<PublishResult> {
     const placing = { request, identity, topic, now: this.#clock.now() }
     const sharesIds = this.#sharesIds(placing)
@@ -160,6 +171,8 @@ export class Publishing {
     const parts = sharesIds
       ? this.#partitioner.placeInRuns(placing, new Set(found.flatMap(({ part }) => part.places)))
       : this.#placeUnshared(placing)
+    // A pipelined request waits only now, so that its records are prepared while the previous request is being stored.
+    if (turn !== undefined) await turn()
     const tries = new EarlierTries(parts, this.#client, { timeoutMs: this.#timeoutMs })
     const acks = this.#acksOf(request, topic)
     const store = (part: PlacedPart): Promise<StoredPart> => this.#store(part, { tries, acks })

@@ -9,9 +9,11 @@ const SLOW = [
   'examples/chat/test/{chat-client,failover}.test.ts',
   'examples/logging/test/{nodes,proof}.test.ts',
   'loadtest/test/bench/bench.test.ts',
-  'apps/log-server/test/simulation.test.ts',
+  'apps/cli/test/{run-cluster,test-broker}.test.ts',
+  'apps/log-server/test/{http,simulation}.test.ts',
+  'libs/postgres/test/{postgres-server,template}.test.ts',
   'libs/broker/test/database-crash.test.ts',
-  'libs/raft/test/{example-atm,packed,readme,sim,snapshot-crash,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
+  'libs/raft/test/{example-atm,packed,readme,sim,snapshot-crash,wal-copy-forward,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
 ]
 
 /** The packages whose tests use a real PostgreSQL server. */

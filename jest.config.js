@@ -29,6 +29,7 @@ const shared = {
     ...BUNDLED_DEPENDENCIES,
     '^(\\.{1,2}/.*)\\.js$': '$1',
     '^@sluice/([^/]+)/testing$': '<rootDir>/libs/$1/src/testing/index.ts',
+    '^sluice/testing$': '<rootDir>/apps/cli/src/test-broker/index.ts',
     '^@sluice/e2e$': '<rootDir>/e2e/src/index.ts',
     '^@sluice/([^/]+)$': ['<rootDir>/libs/$1/src/index.ts', '<rootDir>/apps/$1/src/index.ts'],
   },

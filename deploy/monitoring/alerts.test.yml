@@ -1,6 +1,7 @@
 # Tests of alerts.yml: `npm run monitoring:check` runs them.
 rule_files:
   - alerts.yml
+  - outbox-alerts.yml
 evaluation_interval: 15s
 
 tests:
@@ -280,3 +281,50 @@ tests:
           - exp_labels: { severity: warning, job: sluice, instance: 'b2:7001', component: broker }
             exp_annotations:
               summary: 'The clock of b2:7001 is off by 3s'
+
+  - name: late scheduled messages
+    interval: 1m
+    input_series:
+      - series: 'sluice_scheduled_lateness_seconds{job="sluice",instance="b1:7001",topic="reminders"}'
+        values: '0 30 90'
+      - series: 'sluice_scheduled_lateness_seconds{job="sluice",instance="b1:7001",topic="reports"}'
+        values: '0 30 0'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceScheduledMessagesLate
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sluice, topic: reminders }
+            exp_annotations:
+              summary: 'Scheduled messages of topic reminders are 1m 30s late'
+
+  - name: an outbox that stalls, has rejected messages, and then loses its relay
+    interval: 1m
+    input_series:
+      - series: 'sluice_outbox_oldest_age_seconds{job="shop",instance="r1",topic="orders"}'
+        values: '0 70 130 stale'
+      - series: 'sluice_outbox_failed_messages{job="shop",instance="r1"}'
+        values: '0 0 2 stale'
+      - series: 'sluice_outbox_errors_total{job="shop",instance="r1"}'
+        values: '0 0 2 stale'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceOutboxStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, job: shop, topic: orders }
+            exp_annotations:
+              summary: 'The oldest outbox message for topic orders is 2m 10s old'
+      - eval_time: 2m
+        alertname: SluiceOutboxRejected
+        exp_alerts:
+          - exp_labels: { severity: warning, job: shop }
+            exp_annotations:
+              summary: 'sluice.outbox_failed holds 2 messages that the cluster rejected'
+      - eval_time: 2m
+        alertname: SluiceOutboxWithoutRelay
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: SluiceOutboxWithoutRelay
+        exp_alerts:
+          - exp_labels: { severity: critical, job: shop }
+            exp_annotations:
+              summary: 'No relay of job shop is running and can reach its database'

@@ -108,3 +108,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}'
+
+      - alert: SluiceScheduledMessagesLate
+        expr: max by (job, topic) (sluice_scheduled_lateness_seconds) > 10
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Scheduled messages of topic {{ $labels.topic }} are {{ $value | humanizeDuration }} late'

@@ -6,6 +6,7 @@ global:
 
 rule_files:
   - alerts.yml
+  - outbox-alerts.yml
 
 scrape_configs:
   - job_name: sluice

@@ -175,6 +175,7 @@ const TABLES = [
   'producer_sequences',
   'fenced_keys',
   'dedup_keys',
+  'source_positions',
 ]
 
 test('a broker whose database came back from an old backup, without metadata, starts from the other brokers', async () => {

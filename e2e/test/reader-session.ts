@@ -41,7 +41,8 @@ export class ReaderSession {
     const inFolder = (name: string): string => path.join(this.#folder, name)
     for (const name of ['bin', 'node_modules']) mkdirSync(inFolder(name))
     symlinkSync(path.join(ROOT, 'libs/client'), inFolder('node_modules/sluice'))
-    symlinkSync(path.join(ROOT, 'node_modules/zod'), inFolder('node_modules/zod'))
+    for (const name of ['node_modules/pg', 'node_modules/zod'])
+      symlinkSync(path.join(ROOT, name), inFolder(name))
     symlinkSync(path.join(ROOT, 'apps'), inFolder('apps'))
     const sluice = `exec "${process.execPath}" "${CLI}" "$@"\n`
     writeFileSync(inFolder('bin/sluice'), `#!/bin/sh\n${sluice}`, { mode: 0o755 })
@@ -65,9 +66,10 @@ export class ReaderSession {
     if (name === undefined) await this.#runFile('example.mjs', [])
   }
 
-  /** Runs SQL in the database of a broker, and rolls it back. */
+  /** Runs SQL in the database of a broker, or in the application's if it uses the outbox or the inbox, and rolls it back. */
   async runSql(text: string): Promise<void> {
-    await inDatabase(databaseUrl(this.#cluster, 1), (client) => client.query(`BEGIN; ${text}; ROLLBACK`))
+    const url = /\bsluice\.\w/.test(text) ? this.#cluster.postgresUrl : databaseUrl(this.#cluster, 1)
+    await inDatabase(url, (client) => client.query(`BEGIN; ${text}; ROLLBACK`))
   }
 
   /** Runs a shell command, and checks that it succeeds and prints the lines that the page shows. */
@@ -133,6 +135,7 @@ export class ReaderSession {
       PATH: `${this.#folder}/bin:${process.env['PATH']}`,
       SLUICE_DATA_DIR: this.#cluster.dataDirectory,
       XDG_STATE_HOME: this.#folder,
+      SHOP_DATABASE_URL: this.#cluster.postgresUrl,
     }
     return promisify(execFile)(command, args, { cwd: this.#folder, env, timeout: 120_000 })
   }

@@ -1,13 +1,12 @@
-import { ClusterClient } from '@sluice/broker-client'
-import { SeededRandom, systemClock } from '@sluice/foundation'
+import type { ClusterClient } from '@sluice/broker-client'
+import { SeededRandom } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { createLogger } from '@sluice/service'
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { Api } from '../src/api.js'
 import { BackgroundLoad, readAll } from '../src/background-load.js'
 import { messagesByPartition } from '../src/databases.js'
 import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { LocalCluster, until } from '../src/index.js'
+import { connectToBrokers, moveReplicas } from './replica-mover.js'
 
 const BROKERS = [1, 2, 3, 4, 5]
 const MOVE_LIMIT_MS = 40_000
@@ -18,24 +17,7 @@ let load: BackgroundLoad | undefined
 
 beforeAll(async () => {
   cluster = await LocalCluster.start({ brokers: BROKERS.length, env: FAULT_SETTINGS })
-  const brokers = cluster.processes().filter(({ kind }) => kind === 'broker')
-  const broker = new Api(brokers[0]!.port)
-  const { body } = await broker.get('/status')
-  broker.close()
-  client = new ClusterClient({
-    clusterId: body['clusterId'] as string,
-    nodeId: 'test',
-    seeds: brokers.map(({ id, port }) => ({ id, host: '127.0.0.1', port })),
-    clock: systemClock,
-    random: new SeededRandom(1),
-    logger: createLogger({ component: 'test', level: 'fatal' }),
-  })
-  client.start()
-  await until(
-    () => client.metadata.ready,
-    60_000,
-    () => 'the metadata is not here',
-  )
+  client = await connectToBrokers(cluster)
 })
 
 afterEach(() => load?.stop())
@@ -57,12 +39,7 @@ async function startLoad(topic: string, partitions: number): Promise<void> {
   )
 }
 
-async function move(partition: PartitionInfo, target: readonly number[]): Promise<void> {
-  await client.metadata.propose(
-    { kind: 'move-replicas', at: Date.now(), groupId: partition.groupId, target },
-    { timeoutMs: 10_000, repeatable: true },
-  )
-}
+const move = (partition: PartitionInfo, target: readonly number[]) => moveReplicas(client, partition, target)
 
 async function settled(topic: string): Promise<void> {
   await until(

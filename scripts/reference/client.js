@@ -52,7 +52,7 @@ function aliasBlocks(alias) {
   return [description(literals), table(['value', 'meaning'], rows)]
 }
 
-function memberBlocks({ name, members }) {
+function memberBlocks({ name, members = [] }) {
   const visible = members.filter(
     (member) => !ts.isClassStaticBlockDeclaration(member) && !member.name?.getText().startsWith('#'),
   )
@@ -99,7 +99,8 @@ function tagText(tag) {
 }
 
 function description(node) {
-  const text = ts.getTextOfJSDocComment(node.jsDoc?.at(-1).comment)
+  const documented = ts.isVariableDeclaration(node) ? node.parent.parent : node
+  const text = ts.getTextOfJSDocComment(documented.jsDoc?.at(-1).comment)
   if (text === undefined) throw new Error(`${node.name.getText()} has no docstring; add one.`)
   return text
 }

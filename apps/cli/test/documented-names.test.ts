@@ -44,8 +44,8 @@ test('every file and folder of the project that a page names exists', () => {
   expect(named.filter((one) => !exists(one))).toEqual([])
 })
 
-/** Names of Node, of a test and of `@sluice/raft`. */
-const OTHERS = ['NODE_ENV', 'SLUICE_TEST_CRASHES', 'NODE_REPLACED']
+/** Names of Node, of a test, of `@sluice/raft`, of an export and of `sluice relay`. */
+const OTHERS = ['NODE_ENV', 'SLUICE_TEST_CRASHES', 'NODE_REPLACED', 'DATABASE_SCHEMA', 'OUTBOX_DATABASE_URL']
 /** OpenTelemetry's library reads its own settings. */
 const OF_OPENTELEMETRY = /^OTEL_/
 

@@ -11,6 +11,7 @@ import { MetadataFollower } from './metadata-follower.js'
 import { NodeCalls } from './node-calls.js'
 import { PartitionClient } from './partition-client.js'
 import { PartitionLeaders } from './partition-leaders.js'
+import { ScheduleClient } from './schedule-client.js'
 
 const REPORT_TIMEOUT_MS = 2000
 const NODE_TIMEOUT_MS = 2000
@@ -36,6 +37,7 @@ export class ClusterClient {
   readonly metadata: MetadataFollower
   readonly partitions: PartitionClient
   readonly leaseClient: LeaseClient
+  readonly schedules: ScheduleClient
   readonly activity: ActivityReporter
   readonly #options: ClusterClientOptions
   readonly #closers = new Closers()
@@ -53,6 +55,7 @@ export class ClusterClient {
     const leaders = new PartitionLeaders(this.metadata, parts)
     this.partitions = new PartitionClient(leaders)
     this.leaseClient = new LeaseClient(leaders, this.metadata, links)
+    this.schedules = new ScheduleClient(leaders)
     this.activity = new ActivityReporter({
       clock,
       logger,

@@ -7,6 +7,7 @@ export { MetadataFollower, type MetadataListener } from './metadata-follower.js'
 export { noteClock } from './note-clock.js'
 export { NodeCalls, type NodeInfo } from './node-calls.js'
 export { PartitionClient } from './partition-client.js'
+export { PartitionLeaders } from './partition-leaders.js'
 export { hasDeadLetterName, topicNotFound } from './topic-names.js'
 export { type ManagerConfig, type ManagerKind, readManagerConfig } from './manager/manager-config.js'
 export {

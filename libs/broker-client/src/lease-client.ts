@@ -28,6 +28,9 @@ import {
   type LeaseRequest,
   type MemberCall,
   type MembersResponse,
+  encodePartitionJson,
+  type Permits,
+  type PermitsCall,
   RpcMethod,
   type SettleRequest,
 } from '@sluice/contracts'
@@ -270,6 +273,22 @@ export class LeaseClient {
       kind: 'question',
     })
     return decodeJson(response) as readonly number[]
+  }
+
+  /**
+   * Takes or returns permits to deliver messages to a rate-limited consumer.
+   * @param groupId the Raft group of the topic's first partition, whose leader coordinates the consumer group
+   */
+  async takePermits(groupId: GroupId, call: PermitsCall, { timeoutMs }: CallTime): Promise<Permits> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.TAKE_PERMITS,
+      payload: encodePartitionJson(groupId, call),
+      timeoutMs,
+      // Taking permits twice only delays deliveries, but returning them twice would exceed the limit.
+      repeatable: call.count > 0,
+      kind: 'question',
+    })
+    return decodeJson(response) as Permits
   }
 
   /**

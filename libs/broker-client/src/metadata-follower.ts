@@ -6,7 +6,7 @@ import { changesBrokers, type MetadataChanges, type MetadataCommand, MetadataSta
 import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
 import { retryDelayMs } from './retry-delay.js'
-import { addressText, type BrokerAddress } from './broker-address.js'
+import { addressIn, addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader } from './group-leader.js'
 import { parseFollowResponse, parseProposeResponse, parseVersionResponse } from './metadata-responses.js'
@@ -128,8 +128,7 @@ export class MetadataFollower {
   }
 
   addressOf(brokerId: number): BrokerAddress | undefined {
-    const broker = this.#state.broker(brokerId)
-    return broker === undefined ? undefined : { id: brokerId, host: broker.host, port: broker.port }
+    return addressIn(this.#state, brokerId)
   }
 
   /**

@@ -1,19 +1,26 @@
 import { encodeOffsetsCall, RpcMethod } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
 import type { Clock, Random } from '@sluice/foundation'
-import type { BrokerAddress } from './broker-address.js'
+import type { MetadataState } from '@sluice/metadata'
+import { addressIn, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader } from './group-leader.js'
-import type { MetadataFollower } from './metadata-follower.js'
+import type { MetadataListener } from './metadata-follower.js'
+
+/** A process's copy of the cluster metadata. */
+interface Metadata {
+  readonly state: MetadataState
+  onChange(listener: MetadataListener): unknown
+}
 
 /** Tracks the leader of each partition that this process sends requests to, and forgets partitions that are deleted. */
 export class PartitionLeaders {
-  readonly #metadata: MetadataFollower
+  readonly #metadata: Metadata
   readonly #parts: { readonly links: BrokerLinks; readonly clock: Clock; readonly random: Random }
   readonly #leaders = new Map<number, GroupLeader>()
 
   constructor(
-    metadata: MetadataFollower,
+    metadata: Metadata,
     parts: { readonly links: BrokerLinks; readonly clock: Clock; readonly random: Random },
   ) {
     this.#metadata = metadata
@@ -38,7 +45,7 @@ export class PartitionLeaders {
       {
         name: this.#metadata.state.partitionByGroup(groupId)?.name ?? `Raft group ${groupId}`,
         members: () => this.#members(groupId),
-        addressOf: (brokerId) => this.#metadata.addressOf(brokerId),
+        addressOf: (brokerId) => addressIn(this.#metadata.state, brokerId),
         gone: () => this.#gone(groupId),
         probe: { method: RpcMethod.OFFSETS, payload: encodeOffsetsCall({ groupId, consumerId: 0 }) },
       },
@@ -56,7 +63,7 @@ export class PartitionLeaders {
   #members(groupId: GroupId): readonly BrokerAddress[] {
     const members: BrokerAddress[] = []
     for (const brokerId of this.#metadata.state.partitionByGroup(groupId)?.replicas ?? []) {
-      const address = this.#metadata.addressOf(brokerId)
+      const address = addressIn(this.#metadata.state, brokerId)
       if (address !== undefined) members.push(address)
     }
     return members

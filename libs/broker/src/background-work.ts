@@ -9,6 +9,7 @@ import { GroupSweep } from './replica/group-sweep.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
 import { returnLeaderships } from './placement/leadership-balancer.js'
 import type { Placement } from './placement/open-placement.js'
+import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './upkeep/background-tasks.js'
 import { truncateLogs } from './upkeep/log-truncation.js'
 import type { Upkeep } from './upkeep/open-upkeep.js'
@@ -22,12 +23,13 @@ export interface BackgroundWorkParts extends Pick<
   readonly placement: Pick<Placement, 'replicas' | 'mover' | 'closer' | 'reportDropped'>
   readonly metadata: Pick<Metadata, 'replica' | 'source' | 'activity' | 'balancer' | 'flusher'>
   readonly upkeep: Upkeep
+  readonly schedulers: Schedulers
   readonly forced: Pick<ForcedRecovery, 'observe'>
 }
 
 /** Lists the periodic tasks that a broker runs while it is a cluster member, with their intervals. */
 export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundTask[] {
-  const { config, clock, placement, metadata, upkeep, forced } = parts
+  const { config, clock, placement, metadata, upkeep, schedulers, forced } = parts
   const { replica, source, activity, balancer } = metadata
   const { replicas, mover, closer } = placement
   /** Wraps a background task so that it does nothing until this broker has loaded the cluster metadata. */
@@ -75,6 +77,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     { name: 'replica moves', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },
     { name: 'closing partitions', everyMs: 250, run: whenReady(() => closer.round()) },
     { name: 'reports of dropped replicas', everyMs: 250, run: whenReady(placement.reportDropped) },
+    { name: 'scheduled messages', everyMs: 250, run: () => schedulers.wakeAll() },
     { name: 'preferred leaders', everyMs: 1000, run: sweeping((some) => restoreLeaderships(parts, some)) },
     {
       name: 'health of producers, consumers and brokers',
@@ -99,6 +102,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'cleanup of deleted partitions',
       everyMs: 5000,
       run: (signal) => upkeep.deleteLeftovers(signal),
+    },
+    {
+      name: 'cleanup of obsolete schedule indexes',
+      everyMs: 10_000,
+      run: (signal) => schedulers.deleteObsolete(parts.brokerId, signal),
     },
     {
       name: 'cleanup of deregistered consumers',

@@ -106,6 +106,7 @@ export class Broker implements Service {
       storage,
       port: () => this.#port,
       clock: time.clock,
+      isClockWrong: () => time.isWrong,
       signal: this.#stopping.signal,
     })
     this.#membership = membership

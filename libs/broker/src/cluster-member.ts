@@ -26,6 +26,7 @@ import { openPlacement, type Placement } from './placement/open-placement.js'
 import { openPartitions, type Partitions } from './replica/open-partitions.js'
 import { BrokerCalls } from './rpc/broker-calls.js'
 import { SqlCalls } from './rpc/sql-calls.js'
+import { openScheduling } from './scheduling/open-scheduling.js'
 import { BackgroundTasks } from './upkeep/background-tasks.js'
 import { openUpkeep, type Upkeep } from './upkeep/open-upkeep.js'
 
@@ -44,6 +45,7 @@ export class ClusterMember {
   readonly #parts: MemberParts
   readonly #peers: BrokerPeers
   readonly #metadata: Metadata
+  readonly #scheduling: ReturnType<typeof openScheduling>
   readonly #tasks: BackgroundTasks
   readonly #closers = new Closers()
 
@@ -92,6 +94,18 @@ export class ClusterMember {
       recovering: () => copying.recovery.recoveries,
       quietMs: parts.config.recoveryQuietMs,
     })
+    const fetches = openDelivery({
+      ...parts,
+      store: partitions.store,
+      wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
+    })
+    this.#scheduling = openScheduling({
+      ...parts,
+      replicas: partitions.replicas,
+      reader: fetches.reader,
+      source,
+    })
+    const { schedulers } = this.#scheduling
     this.#tasks = new BackgroundTasks(
       backgroundWork({
         ...parts,
@@ -100,17 +114,15 @@ export class ClusterMember {
         placement,
         metadata,
         upkeep: this.upkeep,
+        schedulers,
         forced: this.forced,
       }),
       parts.logger,
     )
     this.calls = new BrokerCalls({
       replicas,
-      fetches: openDelivery({
-        ...parts,
-        store: partitions.store,
-        wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
-      }),
+      fetches,
+      schedulers,
       clock: parts.clock,
       metadata: metadata.replica,
       isGone: (groupId) => source.state.wasRemoved(groupId),
@@ -199,6 +211,7 @@ export class ClusterMember {
       metadata: this.#metadata,
       flushStall: () => this.flushStall,
     })
+    this.#scheduling.schedulers.describe(metrics)
   }
 
   /** Records in the audit trail that this machine's clock is skewed, or has recovered. @throws BrokerError */
@@ -262,6 +275,8 @@ export class ClusterMember {
     closers.add('snapshot transfers', () => exchange.close())
     closers.add('flusher', () => this.partitions.flusher.stop())
     closers.add('partition deletion', () => removal.close())
+    // After the replicas, whose closing ends the proposals that schedulers wait for.
+    closers.add('schedulers', this.#scheduling.close)
     closers.add('replicas', () => replicas.close())
     closers.add('recovery', () => this.copying.recovery.stop())
     closers.add('received snapshots', () => arrivals.stop())

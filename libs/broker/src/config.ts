@@ -59,6 +59,8 @@ export interface BrokerConfig {
   readonly unflushedBytesMax: number
   /** Rate limit for copying from other brokers' databases, shared by all partitions. */
   readonly copyBytesPerSecond: number
+  /** The maximum number of delayed messages and schedules that wait in one topic. */
+  readonly scheduledMessagesMax: number
   /** Interval between retention checks. */
   readonly retentionCheckMs: number
   /**
@@ -144,6 +146,11 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
       min: 64 * 1024,
       max: 64 * 1024 * MIB,
       fallback: 32 * MIB,
+    }),
+    scheduledMessagesMax: reader.integer('BROKER_SCHEDULED_MESSAGES_MAX', {
+      min: 1,
+      max: 1_000_000_000,
+      fallback: 20_000_000,
     }),
     retentionCheckMs: reader.integer('BROKER_RETENTION_CHECK_MS', {
       min: 100,

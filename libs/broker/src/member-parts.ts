@@ -32,6 +32,8 @@ export interface MemberParts {
   /** Stores the snapshots received from peers. */
   readonly snapshots: SnapshotStore
   readonly clock: Clock
+  /** Returns true if NTP shows that the clock is wrong by more than can be corrected. */
+  readonly isClockWrong: () => boolean
   readonly random: Random
   readonly logger: Logger
   /** Aborted if the broker is stopped during startup. */

@@ -20,6 +20,7 @@ interface MembershipParts {
   /** Returns the port on which the broker listens, which is known only after it has started listening. */
   readonly port: () => number
   readonly clock: Clock
+  readonly isClockWrong: () => boolean
   readonly metrics: Metrics
   readonly closers: Closers
   readonly logger: Logger
@@ -146,6 +147,7 @@ export class Membership {
       lostLog: { lost: log.lost, recovered: () => log.recovered() },
       snapshots,
       clock,
+      isClockWrong: this.#parts.isClockWrong,
       signal,
       random: systemRandom(),
       logger: logger.child({ brokerId }),

@@ -8,12 +8,17 @@ export type {
   CloseOptions,
   ConsumerOptions,
   GroupOptions,
+  InboxOptions,
   SubscribeOptions,
   WorkOptions,
 } from './consume/options.js'
-export type { BatchHandler, Handler } from './consume/worker.js'
-export type { OutgoingMessage, Published } from './publish/outgoing-message.js'
-export type { PublishOptions } from './publish/publish-options.js'
+export type { BatchHandler, Handler, InboxHandler, SqlTransaction } from './consume/worker.js'
+export type { WeightedTopics } from './consume/worker-pool.js'
+export type { Outbox, OutboxOptions } from './database/outbox.js'
+export { DATABASE_SCHEMA } from './database/schema.js'
+export type { Delayed, OutgoingMessage, Published } from './publish/outgoing-message.js'
+export type { DelayOptions, PublishOptions, TransactionOptions } from './publish/publish-options.js'
+export type { Schedule, ScheduleOptions } from './publish/schedules.js'
 export type { StandardSchema } from './standard-schema.js'
 export type { Messages } from './publish/publish-all.js'
 export type { Topic, TypedMessage, TypedSubscribeOptions, TypedTopicOptions } from './topic.js'

@@ -50,6 +50,9 @@ export const API_ERROR_CODES = [
   'SQL_ROLE_MISSING',
   'STALE_SEQUENCE',
   'OUT_OF_ORDER',
+  'SOURCE_BEHIND',
+  'SOURCE_LIMIT',
+  'SCHEDULE_LIMIT',
   'UNSUPPORTED_VERSION',
   'CORRUPT_BATCH',
   'MANAGER_UNAVAILABLE',
@@ -74,6 +77,12 @@ type ClientErrorCode =
   | 'HANDLER_TIMEOUT'
   /** A loop with `follow: false` cannot reach the end, because dead letters block messages. */
   | 'GROUP_BLOCKED'
+  /** The `transaction` option is a pool, or a connection without an open transaction. */
+  | 'NOT_IN_TRANSACTION'
+  /** The application's database lacks the schema that `sluice outbox sql` prints. */
+  | 'SCHEMA_MISSING'
+  /** The inbox has applied a different message at this offset, because the cluster was restored. */
+  | 'INBOX_MISMATCH'
   /** `close()` has already been called. */
   | 'CLOSED'
   /** A value cannot be published or decoded, or does not match the schema of its topic. */

@@ -4,27 +4,49 @@ import { createTopic } from './requests/create-topic.js'
 import type { Message } from './consume/message.js'
 import { OpenConsumers } from './consume/open-consumers.js'
 import { closeTimeoutOf } from './consume/option-checks.js'
-import type { BatchOptions, CloseOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
+import type {
+  BatchOptions,
+  CloseOptions,
+  InboxOptions,
+  SubscribeOptions,
+  WorkOptions,
+} from './consume/options.js'
 import { subscribe } from './consume/subscription.js'
 import {
   type BatchHandler,
   type Handler,
+  type InboxHandler,
   optionsAndHandler,
+  type SqlTransaction,
   work,
   type WorkArguments,
   workBatch,
 } from './consume/worker.js'
-import { type EncodedMessage, encodeMessage, type Published } from './publish/outgoing-message.js'
+import type { WeightedTopics } from './consume/worker-pool.js'
+import type { Outbox, OutboxOptions } from './database/outbox.js'
+import { publishToOutbox } from './database/outbox-publish.js'
+import { OutboxRelay } from './database/outbox-relay.js'
+import {
+  type Delayed,
+  type EncodedMessage,
+  encodeMessage,
+  type Published,
+  type PublishResult,
+} from './publish/outgoing-message.js'
 import { type Messages, publishAll } from './publish/publish-all.js'
 import {
   checkHeaders,
   checkPublishOptions,
+  type DelayOptions,
   PUBLISH_ALL_OPTIONS,
   PUBLISH_OPTIONS,
   type PublishOptions,
+  type TransactionOptions,
+  type WithDelay,
 } from './publish/publish-options.js'
 import { QueueBytes } from './publish/queue-bytes.js'
 import { registerProducer } from './publish/batch-sender.js'
+import { removeScheduled, type Schedule, type ScheduleOptions, setSchedule } from './publish/schedules.js'
 import { TopicProducer } from './publish/topic-producer.js'
 import { shown } from './shown.js'
 import { invalidMessage, SluiceError } from './sluice-error.js'
@@ -57,6 +79,7 @@ export class Sluice {
   readonly #queueBytes: QueueBytes
   readonly #producers = new Map<string, TopicProducer>()
   readonly #consumers: OpenConsumers
+  readonly #relays = new Set<OutboxRelay>()
 
   /**
    * Creates a client, which connects on first use.
@@ -73,6 +96,19 @@ export class Sluice {
   }
 
   /**
+   * Inserts a message into the outbox table, so that it is published exactly once if the transaction commits, and never
+   * otherwise. It does not contact the cluster; a relay does, see `outbox()`.
+   *
+   * @throws SluiceError NOT_IN_TRANSACTION, SCHEMA_MISSING or INVALID_MESSAGE; or the error of the database library
+   */
+  publish(topic: string, value: unknown, options: TransactionOptions): Promise<void>
+  /**
+   * Publishes a message that is appended to the topic when it is due, and never earlier.
+   *
+   * @returns the due time, once the waiting message is durable
+   */
+  publish(topic: string, value: unknown, options: WithDelay): Promise<Delayed>
+  /**
    * Publishes a message, and creates the topic if it does not exist. Concurrent publishes are batched, and keep their
    * order within each partition.
    *
@@ -81,9 +117,61 @@ export class Sluice {
    * @returns the partition and offset, once the message is durable as `acks` requires
    * @throws SluiceError whose `outcome` says whether the message may have been stored anyway
    */
-  async publish(topic: string, value: unknown, options: PublishOptions = {}): Promise<Published> {
+  publish(topic: string, value: unknown, options?: PublishOptions): Promise<Published>
+  publish(topic: string, value: unknown, options?: DelayOptions): Promise<PublishResult>
+  async publish(
+    topic: string,
+    value: unknown,
+    options: DelayOptions | TransactionOptions = {},
+  ): Promise<unknown> {
+    const message = this.#encode(value, options, PUBLISH_OPTIONS)
     // The message is queued before any await, so that messages keep the order of the calls.
-    return this.#producerOf(topic).publish(this.#encode(value, options, PUBLISH_OPTIONS))
+    if (!('transaction' in options)) return this.#producerOf(topic).publish(message)
+    await publishToOutbox(topicName(topic), message, options)
+    for (const relay of this.#relays) relay.expectRows()
+    return undefined
+  }
+
+  /**
+   * Cancels the delayed message that was published with this `scheduleId`.
+   *
+   * @returns true if the message will never be delivered; false if none was waiting, for example because it was already due
+   * @throws SluiceError
+   */
+  async cancel(topic: string, scheduleId: string): Promise<boolean> {
+    // An earlier `publish` may still be queued.
+    await this.#producers.get(topic)?.flush()
+    return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId }, this.#deadline())
+  }
+
+  /**
+   * Publishes a value at every tick of a cron expression, until `unschedule` is called. The cluster keeps the schedule, and
+   * replaces the one with the same id. Every instance of a service can call this at startup: an unchanged schedule neither
+   * skips nor repeats a tick.
+   *
+   * @throws SluiceError INVALID_REQUEST for an invalid cron expression or time zone
+   */
+  schedule(topic: string, id: string, options: ScheduleOptions, value: unknown = ''): Promise<Schedule> {
+    return setSchedule(this.#requests, { topic, id }, { options, value }, this.#deadline())
+  }
+
+  /**
+   * Deletes a schedule.
+   * @returns false if the topic has no schedule with this id
+   */
+  unschedule(topic: string, id: string): Promise<boolean> {
+    return removeScheduled(this.#requests, 'schedules', { topic, id }, this.#deadline())
+  }
+
+  /**
+   * Returns a relay for the outbox table in an application's database. Call `start()` on it.
+   *
+   * @param pool a connection pool of node-postgres, postgres.js, Kysely, Knex, Drizzle or Prisma
+   * @throws TypeError if `pool` is not one
+   */
+  outbox(pool: object, options: OutboxOptions = {}): Outbox {
+    if (this.#consumers.isClosing) throw closed()
+    return new OutboxRelay(pool, options, this.#requests, this.#relays)
   }
 
   /**
@@ -115,14 +203,30 @@ export class Sluice {
   }
 
   /**
+   * Starts a worker that calls its handler in a database transaction. What the handler writes through that transaction is
+   * applied exactly once, however often the message is delivered.
+   *
+   * @returns a promise as for a worker without a database. It rejects with SCHEMA_MISSING if the inbox table is missing.
+   */
+  work<Transaction = SqlTransaction>(
+    topic: string | WeightedTopics,
+    options: InboxOptions,
+    handler: InboxHandler<Transaction>,
+  ): Promise<void>
+  /**
    * Starts a worker that calls a handler for every message. If the handler throws, the message is redelivered to any
    * worker of the group, and is moved to the dead-letter topic after its last attempt.
    *
+   * @param topic a topic, or several that share the worker's handlers by weight, such as `{ urgent: 8, mail: 1 }`
    * @returns a promise that resolves when `signal` or `close` has stopped the worker and its handlers have finished. It
    * rejects with a `SluiceError` when fetching fails permanently.
    * @throws TypeError, RangeError immediately for an invalid option
    */
-  work(topic: string, ...given: WorkArguments<WorkOptions, Handler>): Promise<void> {
+  work(topic: string | WeightedTopics, ...given: WorkArguments<WorkOptions, Handler>): Promise<void>
+  work(
+    topic: string | WeightedTopics,
+    ...given: WorkArguments<WorkOptions, InboxHandler<never>>
+  ): Promise<void> {
     return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
@@ -130,7 +234,10 @@ export class Sluice {
    * Starts a worker that calls a handler with batches of up to `batchSize` messages. The handler may return a result
    * for each message. Retries and shutdown are the same as for `work`.
    */
-  workBatch(topic: string, ...given: WorkArguments<BatchOptions, BatchHandler>): Promise<void> {
+  workBatch(
+    topic: string | WeightedTopics,
+    ...given: WorkArguments<BatchOptions, BatchHandler>
+  ): Promise<void> {
     return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
@@ -165,7 +272,7 @@ export class Sluice {
    * @returns the producer's id, for the `producers` option of the constructor
    */
   createProducer(topic: string): Promise<number> {
-    return registerProducer(this.#requests, topic, this.#deadline())
+    return registerProducer(this.#requests, topic, { deadline: this.#deadline() })
   }
 
   /**
@@ -175,7 +282,7 @@ export class Sluice {
    * @throws SluiceError
    */
   request(
-    method: 'GET' | 'POST' | 'PATCH' | 'DELETE',
+    method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE',
     path: string,
     body?: object,
   ): Promise<Readonly<Record<string, unknown>>> {
@@ -189,11 +296,12 @@ export class Sluice {
 
   /**
    * Shuts down gracefully: stops fetching, releases prefetched messages, waits for running handlers and loop bodies,
-   * which may still publish, and flushes the publish queue. A handler must not await `close()` without a `timeoutMs`,
+   * which may still publish, stops outbox relays, and flushes the publish queue. A handler must not await `close()` without a `timeoutMs`,
    * because it would wait for itself.
    */
   async close(options: CloseOptions = {}): Promise<void> {
     await this.#consumers.close(closeTimeoutOf(options))
+    await Promise.all(Array.from(this.#relays, (relay) => relay.stop()))
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.close()))
     this.#requests.close()
   }
@@ -207,7 +315,6 @@ export class Sluice {
     if (this.#consumers.isClosed) throw closed()
     const known = this.#producers.get(topic)
     if (known !== undefined) return known
-    if (typeof topic !== 'string') throw invalidMessage(`the topic must be a name, not ${shown(topic)}`)
     const {
       batchMessagesMax = BATCH_MESSAGES_MAX,
       batchBytesMax = 512 * KIB,
@@ -215,7 +322,7 @@ export class Sluice {
       producers = {},
     } = this.#options
     const producer = new TopicProducer({
-      topic,
+      topic: topicName(topic),
       requests: this.#requests,
       queueBytes: this.#queueBytes,
       limits: { batchMessagesMax, batchBytesMax, batchWaitMs, timeoutMs: this.#timeoutMs },
@@ -226,7 +333,7 @@ export class Sluice {
     return producer
   }
 
-  #encode(value: unknown, options: PublishOptions, names: OptionNames): EncodedMessage {
+  #encode(value: unknown, options: DelayOptions, names: OptionNames): EncodedMessage {
     checkPublishOptions(options, names)
     const common = this.#options.headers?.() ?? undefined
     if (common !== undefined) checkHeaders(common)
@@ -236,6 +343,11 @@ export class Sluice {
   #deadline(): number {
     return performance.now() + this.#timeoutMs
   }
+}
+
+function topicName(topic: unknown): string {
+  if (typeof topic === 'string') return topic
+  throw invalidMessage(`the topic must be a name, not ${shown(topic)}`)
 }
 
 function closed(): SluiceError {

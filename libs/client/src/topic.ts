@@ -1,10 +1,23 @@
 import { type Result, resultsOf } from './consume/batch-results.js'
 import type { Message } from './consume/message.js'
-import type { BatchOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
-import { type BatchHandler, type Handler, optionsAndHandler, type WorkArguments } from './consume/worker.js'
-import type { OutgoingMessage, Published } from './publish/outgoing-message.js'
+import type { BatchOptions, InboxOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
+import {
+  type BatchHandler,
+  type Handler,
+  type InboxHandler,
+  optionsAndHandler,
+  type SqlTransaction,
+  type WorkArguments,
+} from './consume/worker.js'
+import type { Delayed, OutgoingMessage, Published, PublishResult } from './publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from './publish/publish-all.js'
-import type { PublishOptions } from './publish/publish-options.js'
+import type {
+  DelayOptions,
+  PublishOptions,
+  TransactionOptions,
+  WithDelay,
+} from './publish/publish-options.js'
+import type { Schedule, ScheduleOptions } from './publish/schedules.js'
 import { invalidMessage } from './sluice-error.js'
 import type { TopicCodec } from './topic-codec.js'
 import { checker, oneOf } from './value-checks.js'
@@ -40,7 +53,12 @@ export interface Topic<Input, Output = Input> {
   /** The name of the topic. */
   readonly name: string
   /** Validates a value against the topic's schema, and publishes it as JSON. */
+  publish(value: Input, options: TransactionOptions): Promise<void>
+  publish(value: Input, options: WithDelay): Promise<Delayed>
   publish(value: Input, options?: PublishOptions): Promise<Published>
+  publish(value: Input, options?: DelayOptions): Promise<PublishResult>
+  /** Validates a value against the topic's schema, and publishes it at every tick of a cron expression. */
+  schedule(id: string, options: ScheduleOptions, value: Input): Promise<Schedule>
   /** Publishes an iterable of messages with backpressure, and validates each value against the topic's schema first. */
   publishAll(messages: Messages<Input>): Promise<number>
   /**
@@ -51,6 +69,10 @@ export interface Topic<Input, Output = Input> {
    * Starts a worker that calls a handler for every message. A message that does not match the topic's schema fails as
    * if its handler had thrown.
    */
+  work<Transaction = SqlTransaction>(
+    options: InboxOptions,
+    handler: InboxHandler<Transaction, TypedMessage<Output>>,
+  ): Promise<void>
   work(...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output>>>): Promise<void>
   /**
    * Starts a worker that calls a handler with batches of messages. A message that does not match the topic's schema
@@ -61,7 +83,8 @@ export interface Topic<Input, Output = Input> {
 
 /** The untyped methods that a typed topic delegates to. */
 export interface TopicCalls {
-  publish(topic: string, value: unknown, options?: PublishOptions): Promise<Published>
+  publish(topic: string, value: unknown, options?: DelayOptions): Promise<PublishResult>
+  schedule(topic: string, id: string, options: ScheduleOptions, value: unknown): Promise<Schedule>
   publishAll(topic: string, messages: Messages): Promise<number>
   subscribe(topic: string, options?: SubscribeOptions): AsyncGenerator<Message, void, undefined>
   work(topic: string, options: WorkOptions, handler: Handler): Promise<void>
@@ -78,13 +101,17 @@ export function typedTopic<Input, Output>(
   return {
     name,
     // Nothing is awaited before the publish, so that a later call cannot overtake this one.
-    publish: async (value, options) => calls.publish(name, encode(value, options?.key), options),
+    publish: (async (value: Input, options?: DelayOptions) =>
+      calls.publish(name, encode(value, options?.key), options)) as Topic<Input>['publish'],
+    schedule: async (id, options, value) => calls.schedule(name, id, options, encode(value, options.key)),
     publishAll: (messages) => calls.publishAll(name, encodeAll(messages, encode)),
     subscribe: ({ onInvalid, ...options } = {}) =>
       typedMessages(calls.subscribe(name, options), decode, onInvalid),
-    work: (...given) => {
+    work: (...given: WorkArguments<WorkOptions, InboxHandler<never, TypedMessage<Output>>>) => {
       const [options, handler] = optionsAndHandler(given)
-      return calls.work(name, options, (message) => handler(typed(message, decode)))
+      return calls.work(name, options, (message, ...transaction) =>
+        handler(typed(message, decode), ...(transaction as unknown as [never])),
+      )
     },
     workBatch: (...given) => {
       const [options, handler] = optionsAndHandler(given)

@@ -227,3 +227,15 @@ export {
   type ServerFrame,
   serverFrameBytes,
 } from './connection/frames.js'
+export type { ScheduledIdRequest } from './api/shared/scheduled.js'
+export { decodePartitionJson, encodePartitionJson } from './calls/partition-json.js'
+export type { Permits, PermitsCall } from './calls/permits.js'
+export {
+  type CancelScheduledCall,
+  decodeScheduledPage,
+  encodeScheduledPage,
+  type ScheduledPage,
+  type ScheduledQuery,
+  type ScheduleSet,
+} from './calls/scheduled.js'
+export { checkDueTime, dueTimeOf } from './parsers/delay.js'

@@ -56,6 +56,14 @@ export function withDedupEntries(
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
+/**
+ * Returns a batch's records with the time at which they arrived, for a batch without idempotency keys. Retention uses that
+ * time when the messages' own timestamps are wrong. It is stored in a deduplication entry with a placeholder key.
+ */
+export function withArrivalTime(records: readonly RecordData[], at: number): readonly RecordData[] {
+  return withDedupEntries(records, [{ id: '0'.repeat(32), at, first: 0, count: 1 }])
+}
+
 /** Encoded size in bytes of one idempotency key's entry in a record batch whose messages have no dedup keys. */
 export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 

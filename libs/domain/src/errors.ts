@@ -117,6 +117,19 @@ export const ERROR_CODES = {
     retriable: false,
     summary: 'the produce request that `after` names is not known to be stored; resend without `after`',
   },
+  SOURCE_BEHIND: {
+    retriable: false,
+    summary:
+      'the partition has stored a higher position of this source, or other messages at the same position',
+  },
+  SOURCE_LIMIT: {
+    retriable: false,
+    summary: 'the partition has reached its maximum number of sources; delete those that are no longer used',
+  },
+  SCHEDULE_LIMIT: {
+    retriable: false,
+    summary: 'the topic has reached its maximum number of delayed messages and schedules',
+  },
   UNSUPPORTED_VERSION: {
     retriable: false,
     summary: 'the request requires a newer version of a component, or a higher cluster feature level',

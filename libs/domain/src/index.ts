@@ -69,5 +69,26 @@ export {
   OWN_HEADER_PREFIX,
   packedDedupEntries,
   readDedupEntries,
+  withArrivalTime,
   withDedupEntries,
 } from './dedup-entries.js'
+export { checkRecurrence, MISSED_TICKS, nextTick, type Recurrence } from './recurrence.js'
+export {
+  type ReleaseRound,
+  type ScheduledKey,
+  type ScheduleEntry,
+  scheduleEntryOf,
+  scheduleRecord,
+} from './schedule-entry.js'
+export {
+  DELAY_MS_MAX,
+  type ScheduledDetails,
+  type ScheduledKind,
+  type ScheduledMessage,
+  scheduledName,
+  SCHEDULER_SOURCE,
+  scheduleIdOf,
+  scheduleLogOf,
+  topicOfScheduleLog,
+} from './scheduled-message.js'
+export { encodeSourceBatch, type SourcePosition, sourcePositionOf } from './source-position.js'

@@ -15,10 +15,13 @@ export interface LeaseChange {
   readonly retryJitter?: boolean | undefined
   readonly windowMs?: number | undefined
   readonly parksDead?: boolean | undefined
+  /** 0 removes the rate limit. */
+  readonly rateLimit?: number | undefined
 }
 
 export function withLeaseChange(terms: LeaseTerms, change: LeaseChange): LeaseTerms {
-  const { parksDead = false, retry, ...rest } = terms
+  const { parksDead = false, rateLimit: previousLimit = 0, retry, ...rest } = terms
+  const rateLimit = change.rateLimit ?? previousLimit
   return {
     ...rest,
     leaseMs: change.leaseMs ?? terms.leaseMs,
@@ -32,5 +35,6 @@ export function withLeaseChange(terms: LeaseTerms, change: LeaseChange): LeaseTe
     },
     ...(change.windowMs === undefined ? {} : { windowMs: change.windowMs }),
     ...((change.parksDead ?? parksDead) ? { parksDead: true } : {}),
+    ...(rateLimit > 0 ? { rateLimit } : {}),
   }
 }

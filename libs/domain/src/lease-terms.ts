@@ -17,6 +17,8 @@ export interface LeaseTerms {
   readonly windowMs?: number
   /** With order `key` or `partition`: a dead letter blocks its key or partition until it is redriven or discarded. */
   readonly parksDead?: true
+  /** The maximum number of deliveries per second to all workers together. */
+  readonly rateLimit?: number
 }
 
 /**

@@ -91,7 +91,7 @@ function addRoutes(
         respond(rule, { request: request.raw, response: reply.raw, id: request.id })
       },
     })
-  const allowed = ['GET', 'POST', 'PATCH', 'DELETE'].filter((method) =>
+  const allowed = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'].filter((method) =>
     rules.some((rule) => rule.method === method),
   )
   const allow = allowed.join(', ')

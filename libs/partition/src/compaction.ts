@@ -8,7 +8,7 @@ import {
   stampBatch,
   type StoredRecord,
   toOffset,
-  withDedupEntries,
+  withArrivalTime,
   withoutBatchHeaders,
 } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
@@ -26,11 +26,6 @@ const WORTH_BELOW = 0.75
 const OFFSETS_MAX = 2 ** 30
 /** Maximum spread of timestamps in one batch. They are stored as deltas, and clients can send any value. */
 const TIMES_APART_MAX = 2 ** 50
-/**
- * The placeholder idempotency key of a compacted batch. A compacted batch must keep the arrival time of its newest
- * message for retention, and stores that time in an idempotency key entry, which requires a key.
- */
-const NO_CALL = '0'.repeat(32)
 
 /**
  * Returns when a batch's newest messages arrived, in milliseconds since the epoch. Uses the first of these that the
@@ -147,11 +142,9 @@ export class BatchCompactor {
 }
 
 function batchOf({ from, to, kept, arrivedAt, leaderEpoch }: Group): Uint8Array {
-  // Keeps the arrival time, which retention uses when the clients' timestamps are wrong.
-  const arrival = { id: NO_CALL, at: arrivedAt, first: 0, count: 1 }
-  const records = withDedupEntries(
+  const records = withArrivalTime(
     kept.map(({ record }) => record),
-    [arrival],
+    arrivedAt,
   )
   const bytes = encodeSparseBatch({
     records: records.map((record, i) => ({ delta: kept[i]!.offset - from, record })),

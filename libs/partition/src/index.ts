@@ -7,6 +7,7 @@ export {
   encodeClose,
   encodeCompacted,
   encodeCursors,
+  encodeRemoveSource,
   encodeTrim,
   encodeFence,
   type PartitionCommand,
@@ -65,3 +66,5 @@ export type {
   StoredDedupEntries,
 } from './rows.js'
 export { type Applied, PartitionState } from './state.js'
+export { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
+export { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from './schedule-changes.js'

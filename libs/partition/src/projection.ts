@@ -1,10 +1,11 @@
-import type { DedupEntry, KeyOutcome } from '@sluice/domain'
+import { type DedupEntry, type KeyOutcome, SCHEDULER_SOURCE, type SourcePosition } from '@sluice/domain'
 import { invariant, TurnoverMap } from '@sluice/foundation'
 import { Consumer } from './consumer/consumer.js'
 import type { CursorOperation } from './consumer/cursor-operation.js'
 import { blankCursor, deliveryOf, type Unread, unreadOf } from './consumer/cursor.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
 import { type BatchIdentity, advanceSequence, judgeSequence } from './dedup/producer-sequence.js'
+import { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 import type { CursorDelivery, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
@@ -22,6 +23,13 @@ export type AppendPlan =
   | { readonly kind: 'duplicate'; readonly baseOffset: number; readonly index: number }
   | { readonly kind: 'stale' }
   | { readonly kind: 'closed' }
+
+/** The decision about a batch with a source position. `known` is the newest batch of that source. */
+export type SourcePlan =
+  | Exclude<AppendPlan, { readonly kind: 'stale' }>
+  /** The position is lower than the known one, or equal with another token. `index` is as for a duplicate. */
+  | { readonly kind: 'behind'; readonly known: SourceRow; readonly index: number }
+  | { readonly kind: 'too-many-sources' }
 
 /** The messages that an earlier attempt of a consume request received. */
 export interface EarlierDelivery extends CursorDelivery {
@@ -60,6 +68,8 @@ export class LeaderProjection {
   readonly #cursors = new TurnoverMap<number, Ahead<Consumer>>()
   readonly #sequences = new TurnoverMap<bigint, Ahead<SequenceRow>>()
   readonly #keys = new TurnoverMap<string, { readonly index: number; readonly known: KeyOutcome }>()
+  /** The source positions that unapplied entries change. An undefined row is being removed. */
+  readonly #sources = new Map<string, Ahead<SourceRow | undefined>>()
   /** The unapplied batches that may be leased, in offset order. */
   #batches: ProposedBatch[] = []
   // The entries in flight, in log order. Applied entries are removed from the front.
@@ -121,6 +131,31 @@ export class LeaderProjection {
       case 'stale':
         return { kind: 'stale' }
     }
+  }
+
+  /** Decides whether a batch with a source position is stored. A closed partition still recognises a duplicate. */
+  planSourceAppend({ id, position, token }: SourcePosition): SourcePlan {
+    const { row: known, index } = this.#sources.get(id) ?? { row: this.#state.sources.get(id), index: 0 }
+    if (known === undefined) {
+      const proposed = [...this.#sources.keys()].filter((one) => this.#state.sources.get(one) === undefined)
+      const hasRoom = this.#state.sources.size + proposed.length < SOURCES_MAX
+      // Other sources must not be able to block the topic's scheduled messages.
+      return hasRoom || id.startsWith(SCHEDULER_SOURCE) ? this.#append() : { kind: 'too-many-sources' }
+    }
+    if (position > known.position) return this.#append()
+    return position === known.position && token === known.token
+      ? { kind: 'duplicate', baseOffset: known.baseOffset, index }
+      : { kind: 'behind', known, index }
+  }
+
+  /** Records that the entry at `index` sets a source's position, or removes it if `row` is undefined. */
+  sourceChanged(index: number, id: string, row: SourceRow | undefined): void {
+    this.#sources.set(id, { index, row })
+  }
+
+  /** The committed position of each source. */
+  get sources(): readonly SourceRow[] {
+    return this.#state.sources.all()
   }
 
   appended(
@@ -241,6 +276,8 @@ export class LeaderProjection {
 
   /** Drops the pending changes of the Raft log entries up to `index`, which the partition's state now includes. */
   appliedTo(index: number): void {
+    if (this.#sources.size > 0)
+      for (const [id, ahead] of this.#sources) if (ahead.index <= index) this.#sources.delete(id)
     let done = 0
     for (const entry of this.#pending) {
       if (entry.index > index) break
@@ -257,7 +294,7 @@ export class LeaderProjection {
     if (this.#batches.length > 0) this.#batches = this.#batches.filter(({ lastOffset }) => lastOffset >= end)
   }
 
-  #append(): AppendPlan {
+  #append(): Extract<AppendPlan, { readonly kind: 'append' | 'closed' }> {
     return this.#isClosed ? { kind: 'closed' } : { kind: 'append', baseOffset: this.#nextOffset }
   }
 

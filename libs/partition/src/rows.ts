@@ -1,5 +1,6 @@
 import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup/dedup-keys.js'
+import type { SourceRow, SourcesDelta } from './dedup/source-positions.js'
 import type { Lease } from './consumer/lease.js'
 
 /**
@@ -135,6 +136,8 @@ export interface PartitionDelta {
   readonly expiredSequences: readonly bigint[]
   /** The dedup keys that the partition added and expired. Absent if there are none. */
   readonly dedupKeys?: DedupKeysDelta
+  /** The source positions that changed. Absent if there are none. */
+  readonly sources?: SourcesDelta
   /** The idempotency keys that were newly blocked (fenced), so that no message can be stored under them, if any. */
   readonly fenced?: readonly FencedKey[]
   /** The encoded membership of the partition's Raft group, if it changed since the previous flush. */
@@ -157,6 +160,8 @@ export interface PartitionSnapshot {
   readonly dedupEntries?: readonly StoredDedupEntries[]
   /** The partition's unexpired dedup keys, serialised and oldest first. */
   readonly dedupKeys?: Uint8Array
+  /** The newest batch of each ordered source. Absent if there is none. */
+  readonly sources?: readonly SourceRow[]
   /** The blocked (fenced) idempotency keys, under which no message may be stored, oldest first. */
   readonly fenced?: readonly FencedKey[]
 }

@@ -3,6 +3,7 @@ import {
   type DedupEntry,
   readBatchHeader,
   readDedupEntries,
+  sourcePositionOf,
   timeOfBatch,
   timeOfBatchBytes,
   type KeyOutcome,
@@ -19,6 +20,7 @@ import { ConsumerLeases } from './consumer/consumer-leases.js'
 import { LEASES } from './entries/lease-entry.js'
 import { loadRow, rowWithChanges, wholeRow } from './consumer/stored-leases.js'
 import { advanceSequence } from './dedup/producer-sequence.js'
+import { SourcePositions } from './dedup/source-positions.js'
 import type {
   AppliedBatch,
   CursorRow,
@@ -43,6 +45,7 @@ export type Applied =
   | { readonly kind: 'compacted' }
   | { readonly kind: 'trimmed'; readonly logStart: number }
   | { readonly kind: 'fenced' }
+  | { readonly kind: 'source-removed' }
   | { readonly kind: 'closed' }
 
 /** A shared, read-only placeholder for the state of consumers that have not read from the partition yet. */
@@ -54,6 +57,7 @@ const NEW_CONSUMER = new Consumer(blankCursor(0))
  */
 export class PartitionState {
   readonly dedupKeys: DedupKeys
+  readonly sources: SourcePositions
   #appliedIndex: number
   #appliedTerm: number
   #nextOffset: number
@@ -86,6 +90,7 @@ export class PartitionState {
   constructor(snapshot?: PartitionSnapshot, budget?: DuplicateBudget) {
     this.#duplicates = new DuplicateWindow(budget)
     this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
+    this.sources = new SourcePositions(snapshot?.sources)
     this.#appliedIndex = snapshot?.appliedIndex ?? 0
     this.#appliedTerm = snapshot?.appliedTerm ?? 0
     this.#nextOffset = snapshot?.nextOffset ?? 0
@@ -239,6 +244,9 @@ export class PartitionState {
         return { kind: 'fenced' }
       case 'trim':
         return { kind: 'trimmed', logStart: this.#trim(command.logStart) }
+      case 'remove-source':
+        this.sources.remove(command.id)
+        return { kind: 'source-removed' }
       case 'close':
         this.#isClosed = true
         return { kind: 'closed' }
@@ -258,6 +266,7 @@ export class PartitionState {
   }): PartitionDelta | undefined {
     if (this.#appliedIndex === this.#drainedIndex) return undefined
     const dedupKeys = this.dedupKeys.drain()
+    const sources = this.sources.drain()
     const delta: PartitionDelta = {
       ...partition,
       previousIndex: this.#drainedIndex,
@@ -276,6 +285,7 @@ export class PartitionState {
       sequences: Array.from(this.#movedSequences, (id) => this.#sequences.get(id)!),
       expiredSequences: [...this.#expiredSequences],
       ...(dedupKeys === undefined ? {} : { dedupKeys }),
+      ...(sources === undefined ? {} : { sources }),
       ...(this.#fenced.length > 0 ? { fenced: this.#fenced.slice(-DUPLICATE_WINDOW_CALLS) } : {}),
       ...(this.#configuration === undefined ? {} : { configuration: this.#configuration }),
     }
@@ -303,6 +313,7 @@ export class PartitionState {
         table === undefined ? row : wholeRow(row, table, !this.#hasLeaseRows),
       ),
       sequences: [...this.#sequences.values()],
+      ...(this.sources.size > 0 ? { sources: this.sources.all() } : {}),
     }
   }
 
@@ -353,6 +364,9 @@ export class PartitionState {
       this.#movedSequences.add(header.producerId)
       this.#expiredSequences.delete(header.producerId)
       if (this.#sequences.size > REMEMBERED_PRODUCERS_MAX) this.#forgetOldestProducer()
+    } else {
+      const source = sourcePositionOf(bytes)
+      if (source !== undefined) this.sources.set({ ...source, baseOffset: header.baseOffset })
     }
     return batch
   }

@@ -15,6 +15,7 @@ import {
   encodeCursors,
   encodeLease,
   joinLeases,
+  encodeRemoveSource,
   encodeReturn,
   encodeTrim,
   encodeFence,
@@ -200,6 +201,13 @@ const GOLDEN: readonly Golden[] = [
     hex: `0a${ALL_LEASES.map(([hex]) => hex).join('')}`,
     command: { kind: 'cursors', operations: ALL_LEASES.map(([, operation]) => operation) },
     encoded: () => joinLeases(ALL_LEASES.map(([, operation]) => encodeLease(operation))),
+  },
+  {
+    kind: 11,
+    level: 5,
+    hex: '0b6162',
+    command: { kind: 'remove-source', id: 'ab' },
+    encoded: () => encodeRemoveSource('ab'),
   },
   { kind: 16, level: 2, hex: '10', command: { kind: 'close' }, encoded: () => encodeClose() },
 ]

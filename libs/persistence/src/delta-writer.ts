@@ -8,6 +8,7 @@ import { newestSlice } from './batch-slices.js'
 import { markCompacted, replaceBatches } from './compacted-batches.js'
 import { writeLeases } from './consumer-leases.js'
 import { writeFencedKeys } from './fenced-keys.js'
+import { writeSources } from './source-positions.js'
 import { writeDedupKeys } from './stored-dedup-keys.js'
 import { encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from './tables.js'
@@ -111,6 +112,7 @@ export async function writeDeltas(
   await writeSequences(transaction, fresh)
   await writeFencedKeys(transaction, fresh)
   await writeDedupKeys(transaction, fresh)
+  await writeSources(transaction, fresh)
 }
 
 /** Locks the partitions' state rows in id order, which prevents deadlocks between writers. */

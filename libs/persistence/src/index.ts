@@ -27,5 +27,7 @@ export { type RestoredPartition, restorePartition } from './partition-restore.js
 export { type PartitionContent, PartitionSnapshots } from './partition-snapshots.js'
 export { type RetentionLimits, retentionStart } from './retention-start.js'
 export { isRowFailure } from './row-failure.js'
+export { ScheduleIndexes, type ScheduleIndexState, StaleIndexError } from './schedule-indexes.js'
+export { ScheduledMessages } from './scheduled-messages.js'
 export type { Tables } from './tables.js'
 export { isUnused } from './unused-database.js'

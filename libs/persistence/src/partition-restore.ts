@@ -164,6 +164,7 @@ class Restore {
           ...(appendedAt === undefined ? {} : { appendedAt }),
           ...(isClosed === true ? { isClosed } : {}),
           ...(state.dedupKeys === undefined ? {} : { dedupKeys: { added: state.dedupKeys, keptFrom: 0 } }),
+          ...(state.sources === undefined ? {} : { sources: { changed: state.sources, removed: [] } }),
         },
       ])
       await transaction
@@ -225,6 +226,7 @@ async function markRestoring(
     'producer_sequences',
     'fenced_keys',
     'dedup_keys',
+    'source_positions',
   ] as const)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }

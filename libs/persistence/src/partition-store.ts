@@ -8,6 +8,7 @@ import { readFencedKeys } from './fenced-keys.js'
 import { removePartition } from './leftover-batches.js'
 import { offsetAtTime } from './offset-at-time.js'
 import { isRestoring } from './partition-restore.js'
+import { readSources } from './source-positions.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
 import { readDedupKeys } from './stored-dedup-keys.js'
 import { decodeDeliveries } from './stored-deliveries.js'
@@ -64,11 +65,13 @@ export class PartitionStore {
         const sequences = byGroup(await readSequences(transaction, ids))
         const fenced = await readFencedKeys(transaction, ids)
         const dedupKeys = await readDedupKeys(transaction, ids)
+        const sources = await readSources(transaction, ids)
         for (const state of states)
           found.set(state.group_id, {
             dedupEntries: await readStoredDedupEntries(transaction, state.group_id),
             ...(dedupKeys.has(state.group_id) ? { dedupKeys: dedupKeys.get(state.group_id)! } : {}),
             ...(fenced.has(state.group_id) ? { fenced: fenced.get(state.group_id)! } : {}),
+            ...(sources.has(state.group_id) ? { sources: sources.get(state.group_id)! } : {}),
             appliedIndex: state.applied_index,
             ...(isRestoring(state.applied_index) ? { isRestoring: true } : {}),
             appliedTerm: state.applied_term,

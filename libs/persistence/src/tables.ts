@@ -52,6 +52,22 @@ export interface Tables {
     log_configuration: Buffer | null
   }
   dedup_keys: { group_id: number; last_offset: number; keys: Buffer }
+  source_positions: {
+    group_id: number
+    source_id: string
+    position: number
+    token: string
+    base_offset: number
+  }
+  schedule_indexes: {
+    id: number
+    group_id: number | null
+    topic: string
+    indexed_to: number
+    leader_epoch: Generated<number>
+    message_count: Generated<number>
+    round: string | null
+  }
   fenced_keys: { group_id: number; fenced_at: Date; keys: Buffer }
   dropped_replicas: { group_id: number; move_id: number }
   removed_groups: { group_id: number }

@@ -21,6 +21,7 @@ import { ConsumerGroups } from './consumer-groups.js'
 import { ConsumerOffsets } from './consumer-offsets.js'
 import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
+import { RatePermits } from './leases/rate-permits.js'
 import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
 import { PushWaits } from './modes/push-waits.js'
@@ -84,6 +85,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     activity,
     longPoll,
     pushWaits,
+    permits: new RatePermits({ directory, leaseClient, timeoutMs: partitionTimeoutMs }),
     watch,
     requeues,
     deadLetters,
@@ -172,6 +174,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         redrive,
         members,
         directory,
+        clusterId: () => metadata.state.clusterId,
       })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     },

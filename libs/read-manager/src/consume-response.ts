@@ -19,10 +19,11 @@ export function consumeResponse(
       ? ''
       : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}${waited}`
   const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
+  const limit = leases?.rateLimit === undefined ? '' : `,"rate_limit":${leases.rateLimit}`
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,
-      `]${lease}${lost}${waits}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
+      `]${lease}${limit}${lost}${waits}${heldMs === undefined ? '' : ',"held":true'}${isPaused ? ',"paused":true' : ''}}`,
     )
   if (count === 0)
     throw new BrokerError(
@@ -31,7 +32,7 @@ export function consumeResponse(
         ? `consumer ${request.consumerId} is paused`
         : heldMs === undefined
           ? `nothing left in topic ${request.topic} for consumer ${request.consumerId}`
-          : `the next message for consumer ${request.consumerId} is held for ${heldMs} ms in case earlier ones arrive: retry with wait_ms`,
+          : `the next message for consumer ${request.consumerId} is held for ${heldMs} ms ${leases?.rateLimit === undefined ? 'in case earlier ones arrive' : 'by its rate limit'}: retry with wait_ms`,
       skipped.size === 0 ? {} : { skipped: Object.fromEntries(skipped) },
     )
   // The message's fields are at the top level of the response, next to `status`.

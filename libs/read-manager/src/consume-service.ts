@@ -4,11 +4,12 @@ import { BrokerError } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from './consume/caller.js'
-import type { ConsumeInFlight, PushResult } from './consume/consume-request.js'
+import type { ConsumeInFlight, PassRequest, PushResult } from './consume/consume-request.js'
 import type { LongPoll } from './consume/long-poll.js'
 import type { MessageJson } from './consume/message-json.js'
 import { Pass } from './consume/pass.js'
 import { type ConsumerDirectory, hasNoMembers } from './consumer-directory.js'
+import type { RatePermits } from './leases/rate-permits.js'
 import { autoAck } from './modes/auto-ack.js'
 import { leased } from './modes/leased.js'
 import { manualAck } from './modes/manual-ack.js'
@@ -27,11 +28,17 @@ export interface Consumed extends Omit<Delivery, 'watch'> {
   readonly skipped: ReadonlyMap<string, number>
 }
 
+/** One pass over the partitions, and its result. */
+interface Read extends Delivery {
+  readonly pass: Pass
+}
+
 interface ConsumeParts extends ModeParts {
   readonly directory: ConsumerDirectory
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
+  readonly permits: RatePermits
   readonly random: Random
 }
 
@@ -111,8 +118,10 @@ export class ConsumeService {
         continue
       }
       const waitedMs = Math.floor(clock.monotonic() - startedMs)
-      const pass = new Pass(this.#parts, passRequest)
-      const { watch, ...delivery } = await this.#read(pass)
+      const isLimited = consumer.leases?.rateLimit !== undefined && consumer.isPaused !== true
+      const { pass, watch, ...delivery } = await (isLimited && (pushed?.leased.size ?? 0) === 0
+        ? this.#readWithPermits(passRequest)
+        : this.#read(passRequest))
       const { messages, skipped } = pass
       if (consumer.leases !== undefined)
         pushWaits.setBacklog(consumer, pass.room === 0 && (pushed?.leased.size ?? 0) === 0)
@@ -141,11 +150,31 @@ export class ConsumeService {
     if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
   }
 
+  /** Reads the partitions once, for as many messages as the consumer's rate limit permits now. */
+  async #readWithPermits(request: PassRequest): Promise<Read> {
+    const { permits } = this.#parts
+    const { consumer } = request
+    const { granted, retryAfterMs } = await permits.take(consumer, request.messagesMax)
+    if (granted > 0) {
+      const read = await this.#read({ ...request, messagesMax: granted })
+      await permits.refund(consumer, granted - read.pass.messages.count)
+      return read
+    }
+    // Like a paused consumer, a throttled one still looks up what an earlier attempt of its request received.
+    const read = await this.#read({ ...request, consumer: { ...consumer, isPaused: true } })
+    const watch: Delivery['watch'] = (wake) => {
+      const timer = setTimeout(wake, retryAfterMs)
+      return [() => clearTimeout(timer)]
+    }
+    return { ...read, heldMs: retryAfterMs, watch }
+  }
+
   /** Reads the partitions once. @throws the error of a partition that failed, if no other one had messages */
-  async #read(pass: Pass): Promise<Delivery> {
+  async #read(request: PassRequest): Promise<Read> {
+    const pass = new Pass(this.#parts, request)
     const delivery = await modeOf(pass.request.consumer)(this.#parts, pass)
     const { messages, skipped, failure } = pass
-    if (messages.count > 0 || failure === undefined) return delivery
+    if (messages.count > 0 || failure === undefined) return { pass, ...delivery }
     // The skipped counts of the other partitions are requeued, so that a later request reports them.
     if (skipped.size > 0) this.undelivered(delivery.receipt)
     throw failure

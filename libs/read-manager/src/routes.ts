@@ -28,6 +28,7 @@ export interface RouteParts {
   readonly members: MemberPartitions
   readonly directory: ConsumerDirectory
   readonly browser: TopicBrowser
+  readonly clusterId: () => string
 }
 
 export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
@@ -42,7 +43,7 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
 
 function addConsumeRoutes(
   app: FastifyInstance,
-  { consumeService, offsets, groups, directory }: RouteParts,
+  { consumeService, offsets, groups, directory, clusterId }: RouteParts,
 ): void {
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
@@ -54,6 +55,7 @@ function addConsumeRoutes(
     const consumer = await directory.consumer({ consumerId, topic, topicField })
     return {
       consumer_id: consumerId,
+      cluster_id: clusterId(),
       topic,
       ...(groupName === undefined ? {} : { group: groupName }),
       ...(ack === 'each' ? { settings: consumerView(consumer).settings } : {}),

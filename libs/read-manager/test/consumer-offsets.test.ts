@@ -29,6 +29,7 @@ describe('a consumer registers', () => {
       status: 200,
       body: {
         status: 'success',
+        cluster_id: 'test-cluster',
         consumer_id: id,
         topic: 'A',
         message: `Consumer ID ${id} subscribed to topic A`,

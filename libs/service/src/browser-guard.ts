@@ -171,7 +171,7 @@ function originError(origin: string | undefined): BrokerError {
  */
 function preflightHeaders(headers: IncomingHttpHeaders): Record<string, string | number> {
   return {
-    'access-control-allow-methods': 'GET, POST, PATCH, DELETE',
+    'access-control-allow-methods': 'GET, POST, PUT, PATCH, DELETE',
     'access-control-allow-headers': headers['access-control-request-headers'] ?? '',
     'access-control-max-age': PREFLIGHT_MAX_AGE_SECONDS,
   }

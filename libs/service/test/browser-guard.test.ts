@@ -120,7 +120,7 @@ describe('origins', () => {
     }
     expect(await corsOf({ method: 'OPTIONS', url: '/topics', headers: { origin: APP, ...asked } })).toEqual({
       'access-control-allow-origin': APP,
-      'access-control-allow-methods': 'GET, POST, PATCH, DELETE',
+      'access-control-allow-methods': 'GET, POST, PUT, PATCH, DELETE',
       'access-control-allow-headers': 'authorization',
     })
     expect(await corsOf({ url: '/nowhere', headers: { origin: APP } })).toEqual({

@@ -20,6 +20,7 @@ import { relayedProduce } from './produce/produce-handler.js'
 import { Publishing } from './produce/produce-service.js'
 import { PublishedCounts } from './produce/published-counts.js'
 import { PublishCheck } from './produce/publish-check.js'
+import { ScheduleLogs } from './produce/schedule-logs.js'
 import { TracedBatches } from './produce/traced-batches.js'
 import { addRoutes } from './routes.js'
 
@@ -89,7 +90,9 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
     clock,
     random,
   })
+  const scheduleLogs = new ScheduleLogs(metadata, clock, METADATA_TIMEOUT_MS)
   const publishing = new Publishing({
+    scheduleLogs,
     metadata,
     activity: cluster.activity,
     accumulators,
@@ -143,6 +146,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
         admission,
         brokers,
         publishing,
+        scheduleLogs,
         keys: new KeyAdministration({ metadata, access, clock, timeoutMs: METADATA_TIMEOUT_MS }),
         clock,
         messageBytesMax,

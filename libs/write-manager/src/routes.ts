@@ -1,7 +1,7 @@
 import { askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import { API, encodeJson, OPERATIONS } from '@sluice/contracts'
-import { partitionName } from '@sluice/domain'
+import { partitionName, topicOfScheduleLog } from '@sluice/domain'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import { addBrokerRoutes, type BrokerRouteParts } from './admin/broker-routes.js'
@@ -14,13 +14,14 @@ import type { Administration } from './admin/topic-admin.js'
 import { requestIdentityOf } from './produce/request-identity.js'
 import { produce } from './produce/produce-handler.js'
 import type { Publishing } from './produce/produce-service.js'
+import { addScheduleRoutes, type ScheduleRouteParts } from './scheduling/schedule-routes.js'
+import { addSourceRoutes } from './scheduling/source-routes.js'
 
-export interface RouteParts extends BrokerRouteParts {
-  readonly cluster: Pick<ClusterClient, 'metadata'>
+export interface RouteParts extends BrokerRouteParts, ScheduleRouteParts {
+  readonly cluster: Pick<ClusterClient, 'metadata' | 'schedules'>
   readonly administration: Administration
   readonly publishing: Publishing
   readonly keys: KeyAdministration
-  readonly messageBytesMax: number
   readonly topicPartitionsMax: number
 }
 
@@ -43,6 +44,8 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   app.get('/', () => DESCRIPTION)
   addProducerRoutes(app, parts)
   addTopicRoutes(app, parts)
+  addScheduleRoutes(app, parts)
+  addSourceRoutes(app, parts.cluster)
   addBrokerRoutes(app, parts)
   addHealthRoutes(app, parts)
   addSqlRoute(app, metadata)
@@ -90,7 +93,10 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
   })
 
   serve(app, API.listTopics, () => {
-    const details = Array.from(cluster.metadata.state.topics(), topicView)
+    const details = cluster.metadata.state
+      .topics()
+      .filter(({ name }) => topicOfScheduleLog(name) === undefined)
+      .map(topicView)
     return {
       topics: details.map(({ name }) => name),
       details,

@@ -8,6 +8,7 @@ import { useResponse } from '../use-response.js'
 import { useRate } from '../use-rate.js'
 import { Messages } from './messages.js'
 import { Publish } from './publish.js'
+import { Scheduled } from './scheduled.js'
 
 /** The header in which a dead letter records its source partition. */
 const DEAD_LETTER_HEADER = 'dead-letter-partition'
@@ -54,6 +55,7 @@ export function TopicPage({ name }: { readonly name: string }) {
             nothing="No partitions."
           />
           <Messages topic={name} partitions={[...topic.partitions, ...topic.closing]} />
+          <Scheduled topic={name} />
           <Publish topic={name} partitions={topic.partitions} />
           <Redrive topic={name} />
           <DeleteTopic topic={name} />

@@ -6,6 +6,7 @@ import {
   PACKED_DEDUP_KEY_BYTES,
   type PartitionSnapshot,
   type SequenceRow,
+  type SourceRow,
   type StoredBatch,
 } from '@sluice/partition'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
@@ -240,6 +241,7 @@ function encodeHead(version: number, state: PartitionSnapshot): Uint8Array {
       cursors,
       sequences,
       fenced,
+      sources: state.sources,
       dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
     }),
   )
@@ -272,6 +274,8 @@ function parseState(bytes: Buffer, meta: SnapshotMeta): PartitionSnapshot {
   // Version 0.2.0 does not send fenced keys.
   const { fenced = [] } = state
   if (!Array.isArray(fenced) || !fenced.every(isFencedKey)) throw corrupt('has a malformed idempotency key')
+  const { sources = [] } = state
+  if (!Array.isArray(sources) || !sources.every(isSourceRow)) throw corrupt('has a malformed source position')
   const sequences = state.sequences as (Omit<SequenceRow, 'producerId'> & { readonly producerId: string })[]
   return {
     ...state,
@@ -285,6 +289,10 @@ function parseDedupKeys(base64: unknown): Uint8Array {
   if (packed === undefined || packed.length % PACKED_DEDUP_KEY_BYTES !== 0)
     throw corrupt('has malformed dedup keys')
   return packed
+}
+
+function isSourceRow({ id, position, token, baseOffset }: SourceRow): boolean {
+  return typeof id === 'string' && typeof token === 'string' && isNatural(position) && isNatural(baseOffset)
 }
 
 function isFencedKey({ id, end }: FencedKey): boolean {

@@ -5,6 +5,8 @@ import {
   isSparse,
   type KeyOutcome,
   readDedupEntries,
+  type SourcePosition,
+  sourcePositionOf,
   stampAppendTime,
   stampBatch,
   toOffset,
@@ -12,7 +14,15 @@ import {
 } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { batchOf, type DedupKeys, encodeAppend, encodeFence, type LeaderProjection } from '@sluice/partition'
+import {
+  batchOf,
+  type DedupKeys,
+  encodeAppend,
+  encodeFence,
+  encodeRemoveSource,
+  type LeaderProjection,
+  SOURCES_MAX,
+} from '@sluice/partition'
 import type { RaftGroup } from '@sluice/raft'
 import { DelayedReplication } from './delayed-replication.js'
 import type { PartitionProposals } from './partition-proposals.js'
@@ -68,7 +78,7 @@ export class PartitionAppends {
    * its idempotency or dedup keys are already known, nothing is stored and the result lists them.
    * @param acks with `leader`, a new batch may be acknowledged as soon as it is on this broker's disk; a duplicate is
    * always acknowledged only after the original is committed
-   * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE
+   * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE, SOURCE_BEHIND, SOURCE_LIMIT
    */
   async produce(batch: Uint8Array, acks: Durability = 'quorum'): Promise<ProduceResult | RepeatedKeys> {
     const header = verifyRecordBatch(batch)
@@ -80,7 +90,19 @@ export class PartitionAppends {
     const projection = this.#replica.projection()
     const { shortage } = this.#replica
     if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
-    const plan = projection.planAppend(header)
+    // A batch is deduplicated either by its producer's sequence number or by its source position.
+    const source = header.producerId < 0n ? sourcePositionOf(batch) : undefined
+    const plan = source === undefined ? projection.planAppend(header) : projection.planSourceAppend(source)
+    if (plan.kind === 'behind') {
+      await this.#replica.appliedTo(plan.index)
+      throw this.#behind(plan.known)
+    }
+    if (plan.kind === 'too-many-sources')
+      throw new BrokerError(
+        'SOURCE_LIMIT',
+        `partition ${this.#replica.info.name} already has ${SOURCES_MAX} sources; delete those that are no longer used`,
+        { component: 'broker', field: 'source' },
+      )
     if (plan.kind === 'stale')
       throw new BrokerError(
         'STALE_SEQUENCE',
@@ -103,7 +125,7 @@ export class PartitionAppends {
       return this.#produced(plan.baseOffset, header.recordCount, { duplicate: true })
     }
     const entries = readDedupEntries(batch)
-    const repeated = this.#repeated(projection, entries)
+    const repeated = source === undefined ? this.#repeated(projection, entries) : undefined
     if (repeated !== undefined) {
       await this.#replica.appliedTo(repeated.index)
       return { repeated: repeated.known }
@@ -122,6 +144,8 @@ export class PartitionAppends {
     const isEarly = acks === 'leader' && this.#limits.earlyResponses.hasRoomFor(command.length)
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     projection.appended(index, header, plan.baseOffset, entries)
+    if (source !== undefined)
+      projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
     projection.keepBatch(plan.baseOffset, batchOf(command))
     this.#replica.batchProposed()
     if (isEarly) {
@@ -170,9 +194,28 @@ export class PartitionAppends {
     return found.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
+  /**
+   * Removes a source's position, and resolves once that is committed. Any batch of that source then counts as new.
+   * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
+   */
+  async removeSource(id: string): Promise<void> {
+    const projection = this.#replica.projection()
+    const { index, decided } = this.#proposals.propose(encodeRemoveSource(id))
+    projection.sourceChanged(index, id, undefined)
+    await decided
+  }
+
   /** Cancels the timer that delays the replication of batches with `acks: leader`. */
   close(): void {
     this.#replication.cancel()
+  }
+
+  #behind({ id, position }: SourcePosition): BrokerError {
+    return new BrokerError(
+      'SOURCE_BEHIND',
+      `partition ${this.#replica.info.name} has already stored other messages at position ${position} of source ${id}; continue with a higher position`,
+      { component: 'broker', field: 'source' },
+    )
   }
 
   #repeated(

@@ -8,6 +8,7 @@ import * as groups from './group-calls.js'
 import * as leases from './lease-calls.js'
 import * as metadata from './metadata-calls.js'
 import * as partitions from './partition-calls.js'
+import * as schedules from './schedule-calls.js'
 
 type Handler = (
   parts: CallParts,
@@ -34,6 +35,12 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.RESOLVE_KEYS]: partitions.resolveKeys,
   [RpcMethod.FIND_DEDUP_KEYS]: partitions.findDedupKeys,
   [RpcMethod.TRIM]: partitions.trim,
+  [RpcMethod.SOURCES]: partitions.sources,
+  [RpcMethod.REMOVE_SOURCE]: partitions.removeSource,
+
+  [RpcMethod.SET_SCHEDULE]: schedules.setSchedule,
+  [RpcMethod.CANCEL_SCHEDULED]: schedules.cancel,
+  [RpcMethod.LIST_SCHEDULED]: schedules.list,
 
   [RpcMethod.FETCH]: cursors.fetch,
   [RpcMethod.READ]: cursors.read,
@@ -60,6 +67,7 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
 
   [RpcMethod.MEMBER]: groups.member,
   [RpcMethod.MEMBERS]: groups.members,
+  [RpcMethod.TAKE_PERMITS]: groups.takePermits,
 
   [RpcMethod.META_PROPOSE]: metadata.propose,
   [RpcMethod.META_FOLLOW]: metadata.follow,

@@ -9,6 +9,7 @@ import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { Schedulers } from '../scheduling/schedulers.js'
 import type { SqlCalls } from './sql-calls.js'
 
 /** Maximum bytes of messages that one request may ask for. */
@@ -19,6 +20,7 @@ export interface CallParts {
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly fetches: ConsumerFetches
   readonly subscriptions: Subscriptions
+  readonly schedulers: Schedulers
   readonly clock: Clock
   readonly metadata: MetadataReplica
   /** Returns true if the Raft group belongs to a deleted partition. */

@@ -1,4 +1,10 @@
-import { decodeMemberCall, decodeOffsetsCall, encodeJson } from '@sluice/contracts'
+import {
+  decodeMemberCall,
+  decodeOffsetsCall,
+  decodePartitionJson,
+  encodeJson,
+  type PermitsCall,
+} from '@sluice/contracts'
 import { type CallParts, replicaOf } from './call-parts.js'
 
 /**
@@ -28,4 +34,12 @@ export function members(parts: CallParts, payload: Uint8Array): Uint8Array {
   replicaOf(parts, groupId).projection()
   const now = parts.clock.monotonic()
   return encodeJson(parts.fetches.memberships.of({ groupId, consumerId }, now).view(now))
+}
+
+/** Takes or returns permits of a rate-limited consumer. */
+export function takePermits(parts: CallParts, payload: Uint8Array): Uint8Array {
+  const { groupId, json } = decodePartitionJson(payload)
+  const call = json as PermitsCall
+  replicaOf(parts, groupId).projection()
+  return encodeJson(parts.fetches.rateLimits.take(call.consumerId, call, parts.clock.monotonic()))
 }

@@ -1,4 +1,5 @@
 import {
+  decodePartitionJson,
   decodeProduceCall,
   decodeResolveKeysCall,
   decodeTrimCall,
@@ -6,12 +7,33 @@ import {
   encodeProduceResponse,
   encodeResolveKeysResponse,
 } from '@sluice/contracts'
-import type { Durability } from '@sluice/domain'
+import { type Durability, topicOfScheduleLog } from '@sluice/domain'
 import { type CallParts, replicaOf } from './call-parts.js'
 
 export async function produce(parts: CallParts, payload: Uint8Array, acks: Durability): Promise<Uint8Array> {
   const { groupId, batch } = decodeProduceCall(payload)
-  return encodeProduceResponse(await replicaOf(parts, groupId).appends.produce(batch, acks))
+  const replica = replicaOf(parts, groupId)
+  if (topicOfScheduleLog(replica.info.topic) === undefined)
+    return encodeProduceResponse(await replica.appends.produce(batch, acks))
+  const scheduler = parts.schedulers.of(replica)
+  // The request's buffer may be reused while the batch waits.
+  const copy = Buffer.from(batch)
+  await scheduler.admit()
+  const result = await replica.appends.produce(copy, acks)
+  scheduler.wake()
+  return encodeProduceResponse(result)
+}
+
+export async function sources(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const replica = replicaOf(parts, decodePartitionJson(payload).groupId)
+  await replica.barrier()
+  return encodeJson(replica.projection().sources)
+}
+
+export async function removeSource(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, json } = decodePartitionJson(payload)
+  await replicaOf(parts, groupId).appends.removeSource(String(json))
+  return encodeJson({})
 }
 
 export async function resolveKeys(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {

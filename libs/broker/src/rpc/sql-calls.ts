@@ -15,6 +15,8 @@ const TABLES = [
   'producer_sequences',
   'fenced_keys',
   'dedup_keys',
+  'source_positions',
+  'scheduled',
   'topics',
   'partitions',
   'replicas',

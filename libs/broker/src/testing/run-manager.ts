@@ -27,7 +27,7 @@ interface Manager {
   stop(): Promise<void>
 }
 
-type ManagerMethod = 'GET' | 'POST' | 'PATCH' | 'DELETE'
+type ManagerMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
 
 export interface RunningManager<M extends Manager> {
   readonly cluster: TestCluster

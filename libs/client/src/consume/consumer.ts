@@ -20,6 +20,8 @@ export interface ConsumerParts {
   readonly onSkipped: ConsumerOptions['onSkipped']
   /** Called when the cluster may redeliver messages that user code has finished with. */
   readonly onLost: ((error: SluiceError) => void) | undefined
+  /** Called whenever `poll` may have something new to do. */
+  readonly onChange?: (() => void) | undefined
 }
 
 /** The deliveries of one handler call or loop iteration. */
@@ -43,7 +45,7 @@ export class Consumer implements DeliveryOwner {
   readonly topic: string
   /** Resolves when `close` has completed. */
   readonly closed: Promise<void>
-  readonly #registration: Registration
+  readonly registration: Registration
   readonly #parts: ConsumerParts
   readonly #fetcher: Fetcher
   readonly #policy: FetchPolicy
@@ -71,6 +73,7 @@ export class Consumer implements DeliveryOwner {
   /** The consumer group's `maxDeliveries`, from the latest fetch response that reported it, or else from the registration. */
   #deliveriesMax: number
   #isFetching = false
+  #fetchingSince = 0
   #caughtUpAt = 0
   #waiters: (() => void)[] = []
   #beginClosing!: () => void
@@ -79,7 +82,7 @@ export class Consumer implements DeliveryOwner {
     const { signal } = this.#cancelling
     setMaxListeners(0, signal)
     this.topic = registration.identity.topic_name
-    this.#registration = registration
+    this.registration = registration
     this.#parts = parts
     this.#deliveriesMax = registration.leases?.deliveriesMax ?? Infinity
     this.#fetcher = new Fetcher(registration, (skipped) => this.#reportSkipped(skipped))
@@ -112,16 +115,10 @@ export class Consumer implements DeliveryOwner {
    */
   async take(): Promise<Batch | undefined> {
     for (;;) {
-      const now = performance.now()
-      if (this.#slice.isUsedUp(now)) {
-        await this.#yield(now)
-        continue
-      }
-      const hasRoom = this.#running.size < this.#parts.capacity.concurrency
-      const batch = hasRoom ? this.#start(now) : undefined
-      this.#fetchIfWanted(hasRoom && batch === undefined)
+      if (this.mustYield) await this.yield()
+      const batch = this.poll(true)
       if (batch !== undefined) return batch
-      if (this.#phase !== 'open' && this.#prefetched.length === 0 && this.#isQuiet()) {
+      if (this.hasEnded) {
         this.throwIfFailed()
         return undefined
       }
@@ -129,10 +126,44 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
+  /**
+   * Returns the next batch if one can start now, and fetches more messages if there is room for them.
+   * @param mayStart false if the consumers of other topics use all handlers
+   */
+  poll(mayStart: boolean): Batch | undefined {
+    const hasRoom = mayStart && this.#running.size < this.#parts.capacity.concurrency
+    const batch = hasRoom ? this.#start(performance.now()) : undefined
+    this.#fetchIfWanted(hasRoom && batch === undefined)
+    return batch
+  }
+
+  get runningCount(): number {
+    return this.#running.size
+  }
+
+  /** True once the consumer will return no more batches. */
+  get hasEnded(): boolean {
+    return this.#phase !== 'open' && this.#prefetched.length === 0 && this.#isQuiet()
+  }
+
+  get isStopped(): boolean {
+    return this.#phase === 'stopped' || this.#phase === 'closing'
+  }
+
+  /** The monotonic time since which a pooled consumer with a backlog has been waiting for its next messages, if it is. */
+  get refillingSince(): number | undefined {
+    return this.#isFetching && this.#policy.isAwaited ? this.#fetchingSince : undefined
+  }
+
+  /** True if handlers have kept the event loop busy for so long that the caller must call `yield` first. */
+  get mustYield(): boolean {
+    return this.#slice.isUsedUp(performance.now())
+  }
+
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
     if (!this.#running.delete(batch)) return
-    if (this.#registration.isPartitionOrdered)
+    if (this.registration.isPartitionOrdered)
       for (const { message } of batch) this.#busyPartitions.delete(message.partition)
     this.#wake()
   }
@@ -176,9 +207,14 @@ export class Consumer implements DeliveryOwner {
     try {
       callback()
     } catch (error) {
-      this.#failure ??= { error }
-      this.stop()
+      this.stopWith(error)
     }
+  }
+
+  /** Stops the consumer, which then fails with this error. */
+  stopWith(error: unknown): void {
+    this.#failure ??= { error }
+    this.stop()
   }
 
   throwIfFailed(): void {
@@ -187,7 +223,7 @@ export class Consumer implements DeliveryOwner {
 
   /** Stops fetching and releases the prefetched messages. Handlers that are already running continue. */
   stop(): void {
-    if (this.#isStopped()) return
+    if (this.isStopped) return
     this.#phase = 'stopped'
     this.#fetcher.stop()
     this.#releasePrefetched(() => true)
@@ -232,7 +268,7 @@ export class Consumer implements DeliveryOwner {
     this.#leases?.close()
     this.#policy.close()
     this.#lastAttemptWait.end()
-    await leave(this.#registration)
+    await leave(this.registration)
   }
 
   /**
@@ -268,7 +304,7 @@ export class Consumer implements DeliveryOwner {
     }
     if (batch.length === 0) return undefined
     this.#running.add(batch)
-    if (this.#registration.isPartitionOrdered)
+    if (this.registration.isPartitionOrdered)
       for (const { message } of batch) this.#busyPartitions.set(message.partition, batch)
     return batch
   }
@@ -277,7 +313,8 @@ export class Consumer implements DeliveryOwner {
    * Yields to the event loop between CPU-bound handlers. An HTTP request needs several event loop iterations, so this
    * periodically also waits for the acks and lease extensions in flight.
    */
-  async #yield(now: number): Promise<void> {
+  async yield(): Promise<void> {
+    const now = performance.now()
     await nextTurn()
     if (this.#leases === undefined || now - this.#caughtUpAt < this.#leases.intervalMs) return
     const settled = async (): Promise<void> => {
@@ -292,6 +329,7 @@ export class Consumer implements DeliveryOwner {
     const load = this.#load()
     const count = this.#policy.countFor(load, isStarved, this.#deliveriesMax)
     if (count === 0) return
+    this.#fetchingSince = performance.now()
     if (isStarved || !this.#policy.hasBacklog) void this.#fetch(count, isIdle(load))
     else void this.#fetchAfterTurn()
   }
@@ -318,7 +356,13 @@ export class Consumer implements DeliveryOwner {
       const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
       const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, wasIdle ? {} : holding)
       const count = fetched.messages.length
-      this.#policy.fetched({ count, countMax, load: this.#load(), deliveriesMax: this.#deliveriesMax })
+      this.#policy.fetched({
+        count,
+        countMax,
+        load: this.#load(),
+        deliveriesMax: this.#deliveriesMax,
+        isRateLimited: fetched.rate_limit !== undefined,
+      })
       this.#receive(fetched)
       this.#reportSkipped(fetched.skipped)
       if (fetched.last_attempt_waits === true) {
@@ -328,7 +372,7 @@ export class Consumer implements DeliveryOwner {
       if (!this.#parts.capacity.follows && fetched.messages.length === 0 && fetched.skipped === undefined)
         await this.#endIfDrained(fetched, wasIdle)
     } catch (error) {
-      if (!this.#isStopped()) this.#failure ??= { error }
+      if (!this.isStopped) this.#failure ??= { error }
       this.#end()
     } finally {
       this.#isFetching = false
@@ -344,7 +388,7 @@ export class Consumer implements DeliveryOwner {
     this.#policy.reset()
     // A last attempt runs alone, because a crash that another message causes would dead-letter it.
     if (deliveries.some(({ isLastAttempt }) => isLastAttempt)) this.#policy.fetchWhenIdle()
-    if (this.#isStopped()) this.#releaseAll(deliveries)
+    if (this.isStopped) this.#releaseAll(deliveries)
     else this.#prefetched = this.#prefetched.concat(deliveries)
   }
 
@@ -355,12 +399,12 @@ export class Consumer implements DeliveryOwner {
 
   #reportSkipped(skipped: Skipped = {}): void {
     // Without a group there is no default report: the messages may have been deleted before the consumer started.
-    const onSkipped = this.#parts.onSkipped ?? (this.#registration.isGroup ? printSkipped : undefined)
+    const onSkipped = this.#parts.onSkipped ?? (this.registration.isGroup ? printSkipped : undefined)
     for (const [partition, count] of Object.entries(skipped)) this.report(() => onSkipped?.(partition, count))
   }
 
   #isLastAttempt({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
-    if (this.#registration.leases?.isLegacy !== true) return last_attempt === true
+    if (this.registration.leases?.isLegacy !== true) return last_attempt === true
     return delivery_count > 1 && delivery_count >= this.#deliveriesMax
   }
 
@@ -393,7 +437,7 @@ export class Consumer implements DeliveryOwner {
    * that they stay in order.
    */
   #holdBackPartition({ message: { partition, offset }, followsFailure }: Delivery): void {
-    if (!this.#registration.isPartitionOrdered || followsFailure) return
+    if (!this.registration.isPartitionOrdered || followsFailure) return
     for (const other of this.#busyPartitions.get(partition) ?? [])
       if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
     this.#releasePrefetched(({ message }) => message.partition === partition)
@@ -402,7 +446,7 @@ export class Consumer implements DeliveryOwner {
   #expire(deliveries: readonly Delivery[]): void {
     const expired = new Set(deliveries)
     const partitions = new Set(
-      this.#registration.isPartitionOrdered ? deliveries.map(({ message }) => message.partition) : [],
+      this.registration.isPartitionOrdered ? deliveries.map(({ message }) => message.partition) : [],
     )
     this.#releasePrefetched((delivery) => expired.has(delivery) || partitions.has(delivery.message.partition))
     for (const delivery of deliveries) {
@@ -451,10 +495,6 @@ export class Consumer implements DeliveryOwner {
     if (this.#phase === 'open') this.#phase = 'ending'
   }
 
-  #isStopped(): boolean {
-    return this.#phase === 'stopped' || this.#phase === 'closing'
-  }
-
   #isQuiet(): boolean {
     return !this.#isFetching && this.#settlements.isIdle
   }
@@ -472,6 +512,7 @@ export class Consumer implements DeliveryOwner {
   }
 
   #wake(): void {
+    this.#parts.onChange?.()
     if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
   }
 }

@@ -36,6 +36,8 @@ export class Delivery implements MessageDelivery {
   /** The lease extension request that is in flight for this message, if any. The promise never rejects. */
   extension: Promise<void> | undefined
   wasStarted = false
+  /** If true, `message.ack()` does nothing, because the ack must wait for the commit of the handler's transaction. */
+  isAckDeferred = false
   /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
   followsFailure = false
   readonly #owner: DeliveryOwner
@@ -63,7 +65,7 @@ export class Delivery implements MessageDelivery {
   }
 
   ack(): void {
-    this.#owner.ack(this)
+    if (!this.isAckDeferred) this.#owner.ack(this)
   }
 
   nack(options: NackOptions): void {

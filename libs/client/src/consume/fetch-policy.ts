@@ -19,6 +19,8 @@ export interface Capacity {
    * Whether the consumer keeps waiting for new messages. If false, it ends when it has consumed all existing messages.
    */
   readonly follows: boolean
+  /** Whether the consumer shares its handlers with the consumers of other topics. */
+  readonly isPooled?: boolean
 }
 
 /** The work that a consumer currently holds. */
@@ -37,6 +39,7 @@ interface FetchOutcome {
   /** The consumer's work before those messages are added. */
   readonly load: Load
   readonly deliveriesMax: number
+  readonly isRateLimited: boolean
 }
 
 /**
@@ -55,7 +58,8 @@ export class FetchPolicy {
   readonly #isGroup: boolean
   readonly #window: PrefetchWindow
   readonly #mayGrow: boolean
-  #hasBacklog = false
+  #hasBacklog: boolean
+  #isRateLimited: boolean
   /** The size of the prefetch window when the last fetch was sent. */
   #askedWith = 0
   #waitsForIdle = false
@@ -73,6 +77,9 @@ export class FetchPolicy {
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
     this.#isGroup = isGroup
+    this.#isRateLimited = leases?.isRateLimited === true
+    // Until its first fetch returns, a topic must not lose its turn.
+    this.#hasBacklog = capacity.isPooled === true
   }
 
   /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
@@ -80,7 +87,13 @@ export class FetchPolicy {
     return this.#hasBacklog
   }
 
+  /** Whether the other topics of a pool wait for this consumer's next fetch, which therefore must not long-poll. */
+  get isAwaited(): boolean {
+    return this.#capacity.isPooled === true && this.#hasBacklog && !this.#isRateLimited
+  }
+
   get waitMs(): number {
+    if (this.isAwaited) return 0
     return this.#capacity.follows ? LONG_POLL_MS : this.#drainPollMs
   }
 
@@ -100,6 +113,8 @@ export class FetchPolicy {
       // The messages of one fetch may share a partition, and then only one batch of them can run.
       return Math.min(room, this.#isPartitionOrdered ? batchSize : MESSAGES_MAX)
     }
+    // Prefetched messages could all start at once, and exceed the rate limit.
+    if (this.#isRateLimited) return load.prefetched > 0 ? 0 : Math.min(room, MESSAGES_MAX)
     const surplus = Math.max(load.prefetched - room, 0)
     // Without a backlog, a consumer asks for less, so that a burst of messages is spread over the group's workers.
     const idle = this.#hasBacklog && concurrency > 1 ? Math.max(room - load.prefetched, 0) : 0
@@ -108,7 +123,8 @@ export class FetchPolicy {
   }
 
   /** Adapts the prefetch to a fetch response. */
-  fetched({ count, countMax, load, deliveriesMax }: FetchOutcome): void {
+  fetched({ count, countMax, load, deliveriesMax, isRateLimited }: FetchOutcome): void {
+    this.#isRateLimited = isRateLimited
     const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.running < this.#capacity.concurrency
     this.#hasBacklog = count >= countMax
     this.#window.received(this.#askedWith)

@@ -21,9 +21,10 @@ export interface Fetched {
   readonly max_deliveries?: number
   /** How long the request waited before its messages were leased, in milliseconds. */
   readonly waited_ms?: number
-  /** With `order: 'time'`: set if messages are being held back until their reordering window ends. */
+  /** Set if messages may be held back by a rate limit, or with `order: 'time'` until their reordering window ends. */
   readonly held?: boolean
   readonly paused?: boolean
+  readonly rate_limit?: number
 }
 
 /**

@@ -1,7 +1,8 @@
 import { types } from 'node:util'
-import { type Check, checker, hintsFor, integer, mustBe, ofType, oneOf } from '../value-checks.js'
+import { type Check, checker, hintsFor, integer, mustBe, number, ofType, oneOf } from '../value-checks.js'
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
 
+const TOPICS_MAX = 100
 const DAY_MS = 86_400_000
 /** The longest delay that `setTimeout` supports, in milliseconds. */
 const TIMER_MS_MAX = 2 ** 31 - 1
@@ -20,6 +21,11 @@ const text = mustBe('a non-empty string', (value) => typeof value === 'string' &
 const callback = ofType('function')
 const delay = integerOrDigits(0, DAY_MS)
 const attempts = integerOrDigits(1, 1000)
+
+/** Ignoring the option would silently drop the guarantee that the user asked for. */
+const onlyInWork: Check = (_value, name) => {
+  throw new TypeError(`Only work() supports the ${name} option.`)
+}
 
 function isStart(value: unknown): boolean {
   if (typeof value === 'string') return value === 'earliest' || value === 'latest' || /^\d/.test(value)
@@ -47,6 +53,7 @@ const CONSUMER = {
   retryBackoff: oneOf('fixed', 'exponential'),
   retryDelayMaxMs: delay,
   retryJitter: mustBe('true or false', (value) => ['true', 'false'].includes(String(value))),
+  rateLimit: number(0, 1_000_000),
   signal: mustBe('an AbortSignal', (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean'),
   onSkipped: callback,
 }
@@ -56,6 +63,7 @@ const WORK = {
   aheadMax: integerOrDigits(1, MESSAGES_MAX),
   handlerTimeoutMs: integer(1, TIMER_MS_MAX),
   onError: callback,
+  strict: oneOf(true, false),
 }
 
 /** Advice for the option names of BullMQ, pg-boss, KafkaJS, NATS and SQS. */
@@ -80,6 +88,7 @@ const CONSUMER_HINTS = hintsFor({
   '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
   '"from"': ['fromBeginning', 'start', 'offset'],
   '"order"': ['fifo', 'ordered'],
+  '"rateLimit", in deliveries per second': ['limiter', 'rate', 'throttle'],
 })
 const WORK_HINTS = {
   ...CONSUMER_HINTS,
@@ -111,7 +120,13 @@ function consumerChecker(
 
 export const checkSubscribeOptions = consumerChecker(
   'subscribe()',
-  { ...CONSUMER, follow: oneOf(true, false), aheadMax: integerOrDigits(1, MESSAGES_MAX), onLost: callback },
+  {
+    ...CONSUMER,
+    database: onlyInWork,
+    follow: oneOf(true, false),
+    aheadMax: integerOrDigits(1, MESSAGES_MAX),
+    onLost: callback,
+  },
   {
     ...CONSUMER_HINTS,
     ...hintsFor({
@@ -122,12 +137,31 @@ export const checkSubscribeOptions = consumerChecker(
     }),
   },
 )
-export const checkWorkOptions = consumerChecker('work()', WORK, WORK_HINTS)
+export const checkWorkOptions = consumerChecker(
+  'work()',
+  { ...WORK, database: undefined },
+  { ...WORK_HINTS, ...hintsFor({ '"database"': ['db', 'pool', 'transaction'] }) },
+)
 export const checkBatchOptions = consumerChecker(
   'workBatch()',
-  { ...WORK, batchSize: integer(1, MESSAGES_MAX) },
+  { ...WORK, batchSize: integer(1, MESSAGES_MAX), database: onlyInWork },
   WORK_HINTS,
 )
+
+const weight = number(0.001, 1_000_000)
+
+/** Returns the topics of a worker with their weights. @throws TypeError, RangeError */
+export function weightsOf(topics: unknown): ReadonlyMap<string, number> {
+  if (typeof topics !== 'object' || topics === null) return new Map([[topics as string, 1]])
+  const entries = Object.entries(topics as Readonly<Record<string, number>>)
+  if (Array.isArray(topics) || entries.length === 0 || entries.length > TOPICS_MAX)
+    throw new TypeError(
+      `Pass one topic, or up to ${TOPICS_MAX} with their weights, such as { urgent: 8, mail: 1 }.`,
+    )
+  for (const [topic, value] of entries) weight(value, `The weight of ${topic}`)
+  return new Map(entries)
+}
+
 export const checkNackOptions = checker(
   'message.nack()',
   { delayMs: delay, error: undefined },

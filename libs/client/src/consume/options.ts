@@ -48,6 +48,11 @@ export interface GroupOptions {
   readonly retryDelayMaxMs?: number | undefined
   /** Shortens each retry delay by a random amount of up to half. Default `false`. */
   readonly retryJitter?: boolean | undefined
+  /**
+   * The maximum number of deliveries per second to all members together, including retries. They are spaced evenly, and
+   * the number may be a fraction, such as `100 / 60`. 0 removes the group's limit. Default: no limit.
+   */
+  readonly rateLimit?: number | undefined
 }
 
 /** The options that `subscribe()`, `work()` and `workBatch()` have in common. */
@@ -110,6 +115,17 @@ export interface WorkOptions extends ConsumerOptions {
    * Default: logs to standard error.
    */
   readonly onError?: ((error: unknown, message?: Message) => void) | undefined
+  /** With several topics: a topic gets a free handler only if no topic with a higher weight has a message. Default `false`. */
+  readonly strict?: boolean | undefined
+}
+
+/** The options of `work()` for a handler whose database writes are applied exactly once. */
+export interface InboxOptions extends WorkOptions {
+  /**
+   * A connection pool of node-postgres, postgres.js, Kysely, Knex, Drizzle or Prisma. The handler's second argument is a
+   * transaction of that library, which is committed when the handler returns, and rolled back when it throws.
+   */
+  readonly database: object
 }
 
 /** The options of `workBatch()`. */

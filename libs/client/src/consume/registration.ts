@@ -20,6 +20,7 @@ interface LeaseSettings {
    * rejects newer request fields.
    */
   readonly isLegacy: boolean
+  readonly isRateLimited: boolean
 }
 
 /** A registered consumer. */
@@ -28,6 +29,8 @@ export interface Registration {
   /** How long a request is retried, in milliseconds. */
   readonly timeoutMs: number
   readonly identity: ConsumerIdentity
+  /** Clusters before 0.4.0 do not report their id. */
+  readonly clusterId: string | undefined
   readonly isGroup: boolean
   /** The name of this consumer group member. Only a group with `order: 'partition'` has named members. */
   readonly member: string | undefined
@@ -62,7 +65,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const { requests, timeoutMs, topic, options } = request
   const { group } = options
   const from = options.from ?? 'earliest'
-  const hasLeases = group !== undefined || options.order !== undefined
+  const hasLeases = group !== undefined || options.order !== undefined || Boolean(options.rateLimit)
   const body = {
     topic_name: topic,
     start: startOf(from),
@@ -89,6 +92,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     requests,
     timeoutMs,
     identity: { consumer_id: Number(response['consumer_id']), topic_name: topic },
+    clusterId: response['cluster_id'] as string | undefined,
     isGroup: group !== undefined,
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,
@@ -130,6 +134,7 @@ interface ReportedSettings {
   readonly lease_ms: number
   readonly deliveries_max: number
   readonly order: string
+  readonly rate_limit?: number
 }
 
 function leaseSettingsOf(reported: ReportedSettings | undefined, options: ConsumerOptions): LeaseSettings {
@@ -140,6 +145,7 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
     leaseMs: Number(reported?.lease_ms ?? leaseMs ?? LEGACY_DEFAULTS.leaseMs),
     deliveriesMax: Number(reported?.deliveries_max ?? deliveriesMax ?? LEGACY_DEFAULTS.deliveriesMax),
     isLegacy: reported === undefined,
+    isRateLimited: reported?.rate_limit !== undefined,
   }
 }
 
@@ -162,6 +168,7 @@ function groupFields(options: ConsumerOptions): object {
     retry_backoff: options.retryBackoff ?? (hasBackoff ? 'exponential' : undefined),
     retry_delay_max_ms: options.retryDelayMaxMs,
     retry_jitter: options.retryJitter ?? (hasBackoff ? true : undefined),
+    rate_limit: options.rateLimit,
   }
 }
 

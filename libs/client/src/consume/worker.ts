@@ -1,3 +1,5 @@
+import { Inbox } from '../database/inbox.js'
+import { SqlSession } from '../database/sql-session.js'
 import { SluiceError } from '../sluice-error.js'
 import { resultsOf } from './batch-results.js'
 import type { Batch, Consumer } from './consumer.js'
@@ -5,12 +7,28 @@ import type { Delivery } from './delivery.js'
 import { failureOf } from './failure.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
-import { checkBatchOptions, checkWorkOptions } from './option-checks.js'
-import { type BatchOptions, MESSAGES_MAX, type WorkOptions } from './options.js'
+import { checkBatchOptions, checkWorkOptions, weightsOf } from './option-checks.js'
+import { type BatchOptions, type InboxOptions, MESSAGES_MAX, type WorkOptions } from './options.js'
 import { checkStart } from './registration.js'
+import { type Turn, type WeightedTopics, WorkerPool } from './worker-pool.js'
 
 /** Processes one message. Returning acknowledges the message, and throwing fails the attempt. */
 export type Handler<Received extends Message = Message> = (message: Received) => unknown
+
+/** The transaction that a handler receives from a node-postgres pool. Annotate the parameter to use another type. */
+export interface SqlTransaction {
+  /** Runs a statement in the transaction. */
+  query(
+    text: string,
+    values?: unknown[],
+  ): Promise<{ rows: Record<string, unknown>[]; rowCount: number | null }>
+}
+
+/** Processes one message in a database transaction. Returning commits it, and throwing rolls it back and fails the attempt. */
+export type InboxHandler<Transaction = SqlTransaction, Received extends Message = Message> = (
+  message: Received,
+  transaction: Transaction,
+) => unknown
 
 /**
  * Processes a batch of messages. Returning acknowledges the batch, and throwing fails it. For a result per message,
@@ -39,14 +57,18 @@ export function optionsAndHandler<Options extends WorkOptions, Callback>(
 /** Calls a handler for every message. @throws TypeError, RangeError for an invalid option */
 export function work(
   consumers: OpenConsumers,
-  topic: string,
-  options: WorkOptions,
-  handler: Handler,
+  topics: string | WeightedTopics,
+  options: WorkOptions | InboxOptions,
+  handler: InboxHandler<never>,
 ): Promise<void> {
-  checkWorkOptions(topic, options)
-  return start(consumers, { topic, options, batchSize: 1 }, async (consumer, [delivery]) => {
+  const weights = weightsOf(topics)
+  for (const topic of weights.keys()) checkWorkOptions(topic, options)
+  const inbox = 'database' in options ? inboxOf(options) : undefined
+  return start(consumers, { weights, options, batchSize: 1, inbox }, async (consumer, [delivery]) => {
     try {
-      await handler(delivery!.message)
+      await (inbox === undefined
+        ? (handler as Handler)(delivery!.message)
+        : inbox.apply(consumer, delivery!, handler))
       consumer.ack(delivery!)
     } catch (error) {
       fail(consumer, delivery!, error, options)
@@ -54,16 +76,21 @@ export function work(
   })
 }
 
+function inboxOf({ database, group = GROUP, onError = printDatabaseError }: InboxOptions): Inbox {
+  return new Inbox({ pool: SqlSession.ofPool(database, 'database'), group, onError })
+}
+
 /** Calls a handler for every batch. @throws TypeError, RangeError for an invalid option */
 export function workBatch(
   consumers: OpenConsumers,
-  topic: string,
+  topics: string | WeightedTopics,
   options: BatchOptions,
   handler: BatchHandler,
 ): Promise<void> {
-  checkBatchOptions(topic, options)
+  const weights = weightsOf(topics)
+  for (const topic of weights.keys()) checkBatchOptions(topic, options)
   const batchSize = options.batchSize ?? BATCH_SIZE
-  return start(consumers, { topic, options, batchSize }, async (consumer, batch) => {
+  return start(consumers, { weights, options, batchSize }, async (consumer, batch) => {
     const results = await resultsOf<Message>(
       handler,
       batch.map(({ message }) => message),
@@ -75,9 +102,11 @@ export function workBatch(
 }
 
 interface Job {
-  readonly topic: string
+  /** The weight of each topic. */
+  readonly weights: ReadonlyMap<string, number>
   readonly options: WorkOptions
   readonly batchSize: number
+  readonly inbox?: Inbox | undefined
 }
 
 /** Calls the user's handler for a batch, and acks or nacks each message. It never rejects. */
@@ -89,29 +118,21 @@ function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void
   return run(consumers, { ...job, options }, handle)
 }
 
-async function run(
-  consumers: OpenConsumers,
-  { topic, options, batchSize }: Job,
-  handle: Handle,
-): Promise<void> {
-  const concurrency = options.concurrency ?? 1
+async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
+  const { options, inbox } = job
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
-  const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
-  const grownMax = options.aheadMax ?? GROWN_MAX
-  const capacity = { concurrency, batchSize, aheadMax, grownMax, isAheadChosen: false, follows: true }
-  const onLost = options.onError ?? printError
-  const consumer = await consumers.open({ kind: 'worker', topic, options, capacity, onLost })
-  if (consumer === undefined) return
+  const opened: Consumer[] = []
   const timers = new Map<Batch, NodeJS.Timeout>()
-  const timeOut = (batch: Batch): void => {
+  const timeOut = ({ consumer, batch }: Turn): void => {
     timers.delete(batch)
     failTimedOut(consumer, batch, options)
   }
   try {
-    for (;;) {
-      const batch = await consumer.take()
-      if (batch === undefined) break
-      if (handlerTimeoutMs !== undefined) timers.set(batch, setTimeout(timeOut, handlerTimeoutMs, batch))
+    if (inbox !== undefined) await inbox.open()
+    const take = await open(consumers, job, opened)
+    for (let turn = await take(); turn !== undefined; turn = await take()) {
+      const { consumer, batch } = turn
+      if (handlerTimeoutMs !== undefined) timers.set(batch, setTimeout(timeOut, handlerTimeoutMs, turn))
       void handle(consumer, batch).then(() => {
         clearTimeout(timers.get(batch))
         timers.delete(batch)
@@ -119,10 +140,56 @@ async function run(
       })
     }
   } finally {
-    await consumer.close()
+    await Promise.all(opened.map((consumer) => consumer.close()))
     for (const timer of timers.values()) clearTimeout(timer)
+    if (inbox !== undefined) await inbox.close()
   }
-  consumer.throwIfFailed()
+  for (const consumer of opened) consumer.throwIfFailed()
+}
+
+/**
+ * Opens a consumer for each topic of a worker, and adds it to `opened`.
+ * @returns a function that waits for the next batch, and returns undefined when the worker has ended
+ */
+async function open(
+  consumers: OpenConsumers,
+  { weights, options, batchSize }: Job,
+  opened: Consumer[],
+): Promise<() => Promise<Turn | undefined>> {
+  const concurrency = options.concurrency ?? 1
+  const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
+  const grownMax = options.aheadMax ?? GROWN_MAX
+  const pool = weights.size > 1 ? new WorkerPool(concurrency, options.strict === true) : undefined
+  const capacity = {
+    concurrency,
+    batchSize,
+    aheadMax,
+    grownMax,
+    isAheadChosen: false,
+    follows: true,
+    isPooled: pool !== undefined,
+  }
+  const onLost = options.onError ?? printError
+  const results = await Promise.allSettled(
+    Array.from(weights, async ([topic, weight]) => {
+      const consumer = await consumers.open({
+        kind: 'worker',
+        topic,
+        options,
+        capacity,
+        onLost,
+        onChange: pool?.onChange,
+      })
+      if (consumer === undefined) return
+      opened.push(consumer)
+      pool?.add(consumer, weight)
+    }),
+  )
+  for (const result of results) if (result.status === 'rejected') throw result.reason
+  if (opened.length < weights.size) return () => Promise.resolve(undefined)
+  if (pool !== undefined) return () => pool.take()
+  const consumer = opened[0]!
+  return () => consumer.take().then((batch) => batch && { consumer, batch })
 }
 
 function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onError }: WorkOptions): void {
@@ -148,4 +215,8 @@ function printError(error: unknown, message?: Message): void {
   } catch {
     console.error(subject, failureOf(error).error)
   }
+}
+
+function printDatabaseError(error: unknown): void {
+  console.error('Sluice: the worker is waiting for its database:', error)
 }

@@ -1,8 +1,8 @@
-import { type ClusterRequests, newKey } from '../requests/cluster-requests.js'
+import { type ClusterRequests, newKey, type RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { inDoubt } from '../requests/response.js'
 import { SluiceError } from '../sluice-error.js'
-import type { EncodedMessage, Published } from './outgoing-message.js'
+import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
 
@@ -26,7 +26,7 @@ export interface QueuedMessage extends EncodedMessage {
 /** A batch whose request has ended, with the result of each message. */
 export interface Sent<Message = QueuedMessage> {
   readonly batch: readonly Message[]
-  readonly results: readonly (Published | { readonly error: unknown })[]
+  readonly results: readonly (PublishResult | { readonly error: unknown })[]
 }
 
 /** A batch in flight. */
@@ -126,7 +126,7 @@ export class BatchSender {
   async #sendBatch(
     batch: readonly QueuedMessage[],
     { idempotencyKey = newKey(), after }: SendOptions,
-  ): Promise<readonly Published[]> {
+  ): Promise<readonly PublishResult[]> {
     const { requests } = this.#parts
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
@@ -157,7 +157,7 @@ export class BatchSender {
   /** Returns the JSON of a batch's produce request up to its `messages` field. Registers the producer if necessary. */
   async #headOf(batch: readonly QueuedMessage[]): Promise<string> {
     const { topic, requests, clockOffsetMs = 0 } = this.#parts
-    this.#producerId ??= await registerProducer(requests, topic, batch.at(-1)!.deadline)
+    this.#producerId ??= await registerProducer(requests, topic, { deadline: batch.at(-1)!.deadline })
     const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
@@ -165,7 +165,7 @@ export class BatchSender {
   }
 }
 
-function positionsOf(response: Reply, batch: readonly QueuedMessage[]): readonly Published[] {
+function positionsOf(response: Reply, batch: readonly QueuedMessage[]): readonly PublishResult[] {
   const published = publishedOf(response, batch.length)
   if (published !== undefined) return published
   throw new SluiceError('NOT_SLUICE', 'the response to a produce request lacks the offsets of the messages', {
@@ -184,8 +184,8 @@ function acksOf(batch: readonly QueuedMessage[]): PublishOptions['acks'] {
 export async function registerProducer(
   requests: ClusterRequests,
   topic: string,
-  deadline: number,
+  options: RequestOptions,
 ): Promise<number> {
-  const response = await requests.post('producer/register', { topic_name: topic }, { deadline })
+  const response = await requests.post('producer/register', { topic_name: topic }, options)
   return Number(response['producer_id'])
 }

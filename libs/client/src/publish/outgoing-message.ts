@@ -1,9 +1,9 @@
 import { invalidMessage } from '../sluice-error.js'
-import { bytesOf, type PublishOptions } from './publish-options.js'
+import { bytesOf, type DelayOptions, PLAUSIBLE_TIME_MIN_MS, type PublishOptions } from './publish-options.js'
 import { jsonOf } from './value-json.js'
 
 /** A message for `publishAll`: its value, and the options of `publish`. */
-export interface OutgoingMessage<Value = unknown> extends PublishOptions {
+export interface OutgoingMessage<Value = unknown> extends DelayOptions {
   /** A string or bytes, which are sent unchanged, or any other value, which is sent as JSON. */
   readonly value: Value
 }
@@ -28,6 +28,17 @@ export interface Published {
   readonly durability: 'quorum' | 'leader'
 }
 
+/** The result of publishing a delayed message. It gets its partition and offset when it is due. */
+export interface Delayed extends Pick<Published, 'duplicate' | 'durability'> {
+  /** When the message is appended to its topic, in milliseconds since the epoch. */
+  readonly deliverAt: number
+  /** The `scheduleId` that was passed to `publish`. */
+  readonly scheduleId?: string
+}
+
+/** The result of publishing a message with or without a delay. */
+export type PublishResult = Published | Delayed
+
 /** A message that is ready for the publish queue. */
 export interface EncodedMessage {
   readonly value: string | Uint8Array
@@ -50,7 +61,7 @@ const ENTRY_BYTES = '{"message":""}'.length
  */
 export function encodeMessage(
   given: unknown,
-  options: PublishOptions,
+  options: DelayOptions,
   commonHeaders: PublishOptions['headers'],
 ): EncodedMessage {
   const bytes = typeof given === 'string' ? undefined : bytesOf(given)
@@ -62,10 +73,16 @@ export function encodeMessage(
   return { value, valueBytes, fields, sizeBytes, acks: options.acks }
 }
 
-function fieldsOf(options: PublishOptions, commonHeaders: PublishOptions['headers']): string {
+function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers']): string {
   const { key, headers, partition, id, dedupKey } = options
   const timestamp = options.timestamp ?? undefined
-  if ((key ?? headers ?? commonHeaders ?? timestamp ?? partition ?? id ?? dedupKey) === undefined) return ''
+  const delayMs = options.delayMs ?? undefined
+  const deliverAt = options.deliverAt ?? undefined
+  if (
+    (key ?? headers ?? commonHeaders ?? timestamp ?? partition ?? id ?? dedupKey ?? delayMs ?? deliverAt) ===
+    undefined
+  )
+    return ''
   const keyBytes = typeof key === 'object' ? bytesOf(key) : undefined
   const json = JSON.stringify({
     key: keyBytes === undefined ? key : undefined,
@@ -75,8 +92,18 @@ function fieldsOf(options: PublishOptions, commonHeaders: PublishOptions['header
     partition,
     message_id: id,
     dedup_key: dedupKey,
+    // Both are rounded up, so that the message is never early.
+    delay_ms: delayMs === undefined ? undefined : Math.ceil(delayMs),
+    deliver_at: deliverAt === undefined ? undefined : dueTimeOf(deliverAt),
+    schedule_id: options.scheduleId ?? undefined,
   })
   return `,${json.slice(1, -1)}`
+}
+
+/** Converts `deliverAt` to milliseconds. Any time in the past means now, but the cluster rejects a very early one. */
+function dueTimeOf(deliverAt: Date | number): number {
+  const ms = Math.ceil(millisecondsOf(deliverAt))
+  return ms < PLAUSIBLE_TIME_MIN_MS ? 0 : ms
 }
 
 /** Converts a time to milliseconds. It rejects an invalid date, which JSON would send as `null`. */

@@ -1,10 +1,13 @@
 import type { Reply, RequestBody } from '../requests/request.js'
-import type { EncodedMessage, Published } from './outgoing-message.js'
+import type { EncodedMessage, Published, PublishResult } from './outgoing-message.js'
 import { bytesOf } from './publish-options.js'
 
 /** A position in a produce response. Over the connection, it stands for `count` messages at consecutive offsets. */
 interface Run extends Omit<Published, 'durability'> {
   readonly count?: number
+  /** Set instead of the position if the messages are delayed. */
+  readonly deliver_at?: number
+  readonly schedule_id?: string
 }
 
 /**
@@ -33,26 +36,43 @@ export function produceBody(head: string, batch: readonly EncodedMessage[]): Req
   }
 }
 
-function entryOf({ value, fields }: EncodedMessage): string {
+/** Returns a message as JSON, in the form of the HTTP API. */
+export function entryOf({ value, fields }: EncodedMessage): string {
   return typeof value === 'string'
     ? `{"message":${JSON.stringify(value)}${fields}}`
     : `{"message_base64":"${bytesOf(value)!.toString('base64')}"${fields}}`
 }
 
 /** Returns the position of each message from a produce response, or `undefined` unless there are `count` of them. */
-export function publishedOf(response: Reply, count: number): readonly Published[] | undefined {
+export function publishedOf(response: Reply, count: number): readonly PublishResult[] | undefined {
   const runs = response['messages']
   if (!Array.isArray(runs)) return undefined
   // An older cluster does not report the durability, and always waits for a quorum.
   const durability = response['durability'] === 'leader' ? 'leader' : 'quorum'
-  const published: Published[] = []
-  for (const { partition, offset, timestamp, duplicate, count: length = 1 } of runs as readonly Run[]) {
+  const published: PublishResult[] = []
+  for (const run of runs as readonly Run[]) {
+    const {
+      partition,
+      offset,
+      timestamp,
+      duplicate,
+      count: length = 1,
+      deliver_at: deliverAt,
+      schedule_id: scheduleId,
+    } = run
     if (published.length + length > count) return undefined
     for (let i = 0; i < length; i++)
       published.push(
-        duplicate === undefined
-          ? { partition, offset: offset + i, timestamp, durability }
-          : { partition, offset: offset + i, timestamp, duplicate, durability },
+        deliverAt !== undefined
+          ? {
+              deliverAt,
+              ...(scheduleId !== undefined && { scheduleId }),
+              ...(duplicate && { duplicate }),
+              durability,
+            }
+          : duplicate === undefined
+            ? { partition, offset: offset + i, timestamp, durability }
+            : { partition, offset: offset + i, timestamp, duplicate, durability },
       )
   }
   return published.length === count ? published : undefined

@@ -1,6 +1,6 @@
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
-import type { EncodedMessage, OutgoingMessage, Published } from './outgoing-message.js'
+import type { EncodedMessage, OutgoingMessage, PublishResult } from './outgoing-message.js'
 import type { QueueBytes } from './queue-bytes.js'
 
 /** The source of `publishAll()`: an array, a generator, a stream, or any other iterable of messages. */
@@ -10,7 +10,7 @@ export type Messages<Value = unknown> =
 export interface PublishAllParts {
   readonly encode: (message: OutgoingMessage) => EncodedMessage
   /** Publishes a message. It adds the message to the publish queue synchronously, before it returns the promise. */
-  readonly publish: (message: EncodedMessage) => Promise<Published>
+  readonly publish: (message: EncodedMessage) => Promise<PublishResult>
   readonly queueBytes: QueueBytes
   /** The maximum number of unconfirmed messages. At this number, `publishAll` stops reading from its iterable. */
   readonly inFlightMax: number
@@ -63,6 +63,9 @@ export async function publishAll(messages: Messages, parts: PublishAllParts): Pr
  */
 export function checkOutgoing<Value>(message: OutgoingMessage<Value>): OutgoingMessage<Value> {
   const given: unknown = message
-  if (typeof given === 'object' && given !== null && 'value' in given) return message
+  if (typeof given === 'object' && given !== null && 'value' in given) {
+    if (!('transaction' in given)) return message
+    throw invalidMessage('publishAll() cannot use a transaction. Call publish() for each message.')
+  }
   throw invalidMessage(`publishAll() expects objects such as { value, key }, not ${shown(given)}`)
 }

@@ -39,14 +39,41 @@ export interface PublishOptions {
   readonly acks?: 'quorum' | 'leader' | undefined
 }
 
-const NO_DELAY =
-  'Messages cannot be delayed when they are published; "retryDelayMs" of work() delays retries.'
+/** The options of `publish()` for a message that is appended to its topic later. Give `delayMs` or `deliverAt`. */
+export interface DelayOptions extends PublishOptions {
+  /** The delay in milliseconds, at most 366 days. */
+  readonly delayMs?: number | undefined
+  /** The time of delivery, as a `Date` or in milliseconds since the epoch. A time in the past means now. */
+  readonly deliverAt?: Date | number | undefined
+  /** An id of up to 200 bytes for `cancel()`. The message replaces a waiting message of the topic that has the same id. */
+  readonly scheduleId?: string | undefined
+}
+
+/** Options that certainly delay a message. */
+export type WithDelay = DelayOptions & ({ readonly delayMs: number } | { readonly deliverAt: Date | number })
+
+/** The options of `publish()` for a message that is published only if the application's transaction commits. */
+export interface TransactionOptions extends Pick<
+  DelayOptions,
+  'key' | 'headers' | 'delayMs' | 'deliverAt' | 'scheduleId'
+> {
+  /**
+   * An open transaction of node-postgres, postgres.js, Kysely, Knex, Drizzle or Prisma. The message is inserted into the
+   * outbox table, from which a relay publishes it. `key`, `headers` and the delay options apply as usual.
+   */
+  readonly transaction: object
+}
+
+/** A `deliverAt` number below this, the start of 1980, is probably in seconds. */
+export const PLAUSIBLE_TIME_MIN_MS = 315_532_800_000
+const USE_DELAY = 'Use "delayMs" or "deliverAt".'
+const USE_TRANSACTION = 'Use "transaction".'
 const USE_DEDUP_KEY = 'Use "dedupKey" to deduplicate messages.'
 const USE_KEY = 'Use "key" to keep related messages in order.'
 
 export const PUBLISH_OPTIONS: OptionNames = {
   method: 'publish()',
-  known: new Set<keyof PublishOptions>([
+  known: new Set<keyof DelayOptions | 'transaction'>([
     'key',
     'headers',
     'timestamp',
@@ -54,10 +81,20 @@ export const PUBLISH_OPTIONS: OptionNames = {
     'id',
     'dedupKey',
     'acks',
+    'delayMs',
+    'deliverAt',
+    'scheduleId',
+    'transaction',
   ]),
   hints: {
-    delay: NO_DELAY,
-    delayMs: NO_DELAY,
+    delay: USE_DELAY,
+    startAfter: USE_DELAY,
+    runAt: USE_DELAY,
+    repeat: 'Use schedule().',
+    priority: 'Use one topic per priority, and pass their weights to work().',
+    db: USE_TRANSACTION,
+    tx: USE_TRANSACTION,
+    trx: USE_TRANSACTION,
     attempts: 'Set "maxDeliveries" in the options of work().',
     retries: 'Set "maxDeliveries" in the options of work().',
     backoff: 'Set "retryDelayMs" and "retryBackoff" in the options of work().',
@@ -100,6 +137,28 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
   if (isGiven(dedupKey) && typeof dedupKey !== 'string') throw invalid('dedupKey', 'a string', dedupKey)
   if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader')
     throw invalid('acks', "'quorum' or 'leader'", acks)
+  const { delayMs, deliverAt, scheduleId } = options as Record<keyof DelayOptions, unknown>
+  if (isGiven(delayMs ?? deliverAt ?? scheduleId)) checkDelay({ delayMs, deliverAt, scheduleId })
+}
+
+function checkDelay({
+  delayMs,
+  deliverAt,
+  scheduleId,
+}: Record<'delayMs' | 'deliverAt' | 'scheduleId', unknown>): void {
+  if (isGiven(delayMs) === isGiven(deliverAt))
+    throw invalidMessage(
+      isGiven(delayMs)
+        ? 'delayMs cannot be combined with deliverAt'
+        : 'scheduleId needs delayMs or deliverAt',
+    )
+  if (isGiven(scheduleId) && typeof scheduleId !== 'string')
+    throw invalid('scheduleId', 'a string', scheduleId)
+  if (isGiven(delayMs) && !Number.isFinite(delayMs))
+    throw invalid('delayMs', 'a number of milliseconds', delayMs)
+  if (!isGiven(deliverAt) || types.isDate(deliverAt)) return
+  if (typeof deliverAt !== 'number' || (deliverAt > 0 && deliverAt < PLAUSIBLE_TIME_MIN_MS))
+    throw invalid('deliverAt', 'a Date or milliseconds (not seconds) since the epoch', deliverAt)
 }
 
 /** @throws SluiceError INVALID_MESSAGE */

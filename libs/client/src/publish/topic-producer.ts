@@ -5,7 +5,7 @@ import {
   type QueuedMessage,
   type Sent,
 } from './batch-sender.js'
-import type { EncodedMessage, Published } from './outgoing-message.js'
+import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import type { QueueBytes } from './queue-bytes.js'
 
 interface BatchLimits {
@@ -25,7 +25,7 @@ export interface TopicProducerParts extends BatchSenderParts {
 
 /** A queued message whose offset is not known yet. */
 interface Waiting extends QueuedMessage {
-  readonly resolve: (place: Published) => void
+  readonly resolve: (place: PublishResult) => void
   readonly reject: (error: unknown) => void
 }
 
@@ -53,7 +53,7 @@ export class TopicProducer {
    * Adds a message to the publish queue synchronously, and resolves when the cluster has stored it.
    * @throws SluiceError QUEUE_FULL
    */
-  publish({ value, valueBytes, fields, sizeBytes, acks }: EncodedMessage): Promise<Published> {
+  publish({ value, valueBytes, fields, sizeBytes, acks }: EncodedMessage): Promise<PublishResult> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
     this.#queuedCount++

@@ -88,6 +88,16 @@ export class ClusterRequests {
     return this.#repeat({ method: 'POST', path, body, idempotencyKey }, options)
   }
 
+  /** Like `post`, for the PUT and DELETE requests that are safe to retry. */
+  send(
+    method: 'PUT' | 'DELETE',
+    path: string,
+    fields: object | undefined,
+    options: RequestOptions,
+  ): Promise<Reply> {
+    return this.#repeat({ method, path, body: fields && jsonBody(fields), idempotencyKey: newKey() }, options)
+  }
+
   /**
    * Sends any API request. Except for GET, a request that may have taken effect is not retried.
    * @throws SluiceError

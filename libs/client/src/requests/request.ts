@@ -24,7 +24,7 @@ export function jsonBody(fields: object): RequestBody {
 }
 
 export interface Attempt {
-  readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** The URL path, without a leading slash. */
   readonly path: string
   readonly body: RequestBody | undefined

@@ -6,11 +6,14 @@ import { alterGroup } from './alter-group.js'
 import { alterTopic } from './alter-topic.js'
 import { browseMessages } from './browse-messages.js'
 import { cancelRebalance } from './cancel-rebalance.js'
+import { cancelScheduled } from './cancel-scheduled.js'
 import { changeSettings } from './change-settings.js'
 import { consumeByBody } from './consume-by-body.js'
 import { consumeByQuery } from './consume-by-query.js'
 import { createAccessKey } from './create-access-key.js'
 import { createTopic } from './create-topic.js'
+import { deleteSchedule } from './delete-schedule.js'
+import { deleteSource } from './delete-source.js'
 import { deleteTopic } from './delete-topic.js'
 import { deregisterConsumer } from './deregister-consumer.js'
 import { deregisterProducer } from './deregister-producer.js'
@@ -28,6 +31,9 @@ import { listBrokers } from './list-brokers.js'
 import { listGroups } from './list-groups.js'
 import { listHealthChecks } from './list-health-checks.js'
 import { listPartitions } from './list-partitions.js'
+import { listScheduled } from './list-scheduled.js'
+import { listSchedules } from './list-schedules.js'
+import { listSources } from './list-sources.js'
 import { listTopics } from './list-topics.js'
 import { nack } from './nack.js'
 import { pauseConsumer } from './pause-consumer.js'
@@ -44,6 +50,7 @@ import { resumeConsumer } from './resume-consumer.js'
 import { revokeAccessKey } from './revoke-access-key.js'
 import { seek } from './seek.js'
 import { setMaintenance } from './set-maintenance.js'
+import { setSchedule } from './set-schedule.js'
 import { size } from './size.js'
 import { stream } from './stream.js'
 import { time } from './time.js'
@@ -64,6 +71,13 @@ export const API = {
   registerProducer,
   produce,
   deregisterProducer,
+  listSources,
+  deleteSource,
+  listScheduled,
+  cancelScheduled,
+  setSchedule,
+  listSchedules,
+  deleteSchedule,
   registerConsumer,
   consumeByBody,
   consumeByQuery,

@@ -4,6 +4,7 @@ import { objectSchema, optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { Count, List, Marker, Strict, Success } from '../definition/response.js'
 import { BASE64, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
+import { DELAY, DELIVER_AT, SCHEDULE_ID } from '../parsers/delay.js'
 import {
   ACKS,
   AFTER,
@@ -11,11 +12,13 @@ import {
   HEADERS_MAX,
   MESSAGE_ID,
   MESSAGES_PER_REQUEST_MAX,
+  SOURCE,
 } from '../parsers/produce-request.js'
 import { messagePosition } from './shared/message.js'
 import { EXAMPLE_PRODUCER, PRODUCER_ERRORS, producerFields } from './shared/producer.js'
+import { scheduledMessage } from './shared/scheduled.js'
 
-const messageFields = {
+export const messageFields = {
   message: optional(STRING, 'The message value, as a string.'),
   message_base64: optional(BASE64, 'A binary message value, instead of `message`.'),
   key: optional(
@@ -46,6 +49,18 @@ const messageFields = {
     MESSAGE_ID,
     'A deduplication key. The topic stores one message with this key within its `dedup_window_ms`, whichever producer sends it.',
   ),
+  delay_ms: optional(
+    DELAY,
+    'Appends the message to the topic after this many milliseconds, at most 366 days.',
+  ),
+  deliver_at: optional(
+    DELIVER_AT,
+    'Appends the message to the topic at this time, instead of `delay_ms`. A time in the past means now.',
+  ),
+  schedule_id: optional(
+    SCHEDULE_ID,
+    'With a delay: an id by which the waiting message is cancelled. The message replaces a waiting one with the same id.',
+  ),
 }
 
 const body = {
@@ -57,6 +72,10 @@ const body = {
   after: optional(
     AFTER,
     "For pipelining: the `Idempotency-Key` of this producer's previous batch, which may still be in flight. This request is stored only after that one, and otherwise fails with `OUT_OF_ORDER`.",
+  ),
+  source: optional(
+    SOURCE,
+    'The position of this request in an ordered source. A partition stores the messages only if `position` is higher than that of all earlier requests of the source, so the last request can be resent at any time. Send one request at a time.',
   ),
   clock_offset_ms: optional(
     {
@@ -71,13 +90,19 @@ const body = {
       { schema: { anyOf: [STRING.schema, objectSchema(messageFields)] }, parse: unparsed },
       MESSAGES_PER_REQUEST_MAX,
     ),
-    'A batch, instead of a single message. Each item is a string, or an object with the fields from `message` to `dedup_key`.',
+    'A batch, instead of a single message. Each item is a string, or an object with the fields from `message` to `schedule_id`.',
   ),
 }
 
 const storedMessage = {
   ...messagePosition,
   duplicate: Marker('An earlier request already stored the message, at this partition and offset.'),
+}
+
+const delayedMessage = {
+  deliver_at: scheduledMessage.deliver_at,
+  schedule_id: scheduledMessage.schedule_id,
+  duplicate: Marker('An earlier request already stored the message.'),
 }
 
 const durability = Type.Enum(DURABILITIES, {
@@ -100,11 +125,15 @@ export const produce = defineOperation({
   request: { bodies: [{ fields: body }], parse: (parts) => parts.body },
   response: Type.Union([
     Success({ ...storedMessage, durability }, 'One message'),
+    Success({ ...delayedMessage, durability }, 'One delayed message'),
     Success(
       {
         count: Count('Number of messages in the request.'),
         durability,
-        messages: List(Strict(storedMessage), 'The position of each message, in request order.'),
+        messages: List(
+          Type.Union([Strict(storedMessage), Strict(delayedMessage)]),
+          'The position of each message, or its due time if it is delayed, in request order.',
+        ),
       },
       'With messages',
     ),
@@ -118,6 +147,9 @@ export const produce = defineOperation({
     'PARTITION_CLOSED',
     'MESSAGE_TOO_LARGE',
     'OUT_OF_ORDER',
+    'SOURCE_BEHIND',
+    'SOURCE_LIMIT',
+    'SCHEDULE_LIMIT',
   ],
 })
 

@@ -2,7 +2,7 @@ import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { Positive, Success, TopicName } from '../definition/response.js'
+import { Positive, Success, Text, TopicName } from '../definition/response.js'
 import { choice, NAME } from '../definition/value-types.js'
 import {
   checkSettings,
@@ -66,6 +66,9 @@ export const registerConsumer = defineOperation({
   ),
   response: Success({
     consumer_id: Positive('The id to send with consume requests.'),
+    cluster_id: Text(
+      'The id of the cluster. Together with `consumer_id`, it identifies the consumer permanently.',
+    ),
     topic: TopicName,
     group: Type.Optional(GroupName),
     settings: Type.Optional(EffectiveSettings),

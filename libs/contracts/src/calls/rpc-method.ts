@@ -91,6 +91,15 @@ export const RpcMethod = {
    * but does not block later messages with a key that was not found.
    */
   FIND_DEDUP_KEYS: 50,
+  /** Creates or changes a recurring schedule in a schedule log. It has the wire format of PRODUCE. */
+  SET_SCHEDULE: 51,
+  CANCEL_SCHEDULED: 52,
+  LIST_SCHEDULED: 53,
+  /** Returns the position of each ordered source in a partition. */
+  SOURCES: 54,
+  REMOVE_SOURCE: 55,
+  /** Takes permits to deliver messages to a rate-limited consumer, from the leader of its topic's first partition. */
+  TAKE_PERMITS: 56,
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]
 

@@ -4,7 +4,7 @@ import type { Need } from '../access/scopes.js'
 import type { RequestDefinition } from './request.js'
 import type { RETRY_RULES } from './retry-rules.js'
 
-export type HttpMethod = 'GET' | 'POST' | 'PATCH' | 'DELETE'
+export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
 type Example = Readonly<Record<string, unknown>>
 
 interface Definition<Request, Response extends TSchema> {
@@ -26,6 +26,7 @@ interface Definition<Request, Response extends TSchema> {
   readonly tag:
     | 'Topics'
     | 'Producers'
+    | 'Delays and schedules'
     | 'Consumers'
     | 'Consumer groups'
     | 'Dead letters'

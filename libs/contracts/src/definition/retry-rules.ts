@@ -41,6 +41,13 @@ export const RETRY_RULES = {
     description:
       'A retry with the same `Idempotency-Key` returns the same messages. The load balancer retries the request on another manager in the same way.',
   },
+  'deduplicated-cancel': {
+    failsOver: true,
+    takesIdempotencyKey: true,
+    warnsOfUnknownOutcome: true,
+    description:
+      'A retry with the same `Idempotency-Key` returns the result of the first attempt. The load balancer retries the request on another manager in the same way.',
+  },
   'client-only': {
     failsOver: false,
     takesIdempotencyKey: false,

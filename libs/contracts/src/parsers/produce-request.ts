@@ -7,16 +7,20 @@ import {
   toProducerId,
   type TopicName,
 } from '@sluice/domain'
+import { object, optional, required } from '../definition/fields.js'
 import {
   BASE64,
   choice,
   matching,
+  NAME,
   nonEmptyString,
+  OFFSET,
   STRING,
   toPartitionNumber,
 } from '../definition/value-types.js'
 import { invalidField, RequestFields, shown, TOPIC_SPELLINGS } from '../request-fields.js'
 import { toTimestamp } from '../timestamp.js'
+import { type DelayInput, parseDelay } from './delay.js'
 
 /** A message as the client sent it, before it is encoded as a record. */
 export interface MessageInput {
@@ -33,6 +37,8 @@ export interface MessageInput {
    * producer sends it.
    */
   readonly dedupKey: string | undefined
+  /** Set if the message waits in the topic's schedule log until it is due. */
+  readonly delay: DelayInput | undefined
 }
 
 export interface ProduceRequest {
@@ -50,6 +56,9 @@ export interface ProduceRequest {
   readonly acks: Durability | undefined
   /** The idempotency key of the producer's previous request, which must be stored before this one. */
   readonly after: string | undefined
+  /** The position of these messages in an ordered source. Without a token, their content identifies them. */
+  readonly source:
+    { readonly id: string; readonly position: number; readonly token: string | undefined } | undefined
   /** The request has `message` instead of `messages`, so the response has one offset instead of a list. */
   readonly single: boolean
 }
@@ -63,6 +72,14 @@ export const HEADERS_MAX = 100
 export const CLOCK_OFFSET_MS_MAX = 86_400_000
 export const MESSAGE_ID = nonEmptyString(200)
 export const AFTER = matching(/^[0-9a-f]{32}$/, 'an idempotency key of 32 lowercase hex digits')
+export const SOURCE = object({
+  id: required(NAME, 'The name of the source.'),
+  position: required(OFFSET, 'A number that is higher for each new request of the source.'),
+  token: optional(
+    NAME,
+    'A random value that is the same only in retries of this request. By default, the content of the messages is compared.',
+  ),
+})
 export const ACKS = choice(DURABILITIES)
 
 const MESSAGE_FIELDS = [
@@ -75,6 +92,9 @@ const MESSAGE_FIELDS = [
   'partition',
   'message_id',
   'dedup_key',
+  'delay_ms',
+  'deliver_at',
+  'schedule_id',
 ] as const
 const IN_LIST: ReadonlySet<string> = new Set(MESSAGE_FIELDS)
 const SINGLE: ReadonlySet<string> = new Set([
@@ -82,6 +102,7 @@ const SINGLE: ReadonlySet<string> = new Set([
   'clock_offset_ms',
   'acks',
   'after',
+  'source',
   'topic_name',
   'topic',
   'messages',
@@ -105,7 +126,18 @@ export function parseProduceRequest(body: unknown, limits: MessageLimits): Produ
   const list = fields.value('messages')
   const single = list === undefined
   const messages = single ? [parseMessage(fields, topic, limits, '')] : parseList(fields, list, topic, limits)
-  return { producerId, topic, topicField, messages, clockOffsetMs, acks, after, single }
+  const source = parseSource(fields.value('source'), messages)
+  return { producerId, topic, topicField, messages, clockOffsetMs, acks, after, source, single }
+}
+
+function parseSource(value: unknown, messages: readonly MessageInput[]): ProduceRequest['source'] {
+  if (value === undefined) return undefined
+  if (messages.some(({ messageId, dedupKey }) => messageId !== undefined || dedupKey !== undefined))
+    throw invalidField(
+      'source',
+      'cannot be combined with message_id or dedup_key, because it deduplicates the whole request',
+    )
+  return at('source', () => SOURCE.parse(value, 'source'))
 }
 
 function parseList(
@@ -145,6 +177,7 @@ function parseValue(
     partition: undefined,
     messageId: undefined,
     dedupKey: undefined,
+    delay: undefined,
   }
   // A UTF-16 code unit takes at most three bytes in UTF-8, so most strings need not be measured.
   if (value.length * 3 <= messageBytesMax) return message
@@ -178,7 +211,8 @@ function at<T>(path: string, parse: () => T): T {
   }
 }
 
-function parseMessage(
+/** Parses one message. @param path precedes the field names in errors, such as `messages[3].` */
+export function parseMessage(
   fields: RequestFields,
   topic: string,
   limits: MessageLimits,
@@ -198,6 +232,7 @@ function parseMessage(
     partition: partition === undefined ? undefined : toPartitionNumber(partition, topic, `${path}partition`),
     messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
+    delay: parseDelay(fields, path),
   }
   const rejection = rejectionOf(message, limits.messageBytesMax, path)
   if (rejection !== undefined) throw rejection
@@ -209,7 +244,7 @@ function parseMessage(
  * checked during parsing.
  */
 export function sizeRejection(
-  { messages, single }: ProduceRequest,
+  { messages, single }: Pick<ProduceRequest, 'messages' | 'single'>,
   messageBytesMax: number,
 ): BrokerError | undefined {
   for (const [i, message] of messages.entries()) {

@@ -6,7 +6,7 @@ import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
  * deliberately refer to resources that do not exist.
  */
 export interface GuardedRequest {
-  readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** The path as the OpenAPI document writes it. */
   readonly template: string
   readonly url: string

@@ -13,7 +13,9 @@ import {
   MISSING_REPLICAS_LEVEL,
   PAUSED_CONSUMERS_LEVEL,
   RACK_PLACEMENT_LEVEL,
+  RATE_LIMITS_LEVEL,
   REPEATED_DELETION_LEVEL,
+  SOURCES_LEVEL,
   TOPIC_MESSAGE_SIZE_LEVEL,
 } from '../entities/feature-level.js'
 import type { MetadataCommand } from './command.js'
@@ -43,6 +45,7 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'name-consumer': CONSUMER_GROUPS_LEVEL,
   'alter-consumer': CONSUMER_CHANGES_LEVEL,
   'erase-message': ERASED_MESSAGES_LEVEL,
+  'create-schedule-log': SOURCES_LEVEL,
   'note-clock': CLOCK_EVENTS_LEVEL,
   'create-access-key': ACCESS_KEYS_LEVEL,
   'revoke-access-key': ACCESS_KEYS_LEVEL,
@@ -56,6 +59,7 @@ export function levelOf(command: MetadataCommand): number {
   if (command.kind === 'start-plan' && command.reason === 'replicas-colocated') return RACK_PLACEMENT_LEVEL
   // An older broker would ignore the id, and delete any topic with that name.
   if (command.kind === 'delete-topic' && isGiven(command.groupId)) return REPEATED_DELETION_LEVEL
+  if (command.kind === 'register-consumer' && isGiven(command.leases?.rateLimit)) return RATE_LIMITS_LEVEL
   if (command.kind === 'register-consumer' && command.leases?.parksDead === true) return DELIVERY_STATES_LEVEL
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL
   // An older broker would ignore these settings. Even a null value counts, because it appears in the audit trail.

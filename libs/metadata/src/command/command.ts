@@ -107,6 +107,14 @@ type CommandFields =
       readonly topic: string
       readonly expectedCount?: number
     }
+  /** Creates the internal topic in which a topic's delayed messages and schedules wait. Idempotent. */
+  | {
+      readonly kind: 'create-schedule-log'
+      readonly at: number
+      readonly topic: string
+      /** Whether the topic itself is created if it does not exist. */
+      readonly createsTopic: boolean
+    }
   /** Hides one message of a partition from all consumers. Idempotent. */
   | {
       readonly kind: 'erase-message'

@@ -88,6 +88,8 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         topic: toTopicName(fields['topic']),
         ...optional(fields, 'expectedCount', natural),
       }
+    case 'create-schedule-log':
+      return { kind, at, topic: toTopicName(fields['topic']), createsTopic: fields['createsTopic'] === true }
     case 'erase-message':
       return {
         kind,

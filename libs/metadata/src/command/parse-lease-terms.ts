@@ -1,4 +1,4 @@
-import { LEASE_ORDERS, type LeaseTerms, toTopicName } from '@sluice/domain'
+import { BrokerError, LEASE_ORDERS, type LeaseTerms, toTopicName } from '@sluice/domain'
 import type { ConsumerChange } from '../entities/consumer-settings.js'
 import { natural, oneOf, optional, positive, record } from './command-fields.js'
 
@@ -19,6 +19,7 @@ export function parseLeaseTerms(value: unknown): LeaseTerms {
     ...(fields['order'] === undefined ? {} : { order: oneOf(fields['order'], 'order', LEASE_ORDERS) }),
     ...(fields['windowMs'] === undefined ? {} : { windowMs: positive(fields['windowMs'], 'windowMs') }),
     ...(fields['parksDead'] === true ? { parksDead: true } : {}),
+    ...optional(fields, 'rateLimit', rate),
   }
 }
 
@@ -36,5 +37,11 @@ export function parseConsumerChange(value: unknown): ConsumerChange {
     ...optional(fields, 'retryJitter', (given) => given === true),
     ...optional(fields, 'windowMs', positive),
     ...optional(fields, 'parksDead', (given) => given === true),
+    ...optional(fields, 'rateLimit', rate),
   }
+}
+
+function rate(value: unknown, field: string): number {
+  if (typeof value === 'number' && value >= 0) return value
+  throw new BrokerError('INVALID_REQUEST', `${field} must be a number of at least 0`, { field })
 }

@@ -34,6 +34,7 @@ export function settingsOf({
     retry_jitter: leases.retry.jitter,
     order: leases.order ?? 'any',
     ...(leases.windowMs === undefined ? {} : { window_ms: leases.windowMs }),
+    ...(leases.rateLimit === undefined ? {} : { rate_limit: leases.rateLimit }),
   }
 }
 
@@ -43,7 +44,8 @@ export function changedSettings(
   change: ConsumerChange,
 ): readonly { readonly field: string; readonly from: string; readonly to: string }[] {
   const before = settingsOf(consumer)
-  return Object.entries(settingsOf(withConsumerChange(consumer, change)))
-    .filter(([field, value]) => before[field] !== value)
-    .map(([field, value]) => ({ field, from: String(before[field]), to: String(value) }))
+  const after = settingsOf(withConsumerChange(consumer, change))
+  return Object.keys({ ...before, ...after })
+    .filter((field) => before[field] !== after[field])
+    .map((field) => ({ field, from: String(before[field] ?? 'none'), to: String(after[field] ?? 'none') }))
 }

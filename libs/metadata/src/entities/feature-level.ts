@@ -102,6 +102,12 @@ export const DEDUP_KEYS_LEVEL = 5
 /** From this feature level on, one dead letter can be removed from the middle of a partition. */
 export const ERASED_MESSAGES_LEVEL = 5
 
+/** From this feature level on, a produce request can carry a source position, and messages can be scheduled. */
+export const SOURCES_LEVEL = 5
+
+/** From this feature level on, a consumer can have a rate limit. */
+export const RATE_LIMITS_LEVEL = 5
+
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

@@ -1,4 +1,4 @@
-import { METADATA_GROUP } from '@sluice/domain'
+import { METADATA_GROUP, scheduleLogOf } from '@sluice/domain'
 import { invariant, unreachable } from '@sluice/foundation'
 import { levelOf } from '../command/command-level.js'
 import type { Mark, MetadataCommand } from '../command/command.js'
@@ -36,6 +36,7 @@ import type { HealthTable } from './health-table.js'
 import { type MetadataResult, type Outcome, rejected } from './outcome.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
+import { createScheduleLog } from './schedule-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
@@ -110,6 +111,12 @@ export class MetadataState {
     return this.#tables.topics.get(name)
   }
 
+  /** Returns the partition in which a topic's delayed messages and schedules wait, if it has ever had any. */
+  scheduleLog(topic: string): PartitionInfo | undefined {
+    return this.#tables.topics.get(scheduleLogOf(topic))?.partitions[0]
+  }
+
+  /** Returns all topics, including the internal schedule logs. */
   topics(): readonly TopicInfo[] {
     return [...this.#tables.topics.values()]
   }
@@ -314,6 +321,8 @@ export class MetadataState {
         return deleteTopic(this.#tables, command)
       case 'add-partition':
         return addPartition(this.#tables, command)
+      case 'create-schedule-log':
+        return createScheduleLog(this.#tables, command)
       case 'erase-message':
         return eraseMessage(this.#tables, command)
       case 'register-producer':

@@ -1,4 +1,4 @@
-import type { TopicName } from '@sluice/domain'
+import { scheduleLogOf, type TopicName } from '@sluice/domain'
 import type { TopicChange } from '../command/command.js'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
@@ -105,7 +105,7 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
 }
 
 /**
- * Deletes a topic with its partitions, producers and consumers, whose ids are never reused. If the command's `groupId`
+ * Deletes a topic with its partitions, schedule log, producers and consumers, whose ids are never reused. If the command's `groupId`
  * is not the Raft group id of the topic's first partition, the intended topic is already deleted, and nothing changes.
  */
 export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-topic'>): Outcome {
@@ -114,10 +114,13 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
     return { result: { topic: command.topic }, changes: {} }
   if (topic === undefined)
     return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
-  tables.topics.delete(topic.name)
+  const log = tables.topics.get(scheduleLogOf(topic.name))
+  const topics = log === undefined ? [topic] : [topic, log]
+  const partitions = topics.flatMap((one) => one.partitions)
+  for (const { name } of topics) tables.topics.delete(name)
   tables.closing.delete(topic.name)
-  const removed: Removal[] = [{ kind: 'topic', name: topic.name }]
-  for (const partition of topic.partitions) {
+  const removed = topics.map(({ name }): Removal => ({ kind: 'topic', name }))
+  for (const partition of partitions) {
     tables.forgetPartition(partition)
     removed.push({ kind: 'partition', groupId: partition.groupId, partition })
   }
@@ -131,7 +134,7 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
   const deleted = tables.record(command, 'topic-deleted', `topic/${topic.name}`, reason)
   return {
     result: { topic: topic.name },
-    changes: { removed, auditEvents: [deleted, ...endMoves(tables, command, topic.partitions)] },
+    changes: { removed, auditEvents: [deleted, ...endMoves(tables, command, partitions)] },
   }
 }
 

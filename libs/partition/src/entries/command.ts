@@ -20,6 +20,7 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *     lease   : 8 | one operation for a consumer with per-message acknowledgement, see `lease-entry.ts`
  *     compact : 9 | one record batch, which replaces all batches in its offset range
  *     leases  : 10 | several lease operations
+ *     source  : 11 | the id of a source whose position is removed, UTF-8
  *     close   : 16 | no fields
  *
  * The `cursors` operations act on a consumer's offset: `deliver` gives an offset range to a consume request, `set`
@@ -40,6 +41,8 @@ export type PartitionCommand =
    * this partition.
    */
   | { readonly kind: 'fence'; readonly ids: readonly string[] }
+  /** Removes the position of an ordered source. */
+  | { readonly kind: 'remove-source'; readonly id: string }
   /** Permanently closes the partition to new messages. */
   | { readonly kind: 'close' }
 
@@ -49,6 +52,7 @@ const TRIM = 3
 const CURSORS = 4
 const VOID = 5
 const COMPACT = 9
+const REMOVE_SOURCE = 11
 const CLOSE = 16
 const DELIVER = 1
 const SET = 2
@@ -143,6 +147,10 @@ export function encodeFence(ids: readonly string[]): Uint8Array {
   return command
 }
 
+export function encodeRemoveSource(id: string): Uint8Array {
+  return Buffer.concat([Uint8Array.of(REMOVE_SOURCE), Buffer.from(id)])
+}
+
 export function encodeClose(): Uint8Array {
   return Uint8Array.of(CLOSE)
 }
@@ -159,6 +167,8 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes[0] === COMPACT_CURSORS) return { kind: 'cursors', operations: decodeCompactCursors(bytes) }
   if (bytes[0] === RETURN) return { kind: 'cursors', operations: [decodeReturn(bytes)] }
   if (bytes[0] === LEASE || bytes[0] === LEASES) return { kind: 'cursors', operations: decodeLeases(bytes) }
+  if (bytes[0] === REMOVE_SOURCE)
+    return { kind: 'remove-source', id: Buffer.from(bytes.subarray(1)).toString() }
   // The frequent kinds are handled above, because creating a DataView on a small array makes V8 move it off the heap.
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes[0] === TRIM && bytes.length === TRIM_BYTES)

@@ -29,6 +29,7 @@ const LEVELS: ReadonlyMap<number, number> = new Map([
   [8, LEASE_LEVEL],
   [9, COMPACTION_LEVEL],
   [10, LEASE_TABLE_LEVEL],
+  [11, 5],
   [16, 2],
 ])
 

@@ -28,7 +28,7 @@ export interface Delivery {
    * requeue.
    */
   readonly receipt?: DeliveryReceipt | undefined
-  /** In timestamp order: how long the next message is held in case earlier ones arrive, in milliseconds. */
+  /** How long the next message is held by a rate limit, or in case earlier ones arrive, in milliseconds. */
   readonly heldMs?: number | undefined
   /**
    * Only with `ack: each`: the number of leased messages by their partition's Raft group id (`counts`), whether one of

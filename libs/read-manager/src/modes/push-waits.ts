@@ -50,6 +50,7 @@ export class PushWaits {
     return (
       leases !== undefined &&
       leases.windowMs === undefined &&
+      leases.rateLimit === undefined &&
       this.#count < SUBSCRIPTIONS_MAX &&
       this.#parts.metadata.state.settings.featureLevel >= DELIVERY_STATES_LEVEL
     )

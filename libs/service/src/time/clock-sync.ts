@@ -79,6 +79,11 @@ export class ClockSync {
     })
   }
 
+  /** True if the clock differs from the NTP servers by more than is corrected. */
+  get isWrong(): boolean {
+    return Math.abs(this.#best?.offsetMs ?? 0) > CORRECTION_MS_MAX
+  }
+
   /** The current time and synchronisation status of this process. */
   get report(): ClockReport {
     return {

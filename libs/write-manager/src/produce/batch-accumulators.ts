@@ -3,7 +3,7 @@ import type { PartitionClient } from '@sluice/broker-client'
 import { readBatchHeader } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { BatchAccumulator, type AccumulatorLimits } from './batch-accumulator.js'
+import { BatchAccumulator, type AccumulatorLimits, type SendBatch } from './batch-accumulator.js'
 import { ByteBudget } from './byte-budget.js'
 import type { PartitionLoad } from './partition-chooser.js'
 import type { StoredNote } from './partition-growth.js'
@@ -86,25 +86,30 @@ export class BatchAccumulators implements PartitionLoad {
       budget: this.#budget,
       limits: this.#limits,
       datesAppends: this.#datesAppends,
-      send: async (batch, options) => {
-        const response = await this.#client
-          .produce(partition.groupId, batch, options)
-          .catch((error: unknown) => {
-            this.#onFailed()
-            throw error
-          })
-        if ('endOffset' in response)
-          this.#onStored(partition, {
-            groupId: partition.groupId,
-            end: response.endOffset,
-            records: readBatchHeader(batch).recordCount,
-            bytes: batch.length,
-          })
-        return response
-      },
+      send: (batch, options) => this.send(partition, batch, options),
     })
     this.#accumulators.set(partition.groupId, accumulator)
     return accumulator
+  }
+
+  /** Sends one batch to a partition's leader without queueing it, and counts the outcome. */
+  async send(
+    partition: PartitionInfo,
+    batch: Uint8Array,
+    options: Parameters<SendBatch>[1],
+  ): ReturnType<PartitionClient['produce']> {
+    const response = await this.#client.produce(partition.groupId, batch, options).catch((error: unknown) => {
+      this.#onFailed()
+      throw error
+    })
+    if ('endOffset' in response)
+      this.#onStored(partition, {
+        groupId: partition.groupId,
+        end: response.endOffset,
+        records: readBatchHeader(batch).recordCount,
+        bytes: batch.length,
+      })
+    return response
   }
 
   /** Drops the batching queues of deleted partitions, for which `exists` is false, and rejects their queued records. */

@@ -13,6 +13,7 @@ import {
 import { placedById } from './earlier-places.js'
 import { recordOf, sizeOfRecord } from './message-record.js'
 import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
+import { delayedRecordOf } from './scheduled-record.js'
 
 /** Messages of one request that go to one partition in one batch, under one idempotency key. */
 export interface PlacedPart {
@@ -43,6 +44,8 @@ export interface Placing {
   readonly request: ProduceRequest
   readonly identity: RequestIdentity
   readonly topic: TopicInfo
+  /** The partition for the request's delayed messages. Undefined if it has none. */
+  readonly scheduleLog: PartitionInfo | undefined
   /** The current time in milliseconds since the epoch, which becomes the timestamp of messages that have none. */
   readonly now: number
 }
@@ -59,7 +62,7 @@ interface Run extends Gathered {
  * feature level.
  */
 const RUN_CONTENT_BYTES_MAX = 256 * 1024
-/** A placeholder partition number for messages that have neither a key nor an explicit partition. */
+/** A placeholder Raft group id for messages that have neither a key nor an explicit partition. */
 const ANY_PARTITION = 0
 
 /**
@@ -119,11 +122,12 @@ export class MessagePartitioner {
         const part = this.#placeOne(placing, place)
         parts.push(part)
         // Later messages of its partition must follow it, so every run that may go there ends.
-        if (isPinned(message)) for (const lane of [part.partition.number, ANY_PARTITION]) open.delete(lane)
+        if (isPinned(message) && message.delay === undefined)
+          for (const lane of [part.partition.groupId, ANY_PARTITION]) open.delete(lane)
         else open.clear()
         continue
       }
-      const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
+      const record = storedRecordOf(message, placing)
       const wish = {
         partition: message.partition,
         key: record.key,
@@ -131,8 +135,8 @@ export class MessagePartitioner {
         sizeBytes: 0,
         now,
       }
-      const pinned = hasPinned ? this.#choosePermanently(topic, wish) : undefined
-      const lane = pinned?.number ?? ANY_PARTITION
+      const pinned = logOf(message, placing) ?? (hasPinned ? this.#choosePermanently(topic, wish) : undefined)
+      const lane = pinned?.groupId ?? ANY_PARTITION
       const contentBytes = contentBytesOf(message, record)
       let run = open.get(lane)
       if (run === undefined || run.contentBytes + contentBytes > RUN_CONTENT_BYTES_MAX) {
@@ -157,13 +161,14 @@ export class MessagePartitioner {
     )
   }
 
-  #placeOne({ request, identity: requestIdentity, topic, now }: Placing, place: number): PlacedPart {
+  #placeOne(placing: Placing, place: number): PlacedPart {
+    const { request, identity: requestIdentity, topic, now } = placing
     const message = request.messages[place]!
     const id =
       message.messageId === undefined
         ? messageIdempotencyKey(requestIdentity.requestId, place, message)
         : ownIdempotencyKey(request.producerId, message.messageId)
-    const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
+    const record = storedRecordOf(message, placing)
     const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
     if (message.dedupKey !== undefined) {
       const keyHash = dedupKeyHash(message.dedupKey)
@@ -180,9 +185,9 @@ export class MessagePartitioner {
       sizeBytes,
       now,
     }
-    const { partition, earlier } = isPinned(message)
-      ? { partition: this.#choose(topic, wish), earlier: [] }
-      : this.#chooseById(topic, wish)
+    const pinned = logOf(message, placing) ?? (isPinned(message) ? this.#choose(topic, wish) : undefined)
+    const { partition, earlier } =
+      pinned === undefined ? this.#chooseById(topic, wish) : { partition: pinned, earlier: [] }
     return { partition, records: [record], places: [place], sizeBytes, identity: { id, at: now }, earlier }
   }
 
@@ -226,8 +231,9 @@ export class MessagePartitioner {
    * Assigns messages to partitions for a request that only the load balancer can retry, so that unkeyed messages may go
    * to any partition. The results for each partition are in request order.
    */
-  placeFreely({ request, identity, topic, now }: Placing): readonly PlacedPart[] {
-    const gathered = this.#gather(request, topic, now)
+  placeFreely(placing: Placing): readonly PlacedPart[] {
+    const { request, identity, topic, scheduleLog, now } = placing
+    const gathered = this.#gather(placing)
     if (identity.isRetry && gathered.length > 1 && hasChanged(topic, now))
       throw new BrokerError(
         'TIMEOUT',
@@ -244,23 +250,27 @@ export class MessagePartitioner {
           request.messages.length === 1 ? identity.requestId : partIdempotencyKey(identity.requestId, places),
         at: now,
       },
-      earlier: identity.isRetry ? topic.partitions.filter((one) => one !== partition) : [],
+      earlier:
+        identity.isRetry && partition !== scheduleLog
+          ? topic.partitions.filter((one) => one !== partition)
+          : [],
     }))
   }
 
   /** Groups a request's messages by partition, in request order, and splits a group that exceeds the batch limits. */
-  #gather(request: ProduceRequest, topic: TopicInfo, now: number): readonly Gathered[] {
+  #gather(placing: Placing): readonly Gathered[] {
+    const { request, topic, now } = placing
     const parts: Gathered[] = []
     const open = new Map<number, Gathered>()
     let shared: PartitionInfo | undefined
     for (const [place, message] of request.messages.entries()) {
-      const record = recordOf(message, { now, clockOffsetMs: request.clockOffsetMs })
+      const record = storedRecordOf(message, placing)
       const sizeBytes = sizeOfRecord(record)
       const wish = { partition: message.partition, key: record.key, sizeBytes, now }
       const anywhere = wish.partition === undefined && wish.key === null
-      const partition: PartitionInfo = anywhere
-        ? (shared ??= this.#choose(topic, wish))
-        : this.#choose(topic, wish)
+      const partition: PartitionInfo =
+        logOf(message, placing) ??
+        (anywhere ? (shared ??= this.#choose(topic, wish)) : this.#choose(topic, wish))
       let part = open.get(partition.groupId)
       if (part === undefined || this.#isFull(part, sizeBytes)) {
         part = { partition, records: [], places: [], sizeBytes: DEDUP_ENTRY_BYTES }
@@ -292,6 +302,20 @@ export class MessagePartitioner {
  */
 export function hasOwnEntry({ messageId, dedupKey }: MessageInput): boolean {
   return messageId !== undefined || dedupKey !== undefined
+}
+
+/** Converts a message to the record that is stored in the topic, or in its schedule log if the message is delayed. */
+export function storedRecordOf(
+  message: MessageInput,
+  { request: { clockOffsetMs }, topic, now }: Placing,
+): RecordData {
+  return message.delay === undefined
+    ? recordOf(message, { now, clockOffsetMs })
+    : delayedRecordOf(message, { topic, now, clockOffsetMs })
+}
+
+function logOf({ delay }: MessageInput, { scheduleLog }: Placing): PartitionInfo | undefined {
+  return delay === undefined ? undefined : scheduleLog
 }
 
 /** True when the message's key or partition number decides where it goes. */

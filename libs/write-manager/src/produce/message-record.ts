@@ -44,6 +44,6 @@ export function sizeOfRecord(record: RecordData): number {
   return size
 }
 
-function bytesOf(value: string | Uint8Array): Uint8Array {
+export function bytesOf(value: string | Uint8Array): Uint8Array {
   return typeof value === 'string' ? Buffer.from(value) : value
 }

@@ -3,7 +3,8 @@ import { API, BINARY_BODY_TYPE, encodeJson, parseProduceRequest } from '@sluice/
 import { RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedRequests, strangerLog } from '@sluice/service'
 import type { RequestIdentity } from './request-identity.js'
-import type { Publishing, PublishResult } from './produce-service.js'
+import type { Publishing } from './produce-service.js'
+import { runsOf } from './published.js'
 
 export interface ProduceParts {
   readonly publishing: Publishing
@@ -23,10 +24,7 @@ export async function produce(
   const request = parseProduceRequest(body, { messageBytesMax })
   const { messages, durability } = await publishing.publish(request, identity)
   const message = `Producer ID ${request.producerId} published in topic ${request.topic}`
-  if (request.single) {
-    const { partition, offset, timestamp, duplicate } = messages[0]!
-    return { status: 'success', partition, offset, timestamp, duplicate, durability, message }
-  }
+  if (request.single) return { status: 'success', ...messages[0], durability, message }
   return {
     status: 'success',
     count: messages.length,
@@ -34,22 +32,6 @@ export async function produce(
     messages: inRuns ? runsOf(messages) : messages,
     message,
   }
-}
-
-/** Merges the positions of messages that differ only in their consecutive offsets. */
-function runsOf(messages: PublishResult['messages']): readonly object[] {
-  const runs: (PublishResult['messages'][number] & { count: number })[] = []
-  for (const message of messages) {
-    const last = runs.at(-1)
-    const continues =
-      last?.partition === message.partition &&
-      last.offset + last.count === message.offset &&
-      last.timestamp === message.timestamp &&
-      last.duplicate === message.duplicate
-    if (continues) last.count++
-    else runs.push({ ...message, count: 1 })
-  }
-  return runs
 }
 
 /**

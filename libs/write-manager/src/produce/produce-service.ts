@@ -4,14 +4,16 @@ import {
   type PartitionClient,
   topicNotFound,
 } from '@sluice/broker-client'
-import { type ProduceRequest, sizeRejection } from '@sluice/contracts'
+import { checkDueTime, type ProduceRequest, sizeRejection } from '@sluice/contracts'
 import { BrokerError, type Durability } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
   APPEND_TIMES_LEVEL,
   DEDUP_KEYS_LEVEL,
   LEADER_ACKS_LEVEL,
+  type PartitionInfo,
   SHARED_DEDUP_IDS_LEVEL,
+  SOURCES_LEVEL,
   type TopicInfo,
 } from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
@@ -19,6 +21,7 @@ import type { RequestIdentity } from './request-identity.js'
 import { DedupKeyGuard } from './dedup-key-guard.js'
 import { wasLevelJustRaised } from './earlier-places.js'
 import { EarlierTries } from './earlier-tries.js'
+import { checkLevel } from './feature-check.js'
 import {
   hasOwnEntry,
   MessagePartitioner,
@@ -27,20 +30,12 @@ import {
   type Placing,
 } from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
+import { type Published, publishedOf } from './published.js'
 import { RequestOrder } from './request-order.js'
+import type { ScheduleLogs } from './schedule-logs.js'
+import { storeFromSource } from './source-parts.js'
 import type { StoredPart, Storing } from './stored-part.js'
 import type { TracedBatches } from './traced-batches.js'
-
-/** The position at which a message is stored. */
-interface Published {
-  /** The name of the partition. */
-  readonly partition: string
-  readonly offset: number
-  /** The message's timestamp, in milliseconds since the epoch. */
-  readonly timestamp: number
-  /** Set if an earlier request stored the message. */
-  readonly duplicate?: true
-}
 
 /** The result of a produce request. */
 export interface PublishResult {
@@ -84,6 +79,7 @@ export class Publishing {
   readonly #clock: Clock
   readonly #partitioner: MessagePartitioner
   readonly #dedupKeys: DedupKeyGuard
+  readonly #scheduleLogs: ScheduleLogs
   readonly #order = new RequestOrder()
   readonly #timeoutMs: number
   readonly #traced: Pick<TracedBatches, 'note'> | undefined
@@ -95,6 +91,7 @@ export class Publishing {
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly accumulators: BatchAccumulators
     readonly client: Pick<PartitionClient, 'resolveKeys' | 'findDedupKeys'>
+    readonly scheduleLogs: ScheduleLogs
     readonly clock: Clock
     readonly limits: PublishingLimits
     /** Tells partition leaders which messages belong to distributed traces. If absent, requests are not traced. */
@@ -105,6 +102,7 @@ export class Publishing {
     this.#activity = parts.activity
     this.#accumulators = accumulators
     this.#client = parts.client
+    this.#scheduleLogs = parts.scheduleLogs
     this.#clock = parts.clock
     this.#timeoutMs = limits.produceTimeoutMs
     this.#traced = parts.traced
@@ -132,8 +130,10 @@ export class Publishing {
 
   async #publish(request: ProduceRequest, identity: RequestIdentity, turn: Turn): Promise<PublishResult> {
     await this.#checkProducer(request)
-    if (request.clockOffsetMs !== undefined) await this.#checkLevel('clock_offset_ms', APPEND_TIMES_LEVEL)
-    if (hasDedupKey(request)) await this.#checkLevel('dedup_key', DEDUP_KEYS_LEVEL)
+    if (request.clockOffsetMs !== undefined)
+      await checkLevel(this.#metadata, 'clock_offset_ms', APPEND_TIMES_LEVEL)
+    if (hasDedupKey(request)) await checkLevel(this.#metadata, 'dedup_key', DEDUP_KEYS_LEVEL)
+    if (request.source !== undefined) await checkLevel(this.#metadata, 'source', SOURCES_LEVEL)
     this.#activity.seen('producer', request.producerId)
     try {
       return await this.#publishTo(await this.#topicFor(request, identity), request, identity, turn)
@@ -162,7 +162,13 @@ export class Publishing {
     identity: RequestIdentity,
     turn: Turn,
   ): Promise<PublishResult> {
-    const placing = { request, identity, topic, now: this.#clock.now() }
+    const isDelayed = request.messages.some(({ delay }) => delay !== undefined)
+    const scheduleLog = isDelayed ? await this.#scheduleLogFor(request) : undefined
+    const placing = { request, identity, topic, scheduleLog, now: this.#clock.now() }
+    if (request.source !== undefined) {
+      await turn?.()
+      return this.#resultOf(request, storeFromSource(placing, this.#accumulators, this.#timeoutMs))
+    }
     const sharesIds = this.#sharesIds(placing)
     const found =
       sharesIds && wasLevelJustRaised(this.#metadata.state.settings, placing.now)
@@ -179,7 +185,11 @@ export class Publishing {
     const storing = hasDedupKey(request)
       ? await this.#dedupKeys.store(placing, parts, store)
       : parts.map((part) => ({ part, stored: store(part) }))
-    if (request.messages.length > 1) return this.#awaitAll(request, [...found, ...storing])
+    return this.#resultOf(request, found.length === 0 ? storing : [...found, ...storing])
+  }
+
+  async #resultOf(request: ProduceRequest, storing: readonly Storing[]): Promise<PublishResult> {
+    if (request.messages.length > 1) return this.#awaitAll(request, storing)
     const { part } = storing[0]!
     const stored = await storing[0]!.stored
     return { messages: publishedOf(request, part, stored), durability: stored.stored.durability }
@@ -308,18 +318,15 @@ export class Publishing {
   }
 
   /**
-   * Checks that the cluster's feature level supports a field of the produce request.
-   * @throws BrokerError UNSUPPORTED_VERSION
+   * Validates the delays of a request's messages, and returns the topic's schedule log.
+   * @throws BrokerError INVALID_REQUEST, UNSUPPORTED_VERSION
    */
-  async #checkLevel(field: string, level: number): Promise<void> {
-    const isTooLow = (): boolean => this.#metadata.state.settings.featureLevel < level
-    if (isTooLow()) await this.#metadata.refresh()
-    if (isTooLow())
-      throw new BrokerError(
-        'UNSUPPORTED_VERSION',
-        `${field} requires feature level ${level}, but the cluster is at ${this.#metadata.state.settings.featureLevel}: raise the level once every broker supports it`,
-        { field, outcome: 'no' },
-      )
+  async #scheduleLogFor({ topic, messages, single }: ProduceRequest): Promise<PartitionInfo> {
+    const now = this.#clock.now()
+    for (const [i, { delay }] of messages.entries())
+      if (delay !== undefined) checkDueTime(delay, now, single ? '' : `messages[${i}].`)
+    await checkLevel(this.#metadata, 'delay_ms', SOURCES_LEVEL)
+    return this.#scheduleLogs.open(topic)
   }
 
   async #findProducer({ producerId, topic, topicField }: ProduceRequest): Promise<void> {
@@ -342,20 +349,6 @@ export class Publishing {
 
 function hasDedupKey({ messages }: ProduceRequest): boolean {
   return messages.some(({ dedupKey }) => dedupKey !== undefined)
-}
-
-function publishedOf(
-  request: ProduceRequest,
-  { records, places }: PlacedPart,
-  { partition, stored }: StoredPart,
-): readonly Published[] {
-  const { baseOffset, earlierAt } = stored
-  return records.map((record, i) => {
-    const offset = baseOffset + i
-    if (earlierAt === undefined) return { partition: partition.name, offset, timestamp: record.timestamp }
-    const timestamp = request.messages[places[i]!]!.timestamp ?? earlierAt
-    return { partition: partition.name, offset, timestamp, duplicate: true }
-  })
 }
 
 /** Returns whether nothing was stored because a partition is closed or has been deleted, possibly with its topic. */

@@ -43,7 +43,20 @@ export function ownIdempotencyKey(producerId: ProducerId, messageId: string): st
  */
 export function messageIdempotencyKey(requestId: string, place: number, message: MessageInput): string {
   const { value, key, headers, dedupKey = '' } = message
-  return digest(`c/${requestId}/${place}/`, key ?? '', '/', value, JSON.stringify(headers ?? {}), dedupKey)
+  return digest(
+    `c/${requestId}/${place}/`,
+    key ?? '',
+    '/',
+    value,
+    JSON.stringify(headers ?? {}),
+    dedupKey,
+    delayText(message),
+  )
+}
+
+/** Returns the idempotency key of a request that cancels the delayed message or the schedule with this name. */
+export function cancelIdempotencyKey(requestId: string, name: string): string {
+  return digest(`x/${requestId}/`, name)
 }
 
 /** Returns the hash of a message's `dedup_key`. Partitions deduplicate by this hash. */
@@ -69,11 +82,12 @@ export function sharedIdempotencyKey(
     if (field !== null) content.push(field)
   }
   for (let i = 0, at = 0; i < records.length; i++, at += LAYOUT_BYTES) {
-    const { headers } = messages[places[i]!]!
+    const message = messages[places[i]!]!
+    const fields = (message.headers === undefined ? '' : JSON.stringify(message.headers)) + delayText(message)
     layout.setInt32(at, places[i]!)
     add(at + 4, records[i]!.key)
     add(at + 8, records[i]!.value)
-    add(at + 12, headers === undefined ? null : Buffer.from(JSON.stringify(headers)))
+    add(at + 12, fields === '' ? null : Buffer.from(fields))
   }
   return digest(`s/${requestId}/${places.length}/`, Buffer.concat(content))
 }
@@ -84,6 +98,10 @@ export function sharedIdempotencyKey(
  */
 export function partIdempotencyKey(requestId: string, places: readonly number[]): string {
   return digest(`p/${requestId}/${places[0]!}/${places.at(-1)!}/${places.length}`)
+}
+
+function delayText({ delay }: MessageInput): string {
+  return delay === undefined ? '' : JSON.stringify(delay)
 }
 
 function digest(...parts: readonly (string | Uint8Array)[]): string {

@@ -1,4 +1,4 @@
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { parseDuration, parseWhole } from './quantity.js'
 
 export interface GroupSettingsFlags {
@@ -11,6 +11,7 @@ export interface GroupSettingsFlags {
   readonly retryDelayMax?: number
   readonly retryJitter?: 'on' | 'off'
   readonly window?: number
+  readonly rateLimit?: number
   readonly autoOffsetReset?: string
 }
 
@@ -55,6 +56,11 @@ export function withGroupSettings(command: Command): Command {
       ]),
     )
     .option(
+      '--rate-limit <number>',
+      'maximum deliveries per second to all workers together; "none" removes the limit',
+      parseRateLimit,
+    )
+    .option(
       '--window <time>',
       'reordering window of a group that consumes in timestamp order, such as 2s',
       parseDuration,
@@ -66,6 +72,12 @@ export function withGroupSettings(command: Command): Command {
         ['earliest', 'none'],
       ),
     )
+}
+
+function parseRateLimit(text: string): number {
+  if (text === 'none') return 0
+  if (/^[0-9]+(\.[0-9]+)?$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be a number such as 10 or 0.5, or "none".')
 }
 
 /** Converts the flags of `sluice group alter` to the fields of the API request. Throws if no setting was given. */
@@ -80,6 +92,7 @@ export function settingsFields(flags: GroupSettingsFlags): object {
     retry_delay_max_ms: flags.retryDelayMax,
     retry_jitter: flags.retryJitter === undefined ? undefined : flags.retryJitter === 'on',
     window_ms: flags.window,
+    rate_limit: flags.rateLimit,
     auto_offset_reset: flags.autoOffsetReset,
   }
   if (Object.values(fields).some((value) => value !== undefined)) return fields

@@ -4,12 +4,16 @@ import { addConsumeCommand } from './consume/consume-command.js'
 import { addConsumerCommands } from './consumer-commands.js'
 import { addGroupCommands } from './group-commands.js'
 import type { MessageContext } from './message-context.js'
+import { addOutboxCommands } from './outbox-commands.js'
 import { addProduceCommand } from './produce/produce-command.js'
+import { addScheduleCommands } from './schedule-commands.js'
 
 /** Adds the commands that publish and consume messages, and those that manage consumers and groups. */
 export function addMessageCommands(program: Command, context: MessageContext): void {
   addProduceCommand(program, context)
   addConsumeCommand(program, context)
+  addScheduleCommands(program, context)
+  addOutboxCommands(program, context)
   addGroupCommands(program, context)
   addConsumerCommands(program, context)
   addBenchCommand(program, context)

@@ -78,7 +78,14 @@ export const consumeOperation = {
         count: Count('Number of messages in the response.'),
         messages: List(Strict(deliveredMessage), 'The delivered messages.'),
         ...deliveryFields,
-        held: Marker('With `order: time`: messages are being held back until their reordering window ends.'),
+        held: Marker(
+          'Messages may be held back by the rate limit of the consumer, or with `order: time` until their reordering window ends.',
+        ),
+        rate_limit: Type.Optional(
+          Type.Number({
+            description: 'The rate limit of the consumer, in deliveries per second, if it has one.',
+          }),
+        ),
         last_attempt_waits: Marker(
           'The final attempt at a message is waiting for a worker that holds no other message.',
         ),

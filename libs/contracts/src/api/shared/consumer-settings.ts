@@ -11,8 +11,8 @@ import Type from 'typebox'
 import { optional, type ValuesOf } from '../../definition/fields.js'
 import { renamed } from '../../definition/renamed-fields.js'
 import { Count, Flag, Strict, Text } from '../../definition/response.js'
-import { BOOLEAN, choice, integer, NAME } from '../../definition/value-types.js'
-import { invalidField } from '../../request-fields.js'
+import { BOOLEAN, choice, integer, NAME, type ValueType } from '../../definition/value-types.js'
+import { invalidField, shown } from '../../request-fields.js'
 
 /**
  * The consumer settings that a request specifies. An omitted setting keeps the consumer group's value, or gets its
@@ -32,6 +32,25 @@ const DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5, retryDelayMsMax: HOUR_MS, 
 
 export const LEASE_DURATION = integer({ min: 1000, max: 24 * HOUR_MS })
 export const RETRY_DELAY = integer({ min: 0, max: 24 * HOUR_MS })
+
+const RATE_MIN = 0.0001
+const RATE_MAX = 1_000_000
+const RATE: ValueType<number> = {
+  schema: {
+    anyOf: [
+      { type: 'number', minimum: 0, maximum: RATE_MAX },
+      { type: 'string', pattern: '^[0-9]{1,7}(\\.[0-9]{1,20})?$' },
+    ],
+  },
+  parse(value, field) {
+    const rate = typeof value === 'string' && /^[0-9]+(\.[0-9]+)?$/.test(value) ? Number(value) : value
+    if (typeof rate === 'number' && (rate === 0 || (rate >= RATE_MIN && rate <= RATE_MAX))) return rate
+    throw invalidField(
+      field,
+      `must be 0 or a number of deliveries per second from ${RATE_MIN} to ${RATE_MAX}, not ${shown(value)}`,
+    )
+  },
+}
 
 /**
  * The request fields for a consumer's settings. They have no default in the schema, because an absent field keeps the
@@ -85,6 +104,10 @@ export const consumerSettingFields = {
     integer({ min: 1, max: 60_000 }),
     `With \`order: time\`: how long a message is held back so that messages with earlier timestamps can arrive, in milliseconds. The default is ${DEFAULTS.windowMs}.`,
   ),
+  rate_limit: optional(
+    RATE,
+    'With `ack: each`: the maximum number of deliveries per second to all workers together, including redeliveries. It may be a fraction. 0 removes the limit.',
+  ),
 }
 
 export function namedSettingsOf(values: ValuesOf<typeof consumerSettingFields>): NamedSettings {
@@ -100,6 +123,7 @@ export function namedSettingsOf(values: ValuesOf<typeof consumerSettingFields>):
     retryJitter: values.retry_jitter,
     order: values.order,
     windowMs: values.window_ms,
+    rateLimit: values.rate_limit,
   }
 }
 
@@ -116,6 +140,9 @@ export const EffectiveSettings = Strict(
     retry_jitter: Type.Optional(Flag('Whether retry delays are randomised.')),
     order: Type.Optional(Text('`any`, `key`, `partition` or `time`.')),
     window_ms: Type.Optional(Count('With `order: time`: the reordering window, in milliseconds.')),
+    rate_limit: Type.Optional(
+      Type.Number({ description: 'Maximum deliveries per second. Absent if there is no limit.' }),
+    ),
   },
   {
     description:
@@ -135,6 +162,7 @@ const LEASE_FIELDS = {
   retryJitter: 'retry_jitter',
   order: 'order',
   windowMs: 'window_ms',
+  rateLimit: 'rate_limit',
 } as const satisfies Record<Exclude<keyof NamedSettings, 'autoOffsetReset'>, string>
 
 /**

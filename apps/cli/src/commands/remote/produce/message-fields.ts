@@ -1,8 +1,15 @@
 import { toTimestamp } from '@sluice/contracts'
 import { memberSource } from './member-source.js'
 
+/** The fields that delay a message. */
+interface DelayFields {
+  readonly delay_ms?: number | undefined
+  readonly deliver_at?: number | undefined
+  readonly schedule_id?: string | undefined
+}
+
 /** A message in the format of a produce request. */
-export interface MessageFields {
+export interface MessageFields extends DelayFields {
   readonly message?: string
   readonly message_base64?: string
   readonly key?: string
@@ -17,6 +24,7 @@ export interface LineFormat {
   readonly key?: string | undefined
   /** The deduplication key from `--dedup-key`. Allowed only if the input is a single message. */
   readonly dedupKey?: string | undefined
+  readonly delay?: DelayFields | undefined
   /** If set, each line is a key, this separator and a value. */
   readonly keySeparator?: string | undefined
   readonly headers: Readonly<Record<string, string>>
@@ -30,6 +38,7 @@ const PLACE_FIELDS = new Set(['partition', 'offset'])
 /** Parses a line into a message. Throws if the line is invalid. */
 export function messageOfLine(text: string, format: LineFormat): MessageFields {
   const fields = format.isJson ? messageOfJson(text, format) : messageOfText(text, format)
+  if (format.delay !== undefined) return { ...fields, ...format.delay }
   return format.dedupKey === undefined ? fields : { dedup_key: format.dedupKey, ...fields }
 }
 

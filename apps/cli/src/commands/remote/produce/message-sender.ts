@@ -6,6 +6,8 @@ import type { MessageFields } from './message-fields.js'
 export interface Place {
   readonly partition: string
   readonly offset: number
+  /** Set instead of the partition and offset if the message is delayed. */
+  readonly deliver_at?: number
   readonly duplicate?: true
 }
 
@@ -103,7 +105,10 @@ export class MessageSender {
       topic_name: topic,
       messages: messages.map(({ fields }, i) => ({
         ...fields,
-        ...((fields.key ?? fields.key_base64 ?? fields.dedup_key) === undefined ? { partition } : {}),
+        ...((fields.key ?? fields.key_base64 ?? fields.dedup_key ?? fields.delay_ms ?? fields.deliver_at) ===
+        undefined
+          ? { partition }
+          : {}),
         message_id: String(firstNumber + i),
       })),
     }

@@ -2,6 +2,8 @@ import type { Sluice } from '@sluice/client'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { unescapeText } from '../escapes.js'
 import { interruption, type MessageContext } from '../message-context.js'
+import { parseTime } from '../position.js'
+import { parseDuration } from '../quantity.js'
 import { clusterAddress, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import type { LineFormat } from './message-fields.js'
 import { MessageSender } from './message-sender.js'
@@ -17,6 +19,9 @@ interface ProduceFlags extends RemoteFlags, ResumeFlags {
   readonly key?: string
   readonly keySeparator?: string
   readonly dedupKey?: string
+  readonly delay?: number
+  readonly deliverAt?: number
+  readonly scheduleId?: string
   readonly header: Readonly<Record<string, string>>
   readonly rate: number
 }
@@ -44,6 +49,20 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
       '--dedup-key <text>',
       'deduplication key for a single message; the message is skipped if the topic has a recent message with this dedup key',
     )
+    .addOption(
+      new Option('--delay <time>', 'deliver each message after this delay, such as 10m')
+        .argParser(parseDuration)
+        .conflicts(['deliverAt', 'dedupKey']),
+    )
+    .addOption(
+      new Option(
+        '--deliver-at <time>',
+        'deliver the messages at this time, such as "2027-02-28 09:30" (local time)',
+      )
+        .argParser((text) => parseTime(text, context.clock.now()))
+        .conflicts('dedupKey'),
+    )
+    .option('--schedule-id <id>', 'id of a single delayed message, by which it can be replaced or cancelled')
     .addOption(
       new Option('--header <name=value>', 'header for all messages; may be repeated')
         .argParser(addHeader)
@@ -132,14 +151,20 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
   } else context.say(report.done(run))
 }
 
-function formatOf({ key, keySeparator, dedupKey, header, json }: ProduceFlags): LineFormat {
+function formatOf(flags: ProduceFlags): LineFormat {
+  const { key, keySeparator, dedupKey, header, json, delay, deliverAt, scheduleId } = flags
+  const isDelayed = (delay ?? deliverAt) !== undefined
+  if (scheduleId !== undefined && !isDelayed) throw new Error('--schedule-id needs --delay or --deliver-at')
   if (keySeparator !== undefined && (key !== undefined || json === true))
     throw new Error('--key-separator cannot be combined with --key or --json')
-  return { key, keySeparator, dedupKey, headers: header, isJson: json === true }
+  const delayFields = isDelayed
+    ? { delay_ms: delay, deliver_at: deliverAt, schedule_id: scheduleId }
+    : undefined
+  return { key, keySeparator, dedupKey, delay: delayFields, headers: header, isJson: json === true }
 }
 
 function inputOf(
-  { file, resume, doubtful, dedupKey }: ProduceFlags,
+  { file, resume, doubtful, dedupKey, scheduleId }: ProduceFlags,
   texts: readonly string[],
   { stdin }: NodeJS.Process,
 ): ProduceInput {
@@ -148,6 +173,10 @@ function inputOf(
   if (dedupKey !== undefined && texts.length !== 1)
     throw new Error(
       '--dedup-key needs exactly one message on the command line; with --json each line can have a dedup_key',
+    )
+  if (scheduleId !== undefined && texts.length !== 1)
+    throw new Error(
+      '--schedule-id needs exactly one message on the command line, because each message would replace the previous one',
     )
   if (doubtful !== undefined && resume === undefined) throw new Error('--doubtful requires --resume')
   const input =

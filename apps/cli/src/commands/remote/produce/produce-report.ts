@@ -47,6 +47,8 @@ export class ProduceReport {
 
   done({ storedCount, duplicateCount, doneCount, lastPlace }: Counts): string {
     if (doneCount === 0) return 'There were no messages.'
+    if (lastPlace?.deliver_at !== undefined)
+      return `${messages(doneCount)} scheduled in ${this.#topic}, ${doneCount === 1 ? '' : 'the last one '}for ${new Date(lastPlace.deliver_at).toISOString()}.`
     if (doneCount === 1 && lastPlace !== undefined)
       return `1 message ${duplicateCount === 0 ? 'is' : 'was already'} stored, in ${lastPlace.partition} at offset ${lastPlace.offset}.`
     const earlier = doneCount - storedCount

@@ -1,0 +1,31 @@
+import type { Sluice } from '@sluice/client'
+import type pg from 'pg'
+import { TOPIC, type Transfer } from './transfer.js'
+
+/** Compares the topic and the balances with the committed transfers, and describes each difference. */
+export async function audit(sluice: Sluice, pool: pg.Pool): Promise<readonly string[]> {
+  const faults: string[] = []
+  const { rows: transfers } = await pool.query<Transfer>('SELECT * FROM transfers')
+  const unseen = new Set(transfers.map((transfer) => JSON.stringify(transfer)))
+  const versions = new Map<number, number>()
+  for await (const message of sluice.subscribe(TOPIC, { follow: false })) {
+    const { sender, version } = message.json<Transfer>()
+    if (!unseen.delete(message.text)) faults.push(`duplicated or never committed: ${message.text}`)
+    else if (version !== (versions.get(sender) ?? 0) + 1) faults.push(`out of order: ${message.text}`)
+    versions.set(sender, version)
+  }
+  for (const text of unseen) faults.push(`lost: ${text}`)
+  const { rows: accounts } = await pool.query<{ id: number; balance: number; applied: number }>(
+    'SELECT * FROM accounts',
+  )
+  for (const { id, balance, applied } of accounts) {
+    const expected = transfers.reduce(
+      (sum, { sender, receiver, cents }) => sum + cents * (Number(receiver === id) - Number(sender === id)),
+      0,
+    )
+    if (balance !== expected) faults.push(`account ${id} has ${balance} cents instead of ${expected}`)
+    if (applied !== (versions.get(id) ?? 0))
+      faults.push(`${applied} transfers from account ${id} were applied, of ${versions.get(id) ?? 0}`)
+  }
+  return faults
+}

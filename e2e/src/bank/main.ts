@@ -1,0 +1,30 @@
+/** Runs the bank on a new cluster of three brokers. It exits with 1 unless every balance is exact. */
+import { parseArgs } from 'node:util'
+import { FAULT_SETTINGS } from '../fault-settings.js'
+import { LocalCluster } from '../local-cluster.js'
+import { runBank } from './bank.js'
+
+const { values } = parseArgs({
+  options: {
+    transfers: { type: 'string', default: '100000' },
+    'fault-rounds': { type: 'string', default: '10' },
+    seed: { type: 'string', default: '1' },
+  },
+})
+const cluster = await LocalCluster.start({ env: FAULT_SETTINGS })
+try {
+  const options = {
+    transfers: Number(values.transfers),
+    faultRounds: Number(values['fault-rounds']),
+    seed: Number(values.seed),
+  }
+  const { faults, ...counts } = await runBank(cluster, options)
+  const verdict =
+    faults.length === 0
+      ? ['Every transfer was published once and in order, and every balance is exact.']
+      : faults.slice(0, 100)
+  process.stdout.write(`${[JSON.stringify(counts, null, 2), ...verdict].join('\n')}\n`)
+  process.exitCode = faults.length === 0 ? 0 : 1
+} finally {
+  await cluster.destroy()
+}

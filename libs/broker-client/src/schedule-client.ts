@@ -1,0 +1,77 @@
+import {
+  type CancelScheduledCall,
+  decodeJson,
+  decodeScheduledPage,
+  encodePartitionJson,
+  encodeProduceCall,
+  RpcMethod,
+  type ScheduledPage,
+  type ScheduledQuery,
+  type ScheduleSet,
+} from '@sluice/contracts'
+import {
+  encodeRecordBatch,
+  type GroupId,
+  type ScheduledMessage,
+  scheduleRecord,
+  type SourcePosition,
+} from '@sluice/domain'
+import type { CallTime } from './call-time.js'
+import type { LeaderCall } from './group-leader.js'
+import type { PartitionLeaders } from './partition-leaders.js'
+
+/** Sends partition leaders the requests that manage schedules, delayed messages and source positions. */
+export class ScheduleClient {
+  readonly #leaders: PartitionLeaders
+
+  constructor(leaders: PartitionLeaders) {
+    this.#leaders = leaders
+  }
+
+  /** Creates or changes a recurring schedule. @param log the Raft group of the topic's schedule log */
+  async setSchedule(log: GroupId, message: ScheduledMessage, { timeoutMs }: CallTime): Promise<ScheduleSet> {
+    const batch = encodeRecordBatch({ records: [scheduleRecord({ kind: 'add', message }, 0)] })
+    const payload = encodeProduceCall({ groupId: log, batch })
+    return decodeJson(
+      await this.#call(log, { method: RpcMethod.SET_SCHEDULE, payload, timeoutMs, kind: 'change' }),
+    ) as ScheduleSet
+  }
+
+  /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. */
+  async cancel(log: GroupId, call: CancelScheduledCall, { timeoutMs }: CallTime): Promise<boolean> {
+    const payload = encodePartitionJson(log, call)
+    return (
+      decodeJson(
+        await this.#call(log, { method: RpcMethod.CANCEL_SCHEDULED, payload, timeoutMs, kind: 'change' }),
+      ) === true
+    )
+  }
+
+  async list(log: GroupId, query: ScheduledQuery, { timeoutMs }: CallTime): Promise<ScheduledPage> {
+    const payload = encodePartitionJson(log, query)
+    return decodeScheduledPage(
+      await this.#call(log, { method: RpcMethod.LIST_SCHEDULED, payload, timeoutMs, kind: 'question' }),
+    )
+  }
+
+  /** Returns the position of each source in a partition. */
+  async sources(groupId: GroupId, { timeoutMs }: CallTime): Promise<readonly SourcePosition[]> {
+    const payload = encodePartitionJson(groupId, {})
+    return decodeJson(
+      await this.#call(groupId, { method: RpcMethod.SOURCES, payload, timeoutMs, kind: 'question' }),
+    ) as SourcePosition[]
+  }
+
+  async removeSource(groupId: GroupId, id: string, { timeoutMs }: CallTime): Promise<void> {
+    await this.#call(groupId, {
+      method: RpcMethod.REMOVE_SOURCE,
+      payload: encodePartitionJson(groupId, id),
+      timeoutMs,
+      kind: 'change',
+    })
+  }
+
+  #call(groupId: GroupId, call: Omit<LeaderCall, 'repeatable'>): Promise<Uint8Array> {
+    return this.#leaders.of(groupId).call({ ...call, repeatable: true })
+  }
+}

@@ -1,0 +1,51 @@
+import { BrokerLinks, PartitionClient, PartitionLeaders } from '@sluice/broker-client'
+import { ScheduledMessages, ScheduleIndexes } from '@sluice/persistence'
+import type { PartitionReader } from '../delivery/partition-reader.js'
+import type { MemberParts } from '../member-parts.js'
+import type { MetadataSource } from '../metadata/metadata-source.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { Schedulers } from './schedulers.js'
+
+interface Needs extends Pick<
+  MemberParts,
+  'clusterId' | 'brokerId' | 'config' | 'database' | 'clock' | 'isClockWrong' | 'random' | 'logger'
+> {
+  readonly replicas: ReadonlyMap<number, PartitionReplica>
+  readonly reader: PartitionReader
+  readonly source: MetadataSource
+}
+
+/** Creates a broker's schedulers, and the connections over which they publish to partition leaders as a manager does. */
+export function openScheduling(needs: Needs): {
+  readonly schedulers: Schedulers
+  readonly close: () => Promise<void>
+} {
+  const { clusterId, brokerId, config, database, source, clock, random } = needs
+  const logger = needs.logger.child({ part: 'scheduling' })
+  const identity = {
+    clusterId,
+    nodeId: `scheduler-${brokerId}`,
+    role: 'manager',
+    credentials: config.credentials,
+  } as const
+  const links = new BrokerLinks({ identity, random, logger })
+  const schedulers = new Schedulers(
+    {
+      indexes: new ScheduleIndexes(database),
+      messages: new ScheduledMessages(database),
+      reader: needs.reader,
+      client: new PartitionClient(new PartitionLeaders(source, { links, clock, random })),
+      metadata: () => source.state,
+      waitingMax: config.scheduledMessagesMax,
+      clock,
+      isClockWrong: needs.isClockWrong,
+      logger,
+    },
+    needs.replicas,
+  )
+  // Closing the connections ends the rounds that are being sent.
+  const close = async (): Promise<void> => {
+    await Promise.all([schedulers.close(), links.close()])
+  }
+  return { schedulers, close }
+}

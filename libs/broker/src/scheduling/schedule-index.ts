@@ -1,0 +1,146 @@
+import {
+  decodeRecords,
+  readBatchHeader,
+  type ScheduledKey,
+  scheduleEntryOf,
+  topicOfScheduleLog,
+} from '@sluice/domain'
+import { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from '@sluice/partition'
+import { type ScheduleIndexState, StaleIndexError } from '@sluice/persistence'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { SchedulingParts } from './scheduling-parts.js'
+
+/** How much of the log one transaction indexes. It always indexes at least one batch. */
+const PAGE = { bytesMax: 512 * 1024, messagesMax: 4000 }
+const FIRST_KEY: ScheduledKey = [0, 0]
+const NO_KEY: ScheduledKey = [Number.MAX_SAFE_INTEGER, 0]
+
+/**
+ * Keeps one replica's index of a schedule log up to date. It indexes committed entries without waiting for their flush to
+ * the database. The index is not part of a snapshot: it is rebuilt whenever it does not match the log.
+ */
+export class ScheduleIndex {
+  readonly #replica: PartitionReplica
+  readonly #parts: SchedulingParts
+  #state: ScheduleIndexState | undefined
+  /** The replica's `restoreCount` when the index was last compared with the log. */
+  #restoreCount = 0
+  /**
+   * No waiting message has a lower key. Searches start here, so they skip the index entries of released messages that
+   * PostgreSQL has not vacuumed yet.
+   */
+  #floor = FIRST_KEY
+  #queue: Promise<unknown> = Promise.resolve()
+
+  constructor(replica: PartitionReplica, parts: SchedulingParts) {
+    this.#replica = replica
+    this.#parts = parts
+  }
+
+  /** The state of the index, or `undefined` until it has been loaded. */
+  get state(): ScheduleIndexState | undefined {
+    return this.#state
+  }
+
+  /** The number of committed entries that are not indexed yet. Before the index is loaded, it is 0. */
+  get lag(): number {
+    return this.#replica.nextOffset - (this.#state?.indexedTo ?? this.#replica.nextOffset)
+  }
+
+  /** The number of indexed messages whose release has not begun. */
+  get waitingCount(): number {
+    return Math.max((this.#state?.messageCount ?? 0) - (this.#state?.round?.keys.length ?? 0), 0)
+  }
+
+  /** No indexed message whose release has not begun is due before this time. */
+  get earliestDueAt(): number {
+    return this.#floor[0]
+  }
+
+  /**
+   * Indexes the committed entries, and then calls `use`, during which the index does not change. Calls run one at a time.
+   * @param use receives `undefined` while a follower is still replaying entries that the index already has
+   */
+  upToDate<T>(use: (state: ScheduleIndexState | undefined) => T | Promise<T>): Promise<T> {
+    const result = this.#queue.then(async () => {
+      try {
+        return await use(await this.#catchUp())
+      } catch (error) {
+        if (error instanceof StaleIndexError) this.#state = undefined
+        throw error
+      }
+    })
+    this.#queue = result.catch(() => undefined)
+    return result
+  }
+
+  /** Returns the first waiting messages that are due by `until`. Call it only within `upToDate`. */
+  async first(
+    state: ScheduleIndexState,
+    until: number,
+    countMax: number,
+  ): Promise<readonly IndexedMessage[]> {
+    const { messages } = this.#parts
+    const due = await messages.waiting(state, { from: this.#floor, until, countMax })
+    const [first] =
+      due.length > 0
+        ? due
+        : await messages.waiting(state, { from: this.#floor, until: NO_KEY[0], countMax: 1 })
+    this.#floor = first === undefined ? NO_KEY : scheduledKeyOf(first)
+    return due
+  }
+
+  async #catchUp(): Promise<ScheduleIndexState | undefined> {
+    const replica = this.#replica
+    const end = replica.nextOffset
+    for (;;) {
+      if (this.#state === undefined || this.#restoreCount !== replica.restoreCount) {
+        this.#restoreCount = replica.restoreCount
+        this.#floor = FIRST_KEY
+        this.#state = undefined
+        this.#state = await this.#load()
+      }
+      const state = this.#state
+      if (state === undefined || state.indexedTo >= Math.min(end, replica.nextOffset)) return state
+      await this.#indexPage(state)
+    }
+  }
+
+  async #indexPage(state: ScheduleIndexState): Promise<void> {
+    const batches = await this.#parts.reader.batchesAt(this.#replica, state.indexedTo, PAGE)
+    const last = batches?.at(-1)
+    // The log was trimmed past the index, or replaced by a snapshot.
+    if (last === undefined || this.#restoreCount !== this.#replica.restoreCount) {
+      this.#state = undefined
+      return
+    }
+    const changes = new ScheduleChanges(state.round)
+    for (const { bytes } of batches!)
+      for (const record of decodeRecords(bytes)) changes.apply(scheduleEntryOf(record), record.offset)
+    for (const { dueAt, sequence } of changes.added.values())
+      if ((dueAt - this.#floor[0] || sequence - this.#floor[1]) < 0) this.#floor = [dueAt, sequence]
+    const progress = { indexedTo: last.lastOffset + 1, leaderEpoch: readBatchHeader(last.bytes).leaderEpoch }
+    this.#state = await this.#parts.indexes.apply(state, changes, progress)
+  }
+
+  /** Returns the stored index if it was built from this log, and otherwise a new, empty one. */
+  async #load(): Promise<ScheduleIndexState | undefined> {
+    const { indexes, reader } = this.#parts
+    const replica = this.#replica
+    const { groupId, topic } = replica.info
+    const stored = await indexes.load(groupId)
+    if (stored !== undefined && stored.indexedTo > replica.nextOffset && !replica.isLeading) return undefined
+    if (stored !== undefined && stored.indexedTo <= replica.nextOffset) {
+      // A forced recovery may have replaced the log's last entries with those of a later term.
+      const last = (
+        await reader.batchesAt(replica, stored.indexedTo - 1, { bytesMax: 1, messagesMax: 1 })
+      )?.[0]
+      if (
+        last?.lastOffset === stored.indexedTo - 1 &&
+        readBatchHeader(last.bytes).leaderEpoch === stored.leaderEpoch
+      )
+        return stored
+    }
+    return indexes.create(groupId, topicOfScheduleLog(topic)!, replica.logStart)
+  }
+}

@@ -1,0 +1,114 @@
+import { randomBytes } from 'node:crypto'
+import {
+  BrokerError,
+  decodeRecords,
+  encodeRecordBatch,
+  type ReleaseRound,
+  type ScheduledKey,
+  type ScheduledMessage,
+  type ScheduleEntry,
+  scheduleEntryOf,
+  scheduleRecord,
+  withAppendTime,
+  withDedupEntries,
+} from '@sluice/domain'
+import type { LeaderProjection } from '@sluice/partition'
+import type { ScheduleIndexState } from '@sluice/persistence'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { ScheduleIndex } from './schedule-index.js'
+import type { SchedulingParts } from './scheduling-parts.js'
+
+/**
+ * One decision of a schedule log's leader: it reads the index, and appends the entries that follow from it. No other
+ * decision runs meanwhile, so only the producers' new messages can be missing from the index. Every entry is therefore
+ * valid at its position in the log, and replicas apply it without a condition.
+ */
+export class ScheduleTurn {
+  readonly replica: PartitionReplica
+  readonly state: ScheduleIndexState
+  readonly #projection: LeaderProjection
+  readonly #parts: SchedulingParts
+
+  private constructor(
+    replica: PartitionReplica,
+    state: ScheduleIndexState,
+    projection: LeaderProjection,
+    parts: SchedulingParts,
+  ) {
+    this.replica = replica
+    this.state = state
+    this.#projection = projection
+    this.#parts = parts
+  }
+
+  /** Runs a decision once the index is up to date. @throws BrokerError NOT_LEADER */
+  static run<T>(
+    { replica, index }: { readonly replica: PartitionReplica; readonly index: ScheduleIndex },
+    parts: SchedulingParts,
+    decide: (turn: ScheduleTurn) => Promise<T>,
+  ): Promise<T> {
+    const projection = replica.projection()
+    return index.upToDate((state) => {
+      if (state === undefined || replica.projection() !== projection) throw replica.notLeader()
+      return decide(new ScheduleTurn(replica, state, projection, parts))
+    })
+  }
+
+  /**
+   * Returns the named messages that producers have appended since the index was read, including uncommitted ones. They
+   * replace the indexed messages with those names. The result is valid only until the next `await`.
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
+  unindexed(): ReadonlyMap<string, ScheduledMessage> {
+    const { replica, state } = this
+    this.#checkLeadership()
+    const bounds = { messagesMax: Infinity, bytesMax: Infinity, isWhole: true, withProposed: true }
+    const { range, missing } = this.#parts.reader.peek(replica, state.indexedTo, bounds)
+    if (missing !== undefined)
+      throw new BrokerError(
+        'OVERLOADED',
+        `the index of ${replica.info.name} is lagging; retry with backoff`,
+        { component: 'broker' },
+      )
+    const named = new Map<string, ScheduledMessage>()
+    for (const record of range?.batches.flatMap((batch) => decodeRecords(batch)) ?? []) {
+      const entry = scheduleEntryOf(record)
+      if (entry.kind === 'add' && entry.message.name !== undefined)
+        named.set(entry.message.name, entry.message)
+    }
+    return named
+  }
+
+  /** Returns the messages that no unindexed message replaces. The result is valid only until the next `await`. */
+  withoutReplaced<Message extends ScheduledMessage>(messages: readonly Message[]): readonly Message[] {
+    if (messages.every(({ name }) => name === undefined)) return messages
+    const replaced = this.unindexed()
+    return messages.filter(({ name }) => name === undefined || !replaced.has(name))
+  }
+
+  /** Returns the round that follows the newest one. Appending it also declares the newest one complete. */
+  nextRound(keys: readonly ScheduledKey[], at: number): ReleaseRound {
+    // Following the clock keeps positions rising even if a forced recovery has lost the log's last rounds.
+    const position = Math.max((this.state.round?.position ?? 0) + 1, at)
+    return { position, token: randomBytes(8).toString('hex'), at, keys }
+  }
+
+  /**
+   * Proposes entries synchronously, as one batch, and resolves when they are committed.
+   * @param requestId the idempotency key under which the partition remembers the batch
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
+  async append(entries: readonly ScheduleEntry[], requestId?: string): Promise<void> {
+    this.#checkLeadership()
+    const now = this.#parts.clock.now()
+    const records = entries.map((entry) => scheduleRecord(entry, now))
+    const keys = requestId === undefined ? [] : [{ id: requestId, at: now, first: 0, count: 1 }]
+    await this.replica.appends.produce(
+      encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) }),
+    )
+  }
+
+  #checkLeadership(): void {
+    if (this.replica.projection() !== this.#projection) throw this.replica.notLeader()
+  }
+}

@@ -1,0 +1,237 @@
+import type { ScheduledPage, ScheduledQuery } from '@sluice/contracts'
+import { BrokerError, type ScheduledMessage } from '@sluice/domain'
+import { delay, endedWithin } from '@sluice/foundation'
+import type { NodeId } from '@sluice/raft'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { cleanLog, needsCleaning } from './log-cleaning.js'
+import { beginRound, type OpenRound, sendRound } from './release-round.js'
+import { cancelScheduled, setSchedule } from './schedule-edits.js'
+import { ScheduleIndex } from './schedule-index.js'
+import { ScheduleTurn } from './schedule-turn.js'
+import type { SchedulingParts } from './scheduling-parts.js'
+
+const ROUND_MESSAGES_MAX = 1000
+/** The minimum time between the starts of two rounds that are not full, so that a steady trickle shares its commits. */
+const ROUND_GAP_MS = 20
+/** A sent round is declared complete by the next one. If nothing is due within this time, an empty round does that. */
+const IDLE_MS = 1000
+const RETRY_MS = 250
+/** The pause between two pages of log cleaning, which leaves time for releases. */
+const CLEANING_GAP_MS = 200
+/** Producers wait while this many entries are not indexed, because an unindexed message cannot be released on time. */
+const INDEX_LAG_MAX = 10_000
+const INDEX_WAIT_MS = 2000
+
+/**
+ * Runs one replica of a schedule log. Every replica keeps an index by due time, so that any can take over at once. The
+ * leader also releases the messages that are due, in rounds: it logs a round, sends the round's messages to the topic,
+ * and then logs the next round.
+ */
+export class Scheduler {
+  readonly replica: PartitionReplica
+  readonly index: ScheduleIndex
+  readonly #parts: SchedulingParts
+  #running: Promise<void> | undefined
+  #timer: NodeJS.Timeout | undefined
+  /** The token of the last round that this scheduler has sent completely. */
+  #sentToken: string | undefined
+  /** The due time of the first message of the round that is being sent. */
+  #sendingSince: number | undefined
+  /** The monotonic time before which no work starts. */
+  #pausedUntil = 0
+  #cleanAt = 0
+  #isFailing = false
+  #isClosed = false
+
+  constructor(replica: PartitionReplica, parts: SchedulingParts) {
+    this.replica = replica
+    this.index = new ScheduleIndex(replica, parts)
+    this.#parts = parts
+  }
+
+  /** How long the oldest due message has been waiting for its release, in milliseconds. */
+  get latenessMs(): number {
+    const { earliestDueAt } = this.index
+    // The time is 0 until the leader has searched the index.
+    const since = this.#sendingSince ?? (earliestDueAt > 0 ? earliestDueAt : Infinity)
+    return Math.max(this.#parts.clock.now() - since, 0)
+  }
+
+  /** Starts whatever work is due. It is cheap if there is none. */
+  wake(): void {
+    if (this.#running !== undefined || this.#isClosed) return
+    clearTimeout(this.#timer)
+    const waitMs = Math.max(this.#idleMs(), this.#pausedUntil - this.#parts.clock.monotonic())
+    // Longer waits are covered by the broker's periodic call.
+    if (waitMs > 0) this.#timer = waitMs <= IDLE_MS ? setTimeout(() => this.wake(), waitMs) : undefined
+    else
+      this.#running = this.#work().then(() => {
+        this.#running = undefined
+        if (this.replica.isLeading) this.wake()
+      })
+  }
+
+  /**
+   * Waits until the log can take more messages from producers.
+   * @throws BrokerError NOT_LEADER, OVERLOADED, SCHEDULE_LIMIT
+   */
+  async admit(): Promise<void> {
+    this.replica.projection()
+    if (this.index.lag > INDEX_LAG_MAX)
+      await endedWithin([this.index.upToDate(() => undefined).catch(() => delay(RETRY_MS))], INDEX_WAIT_MS)
+    if (this.index.lag > 100 * INDEX_LAG_MAX)
+      throw new BrokerError(
+        'OVERLOADED',
+        `the database is not indexing ${this.replica.info.name}; retry with backoff`,
+        { component: 'broker' },
+      )
+    this.#checkRoom()
+  }
+
+  /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. */
+  cancel(request: Parameters<typeof cancelScheduled>[2]): Promise<boolean> {
+    return this.#turn((turn) => cancelScheduled(turn, this.#parts, request))
+  }
+
+  setSchedule(message: ScheduledMessage): ReturnType<typeof setSchedule> {
+    return this.#turn((turn) => setSchedule(turn, this.#parts, message, () => this.#checkRoom()))
+  }
+
+  /** Returns a page of the waiting messages, which includes every change that was acknowledged before the call. */
+  async list(query: ScheduledQuery): Promise<ScheduledPage> {
+    const { messages } = this.#parts
+    await this.replica.barrier()
+    return this.#turn(async ({ state }) => ({
+      waitingCount: this.index.waitingCount,
+      messages:
+        query.kind === 'recurring'
+          ? await messages.recurring(state, query.after, query.countMax)
+          : query.kind === 'named'
+            ? [(await messages.named(state, query.name)) ?? []].flat()
+            : await messages.waiting(state, { ...query, until: Number.MAX_SAFE_INTEGER }),
+    }))
+  }
+
+  /** Stops starting work, and resolves when the work in flight has ended. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    clearTimeout(this.#timer)
+    await this.#running
+  }
+
+  /** Returns how long there is nothing to do, unless new entries arrive. */
+  #idleMs(): number {
+    const { index, replica } = this
+    if (index.state === undefined || index.lag > 0) return 0
+    if (!replica.isLeading) return Infinity
+    const now = this.#parts.clock.now()
+    if (this.#isUnsent(index.state.round) || this.#shouldComplete(now)) return 0
+    return Math.min(index.earliestDueAt, this.#needsCleaning() ? this.#cleanAt : Infinity) - now
+  }
+
+  async #work(): Promise<void> {
+    const { clock, logger, isClockWrong } = this.#parts
+    const startedMs = clock.monotonic()
+    try {
+      let isFull = false
+      if (this.replica.isLeading && !isClockWrong()) isFull = await this.#lead()
+      else {
+        this.#sendingSince = undefined
+        await this.index.upToDate(() => undefined)
+        if (this.replica.isLeading) this.#handOver()
+      }
+      this.#pausedUntil = isFull ? 0 : startedMs + (isClockWrong() ? RETRY_MS : ROUND_GAP_MS)
+      this.#isFailing = false
+    } catch (err) {
+      this.#pausedUntil = clock.monotonic() + RETRY_MS
+      const isRoutine =
+        err instanceof BrokerError && (err.code === 'NOT_LEADER' || err.code === 'TOPIC_NOT_FOUND')
+      const level = isRoutine || this.#isFailing || this.#isClosed ? 'debug' : 'warn'
+      logger[level](
+        { err, partition: this.replica.info.name },
+        'could not release scheduled messages; retrying',
+      )
+      this.#isFailing ||= !isRoutine
+    }
+  }
+
+  /** Sends at most one round, and cleans at most one page of the log. Returns true if more messages are probably due. */
+  async #lead(): Promise<boolean> {
+    const open = await this.#turn((turn) => this.#nextRound(turn))
+    if (open === undefined || open.messages.length === 0) return false
+    this.#sendingSince = open.messages[0]!.dueAt
+    try {
+      await sendRound(this.#parts, this.replica.info, open)
+    } catch (error) {
+      if (!(error instanceof BrokerError) || error.code !== 'SOURCE_BEHIND') throw error
+      await this.#turn((turn) => this.#repeatRound(turn, open))
+      throw error
+    }
+    this.#sentToken = open.round.token
+    this.#sendingSince = undefined
+    // A page is cut at about 1 MiB, so a round of large messages is full too.
+    return (
+      open.messages.length === ROUND_MESSAGES_MAX ||
+      this.#parts.clock.now() - open.messages.at(-1)!.dueAt > IDLE_MS
+    )
+  }
+
+  /** Returns the round to send: the newest one if it may be incomplete, and otherwise a new one. */
+  async #nextRound(turn: ScheduleTurn): Promise<OpenRound | undefined> {
+    const { messages, clock } = this.#parts
+    const { state } = turn
+    const { round } = state
+    if (this.#isUnsent(round)) return { round: round!, messages: await messages.withKeys(state, round!.keys) }
+    const now = clock.now()
+    if (now >= this.#cleanAt && this.#needsCleaning()) {
+      this.#cleanAt = Math.max(await cleanLog(turn, this.#parts), clock.now() + CLEANING_GAP_MS)
+      return undefined
+    }
+    const due = this.index.earliestDueAt <= now ? await this.index.first(state, now, ROUND_MESSAGES_MAX) : []
+    return due.length > 0 || this.#shouldComplete(now) ? beginRound(turn, due, now) : undefined
+  }
+
+  /**
+   * Logs a round again at a higher position. The topic can be ahead of the newest round only if a forced recovery has
+   * lost later rounds of this log, in which case sending messages twice is better than never.
+   */
+  async #repeatRound(turn: ScheduleTurn, { round }: OpenRound): Promise<void> {
+    if (turn.state.round?.token === round.token)
+      await turn.append([{ kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now()) }])
+  }
+
+  #isUnsent(round: OpenRound['round'] | undefined): boolean {
+    return round !== undefined && round.keys.length > 0 && round.token !== this.#sentToken
+  }
+
+  #shouldComplete(now: number): boolean {
+    return (this.index.state?.round?.keys.length ?? 0) > 0 && this.index.earliestDueAt > now + IDLE_MS
+  }
+
+  #needsCleaning(): boolean {
+    return needsCleaning(this.replica.nextOffset - this.replica.logStart, this.index.waitingCount)
+  }
+
+  #checkRoom(): void {
+    const { waitingMax } = this.#parts
+    if (this.index.waitingCount >= waitingMax)
+      throw new BrokerError(
+        'SCHEDULE_LIMIT',
+        `the topic has reached its limit of ${waitingMax} scheduled messages (BROKER_SCHEDULED_MESSAGES_MAX)`,
+        { component: 'broker' },
+      )
+  }
+
+  /** Lets another replica lead, because an early release cannot be undone. */
+  #handOver(): void {
+    const { group, info } = this.replica
+    const successor = info.replicas.find(
+      (id) => group.progress(id as number as NodeId)?.recentActive === true,
+    )
+    if (successor !== undefined) group.transferLeadership(successor as number as NodeId)
+  }
+
+  #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>): Promise<T> {
+    return ScheduleTurn.run(this, this.#parts, decide)
+  }
+}

@@ -1,0 +1,91 @@
+import { topicOfScheduleLog } from '@sluice/domain'
+import type { Labels, Metrics } from '@sluice/service'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { Scheduler } from './scheduler.js'
+import type { SchedulingParts } from './scheduling-parts.js'
+
+/** The schedulers of a broker: one for each of its replicas of a schedule log. */
+export class Schedulers {
+  readonly #parts: SchedulingParts
+  readonly #replicas: ReadonlyMap<number, PartitionReplica>
+  readonly #schedulers = new Map<PartitionReplica, Scheduler>()
+  /** The Raft group ids of the cluster's schedule logs, and the metadata version at which they were listed. */
+  #logs = { version: -1, groupIds: [] as readonly number[] }
+  #isClosed = false
+
+  /** @param replicas the broker's open replicas by Raft group id */
+  constructor(parts: SchedulingParts, replicas: ReadonlyMap<number, PartitionReplica>) {
+    this.#parts = parts
+    this.#replicas = replicas
+  }
+
+  /** Returns the scheduler of a replica of a schedule log. */
+  of(replica: PartitionReplica): Scheduler {
+    let scheduler = this.#schedulers.get(replica)
+    if (scheduler === undefined)
+      this.#schedulers.set(replica, (scheduler = new Scheduler(replica, this.#parts)))
+    if (this.#isClosed) void scheduler.close()
+    return scheduler
+  }
+
+  /** Lets every scheduler index new entries and notice a change of leadership. Call it several times per second. */
+  wakeAll(): void {
+    for (const [replica, scheduler] of this.#schedulers) {
+      if (this.#replicas.get(replica.info.groupId) === replica) continue
+      this.#schedulers.delete(replica)
+      void scheduler.close()
+    }
+    for (const groupId of this.#logGroupIds()) {
+      const replica = this.#replicas.get(groupId)
+      if (replica !== undefined) this.of(replica).wake()
+    }
+  }
+
+  /** Deletes the indexes of schedule logs that were deleted or moved to other brokers, and indexes that were rebuilt. */
+  async deleteObsolete(brokerId: number, signal: AbortSignal): Promise<void> {
+    const { indexes, metadata } = this.#parts
+    for (const groupId of await indexes.groupIds()) {
+      const replicas: readonly number[] | undefined = metadata().partitionByGroup(groupId)?.replicas
+      const isGone = replicas === undefined ? metadata().wasRemoved(groupId) : !replicas.includes(brokerId)
+      if (isGone && !this.#replicas.has(groupId)) await indexes.abandon(groupId)
+    }
+    await indexes.deleteObsolete(signal)
+  }
+
+  describe(metrics: Metrics): void {
+    const read = (valueOf: (scheduler: Scheduler) => number) => (): [Labels, number][] =>
+      [...this.#schedulers.values()]
+        .filter(({ replica }) => replica.isLeading)
+        .map((scheduler) => [
+          { topic: topicOfScheduleLog(scheduler.replica.info.topic)! },
+          valueOf(scheduler),
+        ])
+    metrics.gauge(
+      'sluice_scheduled_messages',
+      'Delayed messages and schedules that are waiting, in topics whose schedule log this broker leads',
+      read(({ index }) => index.waitingCount),
+    )
+    metrics.gauge(
+      'sluice_scheduled_lateness_seconds',
+      'How long the oldest due message has been waiting for its release; 0 if none is due',
+      read(({ latenessMs }) => latenessMs / 1000),
+    )
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all(Array.from(this.#schedulers.values(), (scheduler) => scheduler.close()))
+  }
+
+  #logGroupIds(): readonly number[] {
+    const state = this.#parts.metadata()
+    if (state.topicsVersion !== this.#logs.version) {
+      const logs = state.topics().filter(({ name }) => topicOfScheduleLog(name) !== undefined)
+      this.#logs = {
+        version: state.topicsVersion,
+        groupIds: logs.map(({ partitions }) => partitions[0]!.groupId),
+      }
+    }
+    return this.#logs.groupIds
+  }
+}

@@ -1,0 +1,22 @@
+import type { PartitionClient } from '@sluice/broker-client'
+import type { Clock } from '@sluice/foundation'
+import type { MetadataState } from '@sluice/metadata'
+import type { ScheduledMessages, ScheduleIndexes } from '@sluice/persistence'
+import type { Logger } from 'pino'
+import type { PartitionReader } from '../delivery/partition-reader.js'
+
+/** The components that all schedule logs of a broker share. */
+export interface SchedulingParts {
+  readonly indexes: ScheduleIndexes
+  readonly messages: ScheduledMessages
+  readonly reader: PartitionReader
+  /** Sends released messages to the leaders of their partitions. */
+  readonly client: Pick<PartitionClient, 'produce'>
+  readonly metadata: () => MetadataState
+  /** The maximum number of delayed messages and schedules per topic. */
+  readonly waitingMax: number
+  readonly clock: Clock
+  /** Returns true if the clock is known to be wrong, and cannot be corrected. */
+  readonly isClockWrong: () => boolean
+  readonly logger: Logger
+}

@@ -1,0 +1,81 @@
+import type { Batch, Consumer } from './consumer.js'
+
+/** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */
+export type WeightedTopics = Readonly<Record<string, number>>
+
+/** The batch that runs next, and the consumer that it belongs to. */
+export interface Turn {
+  readonly consumer: Consumer
+  readonly batch: Batch
+}
+
+interface Member {
+  readonly consumer: Consumer
+  readonly weight: number
+  /** The member's virtual time in stride scheduling. The member with the lowest one goes first. */
+  time: number
+}
+
+/**
+ * How long free handlers wait for a topic whose turn it is and whose next messages are being fetched, in milliseconds.
+ * Without the wait, network latency would decide the shares. The limit keeps an unavailable topic from blocking the others.
+ */
+const REFILL_MS_MAX = 1000
+
+/** Shares one pool of handlers among the consumers of several topics, by weight or by strict priority. */
+export class WorkerPool {
+  readonly #members: Member[] = []
+  readonly #concurrency: number
+  readonly #isStrict: boolean
+  #wake: (() => void) | undefined
+
+  constructor(concurrency: number, isStrict: boolean) {
+    this.#concurrency = concurrency
+    this.#isStrict = isStrict
+  }
+
+  /** Every consumer of the pool must call this when its state changes. */
+  readonly onChange = (): void => this.#wake?.()
+
+  add(consumer: Consumer, weight: number): void {
+    this.#members.push({ consumer, weight, time: 0 })
+  }
+
+  /** Returns the next batch as soon as a handler is free, or undefined once any consumer has ended. */
+  async take(): Promise<Turn | undefined> {
+    for (;;) {
+      for (const { consumer } of this.#members) if (consumer.mustYield) await consumer.yield()
+      if (this.#members.some(({ consumer }) => consumer.hasEnded)) return undefined
+      const { turn, waitMs } = this.#poll()
+      if (turn !== undefined) return turn
+      let timer: NodeJS.Timeout | undefined
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+        if (waitMs !== undefined) timer = setTimeout(resolve, waitMs)
+      })
+      clearTimeout(timer)
+    }
+  }
+
+  #poll(): { readonly turn?: Turn; readonly waitMs?: number | undefined } {
+    const members = this.#members.sort(
+      (a, b) => (this.#isStrict ? 0 : a.time - b.time) || b.weight - a.weight,
+    )
+    const runningCount = members.reduce((sum, { consumer }) => sum + consumer.runningCount, 0)
+    let waitMs: number | undefined
+    for (const member of members) {
+      const { consumer } = member
+      const mayStart = runningCount < this.#concurrency && waitMs === undefined
+      const batch = consumer.poll(mayStart)
+      if (batch !== undefined) {
+        // A topic that had no messages must not save up turns.
+        for (const other of members) other.time = Math.max(other.time, member.time)
+        member.time += 1 / member.weight
+        return { turn: { consumer, batch } }
+      }
+      const leftMs = (consumer.refillingSince ?? -Infinity) + REFILL_MS_MAX - performance.now()
+      if (mayStart && leftMs > 0) waitMs = leftMs
+    }
+    return { waitMs }
+  }
+}

@@ -1,0 +1,229 @@
+import { randomUUID } from 'node:crypto'
+import { endsWithin } from '../consume/ends-within.js'
+import { backOffMs } from '../requests/back-off.js'
+import type { ClusterRequests } from '../requests/cluster-requests.js'
+import { checker, ofType } from '../value-checks.js'
+import { OutboxTopic, type OutboxTopicParts } from './outbox-topic.js'
+import type { Outbox, OutboxOptions } from './outbox.js'
+import { SqlSession } from './sql-session.js'
+
+/** The pause between polls within `ACTIVE_MS` of a publish in this process, within that time of finding rows, and otherwise. */
+const POLL_MS = { local: 15, active: 50, idle: 500 }
+const ACTIVE_MS = 2000
+/** The number of topics that are published concurrently. Each uses a connection of the pool only briefly. */
+const TOPICS_AT_ONCE = 8
+/** The number of rounds after which a topic makes room for others that are waiting. */
+const ROUNDS_PER_TURN = 10
+/** How long `stop` waits for the requests in flight, in milliseconds. */
+const STOP_MS = 3000
+/** A failure that persists is reported again after this many milliseconds. */
+const REPORT_MS = 60_000
+
+const checkOptions = checker('outbox()', { onError: ofType('function') }, {})
+
+/** The consecutive failures of one topic, or of the polls. */
+interface Failures {
+  readonly count: number
+  readonly retryAt: number
+  readonly reportedAt: number
+}
+
+/** Polls an outbox table for topics with rows, and publishes each topic separately, so that a failing one blocks no other. */
+export class OutboxRelay implements Outbox {
+  readonly #parts: OutboxTopicParts
+  readonly #running: Set<OutboxRelay>
+  readonly #topics = new Map<string, OutboxTopic>()
+  /** The topics that have rows, in the order in which they get their turn. */
+  readonly #waiting = new Set<string>()
+  readonly #draining = new Map<string, Promise<void>>()
+  /** By topic. The empty name stands for the polls. */
+  readonly #failures = new Map<string, Failures>()
+  #run:
+    | {
+        readonly stopping: AbortController
+        readonly aborting: AbortController
+        readonly ended: Promise<void>
+      }
+    | undefined
+  #wake: (() => void) | undefined
+  #localAt = -Infinity
+  #foundAt = -Infinity
+  #errorCount = 0
+
+  /** @param running the client's started relays, to which this one adds itself @throws TypeError */
+  constructor(pool: unknown, options: OutboxOptions, requests: ClusterRequests, running: Set<OutboxRelay>) {
+    checkOptions(options)
+    const onError = options.onError ?? printError
+    const report = (error: unknown): void => {
+      this.#errorCount++
+      try {
+        onError(error)
+      } catch (thrown) {
+        printError(thrown)
+      }
+    }
+    this.#parts = {
+      session: SqlSession.ofPool(pool, 'The first argument of outbox()'),
+      requests,
+      relayId: randomUUID(),
+      report,
+    }
+    this.#running = running
+  }
+
+  async start(): Promise<void> {
+    if (this.#run !== undefined) return
+    const [stopping, aborting] = [new AbortController(), new AbortController()]
+    const checked = this.#backlog()
+    const ended = checked.then(
+      () => this.#poll(stopping.signal, aborting.signal),
+      () => this.#forgetRun(),
+    )
+    this.#run = { stopping, aborting, ended }
+    this.#running.add(this)
+    await checked
+  }
+
+  async stop(): Promise<void> {
+    const run = this.#run
+    if (run === undefined) return
+    run.stopping.abort()
+    this.#wake?.()
+    // A query that hangs is left behind. Whatever it does is safe, like the work of a second relay.
+    if (!(await endsWithin(run.ended, STOP_MS))) run.aborting.abort()
+    await Promise.all(Array.from(this.#topics.values(), (topic) => topic.close()))
+    this.#topics.clear()
+    this.#forgetRun()
+  }
+
+  /** Polls quickly for a while, because this process has inserted a row that is about to be committed. */
+  expectRows(): void {
+    const now = performance.now()
+    if (now - this.#localAt >= ACTIVE_MS) this.#wake?.()
+    this.#localAt = now
+  }
+
+  async metrics(): Promise<string> {
+    const ages = await this.#backlog()
+    const failedCount = await this.#parts.session.select('SELECT count(*) FROM sluice.outbox_failed')
+    const metric = (
+      name: string,
+      type: string,
+      help: string,
+      samples: readonly string[],
+    ): readonly string[] => [
+      `# HELP ${name} ${help}`,
+      `# TYPE ${name} ${type}`,
+      ...samples.map((sample) => name + sample),
+    ]
+    const topics = [...new Set([...this.#topics.keys(), ...ages.keys()])]
+    const byTopic = (valueOf: (topic: string) => number | undefined): readonly string[] =>
+      topics.map((topic) => `{topic=${JSON.stringify(topic)}} ${valueOf(topic) ?? 0}`)
+    return [
+      ...metric(
+        'sluice_outbox_oldest_age_seconds',
+        'gauge',
+        'Age of the oldest unpublished message',
+        byTopic((topic) => ages.get(topic)),
+      ),
+      ...metric(
+        'sluice_outbox_published_messages_total',
+        'counter',
+        'Messages that this relay has published',
+        byTopic((topic) => this.#topics.get(topic)?.publishedCount),
+      ),
+      ...metric('sluice_outbox_failed_messages', 'gauge', 'Rows in sluice.outbox_failed', [
+        ` ${failedCount!}`,
+      ]),
+      ...metric('sluice_outbox_errors_total', 'counter', 'Errors that this relay has reported', [
+        ` ${this.#errorCount}`,
+      ]),
+      '',
+    ].join('\n')
+  }
+
+  async #poll(stopping: AbortSignal, aborting: AbortSignal): Promise<void> {
+    const startWaiting = (): void => {
+      for (const topic of this.#waiting) {
+        if (this.#draining.size >= TOPICS_AT_ONCE || stopping.aborted) return
+        this.#waiting.delete(topic)
+        this.#draining.set(topic, this.#drain(topic, stopping, aborting).then(startWaiting))
+      }
+    }
+    while (!stopping.aborted) {
+      await this.#attempt('', aborting, async () => {
+        for (const topic of (await this.#backlog()).keys()) {
+          if (this.#draining.has(topic) || !this.#mayRetry(topic)) continue
+          this.#waiting.add(topic)
+          this.#foundAt = performance.now()
+        }
+      })
+      startWaiting()
+      await this.#pause(stopping)
+    }
+    await Promise.all(this.#draining.values())
+  }
+
+  async #drain(name: string, stopping: AbortSignal, aborting: AbortSignal): Promise<void> {
+    const topic = this.#topics.get(name) ?? new OutboxTopic(name, this.#parts)
+    this.#topics.set(name, topic)
+    let rounds = 0
+    const goesOn = (): boolean =>
+      !stopping.aborted && (++rounds < ROUNDS_PER_TURN || this.#waiting.size === 0)
+    await this.#attempt(name, aborting, () => topic.drain(goesOn, aborting))
+    this.#draining.delete(name)
+  }
+
+  /** Runs a poll or a topic's turn. If it fails, it is reported, and `#mayRetry` is false until its backoff has ended. */
+  async #attempt(name: string, aborting: AbortSignal, action: () => Promise<void>): Promise<void> {
+    try {
+      await action()
+      this.#failures.delete(name)
+    } catch (error) {
+      const now = performance.now()
+      const { count, reportedAt } = this.#failures.get(name) ?? { count: 0, reportedAt: -Infinity }
+      const isReported = now - reportedAt >= REPORT_MS && !aborting.aborted
+      this.#failures.set(name, {
+        count: count + 1,
+        retryAt: now + backOffMs(count + 1),
+        reportedAt: isReported ? now : reportedAt,
+      })
+      if (isReported) this.#parts.report(error)
+    }
+  }
+
+  #mayRetry(name: string): boolean {
+    return performance.now() >= (this.#failures.get(name)?.retryAt ?? 0)
+  }
+
+  #pause(stopping: AbortSignal): Promise<void> {
+    const now = performance.now()
+    const pace =
+      now - this.#localAt < ACTIVE_MS ? 'local' : now - this.#foundAt < ACTIVE_MS ? 'active' : 'idle'
+    const pauseMs = Math.max(POLL_MS[pace], (this.#failures.get('')?.retryAt ?? 0) - now)
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, stopping.aborted ? 0 : pauseMs)
+      this.#wake = () => {
+        clearTimeout(timer)
+        resolve()
+      }
+    })
+  }
+
+  /** Returns the age in seconds of the oldest row of each topic that has rows. */
+  async #backlog(): Promise<ReadonlyMap<string, number>> {
+    const json = await this.#parts.session.select(
+      'SELECT json_object_agg(topic, oldest_age_seconds) FROM sluice.outbox_backlog',
+    )
+    return new Map(Object.entries(JSON.parse(json ?? '{}') as Record<string, number>))
+  }
+
+  #forgetRun(): void {
+    this.#run = undefined
+    this.#running.delete(this)
+  }
+}
+
+function printError(error: unknown): void {
+  console.error('Sluice: outbox relay:', error)
+}

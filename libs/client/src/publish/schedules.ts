@@ -1,0 +1,97 @@
+import type { ClusterRequests } from '../requests/cluster-requests.js'
+import { invalidMessage, isCode } from '../sluice-error.js'
+import { shown } from '../shown.js'
+import { checker, oneOf, ofType } from '../value-checks.js'
+import { encodeMessage } from './outgoing-message.js'
+import { entryOf } from './produce-body.js'
+import { checkPublishOptions, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.js'
+
+/** The options of `schedule()`. */
+export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'> {
+  /** A cron expression with five fields, such as `0 3 * * *`, or six with the seconds first, or a name such as `@daily`. */
+  readonly cron: string
+  /** The IANA time zone of `cron`, such as `Europe/Berlin`. Default `UTC`. */
+  readonly timeZone?: string | undefined
+  /**
+   * What is published for the ticks that an outage made the schedule miss. `one` (default): one message for all of them.
+   * `all`: one message for each. `none`: nothing for a tick that is more than a minute late.
+   */
+  readonly missed?: 'one' | 'all' | 'none' | undefined
+}
+
+/** The result of `schedule()`. */
+export interface Schedule {
+  /** The time of the next tick, in milliseconds since the epoch. */
+  readonly deliverAt: number
+  /** False if the same schedule already existed. */
+  readonly changed: boolean
+}
+
+const checkScheduleOptions = checker(
+  'schedule()',
+  {
+    cron: ofType('string'),
+    timeZone: ofType('string'),
+    missed: oneOf('one', 'all', 'none'),
+    key: undefined,
+    headers: undefined,
+  },
+  {
+    pattern: 'Use "cron".',
+    tz: 'Use "timeZone".',
+    every: 'Use "cron", such as "*/10 * * * * *" for every ten seconds.',
+  },
+)
+
+/** Names a delayed message or a schedule. */
+export interface ScheduledId {
+  readonly topic: string
+  readonly id: string
+}
+
+/** Creates or changes a recurring schedule. @throws TypeError, SluiceError */
+export async function setSchedule(
+  requests: ClusterRequests,
+  target: ScheduledId,
+  { options, value }: { readonly options: ScheduleOptions; readonly value: unknown },
+  deadline: number,
+): Promise<Schedule> {
+  checkScheduleOptions(options)
+  const { cron, timeZone, missed, key, headers } = options
+  // Unlike other unknown options, a misspelt time zone is an error, because the schedule would run at the wrong time.
+  const misspelt = ['tz', 'timezone'].find((name) => name in options)
+  if (misspelt !== undefined) throw new TypeError(`schedule() has no option "${misspelt}". Use "timeZone".`)
+  checkPublishOptions({ key, headers }, PUBLISH_OPTIONS)
+  const message = JSON.parse(entryOf(encodeMessage(value, { key, headers }, undefined))) as object
+  const body = { ...message, cron, time_zone: timeZone, missed }
+  const response = await requests.send('PUT', pathOf('schedules', target), body, { deadline })
+  return { deliverAt: Number(response['deliver_at']), changed: response['changed'] === true }
+}
+
+/** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. @throws SluiceError */
+export async function removeScheduled(
+  requests: ClusterRequests,
+  kind: 'scheduled' | 'schedules',
+  target: ScheduledId,
+  deadline: number,
+): Promise<boolean> {
+  try {
+    const response = await requests.send('DELETE', pathOf(kind, target), undefined, { deadline })
+    return (response['cancelled'] ?? response['deleted']) === true
+  } catch (error) {
+    // A topic is created by its first message, so nothing can be waiting.
+    if (isCode(error, 'TOPIC_NOT_FOUND')) return false
+    throw error
+  }
+}
+
+function pathOf(kind: string, { topic, id }: ScheduledId): string {
+  return `topics/${segmentOf(topic, 'topic')}/${kind}/${segmentOf(id, 'id')}`
+}
+
+function segmentOf(text: unknown, name: string): string {
+  // A URL parser would remove these segments, and the request would reach another route.
+  if (typeof text === 'string' && !/^\.{0,2}$/.test(text) && text.isWellFormed())
+    return encodeURIComponent(text)
+  throw invalidMessage(`the ${name} must be a non-empty string, not ${shown(text)}`)
+}

@@ -1,0 +1,27 @@
+import { defineOperation } from '../definition/operation.js'
+import { BareSuccess, Count, List, Strict, Text } from '../definition/response.js'
+import { topicInPath } from './shared/topic.js'
+
+export const listSources = defineOperation({
+  method: 'GET',
+  path: '/topics/{topic}/sources',
+  servedBy: 'write-manager',
+  scopes: ['admin:{topic}'],
+  retry: 'idempotent',
+  tag: 'Producers',
+  summary: 'List sources',
+  description:
+    'Returns the sources, such as outbox tables, that have published to a topic with a `source` position.',
+  request: topicInPath,
+  response: BareSuccess({
+    sources: List(
+      Strict({
+        id: Text('The id of the source.'),
+        position: Count('The highest position that any partition has stored.'),
+      }),
+      'The sources, ordered by id.',
+    ),
+  }),
+  example: { params: { topic: 'orders' } },
+  errors: ['TOPIC_NOT_FOUND'],
+})

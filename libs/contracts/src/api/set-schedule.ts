@@ -1,0 +1,70 @@
+import { MISSED_TICKS, type Recurrence } from '@sluice/domain'
+import { required, withDefault } from '../definition/fields.js'
+import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
+import { Flag, Success } from '../definition/response.js'
+import { choice, nonEmptyString } from '../definition/value-types.js'
+import { type MessageInput, parseMessage } from '../parsers/produce-request.js'
+import { messageFields } from './produce.js'
+import { DeliverAt, type ScheduledIdRequest, scheduledParams } from './shared/scheduled.js'
+
+export interface SetScheduleRequest extends ScheduledIdRequest {
+  readonly recurrence: Recurrence
+  readonly message: MessageInput
+}
+
+const { message, message_base64, key, key_base64, headers } = messageFields
+
+export const setSchedule = defineOperation({
+  method: 'PUT',
+  path: '/topics/{topic}/schedules/{schedule_id}',
+  servedBy: 'write-manager',
+  scopes: ['publish:{topic}'],
+  retry: 'idempotent',
+  tag: 'Delays and schedules',
+  summary: 'Set a schedule',
+  description:
+    'Publishes a message at every tick of a cron expression. It creates the topic if necessary, and replaces the schedule with the same id. A pending tick is kept unless `cron` or `time_zone` changes.',
+  request: validated(
+    {
+      params: scheduledParams,
+      body: {
+        cron: required(
+          nonEmptyString(200),
+          'A cron expression with five fields, or six with the seconds first, or a name such as `@daily`.',
+        ),
+        time_zone: withDefault(
+          nonEmptyString(64),
+          'UTC',
+          'The IANA time zone of `cron`, such as `Europe/Berlin`.',
+        ),
+        missed: withDefault(
+          choice(MISSED_TICKS),
+          'one',
+          'What is sent for the ticks that an outage made the schedule miss: one message, one for each tick, or none for ticks that are over a minute late.',
+        ),
+        message,
+        message_base64,
+        key,
+        key_base64,
+        headers,
+      },
+    },
+    ({ topic, schedule_id, cron, time_zone, missed }, input): SetScheduleRequest => ({
+      topic,
+      scheduleId: schedule_id,
+      recurrence: { cron: cron.trim(), timeZone: time_zone, missed },
+      // The write manager checks the size, because it knows the limits.
+      message: parseMessage(input, topic, { messageBytesMax: Infinity }, ''),
+    }),
+  ),
+  response: Success({
+    deliver_at: DeliverAt,
+    changed: Flag('False if the same schedule already existed.'),
+  }),
+  example: {
+    params: { topic: 'reports', schedule_id: 'nightly' },
+    body: { cron: '0 3 * * *', time_zone: 'Europe/Berlin', message: 'sales' },
+  },
+  errors: ['MESSAGE_TOO_LARGE', 'SCHEDULE_LIMIT', 'NOT_ENOUGH_BROKERS'],
+})

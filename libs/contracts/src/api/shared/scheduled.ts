@@ -1,0 +1,56 @@
+import { MISSED_TICKS, type TopicName } from '@sluice/domain'
+import Type from 'typebox'
+import { required, withDefault } from '../../definition/fields.js'
+import { validated } from '../../definition/request.js'
+import { Text } from '../../definition/response.js'
+import { integer } from '../../definition/value-types.js'
+import { SCHEDULE_ID } from '../../parsers/delay.js'
+import { deliveredMessage } from './message.js'
+import { topicParams } from './topic.js'
+
+export interface ScheduledIdRequest {
+  readonly topic: TopicName
+  readonly scheduleId: string
+}
+
+export const scheduledParams = {
+  ...topicParams,
+  schedule_id: required(SCHEDULE_ID, 'The id of the delayed message or the schedule, percent-encoded.'),
+}
+
+export const scheduledInPath = validated(
+  { params: scheduledParams },
+  ({ topic, schedule_id }): ScheduledIdRequest => ({ topic, scheduleId: schedule_id }),
+)
+
+export const pageSizeField = withDefault(
+  integer({ min: 1, max: 1000 }),
+  100,
+  'Maximum number of entries to return. A page also ends after 1 MiB.',
+)
+
+export const DeliverAt = Type.Integer({
+  description: 'When the message is appended to the topic, in milliseconds since the epoch.',
+})
+
+const { message, message_base64, key, key_base64, headers } = deliveredMessage
+
+/** The response fields of a delayed message, or of the next tick of a schedule. */
+export const scheduledMessage = {
+  deliver_at: DeliverAt,
+  schedule_id: Type.Optional(Text('The id of the delayed message or the schedule.')),
+  cron: Type.Optional(Text('The cron expression, if this is the next tick of a schedule.')),
+  time_zone: Type.Optional(Text('The time zone of `cron`.')),
+  missed: Type.Optional(
+    Type.Enum(MISSED_TICKS, { description: 'What the schedule sends for missed ticks.' }),
+  ),
+  message,
+  message_base64,
+  key,
+  key_base64,
+  headers,
+}
+
+export const NextPage = Type.Optional(
+  Text('Pass it as `after` to get the next page, which may be empty. Absent on the last page.'),
+)

@@ -1,0 +1,71 @@
+import { messageOf } from '@sluice/foundation'
+import { Cron } from 'croner'
+import { BrokerError } from './errors.js'
+
+/** What a schedule sends for the ticks that an outage made it miss: one message, one for each tick, or none. */
+export const MISSED_TICKS = ['one', 'all', 'none'] as const
+
+/** When a recurring schedule sends its message. */
+export interface Recurrence {
+  readonly cron: string
+  /** An IANA time zone, such as `Europe/Berlin`. */
+  readonly timeZone: string
+  readonly missed: (typeof MISSED_TICKS)[number]
+}
+
+/** Five or six fields, or a name such as `@daily`. The cron library also accepts a year or a date, which do not recur. */
+const RECURRING = /^(?:@[a-z]+|[^\s:]+(?:\s+[^\s:]+){4,5})$/i
+
+/** The amounts by which clocks are set back when daylight saving time ends, in milliseconds. */
+const SETBACKS_MS = [3_600_000, 1_800_000]
+
+/**
+ * Returns a schedule's first tick after a time, or `undefined` if there is none. Times are in milliseconds since the
+ * epoch. As in Unix cron, a local time that occurs twice has one tick, unless the hour field begins with `*`.
+ */
+export function nextTick({ cron, timeZone }: Recurrence, after: number): number | undefined {
+  // `sloppyRanges` accepts steps such as 0/15, as Quartz and Kubernetes do.
+  const ticks = new Cron(cron, { timezone: timeZone, sloppyRanges: true })
+  const hasFixedHours = cron.toLowerCase() !== '@hourly' && cron.split(/\s+/).at(-4)?.startsWith('*') !== true
+  let tick = ticks.nextRun(new Date(after))
+  while (tick !== null && hasFixedHours && isRepeatedTime(tick.getTime(), timeZone))
+    tick = ticks.nextRun(tick)
+  return tick?.getTime()
+}
+
+/** Returns whether the local time at `ms` has already occurred on that day, before the clocks were set back. */
+function isRepeatedTime(ms: number, timeZone: string): boolean {
+  const local = new Intl.DateTimeFormat('en', { timeZone, timeStyle: 'short' })
+  return SETBACKS_MS.some((setbackMs) => local.format(ms - setbackMs) === local.format(ms))
+}
+
+/** Checks that a schedule has a tick after `now`, and returns the first. @throws BrokerError INVALID_REQUEST */
+export function checkRecurrence(recurrence: Recurrence, now: number): number {
+  const { cron, timeZone } = recurrence
+  try {
+    new Intl.DateTimeFormat('en', { timeZone })
+  } catch {
+    throw invalid(
+      'time_zone',
+      `must be an IANA time zone such as Europe/Berlin, not ${JSON.stringify(timeZone)}`,
+    )
+  }
+  const quoted = JSON.stringify(cron)
+  if (!RECURRING.test(cron))
+    throw invalid(
+      'cron',
+      `must have five fields, such as "0 3 * * *", or six with the seconds first, not ${quoted}`,
+    )
+  let tick: number | undefined
+  try {
+    tick = nextTick(recurrence, now)
+  } catch (error) {
+    throw invalid('cron', `${quoted} is invalid: ${messageOf(error).replace('CronPattern: ', '')}`)
+  }
+  if (tick === undefined) throw invalid('cron', `${quoted} matches no date`)
+  return tick
+}
+
+function invalid(field: string, problem: string): BrokerError {
+  return new BrokerError('INVALID_REQUEST', `${field} ${problem}`, { field })
+}

@@ -1,0 +1,56 @@
+import type { Recurrence } from './recurrence.js'
+
+/** The end of the name of a topic's schedule log. No user's topic can have it, because names cannot contain a colon. */
+const LOG_SUFFIX = ':scheduled'
+
+/** The start of the source id under which a schedule log releases its messages. Clients cannot use it, because it has a colon. */
+export const SCHEDULER_SOURCE = 'scheduled:'
+
+/** The longest delay of a message: 366 days, in milliseconds. */
+export const DELAY_MS_MAX = 366 * 86_400_000
+
+/** A message that waits outside its topic until it is due. */
+export interface ScheduledMessage {
+  /** When the message is appended to its topic, in milliseconds since the epoch. */
+  readonly dueAt: number
+  /** The result of `scheduledName`. A later message with the same name replaces this one. */
+  readonly name: string | undefined
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array
+  readonly details: ScheduledDetails
+}
+
+/** The optional properties of a scheduled message, which are stored as JSON. */
+export interface ScheduledDetails {
+  /** The number of the partition that receives the message. If absent, the partitions take turns. */
+  readonly partition?: number | undefined
+  readonly headers?: Readonly<Record<string, string>> | undefined
+  /** The timestamp that the producer set. If absent, the message gets the time of its release. */
+  readonly timestamp?: number | undefined
+  readonly clockOffsetMs?: number | undefined
+  /** Set if the message is the next occurrence of a recurring schedule. */
+  readonly recurrence?: Recurrence | undefined
+}
+
+/** Delayed messages and recurring schedules have separate ids. */
+export type ScheduledKind = 'delayed' | 'recurring'
+
+/** Returns the name under which a delayed message or a schedule is replaced and cancelled. */
+export function scheduledName(kind: ScheduledKind, id: string): string {
+  return (kind === 'delayed' ? 'd' : 'r') + id
+}
+
+/** Returns the id that the user gave to a delayed message or a schedule. */
+export function scheduleIdOf(name: string): string {
+  return name.slice(1)
+}
+
+/** Returns the name of the internal topic in which a topic's scheduled messages wait. */
+export function scheduleLogOf(topic: string): string {
+  return topic + LOG_SUFFIX
+}
+
+/** Returns the topic that a schedule log belongs to, or `undefined` if the name is that of an ordinary topic. */
+export function topicOfScheduleLog(name: string): string | undefined {
+  return name.endsWith(LOG_SUFFIX) ? name.slice(0, -LOG_SUFFIX.length) : undefined
+}

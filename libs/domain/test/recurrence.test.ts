@@ -1,0 +1,70 @@
+import { expect, test } from '@jest/globals'
+import { checkRecurrence, nextTick } from '../src/index.js'
+
+function ticks(cron: string, timeZone: string, after: string, count: number): string[] {
+  let ms = Date.parse(after)
+  return Array.from({ length: count }, () => {
+    ms = nextTick({ cron, timeZone, missed: 'one' }, ms)!
+    return new Date(ms).toISOString().slice(5, 16)
+  })
+}
+
+// Berlin skips 02:00 to 03:00 at 01:00 UTC on 28 March 2027, and repeats that hour from 01:00 UTC on 31 October.
+test.each([
+  [
+    'a skipped time fires at the end of the gap',
+    '30 2 * * *',
+    '2027-03-27T12:00Z',
+    ['03-28T01:00', '03-29T00:30'],
+  ],
+  [
+    'an interval continues across the gap',
+    '*/30 * * * *',
+    '2027-03-28T00:10Z',
+    ['03-28T00:30', '03-28T01:00', '03-28T01:30'],
+  ],
+  ['a repeated time fires once', '30 2 * * *', '2027-10-30T12:00Z', ['10-31T00:30', '11-01T01:30']],
+  ['also when asked during the repeated hour', '30 2 * * *', '2027-10-31T01:10Z', ['11-01T01:30']],
+  ['also in a list of hours', '30 2,14 * * *', '2027-10-30T23:00Z', ['10-31T00:30', '10-31T13:30']],
+  [
+    'also several times within a fixed hour',
+    '*/30 2 * * *',
+    '2027-10-30T23:00Z',
+    ['10-31T00:00', '10-31T00:30', '11-01T01:00'],
+  ],
+  [
+    'every hour includes the repeated one',
+    '0 * * * *',
+    '2027-10-30T23:30Z',
+    ['10-31T00:00', '10-31T01:00', '10-31T02:00'],
+  ],
+  ['so does @hourly', '@hourly', '2027-10-30T23:30Z', ['10-31T00:00', '10-31T01:00', '10-31T02:00']],
+  ['a step may start at a number', '5/30 * * * *', '2027-01-01T00:00Z', ['01-01T00:05', '01-01T00:35']],
+  [
+    'the day of the month or the weekday suffices',
+    '0 9 13 * fri',
+    '2027-01-07T00:00Z',
+    ['01-08T08:00', '01-13T08:00'],
+  ],
+])('%s', (_name, cron, after, expected) => {
+  expect(ticks(cron, 'Europe/Berlin', after, expected.length)).toEqual(expected)
+})
+
+test('a zone that sets its clocks back by half an hour fires once', () => {
+  expect(ticks('45 1,9 * * *', 'Australia/Lord_Howe', '2027-04-03T12:00Z', 2)).toEqual([
+    '04-03T14:45',
+    '04-03T23:15',
+  ])
+})
+
+test.each([
+  ['* * *', 'UTC', 'cron must have five fields'],
+  ['0 0 0 1 1 * 2030', 'UTC', 'cron must have five fields'],
+  ['2030-01-01T00:00:00', 'UTC', 'cron must have five fields'],
+  ['61 * * * *', 'UTC', 'cron "61 * * * *" is invalid'],
+  ['@reboot', 'UTC', 'cron "@reboot" is invalid'],
+  ['0 0 30 2 *', 'UTC', 'matches no date'],
+  ['0 3 * * *', 'Europe/Berln', 'time_zone must be an IANA time zone'],
+])('%s in %s is rejected', (cron, timeZone, message) => {
+  expect(() => checkRecurrence({ cron, timeZone, missed: 'one' }, Date.UTC(2027, 0))).toThrow(message)
+})

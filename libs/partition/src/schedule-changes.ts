@@ -1,0 +1,72 @@
+import type { ReleaseRound, ScheduledKey, ScheduledMessage, ScheduleEntry } from '@sluice/domain'
+
+/** A scheduled message in the index of a schedule log. */
+export interface IndexedMessage extends ScheduledMessage {
+  /** The offset at which the message was first logged. */
+  readonly sequence: number
+}
+
+/**
+ * The net effect of consecutive entries of a schedule log on its index. Apply the fields in the order in which they are
+ * declared here. The result does not depend on how the log is divided into runs of entries.
+ */
+export class ScheduleChanges {
+  /** The messages whose release has begun. They lose their names, so they can no longer be replaced or cancelled. */
+  readonly releasing: ScheduledKey[] = []
+  /** The names of the messages that were replaced or cancelled. */
+  readonly removedNames = new Set<string>()
+  /** The messages whose release is complete. */
+  readonly released: ScheduledKey[] = []
+  /** The new messages by sequence. One that is already in the index stays unchanged. */
+  readonly added = new Map<number, IndexedMessage>()
+  /** The newest round, which may be incomplete. */
+  round: ReleaseRound | undefined
+  readonly #addedByName = new Map<string, number>()
+
+  /** @param round the newest round before these entries */
+  constructor(round: ReleaseRound | undefined) {
+    this.round = round
+  }
+
+  apply(entry: ScheduleEntry, offset: number): void {
+    if (entry.kind === 'round') this.#begin(entry.round)
+    else if (entry.kind === 'cancel') this.#remove(entry.name)
+    else this.#add({ ...entry.message, sequence: entry.sequence ?? offset })
+  }
+
+  #add(message: IndexedMessage): void {
+    if (message.name !== undefined) {
+      this.#remove(message.name)
+      this.#addedByName.set(message.name, message.sequence)
+    }
+    this.added.set(message.sequence, message)
+  }
+
+  #remove(name: string): void {
+    this.removedNames.add(name)
+    this.added.delete(this.#addedByName.get(name) ?? -1)
+    this.#addedByName.delete(name)
+  }
+
+  #begin(round: ReleaseRound): void {
+    // A round may repeat the previous one at a higher position.
+    const repeated = new Set(round.keys.map(([, sequence]) => sequence))
+    for (const key of this.round?.keys ?? []) {
+      if (repeated.has(key[1])) continue
+      this.released.push(key)
+      this.added.delete(key[1])
+    }
+    for (const key of round.keys) {
+      this.releasing.push(key)
+      const message = this.added.get(key[1])
+      if (message?.name === undefined) continue
+      this.#addedByName.delete(message.name)
+      this.added.set(message.sequence, { ...message, name: undefined })
+    }
+    this.round = round
+  }
+}
+
+export function scheduledKeyOf({ dueAt, sequence }: IndexedMessage): ScheduledKey {
+  return [dueAt, sequence]
+}

@@ -1,0 +1,69 @@
+import { dueTimeOf, type ProduceRequest } from '@sluice/contracts'
+import type { PlacedPart } from './message-partitioner.js'
+import type { StoredPart } from './stored-part.js'
+
+/** The position at which a message is stored. */
+interface Position {
+  /** The name of the partition. */
+  readonly partition: string
+  readonly offset: number
+  /** The message's timestamp, in milliseconds since the epoch. */
+  readonly timestamp: number
+}
+
+/** The due time of a delayed message, which gets its position only then. */
+interface Delayed {
+  readonly deliver_at: number
+  readonly schedule_id: string | undefined
+}
+
+/** The entry for one message in a produce response. `duplicate` is set if an earlier request stored the message. */
+export type Published = (Position | Delayed) & { readonly duplicate?: true }
+
+/** Returns the response entries for the messages of a request that went to one partition. */
+export function publishedOf(
+  request: ProduceRequest,
+  { records, places }: PlacedPart,
+  { partition, stored }: StoredPart,
+): readonly Published[] {
+  const { baseOffset, earlierAt } = stored
+  return records.map((record, i) => {
+    const offset = baseOffset + i
+    const { delay, timestamp } = request.messages[places[i]!]!
+    if (delay !== undefined) {
+      const delayed = {
+        deliver_at: dueTimeOf(delay, earlierAt ?? record.timestamp),
+        schedule_id: delay.scheduleId,
+      }
+      return earlierAt === undefined ? delayed : { ...delayed, duplicate: true }
+    }
+    if (earlierAt === undefined) return { partition: partition.name, offset, timestamp: record.timestamp }
+    return { partition: partition.name, offset, timestamp: timestamp ?? earlierAt, duplicate: true }
+  })
+}
+
+/** Merges the entries of messages that differ only in their consecutive offsets, or not at all. */
+export function runsOf(messages: readonly Published[]): readonly object[] {
+  const runs: (Published & { count: number })[] = []
+  for (const message of messages) {
+    const last = runs.at(-1)
+    if (last !== undefined && last.duplicate === message.duplicate && continues(last, message)) last.count++
+    else runs.push({ ...message, count: 1 })
+  }
+  return runs
+}
+
+function continues(run: Published & { readonly count: number }, message: Published): boolean {
+  if ('offset' in run && 'offset' in message)
+    return (
+      run.partition === message.partition &&
+      run.offset + run.count === message.offset &&
+      run.timestamp === message.timestamp
+    )
+  return (
+    'deliver_at' in run &&
+    'deliver_at' in message &&
+    run.deliver_at === message.deliver_at &&
+    run.schedule_id === message.schedule_id
+  )
+}

@@ -1,0 +1,48 @@
+import type { MetadataFollower } from '@sluice/broker-client'
+import { BrokerError } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import type { PartitionInfo } from '@sluice/metadata'
+
+/** Finds the internal partition in which a topic's delayed messages and schedules wait, and creates it on first use. */
+export class ScheduleLogs {
+  readonly #metadata: Pick<MetadataFollower, 'state' | 'propose'>
+  readonly #clock: Clock
+  readonly #timeoutMs: number
+
+  constructor(metadata: Pick<MetadataFollower, 'state' | 'propose'>, clock: Clock, timeoutMs: number) {
+    this.#metadata = metadata
+    this.#clock = clock
+    this.#timeoutMs = timeoutMs
+  }
+
+  /**
+   * @param creator who creates the topic if it does not exist, for the audit trail. Without one, the topic must exist.
+   * @throws BrokerError TOPIC_NOT_FOUND, NOT_ENOUGH_BROKERS; its outcome is `no`, because no message was stored
+   */
+  async open(topic: string, creator?: string): Promise<PartitionInfo> {
+    const known = this.#metadata.state.scheduleLog(topic)
+    if (known !== undefined) return known
+    const command = {
+      kind: 'create-schedule-log',
+      at: this.#clock.now(),
+      topic,
+      createsTopic: creator !== undefined,
+    } as const
+    try {
+      await this.#metadata.propose(creator === undefined ? command : { ...command, by: creator }, {
+        timeoutMs: this.#timeoutMs,
+        repeatable: true,
+      })
+    } catch (error) {
+      if (!(error instanceof BrokerError)) throw error
+      throw new BrokerError(error.code, error.message, {
+        component: error.component,
+        outcome: 'no',
+        cause: error,
+      })
+    }
+    const created = this.#metadata.state.scheduleLog(topic)
+    if (created === undefined) throw new BrokerError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`)
+    return created
+  }
+}

@@ -1,0 +1,41 @@
+import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
+import { API } from '@sluice/contracts'
+import { SCHEDULER_SOURCE } from '@sluice/domain'
+import { type PartitionInfo, SOURCES_LEVEL } from '@sluice/metadata'
+import { serve } from '@sluice/service'
+import type { FastifyInstance } from 'fastify'
+
+const TIME = { timeoutMs: 10_000 }
+
+/** Adds the routes that list and delete the source positions of a topic. */
+export function addSourceRoutes(
+  app: FastifyInstance,
+  { metadata, schedules }: Pick<ClusterClient, 'metadata' | 'schedules'>,
+): void {
+  /** Returns the partitions that may have source positions. */
+  const partitionsOf = async (name: string): Promise<readonly PartitionInfo[]> => {
+    await metadata.refresh()
+    const { state } = metadata
+    const topic = state.topic(name)
+    if (topic === undefined) throw topicNotFound(name, 'topic')
+    if (state.settings.featureLevel < SOURCES_LEVEL) return []
+    return topic.partitions.slice(0, topic.keyPartitions).concat(state.scheduleLog(name) ?? [])
+  }
+
+  serve(app, API.listSources, async ({ topic }) => {
+    const stored = await Promise.all(
+      (await partitionsOf(topic)).map(({ groupId }) => schedules.sources(groupId, TIME)),
+    )
+    const positions = new Map<string, number>()
+    for (const { id, position } of stored.flat())
+      if (!id.startsWith(SCHEDULER_SOURCE)) positions.set(id, Math.max(position, positions.get(id) ?? 0))
+    return { sources: [...positions.keys()].sort().map((id) => ({ id, position: positions.get(id)! })) }
+  })
+
+  serve(app, API.deleteSource, async ({ topic, sourceId }) => {
+    await Promise.all(
+      (await partitionsOf(topic)).map(({ groupId }) => schedules.removeSource(groupId, sourceId, TIME)),
+    )
+    return { message: `Topic ${topic} no longer has source ${sourceId}` }
+  })
+}

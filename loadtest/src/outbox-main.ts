@@ -1,0 +1,200 @@
+/**
+ * Measures the outbox and the inbox on a new cluster of three brokers, and pg-boss in the same application database,
+ * which has a PostgreSQL server of its own.
+ */
+import { rmSync } from 'node:fs'
+import path from 'node:path'
+import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
+import { freePort, LocalCluster, until } from '@sluice/e2e'
+import { Closers, delay, median, quantile, SeededRandom } from '@sluice/foundation'
+import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
+import pg from 'pg'
+import PgBoss from 'pg-boss'
+import { closedLoop } from './closed-loop.js'
+import { PG_BOSS_WORK_OPTIONS } from './peers/client/pg-boss-options.js'
+import { tableLines } from './table.js'
+
+const BACKLOG = 200_000
+const INBOX_BACKLOG = 20_000
+const ROUNDS = 3
+const LATENCY_SAMPLES = 400
+const WAIT_MS = 120_000
+const PADDING = 'x'.repeat(80)
+
+interface Job {
+  readonly n: number
+  readonly padding: string
+}
+
+/** A queue to which an application can publish in its own transaction. */
+interface System {
+  publish(queue: string, job: Job, transaction: pg.PoolClient): Promise<unknown>
+  /** Creates the queue and starts one worker with default settings. @returns the function that stops the worker */
+  work(queue: string, handle: (job: Job) => unknown): Promise<() => Promise<void>>
+}
+
+const closers = new Closers()
+const random = new SeededRandom(1)
+const say = (line: string): boolean => process.stdout.write(`${line}\n`)
+const waitFor = (what: string, isDone: () => boolean | Promise<boolean>): Promise<void> =>
+  until(isDone, WAIT_MS, () => `still waiting for ${what}`)
+
+async function startDatabase(): Promise<string> {
+  const folder = makeTemporaryFolder('outbox')
+  closers.add('folder', () => rmSync(folder, { recursive: true, force: true }))
+  const server = await startPostgres({
+    dataDirectory: path.join(folder, 'data'),
+    port: await freePort(),
+    password: 'load-test',
+    durable: true,
+  })
+  closers.add('database', () => server.stop())
+  return server.createDatabase('application')
+}
+
+function sluiceSystem(sluice: Sluice): System {
+  return {
+    publish: (topic, job, transaction) => sluice.publish(topic, job, { transaction }),
+    async work(topic, handle) {
+      await sluice.createTopic(topic)
+      const stop = new AbortController()
+      const working = sluice.work(topic, { signal: stop.signal }, (message) => handle(message.json<Job>()))
+      return () => (stop.abort(), working)
+    },
+  }
+}
+
+function pgBossSystem(boss: PgBoss): System {
+  return {
+    publish: (queue, job, transaction) =>
+      boss.send(queue, job, { db: { executeSql: (text, values) => transaction.query(text, values) } }),
+    async work(queue, handle) {
+      await boss.createQueue(queue)
+      await boss.work<Job>(queue, PG_BOSS_WORK_OPTIONS, (jobs) =>
+        Promise.resolve(jobs.map(({ data }) => handle(data))),
+      )
+      return () => boss.offWork(queue)
+    },
+  }
+}
+
+/** Publishes one job in a transaction. @returns the time just before the commit */
+async function commitJob(pool: pg.Pool, system: System, queue: string, n: number): Promise<number> {
+  const transaction = await pool.connect()
+  try {
+    await transaction.query('BEGIN')
+    await system.publish(queue, { n, padding: PADDING }, transaction)
+    const committedAt = performance.now()
+    await transaction.query('COMMIT')
+    return committedAt
+  } finally {
+    transaction.release()
+  }
+}
+
+/** Returns the p50 and p99 from commit to handler in milliseconds, and the jobs per second from 8 writers to the handler. */
+async function endToEnd(
+  pool: pg.Pool,
+  system: System,
+  queue: string,
+): Promise<readonly [number, number, number]> {
+  const handledAt = new Map<number, number>()
+  const stop = await system.work(queue, ({ n }) => handledAt.set(n, performance.now()))
+  let count = 0
+  const started = performance.now()
+  await closedLoop({ inFlight: 8, seconds: 8 }, () => commitJob(pool, system, queue, count++))
+  await waitFor(queue, () => handledAt.size === count)
+  const rate = (count * 1000) / (performance.now() - started)
+  const committedAt = new Map<number, number>()
+  for (let sample = 0; sample < LATENCY_SAMPLES; sample++) {
+    await delay(random.below(40))
+    committedAt.set(count, await commitJob(pool, system, queue, count++))
+  }
+  await waitFor(queue, () => handledAt.size === count)
+  await stop()
+  const latencies = Array.from(committedAt, ([n, at]) => handledAt.get(n)! - at)
+  return [quantile(latencies, 0.5), quantile(latencies, 0.99), rate]
+}
+
+/** Returns the messages per second at which one relay publishes a backlog. */
+async function relayRate(pool: pg.Pool, sluice: Sluice, topic: string): Promise<number> {
+  await sluice.createTopic(topic, { partitions: 3 })
+  await pool.query(
+    "SELECT count(sluice.publish($1, repeat('x', 100), (n % 1000)::text)) FROM generate_series(1, $2) AS n",
+    [topic, BACKLOG],
+  )
+  const relay = sluice.outbox(pool)
+  const started = performance.now()
+  await relay.start()
+  await waitFor(
+    'the relay',
+    async () => (await pool.query('SELECT FROM sluice.outbox_backlog')).rowCount === 0,
+  )
+  const rate = (BACKLOG * 1000) / (performance.now() - started)
+  await relay.stop()
+  const { partitions } = await sluice.request('GET', `/topics/${topic}/partitions`)
+  const stored = (partitions as readonly { end: number }[]).reduce((sum, { end }) => sum + end, 0)
+  if (stored !== BACKLOG) throw new Error(`${topic} has ${stored} messages instead of ${BACKLOG}`)
+  return rate
+}
+
+/** Returns the messages per second at which 8 handlers insert one row each through the inbox. */
+async function inboxRate(pool: pg.Pool, sluice: Sluice, topic: string): Promise<number> {
+  await sluice.publishAll(
+    topic,
+    Array.from({ length: INBOX_BACKLOG }, (_, value) => ({ value })),
+  )
+  const stop = new AbortController()
+  const started = performance.now()
+  let count = 0
+  await sluice.work(
+    topic,
+    { database: pool, concurrency: 8, signal: stop.signal },
+    async ({ text }, transaction) => {
+      await transaction.query('INSERT INTO applied VALUES ($1, $2)', [topic, text])
+      if (++count === INBOX_BACKLOG) stop.abort()
+    },
+  )
+  return (INBOX_BACKLOG * 1000) / (performance.now() - started)
+}
+
+async function medianOf(measure: (round: number) => Promise<number>): Promise<string> {
+  const rates: number[] = []
+  for (let round = 0; round < ROUNDS; round++) rates.push(await measure(round))
+  return `${median(rates).toFixed(0)} msg/s (rounds: ${rates.map((rate) => rate.toFixed(0)).join(', ')})`
+}
+
+try {
+  const cluster = await LocalCluster.start()
+  closers.add('cluster', () => cluster.destroy())
+  const url = await startDatabase()
+  const pool = new pg.Pool({ connectionString: url, max: 12 })
+  closers.add('pool', () => pool.end())
+  await pool.query(`${DATABASE_SCHEMA}; CREATE TABLE applied (topic text, n integer, PRIMARY KEY (topic, n))`)
+  const boss = await new PgBoss(url).start()
+  closers.add('pg-boss', () => boss.stop())
+  const sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
+  closers.add('client', () => sluice.close())
+
+  say(
+    `relay, backlog of ${BACKLOG}: ${await medianOf((round) => relayRate(pool, sluice, `backlog-${round}`))}`,
+  )
+  say(
+    `inbox, backlog of ${INBOX_BACKLOG}: ${await medianOf((round) => inboxRate(pool, sluice, `inbox-${round}`))}`,
+  )
+  const results = { Sluice: [] as (readonly number[])[], 'pg-boss': [] as (readonly number[])[] }
+  for (let round = 0; round < ROUNDS; round++) {
+    const relay = sluice.outbox(pool)
+    await relay.start()
+    results.Sluice.push(await endToEnd(pool, sluiceSystem(sluice), `jobs-${round}`))
+    await relay.stop()
+    results['pg-boss'].push(await endToEnd(pool, pgBossSystem(boss), `jobs-${round}`))
+  }
+  const rows = Object.entries(results).map(([name, rounds]) => [
+    name,
+    ...[0, 1, 2].map((column) => median(rounds.map((round) => round[column]!)).toFixed(0)),
+  ])
+  say(tableLines(['commit to handler', 'p50 (ms)', 'p99 (ms)', '8 writers (msg/s)'], rows).join('\n'))
+} finally {
+  await closers.closeAll()
+}

@@ -1,0 +1,19 @@
+import { defineApi } from '../api.js'
+import { array, int16, int32, string, structs } from '../field.js'
+
+/** Lists the groups that the broker coordinates. */
+export const LIST_GROUPS = defineApi({
+  key: 16,
+  name: 'ListGroups',
+  versionMin: 0,
+  versionMax: 4,
+  flexibleVersionMin: 3,
+  request: {
+    statesFilter: array(string).since(4),
+  },
+  response: {
+    throttleTimeMs: int32.since(1),
+    errorCode: int16,
+    groups: structs({ groupId: string, protocolType: string, groupState: string.since(4) }),
+  },
+})

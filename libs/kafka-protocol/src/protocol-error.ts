@@ -1,0 +1,4 @@
+/** Bytes that break the wire protocol or one of its limits, or a value that the protocol cannot carry. */
+export class ProtocolError extends Error {
+  override readonly name = 'ProtocolError'
+}

@@ -25,6 +25,8 @@ export default async function setup() {
   process.env.SLUICE_TEST_POSTGRES_URL = server.url('postgres')
   process.env.SLUICE_TEST_PACKAGE_DIR = realpathSync(mkdtempSync(join(tmpdir(), 'sluice-package-')))
   process.env.SLUICE_CACHE_DIR = join(root, 'node_modules/.cache/sluice')
+  // Clusters that tests start leave the default Kafka ports to the developer's own cluster.
+  process.env.SLUICE_KAFKA_PORT = '0'
   if (PROGRAMS.every((app) => existsSync(join(root, 'apps', app, 'dist/main.js'))))
     process.env.SLUICE_TEST_CLI = await buildPrograms(programsFolder())
 }

@@ -24,6 +24,7 @@ interface ProcessEntry {
   /** null while the process is not running. */
   readonly pid: number | null
   readonly port: number | null
+  readonly kafka?: { readonly host: string; readonly port: number }
 }
 
 interface ClusterFile {
@@ -78,7 +79,12 @@ export class LocalCluster {
 
   /** The environment variables that the cluster's processes get in addition to those of this process. */
   get env(): NodeJS.ProcessEnv {
-    return { SLUICE_PORT: String(this.port), SLUICE_DATA_DIR: this.dataDirectory, ...this.#options.env }
+    return {
+      SLUICE_PORT: String(this.port),
+      SLUICE_KAFKA_PORT: '0',
+      SLUICE_DATA_DIR: this.dataDirectory,
+      ...this.#options.env,
+    }
   }
 
   get supervisorPid(): number {
@@ -126,6 +132,13 @@ export class LocalCluster {
   processes(): readonly ClusterProcess[] {
     return this.#file().processes.flatMap(({ name, kind, id, pid, port }) =>
       pid === null || kind === 'supervisor' ? [] : [{ name, kind, id, pid, port: port ?? 0 }],
+    )
+  }
+
+  /** The Kafka listeners as `host:port`, in broker order. A broker keeps its address when it restarts. */
+  get kafkaBrokers(): string[] {
+    return this.#file().processes.flatMap(({ kafka }) =>
+      kafka === undefined ? [] : [`${kafka.host}:${kafka.port}`],
     )
   }
 

@@ -40,7 +40,12 @@ async function measure(args: readonly string[], env: NodeJS.ProcessEnv): Promise
   const folder = mkdtempSync(path.join(tmpdir(), 'sluice-footprint-'))
   // PostgreSQL runs as another user when this process is root.
   chmodSync(folder, 0o755)
-  const place = { TMPDIR: folder, SLUICE_DATA_DIR: `${folder}/data`, SLUICE_PORT: String(await freePort()) }
+  const place = {
+    TMPDIR: folder,
+    SLUICE_DATA_DIR: `${folder}/data`,
+    SLUICE_PORT: String(await freePort()),
+    SLUICE_KAFKA_PORT: '0',
+  }
   const startedMs = performance.now()
   const child = spawn(process.execPath, args, {
     cwd: ROOT,

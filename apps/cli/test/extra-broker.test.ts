@@ -1,10 +1,11 @@
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { type ExtraBrokerParts, runExtraBroker } from '../src/commands/broker-command.js'
-import { newClusterId, writeClusterFile } from '../src/data-directory/cluster-file.js'
+import { type ClusterState, newClusterId, writeClusterFile } from '../src/data-directory/cluster-file.js'
 import { DataLock } from '../src/data-directory/data-lock.js'
 import { describeStatus } from '../src/commands/status-command.js'
 import { fixtureScripts, shortTimes, World } from './world.js'
@@ -37,7 +38,7 @@ afterEach(async () => {
   world.remove()
 })
 
-function pretendClusterRuns(): DataLock {
+function pretendClusterRuns(state: Partial<ClusterState> = {}): DataLock {
   writeClusterFile(join(world.directory, 'cluster.json'), {
     version: 1,
     clusterId: newClusterId(),
@@ -45,6 +46,7 @@ function pretendClusterRuns(): DataLock {
     port: 8080,
     postgresUrl: process.env['SLUICE_TEST_POSTGRES_URL'] ?? '',
     processes: [],
+    ...state,
   })
   return DataLock.take(join(world.directory, 'sluice.lock'))
 }
@@ -83,5 +85,33 @@ describe('one more broker', () => {
     await running
     expect(world.events).toEqual([`started broker-extra-${parts.port}`, `stopped broker-extra-${parts.port}`])
     lock.release()
+  })
+})
+
+describe('an additional broker of a cluster with an admin key and Kafka listeners', () => {
+  async function startedEnv(): Promise<Record<string, string>> {
+    const kafka = { host: 'localhost', port: await freePort() }
+    const processes = [{ name: 'broker-1', kind: 'broker' as const, id: 1, pid: null, port: null, kafka }]
+    const lock = pretendClusterRuns({ hasAdminKey: true, processes })
+    running = runExtraBroker(parts, stop.signal, () => undefined)
+    await Promise.race([running, until(() => world.printed.includes('A broker is waiting'), 20_000)])
+    lock.release()
+    const response = await fetch(`http://127.0.0.1:${parts.port}/env`)
+    return ((await response.json()) as { env: Record<string, string> }).env
+  }
+
+  test('gets the admin key of the data directory, and a listener with the advertised host of the cluster', async () => {
+    const keyFile = join(world.directory, 'admin.key')
+    writeFileSync(keyFile, 'a-key')
+    expect(await startedEnv()).toMatchObject({
+      SLUICE_ADMIN_KEY_FILE: keyFile,
+      BROKER_KAFKA_LISTENERS: expect.stringMatching(/^default:\/\/127\.0\.0\.1:\d+$/),
+      BROKER_KAFKA_ADVERTISED_LISTENERS: expect.stringMatching(/^default:\/\/localhost:\d+$/),
+    })
+  })
+
+  test('gets no listener if it lacks the admin key', async () => {
+    expect(await startedEnv()).toMatchObject({ BROKER_KAFKA_LISTENERS: '' })
+    expect(world.printed).toContain('this broker has no Kafka listener')
   })
 })

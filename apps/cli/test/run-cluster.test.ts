@@ -9,6 +9,7 @@ import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { readClusterFile, writeClusterFile } from '../src/data-directory/cluster-file.js'
 import type { DatabaseServer } from '../src/supervisor/database-server.js'
+import { kafkaPortWish } from '../src/supervisor/kafka-listener.js'
 import { isAlive } from '../src/supervisor/signal-process.js'
 import { runCluster, type StartParts } from '../src/commands/start-command.js'
 import { describeStatus } from '../src/commands/status-command.js'
@@ -40,6 +41,7 @@ async function parts(databases: DatabaseServer = world.databaseServer): Promise<
       dataDirectory: world.directory,
       host: '127.0.0.1',
       port,
+      kafkaPort: 0,
       access: { isOpen: false, hasClientKey: false, browsers: { allowedOrigins: [], allowedHosts: [] } },
       clusterUrl: '',
       accessKey: '',
@@ -128,6 +130,86 @@ describe('a cluster on a slow machine', () => {
     )
     clock.advance(hour)
     await expect(start).rejects.toThrow(/^broker-2 was not ready within .* SLUICE_START_TIMEOUT_MS/)
+  })
+})
+
+describe('the Kafka listeners of a cluster', () => {
+  const kafkaPorts = (): number[] => state().processes.flatMap(({ kafka }) => kafka?.port ?? [])
+
+  async function partsWith(settings: Partial<StartParts['settings']>): Promise<StartParts> {
+    const given = await parts()
+    return { ...given, settings: { ...given.settings, brokerCount: 1, readManagerCount: 1, ...settings } }
+  }
+
+  async function brokerEnv(): Promise<unknown> {
+    const { port } = state().processes.find(({ kind }) => kind === 'broker')!
+    const response = await fetch(`http://127.0.0.1:${port!}/env`)
+    return ((await response.json()) as { env: unknown }).env
+  }
+
+  async function restart(given: StartParts): Promise<void> {
+    stop.abort()
+    await running
+    stop = new AbortController()
+    const ready = deferred<undefined>()
+    running = runCluster({ ...given, onReady: () => ready.resolve(undefined) }, stop.signal, () => undefined)
+    await Promise.race([running, ready.promise])
+  }
+
+  test('use the chosen port and host, which the banner and the status show', async () => {
+    const kafkaPort = await freePort()
+    await start(await partsWith({ kafkaPort, kafkaAdvertisedHost: 'localhost' }))
+    expect(await brokerEnv()).toMatchObject({
+      BROKER_KAFKA_LISTENERS: `default://127.0.0.1:${kafkaPort}`,
+      BROKER_KAFKA_ADVERTISED_LISTENERS: `default://localhost:${kafkaPort}`,
+    })
+    expect(world.printed).toContain(`kafka    localhost:${kafkaPort} (bootstrap server)`)
+    expect(describeStatus(world.directory).lines).toContain(`Kafka bootstrap servers localhost:${kafkaPort}`)
+  })
+
+  test('can be turned off, whatever the environment says', async () => {
+    const given = await partsWith({ kafkaPort: 'off' })
+    await start({ ...given, baseEnv: { ...given.baseEnv, BROKER_KAFKA_LISTENERS: 'own://127.0.0.1:0' } })
+    expect(await brokerEnv()).toMatchObject({ BROKER_KAFKA_LISTENERS: '' })
+    expect(world.printed).not.toContain('bootstrap server')
+  })
+
+  test('keep their ports across restarts, and report a move from a port that is in use', async () => {
+    const given = await partsWith({ brokerCount: 2 })
+    await start(given)
+    const [first, second] = kafkaPorts()
+    await restart(given)
+    expect(kafkaPorts()).toEqual([first, second])
+    occupant = createServer().listen(first, '127.0.0.1')
+    await once(occupant, 'listening')
+    await restart(given)
+    const [moved, kept] = kafkaPorts()
+    expect(kept).toBe(second)
+    expect(world.printed).toContain(
+      `port ${first!} is in use, so the Kafka listener of broker-1 uses port ${moved!}`,
+    )
+  })
+
+  test('fail the start if a chosen port is in use, is the public port or is out of range', async () => {
+    const kafkaPort = await freePort()
+    const starting = async (settings: Partial<StartParts['settings']>): Promise<void> =>
+      runCluster(await partsWith(settings), stop.signal, () => undefined)
+    await expect(starting({ kafkaPort, port: kafkaPort })).rejects.toThrow('which is the public port')
+    await expect(starting({ kafkaPort: 65_535, brokerCount: 2 })).rejects.toThrow('which is above 65535')
+    occupant = createServer().listen(kafkaPort, '127.0.0.1')
+    await once(occupant, 'listening')
+    await expect(starting({ kafkaPort })).rejects.toThrow(
+      `The Kafka listener of broker-1 needs port ${kafkaPort}, which is in use or privileged; choose other Kafka ports with --kafka-port`,
+    )
+  })
+
+  test('prefer the ports from 9092, except the public port', () => {
+    const shape = { firstPort: undefined, advertisedHost: '127.0.0.1' }
+    const preferred = [1, 2, 3].map(
+      (number) =>
+        kafkaPortWish(shape, { host: '127.0.0.1', port: 9093 }, { name: 'b', number }, new Map()).preferred,
+    )
+    expect(preferred).toEqual([[9092], [], [9094]])
   })
 })
 

@@ -48,6 +48,17 @@ describe('the settings', () => {
     )
   })
 
+  test('take a Kafka port, 0 or off', () => {
+    expect(readSettings({ SLUICE_KAFKA_PORT: 'off' }, {}).kafkaPort).toBe('off')
+    expect(readSettings({ SLUICE_KAFKA_PORT: 'off' }, { kafkaPort: '0' }).kafkaPort).toBe(0)
+    for (const kafkaPort of ['none', '-1', '65536', '1e3'])
+      expect(() => readSettings({}, { kafkaPort })).toThrow('SLUICE_KAFKA_PORT: must be a port')
+  })
+
+  test.each(['0.0.0.0', '::', 'localhost:9092', 'a,b'])('reject %s as the advertised Kafka host', (host) => {
+    expect(() => readSettings({ SLUICE_KAFKA_ADVERTISED_HOST: host }, {})).toThrow('clients can connect to')
+  })
+
   test('take existing servers from either variable, the list first', () => {
     const one = 'postgres://a@b/c'
     const list = 'postgres://a@b/c, postgresql://d@e:1/f'

@@ -126,7 +126,7 @@ async function startOnce(options: ClusterRestoreOptions): Promise<void> {
       ...start,
       keepsBrokers: true,
       isRestore: true,
-      settings: { ...start.settings, host: INTERNAL_HOST, port },
+      settings: { ...start.settings, host: INTERNAL_HOST, port, kafkaPort: 'off' },
       terminal: new Terminal(nobody, start.clock, { colour: false }),
     },
     stop.signal,

@@ -1,25 +1,33 @@
 import { join } from 'node:path'
 import type { Clock } from '@sluice/foundation'
 import { httpAddress } from '../supervisor/address.js'
-import { type ClusterState, readClusterFile } from '../data-directory/cluster-file.js'
+import { namesAdminKey, withAdminKey } from '../data-directory/admin-key.js'
+import { type ClusterState, type KafkaAddress, readClusterFile } from '../data-directory/cluster-file.js'
 import { INTERNAL_HOST, planExtraBroker } from '../supervisor/cluster-plan.js'
 import { DataLock, LockHeldError } from '../data-directory/data-lock.js'
 import { dataPaths } from '../data-directory/data-paths.js'
 import { ensureDatabase } from '../supervisor/database-server.js'
 import { START_COMMAND } from '../installation.js'
+import { kafkaBrokers } from '../supervisor/kafka-listener.js'
 import { leftovers, stopLeftovers } from '../supervisor/leftovers.js'
 import { ManagedProcess, type ProcessTimes } from '../supervisor/managed-process.js'
-import { listenRejection } from '../supervisor/ports.js'
+import { PortClaims } from '../supervisor/port-claims.js'
+import { choosePorts, listenRejection } from '../supervisor/ports.js'
 import { ProcessLogs } from '../supervisor/process-logs.js'
-import { entryOf } from '../supervisor/process-plan.js'
+import { entryOf, type ProcessPlan } from '../supervisor/process-plan.js'
 import { portProblem } from '../supervisor/public-port.js'
+import type { ClusterSettings } from '../settings/settings.js'
 import { StartRejectedError } from '../supervisor/start-rejected.js'
 import { StateFile } from '../data-directory/state-file.js'
 import type { Terminal } from '../terminal/terminal.js'
 
+/** Number of ports after the cluster's last Kafka port that an additional broker tries before it takes any port. */
+const NEXT_PORTS_MAX = 16
+
 export interface ExtraBrokerParts {
   readonly dataDirectory: string
   readonly port: number
+  readonly kafkaPort?: ClusterSettings['kafkaPort']
   readonly script: string
   readonly baseEnv: Readonly<Record<string, string>>
   readonly databasePrefix: string
@@ -51,6 +59,7 @@ export async function runExtraBroker(
   }
   const own = dataPaths(join(dataDirectory, `broker-extra-${port}`))
   const lock = takeLock(own.lock, port)
+  const claims = new PortClaims()
   try {
     const before = readClusterFile(own.clusterFile)
     if (before !== undefined) await stopLeftovers(leftovers(before), times.stopTimeoutMs)
@@ -60,9 +69,11 @@ export async function runExtraBroker(
         portProblem(rejection, INTERNAL_HOST, port, 'choose another one with --port'),
       )
     const databaseUrl = await ensureDatabase(serverUrl, `${parts.databasePrefix}${port}`)
+    const baseEnv = withAdminKey(parts.baseEnv, paths, false)
+    const kafka = await chooseKafkaAddress({ ...parts, baseEnv }, cluster, before, claims)
     const plan = planExtraBroker(
-      { clusterId: cluster.clusterId, dataDirectory },
-      { port, databaseUrl },
+      { clusterId: cluster.clusterId, dataDirectory, host: cluster.host },
+      { port, databaseUrl, kafka },
       parts.script,
     )
     const logs = new ProcessLogs(paths.logs, terminal)
@@ -70,7 +81,7 @@ export async function runExtraBroker(
     // The broker has its own state file, because only the cluster's supervisor may write the cluster's state file.
     const save = (): void => stateFile.write({ ...cluster, processes: [entryOf(managed.plan, managed.pid)] })
     const managed: ManagedProcess = new ManagedProcess(
-      { ...plan, env: { ...parts.baseEnv, ...plan.env } },
+      { ...plan, env: { ...baseEnv, ...plan.env } },
       times,
       {
         line: (name, text, fromStderr) => {
@@ -87,7 +98,7 @@ export async function runExtraBroker(
     onStart(managed)
     try {
       await managed.start()
-      describe(parts, cluster, join(paths.logs, `${plan.name}.log`))
+      describe(parts, cluster, plan, join(paths.logs, `${plan.name}.log`))
       terminal.showLogs()
       await untilAborted(signal)
       terminal.plain('stopping …')
@@ -97,8 +108,35 @@ export async function runExtraBroker(
       logs.close()
     }
   } finally {
+    claims.release()
     lock.release()
   }
+}
+
+/**
+ * Chooses the broker's Kafka address: its previous port, or else the first free port after those of the cluster.
+ * @returns undefined if the broker gets no Kafka listener
+ */
+async function chooseKafkaAddress(
+  { port, kafkaPort, baseEnv, terminal }: ExtraBrokerParts,
+  cluster: ClusterState,
+  before: ClusterState | undefined,
+  claims: PortClaims,
+): Promise<KafkaAddress | undefined> {
+  const last = cluster.processes.findLast(({ kafka }) => kafka !== undefined)?.kafka
+  if (last === undefined || kafkaPort === 'off') return undefined
+  // Without the admin key, the broker could not tell that its clients must authenticate.
+  if (cluster.hasAdminKey === true && !namesAdminKey(baseEnv)) {
+    terminal.notice(
+      'this broker has no Kafka listener, because the cluster has an admin key and the broker has none; set SLUICE_ADMIN_KEY or SLUICE_ADMIN_KEY_FILE as for the cluster',
+    )
+    return undefined
+  }
+  const previous = before?.processes.flatMap(({ kafka }) => kafka?.port ?? []) ?? []
+  const next = kafkaPort === 0 ? [] : Array.from({ length: NEXT_PORTS_MAX }, (_, i) => last.port + i + 1)
+  const preferred = [...previous, ...next].filter((one) => one !== port && one <= 65_535)
+  const ports = await choosePorts(cluster.host, [{ name: 'kafka', preferred }], claims)
+  return { host: last.host, port: ports.get('kafka')! }
 }
 
 function takeLock(path: string, port: number): DataLock {
@@ -113,6 +151,7 @@ function takeLock(path: string, port: number): DataLock {
 function describe(
   { terminal, port, dataDirectory }: ExtraBrokerParts,
   cluster: ClusterState,
+  plan: ProcessPlan,
   logPath: string,
 ): void {
   const address = httpAddress(cluster.host, cluster.port)
@@ -123,6 +162,7 @@ function describe(
     '',
     `data  ${join(dataDirectory, `broker-extra-${port}`)}`,
     `log   ${logPath}`,
+    ...kafkaBrokers([entryOf(plan, undefined)]).map((one) => `kafka ${one}, once the broker is added`),
     'stop  Ctrl-C; run the same command to restart it',
   ])
 }

@@ -39,6 +39,10 @@ export function addStartCommand(program: Command, context: CommandContext): void
     )
     .option('--port <number>', 'public port, to which clients connect (SLUICE_PORT; default: 8080)')
     .option(
+      '--kafka-port <number|off>',
+      'Kafka port of the first broker; the others use the following ports, and 0 picks free ports (SLUICE_KAFKA_PORT; default: 9092)',
+    )
+    .option(
       '--inner-ports <first-last>',
       'port range for brokers, managers and PostgreSQL, such as 20000-20099 (SLUICE_INNER_PORTS)',
     )
@@ -107,12 +111,13 @@ export function addBrokerCommand(program: Command, { clock, terminal, guarded }:
       await guarded(async () => {
         const settings = readSettings(process.env, flags)
         const stop = stopSignals(process, clock, terminal, hasTerminal())
-        const { dataDirectory, port, databasePrefix } = settings
+        const { dataDirectory, port, kafkaPort, databasePrefix } = settings
         const script = installedScripts().broker
         await runExtraBroker(
           {
             dataDirectory,
             port,
+            kafkaPort,
             databasePrefix,
             times: settings,
             script,

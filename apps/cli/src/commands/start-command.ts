@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Clock } from '@sluice/foundation'
 import { httpAddress } from '../supervisor/address.js'
-import { adminKeyOf, prepareAdminKey } from '../data-directory/admin-key.js'
+import { adminKeyOf, namesAdminKey, withAdminKey } from '../data-directory/admin-key.js'
 import { chooseBrokers } from '../supervisor/broker-count.js'
 import { removedBrokers } from '../supervisor/cluster-requests.js'
 import { Cluster, type ClusterParts } from '../supervisor/cluster.js'
@@ -25,12 +25,14 @@ import { freeReserves } from '../data-directory/free-reserves.js'
 import { givenUpBrokers, noteGivenUp } from '../supervisor/given-up.js'
 import type { OpenDatabases } from '../supervisor/database-opener.js'
 import { SINGLE_COMMAND, START_COMMAND } from '../installation.js'
+import { kafkaBrokers, kafkaPortName, movedKafkaPorts } from '../supervisor/kafka-listener.js'
 import { knownBrokers, predatesCredentials } from './known-brokers.js'
 import { leftovers, stopLeftovers } from '../supervisor/leftovers.js'
 import { ProcessStartError } from '../supervisor/managed-process.js'
 import { PortClaims } from '../supervisor/port-claims.js'
 import { choosePorts } from '../supervisor/ports.js'
 import { publicPortProblem } from '../supervisor/public-port.js'
+import { reachable } from '../supervisor/readiness.js'
 import type { ClusterSettings } from '../settings/settings.js'
 import { openAddressProblem } from '@sluice/service'
 import { StartRejectedError } from '../supervisor/start-rejected.js'
@@ -95,7 +97,7 @@ export async function runCluster(
     )
     const stateFile = new StateFile(paths.clusterFile, terminal)
     try {
-      const baseEnv = withAdminKey(parts, paths)
+      const baseEnv = withAdminKey(parts.baseEnv, paths, needsAdminKey(parts))
       const cluster = await startWithPorts(
         { ...parts, baseEnv, claims, stateFile, shape },
         paths,
@@ -140,20 +142,9 @@ function lockDirectory(paths: DataPaths): DataLock {
   }
 }
 
-/**
- * Returns the environment for the cluster's processes. If the settings provide an admin key, the environment is
- * unchanged. Otherwise the data directory's `admin.key` is created if access control needs it, and
- * SLUICE_ADMIN_KEY_FILE is set to that file if it exists.
- */
-function withAdminKey(
-  { baseEnv, accessControl = false }: StartParts,
-  paths: DataPaths,
-): StartParts['baseEnv'] {
-  const { SLUICE_ADMIN_KEY: key = '', SLUICE_ADMIN_KEY_FILE: file = '' } = baseEnv
-  // JWT authentication also turns access control on, and the CLI has no token, so it needs an admin key.
-  const isWanted = accessControl || (baseEnv['SLUICE_JWT_KEY_FILE'] ?? '').trim() !== ''
-  if (`${key}${file}`.trim() !== '' || !prepareAdminKey(paths, isWanted)) return baseEnv
-  return { ...baseEnv, SLUICE_ADMIN_KEY_FILE: paths.adminKey }
+/** JWT authentication also turns access control on, and the CLI has no token, so it needs an admin key. */
+function needsAdminKey({ baseEnv, accessControl = false }: StartParts): boolean {
+  return accessControl || (baseEnv['SLUICE_JWT_KEY_FILE'] ?? '').trim() !== ''
 }
 
 /** Records the brokers that were removed while the cluster ran, so that they are not started again. */
@@ -180,6 +171,7 @@ function shapeOf({ settings, keepsBrokers }: StartParts, paths: DataPaths, clust
   const known = knownBrokers(paths.directory, clusterId)
   const givenUp = givenUpBrokers(paths.directory, clusterId)
   const isFounded = known.bootstrapMemberCount > 0
+  const { kafkaPort, kafkaAdvertisedHost = reachable(settings.host) } = settings
   const wanted = keepsBrokers === true ? undefined : settings.brokerCount
   const { bootstrapMemberCount, added, joining } = isFounded
     ? chooseBrokers(known, wanted, givenUp)
@@ -196,6 +188,7 @@ function shapeOf({ settings, keepsBrokers }: StartParts, paths: DataPaths, clust
     readManagerCount: settings.readManagerCount,
     writeManagerCount: settings.writeManagerCount,
     loadBalancerCount: settings.loadBalancerCount,
+    kafka: kafkaPort === 'off' ? undefined : { firstPort: kafkaPort, advertisedHost: kafkaAdvertisedHost },
   }
 }
 
@@ -243,15 +236,18 @@ async function startWithPorts(
   const had = portsOf(before?.processes ?? [])
   const { innerPorts, databaseUrls } = parts.settings
   const usual = portWishes(shape, had, { range: innerPorts, hasPostgres: databaseUrls.length === 0 })
-  const wishes = parts.avoidsUsualPorts === true ? usual.map((wish) => ({ ...wish, preferred: [] })) : usual
+  const wishes = usual.map((wish) =>
+    parts.avoidsUsualPorts === true && wish.remedy === undefined ? { ...wish, preferred: [] } : wish,
+  )
   for (let attempt = 1; ; attempt += 1) {
     const ports = await choosePorts(INTERNAL_HOST, wishes, parts.claims)
+    for (const text of movedKafkaPorts(wishes, ports)) terminal.progress(text)
     const cluster = new Cluster({
       ...clusterParts(parts, paths, ports, ports.get('postgres') ?? had.get('postgres')),
       isExisting: before !== undefined,
     })
     // Save the cluster id first: without it, no later start could use the data that this one stores.
-    if (before === undefined) writeClusterFile(paths.clusterFile, stateOf(shape, cluster.entries(), null))
+    if (before === undefined) writeClusterFile(paths.clusterFile, stateOf(parts, cluster.entries(), null))
     onStart(cluster)
     try {
       const outcome = await Promise.race([cluster.start().then(() => 'ready'), aborted(signal)])
@@ -290,21 +286,27 @@ function clusterParts(
     clock,
     save: (processes, postgresUrl) => {
       knownPostgresUrl = postgresUrl ?? knownPostgresUrl
-      stateFile.write(stateOf(shape, processes, knownPostgresUrl))
+      stateFile.write(stateOf(parts, processes, knownPostgresUrl))
     },
   }
 }
 
 function stateOf(
-  { clusterId, host, port }: ClusterShape,
+  { shape: { clusterId, host, port }, baseEnv }: RunParts,
   processes: readonly ProcessEntry[],
   postgresUrl: string | null,
 ): ClusterState {
-  return { version: 1, clusterId, host, port, postgresUrl, processes }
+  const state: ClusterState = { version: 1, clusterId, host, port, postgresUrl, processes }
+  return namesAdminKey(baseEnv) ? { ...state, hasAdminKey: true } : state
 }
 
 function portsOf(processes: readonly ProcessEntry[]): Map<string, number> {
-  return new Map(processes.flatMap(({ name, port }) => (port === null ? [] : [[name, port] as const])))
+  const ports = new Map<string, number>()
+  for (const { name, port, kafka } of processes) {
+    if (port !== null) ports.set(name, port)
+    if (kafka !== undefined) ports.set(kafkaPortName(name), kafka.port)
+  }
+  return ports
 }
 
 function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths, cluster: Cluster): void {
@@ -329,10 +331,20 @@ function describe({ settings, terminal, baseEnv }: StartParts, paths: DataPaths,
       : ['Requests need an access key: see docs/operating/security.md', '']),
     `data     ${paths.directory}`,
     `console  ${address}/console`,
+    ...describeKafka(settings, cluster),
     ...(existsSync(paths.adminKey) ? [`key      ${paths.adminKey} (admin key)`] : []),
     `logs     ${paths.logs}`,
     `stop     Ctrl-C; the data is kept, and ${settings.isSingle === true ? SINGLE_COMMAND : START_COMMAND} restarts the cluster`,
   ])
+}
+
+function describeKafka({ host, kafkaAdvertisedHost }: ClusterSettings, cluster: Cluster): string[] {
+  const [bootstrap] = kafkaBrokers(cluster.entries())
+  if (bootstrap === undefined) return []
+  const line = `kafka    ${bootstrap} (bootstrap server)`
+  return kafkaAdvertisedHost === undefined && reachable(host) !== host
+    ? [line, '         for Kafka clients on other machines, set SLUICE_KAFKA_ADVERTISED_HOST']
+    : [line]
 }
 
 function aborted(signal: AbortSignal): Promise<'aborted'> {

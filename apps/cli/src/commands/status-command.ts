@@ -5,6 +5,7 @@ import { type ProcessEntry, readClusterFile } from '../data-directory/cluster-fi
 import { INTERNAL_HOST } from '../supervisor/cluster-plan.js'
 import { dataPaths } from '../data-directory/data-paths.js'
 import { redactedUrl, withCredentialsOf } from '../supervisor/database-url.js'
+import { kafkaBrokers } from '../supervisor/kafka-listener.js'
 import { stillRuns } from '../supervisor/leftovers.js'
 import { table } from '../terminal/text-table.js'
 
@@ -25,7 +26,9 @@ export function describeStatus(dataDirectory: string): {
     alive: stillRuns(state.clusterId, entry),
   })
   const own = state.processes.map(withLife)
-  const rows = [...own, ...extraBrokers(dataDirectory).map(withLife)].map(({ entry, alive }) => [
+  const all = [...own, ...extraBrokers(dataDirectory).map(withLife)]
+  const bootstrap = kafkaBrokers(all.filter(({ alive }) => alive).map(({ entry }) => entry))
+  const rows = all.map(({ entry, alive }) => [
     entry.name,
     entry.pid === null ? '-' : String(entry.pid),
     entry.port === null ? '-' : String(entry.port),
@@ -35,6 +38,7 @@ export function describeStatus(dataDirectory: string): {
   return {
     lines: [
       `Cluster ${state.clusterId} in ${dataDirectory}, public address ${httpAddress(state.host, state.port)}`,
+      ...(bootstrap.length === 0 ? [] : [`Kafka bootstrap servers ${bootstrap.join(',')}`]),
       ...table([['process', 'pid', 'port', 'state', 'database'], ...rows]),
     ],
     running: own.length > 0 && own.every(({ alive }) => alive),

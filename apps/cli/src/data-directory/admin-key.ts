@@ -4,11 +4,31 @@ import { decodeText } from '@sluice/foundation'
 import { EnvReader } from '@sluice/service'
 import type { DataPaths } from './data-paths.js'
 
+type Env = Readonly<Record<string, string>>
+
+/**
+ * Returns the environment for the cluster's processes. If the settings provide an admin key, the environment is
+ * unchanged. Otherwise the data directory's `admin.key` is created if access control needs it, and
+ * SLUICE_ADMIN_KEY_FILE is set to that file if it exists.
+ */
+export function withAdminKey(env: Env, paths: DataPaths, isWanted: boolean): Env {
+  if (namesAdminKey(env) || !prepareAdminKey(paths, isWanted)) return env
+  return { ...env, SLUICE_ADMIN_KEY_FILE: paths.adminKey }
+}
+
+/** Whether the environment sets an admin key or an admin key file. */
+export function namesAdminKey({
+  SLUICE_ADMIN_KEY: key = '',
+  SLUICE_ADMIN_KEY_FILE: file = '',
+}: Env): boolean {
+  return `${key}${file}`.trim() !== ''
+}
+
 /**
  * Creates the admin key file if it is wanted and missing. Only the current user can read the file.
  * @returns whether the key file exists now
  */
-export function prepareAdminKey({ adminKey }: DataPaths, isWanted: boolean): boolean {
+function prepareAdminKey({ adminKey }: DataPaths, isWanted: boolean): boolean {
   if (existsSync(adminKey)) return true
   if (!isWanted) return false
   const draft = `${adminKey}.${process.pid}.tmp`

@@ -14,6 +14,12 @@ const PROCESS_KINDS = [
 ] as const
 export type ProcessKind = (typeof PROCESS_KINDS)[number]
 
+/** The address that a broker advertises to Kafka clients. */
+export interface KafkaAddress {
+  readonly host: string
+  readonly port: number
+}
+
 /** One process of the cluster, as recorded in `cluster.json`. */
 export interface ProcessEntry {
   readonly name: string
@@ -25,6 +31,8 @@ export interface ProcessEntry {
   readonly port: number | null
   /** For a broker, the URL of its database. It may contain a password. */
   readonly database?: string
+  /** For a broker with a Kafka listener, its advertised address. */
+  readonly kafka?: KafkaAddress
   /**
    * For a service that runs inside the `sluice start --single` process, the start time of that process, which guards
    * against pid reuse.
@@ -45,6 +53,8 @@ export interface ClusterState {
    * to the server.
    */
   readonly postgresUrl: string | null
+  /** Set if the cluster was started with an admin key. */
+  readonly hasAdminKey?: true
   readonly processes: readonly ProcessEntry[]
 }
 
@@ -102,7 +112,7 @@ function textOf(state: ClusterState): string {
 
 function parseClusterState(value: unknown): ClusterState {
   const record = toRecord(value, 'the state')
-  const { version, clusterId, host, port, postgresUrl, processes } = record
+  const { version, clusterId, host, port, postgresUrl, hasAdminKey, processes } = record
   if (version !== 1) throw new Error(`unknown version ${String(version)}`)
   if (typeof clusterId !== 'string' || !/^[0-9a-f]{32}$/.test(clusterId))
     throw new Error('clusterId is not 32 hex digits')
@@ -115,12 +125,13 @@ function parseClusterState(value: unknown): ClusterState {
     host,
     port: toNumber(port, 'port'),
     postgresUrl,
+    ...(hasAdminKey === true ? { hasAdminKey } : {}),
     processes: processes.map(parseEntry),
   }
 }
 
 function parseEntry(value: unknown): ProcessEntry {
-  const { name, kind, id, pid, port, database, hostStartedAt } = toRecord(value, 'a process')
+  const { name, kind, id, pid, port, database, kafka, hostStartedAt } = toRecord(value, 'a process')
   if (typeof name !== 'string') throw new Error('the name of a process is not a string')
   const known = PROCESS_KINDS.find((one) => one === kind)
   if (known === undefined) throw new Error(`process ${name} has an unknown kind`)
@@ -131,8 +142,15 @@ function parseEntry(value: unknown): ProcessEntry {
     pid: pid === null ? null : toNumber(pid, `pid of ${name}`),
     port: port === null ? null : toNumber(port, `port of ${name}`),
     ...(typeof database === 'string' ? { database } : {}),
+    ...(kafka === undefined ? {} : { kafka: parseKafkaAddress(kafka, name) }),
     ...(typeof hostStartedAt === 'string' ? { hostStartedAt } : {}),
   }
+}
+
+function parseKafkaAddress(value: unknown, name: string): KafkaAddress {
+  const { host, port } = toRecord(value, `the Kafka address of ${name}`)
+  if (typeof host !== 'string') throw new Error(`the Kafka host of ${name} is not a string`)
+  return { host, port: toNumber(port, `the Kafka port of ${name}`) }
 }
 
 function toRecord(value: unknown, what: string): Readonly<Record<string, unknown>> & ClusterFields {
@@ -154,6 +172,8 @@ interface ClusterFields {
   readonly id?: unknown
   readonly pid?: unknown
   readonly database?: unknown
+  readonly kafka?: unknown
+  readonly hasAdminKey?: unknown
   readonly hostStartedAt?: unknown
 }
 

@@ -1,3 +1,4 @@
+import { isIPv6 } from 'node:net'
 import { type PublicAccess, EnvReader, readPublicAccess } from '@sluice/service'
 import type { PortRange } from '../supervisor/ports.js'
 
@@ -9,6 +10,13 @@ export interface ClusterSettings {
   readonly port: number
   /** Port range for brokers, managers and PostgreSQL. Without it, the default ports or any free ports are used. */
   readonly innerPorts?: PortRange | undefined
+  /**
+   * Kafka port of the first broker; the other brokers use the following ports. 0 picks free ports. Without it, the
+   * ports from 9092 are used if they are free.
+   */
+  readonly kafkaPort?: number | 'off' | undefined
+  /** Host that brokers advertise to Kafka clients. Without it, `host` is advertised, or loopback for a wildcard. */
+  readonly kafkaAdvertisedHost?: string | undefined
   readonly access: PublicAccess
   /** URL to which commands connect. Empty selects the cluster in the data directory. */
   readonly clusterUrl: string
@@ -49,6 +57,7 @@ export interface SettingsFlags {
   readonly writeManagers?: string
   readonly loadBalancers?: string
   readonly port?: string
+  readonly kafkaPort?: string
   readonly innerPorts?: string
   readonly dataDir?: string
 }
@@ -65,6 +74,7 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
     ...(flags.writeManagers === undefined ? {} : { SLUICE_WRITE_MANAGER_COUNT: flags.writeManagers }),
     ...(flags.loadBalancers === undefined ? {} : { SLUICE_LOAD_BALANCER_COUNT: flags.loadBalancers }),
     ...(flags.port === undefined ? {} : { SLUICE_PORT: flags.port }),
+    ...(flags.kafkaPort === undefined ? {} : { SLUICE_KAFKA_PORT: flags.kafkaPort }),
     ...(flags.innerPorts === undefined ? {} : { SLUICE_INNER_PORTS: flags.innerPorts }),
     ...(flags.dataDir === undefined ? {} : { SLUICE_DATA_DIR: flags.dataDir }),
   })
@@ -78,6 +88,14 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
       reader.string('SLUICE_INNER_PORTS', { fallback: '' }) === ''
         ? undefined
         : reader.parse<PortRange | undefined>('SLUICE_INNER_PORTS', parsePortRange),
+    kafkaPort:
+      reader.string('SLUICE_KAFKA_PORT', { fallback: '' }) === ''
+        ? undefined
+        : reader.parse<number | 'off' | undefined>('SLUICE_KAFKA_PORT', parseKafkaPort),
+    kafkaAdvertisedHost:
+      reader.string('SLUICE_KAFKA_ADVERTISED_HOST', { fallback: '' }) === ''
+        ? undefined
+        : reader.parse<string | undefined>('SLUICE_KAFKA_ADVERTISED_HOST', parseAdvertisedHost),
     access: readPublicAccess(reader),
     clusterUrl: reader.string('SLUICE_URL', { fallback: '' }).trim(),
     accessKey: reader.string('SLUICE_KEY', { fallback: '' }),
@@ -116,6 +134,20 @@ function parsePortRange(text: string): PortRange {
   if (first < 1 || first > last || last > 65_535)
     throw new Error(`must be a range of ports such as 20000-20099, not "${text}"`)
   return { first, last }
+}
+
+function parseKafkaPort(text: string): number | 'off' {
+  if (text.trim() === 'off') return 'off'
+  if (/^\s*\d+\s*$/.test(text) && Number(text) <= 65_535) return Number(text)
+  throw new Error(`must be a port, 0 for free ports, or off, not "${text}"`)
+}
+
+function parseAdvertisedHost(text: string): string {
+  const host = text.trim()
+  if ((isIPv6(host) || /^[\w.-]+$/.test(host)) && !['0.0.0.0', '::'].includes(host)) return host
+  throw new Error(
+    `must be a host name or IP address that clients can connect to, without a port, not "${text}"`,
+  )
 }
 
 function parseDatabaseUrls(text: string): string[] {

@@ -2,6 +2,10 @@ import { reachable } from './readiness.js'
 
 /** Returns the URL at which this machine reaches a server that listens on `host`. */
 export function httpAddress(host: string, port: number): string {
-  const name = reachable(host)
-  return `http://${name.includes(':') ? `[${name}]` : name}:${port}`
+  return `http://${hostAndPort(reachable(host), port)}`
+}
+
+/** Formats an address as `host:port`, with an IPv6 address in brackets. */
+export function hostAndPort(host: string, port: number): string {
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }

@@ -1,5 +1,7 @@
 import { join } from 'node:path'
 import type { KnownBroker } from '../commands/known-brokers.js'
+import type { KafkaAddress } from '../data-directory/cluster-file.js'
+import { kafkaEnv, kafkaPortName, kafkaPortWish, type KafkaShape } from './kafka-listener.js'
 import type { PortRange, PortWish } from './ports.js'
 import { type ProcessPlan, processMarks } from './process-plan.js'
 
@@ -28,11 +30,13 @@ export interface ClusterShape {
   readonly readManagerCount: number
   readonly writeManagerCount: number
   readonly loadBalancerCount: number
+  /** Undefined if the brokers have no Kafka listeners. */
+  readonly kafka?: KafkaShape | undefined
 }
 
 /**
  * The host on which the processes connect to each other. It is the loopback address, because other machines must be
- * able to reach nothing but the load balancers' public address.
+ * able to reach nothing but the load balancers and the Kafka listeners.
  */
 export const INTERNAL_HOST = '127.0.0.1'
 
@@ -79,10 +83,17 @@ export function portWishes(
   const loadBalancers = ids(shape.loadBalancerCount)
     .slice(1)
     .map((id) => wish(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535)))
-  // Existing processes choose first, so that a new process cannot take their ports.
-  return [...loadBalancers, ...internal].sort(
-    (a, b) => Number(before.has(b.name)) - Number(before.has(a.name)),
-  )
+  // Required ports are chosen first, then the ports of existing processes, so that a new process cannot take them.
+  const rank = ({ name, remedy }: PortWish): number => (remedy === undefined ? Number(before.has(name)) : 2)
+  return [...loadBalancers, ...internal, ...kafkaPortWishes(shape, before)].sort((a, b) => rank(b) - rank(a))
+}
+
+function kafkaPortWishes(shape: ClusterShape, before: ReadonlyMap<string, number>): PortWish[] {
+  const { kafka, givenUp, brokerCount } = shape
+  if (kafka === undefined) return []
+  return brokerNumbers(shape)
+    .filter((number) => number > brokerCount || givenUp?.has(number) !== true)
+    .map((number) => kafkaPortWish(kafka, shape, { name: brokerName(number), number }, before))
 }
 
 /** Returns the port of each load balancer. The first one uses the configured public port. */
@@ -183,13 +194,22 @@ export function planBrokers(
   const plan = (number: number, id: number, env: Readonly<Record<string, string>>): ProcessPlan => {
     const port = portOf(ports, brokerName(number))
     const directory = join(shape.dataDirectory, brokerName(number))
+    const kafka = shape.kafka && {
+      host: shape.kafka.advertisedHost,
+      port: portOf(ports, kafkaPortName(brokerName(number))),
+    }
     return internal(shape, {
       name: brokerName(number),
       kind: 'broker',
       id,
       port,
+      kafka,
       script: scripts.broker,
-      env: { ...env, ...brokerEnv(port, directory, databaseUrls.get(number) ?? '') },
+      env: {
+        ...env,
+        ...brokerEnv(port, directory, databaseUrls.get(number) ?? ''),
+        ...kafkaEnv(shape.host, kafka),
+      },
     })
   }
   return [
@@ -226,8 +246,8 @@ const WAITING_PATH = '/health/live'
 
 /** Returns the launch configuration of a broker that waits to be added with `POST /broker`. */
 export function planExtraBroker(
-  cluster: { readonly clusterId: string; readonly dataDirectory: string },
-  broker: { readonly port: number; readonly databaseUrl: string },
+  cluster: { readonly clusterId: string; readonly dataDirectory: string; readonly host: string },
+  broker: { readonly port: number; readonly databaseUrl: string; readonly kafka: KafkaAddress | undefined },
   script: string,
 ): ProcessPlan {
   const name = `broker-extra-${broker.port}`
@@ -238,10 +258,12 @@ export function planExtraBroker(
     id: broker.port,
     host: INTERNAL_HOST,
     port: broker.port,
+    kafka: broker.kafka,
     script,
     args: processMarks(clusterId, name),
     env: {
       ...brokerEnv(broker.port, join(dataDirectory, name), broker.databaseUrl),
+      ...kafkaEnv(cluster.host, broker.kafka),
       ...NO_BOOTSTRAP,
     },
     readyPath: WAITING_PATH,

@@ -14,6 +14,10 @@ export interface PortWish {
   readonly preferred: readonly number[]
   /** If set, the port is always chosen from this range. */
   readonly range?: PortRange | undefined
+  /** The host on which the port must be free, if it differs from the host of the other ports. */
+  readonly host?: string
+  /** If set, only a preferred port will do, and this is the advice to give when none is available. */
+  readonly remedy?: string
 }
 
 /**
@@ -48,7 +52,7 @@ export async function choosePorts(
   const probes: Server[] = []
   try {
     for (const wish of wishes) {
-      const probe = await firstFree(host, wish, claims)
+      const probe = await firstFree(wish.host ?? host, wish, claims)
       probes.push(probe)
       const address = probe.address()
       if (address === null || typeof address === 'string')
@@ -70,13 +74,18 @@ async function firstFree(host: string, wish: PortWish, claims: PortClaims): Prom
     if (address !== null && typeof address !== 'string' && claims.claim(address.port)) return probe
     await closed(probe)
   }
+  if (wish.remedy !== undefined)
+    throw new StartRejectedError(
+      `The ${wish.name} needs port ${wish.preferred.join(' or ')}, which is in use or privileged; ${wish.remedy}`,
+    )
   if (wish.range === undefined) throw new Error(`no port is free on ${host}`)
   throw new StartRejectedError(
     `No port from ${wish.range.first} to ${wish.range.last} is free for ${wish.name}: give --inner-ports or SLUICE_INNER_PORTS a larger range`,
   )
 }
 
-function candidates({ preferred, range }: PortWish): readonly number[] {
+function candidates({ preferred, range, remedy }: PortWish): readonly number[] {
+  if (remedy !== undefined) return preferred
   if (range === undefined) return [...preferred, ...ANY_PORT]
   const { first, last } = range
   const all = Array.from({ length: last - first + 1 }, (_, i) => first + i)

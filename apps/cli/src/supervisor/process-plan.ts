@@ -1,5 +1,5 @@
 import { processStartedAt } from '../data-directory/data-lock.js'
-import type { ProcessEntry, ProcessKind } from '../data-directory/cluster-file.js'
+import type { KafkaAddress, ProcessEntry, ProcessKind } from '../data-directory/cluster-file.js'
 
 /** Everything that the supervisor needs to start one process of the cluster. */
 export interface ProcessPlan {
@@ -8,6 +8,8 @@ export interface ProcessPlan {
   readonly id: number
   readonly host: string
   readonly port: number
+  /** For a broker with a Kafka listener, its advertised address. */
+  readonly kafka?: KafkaAddress | undefined
   /** True if the service runs inside the `sluice start` process, as with `--single`. */
   readonly isHosted?: boolean
   /** Absolute path of the JavaScript file to run. */
@@ -29,7 +31,7 @@ export function processMarks(clusterId: string, name: string): readonly string[]
 
 /** Returns the entry for a process in `cluster.json`. */
 export function entryOf(
-  { name, kind, id, port, env, isHosted }: ProcessPlan,
+  { name, kind, id, port, kafka, env, isHosted }: ProcessPlan,
   pid: number | undefined,
 ): ProcessEntry {
   const database = env['BROKER_DATABASE_URL']
@@ -41,6 +43,7 @@ export function entryOf(
     pid: pid ?? null,
     port,
     ...(database === undefined ? {} : { database }),
+    ...(kafka === undefined ? {} : { kafka }),
     ...(hostStartedAt === undefined ? {} : { hostStartedAt }),
   }
 }

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { type Deferred, deferred } from '@sluice/foundation'
 import { LineSplitter } from '../supervisor/line-splitter.js'
-import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
+import { type BrokerAddresses, type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 
 /**
@@ -26,8 +26,8 @@ const LAST_LINES_MAX = 20
  */
 export class BrokerProcess {
   readonly #child: ChildProcess
-  readonly #start = deferred<string>()
-  readonly #pending = new Map<number, Deferred<string>>([[START_ID, this.#start]])
+  readonly #start = deferred<BrokerAddresses | undefined>()
+  readonly #pending = new Map<number, Deferred<BrokerAddresses | undefined>>([[START_ID, this.#start]])
   readonly #lastLines: string[] = []
   /** Resolves when the process has exited and its folder is deleted, with an error if the exit was unexpected. */
   readonly #ended: Promise<TestBrokerError | undefined>
@@ -61,10 +61,10 @@ export class BrokerProcess {
     this.#ended = Promise.all([exited, ...outputsClosed]).then(([failure]) => this.#cleanUp(failure))
   }
 
-  /** Resolves with the broker's URL when it is ready. */
-  async started(): Promise<string> {
+  /** Resolves with the broker's addresses when it is ready. */
+  async started(): Promise<BrokerAddresses> {
     try {
-      return await this.#start.promise
+      return (await this.#start.promise)!
     } catch (error) {
       await this.stop().catch(() => undefined)
       throw new TestBrokerError(
@@ -76,7 +76,7 @@ export class BrokerProcess {
 
   async request(request: Omit<DrainedRequest, 'id'>): Promise<void> {
     if (this.#isStopping || this.#hasExited) throw (await this.#ended) ?? stopped()
-    const response = deferred<string>()
+    const response = deferred<BrokerAddresses | undefined>()
     this.#lastId += 1
     this.#pending.set(this.#lastId, response)
     this.#holdParent()
@@ -101,7 +101,7 @@ export class BrokerProcess {
     const response = this.#pending.get(message.id)
     this.#pending.delete(message.id)
     this.#holdParent()
-    if (message.kind === 'done') response?.resolve(message.value)
+    if (message.kind === 'done') response?.resolve(message.addresses)
     else response?.reject(new TestBrokerError(message.code, message.message))
   }
 

@@ -26,6 +26,8 @@ export interface DrainedOptions {
 export interface TestBroker {
   /** URL of the broker, such as `http://127.0.0.1:41234`. */
   readonly url: string
+  /** Bootstrap servers for Kafka clients, one for each broker, such as `['127.0.0.1:41235']`. */
+  readonly kafkaBrokers: string[]
   /**
    * Resolves when the consumer group has no lag in the topic: each message is acknowledged or dead-lettered. It also
    * waits for the group to be created.
@@ -62,7 +64,7 @@ export async function startTestBroker(options: TestBrokerOptions = {}): Promise<
   )
   const stop = (): Promise<void> => child.stop()
   return {
-    url: await child.started(),
+    ...(await child.started()),
     drained: async (topic, group, wait) => child.request(drainedRequest(topic, group, wait)),
     stop,
     [Symbol.asyncDispose]: stop,

@@ -11,9 +11,15 @@ export interface DrainedRequest {
   readonly timeoutMs: number
 }
 
+/** The addresses at which clients reach a test broker. */
+export interface BrokerAddresses {
+  readonly url: string
+  readonly kafkaBrokers: string[]
+}
+
 export type BrokerMessage =
   | { readonly kind: 'folder'; readonly path: string }
-  | { readonly kind: 'done'; readonly id: number; readonly value: string }
+  | { readonly kind: 'done'; readonly id: number; readonly addresses?: BrokerAddresses }
   | {
       readonly kind: 'failed'
       readonly id: number
@@ -23,6 +29,6 @@ export type BrokerMessage =
 
 /**
  * The id of the IPC message with which the test broker reports the result of its start. On success, the message carries
- * the broker's URL.
+ * the broker's addresses.
  */
 export const START_ID = 0

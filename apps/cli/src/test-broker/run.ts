@@ -10,6 +10,7 @@ import { dataPaths } from '../data-directory/data-paths.js'
 import { databaseOpener } from '../supervisor/database-opener.js'
 import { nameMistake } from '../settings/env-file.js'
 import { explainFailure } from '../terminal/failure-text.js'
+import { kafkaBrokers } from '../supervisor/kafka-listener.js'
 import { ProcessStartError } from '../supervisor/managed-process.js'
 import { listenRejection } from '../supervisor/ports.js'
 import { portProblem } from '../supervisor/public-port.js'
@@ -35,6 +36,7 @@ if (!process.connected) stop()
 const env = {
   SLUICE_CACHE_DIR: defaultCacheDirectory(),
   BROKER_DATABASE_MAY_BE_OFF: 'fsync,full_page_writes',
+  SLUICE_KAFKA_PORT: '0',
   SLUICE_STOP_TIMEOUT_MS: '1000',
   ...(process.env as Record<string, string>),
 }
@@ -128,11 +130,12 @@ function serve({ host, port, dataDirectory }: ClusterSettings): void {
   stopping.signal.addEventListener('abort', () => void sluice.close())
   process.on('message', ({ id, ...request }: DrainedRequest) => {
     void awaitDrained(sluice, request).then(
-      () => send({ kind: 'done', id, value: '' }),
+      () => send({ kind: 'done', id }),
       (error: unknown) => send({ kind: 'failed', id, code: 'NOT_DRAINED', message: messageOf(error) }),
     )
   })
-  void send({ kind: 'done', id: START_ID, value: url })
+  const addresses = { url, kafkaBrokers: kafkaBrokers(cluster?.entries() ?? []) }
+  void send({ kind: 'done', id: START_ID, addresses })
 }
 
 /**

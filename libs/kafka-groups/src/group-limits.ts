@@ -1,0 +1,31 @@
+/** The bounds and delays of one coordinator, which manages the groups of one partition of the group log. */
+export interface GroupLimits {
+  readonly groupsMax: number
+  readonly nameLengthMax: number
+  /** The maximum number of members per group, including those that have received an id but have not joined with it. */
+  readonly membersMax: number
+  /** The maximum size of a group's member metadata, and also of its assignments. It bounds a generation's record. */
+  readonly groupBytesMax: number
+  /** The maximum size of all groups and offsets together. It bounds memory use and the time to load the log. */
+  readonly stateBytesMax: number
+  readonly offsetMetadataLengthMax: number
+  readonly sessionTimeoutMsMin: number
+  readonly sessionTimeoutMsMax: number
+  /** How long an empty group waits for another member after one has joined, so that a deployment rebalances once. */
+  readonly initialRebalanceDelayMs: number
+  /** How long a group with neither members nor offsets stays listed. */
+  readonly emptyRetentionMs: number
+}
+
+export const GROUP_LIMITS: GroupLimits = {
+  groupsMax: 10_000,
+  nameLengthMax: 1024,
+  membersMax: 1000,
+  groupBytesMax: 2 * 1024 * 1024,
+  stateBytesMax: 64 * 1024 * 1024,
+  offsetMetadataLengthMax: 4096,
+  sessionTimeoutMsMin: 1000,
+  sessionTimeoutMsMax: 30 * 60_000,
+  initialRebalanceDelayMs: 300,
+  emptyRetentionMs: 10 * 60_000,
+}

@@ -1,0 +1,72 @@
+/**
+ * A record of the group log, which is stored as JSON. Every record overwrites or deletes state regardless of what came
+ * before it, so appending a copy of the current state changes nothing.
+ */
+export type GroupRecord =
+  | GenerationRecord
+  | { readonly kind: 'offsets'; readonly group: string; readonly offsets: readonly CommittedOffset[] }
+  | { readonly kind: 'delete-offsets'; readonly group: string; readonly partitions: readonly PartitionKey[] }
+  | { readonly kind: 'delete-group'; readonly group: string }
+
+/** A completed generation: either every member has its assignment, or the group is empty. */
+export interface GenerationRecord {
+  readonly kind: 'generation'
+  readonly group: string
+  readonly generation: number
+  readonly protocolType: string
+  /** The selected protocol, which for consumers names the assignor. It is empty if there are no members. */
+  readonly protocol: string
+  readonly leader: string
+  readonly members: readonly MemberRecord[]
+}
+
+export interface MemberRecord {
+  readonly memberId: string
+  /** The `group.instance.id` of a static member. */
+  readonly instanceId: string | null
+  readonly clientId: string
+  readonly clientHost: string
+  readonly sessionTimeoutMs: number
+  readonly rebalanceTimeoutMs: number
+  /** The subscribed topics, or `null` if the member's metadata is not a consumer's subscription. */
+  readonly topics: readonly string[] | null
+  /** The supported protocols in order of preference, with their metadata in base64. */
+  readonly protocols: readonly { readonly name: string; readonly metadata: string }[]
+  /** The member's assignment in base64. */
+  readonly assignment: string
+}
+
+/** Identifies a partition by topic id, so that a topic that is deleted and created again starts without offsets. */
+export interface PartitionKey {
+  readonly topicId: string
+  readonly partition: number
+}
+
+export interface CommittedOffset extends PartitionKey {
+  readonly topic: string
+  readonly offset: number
+  readonly leaderEpoch: number
+  readonly metadata: string
+}
+
+/** The approximate size of the field names and numbers of one member or offset in JSON. */
+const FIELDS_BYTES = 128
+
+/** Estimates the size of a member in a record, without its assignment. */
+export function memberBytes(member: Omit<MemberRecord, 'memberId' | 'assignment'>): number {
+  const { instanceId, clientId, clientHost, topics, protocols } = member
+  return 2 * FIELDS_BYTES + JSON.stringify([instanceId, clientId, clientHost, topics, protocols]).length
+}
+
+/** Estimates the size of an offset in a record. */
+export function offsetBytes({ topic, metadata }: CommittedOffset): number {
+  return FIELDS_BYTES + topic.length + metadata.length
+}
+
+/** Estimates the size of a generation's record. */
+export function generationBytes({ group, members }: GenerationRecord): number {
+  return members.reduce(
+    (sum, member) => sum + memberBytes(member) + member.assignment.length,
+    FIELDS_BYTES + group.length,
+  )
+}

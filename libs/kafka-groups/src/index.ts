@@ -1,0 +1,13 @@
+export { GROUP_LIMITS, type GroupLimits } from './group-limits.js'
+export type { CommittedOffset, GroupRecord, MemberRecord } from './group-record.js'
+export type {
+  GroupDescription,
+  JoinRequest,
+  JoinResult,
+  MemberClaim,
+  MemberName,
+  SyncRequest,
+  SyncResult,
+} from './group-requests.js'
+export { GroupTable } from './group-table.js'
+export { StoredGroups } from './stored-groups.js'

@@ -1,0 +1,308 @@
+import { ErrorCode } from '@sluice/kafka-protocol'
+import {
+  type CommittedOffset,
+  GROUP_LIMITS,
+  type GroupLimits,
+  type GroupRecord,
+  GroupTable,
+  type JoinResult,
+  type MemberClaim,
+  type MemberRecord,
+  StoredGroups,
+  type SyncResult,
+} from '../src/index.js'
+
+const GROUP = 'billing'
+const NO_MEMBER: MemberClaim = { memberId: '', instanceId: null, generation: -1 }
+
+let now: number
+let log: GroupRecord[]
+let table: GroupTable
+let idCount = 0
+
+beforeEach(() => {
+  now = 0
+  log = []
+  load()
+})
+
+function load(limits: Partial<GroupLimits> = {}): void {
+  const stored = new StoredGroups()
+  for (const record of log) stored.apply(record)
+  table = new GroupTable(stored, {
+    limits: { ...GROUP_LIMITS, ...limits },
+    now: () => now,
+    uniqueId: () => String(++idCount),
+    append: (record) => log.push(record),
+  })
+}
+
+function advance(ms: number): void {
+  now += ms
+  table.tick()
+}
+
+function protocols(...names: string[]): MemberRecord['protocols'] {
+  return names.map((name) => ({ name, metadata: `${name} metadata` }))
+}
+
+/** Returns the list to which the response is added. */
+function join(
+  fields: Partial<MemberRecord> = {},
+  { group = GROUP, protocolType = 'consumer', canRetryWithId = false } = {},
+): JoinResult[] {
+  const results: JoinResult[] = []
+  const member = {
+    memberId: '',
+    instanceId: null,
+    clientId: 'app',
+    clientHost: '127.0.0.1',
+    sessionTimeoutMs: 10_000,
+    rebalanceTimeoutMs: 5000,
+    topics: ['orders'],
+    protocols: protocols('range'),
+    ...fields,
+  }
+  table.join(group, { member, protocolType, canRetryWithId }, (result) => results.push(result))
+  return results
+}
+
+function sync(claim: MemberClaim, assignments: [string, string][] = [], protocol = 'range'): SyncResult[] {
+  const results: SyncResult[] = []
+  const request = { ...claim, protocolType: null, protocol, assignments: new Map(assignments) }
+  table.sync(GROUP, request, (result) => results.push(result))
+  return results
+}
+
+function claimOf([result]: JoinResult[], instanceId: string | null = null): MemberClaim {
+  return { memberId: result!.memberId, generation: result!.generation, instanceId }
+}
+
+/** Forms a group of a leader and a follower, whose assignments are `first` and `second`. */
+function formGroup(instanceIds: (string | null)[] = [null, null]): [MemberClaim, MemberClaim] {
+  const joins = instanceIds.map((instanceId) => join({ instanceId }))
+  advance(GROUP_LIMITS.initialRebalanceDelayMs)
+  const [a, b] = joins.map((results, i) => claimOf(results, instanceIds[i])) as [MemberClaim, MemberClaim]
+  sync(a, [
+    [a.memberId, 'first'],
+    [b.memberId, 'second'],
+  ])
+  return [a, b]
+}
+
+function offset(fields: Partial<CommittedOffset> = {}): CommittedOffset {
+  return { topicId: 'id', topic: 'orders', partition: 0, offset: 7, leaderEpoch: 2, metadata: '', ...fields }
+}
+
+describe('joining', () => {
+  test('a client that can retry receives its id first, and the id expires with the session timeout', () => {
+    const [first] = join({}, { canRetryWithId: true })
+    const [second] = join({}, { canRetryWithId: true })
+    expect(first!.errorCode).toBe(ErrorCode.MEMBER_ID_REQUIRED)
+    const joined = join({ memberId: first!.memberId }, { canRetryWithId: true })
+    advance(10_000)
+    expect(joined).toMatchObject([{ errorCode: ErrorCode.NONE, memberId: first!.memberId, generation: 1 }])
+    expect(join({ memberId: second!.memberId })).toMatchObject([{ errorCode: ErrorCode.UNKNOWN_MEMBER_ID }])
+  })
+
+  test('each new member extends the initial delay, and only the leader receives the members', () => {
+    const a = join({ protocols: protocols('range', 'sticky') })
+    advance(200)
+    const b = join({ protocols: protocols('own', 'sticky', 'range') })
+    const c = join({ protocols: protocols('sticky', 'range') })
+    advance(200)
+    expect(a).toEqual([])
+    advance(100)
+    expect(a[0]).toMatchObject({ generation: 1, protocol: 'sticky', leader: a[0]!.memberId })
+    expect(a[0]!.members.map(({ metadata }) => metadata)).toEqual(Array(3).fill('sticky metadata'))
+    expect([...b, ...c].map(({ members }) => members)).toEqual([[], []])
+  })
+
+  test.each([
+    ['INCONSISTENT_GROUP_PROTOCOL', { protocols: protocols('sticky') }, {}],
+    ['INCONSISTENT_GROUP_PROTOCOL', { protocols: [] }, { group: 'new' }],
+    ['INCONSISTENT_GROUP_PROTOCOL', {}, { protocolType: 'connect' }],
+    ['INVALID_SESSION_TIMEOUT', { sessionTimeoutMs: 1 }, {}],
+    ['INVALID_SESSION_TIMEOUT', { sessionTimeoutMs: 2 ** 31 - 1 }, {}],
+    ['INVALID_GROUP_ID', {}, { group: '' }],
+    ['UNKNOWN_MEMBER_ID', { memberId: 'stranger' }, { group: 'new' }],
+    ['GROUP_MAX_SIZE_REACHED', { clientId: 'x'.repeat(GROUP_LIMITS.groupBytesMax) }, {}],
+  ] as const)('a join that fails with %s changes nothing (case %#)', (name, fields, options) => {
+    formGroup()
+    const before = table.describe(GROUP)
+    expect(join(fields, options)).toMatchObject([{ errorCode: ErrorCode[name] }])
+    expect(table.describe(GROUP)).toEqual(before)
+    expect(table.names()).toEqual([GROUP])
+  })
+
+  test('a full table rejects new groups and members, but lets members rejoin', () => {
+    const [a] = formGroup()
+    load({ groupsMax: 1, membersMax: 2 })
+    expect(join()).toMatchObject([{ errorCode: ErrorCode.GROUP_MAX_SIZE_REACHED }])
+    expect(join({}, { group: 'new' })).toMatchObject([{ errorCode: ErrorCode.GROUP_MAX_SIZE_REACHED }])
+    expect(table.commit('new', NO_MEMBER, [offset()])).toEqual([ErrorCode.INVALID_COMMIT_OFFSET_SIZE])
+    expect(join({ memberId: a.memberId })).toEqual([])
+  })
+
+  test("a follower's rejoin causes a rebalance only if its metadata has changed", () => {
+    const [a, b] = formGroup()
+    expect(join({ memberId: b.memberId })).toMatchObject([{ generation: 1 }])
+    expect(table.heartbeat(GROUP, a)).toBe(ErrorCode.NONE)
+    join({ memberId: b.memberId, protocols: [{ name: 'range', metadata: 'revoked' }] })
+    expect(table.heartbeat(GROUP, a)).toBe(ErrorCode.REBALANCE_IN_PROGRESS)
+  })
+
+  test('a member that sends heartbeats but does not rejoin is removed at the rebalance timeout', () => {
+    const [a, b] = formGroup()
+    const rejoined = join({ memberId: a.memberId })
+    advance(4999)
+    expect(table.heartbeat(GROUP, b)).toBe(ErrorCode.REBALANCE_IN_PROGRESS)
+    advance(1)
+    expect(rejoined).toMatchObject([{ generation: 2, members: [{ memberId: a.memberId }] }])
+    expect(table.heartbeat(GROUP, b)).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
+  })
+
+  test('a leader that sends no assignments is removed at the rebalance timeout', () => {
+    const [a, b] = [join(), join()]
+    advance(300)
+    const synced = sync(claimOf(b))
+    advance(5000)
+    expect(synced).toMatchObject([{ errorCode: ErrorCode.REBALANCE_IN_PROGRESS }])
+    expect(table.heartbeat(GROUP, claimOf(a))).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
+  })
+
+  test('a sync with another protocol or with oversized assignments is rejected', () => {
+    const joined = join()
+    advance(300)
+    const a = claimOf(joined)
+    expect(sync(a, [], 'sticky')).toMatchObject([{ errorCode: ErrorCode.INCONSISTENT_GROUP_PROTOCOL }])
+    const huge = 'x'.repeat(GROUP_LIMITS.groupBytesMax + 1)
+    expect(sync(a, [[a.memberId, huge]])).toMatchObject([{ errorCode: ErrorCode.MESSAGE_TOO_LARGE }])
+    expect(log).toEqual([])
+  })
+
+  test('closing the table ends parked requests with NOT_COORDINATOR', () => {
+    const joined = join()
+    table.close()
+    expect(joined).toMatchObject([{ errorCode: ErrorCode.NOT_COORDINATOR }])
+  })
+})
+
+describe('static members', () => {
+  test('a restarted leader takes over its assignment without a rebalance, and fences its predecessor', () => {
+    const [a, b] = formGroup(['a', 'b'])
+    const restarted = join({ instanceId: 'a' })
+    expect(restarted).toMatchObject([{ generation: 1, leader: a.memberId, members: [] }])
+    load()
+    expect(sync(claimOf(restarted, 'a'))).toMatchObject([{ assignment: 'first' }])
+    expect(table.heartbeat(GROUP, b)).toBe(ErrorCode.NONE)
+    expect(table.commit(GROUP, a, [offset()])).toEqual([ErrorCode.FENCED_INSTANCE_ID])
+    expect(join({ memberId: a.memberId, instanceId: 'a' })).toMatchObject([
+      { errorCode: ErrorCode.FENCED_INSTANCE_ID },
+    ])
+  })
+
+  test('a member that restarts during a rebalance is not fenced by the next coordinator', () => {
+    const [a] = formGroup(['a', 'b'])
+    join({ memberId: a.memberId, instanceId: 'a' })
+    const restarted = claimOf(join({ instanceId: 'b' }), 'b')
+    load()
+    expect(table.heartbeat(GROUP, restarted)).toBe(ErrorCode.ILLEGAL_GENERATION)
+  })
+
+  test('a restart with other topics causes a rebalance', () => {
+    const [a] = formGroup(['a', 'b'])
+    join({ instanceId: 'b', topics: ['refunds'] })
+    expect(table.heartbeat(GROUP, a)).toBe(ErrorCode.REBALANCE_IN_PROGRESS)
+  })
+
+  test('a member that misses a rebalance stays, until it is removed by its instance id', () => {
+    const [, b] = formGroup(['a', 'b'])
+    const rejoined = join({ memberId: b.memberId, instanceId: 'b', protocols: protocols('range', 'new') })
+    advance(5000)
+    expect(rejoined).toMatchObject([
+      { leader: b.memberId, members: [{ instanceId: 'a' }, { instanceId: 'b' }] },
+    ])
+    expect(table.leave(GROUP, { memberId: '', instanceId: 'a' })).toBe(ErrorCode.NONE)
+    expect(table.leave(GROUP, { memberId: '', instanceId: 'a' })).toBe(ErrorCode.UNKNOWN_MEMBER_ID)
+  })
+})
+
+describe('offsets', () => {
+  test('a member commits while a rebalance is prepared, but not once the next generation has begun', () => {
+    const [a, b] = formGroup()
+    const rejoined = join({ memberId: a.memberId })
+    expect(table.commit(GROUP, b, [offset()])).toEqual([ErrorCode.NONE])
+    join({ memberId: b.memberId })
+    const late = [offset({ offset: 9 })]
+    expect(table.commit(GROUP, b, late)).toEqual([ErrorCode.ILLEGAL_GENERATION])
+    expect(table.commit(GROUP, claimOf(rejoined), late)).toEqual([ErrorCode.REBALANCE_IN_PROGRESS])
+    expect(table.stored.offsets(GROUP)).toEqual([offset()])
+  })
+
+  test('a client without membership commits only while the group is empty', () => {
+    expect(table.commit(GROUP, NO_MEMBER, [offset()])).toEqual([ErrorCode.NONE])
+    formGroup()
+    expect(table.commit(GROUP, NO_MEMBER, [offset()])).toEqual([ErrorCode.UNKNOWN_MEMBER_ID])
+  })
+
+  test('an oversized offset is rejected alone, and a full table still accepts newer offsets', () => {
+    const oversized = offset({ partition: 1, metadata: 'x'.repeat(4097) })
+    expect(table.commit(GROUP, NO_MEMBER, [oversized, offset()])).toEqual([
+      ErrorCode.OFFSET_METADATA_TOO_LARGE,
+      ErrorCode.NONE,
+    ])
+    load({ stateBytesMax: table.stored.sizeBytes })
+    expect(table.commit(GROUP, NO_MEMBER, [offset({ partition: 1 }), offset({ offset: 9 })])).toEqual([
+      ErrorCode.INVALID_COMMIT_OFFSET_SIZE,
+      ErrorCode.NONE,
+    ])
+  })
+
+  test('starting offsets apply only to a group with members, and never replace a commit', () => {
+    table.commit(GROUP, NO_MEMBER, [offset()])
+    const seeds = [offset({ offset: 1 }), offset({ partition: 1, offset: 1 })]
+    table.seedOffsets(GROUP, seeds)
+    expect(table.stored.offsets(GROUP)).toEqual([offset()])
+    formGroup()
+    table.seedOffsets(GROUP, seeds)
+    expect(table.stored.offsets(GROUP)).toEqual([offset(), seeds[1]])
+  })
+
+  test('offsets are deleted only for topics that no member subscribes to', () => {
+    const [a] = formGroup()
+    const offsets = [offset(), offset({ topicId: 'other', topic: 'refunds' })]
+    table.commit(GROUP, a, offsets)
+    expect(table.deleteOffsets(GROUP, offsets).errorCodes).toEqual([
+      ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC,
+      ErrorCode.NONE,
+    ])
+    load()
+    expect(table.stored.offsets(GROUP)).toEqual([offset()])
+    expect(table.deleteOffsets('unknown', offsets).errorCode).toBe(ErrorCode.GROUP_ID_NOT_FOUND)
+  })
+
+  test('a group is deleted only when it is empty', () => {
+    const [a] = formGroup()
+    table.commit(GROUP, a, [offset()])
+    expect(table.deleteGroup(GROUP)).toBe(ErrorCode.NON_EMPTY_GROUP)
+    advance(10_000)
+    expect(table.deleteGroup(GROUP)).toBe(ErrorCode.NONE)
+    load()
+    expect(table.deleteGroup(GROUP)).toBe(ErrorCode.GROUP_ID_NOT_FOUND)
+    expect(table.stored.sizeBytes).toBe(0)
+  })
+
+  test('an empty group keeps its offsets permanently, and is dropped once their topic is deleted', () => {
+    const [a, b] = formGroup()
+    table.commit(GROUP, a, [offset()])
+    table.leave(GROUP, a)
+    table.leave(GROUP, b)
+    advance(365 * 24 * 3_600_000)
+    expect(table.describe(GROUP)).toMatchObject({ state: 'Empty', protocolType: 'consumer' })
+    table.dropTopics((topicId) => topicId === 'id')
+    advance(1)
+    load()
+    expect(table.names()).toEqual([])
+  })
+})

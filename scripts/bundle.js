@@ -1,7 +1,7 @@
 /**
  * Builds the contents of the npm package in `dist/`, or in the folder given as an argument. Every program and the
- * client library is bundled with its dependencies. Only packages with native code remain dependencies in
- * `package.json`.
+ * client library is bundled with its dependencies. Only packages with native code or a WebAssembly file
+ * remain dependencies in `package.json`.
  *
  * The output mirrors the repository's layout, because programs find each other and the migrations by relative paths.
  */

@@ -125,7 +125,7 @@ function bundle(build: Build): void {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    external: ['@node-rs/crc32', 'pg-native'],
+    external: ['@bokuweb/zstd-wasm', '@node-rs/crc32', 'lz4-napi', 'pg-native', 'snappy'],
     banner: {
       js: "import{createRequire as makeRequire}from'node:module';const require=makeRequire(import.meta.url);",
     },

@@ -1,0 +1,30 @@
+import { ProtocolError } from '../protocol-error.js'
+import { decompressGzip } from './gzip.js'
+import { decompressLz4 } from './lz4.js'
+import { decompressSnappy } from './snappy.js'
+import { decompressZstd } from './zstd.js'
+
+/** The codecs by their number in the attributes of a record batch. */
+const DECOMPRESSORS = new Map([
+  [1, decompressGzip],
+  [2, decompressSnappy],
+  [3, decompressLz4],
+  [4, decompressZstd],
+])
+
+/**
+ * Decompresses the records of a batch. A codec's library is loaded on first use. `bytes` must not change until the
+ * promise settles, and concurrent calls may settle in any order.
+ *
+ * @param codec 1 for gzip, 2 for snappy, 3 for lz4, 4 for zstd
+ * @param bytesMax the limit of the output, at least 1
+ * @throws DecompressedTooLarge before much more than `bytesMax` is allocated
+ * @throws ProtocolError if the codec is unknown or the data is corrupt
+ */
+export async function decompress(codec: number, bytes: Uint8Array, bytesMax: number): Promise<Uint8Array> {
+  const decompressor = DECOMPRESSORS.get(codec)
+  if (decompressor === undefined)
+    throw new ProtocolError(`Compression codec ${codec} is unknown. Use gzip, snappy, lz4 or zstd.`)
+  if (bytes.length === 0) throw new ProtocolError('The compressed records are empty.')
+  return decompressor(bytes, bytesMax)
+}

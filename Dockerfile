@@ -20,6 +20,6 @@ COPY --from=build /sluice/image/ ./
 RUN install --directory --owner=node --group=node /var/lib/sluice
 USER node
 VOLUME ["/var/lib/sluice"]
-EXPOSE 7001 7101 7201 8080
+EXPOSE 7001 7101 7201 8080 9092
 STOPSIGNAL SIGTERM
 CMD ["node", "--initial-old-space-size=96", "apps/load-balancer/dist/main.js"]

@@ -1,8 +1,11 @@
 # A Sluice cluster in containers: three brokers with a PostgreSQL server each, two write managers,
-# two read managers and a load balancer. Only the load balancer publishes a port.
+# two read managers and a load balancer. The load balancer publishes the HTTP port, and each broker a Kafka port.
 #
 #   docker compose up --build --wait
 #   curl http://127.0.0.1:8080/health/ready
+#
+# Kafka clients connect to 127.0.0.1:19092 from the host, and to broker-1:9092 from other containers. They need an access key,
+# unless you set SLUICE_KAFKA_ACCESS=open.
 #
 # Settings come from the environment or from a `.env` file. .env.example lists them all.
 
@@ -57,7 +60,8 @@ x-cluster: &cluster
   SLUICE_TLS_CA_FILE: ${SLUICE_TLS_CA_FILE:-}
   SLUICE_TLS_OPTIONAL: ${SLUICE_TLS_OPTIONAL:-}
   SLUICE_TLS_PLAIN: ${SLUICE_TLS_PLAIN:-}
-  # Brokers and managers are reachable only from this file's containers. The load balancer overrides this setting below.
+  # The internal ports of brokers and managers are reachable only from this file's containers. The load balancer overrides this
+  # setting below, and it does not apply to the Kafka listeners.
   SLUICE_ACCESS: open
   SLUICE_ALLOWED_ORIGINS: ${SLUICE_ALLOWED_ORIGINS:-}
   SLUICE_ALLOWED_HOSTS: ${SLUICE_ALLOWED_HOSTS:-}
@@ -82,12 +86,24 @@ x-cluster: &cluster
   SLUICE_PARTITION_TIMEOUT_MS: ${SLUICE_PARTITION_TIMEOUT_MS:-}
   SLUICE_PARTITION_PATIENCE_MS: ${SLUICE_PARTITION_PATIENCE_MS:-}
 
+# Managers authenticate HTTP clients, and brokers authenticate Kafka clients.
+x-access: &access
+  SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:-}
+  SLUICE_ADMIN_KEY_FILE: ${SLUICE_ADMIN_KEY_FILE:-}
+  SLUICE_JWT_KEY_FILE: ${SLUICE_JWT_KEY_FILE:-}
+  SLUICE_JWT_AUDIENCE: ${SLUICE_JWT_AUDIENCE:-}
+
 x-broker: &broker
-  <<: *cluster
+  <<: [*cluster, *access]
   SLUICE_BOOTSTRAP_BROKERS: 1=broker-1:7001,2=broker-2:7001,3=broker-3:7001
   BROKER_HOST: 0.0.0.0
   BROKER_PORT: '7001'
   BROKER_DATA_DIR: /var/lib/sluice
+  BROKER_KAFKA_LISTENERS: inside://0.0.0.0:9092,outside://0.0.0.0:19092
+  SLUICE_KAFKA_ACCESS: ${SLUICE_KAFKA_ACCESS:-}
+  # The Kafka listeners present the load balancer's certificate.
+  LOAD_BALANCER_TLS_CERT_FILE: ${LOAD_BALANCER_TLS_CERT_FILE:-}
+  LOAD_BALANCER_TLS_KEY_FILE: ${LOAD_BALANCER_TLS_KEY_FILE:-}
   BROKER_DATABASE_POOL_MAX: ${BROKER_DATABASE_POOL_MAX:-}
   BROKER_DATABASE_MAY_BE_OFF: ${BROKER_DATABASE_MAY_BE_OFF:-}
   BROKER_LOG_SEGMENT_BYTES: ${BROKER_LOG_SEGMENT_BYTES:-}
@@ -104,16 +120,12 @@ x-broker: &broker
   BROKER_UNMATERIALISED_BYTES: ${BROKER_UNMATERIALISED_BYTES:-}
 
 x-manager: &manager
-  <<: *cluster
+  <<: [*cluster, *access]
   SLUICE_BROKERS: broker-1:7001,broker-2:7001,broker-3:7001
   SLUICE_BATCH_BYTES_MAX: ${SLUICE_BATCH_BYTES_MAX:-}
   SLUICE_BATCH_RECORDS_MAX: ${SLUICE_BATCH_RECORDS_MAX:-}
   SLUICE_PARTITION_QUEUE_BYTES_MAX: ${SLUICE_PARTITION_QUEUE_BYTES_MAX:-}
   SLUICE_QUEUE_BYTES_MAX: ${SLUICE_QUEUE_BYTES_MAX:-}
-  SLUICE_ADMIN_KEY: ${SLUICE_ADMIN_KEY:-}
-  SLUICE_ADMIN_KEY_FILE: ${SLUICE_ADMIN_KEY_FILE:-}
-  SLUICE_JWT_KEY_FILE: ${SLUICE_JWT_KEY_FILE:-}
-  SLUICE_JWT_AUDIENCE: ${SLUICE_JWT_AUDIENCE:-}
 
 x-broker-check: &broker-check
   <<: *health
@@ -164,6 +176,11 @@ services:
       BROKER_ID: '1'
       BROKER_ADVERTISED_HOST: broker-1
       BROKER_DATABASE_URL: postgres://sluice:${SLUICE_POSTGRES_PASSWORD:-sluice}@postgres-1:5432/sluice
+      BROKER_KAFKA_ADVERTISED_LISTENERS: inside://broker-1:9092,outside://${SLUICE_KAFKA_ADVERTISED_HOST:-${SLUICE_HOST:-127.0.0.1}}:${SLUICE_KAFKA_PORT_1:-19092}
+    ports:
+      - host_ip: ${SLUICE_HOST:-127.0.0.1}
+        published: '${SLUICE_KAFKA_PORT_1:-19092}'
+        target: 19092
     command: ['node', '--heap-growing-percent=120', '--max-semi-space-size=8', 'apps/broker/dist/main.js']
     healthcheck: *broker-check
 
@@ -180,6 +197,11 @@ services:
       BROKER_ID: '2'
       BROKER_ADVERTISED_HOST: broker-2
       BROKER_DATABASE_URL: postgres://sluice:${SLUICE_POSTGRES_PASSWORD:-sluice}@postgres-2:5432/sluice
+      BROKER_KAFKA_ADVERTISED_LISTENERS: inside://broker-2:9092,outside://${SLUICE_KAFKA_ADVERTISED_HOST:-${SLUICE_HOST:-127.0.0.1}}:${SLUICE_KAFKA_PORT_2:-19093}
+    ports:
+      - host_ip: ${SLUICE_HOST:-127.0.0.1}
+        published: '${SLUICE_KAFKA_PORT_2:-19093}'
+        target: 19092
     command: ['node', '--heap-growing-percent=120', '--max-semi-space-size=8', 'apps/broker/dist/main.js']
     healthcheck: *broker-check
 
@@ -196,6 +218,11 @@ services:
       BROKER_ID: '3'
       BROKER_ADVERTISED_HOST: broker-3
       BROKER_DATABASE_URL: postgres://sluice:${SLUICE_POSTGRES_PASSWORD:-sluice}@postgres-3:5432/sluice
+      BROKER_KAFKA_ADVERTISED_LISTENERS: inside://broker-3:9092,outside://${SLUICE_KAFKA_ADVERTISED_HOST:-${SLUICE_HOST:-127.0.0.1}}:${SLUICE_KAFKA_PORT_3:-19094}
+    ports:
+      - host_ip: ${SLUICE_HOST:-127.0.0.1}
+        published: '${SLUICE_KAFKA_PORT_3:-19094}'
+        target: 19092
     command: ['node', '--heap-growing-percent=120', '--max-semi-space-size=8', 'apps/broker/dist/main.js']
     healthcheck: *broker-check
 

@@ -1,11 +1,12 @@
 /**
  * Lints the Helm chart, renders several configurations, and type-checks the output against the Kubernetes API types,
- * which also catches unknown fields. Requires `helm`, but no network.
+ * which also catches unknown fields. It also checks that the Kafka listeners fail closed. Requires `helm`, but no network.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
 import { parseAllDocuments } from 'yaml'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -29,7 +30,18 @@ const variants = {
     'front.settings.SLUICE_LOG_LEVEL=debug',
     'service.type=LoadBalancer',
     'service.annotations.team=orders',
+    'front.settings.SLUICE_JWT_KEY_FILE=/etc/sluice/tls/jwks.json',
+    'front.settings.SLUICE_JWT_AUDIENCE=sluice',
+    'kafka.outside.address=kafka-$(BROKER_ID).example.com:9092',
+    'kafka.outside.annotations.hostname=kafka-$(BROKER_ID).example.com',
+    'kafka.allowFrom[0].namespaceSelector.matchLabels.team=orders',
   ],
+  'node ports': [
+    id,
+    'kafka.outside.type=NodePort',
+    'kafka.outside.address=nodes.example.com:3009$(BROKER_ID)',
+  ],
+  'without Kafka': [id, 'kafka.enabled=false'],
   'own databases': [id, 'postgres.url=postgres://sluice@postgres-$(BROKER_ID):5432/sluice'],
 }
 
@@ -41,10 +53,12 @@ const lines = []
 const kinds = new Map()
 for (const [name, values] of Object.entries(variants)) {
   const text = run('helm', 'template', 'sluice', chart, ...values.flatMap((value) => ['--set', value]))
+  const objects = []
   for (const document of parseAllDocuments(text)) {
     if (document.errors.length > 0) fail(`${name}: ${document.errors.join('; ')}`)
     const object = document.toJS()
     if (object === null || FOREIGN.includes(object.kind)) continue
+    objects.push(object)
     const type = `I${object.kind}`
     kinds.set(type, `kubernetes-models/${object.apiVersion}/${object.kind}`)
     lines.push(
@@ -52,6 +66,7 @@ for (const [name, values] of Object.entries(variants)) {
       `export const object${lines.length}: ${type} = ${JSON.stringify(object, null, 1)}`,
     )
   }
+  checkKafkaAccess(name, objects)
 }
 if (lines.length < 30) fail('the chart rendered fewer objects than expected')
 const imports = [...kinds].map(([type, path]) => `import type { ${type} } from '${path}'`)
@@ -72,6 +87,18 @@ run(process.execPath, compiler, ...options, join(folder, 'objects.ts'))
 console.log(
   `${lines.length / 2} objects in ${Object.keys(variants).length} configurations match the Kubernetes API`,
 )
+
+/** Checks that brokers have the managers' access settings, so that Kafka clients must authenticate as HTTP clients do. */
+function checkKafkaAccess(variant, objects) {
+  const containers = objects.flatMap(({ spec }) => spec.template?.spec.containers ?? [])
+  const [broker, manager] = ['broker', 'write-manager'].map((program) =>
+    containers
+      .find(({ name }) => name === program)
+      .env.filter(({ name }) => /^SLUICE_(ADMIN_KEY|JWT_|KAFKA_ACCESS)/.test(name)),
+  )
+  if (!broker.some(({ name }) => name === 'SLUICE_ADMIN_KEY') || !isDeepStrictEqual(broker, manager))
+    fail(`${variant}: brokers must have the admin key and the token settings of the managers`)
+}
 
 /** Runs a program and returns its stdout. Exits if the program fails. */
 function run(program, ...args) {

@@ -14,7 +14,7 @@ function settingsReadBy(app: string): string[] {
     .concat(app === 'cli' ? [join(root, 'apps/cli/src/settings')] : [])
     .filter(existsSync)
     .concat(app.endsWith('-manager') ? [join(root, 'libs/broker-client/src/manager')] : [])
-    .flatMap((folder) => settingsIn(folder, /^(config|manager-config|settings)\.ts$/))
+    .flatMap((folder) => settingsIn(folder, /^(config|kafka-config|manager-config|settings)\.ts$/))
 }
 
 function settingsIn(folder: string, files: RegExp): string[] {
@@ -32,7 +32,7 @@ test('.env.example lists every setting, and none that nobody reads', () => {
   // The settings that all processes share.
   for (const name of settingsIn(join(root, 'libs/service/src'), /(credentials|certificates|aliases)\.ts$/))
     read.add(name)
-  for (const [, name] of compose.matchAll(/\$\{([A-Z_]+):-/g)) read.add(name!)
+  for (const [, name] of compose.matchAll(/\$\{([A-Z0-9_]+):-/g)) read.add(name!)
   expect([...read].filter((name) => !listed.has(name))).toEqual([])
   expect([...listed].filter((name) => !read.has(name))).toEqual([])
 })

@@ -45,7 +45,8 @@ postgres:
 # Each front pod runs a load balancer, a write manager and a read manager. The pods are stateless, so you can run any number.
 front:
   replicas: 2
-  # Environment variables for all three containers; see docs/reference/settings.md.
+  # Environment variables for all three containers; see docs/reference/settings.md. Brokers inherit those that also apply to
+  # Kafka clients: the token settings, the public certificate, SLUICE_MESSAGE_BYTES_MAX and SLUICE_TOPIC_PARTITIONS_MAX.
   settings: {}
   # Resources for each of the three containers.
   resources:
@@ -57,6 +58,22 @@ service:
   type: ClusterIP
   port: 8080
   annotations: {}
+
+# The brokers' listeners for Kafka clients, which authenticate with an access key or a token.
+kafka:
+  # Opens the listener `inside`, for clients in this Kubernetes cluster, and creates its bootstrap Service.
+  enabled: true
+  # The listener for clients outside Kubernetes, with one Service for each broker. Use it with TLS.
+  outside:
+    # The host:port at which clients reach a broker's Service; empty turns the listener off. $(BROKER_ID) expands to each broker's
+    # id. For example: kafka-$(BROKER_ID).example.com:9092, or nodes.example.com:3009$(BROKER_ID) with NodePort.
+    address: ''
+    type: LoadBalancer
+    # $(BROKER_ID) expands in the values too.
+    annotations: {}
+  # NetworkPolicy peers that may connect to the Kafka listeners, such as [{ namespaceSelector: { matchLabels: { team: orders } } }].
+  # If the list is empty, the chart creates no NetworkPolicy.
+  allowFrom: []
 
 # A ServiceMonitor for the Prometheus Operator. Scraping needs an access key with the `view` scope; store it as `metrics-key`
 # in the Secret `secretName`.

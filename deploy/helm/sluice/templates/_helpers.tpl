@@ -42,6 +42,24 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 {{- end }}
 
+{{/* The admin key, for every process that authenticates clients. */}}
+{{- define "sluice.admin-key" -}}
+- name: SLUICE_ADMIN_KEY
+  valueFrom: { secretKeyRef: { name: {{ .Values.secretName }}, key: admin-key } }
+{{- end }}
+
+{{/* A broker's Kafka listeners. The values refer to POD_NAME and BROKER_ID, which must be defined before them. */}}
+{{- define "sluice.kafka-listeners" -}}
+{{- $outside := .Values.kafka.outside.address }}
+{{- if and $outside (gt (int .Values.brokers.count) 1) (not (contains "$(BROKER_ID)" $outside)) }}
+{{- fail "kafka.outside.address must contain $(BROKER_ID), because each broker needs its own address" }}
+{{- end }}
+- name: BROKER_KAFKA_LISTENERS
+  value: inside://0.0.0.0:9092{{ if $outside }},outside://0.0.0.0:19092{{ end }}
+- name: BROKER_KAFKA_ADVERTISED_LISTENERS
+  value: inside://$(POD_NAME).{{ include "sluice.name" . }}-brokers.{{ .Release.Namespace }}.svc:9092{{ with $outside }},outside://{{ . }}{{ end }}
+{{- end }}
+
 {{- define "sluice.settings" -}}
 {{- range $name, $value := . }}
 {{- /* Helm parses every number as a float. */}}

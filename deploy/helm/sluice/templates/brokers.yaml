@@ -1,5 +1,8 @@
 {{- $name := include "sluice.name" . }}
 {{- $ownPostgres := eq .Values.postgres.url "" }}
+{{- /* The settings of the front pods that also apply to Kafka clients. */}}
+{{- $inherited := pick .Values.front.settings "SLUICE_JWT_KEY_FILE" "SLUICE_JWT_AUDIENCE" "LOAD_BALANCER_TLS_CERT_FILE"
+  "LOAD_BALANCER_TLS_KEY_FILE" "SLUICE_MESSAGE_BYTES_MAX" "SLUICE_TOPIC_PARTITIONS_MAX" }}
 # A DNS name for each broker. It includes brokers that are not ready, because the brokers of a new cluster wait for each other.
 apiVersion: v1
 kind: Service
@@ -124,11 +127,21 @@ spec:
               valueFrom: { secretKeyRef: { name: {{ .Values.secretName }}, key: postgres-password, optional: true } }
             - { name: BROKER_DATABASE_URL, value: {{ .Values.postgres.url | quote }} }
             {{- end }}
-            {{- with .Values.brokers.settings }}
+            {{- include "sluice.admin-key" . | nindent 12 }}
+            {{- if .Values.kafka.enabled }}
+            {{- include "sluice.kafka-listeners" . | trim | nindent 12 }}
+            {{- end }}
+            {{- with mergeOverwrite $inherited .Values.brokers.settings }}
             {{- include "sluice.settings" . | trim | nindent 12 }}
             {{- end }}
           ports:
             - { name: broker, containerPort: 7001 }
+            {{- if .Values.kafka.enabled }}
+            - { name: kafka, containerPort: 9092 }
+            {{- if .Values.kafka.outside.address }}
+            - { name: kafka-outside, containerPort: 19092 }
+            {{- end }}
+            {{- end }}
           {{- include "sluice.probes" (dict "root" . "port" "broker") | trim | nindent 10 }}
           securityContext:
             {{- include "sluice.container-security" . | trim | nindent 12 }}

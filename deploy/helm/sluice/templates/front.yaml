@@ -107,8 +107,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: SLUICE_BROKERS
               value: {{ include "sluice.brokers" (dict "root" $ "numbered" false) | quote }}
-            - name: SLUICE_ADMIN_KEY
-              valueFrom: { secretKeyRef: { name: {{ $.Values.secretName }}, key: admin-key } }
+            {{- include "sluice.admin-key" $ | nindent 12 }}
             {{- end }}
             {{- with $.Values.front.settings }}
             {{- include "sluice.settings" . | trim | nindent 12 }}

@@ -96,6 +96,7 @@ export {
   type FetchCall,
   type FetchRequest,
 } from './calls/fetch.js'
+export { groupLogPartitionOf } from './calls/kafka-groups.js'
 export { type RequestFacts, ManagerHeader, readRequestFacts } from './calls/manager-headers.js'
 export { type MetadataFollowCall, parseMetadataFollowCall } from './calls/metadata-follow.js'
 export type { NodeInfoResponse } from './calls/node-info.js'

@@ -1,0 +1,96 @@
+import { randomUUID } from 'node:crypto'
+import { GROUP_LIMITS, GroupTable, type StoredGroups } from '@sluice/kafka-groups'
+import { ErrorCode } from '@sluice/kafka-protocol'
+import { KafkaError } from '../kafka-errors.js'
+import type { KafkaParts } from '../kafka-parts.js'
+import type { GroupLog } from './group-log.js'
+
+export type CoordinatorParts = Pick<KafkaParts, 'source' | 'reader' | 'clock' | 'logger'>
+
+/** The pause after a failed rewrite of the log, in milliseconds. */
+const REWRITE_RETRY_MS = 5000
+
+/** Runs the groups of one partition of the group log, and holds results back until their records are committed. */
+export class Coordinator {
+  readonly #log: GroupLog
+  readonly #parts: CoordinatorParts
+  readonly #table: GroupTable
+  #rewriting: Promise<void> | undefined
+  #rewriteAt = 0
+  /** The version of the topics for which the offsets of deleted topics were last dropped. */
+  #topicsVersion = -1
+  #isClosed = false
+
+  constructor(log: GroupLog, stored: StoredGroups, parts: CoordinatorParts) {
+    this.#log = log
+    this.#parts = parts
+    this.#table = new GroupTable(stored, {
+      limits: GROUP_LIMITS,
+      now: () => parts.clock.monotonic(),
+      uniqueId: randomUUID,
+      append: (record) => log.append(record),
+    })
+  }
+
+  /** The groups, including uncommitted changes. @throws KafkaError NOT_COORDINATOR */
+  get table(): GroupTable {
+    if (this.#isClosed || !this.#log.isWritable) throw notCoordinator()
+    return this.#table
+  }
+
+  /** Changes the groups, and resolves with the result once the change is committed. @throws KafkaError, BrokerError */
+  async change<Result>(run: (table: GroupTable) => Result | Promise<Result>): Promise<Result> {
+    // An append that is certain to fail would force a reload of the log.
+    const { shortage } = this.#log.replica
+    if (shortage !== undefined) throw new KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, shortage)
+    const result = await run(this.table)
+    await this.#log.committed()
+    return result
+  }
+
+  /**
+   * Reads the groups. The result includes every change that was acknowledged before the call, by any coordinator, and
+   * is returned only when all that it includes is committed.
+   * @throws KafkaError, BrokerError
+   */
+  async read<Result>(look: (table: GroupTable) => Result): Promise<Result> {
+    await this.#log.replica.barrier()
+    const result = look(this.table)
+    await this.#log.committed()
+    return result
+  }
+
+  /** Applies timeouts, drops the offsets of deleted topics, and starts a rewrite of the log if one is due. */
+  tick(): void {
+    const { source, clock } = this.#parts
+    if (this.#log.replica.shortage !== undefined) return
+    this.#table.tick()
+    if (this.#topicsVersion !== source.state.topicsVersion) {
+      this.#topicsVersion = source.state.topicsVersion
+      this.#table.dropTopics((topicId) => source.state.wasRemoved(Number.parseInt(topicId.slice(-8), 16)))
+    }
+    if (clock.monotonic() >= this.#rewriteAt && this.#log.needsRewrite(this.#table.stored.sizeBytes))
+      this.#rewriting ??= this.#rewrite().finally(() => (this.#rewriting = undefined))
+  }
+
+  /** Ends parked joins and syncs with NOT_COORDINATOR. A rewrite in flight ends with the leadership. */
+  close(): void {
+    this.#isClosed = true
+    this.#table.close()
+  }
+
+  async #rewrite(): Promise<void> {
+    const { clock, logger } = this.#parts
+    try {
+      await this.#log.rewrite(this.#table.stored)
+    } catch (err) {
+      this.#rewriteAt = clock.monotonic() + REWRITE_RETRY_MS
+      const level = this.#log.isWritable ? 'warn' : 'debug'
+      logger[level]({ err, partition: this.#log.replica.info.name }, 'could not rewrite the group log')
+    }
+  }
+}
+
+export function notCoordinator(): KafkaError {
+  return new KafkaError(ErrorCode.NOT_COORDINATOR, "This broker is not the group's coordinator.")
+}

@@ -1,0 +1,115 @@
+import { groupLogPartitionOf } from '@sluice/contracts'
+import { GROUP_LOG } from '@sluice/domain'
+import { delay, endedWithin } from '@sluice/foundation'
+import { ErrorCode } from '@sluice/kafka-protocol'
+import type { PartitionInfo } from '@sluice/metadata'
+import type { PartitionReplica } from '../../replica/partition-replica.js'
+import { KafkaError } from '../kafka-errors.js'
+import type { KafkaParts } from '../kafka-parts.js'
+import { Coordinator, type CoordinatorParts, notCoordinator } from './coordinator.js'
+import { GroupLog } from './group-log.js'
+
+type Parts = CoordinatorParts & Pick<KafkaParts, 'brokerId' | 'replicas'>
+
+const TICK_MS = 100
+/** How long a request waits for the log to load before it fails with COORDINATOR_LOAD_IN_PROGRESS. */
+const LOAD_WAIT_MS = 500
+const LOAD_RETRY_MS = 1000
+
+/** One leadership of a partition of the group log. It has no coordinator until the log is loaded. */
+interface Leadership {
+  readonly log: GroupLog
+  loading?: Promise<void>
+  coordinator?: Coordinator
+}
+
+/** The coordinators of a broker: one for each partition of the group log that it leads. */
+export class Coordinators {
+  readonly #parts: Parts
+  /** By Raft group id. */
+  readonly #leaderships = new Map<number, Leadership>()
+  readonly #timer = setInterval(() => this.#tick(), TICK_MS)
+  #isClosed = false
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The partitions of the group log. There are none before its first use. */
+  get partitions(): readonly PartitionInfo[] {
+    return this.#parts.source.state.topic(GROUP_LOG)?.partitions ?? []
+  }
+
+  /** The partitions of the group log of which this broker is the leader. */
+  get ledPartitions(): readonly PartitionInfo[] {
+    return this.partitions.filter(({ groupId }) => this.#ledReplica(groupId) !== undefined)
+  }
+
+  partitionOf(group: string): PartitionInfo | undefined {
+    return groupLogPartitionOf(group, this.partitions)
+  }
+
+  /** Returns the coordinator of a group. @throws KafkaError, BrokerError NOT_LEADER */
+  of(group: string): Promise<Coordinator> {
+    return this.ofPartition(this.partitionOf(group)?.groupId)
+  }
+
+  /** @throws KafkaError NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS; BrokerError NOT_LEADER */
+  async ofPartition(groupId: number | undefined): Promise<Coordinator> {
+    const replica = groupId === undefined ? undefined : this.#ledReplica(groupId)
+    // A new leader must first apply the entries of earlier terms.
+    if (replica?.isLeading === false) await replica.barrier()
+    const leadership = replica && this.#current(replica.info.groupId)
+    if (leadership === undefined) throw notCoordinator()
+    if (leadership.coordinator === undefined) await endedWithin([leadership.loading!], LOAD_WAIT_MS)
+    if (leadership.coordinator !== undefined) return leadership.coordinator
+    throw new KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, 'The coordinator is loading its groups.')
+  }
+
+  close(): void {
+    this.#isClosed = true
+    clearInterval(this.#timer)
+    for (const { coordinator } of this.#leaderships.values()) coordinator?.close()
+    this.#leaderships.clear()
+  }
+
+  #ledReplica(groupId: number): PartitionReplica | undefined {
+    const replica = this.#parts.replicas.get(groupId)
+    return replica?.group.state.leader === this.#parts.brokerId ? replica : undefined
+  }
+
+  #tick(): void {
+    for (const { groupId } of this.partitions) this.#current(groupId)?.coordinator?.tick()
+  }
+
+  /** Returns the current leadership of a partition. It ends one that is over, and starts loading for a new one. */
+  #current(groupId: number): Leadership | undefined {
+    const known = this.#leaderships.get(groupId)
+    if (known?.log.isWritable === true) return known
+    known?.coordinator?.close()
+    this.#leaderships.delete(groupId)
+    const replica = this.#parts.replicas.get(groupId)
+    if (replica?.isLeading !== true || this.#isClosed) return undefined
+    const leadership: Leadership = { log: new GroupLog(replica, this.#parts) }
+    this.#leaderships.set(groupId, leadership)
+    leadership.loading = this.#load(groupId, leadership)
+    return leadership
+  }
+
+  async #load(groupId: number, leadership: Leadership): Promise<void> {
+    const { log } = leadership
+    const isCurrent = (): boolean => this.#leaderships.get(groupId) === leadership && log.isWritable
+    try {
+      const stored = await log.load()
+      if (isCurrent()) leadership.coordinator = new Coordinator(log, stored, this.#parts)
+    } catch (err) {
+      if (!isCurrent()) return
+      this.#parts.logger.warn(
+        { err, partition: log.replica.info.name },
+        'could not load the group log; retrying',
+      )
+      await delay(LOAD_RETRY_MS)
+      if (isCurrent()) this.#leaderships.delete(groupId)
+    }
+  }
+}

@@ -1,0 +1,114 @@
+import { decodeRecords, encodeRecordBatch, type RecordData, withAppendTime } from '@sluice/domain'
+import { asBuffer } from '@sluice/foundation'
+import { type GroupRecord, StoredGroups } from '@sluice/kafka-groups'
+import type { LeaderProjection } from '@sluice/partition'
+import type { PartitionReplica } from '../../replica/partition-replica.js'
+import type { KafkaParts } from '../kafka-parts.js'
+
+type Parts = Pick<KafkaParts, 'reader' | 'clock'>
+
+const PAGE = { bytesMax: 1024 * 1024, messagesMax: 4000 }
+/** A batch takes no more records once it has this size. */
+const BATCH_BYTES = 512 * 1024
+/** The log is rewritten when it is this many times the size of its state, and at least `REWRITE_BYTES_MIN`. */
+const REWRITE_FACTOR = 4
+const REWRITE_BYTES_MIN = 1024 * 1024
+
+interface Batch {
+  readonly records: RecordData[]
+  sizeBytes: number
+}
+
+/**
+ * One partition of the group log, for the duration of one leadership. Records are committed in the order of their
+ * appends, and none is written after one has failed, so the log always holds a prefix of them.
+ */
+export class GroupLog {
+  readonly replica: PartitionReplica
+  readonly #projection: LeaderProjection
+  readonly #parts: Parts
+  /** The batch that collects records while the one before it is being committed. */
+  #open: Batch | undefined
+  #committed: Promise<void> = Promise.resolve()
+  #hasFailed = false
+  /** The size of the records since the log's start, including uncommitted ones. */
+  #sizeBytes = 0
+
+  /** @throws BrokerError NOT_LEADER */
+  constructor(replica: PartitionReplica, parts: Parts) {
+    this.replica = replica
+    this.#projection = replica.projection()
+    this.#parts = parts
+  }
+
+  /** False once leadership has changed or an append has failed. */
+  get isWritable(): boolean {
+    return !this.#hasFailed && this.replica.isLeading && this.replica.projection() === this.#projection
+  }
+
+  /** Reads the whole log. Call it once, before the first append. */
+  async load(): Promise<StoredGroups> {
+    const { replica } = this
+    const stored = new StoredGroups()
+    for (let offset = replica.logStart; offset < replica.nextOffset;) {
+      const batches = await this.#parts.reader.batchesAt(replica, offset, PAGE)
+      if (batches === undefined || !this.isWritable) throw replica.notLeader()
+      for (const { bytes, lastOffset } of batches) {
+        for (const { value } of decodeRecords(bytes)) {
+          stored.apply(JSON.parse(asBuffer(value!).toString()) as GroupRecord)
+          this.#sizeBytes += value!.length
+        }
+        offset = lastOffset + 1
+      }
+    }
+    return stored
+  }
+
+  append(record: GroupRecord): void {
+    if (this.#open === undefined || this.#open.sizeBytes >= BATCH_BYTES) this.#open = this.#openBatch()
+    const value = Buffer.from(JSON.stringify(record))
+    const timestamp = this.#parts.clock.now()
+    this.#open.records.push({ timestamp, key: Buffer.from(record.group), value, headers: [] })
+    this.#open.sizeBytes += value.length
+    this.#sizeBytes += value.length
+  }
+
+  /** Resolves when all records that were appended so far are committed. @throws BrokerError NOT_LEADER, OVERLOADED */
+  committed(): Promise<void> {
+    return this.#committed
+  }
+
+  needsRewrite(stateBytes: number): boolean {
+    return this.#sizeBytes > Math.max(REWRITE_FACTOR * stateBytes, REWRITE_BYTES_MIN)
+  }
+
+  /**
+   * Appends a copy of every group, and then deletes the records from before the first copy. Each copy equals the group's
+   * state at its place in the log, so other appends may come in between, and a crash at any point loses nothing.
+   * @param stored the state of all appended records, which the caller keeps current
+   */
+  async rewrite(stored: Pick<StoredGroups, 'names' | 'recordsOf'>): Promise<void> {
+    const start = this.replica.nextOffset
+    const supersededBytes = this.#sizeBytes
+    for (const name of stored.names()) {
+      const pageEnd = this.#sizeBytes - (this.#sizeBytes % BATCH_BYTES) + BATCH_BYTES
+      for (const record of stored.recordsOf(name)) this.append(record)
+      // Waiting once per batch keeps commits from queueing behind the whole copy.
+      if (this.#sizeBytes >= pageEnd) await this.#committed
+    }
+    await this.#committed
+    await this.replica.trim(start)
+    this.#sizeBytes -= supersededBytes
+  }
+
+  #openBatch(): Batch {
+    const batch: Batch = { records: [], sizeBytes: 0 }
+    this.#committed = this.#committed.then(async () => {
+      if (this.#open === batch) this.#open = undefined
+      if (!this.isWritable) throw this.replica.notLeader()
+      await this.replica.appends.produce(encodeRecordBatch({ records: withAppendTime(batch.records) }))
+    })
+    this.#committed.catch(() => (this.#hasFailed = true))
+    return batch
+  }
+}

@@ -1,0 +1,88 @@
+import type { CommittedOffset } from '@sluice/kafka-groups'
+import { ErrorCode, OFFSET_FETCH, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
+import { handle, type Handler } from '../handler.js'
+import type { KafkaAccess } from '../kafka-access.js'
+import { checkRead } from './group-access.js'
+import { groupErrorOf } from './group-errors.js'
+import type { GroupParts } from './group-parts.js'
+
+type Query = RequestOf<typeof OFFSET_FETCH>['groups'][number]
+type Topics = NonNullable<ResponseOf<typeof OFFSET_FETCH>['topics']>
+
+const BATCHED_VERSION = 8
+const NO_OFFSET = -1
+
+/** Handles OffsetFetch. */
+export function offsetFetch(parts: GroupParts): Handler {
+  return handle(OFFSET_FETCH, async (request, { access, version }) => {
+    if (version < BATCHED_VERSION) return fetchGroup(parts, access, request)
+    const groups = []
+    for (const query of request.groups)
+      groups.push({ groupId: query.groupId, ...(await fetchGroup(parts, access, query)) })
+    return { groups }
+  })
+}
+
+async function fetchGroup(
+  parts: GroupParts,
+  access: KafkaAccess,
+  query: Query,
+): Promise<{ readonly errorCode: number; readonly topics: Topics }> {
+  try {
+    const offsets = await readOffsets(parts, access, query)
+    const errorOf = (topic: string): number =>
+      access.allows('describe', topic) ? ErrorCode.NONE : ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    return { errorCode: ErrorCode.NONE, topics: toTopics(query, offsets, errorOf) }
+  } catch (error) {
+    const errorCode = groupErrorOf(error)
+    // Version 1 has no error code for the group.
+    return { errorCode, topics: toTopics(query, [], () => errorCode) }
+  }
+}
+
+async function readOffsets(
+  { coordinators, topics }: GroupParts,
+  access: KafkaAccess,
+  { groupId }: Query,
+): Promise<readonly CommittedOffset[]> {
+  const coordinator = await coordinators.of(groupId)
+  // With old metadata, a new topic would seem to have no offsets, or those of a deleted topic with its name.
+  await topics.refresh()
+  return coordinator.read((table) => {
+    checkRead(access, table, groupId)
+    return table.stored.offsets(groupId).filter(({ topicId }) => topics.withId(topicId) !== undefined)
+  })
+}
+
+/** Returns the requested partitions, or all that have an offset if the query names none. */
+function toTopics(
+  query: Query,
+  offsets: readonly CommittedOffset[],
+  errorOf: (topic: string) => number,
+): Topics {
+  const byTopic = new Map<string, Map<number, CommittedOffset>>()
+  for (const offset of offsets) {
+    if (!byTopic.has(offset.topic)) byTopic.set(offset.topic, new Map())
+    byTopic.get(offset.topic)!.set(offset.partition, offset)
+  }
+  const requested =
+    query.topics ??
+    Array.from(byTopic, ([name, found]) => ({
+      name,
+      partitionIndexes: [...found.keys()].sort((a, b) => a - b),
+    }))
+  return requested.map(({ name, partitionIndexes }) => {
+    const errorCode = errorOf(name)
+    const partitions = partitionIndexes.map((partitionIndex) => {
+      const found = byTopic.get(name)?.get(partitionIndex)
+      return {
+        partitionIndex,
+        committedOffset: found?.offset ?? NO_OFFSET,
+        committedLeaderEpoch: found?.leaderEpoch,
+        metadata: found?.metadata,
+        errorCode,
+      }
+    })
+    return { name, partitions }
+  })
+}

@@ -1,0 +1,33 @@
+import type { Handler } from '../handler.js'
+import type { KafkaParts } from '../kafka-parts.js'
+import { Coordinators } from './coordinators.js'
+import { findCoordinator } from './find-coordinator.js'
+import { groupAdminHandlers } from './group-admin.js'
+import type { GroupParts } from './group-parts.js'
+import { membershipHandlers } from './membership.js'
+import { offsetChangeHandlers } from './offset-changes.js'
+import { offsetFetch } from './offset-fetch.js'
+
+/** Starts a broker's group coordinators, and returns the handlers of the requests that they serve. */
+export function openGroups(kafka: KafkaParts): { readonly handlers: readonly Handler[]; close(): void } {
+  const coordinators = new Coordinators(kafka)
+  let creating: Promise<void> | undefined
+  const createLog = async (): Promise<void> => {
+    if (coordinators.partitions.length > 0) return
+    creating ??= kafka.topics
+      .propose({ kind: 'create-group-log', at: kafka.clock.now() })
+      .finally(() => (creating = undefined))
+    await creating
+  }
+  const parts: GroupParts = { ...kafka, coordinators, createLog }
+  return {
+    handlers: [
+      findCoordinator(parts),
+      ...membershipHandlers(coordinators),
+      ...offsetChangeHandlers(parts),
+      offsetFetch(parts),
+      ...groupAdminHandlers(parts),
+    ],
+    close: () => coordinators.close(),
+  }
+}

@@ -8,6 +8,8 @@ const below = {
   raft: ['foundation'],
   rpc: ['foundation'],
   postgres: ['foundation'],
+  'kafka-protocol': ['foundation'],
+  'kafka-groups': ['foundation', 'kafka-protocol'],
   partition: ['foundation', 'domain'],
   metadata: ['foundation', 'domain'],
   contracts: ['foundation', 'domain'],
@@ -28,6 +30,8 @@ const below = {
     'metadata',
     'persistence',
     'postgres',
+    'kafka-protocol',
+    'kafka-groups',
     'access',
     'broker-client',
   ],
@@ -35,7 +39,7 @@ const below = {
 /** The folders of a package, lowest first: each imports only from those before it, and from the files named `base`. */
 const floors = {
   'libs/broker/src': {
-    base: ['config', 'broker-address', 'broker-peers', 'flush-progress', 'member-parts'],
+    base: ['config', 'kafka-config', 'broker-address', 'broker-peers', 'flush-progress', 'member-parts'],
     folders: [
       'replica',
       'delivery',
@@ -47,6 +51,7 @@ const floors = {
       'joining',
       'forced-recovery',
       'rpc',
+      'kafka',
     ],
   },
   'libs/write-manager/src': { base: ['config'], folders: ['produce', 'scheduling', 'admin'] },

@@ -60,7 +60,12 @@ export default tseslint.config(
     rules: { 'no-restricted-properties': 'off' },
   },
   {
-    files: ['libs/raft/src/core/**/*.ts', 'libs/partition/src/**/*.ts', 'libs/metadata/src/**/*.ts'],
+    files: [
+      'libs/raft/src/core/**/*.ts',
+      'libs/partition/src/**/*.ts',
+      'libs/metadata/src/**/*.ts',
+      'libs/kafka-groups/src/**/*.ts',
+    ],
     rules: { 'no-restricted-globals': ['error', ...ambient] },
   },
   {

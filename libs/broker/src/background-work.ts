@@ -3,6 +3,7 @@ import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { registerBroker } from './joining/registration.js'
+import type { KafkaServer } from './kafka/kafka-server.js'
 import type { MemberParts } from './member-parts.js'
 import type { Metadata } from './metadata/open-metadata.js'
 import { GroupSweep } from './replica/group-sweep.js'
@@ -25,11 +26,12 @@ export interface BackgroundWorkParts extends Pick<
   readonly upkeep: Upkeep
   readonly schedulers: Schedulers
   readonly forced: Pick<ForcedRecovery, 'observe'>
+  readonly kafka: Pick<KafkaServer, 'addresses'>
 }
 
 /** Lists the periodic tasks that a broker runs while it is a cluster member, with their intervals. */
 export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundTask[] {
-  const { config, clock, placement, metadata, upkeep, schedulers, forced } = parts
+  const { config, clock, placement, metadata, upkeep, schedulers, forced, kafka } = parts
   const { replica, source, activity, balancer } = metadata
   const { replicas, mover, closer } = placement
   /** Wraps a background task so that it does nothing until this broker has loaded the cluster metadata. */
@@ -60,7 +62,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'registration',
       everyMs: 250,
       beginsAtOnce: true,
-      run: () => registerBroker({ ...parts, metadata: replica, source }, clock.now()),
+      run: () =>
+        registerBroker(
+          { ...parts, metadata: replica, source, kafkaAddresses: () => kafka.addresses },
+          clock.now(),
+        ),
     },
     {
       name: 'broker heartbeat',

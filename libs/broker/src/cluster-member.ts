@@ -14,7 +14,8 @@ import { openDelivery } from './delivery/open-delivery.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { fencedError } from './joining/admission-check.js'
-import { isWhereKnown } from './joining/registration.js'
+import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
+import { type Kafka, openKafka } from './kafka/open-kafka.js'
 import type { MemberParts } from './member-parts.js'
 import { describeMember } from './metrics/describe-member.js'
 import { type LoadedMetadata, loadMetadata } from './metadata/load-metadata.js'
@@ -46,6 +47,7 @@ export class ClusterMember {
   readonly #peers: BrokerPeers
   readonly #metadata: Metadata
   readonly #scheduling: ReturnType<typeof openScheduling>
+  readonly #kafka: Kafka
   readonly #tasks: BackgroundTasks
   readonly #closers = new Closers()
 
@@ -106,6 +108,7 @@ export class ClusterMember {
       source,
     })
     const { schedulers } = this.#scheduling
+    this.#kafka = openKafka({ ...parts, source, replicas, reader: fetches.reader, peers })
     this.#tasks = new BackgroundTasks(
       backgroundWork({
         ...parts,
@@ -116,6 +119,7 @@ export class ClusterMember {
         upkeep: this.upkeep,
         schedulers,
         forced: this.forced,
+        kafka: this.#kafka.server,
       }),
       parts.logger,
     )
@@ -145,7 +149,14 @@ export class ClusterMember {
     const loaded = await loadMetadata(parts)
     const dropped = await new PartitionStore().dropped(parts.database)
     const member = new ClusterMember(parts, loaded, dropped)
-    await member.#start(loaded)
+    const { server } = member.#kafka
+    try {
+      await server.open()
+      await member.#start(loaded)
+    } catch (error) {
+      await server.close()
+      throw error
+    }
     return member
   }
 
@@ -232,6 +243,8 @@ export class ClusterMember {
     if (!source.ready) return 'the cluster metadata has not been loaded yet'
     if (!isWhereKnown({ ...this.#parts, source }))
       return "the cluster metadata still has this broker's previous address"
+    if (lacksKafkaAddresses(source.state, this.#parts.brokerId, this.#kafka.server.addresses))
+      return "the cluster metadata does not have this broker's Kafka addresses yet"
     if (openingCount > 0) return `${openingCount} partitions are being opened`
     return true
   }
@@ -277,6 +290,7 @@ export class ClusterMember {
     closers.add('partition deletion', () => removal.close())
     // After the replicas, whose closing ends the proposals that schedulers wait for.
     closers.add('schedulers', this.#scheduling.close)
+    closers.add('Kafka groups', () => this.#kafka.groups.close())
     closers.add('replicas', () => replicas.close())
     closers.add('recovery', () => this.copying.recovery.stop())
     closers.add('received snapshots', () => arrivals.stop())
@@ -285,6 +299,7 @@ export class ClusterMember {
     closers.add('metadata flusher', () => this.#metadata.flusher.stop())
     closers.add('metadata', () => this.#metadata.replica.close())
     closers.add('copies', () => this.copying.copies.close())
+    closers.add('Kafka listeners', () => this.#kafka.server.close())
   }
 }
 

@@ -13,6 +13,7 @@ import {
   type TimeSettings,
 } from '@sluice/service'
 import type { BrokerAddress } from './broker-address.js'
+import { type KafkaConfig, readKafkaConfig } from './kafka-config.js'
 
 /** A broker's startup configuration. */
 export interface BrokerConfig {
@@ -83,8 +84,9 @@ export interface BrokerConfig {
   readonly time: TimeSettings
   readonly credentials: Credentials
   readonly access: PublicAccess
-  /** Access key settings, used to authorise `/metrics` requests when the cluster has a secret. */
+  /** Access key settings, used to authorise Kafka clients, and `/metrics` requests when the cluster has a secret. */
   readonly keys: AccessSettings
+  readonly kafka: KafkaConfig
 }
 
 const MIB = 1024 * 1024
@@ -176,6 +178,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     credentials: readCredentials(reader),
     access: readPublicAccess(reader),
     keys: readAccessSettings(reader),
+    kafka: readKafkaConfig(reader),
   }
   const given = [config.clusterId !== '', config.brokerId !== 0, config.bootstrap.length > 0]
   if (given.some(Boolean) && !given.every(Boolean))

@@ -19,6 +19,7 @@ export type {
   ConsumerInfo,
   ConsumerStart,
   HealthCheck,
+  KafkaAddress,
   MetadataChanges,
   PartitionInfo,
   ProducerInfo,
@@ -53,6 +54,7 @@ export { GROWTH_KINDS, type TopicGrowth } from './entities/topic-growth.js'
 export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   APPEND_TIMES_LEVEL,
+  KAFKA_LEVEL,
   LEADER_ACKS_LEVEL,
   CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,

@@ -68,3 +68,4 @@ export type {
 export { type Applied, PartitionState } from './state.js'
 export { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 export { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from './schedule-changes.js'
+export type { StrictSequence } from './dedup/producer-sequence.js'

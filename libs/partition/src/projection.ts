@@ -4,7 +4,13 @@ import { Consumer } from './consumer/consumer.js'
 import type { CursorOperation } from './consumer/cursor-operation.js'
 import { blankCursor, deliveryOf, type Unread, unreadOf } from './consumer/cursor.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
-import { type BatchIdentity, advanceSequence, judgeSequence } from './dedup/producer-sequence.js'
+import {
+  type BatchIdentity,
+  advanceSequence,
+  judgeSequence,
+  judgeStrictly,
+  type StrictSequence,
+} from './dedup/producer-sequence.js'
 import { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 import type { CursorDelivery, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
@@ -119,10 +125,11 @@ export class LeaderProjection {
     this.#isClosed = true
   }
 
-  planAppend(batch: BatchIdentity): AppendPlan {
+  planAppend(batch: BatchIdentity, strict?: StrictSequence): AppendPlan {
     if (batch.producerId < 0n) return this.#append()
     const ahead = this.#sequences.get(batch.producerId)
-    const verdict = judgeSequence(ahead?.row ?? this.#state.sequenceRow(batch.producerId), batch)
+    const known = ahead?.row ?? this.#state.sequenceRow(batch.producerId)
+    const verdict = strict === undefined ? judgeSequence(known, batch) : judgeStrictly(known, batch, strict)
     switch (verdict.kind) {
       case 'new':
         return this.#append()

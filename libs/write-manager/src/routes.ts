@@ -1,7 +1,7 @@
 import { askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import { API, encodeJson, OPERATIONS } from '@sluice/contracts'
-import { partitionName, topicOfScheduleLog } from '@sluice/domain'
+import { partitionName, isInternalTopic } from '@sluice/domain'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import { addBrokerRoutes, type BrokerRouteParts } from './admin/broker-routes.js'
@@ -95,7 +95,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
   serve(app, API.listTopics, () => {
     const details = cluster.metadata.state
       .topics()
-      .filter(({ name }) => topicOfScheduleLog(name) === undefined)
+      .filter(({ name }) => !isInternalTopic(name))
       .map(topicView)
     return {
       topics: details.map(({ name }) => name),

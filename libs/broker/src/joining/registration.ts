@@ -1,7 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import { toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { DEFAULT_SETTINGS, FEATURES, type MetadataCommand, type MetadataState } from '@sluice/metadata'
+import {
+  DEFAULT_SETTINGS,
+  FEATURES,
+  KAFKA_LEVEL,
+  type KafkaAddress,
+  type MetadataCommand,
+  type MetadataState,
+} from '@sluice/metadata'
 import type { BrokerAddress } from '../broker-address.js'
 import type { BrokerConfig } from '../config.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
@@ -22,6 +29,8 @@ export interface RegistrationParts {
   readonly address: { readonly host: string; readonly port: number }
   readonly founders: readonly BrokerAddress[]
   readonly config: Pick<BrokerConfig, 'rack' | 'replicationFactor' | 'deadAfterMs'>
+  /** Returns the advertised addresses of the Kafka listeners that are open. */
+  readonly kafkaAddresses: () => readonly KafkaAddress[]
 }
 
 /** Returns true if the metadata has this broker's current address, or does not list this broker at all. */
@@ -32,6 +41,20 @@ export function isWhereKnown({
 }: Pick<RegistrationParts, 'source' | 'brokerId' | 'address'>): boolean {
   const known = source.state.broker(brokerId)
   return known === undefined || (known.host === address.host && known.port === address.port)
+}
+
+/** Returns true if the metadata needs a broker's current Kafka addresses, and does not have them yet. */
+export function lacksKafkaAddresses(
+  state: MetadataState,
+  brokerId: number,
+  addresses: readonly KafkaAddress[],
+): boolean {
+  const known = state.broker(brokerId)
+  return (
+    known !== undefined &&
+    !isDeepStrictEqual(addresses, known.kafka ?? []) &&
+    state.settings.featureLevel >= KAFKA_LEVEL
+  )
 }
 
 /**
@@ -59,8 +82,8 @@ export function checkRacksAreKnown(state: MetadataState, command: MetadataComman
 }
 
 /**
- * Bootstraps the cluster metadata if it is empty, and updates this broker's address, rack and supported feature levels
- * in it when they have changed.
+ * Bootstraps the cluster metadata if it is empty, and updates this broker's address, rack, Kafka addresses and supported
+ * feature levels in it when they have changed.
  * @throws BrokerError if the metadata rejects the command or is unavailable
  */
 export async function registerBroker(parts: RegistrationParts, at: number): Promise<void> {
@@ -86,7 +109,10 @@ export async function registerBroker(parts: RegistrationParts, at: number): Prom
   const { rack } = config
   const said = { host, port, uuid: nodeUuid, rack, features: FEATURES }
   const { features } = known
+  const kafka = parts.kafkaAddresses()
+  const isKafkaNew = lacksKafkaAddresses(source.state, brokerId, kafka)
   if (
+    !isKafkaNew &&
     isDeepStrictEqual(said, {
       host: known.host,
       port: known.port,
@@ -96,6 +122,12 @@ export async function registerBroker(parts: RegistrationParts, at: number): Prom
     })
   )
     return
-  const result = await source.propose({ kind: 'update-broker', at, id: brokerId, ...said })
+  const result = await source.propose({
+    kind: 'update-broker',
+    at,
+    id: brokerId,
+    ...said,
+    ...(isKafkaNew ? { kafka } : {}),
+  })
   if ('error' in result) throw toBrokerError(result.error)
 }

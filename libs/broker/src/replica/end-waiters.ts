@@ -29,6 +29,7 @@ export interface AwaitedUpdate {
 export class EndWaiters {
   readonly #clock: Clock
   #waiters: Waiter[] = []
+  #listeners: Set<() => void> | undefined
   #sweeper: { readonly timer: NodeJS.Timeout; readonly atMs: number } | undefined
 
   constructor(clock: Clock = systemClock) {
@@ -54,7 +55,15 @@ export class EndWaiters {
     })
   }
 
+  /** Calls `listener` whenever the end offset advances or leadership is lost, until the returned function is called. */
+  listen(listener: () => void): () => void {
+    const listeners = (this.#listeners ??= new Set())
+    listeners.add(listener)
+    return () => void listeners.delete(listener)
+  }
+
   advanced(end: number): void {
+    this.#notify()
     if (this.#waiters.length > 0) this.#release((waiter) => waiter.offset < end)
   }
 
@@ -68,10 +77,15 @@ export class EndWaiters {
   }
 
   reject(error: Error): void {
+    this.#notify()
     const waiters = this.#waiters
     this.#waiters = []
     this.#stopIfIdle()
     for (const waiter of waiters) waiter.reject(error)
+  }
+
+  #notify(): void {
+    if (this.#listeners !== undefined) for (const listener of this.#listeners) listener()
   }
 
   #sweepIn(waitMs: number): void {

@@ -22,6 +22,7 @@ import {
   encodeRemoveSource,
   type LeaderProjection,
   SOURCES_MAX,
+  type StrictSequence,
 } from '@sluice/partition'
 import type { RaftGroup } from '@sluice/raft'
 import { DelayedReplication } from './delayed-replication.js'
@@ -78,9 +79,14 @@ export class PartitionAppends {
    * its idempotency or dedup keys are already known, nothing is stored and the result lists them.
    * @param acks with `leader`, a new batch may be acknowledged as soon as it is on this broker's disk; a duplicate is
    * always acknowledged only after the original is committed
+   * @param strict given for a Kafka producer, whose batches are deduplicated only by their sequence numbers
    * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE, SOURCE_BEHIND, SOURCE_LIMIT
    */
-  async produce(batch: Uint8Array, acks: Durability = 'quorum'): Promise<ProduceResult | RepeatedKeys> {
+  async produce(
+    batch: Uint8Array,
+    acks: Durability = 'quorum',
+    strict?: StrictSequence,
+  ): Promise<ProduceResult | RepeatedKeys> {
     const header = verifyRecordBatch(batch)
     if (isSparse(header))
       throw new BrokerError('CORRUPT_BATCH', 'a produced batch must have a message at every offset', {
@@ -92,7 +98,8 @@ export class PartitionAppends {
     if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
     // A batch is deduplicated either by its producer's sequence number or by its source position.
     const source = header.producerId < 0n ? sourcePositionOf(batch) : undefined
-    const plan = source === undefined ? projection.planAppend(header) : projection.planSourceAppend(source)
+    const plan =
+      source === undefined ? projection.planAppend(header, strict) : projection.planSourceAppend(source)
     if (plan.kind === 'behind') {
       await this.#replica.appliedTo(plan.index)
       throw this.#behind(plan.known)
@@ -125,7 +132,8 @@ export class PartitionAppends {
       return this.#produced(plan.baseOffset, header.recordCount, { duplicate: true })
     }
     const entries = readDedupEntries(batch)
-    const repeated = source === undefined ? this.#repeated(projection, entries) : undefined
+    const repeated =
+      source === undefined && strict === undefined ? this.#repeated(projection, entries) : undefined
     if (repeated !== undefined) {
       await this.#replica.appliedTo(repeated.index)
       return { repeated: repeated.known }

@@ -308,10 +308,16 @@ export class PartitionReplica implements StateMachine {
 
   /**
    * Deletes all messages before offset `logStart` on every replica, and resolves once that is committed.
-   * @throws BrokerError NOT_LEADER, OVERLOADED
+   * @throws BrokerError NOT_LEADER, OVERLOADED, OFFSET_OUT_OF_RANGE
    */
   async trim(logStart: number): Promise<void> {
     const projection = this.projection()
+    // Such an entry would stop every replica that applies it.
+    if (logStart > projection.nextOffset)
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `offset ${logStart} is after the end of ${this.info.name}, which is ${projection.nextOffset}`,
+      )
     if (logStart <= projection.logStart) return
     const { index, decided } = this.#proposals.propose(encodeTrim(logStart))
     projection.trimmed(index, logStart)
@@ -369,6 +375,11 @@ export class PartitionReplica implements StateMachine {
     if (this.#state.nextOffset <= offset && waitMs > 0) await this.#waiters.wait({ offset }, waitMs)
     this.projection()
     return this.#state.nextOffset
+  }
+
+  /** Calls `listener` whenever messages are committed or leadership is lost, until the returned function is called. */
+  onAdvance(listener: () => void): () => void {
+    return this.#waiters.listen(listener)
   }
 
   /** Wakes the subscriptions of this partition, so that they lease the batch that was just proposed. */

@@ -35,6 +35,7 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.RESOLVE_KEYS]: partitions.resolveKeys,
   [RpcMethod.FIND_DEDUP_KEYS]: partitions.findDedupKeys,
   [RpcMethod.TRIM]: partitions.trim,
+  [RpcMethod.LEADERS]: partitions.leaders,
   [RpcMethod.SOURCES]: partitions.sources,
   [RpcMethod.REMOVE_SOURCE]: partitions.removeSource,
 

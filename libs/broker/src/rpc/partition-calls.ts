@@ -1,4 +1,5 @@
 import {
+  decodeJson,
   decodePartitionJson,
   decodeProduceCall,
   decodeResolveKeysCall,
@@ -50,4 +51,14 @@ export async function trim(parts: CallParts, payload: Uint8Array): Promise<Uint8
   const { groupId, logStart } = decodeTrimCall(payload)
   await replicaOf(parts, groupId).trim(logStart)
   return encodeJson({})
+}
+
+/** Responds with the leader and the term of each requested Raft group, or with zeros if this broker has no replica. */
+export function leaders({ replicas }: CallParts, payload: Uint8Array): Uint8Array {
+  return encodeJson(
+    (decodeJson(payload) as readonly number[]).map((groupId) => {
+      const { leader = 0, term = 0 } = replicas.get(groupId)?.group.state ?? {}
+      return { leader, term }
+    }),
+  )
 }

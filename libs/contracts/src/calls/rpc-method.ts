@@ -100,6 +100,8 @@ export const RpcMethod = {
   REMOVE_SOURCE: 55,
   /** Takes permits to deliver messages to a rate-limited consumer, from the leader of its topic's first partition. */
   TAKE_PERMITS: 56,
+  /** Returns the leader and the term of some Raft groups, as far as this broker knows them. */
+  LEADERS: 57,
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]
 

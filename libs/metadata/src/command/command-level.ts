@@ -8,6 +8,7 @@ import {
   DEDUP_KEYS_LEVEL,
   DEREGISTRATION_LEVEL,
   ERASED_MESSAGES_LEVEL,
+  KAFKA_LEVEL,
   LEADER_ACKS_LEVEL,
   LEASED_CONSUMERS_LEVEL,
   MISSING_REPLICAS_LEVEL,
@@ -46,6 +47,7 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'alter-consumer': CONSUMER_CHANGES_LEVEL,
   'erase-message': ERASED_MESSAGES_LEVEL,
   'create-schedule-log': SOURCES_LEVEL,
+  'create-group-log': KAFKA_LEVEL,
   'note-clock': CLOCK_EVENTS_LEVEL,
   'create-access-key': ACCESS_KEYS_LEVEL,
   'revoke-access-key': ACCESS_KEYS_LEVEL,
@@ -59,11 +61,13 @@ export function levelOf(command: MetadataCommand): number {
   if (command.kind === 'start-plan' && command.reason === 'replicas-colocated') return RACK_PLACEMENT_LEVEL
   // An older broker would ignore the id, and delete any topic with that name.
   if (command.kind === 'delete-topic' && isGiven(command.groupId)) return REPEATED_DELETION_LEVEL
+  if (command.kind === 'update-broker' && isGiven(command.kafka)) return KAFKA_LEVEL
   if (command.kind === 'register-consumer' && isGiven(command.leases?.rateLimit)) return RATE_LIMITS_LEVEL
   if (command.kind === 'register-consumer' && command.leases?.parksDead === true) return DELIVERY_STATES_LEVEL
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL
   // An older broker would ignore these settings. Even a null value counts, because it appears in the audit trail.
   if (command.kind === 'create-topic' || command.kind === 'alter-topic') {
+    if ([command.fixedPartitions, command.trimmed, command.kafkaSettings].some(isGiven)) return KAFKA_LEVEL
     if (command.settings?.dedupWindowMs !== undefined) return DEDUP_KEYS_LEVEL
     if (command.settings?.messageBytesMax !== undefined) return TOPIC_MESSAGE_SIZE_LEVEL
     if (command.settings?.retentionByKey !== undefined) return COMPACTED_TOPICS_LEVEL

@@ -8,6 +8,7 @@ import type {
   BrokerState,
   ClusterSettings,
   ConsumerStart,
+  KafkaAddress,
 } from '../entities/entities.js'
 import type { FeatureRange } from '../entities/feature-level.js'
 import type { TopicGrowth } from '../entities/topic-growth.js'
@@ -36,6 +37,10 @@ export interface TopicChange {
   readonly growth?: TopicGrowth | null
   readonly growthMax?: number | null
   readonly settings?: TopicSettingsChange
+  readonly fixedPartitions?: true
+  readonly trimmed?: true
+  /** Entries to set, or to remove if their value is null. */
+  readonly kafkaSettings?: Readonly<Record<string, string | null>>
 }
 
 /**
@@ -65,6 +70,7 @@ type CommandFields =
       readonly at: number
       readonly rack?: string
       readonly features?: FeatureRange
+      readonly kafka?: readonly KafkaAddress[]
     } & BrokerSeat)
   | ({
       readonly kind: 'create-topic'
@@ -115,6 +121,8 @@ type CommandFields =
       /** Whether the topic itself is created if it does not exist. */
       readonly createsTopic: boolean
     }
+  /** Creates the internal topic in which Kafka's consumer groups keep their members and offsets. Idempotent. */
+  | { readonly kind: 'create-group-log'; readonly at: number }
   /** Hides one message of a partition from all consumers. Idempotent. */
   | {
       readonly kind: 'erase-message'

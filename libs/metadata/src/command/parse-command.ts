@@ -6,6 +6,7 @@ import { parseTopicGrowth } from '../entities/topic-growth.js'
 import { parseSettingsChange } from '../entities/topic-settings.js'
 import { PLAN_REASONS } from '../plan/plan.js'
 import { invalid, list, natural, oneOf, optional, positive, record, text } from './command-fields.js'
+import { parseKafkaAddresses, parseKafkaSettings } from './parse-kafka-fields.js'
 import { parseConsumerChange, parseLeaseTerms } from './parse-lease-terms.js'
 import {
   type BrokerSeat,
@@ -58,6 +59,7 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         ...seat(fields),
         ...optional(fields, 'rack', text),
         ...featuresOf(fields),
+        ...optional(fields, 'kafka', parseKafkaAddresses),
       }
     case 'create-topic':
       return {
@@ -90,6 +92,8 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
       }
     case 'create-schedule-log':
       return { kind, at, topic: toTopicName(fields['topic']), createsTopic: fields['createsTopic'] === true }
+    case 'create-group-log':
+      return { kind, at }
     case 'erase-message':
       return {
         kind,
@@ -349,6 +353,9 @@ function topicChange(fields: Record<string, unknown>): TopicChange {
       ? {}
       : { growthMax: growthMax === null ? null : positive(growthMax, 'growthMax') }),
     ...(settings === undefined ? {} : { settings: parseSettingsChange(settings) }),
+    ...(fields['fixedPartitions'] === true ? { fixedPartitions: true } : {}),
+    ...(fields['trimmed'] === true ? { trimmed: true } : {}),
+    ...optional(fields, 'kafkaSettings', parseKafkaSettings),
   }
 }
 

@@ -40,7 +40,16 @@ export interface BrokerInfo {
    * version never does.
    */
   readonly features?: FeatureRange
+  /** The advertised addresses of the broker's Kafka listeners. Absent if it has never had one. */
+  readonly kafka?: readonly KafkaAddress[]
   readonly createdAt: number
+}
+
+/** The address at which Kafka clients reach the listener with this name. */
+export interface KafkaAddress {
+  readonly name: string
+  readonly host: string
+  readonly port: number
 }
 
 /**
@@ -129,7 +138,7 @@ export interface TopicInfo {
   readonly name: TopicName
   readonly replicationFactor: number
   readonly settings: TopicSettings
-  /** True if retention has ever been enabled, so that partitions may start after offset 0. */
+  /** True if retention has ever been enabled, or records were deleted on request, so that partitions may start after offset 0. */
   readonly trimmed: boolean
   readonly createdAt: number
   /** The partitions, ordered by number. */
@@ -144,6 +153,10 @@ export interface TopicInfo {
   readonly growth?: TopicGrowth
   /** The maximum partition count that automatic growth may reach. If absent, the cluster's limit applies. */
   readonly growthMax?: number
+  /** Set once Kafka clients use the topic. They address partitions by position, so none can be closed. */
+  readonly fixedPartitions?: true
+  /** The Kafka configuration entries that Sluice only stores and reports, by name. */
+  readonly kafkaSettings?: Readonly<Record<string, string>>
 }
 
 export interface ProducerInfo {

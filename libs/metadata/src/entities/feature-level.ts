@@ -108,6 +108,9 @@ export const SOURCES_LEVEL = 5
 /** From this feature level on, a consumer can have a rate limit. */
 export const RATE_LIMITS_LEVEL = 5
 
+/** From this feature level on, brokers serve Kafka clients. */
+export const KAFKA_LEVEL = 5
+
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

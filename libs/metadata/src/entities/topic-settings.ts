@@ -45,11 +45,13 @@ export function parseSettingsChange(value: unknown): TopicSettingsChange {
 /** Returns a copy of the topic with a change to its settings applied. */
 export function withSettingsChange(topic: TopicInfo, change: TopicSettingsChange): TopicInfo {
   const merged = { ...topic.settings, ...change }
-  return withSettings(topic, parseTopicSettings(withoutNulls(merged)))
+  return withSettings(topic, parseTopicSettings(withoutNulls<unknown>(merged)))
 }
 
-function withoutNulls(settings: object): object {
-  return Object.fromEntries(Object.entries(settings).filter(([, limit]) => limit !== null))
+export function withoutNulls<Value>(settings: Readonly<Record<string, Value | null>>): Record<string, Value> {
+  return Object.fromEntries(
+    Object.entries(settings).filter((entry): entry is [string, Value] => entry[1] !== null),
+  )
 }
 
 /** Returns true if the topic has any retention limit. */

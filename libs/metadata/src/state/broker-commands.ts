@@ -68,8 +68,8 @@ export function updateBroker(tables: ClusterTables, command: CommandOf<'update-b
     )
   const misfit = levelMisfit(tables, command.features)
   if (misfit !== undefined) return misfit
-  const { host, port, uuid, rack = known.rack, features } = command
-  const broker = { ...known, host, port, uuid, rack, ...(features === undefined ? {} : { features }) }
+  const { host, port, uuid, rack = known.rack, features, kafka } = command
+  const broker = { ...known, host, port, uuid, rack, ...(features && { features }), ...(kafka && { kafka }) }
   tables.brokers.set(broker.id, broker)
   const moved = known.uuid !== '' && (known.host !== broker.host || known.port !== broker.port)
   const reason = moved ? `moved to ${broker.host}:${broker.port}` : `serves at ${broker.host}:${broker.port}`

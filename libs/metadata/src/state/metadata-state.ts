@@ -37,6 +37,7 @@ import { type MetadataResult, type Outcome, rejected } from './outcome.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
 import { createScheduleLog } from './schedule-log.js'
+import { createGroupLog } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
@@ -116,7 +117,7 @@ export class MetadataState {
     return this.#tables.topics.get(scheduleLogOf(topic))?.partitions[0]
   }
 
-  /** Returns all topics, including the internal schedule logs. */
+  /** Returns all topics, including the internal ones. */
   topics(): readonly TopicInfo[] {
     return [...this.#tables.topics.values()]
   }
@@ -323,6 +324,8 @@ export class MetadataState {
         return addPartition(this.#tables, command)
       case 'create-schedule-log':
         return createScheduleLog(this.#tables, command)
+      case 'create-group-log':
+        return createGroupLog(this.#tables, command)
       case 'erase-message':
         return eraseMessage(this.#tables, command)
       case 'register-producer':

@@ -1,9 +1,10 @@
 import type { TopicChange } from '../command/command.js'
 import type { TopicInfo } from '../entities/entities.js'
-import { withSettingsChange } from '../entities/topic-settings.js'
+import { withoutNulls, withSettingsChange } from '../entities/topic-settings.js'
 
 /** Returns the topic with the change applied. A null value removes a setting. */
-export function withTopicChange(topic: TopicInfo, { growth, growthMax, settings }: TopicChange): TopicInfo {
+export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInfo {
+  const { growth, growthMax, settings, fixedPartitions, trimmed, kafkaSettings } = change
   const {
     growth: growthBefore,
     growthMax: growthMaxBefore,
@@ -13,6 +14,9 @@ export function withTopicChange(topic: TopicInfo, { growth, growthMax, settings 
   const growthMaxNow = growthMax === undefined ? growthMaxBefore : growthMax
   return {
     ...rest,
+    ...(fixedPartitions && { fixedPartitions }),
+    ...(trimmed && { trimmed }),
+    ...(kafkaSettings && { kafkaSettings: withoutNulls({ ...topic.kafkaSettings, ...kafkaSettings }) }),
     ...(growthNow === null || growthNow === undefined ? {} : { growth: growthNow }),
     ...(growthMaxNow === null || growthMaxNow === undefined ? {} : { growthMax: growthMaxNow }),
   }

@@ -55,6 +55,12 @@ export function closePartition(tables: ClusterTables, command: CommandOf<'close-
   const count = openPartitions(topic).length
   if (command.expectedCount !== undefined && command.expectedCount !== count)
     return { result: { closed: false }, changes: {} }
+  if (topic.fixedPartitions === true)
+    return rejected(
+      'PARTITION_LIMIT',
+      `topic ${topic.name} cannot shrink, because Kafka clients use it and address its partitions by position`,
+      'partitions',
+    )
   const partition = nextToClose(topic)
   if (partition === undefined)
     return rejected(
@@ -177,6 +183,7 @@ export function addPartition(tables: ClusterTables, command: CommandOf<'add-part
 }
 
 /** Formats a topic change for the audit trail. Null means the cluster's default. */
-function changeText({ growth, growthMax, settings }: TopicChange): string {
-  return JSON.stringify({ growth, growthMax, ...settings })
+function changeText(change: TopicChange): string {
+  const { growth, growthMax, settings, fixedPartitions, trimmed, kafkaSettings } = change
+  return JSON.stringify({ growth, growthMax, ...settings, fixedPartitions, trimmed, ...kafkaSettings })
 }

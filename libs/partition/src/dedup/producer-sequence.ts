@@ -3,6 +3,9 @@ import type { SequenceRow } from '../rows.js'
 /** Number of recent batches remembered per producer. As in Kafka, a retry of an older batch is rejected. */
 const REMEMBERED_BATCHES_MAX = 5
 
+/** Sequence numbers wrap around to 0, as in Kafka. */
+const SEQUENCE_COUNT = 2 ** 31
+
 /** The fields of a record batch that identify it for duplicate suppression. */
 export interface BatchIdentity {
   /** The id of the idempotent producer, or −1 to disable duplicate suppression for the batch. */
@@ -31,6 +34,28 @@ export function judgeSequence(known: SequenceRow | undefined, batch: BatchIdenti
   return batch.baseSequence > known.lastSequence ? { kind: 'new' } : { kind: 'stale' }
 }
 
+/** Selects the rule for a producer that has several batches in flight, and retries each until it is stored. */
+export interface StrictSequence {
+  /** The sequence number of a batch that this producer still has to retry, if the partition has none of its batches. */
+  readonly firstSequence: number | undefined
+}
+
+/**
+ * Classifies a batch like `judgeSequence`, but allows no gap: the batch that belongs in the gap could never be stored
+ * afterwards. An unknown producer may start at any number, because the partition may have forgotten it.
+ */
+export function judgeStrictly(
+  known: SequenceRow | undefined,
+  batch: BatchIdentity,
+  { firstSequence = batch.baseSequence }: StrictSequence,
+): SequenceVerdict {
+  if (known === undefined) return { kind: batch.baseSequence <= firstSequence ? 'new' : 'stale' }
+  const verdict = judgeSequence(known, batch)
+  if (verdict.kind === 'duplicate' || batch.producerEpoch < known.epoch) return verdict
+  const next = batch.producerEpoch > known.epoch ? 0 : (known.lastSequence + 1) % SEQUENCE_COUNT
+  return { kind: batch.baseSequence === next ? 'new' : 'stale' }
+}
+
 /** Returns the producer's sequence state after the batch has been stored at `baseOffset`. */
 export function advanceSequence(
   known: SequenceRow | undefined,
@@ -41,7 +66,7 @@ export function advanceSequence(
   return {
     producerId: batch.producerId,
     epoch: batch.producerEpoch,
-    lastSequence: batch.baseSequence + batch.recordCount - 1,
+    lastSequence: (batch.baseSequence + batch.recordCount - 1) % SEQUENCE_COUNT,
     batches: [
       ...earlier.slice(-(REMEMBERED_BATCHES_MAX - 1)),
       { sequence: batch.baseSequence, count: batch.recordCount, baseOffset: stored.baseOffset },

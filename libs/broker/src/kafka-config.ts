@@ -1,0 +1,49 @@
+import type { KafkaAddress } from '@sluice/metadata'
+import { type Certificates, type EnvReader, readCertificates } from '@sluice/service'
+
+/** The settings of a broker's listeners for Kafka clients. */
+export interface KafkaConfig {
+  /** The addresses to listen on. Port 0 picks a free port. */
+  readonly listeners: readonly KafkaAddress[]
+  /** The addresses that clients are told, for the listeners that they cannot reach at the bound address. */
+  readonly advertised: readonly KafkaAddress[]
+  /** True if a listener on a public address may serve clients without SASL, unless the cluster has access control. */
+  readonly isOpen: boolean
+  /** The load balancers' certificate, if it differs from that of the cluster's processes. */
+  readonly certificates: Certificates | undefined
+  readonly messageBytesMax: number
+  readonly topicPartitionsMax: number
+}
+
+const MIB = 1024 * 1024
+
+export function readKafkaConfig(reader: EnvReader): KafkaConfig {
+  const listeners = reader.parse('BROKER_KAFKA_LISTENERS', parseListeners, [])
+  const advertised = reader.parse('BROKER_KAFKA_ADVERTISED_LISTENERS', parseListeners, [])
+  for (const { name, port } of advertised) {
+    if (listeners.length > 0 && !listeners.some((listener) => listener.name === name))
+      reader.reject(`BROKER_KAFKA_ADVERTISED_LISTENERS names ${name}, which is not in BROKER_KAFKA_LISTENERS`)
+    if (port === 0) reader.reject(`BROKER_KAFKA_ADVERTISED_LISTENERS needs a port other than 0 for ${name}`)
+  }
+  const certificateFiles = { cert: 'LOAD_BALANCER_TLS_CERT_FILE', key: 'LOAD_BALANCER_TLS_KEY_FILE' }
+  return {
+    listeners,
+    advertised,
+    isOpen: reader.choice('SLUICE_KAFKA_ACCESS', ['guarded', 'open'], 'guarded') === 'open',
+    certificates: listeners.length === 0 ? undefined : readCertificates(reader, certificateFiles),
+    messageBytesMax: reader.integer('SLUICE_MESSAGE_BYTES_MAX', { min: 1, max: 8 * MIB, fallback: MIB }),
+    topicPartitionsMax: reader.integer('SLUICE_TOPIC_PARTITIONS_MAX', { min: 1, max: 1000, fallback: 64 }),
+  }
+}
+
+/** Parses a list such as `inside://0.0.0.0:9092,outside://[::]:19092`. */
+function parseListeners(text: string): readonly KafkaAddress[] {
+  const listeners = text.split(',').map((part) => {
+    const match = /^([\w-]{1,50}):\/\/(?:\[([^\]]+)\]|([^\s/[\]]+)):([0-9]{1,5})$/.exec(part.trim())
+    if (match === null || Number(match[4]) > 65_535) throw new Error(`"${part}" is not name://host:port`)
+    return { name: match[1]!, host: match[2] ?? match[3]!, port: Number(match[4]) }
+  })
+  if (new Set(listeners.map(({ name }) => name)).size !== listeners.length)
+    throw new Error('a name is listed twice')
+  return listeners
+}

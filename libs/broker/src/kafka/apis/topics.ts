@@ -1,0 +1,180 @@
+import {
+  CREATE_PARTITIONS,
+  CREATE_TOPICS,
+  DELETE_TOPICS,
+  ErrorCode,
+  type RequestOf,
+  type ResponseOf,
+} from '@sluice/kafka-protocol'
+import { handle, type Handler } from '../handler.js'
+import type { KafkaAccess } from '../kafka-access.js'
+import { attempt, type Failure, KafkaError } from '../kafka-errors.js'
+import type { KafkaParts } from '../kafka-parts.js'
+import { checkTopicName, FIXED_PARTITIONS } from '../kafka-topics.js'
+import { changeOf, configsOf } from './topic-configs.js'
+
+type NewTopic = RequestOf<typeof CREATE_TOPICS>['topics'][number]
+type CreatedTopic = NonNullable<ResponseOf<typeof CREATE_TOPICS>['topics']>[number]
+type Growth = RequestOf<typeof CREATE_PARTITIONS>['topics'][number]
+
+/** Who asks for a change, and whether it is only validated. */
+interface Asker {
+  readonly access: KafkaAccess
+  readonly validateOnly: boolean
+}
+
+/** Returns the handlers that create, grow and delete topics. */
+export function topicHandlers(parts: KafkaParts): readonly Handler[] {
+  return [
+    handle(CREATE_TOPICS, async ({ topics, validateOnly }, { access }) => {
+      const results = await inTurn(topics, (topic) => createTopic(parts, topic, { access, validateOnly }))
+      const created = results.flatMap((result) =>
+        'errorCode' in result ? [] : (parts.topics.named(result.name)?.partitions ?? []),
+      )
+      await parts.leaders.awaitElections(created)
+      return { topics: results }
+    }),
+    handle(CREATE_PARTITIONS, async ({ topics, validateOnly }, { access }) => ({
+      results: await inTurn(topics, (growth) => addPartitions(parts, growth, { access, validateOnly })),
+    })),
+    handle(DELETE_TOPICS, async ({ topics, topicNames }, { access }) => {
+      await attempt(() => parts.topics.refresh())
+      const responses = []
+      for (const wanted of [...topics, ...topicNames.map((name) => ({ name, topicId: undefined }))])
+        responses.push({ ...wanted, ...(await attempt(() => deleteTopic(parts, wanted, access))) })
+      return { responses }
+    }),
+  ]
+}
+
+/** Changes one topic after the other. As in Kafka, a topic that a request names twice is rejected. */
+async function inTurn<Item extends { readonly name: string }, Result extends object>(
+  items: readonly Item[],
+  change: (item: Item) => Promise<Result>,
+): Promise<readonly ((Result | Failure) & { readonly name: string })[]> {
+  const counts = new Map<string, number>()
+  for (const { name } of items) counts.set(name, (counts.get(name) ?? 0) + 1)
+  const results = []
+  for (const item of items) {
+    const result = await attempt(() => {
+      if (counts.get(item.name)! > 1)
+        throw new KafkaError(ErrorCode.INVALID_REQUEST, 'The request names this topic twice.')
+      return change(item)
+    })
+    results.push({ ...result, name: item.name })
+  }
+  return results
+}
+
+async function createTopic(
+  parts: KafkaParts,
+  wanted: NewTopic,
+  { access, validateOnly }: Asker,
+): Promise<Omit<CreatedTopic, 'errorCode'>> {
+  const { topics, source, clock, config } = parts
+  const { name, numPartitions, replicationFactor, assignments, configs } = wanted
+  access.check('admin', name)
+  checkTopicName(name)
+  if (assignments.length > 0) throw noAssignments()
+  const partitions = numPartitions === -1 ? 1 : numPartitions
+  checkPartitionCount(parts, partitions)
+  const brokerCount = source.state.brokers().length
+  if (replicationFactor !== -1 && (replicationFactor < 1 || replicationFactor > brokerCount))
+    throw new KafkaError(
+      ErrorCode.INVALID_REPLICATION_FACTOR,
+      `The replication factor must be from 1 to ${brokerCount}, the number of brokers, not ${replicationFactor}.`,
+    )
+  const change = changeOf(new Map(configs.map((entry) => [entry.name, entry.value])), config)
+  if (validateOnly) {
+    await topics.refresh()
+    if (topics.named(name) !== undefined)
+      throw new KafkaError(ErrorCode.TOPIC_ALREADY_EXISTS, `Topic ${name} already exists.`)
+    return {
+      numPartitions: partitions,
+      replicationFactor:
+        replicationFactor === -1 ? source.state.settings.replicationFactor : replicationFactor,
+    }
+  }
+  const replicas = replicationFactor === -1 ? {} : { replicationFactor }
+  await topics.propose({
+    kind: 'create-topic',
+    at: clock.now(),
+    topic: name,
+    partitions,
+    ...replicas,
+    ...change,
+    ...FIXED_PARTITIONS,
+    by: access.name,
+  })
+  const topic = await topics.find(name)
+  return {
+    topicId: topics.idOf(topic),
+    numPartitions: partitions,
+    replicationFactor: topic.replicationFactor,
+    configs: configsOf(topic, config),
+  }
+}
+
+async function addPartitions(
+  parts: KafkaParts,
+  { name, count, assignments }: Growth,
+  { access, validateOnly }: Asker,
+): Promise<object> {
+  const { topics, leaders, clock } = parts
+  access.check('admin', name)
+  await topics.refresh()
+  let topic = await (validateOnly ? topics.find(name) : topics.use(name))
+  if (count <= topic.partitions.length)
+    throw new KafkaError(
+      ErrorCode.INVALID_PARTITIONS,
+      `Topic ${name} already has ${topic.partitions.length} partitions.`,
+    )
+  checkPartitionCount(parts, count)
+  if (assignments !== null && assignments.length > 0) throw noAssignments()
+  while (!validateOnly && topic.partitions.length < count) {
+    await topics.propose({
+      kind: 'add-partition',
+      at: clock.now(),
+      topic: name,
+      expectedCount: topic.partitions.length,
+      by: access.name,
+    })
+    topic = await topics.use(name)
+  }
+  await leaders.awaitElections(topic.partitions)
+  return {}
+}
+
+async function deleteTopic(
+  { topics, clock }: KafkaParts,
+  wanted: { readonly name: string | null; readonly topicId: string | undefined },
+  access: KafkaAccess,
+): Promise<{ readonly name: string; readonly topicId: string }> {
+  const name = wanted.name ?? topics.withId(wanted.topicId!)?.name
+  if (name === undefined) throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, 'No topic has this id.')
+  access.check('admin', name)
+  const topic = await topics.find(name)
+  await topics.propose({
+    kind: 'delete-topic',
+    at: clock.now(),
+    topic: name,
+    groupId: topic.partitions[0]!.groupId,
+    by: access.name,
+  })
+  return { name, topicId: topics.idOf(topic) }
+}
+
+function checkPartitionCount({ config }: KafkaParts, count: number): void {
+  if (count < 1 || count > config.topicPartitionsMax)
+    throw new KafkaError(
+      ErrorCode.INVALID_PARTITIONS,
+      `A topic has 1 to ${config.topicPartitionsMax} partitions (SLUICE_TOPIC_PARTITIONS_MAX), not ${count}.`,
+    )
+}
+
+function noAssignments(): KafkaError {
+  return new KafkaError(
+    ErrorCode.INVALID_REPLICA_ASSIGNMENT,
+    'Sluice places replicas itself. Remove the assignment from the request.',
+  )
+}

@@ -1,0 +1,78 @@
+import type { AccessControl, Caller } from '@sluice/access'
+import { ErrorCode } from '@sluice/kafka-protocol'
+import { KafkaError } from './kafka-errors.js'
+
+/** What a request wants to do with a topic. Any scope for the topic, and the scope `view`, allow `describe`. */
+export type Verb = 'publish' | 'consume' | 'admin' | 'describe'
+
+/** The identity and the permissions of one connection. They are checked anew each time, so a revoked key stops at once. */
+export class KafkaAccess {
+  readonly #control: AccessControl
+  readonly #isGuarded: boolean
+  #caller: Caller | undefined
+
+  /** @param isGuarded true if the listener demands a key even while the cluster has no access control */
+  constructor(control: AccessControl, isGuarded: boolean) {
+    this.#control = control
+    this.#isGuarded = isGuarded
+  }
+
+  /** True if the connection may send requests other than those that authenticate it. */
+  get isAdmitted(): boolean {
+    if (this.#caller !== undefined) return this.#control.isValid(this.#caller)
+    return !this.#isGuarded && this.#control.requiresKey === false
+  }
+
+  /** Names the client in the audit trail. */
+  get name(): string {
+    return this.#caller === undefined ? 'Kafka client' : `${this.#caller.name}, Kafka client`
+  }
+
+  /** When the credential expires, in milliseconds since the epoch. */
+  get expiresAt(): number | undefined {
+    return this.#caller?.expiresAt
+  }
+
+  /** True if the key may list everything, as operators do. */
+  get mayView(): boolean {
+    return this.isAdmitted && this.#caller?.grants.allow('view', []) !== false
+  }
+
+  /** True if the key has the scope `admin:*`. */
+  get isOperator(): boolean {
+    return this.isAdmitted && this.#caller?.grants.allow('admin:*', []) !== false
+  }
+
+  /** Authenticates with an access key or a token. @throws KafkaError, BrokerError UNAUTHENTICATED */
+  async authenticate(secret: string): Promise<void> {
+    this.#caller = undefined
+    this.#caller = await this.#control.identify(`Bearer ${secret}`)
+    if (!this.isAdmitted)
+      throw new KafkaError(
+        ErrorCode.SASL_AUTHENTICATION_FAILED,
+        'This listener has a public address, but the broker knows no access keys. Set SLUICE_ADMIN_KEY for the brokers, or SLUICE_KAFKA_ACCESS=open if the network is trusted.',
+      )
+  }
+
+  allows(verb: Verb, topic: string): boolean {
+    if (!this.isAdmitted) return false
+    const grants = this.#caller?.grants
+    if (grants === undefined) return true
+    if (verb !== 'describe') return grants.allow(`${verb}:{topic}`, [topic])
+    return this.mayView || this.allows('publish', topic) || this.allows('consume', topic)
+  }
+
+  /** @throws KafkaError TOPIC_AUTHORIZATION_FAILED */
+  check(verb: Verb, topic: string): void {
+    if (this.allows(verb, topic)) return
+    const scope = verb === 'describe' ? `a scope for ${topic}` : `the scope ${verb}:${topic}`
+    throw new KafkaError(ErrorCode.TOPIC_AUTHORIZATION_FAILED, `This request needs ${scope}.`)
+  }
+
+  /** Counts a request against the key's rate limit. Returns 0, or the milliseconds to wait before asking again. */
+  takeTurn(): number {
+    const caller = this.#caller
+    if (caller === undefined || this.#control.admit(caller)?.rejection === undefined) return 0
+    return Math.ceil(1000 / caller.key!.limit!.perSecond)
+  }
+}

@@ -1,0 +1,190 @@
+import type { Socket } from 'node:net'
+import { type Clock, messageOf } from '@sluice/foundation'
+import { FrameReader, ProtocolError, readRequestHeader, type RequestHeader } from '@sluice/kafka-protocol'
+import { BrokerError } from '@sluice/domain'
+import type { Logger } from 'pino'
+import type { KafkaAccess } from './kafka-access.js'
+import { KafkaError } from './kafka-errors.js'
+import type { MemoryHolder, RequestMemory } from './request-memory.js'
+import type { RequestRouter } from './request-router.js'
+import { SaslSession } from './sasl-session.js'
+
+export interface ConnectionParts {
+  readonly listener: string
+  readonly access: KafkaAccess
+  readonly router: RequestRouter
+  readonly memory: RequestMemory
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** A request that has started. Its response is set once it is known. */
+interface Exchange {
+  readonly requestBytes: number
+  response: readonly Uint8Array[] | undefined
+}
+
+const FRAME_BYTES_MAX = 32 * 1024 * 1024
+/** The largest frame before authentication, and how far a connection reads ahead of a request that must wait. */
+const SMALL_BYTES = 64 * 1024
+const PREFIX_BYTES = 4
+const IN_FLIGHT_MAX = 1000
+const AUTHENTICATION_MS = 30_000
+/** As in Kafka, whose clients close an idle connection after nine minutes. */
+const IDLE_MS = 10 * 60_000
+
+/** One client's connection. It starts the requests in the order of their arrival, and responds in that order. */
+export class KafkaConnection implements MemoryHolder {
+  readonly #socket: Socket
+  readonly #parts: ConnectionParts
+  readonly #clientHost: string
+  readonly #frames: FrameReader
+  readonly #sasl: SaslSession
+  readonly #closed = new AbortController()
+  readonly #exchanges: Exchange[] = []
+  /** The request that keeps the following ones from starting. */
+  #blocking: Exchange | undefined
+  /** The request that starts next, once its turn has come. */
+  #next: { readonly frame: Uint8Array; readonly header: RequestHeader | undefined } | undefined
+  #isBroken = false
+
+  constructor(socket: Socket, parts: ConnectionParts) {
+    this.#socket = socket
+    this.#parts = parts
+    this.#clientHost = socket.remoteAddress ?? ''
+    this.#frames = new FrameReader(() => (parts.access.isAdmitted ? FRAME_BYTES_MAX : SMALL_BYTES))
+    this.#sasl = new SaslSession(parts.access, parts.clock)
+    const authentication = setTimeout(() => {
+      if (!parts.access.isAdmitted) this.close('it did not authenticate in time')
+    }, AUTHENTICATION_MS)
+    socket.setTimeout(IDLE_MS, () => this.close('it was idle'))
+    socket.on('error', (error) => this.close(error.message))
+    socket.on('drain', () => this.resume())
+    socket.on('data', (chunk: Buffer) => {
+      parts.memory.add(this, chunk.length)
+      this.#frames.push(chunk)
+      this.resume()
+    })
+    socket.once('close', () => {
+      clearTimeout(authentication)
+      this.#closed.abort(new ProtocolError('The connection is closed.'))
+      // A producer with acks=0 disconnects without waiting, so the requests that have arrived are still served.
+      if (this.#exchanges.length === 0) parts.memory.release(this, Infinity)
+    })
+  }
+
+  /** The bytes of responses that the client has not received yet. */
+  get unsentBytes(): number {
+    return this.#socket.writableLength
+  }
+
+  /** Starts the requests whose turn has come, and reads on if there is room for more. */
+  resume(): void {
+    if (this.#isBroken) return
+    try {
+      while (this.#startNext());
+    } catch (error) {
+      this.#fail(error)
+      return
+    }
+    if (this.#socket.destroyed) {
+      if (this.#exchanges.length === 0) this.#parts.memory.release(this, Infinity)
+      return
+    }
+    const isWaiting = this.#next !== undefined || this.#isBusy()
+    const hasRoom = !isWaiting || this.#frames.bufferedBytes < SMALL_BYTES
+    if (hasRoom && this.#parts.memory.mayRead(this)) this.#socket.resume()
+    else this.#socket.pause()
+  }
+
+  /** Drops the connection, and the requests that have not started. */
+  close(reason: string): void {
+    if (this.#isBroken) return
+    this.#isBroken = true
+    this.#parts.logger.debug({ client: this.#clientHost, reason }, 'closing the connection of a Kafka client')
+    this.#socket.destroy()
+    this.#parts.memory.release(this, Infinity)
+  }
+
+  #isBusy(): boolean {
+    return (
+      this.#blocking !== undefined ||
+      this.#exchanges.length >= IN_FLIGHT_MAX ||
+      this.#socket.writableNeedDrain
+    )
+  }
+
+  /** Starts one request. Returns false if none has arrived, or it must wait. @throws ProtocolError */
+  #startNext(): boolean {
+    if (this.#isBusy()) return false
+    if (this.#next === undefined) {
+      const frame = this.#frames.next()
+      if (frame === undefined) return false
+      this.#next = { frame, header: this.#sasl.expectsBareFrame ? undefined : readRequestHeader(frame) }
+    }
+    const { frame, header } = this.#next
+    if (this.#exchanges.length > 0 && (header === undefined || !this.#parts.router.isPipelined(header)))
+      return false
+    this.#next = undefined
+    const exchange: Exchange = { requestBytes: PREFIX_BYTES + frame.length, response: undefined }
+    this.#exchanges.push(exchange)
+    this.#blocking = exchange
+    const responding =
+      header === undefined ? this.#authenticate(frame) : this.#respond(exchange, header, frame)
+    responding.then(
+      (response) => this.#finish(exchange, response),
+      (error: unknown) => this.#fail(error),
+    )
+    return true
+  }
+
+  #respond(exchange: Exchange, header: RequestHeader, frame: Uint8Array): Promise<readonly Uint8Array[]> {
+    const { listener, access, router } = this.#parts
+    const context = {
+      version: header.apiVersion,
+      clientId: header.clientId ?? '',
+      clientHost: this.#clientHost,
+      listener,
+      access,
+      signal: this.#closed.signal,
+      startNext: () => {
+        if (this.#blocking !== exchange) return
+        this.#blocking = undefined
+        queueMicrotask(() => this.resume())
+      },
+    }
+    return router.respond(header, frame, context, this.#sasl)
+  }
+
+  /** Serves a SASL message without a request header. An empty frame means success, and disconnecting means failure. */
+  async #authenticate(frame: Uint8Array): Promise<readonly Uint8Array[]> {
+    const { errorMessage } = await this.#sasl.authenticate(frame)
+    if (typeof errorMessage === 'string') throw new ProtocolError(errorMessage)
+    return [new Uint8Array(PREFIX_BYTES)]
+  }
+
+  #finish(exchange: Exchange, response: readonly Uint8Array[]): void {
+    exchange.response = response
+    if (this.#blocking === exchange) this.#blocking = undefined
+    const socket = this.#socket
+    // The responses of one commit share a system call.
+    if (socket.writableCorked === 0) {
+      socket.cork()
+      process.nextTick(() => socket.uncork())
+    }
+    for (let first = this.#exchanges[0]; first?.response !== undefined; first = this.#exchanges[0]) {
+      this.#exchanges.shift()
+      if (socket.writable) for (const chunk of first.response) socket.write(chunk)
+      this.#parts.memory.release(this, first.requestBytes)
+    }
+    this.resume()
+  }
+
+  #fail(error: unknown): void {
+    const isExpected =
+      error instanceof ProtocolError || error instanceof KafkaError || error instanceof BrokerError
+    if (!isExpected)
+      this.#parts.logger.error({ err: error, client: this.#clientHost }, 'a Kafka request failed')
+    this.close(messageOf(error))
+  }
+}

@@ -1,0 +1,60 @@
+import { BrokerError } from '@sluice/domain'
+import { InvariantError, messageOf } from '@sluice/foundation'
+import { ErrorCode } from '@sluice/kafka-protocol'
+
+/** A failure that a response reports with one of Kafka's error codes. */
+export class KafkaError extends Error {
+  override readonly name = 'KafkaError'
+  readonly code: ErrorCode
+
+  constructor(code: ErrorCode, message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+/** The fields with which a response reports a failure. A version without the message drops it. */
+export interface Failure {
+  readonly errorCode: ErrorCode
+  readonly errorMessage: string
+}
+
+const CODES: Readonly<Partial<Record<BrokerError['code'], ErrorCode>>> = {
+  INVALID_REQUEST: ErrorCode.INVALID_REQUEST,
+  UNAUTHENTICATED: ErrorCode.SASL_AUTHENTICATION_FAILED,
+  MESSAGE_TOO_LARGE: ErrorCode.MESSAGE_TOO_LARGE,
+  CORRUPT_BATCH: ErrorCode.CORRUPT_MESSAGE,
+  TOPIC_NOT_FOUND: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+  TOPIC_EXISTS: ErrorCode.TOPIC_ALREADY_EXISTS,
+  PARTITION_LIMIT: ErrorCode.INVALID_PARTITIONS,
+  PARTITION_CLOSED: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+  NOT_ENOUGH_BROKERS: ErrorCode.INVALID_REPLICATION_FACTOR,
+  OFFSET_OUT_OF_RANGE: ErrorCode.OFFSET_OUT_OF_RANGE,
+  NOT_LEADER: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+  STALE_SEQUENCE: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+  STORAGE_FAILED: ErrorCode.KAFKA_STORAGE_ERROR,
+}
+
+/**
+ * Converts an error to the fields of a response. Any other failure than those listed, such as a lost connection to a
+ * broker or the database, is transient, and gets the code `transient`.
+ * @throws InvariantError unchanged, because a bug must not look like a reason to retry
+ */
+export function failureOf(error: unknown, transient: ErrorCode = ErrorCode.REQUEST_TIMED_OUT): Failure {
+  if (error instanceof InvariantError) throw error
+  const code =
+    error instanceof KafkaError ? error.code : error instanceof BrokerError ? CODES[error.code] : undefined
+  return { errorCode: code ?? transient, errorMessage: messageOf(error).slice(0, 1000) }
+}
+
+/** Runs the part of a request for one topic or partition, and returns its result or its failure. */
+export async function attempt<Result>(
+  run: () => Result | Promise<Result>,
+  transient?: ErrorCode,
+): Promise<Result | Failure> {
+  try {
+    return await run()
+  } catch (error) {
+    return failureOf(error, transient)
+  }
+}

@@ -1,0 +1,100 @@
+import { decodeJson, encodeJson, RpcMethod } from '@sluice/contracts'
+import { type Clock, delay } from '@sluice/foundation'
+import type { KafkaAddress, PartitionInfo } from '@sluice/metadata'
+import type { BrokerPeers } from '../broker-peers.js'
+import type { MetadataSource } from '../metadata/metadata-source.js'
+import type { ReplicaSet } from '../placement/replica-set.js'
+
+/** A partition's leader, or 0 if none is known, and its Raft term, which is Kafka's leader epoch. */
+export interface Leadership {
+  readonly leader: number
+  readonly term: number
+}
+
+interface Parts {
+  readonly brokerId: number
+  readonly source: MetadataSource
+  readonly replicas: Pick<ReplicaSet, 'get'>
+  readonly peers: Pick<BrokerPeers, 'link'>
+  readonly clock: Clock
+}
+
+const UNKNOWN: Leadership = { leader: 0, term: 0 }
+/** How long a response waits for a broker that does not say which partitions it leads, in milliseconds. */
+const ASK_MS = 500
+/** How long a response waits for the first leaders of new partitions, in milliseconds. */
+const ELECTION_MS = 3000
+const RETRY_MS = 20
+
+/**
+ * Finds the current leaders of partitions, and the addresses of brokers. The metadata names only preferred leaders, and a
+ * Kafka client sends its requests exactly where it is told.
+ */
+export class KafkaLeaders {
+  readonly #parts: Parts
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** Returns a broker's advertised address for a listener, if it has that listener. */
+  addressOf(brokerId: number, listener: string): KafkaAddress | undefined {
+    return this.#parts.source.state.broker(brokerId)?.kafka?.find(({ name }) => name === listener)
+  }
+
+  /** True for this broker, and for one to which it is connected. */
+  isReachable(brokerId: number): boolean {
+    return brokerId === this.#parts.brokerId || this.#parts.peers.link(brokerId)?.connected === true
+  }
+
+  /**
+   * Returns the leadership of each partition, by Raft group id. Where this broker knows no leader, it asks the replicas,
+   * and the highest term wins.
+   */
+  async of(partitions: readonly PartitionInfo[]): Promise<ReadonlyMap<number, Leadership>> {
+    const found = new Map<number, Leadership>()
+    const questions = new Map<number, number[]>()
+    for (const { groupId, replicas } of partitions) {
+      const known = this.#parts.replicas.get(groupId)?.group.state ?? UNKNOWN
+      const isCurrent = known.leader !== 0 && replicas.some((id) => id === this.#parts.brokerId)
+      found.set(groupId, known)
+      if (isCurrent) continue
+      for (const id of replicas) {
+        const groupIds = questions.get(id) ?? []
+        groupIds.push(groupId)
+        questions.set(id, groupIds)
+      }
+    }
+    await Promise.all(
+      Array.from(questions, async ([brokerId, groupIds]) => {
+        for (const [i, told] of (await this.#ask(brokerId, groupIds)).entries()) {
+          const known = found.get(groupIds[i]!)!
+          if (told.term > known.term || (told.term === known.term && known.leader === 0))
+            found.set(groupIds[i]!, told)
+        }
+      }),
+    )
+    return found
+  }
+
+  /** Waits a few seconds at most until new partitions have leaders, so that a client's first request succeeds. */
+  async awaitElections(partitions: readonly PartitionInfo[]): Promise<void> {
+    const { clock } = this.#parts
+    const deadline = clock.monotonic() + ELECTION_MS
+    while (
+      clock.monotonic() < deadline &&
+      [...(await this.of(partitions)).values()].some(({ leader }) => leader === 0)
+    )
+      await delay(RETRY_MS)
+  }
+
+  async #ask(brokerId: number, groupIds: readonly number[]): Promise<readonly Leadership[]> {
+    const link = this.#parts.peers.link(brokerId)
+    if (link?.connected !== true) return []
+    return link.request(RpcMethod.LEADERS, encodeJson(groupIds), { timeoutMs: ASK_MS }).then(
+      (response) => decodeJson(response) as readonly Leadership[],
+      // The other replicas may know the leader.
+      () => [],
+    )
+  }
+}

@@ -1,0 +1,23 @@
+import type { Clock, Random } from '@sluice/foundation'
+import type { Logger } from 'pino'
+import type { PartitionReader } from '../delivery/partition-reader.js'
+import type { KafkaConfig } from '../kafka-config.js'
+import type { MetadataSource } from '../metadata/metadata-source.js'
+import type { ReplicaSet } from '../placement/replica-set.js'
+import type { KafkaLeaders } from './kafka-leaders.js'
+import type { KafkaTopics } from './kafka-topics.js'
+
+/** The broker's components that the handlers of Kafka requests use. */
+export interface KafkaParts {
+  readonly brokerId: number
+  readonly config: KafkaConfig
+  readonly source: MetadataSource
+  /** This broker's partition replicas, by Raft group id. */
+  readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
+  readonly reader: PartitionReader
+  readonly topics: KafkaTopics
+  readonly leaders: KafkaLeaders
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+}

@@ -1,0 +1,107 @@
+import { once } from 'node:events'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import type { AccessControl } from '@sluice/access'
+import { type Clock, messageOf } from '@sluice/foundation'
+import type { KafkaAddress } from '@sluice/metadata'
+import { isPublicHost } from '@sluice/service'
+import type { Logger } from 'pino'
+import type { BrokerConfig } from '../config.js'
+import { KafkaAccess } from './kafka-access.js'
+import { KafkaConnection } from './kafka-connection.js'
+import { RequestMemory } from './request-memory.js'
+import type { RequestRouter } from './request-router.js'
+
+interface Parts {
+  readonly config: Pick<BrokerConfig, 'kafka' | 'advertisedHost' | 'credentials'>
+  readonly control: AccessControl
+  readonly router: RequestRouter
+  /** Returns why the broker cannot serve Kafka clients at the moment, or `undefined` if it can. */
+  readonly obstacle: () => string | undefined
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+const CONNECTIONS_MAX = 10_000
+const REQUEST_BYTES_MAX = 32 * 1024 * 1024
+const WILDCARDS = new Set(['0.0.0.0', '::'])
+
+/** A broker's listeners for Kafka clients, and their connections. */
+export class KafkaServer {
+  /** The advertised address of each listener that is open. */
+  readonly addresses: KafkaAddress[] = []
+  readonly #parts: Parts
+  readonly #servers: Server[] = []
+  readonly #connections = new Set<KafkaConnection>()
+  readonly #memory = new RequestMemory(REQUEST_BYTES_MAX)
+  #stopWatching: (() => void) | undefined
+  #loggedObstacle: string | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /** The bytes of responses that clients have not received yet. */
+  get unsentBytes(): number {
+    let sum = 0
+    for (const connection of this.#connections) sum += connection.unsentBytes
+    return sum
+  }
+
+  /** Opens the listeners. @throws Error if an address is not available */
+  async open(): Promise<void> {
+    const { config, logger } = this.#parts
+    for (const { name, host, port } of config.kafka.listeners) {
+      const isGuarded = !config.kafka.isOpen && (await isPublicHost(host))
+      const server = createServer({ noDelay: true, keepAlive: true }, (socket) =>
+        this.#accept(socket, name, isGuarded),
+      )
+      this.#servers.push(server)
+      await once(server.listen({ host, port }), 'listening').catch((cause: unknown) => {
+        throw new Error(
+          `Cannot listen for Kafka clients at ${host}:${port} (BROKER_KAFKA_LISTENERS): ${messageOf(cause)}`,
+          { cause },
+        )
+      })
+      server.on('error', (err) => logger.warn({ err }, 'could not accept a Kafka client'))
+      const bound = {
+        name,
+        host: WILDCARDS.has(host) ? config.advertisedHost : host,
+        port: (server.address() as AddressInfo).port,
+      }
+      this.addresses.push(config.kafka.advertised.find((one) => one.name === name) ?? bound)
+    }
+    this.#stopWatching = config.kafka.certificates?.watch(logger)
+  }
+
+  async close(): Promise<void> {
+    this.#stopWatching?.()
+    const closed = this.#servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)))
+    for (const connection of this.#connections) connection.close('the broker is stopping')
+    await Promise.all(closed)
+  }
+
+  #accept(plain: Socket, listener: string, isGuarded: boolean): void {
+    const { config, control, logger } = this.#parts
+    const obstacle =
+      this.#connections.size >= CONNECTIONS_MAX
+        ? `it has reached its limit of ${CONNECTIONS_MAX} connections`
+        : this.#parts.obstacle()
+    if (obstacle !== undefined) {
+      if (obstacle !== this.#loggedObstacle)
+        logger.info({ reason: obstacle }, 'this broker rejects Kafka clients')
+      this.#loggedObstacle = obstacle
+      plain.destroy()
+      return
+    }
+    const certificates = config.kafka.certificates ?? config.credentials.tls
+    const socket =
+      certificates === undefined
+        ? plain
+        : new TLSSocket(plain, { isServer: true, secureContext: certificates.context })
+    const access = new KafkaAccess(control, isGuarded)
+    const connection = new KafkaConnection(socket, { ...this.#parts, listener, access, memory: this.#memory })
+    this.#connections.add(connection)
+    socket.once('close', () => this.#connections.delete(connection))
+  }
+}

@@ -1,0 +1,67 @@
+import { AccessControl } from '@sluice/access'
+import { KAFKA_LEVEL } from '@sluice/metadata'
+import type { BrokerPeers } from '../broker-peers.js'
+import type { MemberParts } from '../member-parts.js'
+import { clusterHandlers } from './apis/cluster.js'
+import { configHandlers } from './apis/configs.js'
+import { fetchHandler } from './apis/fetch.js'
+import { offsetHandlers } from './apis/offsets.js'
+import { produceHandlers } from './apis/produce.js'
+import { topicHandlers } from './apis/topics.js'
+import { openGroups } from './groups/open-groups.js'
+import { KafkaLeaders } from './kafka-leaders.js'
+import type { KafkaParts } from './kafka-parts.js'
+import { KafkaServer } from './kafka-server.js'
+import { KafkaTopics } from './kafka-topics.js'
+import { RequestRouter } from './request-router.js'
+
+interface Needs
+  extends
+    Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'random' | 'logger'>,
+    Pick<KafkaParts, 'source' | 'replicas' | 'reader'> {
+  readonly peers: BrokerPeers
+}
+
+export interface Kafka {
+  readonly server: KafkaServer
+  readonly groups: ReturnType<typeof openGroups>
+}
+
+/** Creates the components that serve Kafka clients. The caller opens the server, and closes both. */
+export function openKafka(needs: Needs): Kafka {
+  const { config, source, clock } = needs
+  const logger = needs.logger.child({ part: 'kafka' })
+  const parts: KafkaParts = {
+    ...needs,
+    config: config.kafka,
+    topics: new KafkaTopics(needs),
+    leaders: new KafkaLeaders(needs),
+    logger,
+  }
+  const groups = openGroups(parts)
+  const handlers = [
+    ...produceHandlers(parts),
+    fetchHandler(parts, () => server.unsentBytes),
+    ...offsetHandlers(parts),
+    ...clusterHandlers(parts),
+    ...topicHandlers(parts),
+    ...configHandlers(parts),
+    ...groups.handlers,
+  ]
+  const obstacle = (): string | undefined => {
+    if (source.state.clusterId === '') return 'it has not loaded the cluster metadata yet'
+    const { featureLevel } = source.state.settings
+    return featureLevel < KAFKA_LEVEL
+      ? `they need feature level ${KAFKA_LEVEL}, but the cluster is at ${featureLevel}`
+      : undefined
+  }
+  const server: KafkaServer = new KafkaServer({
+    config,
+    control: new AccessControl({ settings: config.keys, metadata: source, clock }),
+    router: new RequestRouter(handlers, clock),
+    obstacle,
+    clock,
+    logger,
+  })
+  return { server, groups }
+}

@@ -1,0 +1,123 @@
+import { type Clock, delay } from '@sluice/foundation'
+import {
+  type Api,
+  API_VERSIONS,
+  decodeRequest,
+  encodeResponse,
+  ErrorCode,
+  ProtocolError,
+  type RequestHeader,
+  SASL_AUTHENTICATE,
+  SASL_HANDSHAKE,
+} from '@sluice/kafka-protocol'
+import type { Handler, RequestContext } from './handler.js'
+import type { SaslSession } from './sasl-session.js'
+
+/** The APIs that a client may use before it is authenticated. */
+const PUBLIC: readonly Api[] = [API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE]
+/** The longest single wait for a key's rate limit, in milliseconds. */
+const THROTTLE_MS_MAX = 1000
+
+/** Checks a request's authentication and rate limit, and passes it to the handler of its API. */
+export class RequestRouter {
+  readonly #handlers: ReadonlyMap<number, Handler>
+  readonly #apiKeys: readonly {
+    readonly apiKey: number
+    readonly minVersion: number
+    readonly maxVersion: number
+  }[]
+  readonly #clock: Clock
+
+  constructor(handlers: readonly Handler[], clock: Clock) {
+    this.#handlers = new Map(handlers.map((handler) => [handler.api.key, handler]))
+    this.#apiKeys = [...PUBLIC, ...handlers.map(({ api }) => api)]
+      .map(({ key, versionMin, versionMax }) => ({
+        apiKey: key,
+        minVersion: versionMin,
+        maxVersion: versionMax,
+      }))
+      .sort((a, b) => a.apiKey - b.apiKey)
+    this.#clock = clock
+  }
+
+  isPipelined({ apiKey }: RequestHeader): boolean {
+    return this.#handlers.get(apiKey)?.isPipelined === true
+  }
+
+  /**
+   * Returns the bytes of the response, which are none for a request that gets no response.
+   * @throws Error if the connection must be closed, because no response can report the problem
+   */
+  async respond(
+    header: RequestHeader,
+    frame: Uint8Array,
+    context: RequestContext,
+    sasl: SaslSession,
+  ): Promise<readonly Uint8Array[]> {
+    const { apiKey, apiVersion, correlationId } = header
+    const handler = this.#handlers.get(apiKey)
+    if (handler === undefined) return this.#respondPublicly(header, frame, sasl)
+    if (!context.access.isAdmitted)
+      throw new ProtocolError(
+        'The client has no valid access key. It must authenticate with SASL PLAIN or OAUTHBEARER.',
+      )
+    const waitMs = context.access.takeTurn()
+    const throttleTimeMs = waitMs === 0 ? 0 : await this.#throttle(waitMs, context)
+    const response = (await handler.respond(decodeRequest(handler.api, header, frame), context)) as
+      object | undefined
+    if (response === undefined) return []
+    return encodeResponse(
+      handler.api,
+      apiVersion,
+      correlationId,
+      throttleTimeMs === 0 ? response : { ...response, throttleTimeMs },
+    )
+  }
+
+  /** Waits until the key's rate limit allows the request. Returns how long that took, in milliseconds. */
+  async #throttle(firstMs: number, { access, signal }: RequestContext): Promise<number> {
+    const startedMs = this.#clock.monotonic()
+    for (let waitMs = firstMs; waitMs > 0; waitMs = access.takeTurn())
+      await delay(Math.min(waitMs, THROTTLE_MS_MAX), signal)
+    return Math.ceil(this.#clock.monotonic() - startedMs)
+  }
+
+  async #respondPublicly(
+    header: RequestHeader,
+    frame: Uint8Array,
+    sasl: SaslSession,
+  ): Promise<readonly Uint8Array[]> {
+    const { apiKey, apiVersion, correlationId } = header
+    switch (apiKey) {
+      case API_VERSIONS.key: {
+        // Every client can read version 0, and then retries with a version from the list.
+        const isKnown = API_VERSIONS.codecOf(apiVersion) !== undefined
+        const errorCode = isKnown ? ErrorCode.NONE : ErrorCode.UNSUPPORTED_VERSION
+        return encodeResponse(API_VERSIONS, isKnown ? apiVersion : 0, correlationId, {
+          errorCode,
+          apiKeys: this.#apiKeys,
+        })
+      }
+      case SASL_HANDSHAKE.key: {
+        const { mechanism } = decodeRequest(SASL_HANDSHAKE, header, frame)
+        return encodeResponse(
+          SASL_HANDSHAKE,
+          apiVersion,
+          correlationId,
+          sasl.handshake(mechanism, apiVersion),
+        )
+      }
+      case SASL_AUTHENTICATE.key: {
+        const { authBytes } = decodeRequest(SASL_AUTHENTICATE, header, frame)
+        return encodeResponse(
+          SASL_AUTHENTICATE,
+          apiVersion,
+          correlationId,
+          await sasl.authenticate(authBytes),
+        )
+      }
+      default:
+        throw new ProtocolError(`The API with the key ${apiKey} is not supported.`)
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import { asBuffer, type Clock } from '@sluice/foundation'
+import {
+  ErrorCode,
+  type ResponseOf,
+  type SASL_AUTHENTICATE,
+  type SASL_HANDSHAKE,
+} from '@sluice/kafka-protocol'
+import type { KafkaAccess } from './kafka-access.js'
+import { failureOf } from './kafka-errors.js'
+
+/** How to find the access key or the token in the client's message, for each mechanism (RFC 4616 and RFC 7628). */
+const SECRET_OF: ReadonlyMap<string, (message: string) => string | undefined> = new Map([
+  ['PLAIN', (message: string) => message.split('\0')[2]],
+  [
+    'OAUTHBEARER',
+    (message: string) =>
+      message
+        .split('\u0001')
+        .map((pair) => /^auth=Bearer +(\S+)$/i.exec(pair)?.[1])
+        .find((token) => token !== undefined),
+  ],
+])
+
+/** The SASL exchange of one connection. A client can repeat it to replace a token that is about to expire. */
+export class SaslSession {
+  /** True if the next frame is the client's message without a request header, as after a handshake of version 0. */
+  expectsBareFrame = false
+  readonly #access: KafkaAccess
+  readonly #clock: Clock
+  #mechanism: string | undefined
+
+  constructor(access: KafkaAccess, clock: Clock) {
+    this.#access = access
+    this.#clock = clock
+  }
+
+  handshake(mechanism: string, version: number): ResponseOf<typeof SASL_HANDSHAKE> {
+    const mechanisms = [...SECRET_OF.keys()]
+    if (!SECRET_OF.has(mechanism)) return { errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms }
+    this.#mechanism = mechanism
+    this.expectsBareFrame = version === 0
+    return { mechanisms }
+  }
+
+  async authenticate(message: Uint8Array): Promise<ResponseOf<typeof SASL_AUTHENTICATE>> {
+    const secretOf = SECRET_OF.get(this.#mechanism ?? '')
+    this.#mechanism = undefined
+    this.expectsBareFrame = false
+    if (secretOf === undefined)
+      return { errorCode: ErrorCode.ILLEGAL_SASL_STATE, errorMessage: 'Send SaslHandshake first.' }
+    try {
+      await this.#access.authenticate(secretOf(asBuffer(message).toString()) ?? '')
+    } catch (error) {
+      const failure = failureOf(error)
+      // Clients never retry a failed authentication, so a broker that cannot decide closes the connection instead.
+      if (failure.errorCode !== ErrorCode.SASL_AUTHENTICATION_FAILED) throw error
+      return failure
+    }
+    const { expiresAt } = this.#access
+    return expiresAt === undefined ? {} : { sessionLifetimeMs: Math.max(expiresAt - this.#clock.now(), 1) }
+  }
+}

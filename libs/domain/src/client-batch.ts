@@ -1,0 +1,253 @@
+import { crc32c } from '@node-rs/crc32'
+import { asBuffer } from '@sluice/foundation'
+import { withAppendTime } from './append-time.js'
+import { ByteReader, corrupt, varlongSize, writeVarlong } from './byte-reader.js'
+import { OWN_HEADER_PREFIX, withArrivalTime } from './dedup-entries.js'
+import { BrokerError } from './errors.js'
+import {
+  ATTRIBUTES_AT,
+  BASE_OFFSET_AT,
+  BASE_SEQUENCE_AT,
+  BASE_TIMESTAMP_AT,
+  BATCH_HEADER_BYTES,
+  type BatchHeader,
+  BATCH_LENGTH_AT,
+  CRC_AT,
+  isIntact,
+  LAST_OFFSET_DELTA_AT,
+  LENGTH_OVERHEAD_BYTES,
+  MAGIC,
+  MAGIC_AT,
+  MAX_TIMESTAMP_AT,
+  PRODUCER_EPOCH_AT,
+  PRODUCER_ID_AT,
+  RECORD_COUNT_AT,
+  type RecordHeader,
+  viewOf,
+} from './record-batch.js'
+
+/*
+ * Converts between the record batches of Kafka clients and stored ones. A stored batch is never compressed, and has
+ * internal headers that clients must neither set nor see. Records are copied as bytes, without being decoded.
+ */
+
+const CODEC_BITS = 0b111
+const TRANSACTION_BITS = 0b11_0000
+/** The end of the year 9999, in milliseconds since the epoch. Kafka's −1 stands for a message without a timestamp. */
+const TIMESTAMP_MAX = 253_402_300_799_999
+const OWN_PREFIX = Buffer.from(OWN_HEADER_PREFIX)
+
+/** What a topic demands of its messages. */
+interface RecordRules {
+  /** The maximum size of a message, including its key and headers. */
+  readonly messageBytesMax: number
+  readonly needsKey: boolean
+}
+
+/**
+ * Checks the header and the checksum of a client's batch.
+ * @returns Kafka's number of the compression codec (0 for none), and the records as they were sent
+ * @throws BrokerError CORRUPT_BATCH, INVALID_REQUEST
+ */
+export function openClientBatch(batch: Uint8Array): { readonly codec: number; readonly records: Uint8Array } {
+  if (batch.length > MAGIC_AT && batch[MAGIC_AT] !== MAGIC)
+    throw invalid(
+      `The message format ${batch[MAGIC_AT]!} is not supported. Use format 2, from Kafka 0.11 or later.`,
+    )
+  if (batch.length < BATCH_HEADER_BYTES) throw corrupt(`${batch.length} bytes are too few for a batch header`)
+  const view = viewOf(batch)
+  if (view.getInt32(BATCH_LENGTH_AT) !== batch.length - LENGTH_OVERHEAD_BYTES)
+    throw invalid('A produce request must have exactly one whole record batch per partition.')
+  if (!isIntact(batch)) throw corrupt('it does not match its checksum')
+  const attributes = view.getInt16(ATTRIBUTES_AT)
+  if ((attributes & TRANSACTION_BITS) !== 0) throw invalid('Transactions are not supported.')
+  const count = view.getInt32(RECORD_COUNT_AT)
+  if (count < 1 || view.getInt32(LAST_OFFSET_DELTA_AT) !== count - 1)
+    throw invalid('A record batch must have at least one record, and a record at every offset.')
+  return { codec: attributes & CODEC_BITS, records: batch.subarray(BATCH_HEADER_BYTES) }
+}
+
+/** Returns the producer fields of a client's batch, even an invalid one, or `undefined` if its producer is not idempotent. */
+export function producerOfClientBatch(
+  batch: Uint8Array,
+): Pick<BatchHeader, 'producerId' | 'producerEpoch' | 'baseSequence'> | undefined {
+  if (batch.length < BATCH_HEADER_BYTES) return undefined
+  const view = viewOf(batch)
+  const producerId = view.getBigInt64(PRODUCER_ID_AT)
+  if (producerId < 0n) return undefined
+  return {
+    producerId,
+    producerEpoch: view.getInt16(PRODUCER_EPOCH_AT),
+    baseSequence: view.getInt32(BASE_SEQUENCE_AT),
+  }
+}
+
+/**
+ * Returns the stored form of a client's batch. The partition verifies its structure again before it appends it.
+ * @param records the batch's records, decompressed
+ * @param now the arrival time, in milliseconds since the epoch
+ * @throws BrokerError CORRUPT_BATCH, INVALID_REQUEST, MESSAGE_TOO_LARGE
+ */
+export function toStoredBatch(
+  batch: Uint8Array,
+  records: Uint8Array,
+  rules: RecordRules,
+  now: number,
+): Uint8Array {
+  const view = viewOf(batch)
+  const baseTimestamp = Number(view.getBigInt64(BASE_TIMESTAMP_AT))
+  const reader = new ByteReader(records, 0, records.length)
+  let maxTimestamp = -1
+  let first: RecordLayout | undefined
+  for (let left = view.getInt32(RECORD_COUNT_AT); left > 0; left--) {
+    const record = readLayout(reader, records)
+    const timestamp = baseTimestamp + record.timestampDelta
+    checkRecord(record, timestamp, rules)
+    // Some clients leave the batch's own field unset.
+    maxTimestamp = Math.max(maxTimestamp, timestamp)
+    first ??= record
+  }
+  const { headers } = withAppendTime(
+    withArrivalTime([{ timestamp: now, key: null, value: null, headers: [] }], now),
+  )[0]!
+  const stored = Buffer.concat([
+    batch.subarray(0, BATCH_HEADER_BYTES),
+    ...withHeaders(records, first!, [...headersOf(records, first!), ...headers.map(encodeHeader)]),
+    records.subarray(first!.end),
+  ])
+  stored.fill(0, BASE_OFFSET_AT, BATCH_LENGTH_AT)
+  stored.writeInt16BE(0, ATTRIBUTES_AT)
+  stored.writeBigInt64BE(BigInt(maxTimestamp), MAX_TIMESTAMP_AT)
+  return sealed(stored)
+}
+
+/** Returns a stored batch without its internal headers, and without its producer's id, with which a client could pose as that producer. */
+export function toClientBatch(stored: Uint8Array): Uint8Array {
+  // No record after this position can have an internal header. Usually it is within the first record.
+  const lastOwnAt = asBuffer(stored).lastIndexOf(OWN_PREFIX)
+  const reader = new ByteReader(stored, BATCH_HEADER_BYTES, stored.length)
+  const parts: Uint8Array[] = []
+  let copiedTo = 0
+  while (reader.position < lastOwnAt) {
+    const record = readLayout(reader, stored)
+    if (!record.hasOwnHeader) continue
+    parts.push(
+      stored.subarray(copiedTo, record.start),
+      ...withHeaders(stored, record, headersOf(stored, record)),
+    )
+    copiedTo = record.end
+  }
+  parts.push(stored.subarray(copiedTo))
+  return sealed(Buffer.concat(parts).fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT))
+}
+
+/** The positions of a record's parts, and what is checked about it. */
+interface RecordLayout {
+  readonly start: number
+  /** The position after the record's length field. */
+  readonly bodyAt: number
+  readonly headerCountAt: number
+  readonly end: number
+  readonly timestampDelta: number
+  readonly hasKey: boolean
+  readonly hasOwnHeader: boolean
+  /** The size of the key, the value and the headers. */
+  readonly sizeBytes: number
+}
+
+function readLayout(reader: ByteReader, bytes: Uint8Array): RecordLayout {
+  const start = reader.position
+  const length = reader.varint()
+  const bodyAt = reader.position
+  reader.byte()
+  const timestampDelta = reader.varlong()
+  reader.varint()
+  const keyBytes = reader.varint()
+  reader.span(keyBytes)
+  let sizeBytes = Math.max(keyBytes, 0) + skipField(reader)
+  const headerCountAt = reader.position
+  let hasOwnHeader = false
+  for (let left = reader.varint(); left > 0; left--) {
+    const nameBytes = skipField(reader)
+    hasOwnHeader ||= isOwnName(bytes, reader.position, nameBytes)
+    sizeBytes += nameBytes + skipField(reader)
+  }
+  const end = reader.position
+  if (end !== bodyAt + length) throw corrupt('a record does not match its length field')
+  return { start, bodyAt, headerCountAt, end, timestampDelta, hasKey: keyBytes >= 0, hasOwnHeader, sizeBytes }
+}
+
+/** Skips a field that is preceded by its length, and returns that length, or 0 for null. */
+function skipField(reader: ByteReader): number {
+  const length = reader.varint()
+  reader.span(length)
+  return Math.max(length, 0)
+}
+
+function isOwnName(bytes: Uint8Array, end: number, length: number): boolean {
+  return length >= OWN_PREFIX.length && OWN_PREFIX.every((byte, i) => bytes[end - length + i] === byte)
+}
+
+function checkRecord(
+  record: RecordLayout,
+  timestamp: number,
+  { messageBytesMax, needsKey }: RecordRules,
+): void {
+  if (record.sizeBytes > messageBytesMax)
+    throw new BrokerError(
+      'MESSAGE_TOO_LARGE',
+      `A message is ${record.sizeBytes} bytes including its key and headers; the limit is ${messageBytesMax}.`,
+    )
+  if (record.hasOwnHeader) throw invalid(`Header names that begin with ${OWN_HEADER_PREFIX} are reserved.`)
+  if (needsKey && !record.hasKey) throw invalid('A message for a compacted topic needs a key.')
+  if (timestamp < -1 || timestamp > TIMESTAMP_MAX)
+    throw invalid(`The timestamp ${timestamp} is not between the years 1970 and 9999, in milliseconds.`)
+}
+
+/** Returns the encoded headers of a record, except the internal ones. */
+function headersOf(bytes: Uint8Array, { headerCountAt, end }: RecordLayout): Uint8Array[] {
+  const reader = new ByteReader(bytes, headerCountAt, end)
+  const count = reader.varint()
+  if (count < 0) throw corrupt('a record has a negative number of headers')
+  const headers: Uint8Array[] = []
+  for (let left = count; left > 0; left--) {
+    const start = reader.position
+    const nameBytes = skipField(reader)
+    const isOwn = isOwnName(bytes, reader.position, nameBytes)
+    skipField(reader)
+    if (!isOwn) headers.push(bytes.subarray(start, reader.position))
+  }
+  return headers
+}
+
+/** Returns the parts of a record whose headers are replaced by the given encoded ones. */
+function withHeaders(
+  bytes: Uint8Array,
+  record: RecordLayout,
+  headers: readonly Uint8Array[],
+): readonly Uint8Array[] {
+  const fields = bytes.subarray(record.bodyAt, record.headerCountAt)
+  const rest = Buffer.concat([varint(headers.length), ...headers])
+  return [varint(fields.length + rest.length), fields, rest]
+}
+
+function encodeHeader({ key, value }: RecordHeader): Uint8Array {
+  return Buffer.concat([varint(key.length), Buffer.from(key), varint(value!.length), value!])
+}
+
+function varint(value: number): Uint8Array {
+  const bytes = Buffer.allocUnsafe(varlongSize(value))
+  writeVarlong(bytes, 0, value)
+  return bytes
+}
+
+/** Writes a batch's length and checksum. */
+function sealed(batch: Buffer): Uint8Array {
+  batch.writeInt32BE(batch.length - LENGTH_OVERHEAD_BYTES, BATCH_LENGTH_AT)
+  batch.writeUInt32BE(crc32c(batch.subarray(ATTRIBUTES_AT)), CRC_AT)
+  return batch
+}
+
+function invalid(message: string): BrokerError {
+  return new BrokerError('INVALID_REQUEST', message, { field: 'records' })
+}

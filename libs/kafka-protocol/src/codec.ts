@@ -133,7 +133,10 @@ function lengthPrefixed<Value>(
       throw new ProtocolError(`The field ${name} is null, which this version does not allow.`)
     },
     write(writer, value) {
-      if (value === null) return prefix.write(writer, isNullable ? -1 : 0)
+      if (value === null) {
+        prefix.write(writer, isNullable ? -1 : 0)
+        return
+      }
       const length = content.lengthOf(value)
       prefix.write(writer, length)
       content.write(writer, value, length)

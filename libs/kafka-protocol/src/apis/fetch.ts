@@ -50,7 +50,7 @@ export const FETCH = defineApi({
         logStartOffset: int64.since(5).default(-1),
         abortedTransactions: structs({ producerId: bigInt64, firstOffset: int64 }).nullable().default([]),
         preferredReadReplica: int32.since(11).default(-1),
-        // Kafka's definition allows null, but brokers do not send it, and several clients reject it.
+        // Kafka's definition allows null, but several clients reject it.
         records: batches,
       }),
     }),

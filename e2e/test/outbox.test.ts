@@ -168,6 +168,36 @@ test.each(Object.keys(LIBRARIES))(
   },
 )
 
+test.each(Object.keys(LIBRARIES))(
+  '%s writes nothing through the transaction of a failed attempt',
+  async (name) => {
+    const library = LIBRARIES[name]!()
+    const topic = `late-${name}`
+    const rolledBack = deferred<undefined>()
+    const late: Promise<unknown>[] = []
+    await sluice.publish(topic, 'once')
+    const options = { group: topic, database: library.pool, onError: () => rolledBack.resolve(undefined) }
+    void sluice.work(topic, options, async ({ deliveryCount }, transaction: never) => {
+      const insert = async () =>
+        library.run(transaction, `INSERT INTO effects VALUES ('${topic}', '${deliveryCount}')`)
+      if (deliveryCount > 1) return insert()
+      // Some statements are still queued when the handler throws, and others start after the rollback.
+      const queued = [insert(), insert(), insert()]
+      const afterwards = [insert, () => sluice.publish(topic, 'late', { transaction })].map((write) =>
+        rolledBack.promise.then(write),
+      )
+      late.push(Promise.allSettled([...queued, ...afterwards]))
+      throw new Error('roll back')
+    })
+    await drained(topic)
+    await Promise.all(late)
+    expect([
+      await effectsOf(topic),
+      await column('SELECT id FROM sluice.outbox WHERE topic = $1', topic),
+    ]).toEqual([['2'], []])
+  },
+)
+
 describe('the outbox', () => {
   test('takes messages from SQL and from a trigger, in every form', async () => {
     await pool.query(`
@@ -421,28 +451,23 @@ describe('the inbox', () => {
     expect([await effectsOf(topic), attempts]).toEqual([['once'], [1, 2]])
   })
 
-  test('lets the redelivery of a timed-out message wait for the first transaction', async () => {
-    await sluice.publish('stuck', 'once')
-    const unstuck = deferred<undefined>()
-    const options = {
-      group: 'stuck',
-      database: pool,
-      handlerTimeoutMs: 500,
-      maxDeliveries: 1000,
-      retryDelayMs: 100,
-      onError,
-    }
-    void sluice.work('stuck', options, async (message, transaction: pg.PoolClient) => {
+  test.each<[string, (transaction: pg.PoolClient) => Promise<unknown>]>([
+    ['hangs', () => new Promise(() => undefined)],
+    ['runs-a-slow-query', (transaction) => transaction.query('SELECT pg_sleep(4)')],
+  ])('times out a handler that %s, without using up other attempts or connections', async (topic, stall) => {
+    const own = new pg.Pool({ connectionString: databaseUrl, max: 1 })
+    closers.add('pool', () => own.end())
+    for (const text of ['a', 'b', 'c']) await sluice.publish(topic, text)
+    const options = { group: topic, database: own, handlerTimeoutMs: 2000, maxDeliveries: 2, onError }
+    void sluice.work(topic, options, async (message, transaction: pg.PoolClient) => {
       await record(message, transaction)
-      await unstuck.promise
+      if (message.text === 'a' && message.deliveryCount === 1) await stall(transaction)
     })
-    await eventually(
-      async () => expect(await column('SELECT pid FROM pg_locks WHERE NOT granted')).not.toEqual([]),
-      WAIT_MS,
-    )
-    unstuck.resolve(undefined)
-    await drained('stuck')
-    expect(await effectsOf('stuck')).toEqual(['once'])
+    await drained(topic)
+    expect([await effectsOf(topic), errors.map(({ code }) => code)]).toEqual([
+      ['a', 'b', 'c'],
+      ['HANDLER_TIMEOUT'],
+    ])
   })
 
   test('uses up no attempt while its database is down', async () => {

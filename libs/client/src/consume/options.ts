@@ -49,8 +49,8 @@ export interface GroupOptions {
   /** Shortens each retry delay by a random amount of up to half. Default `false`. */
   readonly retryJitter?: boolean | undefined
   /**
-   * The maximum number of deliveries per second to all members together, including retries. They are spaced evenly, and
-   * the number may be a fraction, such as `100 / 60`. 0 removes the group's limit. Default: no limit.
+   * The maximum number of deliveries per second from each topic to all members together, including retries. They are
+   * spaced evenly, and the number may be a fraction, such as `100 / 60`. 0 removes the group's limit. Default: no limit.
    */
   readonly rateLimit?: number | undefined
 }

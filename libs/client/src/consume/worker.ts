@@ -1,4 +1,4 @@
-import { Inbox } from '../database/inbox.js'
+import { Inbox, type StartTimeout } from '../database/inbox.js'
 import { SqlSession } from '../database/sql-session.js'
 import { SluiceError } from '../sluice-error.js'
 import { resultsOf } from './batch-results.js'
@@ -64,16 +64,20 @@ export function work(
   const weights = weightsOf(topics)
   for (const topic of weights.keys()) checkWorkOptions(topic, options)
   const inbox = 'database' in options ? inboxOf(options) : undefined
-  return start(consumers, { weights, options, batchSize: 1, inbox }, async (consumer, [delivery]) => {
-    try {
-      await (inbox === undefined
-        ? (handler as Handler)(delivery!.message)
-        : inbox.apply(consumer, delivery!, handler))
-      consumer.ack(delivery!)
-    } catch (error) {
-      fail(consumer, delivery!, error, options)
-    }
-  })
+  return start(
+    consumers,
+    { weights, options, batchSize: 1, inbox },
+    async (consumer, [delivery], startTimeout) => {
+      try {
+        await (inbox === undefined
+          ? (handler as Handler)(delivery!.message)
+          : inbox.apply(consumer, delivery!, handler, startTimeout))
+        consumer.ack(delivery!)
+      } catch (error) {
+        fail(consumer, delivery!, error, options)
+      }
+    },
+  )
 }
 
 function inboxOf({ database, group = GROUP, onError = printDatabaseError }: InboxOptions): Inbox {
@@ -109,8 +113,11 @@ interface Job {
   readonly inbox?: Inbox | undefined
 }
 
-/** Calls the user's handler for a batch, and acks or nacks each message. It never rejects. */
-type Handle = (consumer: Consumer, batch: Batch) => Promise<void>
+/**
+ * Calls the user's handler for a batch, and acks or nacks each message. It never rejects.
+ * @param startTimeout for the inbox, which starts the handler's timeout only once it has a transaction
+ */
+type Handle = (consumer: Consumer, batch: Batch, startTimeout: StartTimeout) => Promise<void>
 
 function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
   const options = { ...job.options, group: job.options.group ?? GROUP }
@@ -123,17 +130,22 @@ async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
   const opened: Consumer[] = []
   const timers = new Map<Batch, NodeJS.Timeout>()
-  const timeOut = ({ consumer, batch }: Turn): void => {
-    timers.delete(batch)
-    failTimedOut(consumer, batch, options)
+  const startTimeout = ({ consumer, batch }: Turn, onTimeout?: () => void): void => {
+    if (handlerTimeoutMs === undefined) return
+    const timeOut = (): void => {
+      timers.delete(batch)
+      failTimedOut(consumer, batch, options)
+      onTimeout?.()
+    }
+    timers.set(batch, setTimeout(timeOut, handlerTimeoutMs))
   }
   try {
     if (inbox !== undefined) await inbox.open()
     const take = await open(consumers, job, opened)
     for (let turn = await take(); turn !== undefined; turn = await take()) {
       const { consumer, batch } = turn
-      if (handlerTimeoutMs !== undefined) timers.set(batch, setTimeout(timeOut, handlerTimeoutMs, turn))
-      void handle(consumer, batch).then(() => {
+      if (inbox === undefined) startTimeout(turn)
+      void handle(consumer, batch, startTimeout.bind(undefined, turn)).then(() => {
         clearTimeout(timers.get(batch))
         timers.delete(batch)
         consumer.finish(batch)

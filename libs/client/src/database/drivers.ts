@@ -1,4 +1,5 @@
 import { shown } from '../shown.js'
+import { guardedClient, type PoolClient, transactionEnded } from './guarded-client.js'
 
 /** The members by which the PostgreSQL libraries are recognised and used. The client depends on none of them. */
 interface Handle {
@@ -18,13 +19,8 @@ interface Handle {
   transaction?(body?: Body): Promise<unknown> & { execute(body: Body): Promise<unknown> }
   query?(sql: string): Promise<unknown>
   connect?(): Promise<PoolClient>
-}
-
-interface PoolClient {
-  query(sql: string): Promise<unknown>
-  on(event: 'error', listener: () => void): unknown
-  off(event: 'error', listener: () => void): unknown
-  release(isBroken: boolean): void
+  withPlugin?(plugin: object): object
+  readonly session?: { client?: Partial<PoolClient> }
 }
 
 type Body = (transaction: object) => Promise<void>
@@ -36,7 +32,8 @@ export interface Driver {
   readonly isPool: (handle: Handle) => boolean
   /** Runs a statement without parameters. The result is an array of rows, or has one in `rows`. */
   readonly run: (handle: Handle, sql: string) => Promise<unknown>
-  /** Runs `body` in a new transaction, which is committed unless `body` throws. */
+  /** Runs `body` in a new transaction, which is committed unless `body` throws. Afterwards, the transaction object
+   * rejects statements: they would run outside the transaction, or in that of another message. */
   readonly transact: (pool: Handle, body: Body) => Promise<unknown>
 }
 
@@ -69,34 +66,58 @@ const DRIVERS: Readonly<Record<string, Driver>> = {
         query: { kind: 'RawNode', sqlFragments: [sql], parameters: [] },
         queryId: { queryId: 'sluice' },
       }),
-    transact: (pool, body) => pool.transaction!().execute(body),
+    transact: (pool, body) =>
+      pool.transaction!().execute(async (transaction: Handle) => {
+        let isOpen = true
+        const guard = {
+          transformQuery: ({ node }: { readonly node: object }) => {
+            if (!isOpen) throw transactionEnded()
+            return node
+          },
+          transformResult: ({ result }: { readonly result: object }) => Promise.resolve(result),
+        }
+        try {
+          await body(transaction.withPlugin!(guard))
+        } catch (error) {
+          isOpen = false
+          // Kysely queues concurrent statements, but not the rollback. This one waits until the queue is empty.
+          await DRIVERS['Kysely']!.run(transaction, 'SELECT').catch(() => undefined)
+          throw error
+        }
+        isOpen = false
+      }),
   },
   Drizzle: {
     matches: (handle) => typeof handle.execute === 'function' && typeof handle.transaction === 'function',
     isPool: (handle) => handle.rollback === undefined,
     run: (handle, sql) => handle.execute!(sql),
-    transact: (pool, body) => pool.transaction!(body),
+    transact: (pool, body) =>
+      pool.transaction!((transaction: Handle) => {
+        const { session } = transaction
+        if (session?.client?.release === undefined) return body(transaction)
+        // Drizzle is running on a connection of node-postgres.
+        const { client, close } = guardedClient(session.client as PoolClient)
+        session.client = client
+        return body(transaction).finally(close)
+      }),
   },
   'node-postgres': {
     matches: (handle) => typeof handle.query === 'function',
     isPool: (handle) => handle.totalCount !== undefined,
     run: (handle, sql) => handle.query!(sql),
     transact: async (pool, body) => {
-      const client = await pool.connect!()
+      const { client, close } = guardedClient(await pool.connect!())
       let isBroken = false
-      // Without a listener, a connection that breaks between two statements would crash the process.
-      const onError = (): void => void (isBroken = true)
-      client.on('error', onError)
       try {
         await client.query('BEGIN')
-        await body(client)
+        await body(client).finally(close)
         await client.query('COMMIT')
       } catch (error) {
-        await client.query('ROLLBACK').catch(onError)
+        close()
+        await client.query('ROLLBACK').catch(() => (isBroken = true))
         throw error
       } finally {
         client.release(isBroken)
-        client.off('error', onError)
       }
     },
   },

@@ -21,6 +21,9 @@ export interface InboxParts {
   readonly onError: (error: unknown) => void
 }
 
+/** Starts the timeout of a handler, if it has one. `onTimeout` is called once the attempt has failed. */
+export type StartTimeout = (onTimeout: () => void) => void
+
 /** Rolls back the transaction of a message that was nacked, released or timed out while its handler ran. */
 class Abandoned extends Error {}
 
@@ -58,6 +61,7 @@ export class Inbox {
     consumer: Consumer,
     delivery: Delivery,
     handler: (message: Message, transaction: never) => unknown,
+    startTimeout: StartTimeout,
   ): Promise<void> {
     const { partition, offset, timestamp } = delivery.message
     delivery.isAckDeferred = true
@@ -73,7 +77,11 @@ export class Inbox {
           if (state === 'applied') return
           if (delivery.state !== 'running') throw new Abandoned()
           attempt.hasRun = true
-          await handler(delivery.message, transaction as never)
+          // A handler that has timed out must not keep its connection and its locks.
+          await new Promise((resolve, reject) => {
+            startTimeout(() => reject(new Abandoned()))
+            Promise.resolve(handler(delivery.message, transaction as never)).then(resolve, reject)
+          })
           await checkCommit(session, delivery, id!)
         })
         this.#applied(stream, offset)

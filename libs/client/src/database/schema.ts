@@ -88,7 +88,7 @@ BEGIN
     WHEN deliver_at > clock_timestamp() + interval '8784 hours' THEN 'deliver_at must be at most 366 days from now'
     WHEN schedule_id IS NOT NULL AND deliver_at IS NULL THEN 'schedule_id needs deliver_at'
     WHEN octet_length(schedule_id) > 200 OR schedule_id IN ('', '.', '..') OR schedule_id ~ '[[:cntrl:]]'
-      THEN 'schedule_id must have 1 to 200 bytes without control characters'
+      THEN 'schedule_id must have 1 to 200 bytes without control characters, and must not be . or ..'
     ELSE problem
   END;
   IF problem IS NOT NULL THEN

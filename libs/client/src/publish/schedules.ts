@@ -93,5 +93,5 @@ function segmentOf(text: unknown, name: string): string {
   // A URL parser would remove these segments, and the request would reach another route.
   if (typeof text === 'string' && !/^\.{0,2}$/.test(text) && text.isWellFormed())
     return encodeURIComponent(text)
-  throw invalidMessage(`the ${name} must be a non-empty string, not ${shown(text)}`)
+  throw invalidMessage(`the ${name} must be a non-empty string other than "." and "..", not ${shown(text)}`)
 }

@@ -39,7 +39,7 @@ export const SCHEDULE_ID: ValueType<string> = {
       return value
     throw invalidField(
       field,
-      `must be a string of 1 to ${SCHEDULE_ID_BYTES_MAX} bytes without control characters, not ${shown(value)}`,
+      `must be a string of 1 to ${SCHEDULE_ID_BYTES_MAX} bytes without control characters, other than "." and "..", not ${shown(value)}`,
     )
   },
 }

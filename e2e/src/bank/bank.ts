@@ -78,11 +78,14 @@ export async function runBank(
     const pace = async (committedCount: number): Promise<void> => {
       while (committedCount / transfers > injector.rounds / faultRounds + 0.02) await delay(50)
     }
-    await injector.during(async () => {
+    // Nor must the faults run ahead of the workers, which would then hardly make progress on a slow machine.
+    const awaitWorkers = (): Promise<void> =>
+      awaitApplied(pool, transfers * Math.min(injector.rounds / faultRounds - 0.1, 0.9))
+    await injector.during(awaitWorkers, async () => {
       await writeTransfers({ sluice, pool, random, pace }, transfers)
-      await awaitApplied(pool, 0.9)
+      await awaitApplied(pool, transfers * 0.9)
     })
-    await awaitApplied(pool, 1)
+    await awaitApplied(pool, await eventually(() => countOf(pool, 'transfers'), DRAIN_MS))
     await eventually(async () => {
       const { topics } = await sluice.request('GET', '/groups/ledger')
       if ((topics as [{ lag: number }])[0].lag > 0 || (await countOf(pool, 'sluice.outbox')) > 0)
@@ -113,12 +116,13 @@ class Injector {
     this.#faults = faults
   }
 
-  async during(work: () => Promise<void>): Promise<void> {
+  async during(beforeFault: () => Promise<void>, work: () => Promise<void>): Promise<void> {
     const state = { isOver: false }
     const inject = async (): Promise<void> => {
       const names = Object.keys(this.#faults)
       for (let left: string[] = []; !state.isOver; this.rounds += 1 / names.length) {
         if (left.length === 0) left = [...names]
+        await beforeFault()
         await delay(this.#random.below(2 * FAULT_GAP_MS))
         const name = left.splice(this.#random.below(left.length), 1)[0]!
         await this.#faults[name]!()
@@ -158,14 +162,14 @@ async function createTables(pool: pg.Pool): Promise<void> {
     INSERT INTO accounts SELECT id FROM senders`)
 }
 
-/** Waits until this share of the committed transfers has been applied. */
-async function awaitApplied(pool: pg.Pool, share: number): Promise<void> {
+/** Waits until this many transfers have been applied. */
+async function awaitApplied(pool: pg.Pool, count: number): Promise<void> {
   await eventually(async () => {
     await delay(200)
-    const { rows } = await pool.query<{ share: number }>(
-      'SELECT (SELECT sum(applied) FROM accounts)::float8 / (SELECT sum(version) FROM senders) AS share',
+    const { rows } = await pool.query<{ count: number }>(
+      'SELECT sum(applied)::integer AS count FROM accounts',
     )
-    if (rows[0]!.share < share) throw new Error(`only ${rows[0]!.share} of the transfers are applied`)
+    if (rows[0]!.count < count) throw new Error(`only ${rows[0]!.count} of ${count} transfers are applied`)
   }, DRAIN_MS)
 }
 

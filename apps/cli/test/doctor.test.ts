@@ -32,6 +32,7 @@ const view: BrokerView = {
   host: '127.0.0.1',
   port: 7002,
   rack: '',
+  kafka_listeners: [],
   status: 'alive',
   state: 'active',
   last_seen: '2026-02-28T09:30:00.000Z',

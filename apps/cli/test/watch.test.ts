@@ -33,6 +33,7 @@ const broker = (id: number, version: string | null): BrokerView => ({
   host: '::1',
   port: 7000 + id,
   rack: '',
+  kafka_listeners: [],
   status: 'alive',
   state: 'active',
   last_seen: '2026-02-28T09:30:00.000Z',

@@ -10,6 +10,14 @@ const Broker = Strict({
   host: Text('Host name or IP address of the broker.'),
   port: Positive('Port of the broker.'),
   rack: Text('The rack of the broker, which replica placement takes into account.'),
+  kafka_listeners: List(
+    Strict({
+      name: Text('Name of the listener.'),
+      host: Text('Advertised host name or IP address.'),
+      port: Positive('Advertised port.'),
+    }),
+    'The addresses that the broker advertises to Kafka clients. Empty if it has no Kafka listener.',
+  ),
   status: Type.Enum(ACTOR_STATUSES, { description: 'The result of the health check.' }),
   last_seen: DateTime('When the broker was last active.'),
   state: Text('`joining`, `active`, `maintenance`, `removing` or `evicted`.'),

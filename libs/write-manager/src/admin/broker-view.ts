@@ -8,6 +8,8 @@ export interface BrokerView extends FlushStallView {
   readonly host: string
   readonly port: number
   readonly rack: string
+  /** The addresses that the broker advertises to Kafka clients. */
+  readonly kafka_listeners: readonly { readonly name: string; readonly host: string; readonly port: number }[]
   readonly status: 'alive' | 'dead'
   readonly last_seen: string
   readonly state: BrokerState
@@ -40,7 +42,7 @@ export function brokerViews(
   }
   const lags = new Map<number, number>()
   for (const { behind } of known.statuses.values()) for (const [id, entries] of behind) add(lags, id, entries)
-  return state.brokers().map(({ id, host, port, rack, state: its }) => {
+  return state.brokers().map(({ id, host, port, rack, kafka = [], state: its }) => {
     const seenAt = state.healthCheck('broker', id)?.lastSeenAt ?? 0
     const status = known.statuses.get(id)
     return {
@@ -48,6 +50,7 @@ export function brokerViews(
       host,
       port,
       rack,
+      kafka_listeners: kafka,
       status: known.now - seenAt < state.settings.deadAfterMs.broker ? 'alive' : 'dead',
       last_seen: new Date(seenAt).toISOString(),
       state: its,

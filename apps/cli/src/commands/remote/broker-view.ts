@@ -1,5 +1,6 @@
 import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
+import { hostAndPort } from '../../supervisor/address.js'
 
 /** A broker, as the API returns it. Fields that only the broker knows are null while it is unreachable. */
 export type BrokerView = ResponseOf<'listBrokers'>['brokers'][number]
@@ -10,7 +11,7 @@ export async function listBrokers(sluice: Sluice): Promise<readonly BrokerView[]
 
 /** Formats an address as `127.0.0.1:7001`, with brackets around an IPv6 host. */
 export function addressOf({ host, port }: Pick<BrokerView, 'host' | 'port'>): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+  return hostAndPort(host, port)
 }
 
 /**

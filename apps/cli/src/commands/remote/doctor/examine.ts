@@ -7,6 +7,7 @@ import { checkClock } from './check-clock.js'
 import { checkClusters } from './check-clusters.js'
 import { checkDatabases } from './check-database.js'
 import { checkDisks, checkReportedDisks } from './check-disk.js'
+import { checkKafka, type KafkaProbe } from './check-kafka.js'
 import { checkOpenFiles, openFilesMaxOf } from './check-open-files.js'
 import { checkPeers } from './check-peers.js'
 import { checkPublicPort } from './check-ports.js'
@@ -16,6 +17,9 @@ import type { CheckName, CheckResult } from './finding.js'
 import { askCluster, type LocalSite, readLocalSite } from './site.js'
 
 const ELSEWHERE: CheckResult = { findings: [], isSkipped: true, summary: 'not on this machine' }
+
+/** Loads the Kafka codec on first use, so that it does not slow the start of other commands. */
+const probeKafka: KafkaProbe = async (address) => (await import('./kafka-probe.js')).probeKafka(address)
 
 /**
  * Runs all checks of `sluice doctor`.
@@ -28,12 +32,17 @@ export async function examine(
 ): Promise<Readonly<Record<CheckName, CheckResult>>> {
   const site = local === undefined ? undefined : readLocalSite(local.dataDirectory)
   const { brokers, silence, notReady } = await askCluster(sluice, site, parts)
-  const [disk, database, ports] = await Promise.all([
+  const [disk, database, ports, kafka] = await Promise.all([
     site === undefined
       ? checkReportedDisks(brokers)
       : checkDisks(await directoriesByDisk(site.directory), diskProbe(parts.clock)),
     checkDatabases(databaseUrls(site, local), brokers),
     site === undefined || local === undefined ? ELSEWHERE : checkPorts(site, local),
+    checkKafka(
+      brokers.flatMap(({ view }) => view ?? []),
+      site !== undefined,
+      probeKafka,
+    ),
   ])
   const processes = site?.processes ?? []
   return {
@@ -45,6 +54,7 @@ export async function examine(
     'open-files': site === undefined ? ELSEWHERE : checkOpenFiles(limitedProcesses(site)),
     peers: checkPeers({ processes, brokers, silence, notReady }),
     clusters: checkClusters(site?.state?.clusterId, site?.brokerDirectories ?? [], brokers),
+    kafka,
   }
 }
 

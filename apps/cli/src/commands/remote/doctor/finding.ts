@@ -8,6 +8,7 @@ export const CHECKS = [
   'open-files',
   'peers',
   'clusters',
+  'kafka',
 ] as const
 export type CheckName = (typeof CHECKS)[number]
 
@@ -32,6 +33,8 @@ type FindingCode =
   | 'cluster-unreachable'
   | 'cluster-not-ready'
   | 'clusters-mixed'
+  | 'kafka-unreachable'
+  | 'kafka-listener-missing'
 
 export interface Finding {
   readonly code: FindingCode

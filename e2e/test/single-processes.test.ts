@@ -6,6 +6,7 @@ import { afterAll, afterEach, expect, test } from '@jest/globals'
 import { Api } from '../src/api.js'
 import { CLI } from '../src/cli-program.js'
 import { freePort, until } from '../src/index.js'
+import { clientOutcomes, KEY_REQUIRED } from './kafka-port-checks.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'sluice-single-'))
 const children: ChildProcess[] = []
@@ -93,6 +94,29 @@ test('single processes with files of settings are a cluster', async () => {
   await until(isGone, 30_000, () => 'the load balancer still runs')
   await Promise.all(children.map(end))
   expect(children.map(({ exitCode, signalCode }) => exitCode ?? signalCode)).toEqual([0, 0, 0, 'SIGKILL'])
+}, 90_000)
+
+test('a broker with the admin key in its settings file requires a key at its Kafka port', async () => {
+  const port = await freePort(2)
+  const key = 'k'.repeat(32)
+  const database = new URL(process.env['SLUICE_TEST_POSTGRES_URL']!)
+  database.pathname = `/single_kafka_${process.pid}`
+  const settings = join(directory, 'kafka.env')
+  writeFileSync(
+    settings,
+    [
+      'SLUICE_CLUSTER_ID=0123456789abcdef0123456789abcdef',
+      `SLUICE_ADMIN_KEY=${key}`,
+      `SLUICE_BOOTSTRAP_BROKERS=1=127.0.0.1:${port}`,
+      'SLUICE_REPLICATION_FACTOR=1',
+      `BROKER_DATABASE_URL=${database.href}`,
+      'BROKER_DATABASE_MAY_BE_OFF=fsync,full_page_writes',
+      `BROKER_ID=1\nBROKER_PORT=${port}\nBROKER_DATA_DIR=${join(directory, 'kafka-broker')}`,
+      `BROKER_KAFKA_LISTENERS=default://127.0.0.1:${port + 1}`,
+    ].join('\n'),
+  )
+  run('broker', [settings])
+  expect(await clientOutcomes(`127.0.0.1:${port + 1}`, key)).toEqual(KEY_REQUIRED)
 }, 90_000)
 
 test('a process or a file that is not there is named', async () => {

@@ -3,7 +3,7 @@
 export type ScalarKind =
   'boolean' | 'int8' | 'int16' | 'int32' | 'int64' | 'bigInt64' | 'uuid' | 'string' | 'bytes' | 'batches'
 
-export type WireType =
+type WireType =
   | { readonly kind: ScalarKind }
   | { readonly kind: 'array'; readonly element: FieldLayout }
   | { readonly kind: 'struct'; readonly table: Table }

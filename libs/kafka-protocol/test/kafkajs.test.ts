@@ -1,6 +1,7 @@
 /** Compares the codec with that of KafkaJS, which speaks the versions that are not flexible. */
 import { createRequire } from 'node:module'
 import { describe, expect, test } from '@jest/globals'
+import kafkajs from 'kafkajs'
 import * as protocol from '../src/index.js'
 import { APIS, decodeAnyRequest, frameOf, sampleMessage, scalarsOf, versionsOf } from './messages.js'
 
@@ -23,9 +24,6 @@ const { requests } = load('kafkajs/src/protocol/requests') as {
 }
 const encodeWithClient = load('kafkajs/src/protocol/request') as (message: object) => Promise<Encoded>
 const { errorCodes } = load('kafkajs/src/protocol/error') as { errorCodes: { type: string; code: number }[] }
-const { AssignerProtocol } = load('kafkajs') as {
-  AssignerProtocol: Record<'MemberMetadata' | 'MemberAssignment', { encode(input: object): Buffer }>
-}
 
 const HEADER = { correlationId: 7, clientId: 'shop' }
 const TOKEN = Buffer.from('token')
@@ -340,10 +338,12 @@ test('the error codes that both sides name have the same numbers', () => {
 })
 
 test('the subscription and the assignment of a KafkaJS consumer are read', () => {
-  const metadata = AssignerProtocol.MemberMetadata.encode({ version: 0, topics: ['a', 'b'], userData: TOKEN })
-  const assignment = AssignerProtocol.MemberAssignment.encode({
+  const { MemberMetadata, MemberAssignment } = kafkajs.AssignerProtocol
+  const metadata = MemberMetadata.encode({ version: 0, topics: ['a', 'b'], userData: TOKEN })
+  const assignment = MemberAssignment.encode({
     version: 0,
     assignment: { a: [0, 2], b: [1] },
+    userData: TOKEN,
   })
   expect(protocol.subscribedTopics(metadata)).toEqual(['a', 'b'])
   expect(protocol.assignedPartitions(assignment)).toEqual([

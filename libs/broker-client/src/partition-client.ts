@@ -1,6 +1,7 @@
 import {
   decodeFetchResponse,
   decodeIsEmptyResponse,
+  decodeJson,
   decodeOffsetsResponse,
   decodePosition,
   decodePositionResponse,
@@ -10,6 +11,7 @@ import {
   encodeFetchCall,
   encodeIsEmptyCall,
   encodeOffsetsCall,
+  encodePartitionJson,
   encodeProduceCall,
   encodeReadCall,
   encodeReleaseCall,
@@ -22,6 +24,8 @@ import {
   type FetchRequest,
   type IsEmptyResponse,
   type IsEmptyRequest,
+  type KafkaGroupDetail,
+  type KafkaGroupSummary,
   type OffsetsResponse,
   type PositionResponse,
   type ProduceResponse,
@@ -300,5 +304,30 @@ export class PartitionClient {
       kind: 'question',
     })
     return decodePosition(response)
+  }
+
+  /** Lists the Kafka groups that a partition of the group log stores. */
+  kafkaGroups(groupId: GroupId, time: CallTime): Promise<readonly KafkaGroupSummary[]> {
+    return this.#kafkaGroups(groupId, {}, time)
+  }
+
+  /** Returns a Kafka group's members and offsets, or `undefined` if its partition of the group log has no such group. */
+  async kafkaGroup(groupId: GroupId, group: string, time: CallTime): Promise<KafkaGroupDetail | undefined> {
+    return (await this.#kafkaGroups(groupId, { group }, time))[0] as KafkaGroupDetail | undefined
+  }
+
+  async #kafkaGroups(
+    groupId: GroupId,
+    query: { readonly group?: string },
+    { timeoutMs }: CallTime,
+  ): Promise<readonly KafkaGroupSummary[]> {
+    const response = await this.#leaders.of(groupId).call({
+      method: RpcMethod.KAFKA_GROUPS,
+      payload: encodePartitionJson(groupId, query),
+      timeoutMs,
+      repeatable: true,
+      kind: 'question',
+    })
+    return decodeJson(response) as readonly KafkaGroupSummary[]
   }
 }

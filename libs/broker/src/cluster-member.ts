@@ -107,8 +107,8 @@ export class ClusterMember {
       reader: fetches.reader,
       source,
     })
-    const { schedulers } = this.#scheduling
-    this.#kafka = openKafka({ ...parts, source, replicas, reader: fetches.reader, peers })
+    const { schedulers, client } = this.#scheduling
+    this.#kafka = openKafka({ ...parts, source, replicas, reader: fetches.reader, peers, client })
     this.#tasks = new BackgroundTasks(
       backgroundWork({
         ...parts,
@@ -135,6 +135,7 @@ export class ClusterMember {
       status,
       ranges: copying.ranges,
       sql: new SqlCalls(parts.config),
+      kafkaGroups: (groupId, group) => this.#kafka.groups.reports.groups(groupId, group),
     })
     this.host = host
     this.partitions = partitions
@@ -221,6 +222,7 @@ export class ClusterMember {
       upkeep,
       metadata: this.#metadata,
       flushStall: () => this.flushStall,
+      kafkaLags: () => this.#kafka.groups.reports.lags(),
     })
     this.#scheduling.schedulers.describe(metrics)
   }

@@ -96,7 +96,12 @@ export {
   type FetchCall,
   type FetchRequest,
 } from './calls/fetch.js'
-export { groupLogPartitionOf } from './calls/kafka-groups.js'
+export {
+  groupLogPartitionOf,
+  type KafkaGroupDetail,
+  type KafkaGroupSummary,
+  kafkaLagOf,
+} from './calls/kafka-groups.js'
 export { type RequestFacts, ManagerHeader, readRequestFacts } from './calls/manager-headers.js'
 export { type MetadataFollowCall, parseMetadataFollowCall } from './calls/metadata-follow.js'
 export type { NodeInfoResponse } from './calls/node-info.js'

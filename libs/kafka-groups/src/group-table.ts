@@ -117,9 +117,9 @@ export class GroupTable {
     return errorCodes
   }
 
-  /** Gives a group that has members its starting offsets. A partition with a committed offset keeps it. */
+  /** Gives an existing group its starting offsets. A partition with a committed offset keeps it. */
   seedOffsets(name: string, offsets: readonly CommittedOffset[]): void {
-    if (this.#groups.get(name)?.isEmpty !== false) return
+    if (!this.#groups.has(name)) return
     const missing = offsets.filter((offset) => this.stored.offset(name, offset) === undefined)
     this.#storeOffsets(name, missing)
   }

@@ -1,3 +1,4 @@
+import { beforeEach, describe, expect, test } from '@jest/globals'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import {
   type CommittedOffset,
@@ -259,12 +260,11 @@ describe('offsets', () => {
     ])
   })
 
-  test('starting offsets apply only to a group with members, and never replace a commit', () => {
-    table.commit(GROUP, NO_MEMBER, [offset()])
+  test('starting offsets create no group, and never replace a commit', () => {
     const seeds = [offset({ offset: 1 }), offset({ partition: 1, offset: 1 })]
     table.seedOffsets(GROUP, seeds)
-    expect(table.stored.offsets(GROUP)).toEqual([offset()])
-    formGroup()
+    expect(table.stored.offsets(GROUP)).toEqual([])
+    table.commit(GROUP, NO_MEMBER, [offset()])
     table.seedOffsets(GROUP, seeds)
     expect(table.stored.offsets(GROUP)).toEqual([offset(), seeds[1]])
   })

@@ -1,3 +1,4 @@
+import { expect, test } from '@jest/globals'
 import { invariant, SeededRandom } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { MemberClaim } from '../src/index.js'

@@ -111,12 +111,9 @@ export class ConsumerGroups {
     return [...this.#metadata.state.groupConsumers()]
   }
 
-  /**
-   * Returns a consumer group's position in each topic that it consumes.
-   * @throws BrokerError GROUP_NOT_FOUND
-   */
+  /** Returns a consumer group's position in each topic that it consumes, and none if there is no such group. */
   async positions(groupName: string): Promise<readonly GroupPosition[]> {
-    const consumers = await this.#consumersOf(groupName)
+    const consumers = (await this.all()).filter((consumer) => consumer.groupName === groupName)
     return Promise.all(
       consumers.map(async (consumer) => {
         const isShared = consumer.leases?.order === 'partition'
@@ -134,8 +131,7 @@ export class ConsumerGroups {
       (consumer) => consumer.groupName === groupName && (topic === undefined || consumer.topic === topic),
     )
     if (consumers.length > 0) return consumers
-    const where = topic === undefined ? 'no topic has a' : `topic ${topic} has no`
-    throw new BrokerError('GROUP_NOT_FOUND', `${where} group ${groupName}`, { field: 'group' })
+    throw groupNotFound(groupName, topic)
   }
 
   async #change({ id, topic }: ConsumerInfo, change: NamedSettings, by: string): Promise<void> {
@@ -171,6 +167,11 @@ export class ConsumerGroups {
       })
     return consumer
   }
+}
+
+export function groupNotFound(groupName: string, topic?: TopicName): BrokerError {
+  const where = topic === undefined ? 'no topic has a' : `topic ${topic} has no`
+  return new BrokerError('GROUP_NOT_FOUND', `${where} group ${groupName}`, { field: 'group' })
 }
 
 /**

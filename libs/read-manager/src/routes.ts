@@ -7,9 +7,10 @@ import { serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
-import type { ConsumerGroups } from './consumer-groups.js'
+import { type ConsumerGroups, groupNotFound } from './consumer-groups.js'
 import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
+import type { KafkaGroups } from './kafka-groups.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { Redrive } from './redrive/redrive.js'
@@ -21,6 +22,7 @@ export interface RouteParts {
   readonly consumeService: ConsumeService
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
+  readonly kafkaGroups: KafkaGroups
   readonly streams: MessageStreams
   readonly guarded: GuardedStreams
   readonly settlement: MessageSettlement
@@ -130,23 +132,33 @@ function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts):
   })
 }
 
-function addGroupRoutes(app: FastifyInstance, { groups }: RouteParts): void {
+function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RouteParts): void {
   serve(app, API.listGroups, async () => {
     const consumers = await groups.all()
+    const kafka = await kafkaGroups.list()
     return {
-      groups: consumers.map((consumer) => ({ group: consumer.groupName!, ...consumerView(consumer) })),
-      message: `${consumers.length} groups`,
+      groups: consumers.map((consumer) => ({
+        group: consumer.groupName!,
+        protocol: 'sluice' as const,
+        ...consumerView(consumer),
+      })),
+      ...kafka,
+      message: `${consumers.length + (kafka.kafka_groups?.length ?? 0)} groups`,
     }
   })
 
   serve(app, API.getGroup, async (group) => {
     const topics = (await groups.positions(group)).map(({ consumer, partitions, readers }) => ({
+      protocol: 'sluice' as const,
       ...consumerView(consumer),
       ...totalsOf(partitions),
       partitions,
       ...(readers === undefined ? {} : membersView(consumer, readers)),
     }))
-    return { group, topics, message: `Group ${group} consumes ${topics.length} topics` }
+    const kafka = await kafkaGroups.find(group, { mayBeUnavailable: topics.length > 0 })
+    if (topics.length === 0 && kafka.kafka_group === undefined) throw groupNotFound(group)
+    const names = new Set([...topics, ...(kafka.kafka_group?.topics ?? [])].map(({ topic }) => topic))
+    return { group, topics, ...kafka, message: `Group ${group} consumes ${names.size} topics` }
   })
 
   serve(app, API.alterGroup, async (change, http) => {

@@ -1,30 +1,56 @@
-import type { Group, GroupTopic } from '../responses.js'
+import type { GroupDetail, GroupList, GroupTopic } from '../responses.js'
 import { at, request } from '../api.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
+import { KafkaGroupSection } from '../parts/kafka-group.js'
 import { type Column, Table } from '../parts/table.js'
 import { count } from '../text.js'
 import { useResponse } from '../use-response.js'
 
-const COLUMNS: readonly Column<Group>[] = [
+/** A group of either protocol in one of its topics. A Kafka group may have no topic. */
+interface Row {
+  readonly group: string
+  readonly protocol: string
+  readonly topic: string | undefined
+  readonly ack: string
+  readonly state: string
+}
+
+const COLUMNS: readonly Column<Row>[] = [
   { name: 'Group', cell: ({ group }) => <a href={`#/${at('groups', group)}`}>{group}</a> },
-  { name: 'Topic', cell: ({ topic }) => <a href={`#/${at('topics', topic)}`}>{topic}</a> },
+  { name: 'Topic', cell: ({ topic }) => topic && <a href={`#/${at('topics', topic)}`}>{topic}</a> },
+  { name: 'Protocol', cell: ({ protocol }) => protocol },
   { name: 'Ack mode', cell: ({ ack }) => ack },
-  { name: 'State', cell: ({ paused }) => (paused ? 'paused' : 'active') },
+  { name: 'State', cell: ({ state }) => state },
 ]
 
+function rowsOf({ groups, kafka_groups = [] }: GroupList): readonly Row[] {
+  return [
+    ...groups.map((group) => ({ ...group, state: group.paused ? 'paused' : 'active' })),
+    ...kafka_groups.flatMap(({ topics, ...group }) =>
+      (topics.length > 0 ? topics : [undefined]).map((topic) => ({ ...group, topic, ack: 'offset commits' })),
+    ),
+  ]
+}
+
+function KafkaWarning({ data }: { readonly data: GroupList | GroupDetail | undefined }) {
+  if (data?.kafka_unavailable !== true) return null
+  return <p role="status">Kafka groups may be missing, because a coordinator did not respond.</p>
+}
+
 export function Groups() {
-  const { data, failure } = useResponse<{ readonly groups: readonly Group[] }>('groups', 5000)
+  const { data, failure } = useResponse<GroupList>('groups', 5000)
   return (
     <>
       <h1>Consumer groups</h1>
       <Failure failure={failure} />
+      <KafkaWarning data={data} />
       {data === undefined ? null : (
         <Table
           caption="Consumer groups"
           columns={COLUMNS}
-          rows={data.groups}
-          keyOf={({ group, topic }) => `${group}/${topic}`}
+          rows={rowsOf(data)}
+          keyOf={({ protocol, group, topic = '' }) => `${protocol}/${group}/${topic}`}
           nothing="No consumer groups yet. Register a consumer with a group name to create one."
         />
       )}
@@ -42,10 +68,7 @@ const POSITIONS: readonly Column<Position>[] = [
 ]
 
 export function GroupPage({ name }: { readonly name: string }) {
-  const { data, failure, reload } = useResponse<{ readonly topics: readonly GroupTopic[] }>(
-    at('groups', name),
-    2000,
-  )
+  const { data, failure, reload } = useResponse<GroupDetail>(at('groups', name), 2000)
   return (
     <>
       <nav aria-label="Breadcrumb">
@@ -53,6 +76,7 @@ export function GroupPage({ name }: { readonly name: string }) {
       </nav>
       <h1>{name}</h1>
       <Failure failure={failure} />
+      <KafkaWarning data={data} />
       {data?.topics.map((topic) => (
         <section key={topic.topic}>
           <h2>
@@ -68,6 +92,7 @@ export function GroupPage({ name }: { readonly name: string }) {
           <Pause topic={topic} onDone={reload} />
         </section>
       ))}
+      {data?.kafka_group && <KafkaGroupSection group={data.kafka_group} />}
     </>
   )
 }

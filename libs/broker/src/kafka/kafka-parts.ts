@@ -1,3 +1,4 @@
+import type { PartitionClient } from '@sluice/broker-client'
 import type { Clock, Random } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { PartitionReader } from '../delivery/partition-reader.js'
@@ -15,6 +16,8 @@ export interface KafkaParts {
   /** This broker's partition replicas, by Raft group id. */
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly reader: PartitionReader
+  /** Reads offsets from partitions that other brokers lead. */
+  readonly client: Pick<PartitionClient, 'offsets'>
   readonly topics: KafkaTopics
   readonly leaders: KafkaLeaders
   readonly clock: Clock

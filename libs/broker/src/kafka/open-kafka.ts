@@ -18,7 +18,7 @@ import { RequestRouter } from './request-router.js'
 interface Needs
   extends
     Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'random' | 'logger'>,
-    Pick<KafkaParts, 'source' | 'replicas' | 'reader'> {
+    Pick<KafkaParts, 'source' | 'replicas' | 'reader' | 'client'> {
   readonly peers: BrokerPeers
 }
 

@@ -10,6 +10,10 @@ import { type ConsumerLag, PartitionSurveys } from './partition-survey.js'
 interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'diskShortage'> {
   readonly partitions: Partitions
   readonly flushStall: () => FlushStall | undefined
+  /** Returns the lag of the Kafka groups that this broker coordinates. */
+  readonly kafkaLags: () => Promise<
+    readonly { readonly group: string; readonly topic: string; readonly lag: number }[]
+  >
   readonly copying: Pick<Copying, 'recovery'>
   readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check'>
   readonly metadata: {
@@ -38,7 +42,7 @@ export function describeMember(metrics: Metrics, needs: Needs): void {
   ])
   describePartitions(metrics, surveys, needs)
   describeTopics(metrics, needs)
-  describeConsumers(metrics, surveys, state)
+  describeConsumers(metrics, surveys, needs)
   describeDatabase(metrics, needs)
   metrics.gauge('sluice_brokers', 'Brokers in the cluster, by health status', () => {
     const brokers = state().brokers()
@@ -117,23 +121,35 @@ function describeTopics(metrics: Metrics, { partitions, metadata }: Needs): void
   )
 }
 
-function describeConsumers(metrics: Metrics, surveys: PartitionSurveys, state: () => MetadataState): void {
+function describeConsumers(
+  metrics: Metrics,
+  surveys: PartitionSurveys,
+  { metadata, kafkaLags }: Needs,
+): void {
   const read = (value: keyof ConsumerLag) => async (): Promise<[Labels, number][]> => {
-    const { consumers } = await surveys.read()
+    const [{ consumers }, lags] = await Promise.all([surveys.read(), value === 'unread' ? kafkaLags() : []])
     const sorted = [...consumers].sort(([, a], [, b]) => b.unread - a.unread)
     const own = sorted.slice(0, CONSUMERS_MAX).flatMap(([id, lag]): [Labels, number][] => {
-      const consumer = state().consumer(id)
+      const consumer = metadata.source.state.consumer(id)
       if (consumer === undefined) return []
       const { topic, groupName } = consumer
       const group = groupName === undefined ? {} : { group: groupName }
       return [[{ topic, consumer: String(id), ...group }, lag[value]]]
     })
-    const others = sorted.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag[value], 0)
-    return [...own, [{ topic: OTHERS, consumer: OTHERS }, others]]
+    const kafka = lags
+      .toSorted((a, b) => b.lag - a.lag)
+      .map(({ topic, group, lag }): [Labels, number] => [
+        { topic, consumer: `kafka:${group}`, group, protocol: 'kafka' },
+        lag,
+      ])
+    const others =
+      sorted.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag[value], 0) +
+      kafka.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag, 0)
+    return [...own, ...kafka.slice(0, CONSUMERS_MAX), [{ topic: OTHERS, consumer: OTHERS }, others]]
   }
   metrics.gauge(
     'sluice_consumer_lag_messages',
-    'Consumer lag in messages, summed over the partitions led by this broker',
+    'Consumer lag in messages, summed over the partitions led by this broker, or for a Kafka group, over all partitions at its coordinator',
     read('unread'),
   )
   metrics.gauge(

@@ -69,6 +69,7 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.MEMBER]: groups.member,
   [RpcMethod.MEMBERS]: groups.members,
   [RpcMethod.TAKE_PERMITS]: groups.takePermits,
+  [RpcMethod.KAFKA_GROUPS]: groups.kafkaGroups,
 
   [RpcMethod.META_PROPOSE]: metadata.propose,
   [RpcMethod.META_FOLLOW]: metadata.follow,

@@ -1,4 +1,4 @@
-import type { BrokerStatus } from '@sluice/contracts'
+import type { BrokerStatus, KafkaGroupSummary } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { DatabaseCopies } from '../copying/database-copies.js'
@@ -30,6 +30,7 @@ export interface CallParts {
   readonly status: () => Promise<BrokerStatus>
   readonly ranges: RangeCalls
   readonly sql: SqlCalls
+  readonly kafkaGroups: (groupId: number, group: string | undefined) => Promise<readonly KafkaGroupSummary[]>
 }
 
 /** Returns this broker's replica of a partition. @throws BrokerError TOPIC_NOT_FOUND, NOT_LEADER */

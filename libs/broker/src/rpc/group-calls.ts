@@ -43,3 +43,10 @@ export function takePermits(parts: CallParts, payload: Uint8Array): Uint8Array {
   replicaOf(parts, groupId).projection()
   return encodeJson(parts.fetches.rateLimits.take(call.consumerId, call, parts.clock.monotonic()))
 }
+
+/** Lists the Kafka groups in a partition of the group log, or describes the one that the request names. */
+export async function kafkaGroups(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, json } = decodePartitionJson(payload)
+  replicaOf(parts, groupId).projection()
+  return encodeJson(await parts.kafkaGroups(groupId, (json as { readonly group?: string }).group))
+}

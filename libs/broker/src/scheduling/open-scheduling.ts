@@ -18,6 +18,7 @@ interface Needs extends Pick<
 /** Creates a broker's schedulers, and the connections over which they publish to partition leaders as a manager does. */
 export function openScheduling(needs: Needs): {
   readonly schedulers: Schedulers
+  readonly client: PartitionClient
   readonly close: () => Promise<void>
 } {
   const { clusterId, brokerId, config, database, source, clock, random } = needs
@@ -29,12 +30,13 @@ export function openScheduling(needs: Needs): {
     credentials: config.credentials,
   } as const
   const links = new BrokerLinks({ identity, random, logger })
+  const client = new PartitionClient(new PartitionLeaders(source, { links, clock, random }))
   const schedulers = new Schedulers(
     {
       indexes: new ScheduleIndexes(database),
       messages: new ScheduledMessages(database),
       reader: needs.reader,
-      client: new PartitionClient(new PartitionLeaders(source, { links, clock, random })),
+      client,
       metadata: () => source.state,
       waitingMax: config.scheduledMessagesMax,
       clock,
@@ -47,5 +49,5 @@ export function openScheduling(needs: Needs): {
   const close = async (): Promise<void> => {
     await Promise.all([schedulers.close(), links.close()])
   }
-  return { schedulers, close }
+  return { schedulers, client, close }
 }

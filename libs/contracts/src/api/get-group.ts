@@ -1,9 +1,19 @@
 import Type from 'typebox'
+import { required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, PartitionName, Strict, Success, Text } from '../definition/response.js'
+import { nonEmptyString } from '../definition/value-types.js'
 import { consumerLag } from './shared/consumer-lag.js'
-import { groupInTopic, GroupName, groupParams } from './shared/group.js'
+import { groupInTopic, GroupName } from './shared/group.js'
+import { KafkaGroup, KafkaUnavailable, SluiceProtocol } from './shared/kafka-group.js'
+
+const params = {
+  group: required(
+    nonEmptyString(1024),
+    "Name of the consumer group. A Kafka group's name may have any characters.",
+  ),
+}
 
 const assignments = {
   members: Type.Optional(
@@ -39,14 +49,17 @@ export const getGroup = defineOperation({
   retry: 'idempotent',
   tag: 'Consumer groups',
   summary: 'Get a consumer group',
-  description: 'Returns the settings, positions and lag of a consumer group in each topic that it consumes.',
-  request: validated({ params: groupParams }, ({ group }): string => group),
+  description:
+    'Returns the settings, positions and lag of a consumer group in each topic that it consumes. If Kafka clients use a group with this name, `kafka_group` has its members, offsets and lag.',
+  request: validated({ params }, ({ group }): string => group),
   response: Success({
     group: GroupName,
     topics: List(
-      Strict({ ...groupInTopic, ...consumerLag, ...assignments }),
-      'The topics that the group consumes.',
+      Strict({ protocol: SluiceProtocol, ...groupInTopic, ...consumerLag, ...assignments }),
+      'The topics that the group consumes. It is empty if only Kafka clients use the name.',
     ),
+    kafka_group: Type.Optional(KafkaGroup),
+    kafka_unavailable: KafkaUnavailable,
   }),
   example: { params: { group: 'billing' } },
   errors: ['GROUP_NOT_FOUND'],

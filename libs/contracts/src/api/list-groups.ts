@@ -1,7 +1,9 @@
+import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
 import { NO_FIELDS } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
 import { groupInTopic, GroupName } from './shared/group.js'
+import { KafkaGroupEntry, KafkaUnavailable, SluiceProtocol } from './shared/kafka-group.js'
 
 export const listGroups = defineOperation({
   method: 'GET',
@@ -11,12 +13,17 @@ export const listGroups = defineOperation({
   retry: 'idempotent',
   tag: 'Consumer groups',
   summary: 'List consumer groups',
-  description: 'Returns the consumer groups of all topics, with their settings.',
+  description:
+    'Returns the consumer groups of all topics, with their settings, and the groups of Kafka clients.',
   request: NO_FIELDS,
   response: Success({
     groups: List(
-      Strict({ group: GroupName, ...groupInTopic }),
+      Strict({ group: GroupName, protocol: SluiceProtocol, ...groupInTopic }),
       'One entry for each topic that a group consumes.',
     ),
+    kafka_groups: Type.Optional(
+      List(KafkaGroupEntry, 'The groups of Kafka clients. Absent until the first one is used.'),
+    ),
+    kafka_unavailable: KafkaUnavailable,
   }),
 })

@@ -102,6 +102,8 @@ export const RpcMethod = {
   TAKE_PERMITS: 56,
   /** Returns the leader and the term of some Raft groups, as far as this broker knows them. */
   LEADERS: 57,
+  /** Lists the Kafka groups in a partition of the group log, or describes one of them. */
+  KAFKA_GROUPS: 58,
 } as const
 export type RpcMethod = (typeof RpcMethod)[keyof typeof RpcMethod]
 

@@ -2,6 +2,7 @@ import type { Sluice } from '@sluice/client'
 import type { Command } from 'commander'
 import { counted } from '../../terminal/amount-text.js'
 import { type GroupSettingsFlags, settingsFields, withGroupSettings } from './group-settings.js'
+import { type KafkaGroup, type KafkaGroupEntry, kafkaListRows, kafkaOffsetRows } from './kafka-group-rows.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
@@ -37,56 +38,24 @@ interface TopicFlags extends RemoteFlags {
   readonly topic?: string
 }
 
+const KAFKA_UNAVAILABLE = 'Kafka groups may be missing, because a coordinator did not respond.'
+
 export function addGroupCommands(program: Command, context: MessageContext): void {
   const { clock } = context
   const group = program
     .command('group')
     .description('manage consumer groups, whose members share the messages of a topic')
 
-  const list = group.command('list').description('list all consumer groups')
-  remoteCommand(list, context, async (sluice, flags) => {
-    const response = await sluice.request('GET', '/groups')
-    const rows = (response['groups'] as readonly GroupConsumer[]).map(
-      ({ group: name, topic, ack, paused }) => [name, topic, ack, paused ? 'paused' : 'active'],
-    )
-    printRows(context, flags, { rows: [['group', 'topic', 'ack', 'state'], ...rows], response })
-  })
+  const list = group.command('list').description('list all consumer groups, including those of Kafka clients')
+  remoteCommand(list, context, (sluice, flags) => listGroups(sluice, flags, context))
 
   const describe = group
     .command('describe')
     .description('show the offset and lag of a group in each partition, its last request, and its settings')
     .argument('<group>')
-  remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
-    const response = await sluice.request('GET', pathOf(name))
-    const topics = response['topics'] as readonly GroupTopic[]
-    const seen = await Promise.all(topics.map(({ consumer_id: id }) => lastSeen(sluice, id)))
-    const isShared = topics.some(({ members }) => members !== undefined)
-    const rows = topics.flatMap(({ partitions, paused, members = [] }, i) =>
-      partitions.map(({ partition, cursor, end, lag, parked = 0 }) => [
-        partition,
-        String(cursor),
-        String(end),
-        String(lag),
-        paused ? 'paused' : parked > 0 ? `blocked by ${counted(parked, 'dead letter')}` : 'active',
-        seen[i]!,
-        ...(isShared ? [members.find((one) => one.partitions.includes(partition))?.member ?? '-'] : []),
-      ]),
-    )
-    const heading = [
-      'partition',
-      'next',
-      'end',
-      'lag',
-      'state',
-      'last active',
-      ...(isShared ? ['member'] : []),
-    ]
-    const withSeen = topics.map((topic, i) => ({ ...topic, last_seen_at: seen[i] }))
-    printRows(context, flags, { rows: [heading, ...rows], response: { ...response, topics: withSeen } })
-    if (flags.json === true || topics.some(({ settings }) => settings === undefined)) return
-    context.say('')
-    printRows(context, flags, { rows: settingsRows(topics), response })
-  })
+  remoteCommand<object, [string]>(describe, context, (sluice, flags, name) =>
+    describeGroup(sluice, name, flags, context),
+  )
 
   const alter = withGroupSettings(
     withTopic(group.command('alter').description('change the settings of a group, keeping its offsets')),
@@ -140,6 +109,66 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   }
 }
 
+async function listGroups(sluice: Sluice, flags: RemoteFlags, context: MessageContext): Promise<void> {
+  const response = await sluice.request('GET', '/groups')
+  const own = (response['groups'] as readonly GroupConsumer[]).map(({ group, topic, ack, paused }) => [
+    group,
+    topic,
+    ack,
+    paused ? 'paused' : 'active',
+    'sluice',
+  ])
+  const kafka = ((response['kafka_groups'] ?? []) as readonly KafkaGroupEntry[]).flatMap(kafkaListRows)
+  const rows = [['group', 'topic', 'ack', 'state', 'protocol'], ...own, ...kafka]
+  printRows(context, flags, { rows: kafka.length > 0 ? rows : rows.map((row) => row.slice(0, -1)), response })
+  if (flags.json !== true && response['kafka_unavailable'] === true) context.say(KAFKA_UNAVAILABLE)
+}
+
+async function describeGroup(
+  sluice: Sluice,
+  name: string,
+  flags: RemoteFlags,
+  context: MessageContext,
+): Promise<void> {
+  const response = await sluice.request('GET', pathOf(name))
+  const topics = response['topics'] as readonly GroupTopic[]
+  const kafka = response['kafka_group'] as KafkaGroup | undefined
+  const seen = await Promise.all(topics.map(({ consumer_id: id }) => lastSeen(sluice, id)))
+  const withSeen = topics.map((topic, i) => ({ ...topic, last_seen_at: seen[i] }))
+  if (flags.json === true || topics.length > 0)
+    printRows(context, flags, { rows: offsetRows(topics, seen), response: { ...response, topics: withSeen } })
+  if (flags.json === true) return
+  if (topics.length > 0 && topics.every(({ settings }) => settings !== undefined)) {
+    context.say('')
+    printRows(context, flags, { rows: settingsRows(topics), response })
+  }
+  if (response['kafka_unavailable'] === true) context.say(KAFKA_UNAVAILABLE)
+  if (kafka === undefined) return
+  if (topics.length > 0) context.say('')
+  context.say(`Kafka group: ${kafka.state}, ${counted(kafka.members.length, 'member')}`)
+  printRows(context, flags, { rows: kafkaOffsetRows(kafka), response })
+}
+
+/** Returns a consumer group's offsets and lag as a table. @param seen the time of its last request in each topic */
+function offsetRows(topics: readonly GroupTopic[], seen: readonly string[]): readonly (readonly string[])[] {
+  const isShared = topics.some(({ members }) => members !== undefined)
+  const rows = topics.flatMap(({ partitions, paused, members = [] }, i) =>
+    partitions.map(({ partition, cursor, end, lag, parked = 0 }) => [
+      partition,
+      String(cursor),
+      String(end),
+      String(lag),
+      paused ? 'paused' : parked > 0 ? `blocked by ${counted(parked, 'dead letter')}` : 'active',
+      seen[i]!,
+      ...(isShared ? [members.find((one) => one.partitions.includes(partition))?.member ?? '-'] : []),
+    ]),
+  )
+  return [
+    ['partition', 'next', 'end', 'lag', 'state', 'last active', ...(isShared ? ['member'] : [])],
+    ...rows,
+  ]
+}
+
 /** Returns a consumer group's settings as a table, with one row per setting and one column per topic. */
 function settingsRows(consumers: readonly GroupConsumer[]): readonly (readonly string[])[] {
   const fields = new Set(consumers.flatMap(({ settings = {} }) => Object.keys(settings)))
@@ -169,10 +198,12 @@ async function consumersOf(
   group: string,
   { topic }: TopicFlags,
 ): Promise<readonly GroupConsumer[]> {
-  const { groups } = await sluice.request('GET', '/groups')
+  const { groups, kafka_groups: kafkaGroups = [] } = await sluice.request('GET', '/groups')
   const all = (groups as readonly GroupConsumer[]).filter((one) => one.group === group)
   const consumers = all.filter((one) => topic === undefined || one.topic === topic)
   if (consumers.length > 0) return consumers
+  if (all.length === 0 && (kafkaGroups as readonly KafkaGroupEntry[]).some((one) => one.group === group))
+    throw new Error(`${group} is a Kafka group; change it with a Kafka admin client`)
   const where = all.length === 0 ? '' : `; it consumes ${all.map((one) => one.topic).join(', ')}`
   throw new Error(`there is no group ${group}${topic === undefined ? '' : ` in topic ${topic}`}${where}`)
 }

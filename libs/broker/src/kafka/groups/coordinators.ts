@@ -28,7 +28,7 @@ export class Coordinators {
   readonly #parts: Parts
   /** By Raft group id. */
   readonly #leaderships = new Map<number, Leadership>()
-  readonly #timer = setInterval(() => this.#tick(), TICK_MS)
+  readonly #timer = setInterval(() => this.#tick(), TICK_MS).unref()
   #isClosed = false
 
   constructor(parts: Parts) {

@@ -17,19 +17,29 @@ interface Listed {
 /** Kafka's bits for the operations READ, DELETE and DESCRIBE. */
 const ALL_OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8)
 const DESCRIBE_OPERATION = 1 << 8
+/** How one of Sluice's own groups appears. */
+const SLUICE_GROUP: GroupDescription = {
+  state: 'Empty',
+  generation: 0,
+  protocolType: 'consumer',
+  protocol: '',
+  members: [],
+}
 
 /** Returns the handlers of DescribeGroups, ListGroups and DeleteGroups. */
 export function groupAdminHandlers(parts: GroupParts): Handler[] {
   return [
-    handle(DESCRIBE_GROUPS, async ({ groups, includeAuthorizedOperations }, { access }) => ({
-      groups: await Promise.all(
+    handle(DESCRIBE_GROUPS, async ({ groups, includeAuthorizedOperations }, { access }) => {
+      const own = parts.sluiceGroups.readable(access)
+      const described = await Promise.all(
         groups.map(async (groupId) => ({
           groupId,
-          ...(await attemptGroup(() => describe(parts, access, groupId))),
+          ...(await attemptGroup(() => describe(parts, { access, own }, groupId))),
           ...(includeAuthorizedOperations ? {} : { authorizedOperations: undefined }),
         })),
-      ),
-    })),
+      )
+      return { groups: described }
+    }),
     handle(LIST_GROUPS, ({ statesFilter }, { access }) =>
       attemptGroup(async () => {
         const states = new Set(statesFilter.map((state) => state.toLowerCase()))
@@ -54,13 +64,13 @@ export function groupAdminHandlers(parts: GroupParts): Handler[] {
 
 async function describe(
   { coordinators }: GroupParts,
-  access: KafkaAccess,
+  { access, own }: { readonly access: KafkaAccess; readonly own: ReadonlyMap<string, unknown> },
   group: string,
 ): Promise<Described> {
   const coordinator = await coordinators.of(group)
   return coordinator.read((table) => {
     checkRead(access, table, group)
-    const description = table.describe(group)
+    const description = table.describe(group) ?? (own.has(group) ? SLUICE_GROUP : undefined)
     return {
       ...(description === undefined ? { groupState: 'Dead' } : toDescribed(description)),
       authorizedOperations: mayUse(access, table, group) ? ALL_OPERATIONS : DESCRIBE_OPERATION,
@@ -87,16 +97,22 @@ function toDescribed({ state, protocolType, protocol, members }: GroupDescriptio
   }
 }
 
-/** Lists the groups that this broker coordinates and that the key may read. Clients ask every broker. */
-async function list({ coordinators }: GroupParts, access: KafkaAccess): Promise<Listed[]> {
-  const lists = coordinators.ledPartitions.map(async (partition) => {
-    const coordinator = await coordinators.ofPartition(partition.groupId)
+/** Lists the groups of both kinds that this broker coordinates and that the key may read. Clients ask every broker. */
+async function list(parts: GroupParts, access: KafkaAccess): Promise<Listed[]> {
+  const { coordinators, sluiceGroups, leaders, createLog } = parts
+  const own = [...sluiceGroups.readable(access).keys()]
+  if (own.length > 0 && coordinators.partitions.length === 0) {
+    await createLog()
+    await leaders.awaitElections(coordinators.partitions)
+  }
+  const lists = coordinators.ledPartitions.map(async ({ groupId: logId }) => {
+    const coordinator = await coordinators.ofPartition(logId)
+    const ownHere = own.filter((group) => coordinators.partitionOf(group)?.groupId === logId)
     return coordinator.read((table) =>
-      table
-        .names()
+      [...new Set([...table.names(), ...ownHere])]
         .filter((group) => mayRead(access, table, group))
         .map((groupId) => {
-          const { protocolType, state } = table.describe(groupId)!
+          const { protocolType, state } = table.describe(groupId) ?? SLUICE_GROUP
           return { groupId, protocolType, groupState: state }
         }),
     )

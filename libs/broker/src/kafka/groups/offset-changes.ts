@@ -1,8 +1,9 @@
-import type { GroupTable } from '@sluice/kafka-groups'
+import type { CommittedOffset, MemberClaim } from '@sluice/kafka-groups'
 import { ErrorCode, OFFSET_COMMIT, OFFSET_DELETE } from '@sluice/kafka-protocol'
 import type { TopicInfo } from '@sluice/metadata'
 import { handle, type Handler } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
+import type { Coordinator } from './coordinator.js'
 import { checkUse } from './group-access.js'
 import { attemptGroup, groupErrorOf } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'
@@ -24,11 +25,19 @@ interface Target<Partition> {
 
 interface Change<Partition> {
   readonly findTopic: (name: string) => Promise<TopicInfo>
-  /** Changes the table, and returns an error code for the group and one for each target. */
+  /** Checks access again and changes the group. Returns an error code for the group, and one for each target. */
   readonly apply: (
-    table: GroupTable,
+    coordinator: Coordinator,
     targets: readonly Target<Partition>[],
-  ) => { readonly errorCode: number; readonly errorCodes: readonly number[] }
+  ) => Promise<{ readonly errorCode: number; readonly errorCodes: readonly number[] }>
+}
+
+interface Commit {
+  readonly coordinator: Coordinator
+  readonly access: KafkaAccess
+  readonly groupId: string
+  readonly claim: MemberClaim
+  readonly offsets: readonly CommittedOffset[]
 }
 
 /** Returns the handlers of OffsetCommit and OffsetDelete. */
@@ -39,28 +48,45 @@ export function offsetChangeHandlers(parts: GroupParts): Handler[] {
       const claim = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch }
       return changeOffsets(parts, access, request, {
         findTopic: (name) => parts.topics.use(name),
-        apply: (table, targets) => {
+        apply: async (coordinator, targets) => {
           const offsets = targets.map(({ key, requested }) => ({
             ...key,
             offset: requested.committedOffset,
             leaderEpoch: requested.committedLeaderEpoch,
             metadata: requested.committedMetadata ?? '',
           }))
-          return { errorCode: ErrorCode.NONE, errorCodes: table.commit(groupId, claim, offsets) }
+          const errorCodes = await commit(parts, { coordinator, access, groupId, claim, offsets })
+          return { errorCode: ErrorCode.NONE, errorCodes }
         },
       })
     }),
     handle(OFFSET_DELETE, (request, { access }) =>
       changeOffsets(parts, access, request, {
         findTopic: (name) => parts.topics.find(name),
-        apply: (table, targets) =>
-          table.deleteOffsets(
-            request.groupId,
-            targets.map(({ key }) => key),
-          ),
+        apply: (coordinator, targets) =>
+          coordinator.change((table) => {
+            checkUse(access, table, request.groupId)
+            const keys = targets.map(({ key }) => key)
+            return table.deleteOffsets(request.groupId, keys)
+          }),
       }),
     ),
   ]
+}
+
+/** Commits offsets. A group's first commit in a topic also stores the offsets that it inherits in the other partitions. */
+async function commit(
+  { sluiceGroups }: GroupParts,
+  { coordinator, access, groupId, claim, offsets }: Commit,
+): Promise<readonly number[]> {
+  const names = offsets.map(({ topic }) => topic)
+  const inherited = await sluiceGroups.inherited(groupId, names, { table: coordinator.table, access })
+  return coordinator.change((table) => {
+    checkUse(access, table, groupId)
+    const errorCodes = table.commit(groupId, claim, offsets)
+    if (errorCodes.includes(ErrorCode.NONE)) table.seedOffsets(groupId, inherited)
+    return errorCodes
+  })
 }
 
 /** Applies a change to the valid partitions of a request. A failure of the group is also reported for each partition. */
@@ -91,11 +117,7 @@ async function changeOffsets<Partition extends Indexed>(
         for (const requested of partitions) errorCodes.set(requested, groupErrorOf(error))
       }
     }
-    const applied = await coordinator.change((table) => {
-      // The group may have gained topics while the metadata was read.
-      checkUse(access, table, groupId)
-      return apply(table, targets)
-    })
+    const applied = await apply(coordinator, targets)
     for (const [i, code] of applied.errorCodes.entries()) errorCodes.set(targets[i]!.requested, code)
     return applied
   })

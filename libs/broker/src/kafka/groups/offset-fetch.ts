@@ -2,7 +2,7 @@ import type { CommittedOffset } from '@sluice/kafka-groups'
 import { ErrorCode, OFFSET_FETCH, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
 import { handle, type Handler } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
-import { checkRead } from './group-access.js'
+import { checkRead, mayUse } from './group-access.js'
 import { groupErrorOf } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'
 
@@ -40,17 +40,30 @@ async function fetchGroup(
   }
 }
 
+/** Returns a group's offsets. In a topic for which it has none, those of the Sluice group with its name stand in. */
 async function readOffsets(
-  { coordinators, topics }: GroupParts,
+  parts: GroupParts,
   access: KafkaAccess,
-  { groupId }: Query,
+  query: Query,
 ): Promise<readonly CommittedOffset[]> {
+  const { coordinators, sluiceGroups, topics } = parts
+  const { groupId } = query
   const coordinator = await coordinators.of(groupId)
+  checkRead(access, coordinator.table, groupId)
   // With old metadata, a new topic would seem to have no offsets, or those of a deleted topic with its name.
   await topics.refresh()
+  const names = query.topics?.map(({ name }) => name) ?? sluiceGroups.readable(access).get(groupId) ?? []
+  const inherited = await sluiceGroups.inherited(groupId, names, { table: coordinator.table, access })
+  // Members must start where they were told, even if the Sluice group moves on before their first commit.
+  const subscribed = inherited.filter(({ topic }) => coordinator.table.subscriptions(groupId).has(topic))
+  if (subscribed.length > 0 && mayUse(access, coordinator.table, groupId)) {
+    for (const topic of new Set(subscribed.map(({ topic }) => topic))) await topics.use(topic)
+    await coordinator.change((table) => table.seedOffsets(groupId, subscribed))
+  }
   return coordinator.read((table) => {
     checkRead(access, table, groupId)
-    return table.stored.offsets(groupId).filter(({ topicId }) => topics.withId(topicId) !== undefined)
+    const stored = table.stored.offsets(groupId).filter(({ topicId }) => topics.withId(topicId) !== undefined)
+    return [...inherited.filter((offset) => table.stored.offset(groupId, offset) === undefined), ...stored]
   })
 }
 

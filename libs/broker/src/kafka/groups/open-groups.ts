@@ -4,12 +4,18 @@ import { Coordinators } from './coordinators.js'
 import { findCoordinator } from './find-coordinator.js'
 import { groupAdminHandlers } from './group-admin.js'
 import type { GroupParts } from './group-parts.js'
+import { GroupReports } from './group-reports.js'
 import { membershipHandlers } from './membership.js'
 import { offsetChangeHandlers } from './offset-changes.js'
 import { offsetFetch } from './offset-fetch.js'
+import { SluiceGroups } from './sluice-groups.js'
 
 /** Starts a broker's group coordinators, and returns the handlers of the requests that they serve. */
-export function openGroups(kafka: KafkaParts): { readonly handlers: readonly Handler[]; close(): void } {
+export function openGroups(kafka: KafkaParts): {
+  readonly handlers: readonly Handler[]
+  readonly reports: GroupReports
+  close(): void
+} {
   const coordinators = new Coordinators(kafka)
   let creating: Promise<void> | undefined
   const createLog = async (): Promise<void> => {
@@ -19,7 +25,7 @@ export function openGroups(kafka: KafkaParts): { readonly handlers: readonly Han
       .finally(() => (creating = undefined))
     await creating
   }
-  const parts: GroupParts = { ...kafka, coordinators, createLog }
+  const parts: GroupParts = { ...kafka, coordinators, sluiceGroups: new SluiceGroups(kafka), createLog }
   return {
     handlers: [
       findCoordinator(parts),
@@ -28,6 +34,7 @@ export function openGroups(kafka: KafkaParts): { readonly handlers: readonly Han
       offsetFetch(parts),
       ...groupAdminHandlers(parts),
     ],
+    reports: new GroupReports(parts),
     close: () => coordinators.close(),
   }
 }

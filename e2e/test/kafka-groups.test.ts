@@ -1,0 +1,212 @@
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
+import { groupLogPartitionOf } from '@sluice/contracts'
+import { GROUP_LOG } from '@sluice/domain'
+import { eventually } from '@sluice/foundation/testing'
+import { sluice } from '../src/command.js'
+import { LocalCluster } from '../src/local-cluster.js'
+import { scrape, total } from '../src/scrape.js'
+import { committed, GroupClients } from './kafka-group-clients.js'
+
+const LIMIT_MS = 60_000
+
+let cluster: LocalCluster
+const opened: GroupClients[] = []
+afterEach(() => Promise.all(opened.splice(0).map((clients) => clients.close())))
+
+function open(key?: string): GroupClients {
+  const clients = new GroupClients(cluster, key)
+  opened.push(clients)
+  return clients
+}
+
+const soon = (check: () => unknown): Promise<unknown> => eventually(check, LIMIT_MS)
+
+describe('a cluster of three brokers', () => {
+  beforeAll(async () => {
+    cluster = await LocalCluster.start()
+  })
+  afterAll(() => cluster.destroy())
+
+  /** Creates a topic with two partitions, and returns a function that publishes to one by its Kafka index. */
+  async function createTopic(
+    topic: string,
+  ): Promise<(index: number, ...values: string[]) => Promise<unknown>> {
+    await cluster.api.must('POST', '/topics', { topic, partitions: 2 })
+    const producer_id = await cluster.api.registerProducer(topic)
+    return (index, ...values) => {
+      const messages = values.map((message) => ({ message, partition: index + 1 }))
+      return cluster.api.must('POST', '/producer/produce', { producer_id, topic, messages })
+    }
+  }
+
+  const run = async (...args: string[]): Promise<string> =>
+    (await sluice([...args, '--url', `http://127.0.0.1:${cluster.port}`], cluster.dataDirectory)).output
+
+  test("a Kafka group starts at the oldest unfinished message of Sluice's group with its name", async () => {
+    const { api } = cluster
+    const topic = 'moving'
+    const publish = await createTopic(topic)
+    await publish(0, 'a', 'b', 'c')
+    const { consumer_id } = await api.must('POST', '/consumer/register', { topic, group: topic, ack: 'each' })
+    const { messages } = await api.must('POST', '/consumer/consume', { consumer_id, topic, max_messages: 3 })
+    const ackIds = (messages as { ack_id: string }[]).map(({ ack_id }) => ack_id)
+    const ack = (i: number) => api.must('POST', '/consumer/ack', { consumer_id, topic, ack_ids: [ackIds[i]] })
+    await ack(0)
+    await ack(2)
+    expect(await api.must('GET', '/groups')).not.toHaveProperty('kafka_groups')
+
+    const clients = open()
+    const admin = await clients.admin()
+    await soon(async () =>
+      expect((await admin.listGroups()).groups).toEqual([{ groupId: topic, protocolType: 'consumer' }]),
+    )
+    expect((await admin.describeGroups([topic])).groups).toMatchObject([{ state: 'Empty', members: [] }])
+    expect(await committed(admin, topic, topic)).toEqual([1, 0])
+
+    const { received } = await clients.join(topic, topic)
+    await soon(() => expect(received).toEqual(['b', 'c']))
+    await soon(async () =>
+      expect(await api.must('GET', `/groups/${topic}`)).toMatchObject({
+        topics: [{ protocol: 'sluice', lag: 1 }],
+        kafka_group: { protocol: 'kafka', topics: [{ lag: 0, partitions: [{ cursor: 3 }, { cursor: 0 }] }] },
+      }),
+    )
+  })
+
+  test('members share the partitions, and one resumes at the commits of another that has left', async () => {
+    const publish = await createTopic('shared')
+    const clients = open()
+    const first = await clients.join('sharing', 'shared')
+    const second = await clients.join('sharing', 'shared')
+    await soon(() =>
+      expect([first, second].map(({ assignments }) => assignments.at(-1)).sort()).toEqual([[0], [1]]),
+    )
+    await Promise.all([publish(0, 'a'), publish(1, 'b')])
+    const admin = await clients.admin()
+    await soon(async () => expect(await committed(admin, 'sharing', 'shared')).toEqual([1, 1]))
+    await expect(admin.deleteGroups(['sharing'])).rejects.toMatchObject({ groups: [{ errorCode: 68 }] })
+
+    await second.consumer.disconnect()
+    await Promise.all([publish(0, 'c'), publish(1, 'd')])
+    await soon(() => expect([...first.received, ...second.received].sort()).toEqual(['a', 'b', 'c', 'd']))
+
+    await first.consumer.disconnect()
+    await admin.deleteGroups(['sharing'])
+    expect(await committed(admin, 'sharing', 'shared')).toEqual([-1, -1])
+    expect((await admin.describeGroups(['sharing'])).groups).toMatchObject([{ state: 'Dead' }])
+  })
+
+  test('a topic that is created again has no offsets', async () => {
+    await createTopic('reborn')
+    const admin = await open().admin()
+    await admin.setOffsets({ groupId: 'old', topic: 'reborn', partitions: [{ partition: 0, offset: '5' }] })
+    expect(await committed(admin, 'old', 'reborn')).toEqual([5, -1])
+    await admin.deleteTopics({ topics: ['reborn'] })
+    await createTopic('reborn')
+    expect(await committed(admin, 'old', 'reborn')).toEqual([-1, -1])
+  })
+
+  test('the API, the CLI and the metrics show the members, offsets and lag of a Kafka group', async () => {
+    const group = 'team/report 1'
+    const publish = await createTopic('shown')
+    await publish(0, 'a')
+    const clients = open()
+    const { consumer } = await clients.join(group, 'shown')
+    const admin = await clients.admin()
+    await soon(async () => expect(await committed(admin, group, 'shown')).toEqual([1, -1]))
+    expect((await cluster.api.must('GET', '/groups'))['kafka_groups']).toContainEqual({
+      group,
+      protocol: 'kafka',
+      state: 'Stable',
+      member_count: 1,
+      topics: ['shown'],
+    })
+    const describeGroup = () => cluster.api.must('GET', `/groups/${encodeURIComponent(group)}`)
+    expect(await describeGroup()).toMatchObject({
+      topics: [],
+      kafka_group: { members: [{ client_id: 'test', partitions: ['shown.1', 'shown.2'] }] },
+    })
+
+    await consumer.disconnect()
+    await publish(0, 'b', 'c')
+    const partitions = [
+      { partition: 'shown.1', index: 0, cursor: 1, end: 3, lag: 2 },
+      { partition: 'shown.2', index: 1, cursor: null, end: 0, lag: null },
+    ]
+    expect(await describeGroup()).toMatchObject({ kafka_group: { topics: [{ lag: 2, partitions }] } })
+    expect(await run('group', 'list')).toMatch(/^team\/report 1 +shown +- +Empty +kafka$/m)
+    expect(await run('group', 'describe', group)).toMatch(/^shown\.1 +0 +1 +3 +2 +-$/m)
+    expect(await run('group', 'pause', group)).toContain('is a Kafka group')
+    await soon(async () => {
+      const samples = await scrape(cluster, 'broker')
+      expect(total(samples, 'sluice_consumer_lag_messages', { group, protocol: 'kafka' })).toBe(2)
+    })
+  })
+
+  test('members and offsets survive a rewrite of the log and the loss of the coordinator', async () => {
+    const group = 'survivor'
+    const log = `${GROUP_LOG}.${groupLogPartitionOf(group, [1, 2, 3, 4, 5, 6, 7, 8])!}`
+    const publish = await createTopic('kept')
+    await publish(0, 'a', 'b')
+    const clients = open()
+    // KafkaJS rejoins when a heartbeat fails, which would hide whether the coordinator has kept the generation.
+    const { consumer } = await clients.join(group, 'kept', 10 * LIMIT_MS)
+    const admin = await clients.admin()
+    await soon(async () => expect(await committed(admin, group, 'kept')).toEqual([2, -1]))
+    const bulky = { topic: 'kept', partition: 1, offset: '0', metadata: 'x'.repeat(4000) }
+    for (let i = 0; i < 300; i++) await consumer.commitOffsets([bulky])
+    await soon(async () => {
+      const response = await fetch(`http://127.0.0.1:${(await cluster.leaderOf(log)).port}/status`)
+      const { partitions } = (await response.json()) as { partitions: { name: string; start: number }[] }
+      expect(partitions.find(({ name }) => name === log)!.start).toBeGreaterThan(200)
+    })
+    const describeGroup = async () => (await cluster.api.must('GET', `/groups/${group}`))['kafka_group']
+    const before = await describeGroup()
+    expect(before).toMatchObject({ state: 'Stable', members: [{ partitions: ['kept.1', 'kept.2'] }] })
+
+    consumer.pause([{ topic: 'kept' }])
+    await cluster.whileDown(await cluster.leaderOf(log), async () => {
+      await soon(async () => expect(await describeGroup()).toEqual(before))
+      await soon(async () => expect(await committed(await open().admin(), group, 'kept')).toEqual([2, 0]))
+    })
+  })
+})
+
+describe('a cluster with access control', () => {
+  let adminKey: string
+  beforeAll(async () => {
+    cluster = await LocalCluster.start({ brokers: 1, single: true, args: ['--access-control'] })
+    adminKey = readFileSync(path.join(cluster.dataDirectory, 'admin.key'), 'utf8').trim()
+  })
+  afterAll(() => cluster.destroy())
+
+  async function post(url: string, body: object): Promise<Record<string, unknown>> {
+    const headers = { authorization: `Bearer ${adminKey}` }
+    return (await cluster.api.raw('POST', url, JSON.stringify(body), headers)).body
+  }
+
+  const openWith = async (...scopes: string[]): Promise<GroupClients> =>
+    open(String((await post('/access-keys', { scopes }))['key']))
+
+  test('a key cannot read, join or delete a group on a topic that it may not consume', async () => {
+    for (const topic of ['payroll', 'news']) await post('/topics', { topic, partitions: 1 })
+    const owner = await (await openWith('consume:payroll')).admin()
+    await owner.setOffsets({ groupId: 'pay', topic: 'payroll', partitions: [{ partition: 0, offset: '4' }] })
+
+    const stranger = await openWith('consume:news', 'publish:payroll')
+    const admin = await stranger.admin()
+    const denied = /Group authorization failed/
+    await expect(stranger.join('pay', 'news')).rejects.toThrow(denied)
+    await expect(stranger.join('own', 'payroll')).rejects.toThrow(denied)
+    await expect(committed(admin, 'pay', 'payroll')).rejects.toThrow(denied)
+    await expect(admin.describeGroups(['pay'])).rejects.toThrow(denied)
+    await expect(admin.deleteGroups(['pay'])).rejects.toMatchObject({ groups: [{ errorCode: 30 }] })
+    expect((await admin.listGroups()).groups).toEqual([])
+
+    const viewer = await (await openWith('view')).admin()
+    await expect(viewer.deleteGroups(['pay'])).rejects.toMatchObject({ groups: [{ errorCode: 30 }] })
+    expect(await committed(viewer, 'pay', 'payroll')).toEqual([4])
+  })
+})

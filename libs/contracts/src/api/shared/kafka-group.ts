@@ -1,0 +1,71 @@
+import Type from 'typebox'
+import {
+  Count,
+  List,
+  Marker,
+  Nullable,
+  PartitionName,
+  Strict,
+  Text,
+  TopicName,
+} from '../../definition/response.js'
+import { GroupName } from './group.js'
+
+/*
+ * Kafka groups have response fields of their own, because they lack the consumer id and the settings that clients expect
+ * in every entry of `groups` and `topics`.
+ */
+
+export const SluiceProtocol = Type.Literal('sluice', {
+  description: 'The group is used over HTTP or through the client library.',
+})
+
+export const KafkaUnavailable = Marker(
+  'Present if a coordinator of Kafka groups did not respond, so that the response may lack Kafka groups.',
+)
+
+const identity = {
+  group: GroupName,
+  protocol: Type.Literal('kafka', { description: 'The group is used by Kafka clients.' }),
+  state: Text('`Empty`, `PreparingRebalance`, `CompletingRebalance` or `Stable`.'),
+}
+
+export const KafkaGroupEntry = Strict({
+  ...identity,
+  member_count: Count('Number of members.'),
+  topics: List(Type.String(), 'Names of the topics that the group subscribes to or has offsets for.'),
+})
+
+const Member = Strict({
+  member: Text('The member id.'),
+  instance_id: Nullable(Text('The `group.instance.id` of a static member.')),
+  client_id: Text('The `client.id` of the member.'),
+  client_host: Text('The IP address of the member.'),
+  partitions: List(Type.String(), 'Names of the assigned partitions. It is empty during a rebalance.'),
+})
+
+const Position = Strict({
+  partition: PartitionName,
+  index: Count('The number by which Kafka clients know the partition.'),
+  cursor: Nullable(Type.Integer({ description: 'The committed offset, or `null` if there is none.' })),
+  end: Count('The offset that the next message published to the partition will have.'),
+  lag: Nullable(Count('The consumer lag in messages, or `null` if there is no committed offset.')),
+})
+
+export const KafkaGroup = Strict(
+  {
+    ...identity,
+    generation: Count('The generation, which rises with each rebalance.'),
+    assignor: Text('The assignor that the members have selected. It is empty if there are no members.'),
+    members: List(Member, 'The members of the group.'),
+    topics: List(
+      Strict({
+        topic: TopicName,
+        lag: Count('The consumer lag in messages, summed over the partitions that have a committed offset.'),
+        partitions: List(Position, 'The committed offset and the lag in each partition.'),
+      }),
+      'The topics that the group subscribes to or has offsets for.',
+    ),
+  },
+  { description: 'The Kafka group with this name, if there is one. It keeps its own offsets.' },
+)

@@ -53,6 +53,7 @@ export class ReaderSession {
     const cluster = await LocalCluster.start()
     const ports = new Map([
       ['8080', cluster.port],
+      ['9092', Number(cluster.kafkaBrokers[0]!.split(':')[1])],
       ['7001', cluster.process('broker').port],
     ])
     for (const port of ['5001', '5002', '5003']) ports.set(port, await freePort())
@@ -141,7 +142,7 @@ export class ReaderSession {
   }
 
   #withPorts(text: string): string {
-    return text.replaceAll(/\b(8080|7001|500[123])\b/g, (port) => String(this.#ports.get(port)))
+    return text.replaceAll(/\b(8080|9092|7001|500[123])\b/g, (port) => String(this.#ports.get(port)))
   }
 
   /** Replaces the pid in a `kill` command with the real pid of the process that the page listed under that pid. */

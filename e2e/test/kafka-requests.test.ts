@@ -10,6 +10,7 @@ import { SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
   API_VERSIONS,
+  CONSUMER_GROUP_HEARTBEAT,
   CREATE_TOPICS,
   decodeResponse,
   DELETE_RECORDS,
@@ -276,7 +277,7 @@ describe('access control', () => {
   test('serves nothing but versions before authentication, and after a wrong key', async () => {
     for (const key of [undefined, 'wrong', '']) {
       const client = await open()
-      expect((await client.send(API_VERSIONS, 3, {})).apiKeys).toHaveLength(28)
+      expect((await client.send(API_VERSIONS, 3, {})).apiKeys).toHaveLength(29)
       if (key !== undefined)
         expect(await authenticate(client, 'PLAIN', `\0user\0${key}`)).toMatchObject({
           errorCode: ErrorCode.SASL_AUTHENTICATION_FAILED,
@@ -361,7 +362,14 @@ test('a client that asks for newer versions is told the supported ones', async (
   client.socket.write(Buffer.from('0000000b0012006300000001ffff00', 'hex'))
   expect(decodeResponse(API_VERSIONS, 0, await client.nextFrame())).toMatchObject({
     errorCode: ErrorCode.UNSUPPORTED_VERSION,
-    apiKeys: { length: 28 },
+    apiKeys: { length: 29 },
+  })
+})
+
+test('a consumer that asks for the newer group protocol is told which one to use', async () => {
+  expect(await admin.send(CONSUMER_GROUP_HEARTBEAT, 1, { groupId: 'new' })).toMatchObject({
+    errorCode: ErrorCode.UNSUPPORTED_VERSION,
+    errorMessage: expect.stringContaining('group.protocol=classic'),
   })
 })
 

@@ -1,6 +1,7 @@
 export type { Api, Complete, RequestOf, ResponseOf, Sparse } from './api.js'
 export { ALTER_CONFIGS } from './apis/alter-configs.js'
 export { API_VERSIONS } from './apis/api-versions.js'
+export { CONSUMER_GROUP_HEARTBEAT } from './apis/consumer-group-heartbeat.js'
 export { CREATE_PARTITIONS } from './apis/create-partitions.js'
 export { CREATE_TOPICS } from './apis/create-topics.js'
 export { DELETE_GROUPS } from './apis/delete-groups.js'

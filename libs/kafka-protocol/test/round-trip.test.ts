@@ -11,9 +11,9 @@ import { APIS, arbitraryMessage, frameOf, versionsOf } from './messages.js'
 
 const RUNS = { seed: 32, numRuns: 10 }
 
-test('there are 28 APIs with 153 versions', () => {
-  expect(new Set(APIS.map(({ key }) => key)).size).toBe(28)
-  expect(APIS.flatMap(versionsOf)).toHaveLength(153)
+test('there are 29 APIs with 155 versions', () => {
+  expect(new Set(APIS.map(({ key }) => key)).size).toBe(29)
+  expect(APIS.flatMap(versionsOf)).toHaveLength(155)
 })
 
 describe.each(APIS)('$name', (api) => {

@@ -5,6 +5,7 @@ import type { MemberParts } from '../member-parts.js'
 import { clusterHandlers } from './apis/cluster.js'
 import { configHandlers } from './apis/configs.js'
 import { fetchHandler } from './apis/fetch.js'
+import { NEW_GROUP_PROTOCOL } from './apis/new-group-protocol.js'
 import { offsetHandlers } from './apis/offsets.js'
 import { produceHandlers } from './apis/produce.js'
 import { topicHandlers } from './apis/topics.js'
@@ -47,6 +48,7 @@ export function openKafka(needs: Needs): Kafka {
     ...topicHandlers(parts),
     ...configHandlers(parts),
     ...groups.handlers,
+    NEW_GROUP_PROTOCOL,
   ]
   const obstacle = (): string | undefined => {
     if (source.state.clusterId === '') return 'it has not loaded the cluster metadata yet'

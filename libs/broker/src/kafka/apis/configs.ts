@@ -22,6 +22,8 @@ type Edits = (overrides: ReadonlyMap<string, string>) => ReadonlyMap<string, str
 
 const TOPIC = 2
 const BROKER = 4
+/** The most configurations in one response, which is much larger than its request. */
+const DESCRIBED_MAX = 10_000
 const Operation = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const
 
 /** Returns the handlers that read and change the configuration of topics, and read that of brokers. */
@@ -42,6 +44,12 @@ export function configHandlers(parts: KafkaParts): readonly Handler[] {
   return [
     handle(DESCRIBE_CONFIGS, async ({ resources, includeSynonyms }, { access }) => {
       await attempt(() => parts.topics.refresh())
+      if (resources.length > DESCRIBED_MAX) {
+        const errorMessage = `A request can describe at most ${DESCRIBED_MAX} resources.`
+        return {
+          results: resources.map((one) => ({ ...one, errorCode: ErrorCode.INVALID_REQUEST, errorMessage })),
+        }
+      }
       const results = []
       for (const { resourceType, resourceName, configurationKeys: keys } of resources) {
         const result = await attempt(async () => ({

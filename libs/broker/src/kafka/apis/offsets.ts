@@ -9,6 +9,7 @@ import type { KafkaParts } from '../kafka-parts.js'
 const LATEST = -1
 const EARLIEST = -2
 const MAX_TIMESTAMP = -3
+const AT_ONCE = 16
 const PAGE = { bytesMax: 1024 * 1024, messagesMax: Infinity, isWhole: true }
 
 interface Found {
@@ -77,11 +78,15 @@ export function offsetHandlers(parts: KafkaParts): readonly Handler[] {
   ]
 }
 
-function mapAll<Item, Result>(
+/** Maps a few items at a time, because each lookup may hold a page of messages. */
+async function mapAll<Item, Result>(
   items: readonly Item[],
   map: (item: Item) => Promise<Result>,
 ): Promise<readonly Result[]> {
-  return Promise.all(items.map(map))
+  const results: Result[] = []
+  for (let at = 0; at < items.length; at += AT_ONCE)
+    results.push(...(await Promise.all(items.slice(at, at + AT_ONCE).map(map))))
+  return results
 }
 
 async function find(parts: KafkaParts, replica: PartitionReplica, timestamp: number): Promise<Found> {

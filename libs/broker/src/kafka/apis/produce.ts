@@ -50,6 +50,7 @@ export function produceHandlers(parts: KafkaParts): readonly Handler[] {
 class Producing {
   readonly #parts: KafkaParts
   readonly #unsettled: UnsettledBatches
+  #decompressed: Promise<unknown> = Promise.resolve()
 
   constructor(parts: KafkaParts) {
     this.#parts = parts
@@ -120,7 +121,7 @@ class Producing {
           ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
           `The compression codec ${codec} is unknown.`,
         )
-      const plain = codec === 0 ? records : await decompress(codec, records, BATCH_BYTES_MAX)
+      const plain = codec === 0 ? records : await this.#decompress(codec, records)
       const rules = {
         messageBytesMax: Math.min(settings.messageBytesMax ?? Infinity, config.messageBytesMax),
         needsKey: settings.retentionByKey === true,
@@ -133,6 +134,13 @@ class Producing {
         ? { ...failure, errorCode: ErrorCode.INVALID_RECORD }
         : failure
     }
+  }
+
+  /** Decompresses one batch at a time, because small requests on many connections could otherwise fill the memory. */
+  #decompress(codec: number, records: Uint8Array): Promise<Uint8Array> {
+    const plain = this.#decompressed.then(() => decompress(codec, records, BATCH_BYTES_MAX))
+    this.#decompressed = plain.then(ignore, ignore)
+    return plain
   }
 
   /** Proposes a batch synchronously, and resolves once it is as durable as `acks` and the topic demand. */
@@ -157,6 +165,8 @@ class Producing {
     }
   }
 }
+
+const ignore = (): undefined => undefined
 
 const TOO_LARGE: Failure = {
   errorCode: ErrorCode.MESSAGE_TOO_LARGE,

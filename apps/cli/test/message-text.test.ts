@@ -14,6 +14,8 @@ const message = (more: Partial<Message>): Message => ({
   offset: 17,
   timestamp: NOW,
   headers: {},
+  headerList: [],
+  isTombstone: false,
   text: 'value',
   bytes: new Uint8Array(),
   deliveryCount: 1,
@@ -114,4 +116,20 @@ test('each partition ends before its first message of the time, and the reading 
     false,
   ])
   expect([includes('t.2', 9), includes('t.2', 11), limit.isReached]).toEqual([true, false, true])
+})
+
+test('a JSON line can be a tombstone without a timestamp, but cannot have a header list', () => {
+  const parse = (fields: object): unknown =>
+    messageOfLine(JSON.stringify(fields), { headers: {}, isJson: true })
+  expect(parse({ key: 'k', value: '', tombstone: true, timestamp: -1 })).toEqual({
+    key: 'k',
+    message: '',
+    tombstone: true,
+  })
+  expect(() => parse({ value: 'v', tombstone: true })).toThrow('the value of a tombstone')
+  expect(() => parse({ value: 'v', header_list: [{ name: 'a' }] })).toThrow('only a Kafka client')
+})
+
+test('an absent header is printed as nothing, even if objects inherit its name', () => {
+  expect(parseFormat('{header:__proto__}{header:constructor}', false)(message({}))).toBe('\n')
 })

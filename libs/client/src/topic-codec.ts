@@ -75,5 +75,5 @@ export function withTombstones<Input, Output>(
 }
 
 function isTombstone(message: Message): boolean {
-  return message.key !== undefined && message.bytes.length === 0
+  return message.isTombstone || (message.key !== undefined && message.bytes.length === 0)
 }

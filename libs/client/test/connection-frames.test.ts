@@ -57,7 +57,7 @@ function parseBinary(body: Buffer): unknown {
 
 function storedMessagesOf(input: unknown): readonly object[] {
   const { messages } = parseProduceRequest(input, { messageBytesMax: 1000 })
-  return messages.map((message) => ({ ...message, value: Buffer.from(message.value).toString('hex') }))
+  return messages.map((message) => ({ ...message, value: Buffer.from(message.value!).toString('hex') }))
 }
 
 function randomServerFrame(random: Random): ServerFrame {

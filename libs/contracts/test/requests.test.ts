@@ -31,6 +31,18 @@ const rejected = (code: string, field?: string): unknown =>
   expect.objectContaining({ code, ...(field === undefined ? {} : { field }) })
 
 describe('produce', () => {
+  test('takes a tombstone as a null value, unless it has a value or a delay', () => {
+    for (const message of [undefined, '', new Uint8Array()])
+      expect(produce({ message, tombstone: true })).toMatchObject({ messages: [{ value: null }] })
+    expect(produce({ message: '', tombstone: false })).toMatchObject({ messages: [{ value: '' }] })
+    for (const fields of [
+      { tombstone: true },
+      { tombstone: 1 },
+      { message: '', tombstone: true, delay_ms: 5 },
+    ])
+      expect(() => produce(fields)).toThrow(rejected('INVALID_REQUEST', 'tombstone'))
+  })
+
   test('takes one message, ids as numbers or digits, and both spellings of the topic', () => {
     expect(parseProduceRequest({ producer_id: '7', topic: 'a', message: 'm' }, LIMITS)).toEqual({
       producerId: 7,

@@ -115,7 +115,8 @@ export class BatchCompactor {
     const group = this.#group
     group.to = to
     group.batchCount++
-    group.kept.push(...kept)
+    // A Kafka producer's batch can have more records than a call can have arguments.
+    for (const one of kept) group.kept.push(one)
     group.roomBytes += bytes.length + ROW_BYTES
     group.keptBytes += keptBytes
     group.arrivedAt = Math.max(group.arrivedAt, arrivalOf(bytes))

@@ -114,6 +114,20 @@ const stepArbitrary = fc.oneof(
   },
 )
 
+test('a null value replaces the older messages of its key and stays null, even in a very large batch', () => {
+  const record = { timestamp: -1, key: null, value: null, headers: [] }
+  const key = Buffer.from('a')
+  const unkeyed = Array.from({ length: 150_000 }, () => record)
+  const records = [{ ...record, key, value: Buffer.alloc(1024 * 1024) }, { ...record, key }, ...unkeyed]
+  const newest = new NewestOfKeys(1)
+  newest.add(key, 1)
+  const compactor = new BatchCompactor(newest)
+  compactor.add(encodeRecordBatch({ records }))
+  const kept = decodeRecords(compactor.finish()!)
+  expect(kept.length).toBe(unkeyed.length + 1)
+  expect(kept[0]).toMatchObject({ offset: 1, timestamp: -1, value: null })
+})
+
 test('whatever is written, and whenever it is compacted, the newest message of every key stays where it is', () => {
   fc.assert(
     fc.property(fc.array(stepArbitrary, { maxLength: 30 }), (steps) => {

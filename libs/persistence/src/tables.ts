@@ -175,5 +175,6 @@ export interface Tables {
     key: string | null
     value: string | null
     value_bytes: Buffer | null
+    key_bytes: Buffer | null
   }
 }

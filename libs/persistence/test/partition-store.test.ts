@@ -358,6 +358,7 @@ describe('the view of messages', () => {
       key: 'k1',
       value: 'größer ✓',
       value_bytes: Buffer.from('größer ✓'),
+      key_bytes: Buffer.from('k1'),
     })
     expect(rows.map(({ key, value }) => [key, value])).toEqual([
       ['k1', 'größer ✓'],
@@ -367,7 +368,7 @@ describe('the view of messages', () => {
       [null, 'a\\000b'],
       [null, 'back\\slash'],
     ])
-    expect(rows[1]!.value_bytes).toBeNull()
+    expect(rows[1]).toMatchObject({ key_bytes: null, value_bytes: null })
     expect(rows[4]!.value_bytes).toEqual(Buffer.from('a\0b'))
   })
 

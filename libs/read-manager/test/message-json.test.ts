@@ -46,14 +46,14 @@ test('any text comes out as it went in, also in keys and headers', () => {
   )
 })
 
-test('bytes that are no text come out as base64, and no value as no text', () => {
+test('bytes that are no text come out as base64, and a null value as an empty tombstone', () => {
   const bytes = Buffer.from([0xff, 0, 0x22])
   const json = new MessageJson()
   json.add('a.1', record({ value: bytes, key: bytes }))
   json.add('a.1', record({ value: null }))
   expect(read(json)).toMatchObject([
     { message_base64: bytes.toString('base64'), key_base64: bytes.toString('base64') },
-    { message: '' },
+    { message: '', tombstone: true },
   ])
 })
 
@@ -61,6 +61,27 @@ test('headers of our own are not shown', () => {
   const json = new MessageJson()
   json.add('a.1', record({ headers: [{ key: 'sluice.runs', value: bytesOf('x') }] }))
   expect(read(json)).not.toHaveProperty('0.headers')
+})
+
+test.each<[string, StoredRecord['headers'], unknown]>([
+  ['a null value', [{ key: 'a', value: null }], [{ name: 'a' }]],
+  ['a binary value', [{ key: 'a', value: Uint8Array.of(0xff) }], [{ name: 'a', value_base64: '/w==' }]],
+  [
+    'a repeated name',
+    ['a', 'a'].map((key) => ({ key, value: Buffer.alloc(0) })),
+    ['a', 'a'].map((name) => ({ name, value_base64: '' })),
+  ],
+  [
+    'names that an object reorders',
+    ['a', '1'].map((key) => ({ key, value: Buffer.alloc(0) })),
+    ['a', '1'].map((name) => ({ name, value_base64: '' })),
+  ],
+  ['a replacement character', [{ key: 'a', value: Buffer.from('\uFFFD') }], undefined],
+  ['the name __proto__', [{ key: '__proto__', value: Buffer.from('a') }], undefined],
+])('header_list is present only if headers is not exact: %s', (_name, headers, list) => {
+  const json = new MessageJson()
+  json.add('a.1', record({ headers }))
+  expect((read(json) as { header_list?: unknown }[])[0]!.header_list).toEqual(list)
 })
 
 const bytesOf = (text: string): Uint8Array => Buffer.from(text)

@@ -104,7 +104,7 @@ test.each([
   expect(stored()).toEqual([])
 })
 
-test('below feature level 5, sources, delays and schedules are rejected', async () => {
+test('below feature level 5, sources, delays, schedules and tombstones are rejected', async () => {
   await manager.stop()
   await manager.cluster.close()
   manager = await runWriteManager({}, await TestCluster.start(1, { featureLevel: 4 }))
@@ -117,6 +117,13 @@ test('below feature level 5, sources, delays and schedules are rejected', async 
         topic_name: 'A',
         message: 'a',
         delay_ms: 1,
+      })
+    ).body,
+    (
+      await manager.request('POST', '/producer/produce', {
+        producer_id: producer,
+        topic_name: 'A',
+        tombstone: true,
       })
     ).body,
     (await manager.request('PUT', '/topics/B/schedules/x', { cron: '@daily', message: 'a' })).body,

@@ -18,6 +18,14 @@ export interface ExtendOptions {
   readonly leaseMs?: number | undefined
 }
 
+/** A header of a received message, exactly as it was published. */
+export interface MessageHeader {
+  /** The name of the header. A Kafka producer can repeat a name. */
+  readonly name: string
+  /** The value of the header, or `null` if a Kafka producer sent a null value. */
+  readonly value: Uint8Array | null
+}
+
 /** A received message. Of `ack`, `nack` and `release`, only the first call has an effect. */
 export interface Message {
   /** The name of the message's topic. */
@@ -34,6 +42,13 @@ export interface Message {
   readonly dedupKey?: string
   /** The headers that the message was published with. */
   readonly headers: Readonly<Record<string, string>>
+  /**
+   * The headers in order, with their values as bytes. Unlike `headers`, it preserves the binary values, null values and
+   * repeated names that Kafka producers can send.
+   */
+  readonly headerList: readonly MessageHeader[]
+  /** True if the value is null rather than empty. `text` and `bytes` are then empty. */
+  readonly isTombstone: boolean
   /** The value as a string. Throws a `SluiceError` if the value is not valid UTF-8; use `bytes` for binary values. */
   readonly text: string
   /** The value as bytes. */

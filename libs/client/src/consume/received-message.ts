@@ -1,6 +1,6 @@
 import { inspect } from 'node:util'
 import { SluiceError } from '../sluice-error.js'
-import type { ExtendOptions, Message, NackOptions } from './message.js'
+import type { ExtendOptions, Message, MessageHeader, NackOptions } from './message.js'
 import { checkExtendOptions, checkNackOptions } from './option-checks.js'
 
 /** A message in a response of the API. */
@@ -11,10 +11,13 @@ export interface MessageFields {
   /** The value. It is bytes only if it is not UTF-8, and arrived over the WebSocket connection. */
   readonly message?: string | Uint8Array
   readonly message_base64?: string
+  readonly tombstone?: boolean
   readonly key?: string
   readonly key_base64?: string
   readonly dedup_key?: string
   readonly headers?: Readonly<Record<string, string>>
+  /** Present only if `headers` is not exact. */
+  readonly header_list?: readonly { readonly name: string; readonly value_base64?: string }[]
   /** Identifies this delivery. Present only with per-message acknowledgement. */
   readonly ack_id?: string
   readonly delivery_count?: number
@@ -46,7 +49,9 @@ export class ReceivedMessage implements Message {
   readonly headers: Readonly<Record<string, string>>
   readonly deliveryCount: number
   readonly isLate: boolean
+  readonly isTombstone: boolean
   readonly #value: string | Uint8Array
+  readonly #headerList: MessageFields['header_list']
   readonly #delivery: MessageDelivery
 
   constructor(fields: MessageFields, delivery: MessageDelivery) {
@@ -60,8 +65,19 @@ export class ReceivedMessage implements Message {
     this.headers = fields.headers ?? {}
     this.deliveryCount = fields.delivery_count ?? 1
     this.isLate = fields.late === true
+    this.isTombstone = fields.tombstone === true
+    this.#headerList = fields.header_list
     this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
     this.#delivery = delivery
+  }
+
+  get headerList(): readonly MessageHeader[] {
+    if (this.#headerList === undefined)
+      return Object.entries(this.headers).map(([name, text]) => ({ name, value: Buffer.from(text) }))
+    return this.#headerList.map(({ name, value_base64: base64 }) => ({
+      name,
+      value: base64 === undefined ? null : Buffer.from(base64, 'base64'),
+    }))
   }
 
   get text(): string {

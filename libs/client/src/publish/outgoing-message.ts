@@ -66,8 +66,10 @@ export function encodeMessage(
 ): EncodedMessage {
   const bytes = typeof given === 'string' ? undefined : bytesOf(given)
   // The bytes are copied, because the caller may reuse its buffer.
-  const value = bytes === undefined ? textOf(given) : Buffer.from(bytes)
+  const value = bytes === undefined ? textOf(given, options) : Buffer.from(bytes)
   const valueBytes = Buffer.byteLength(value)
+  if (options.tombstone === true && valueBytes > 0)
+    throw invalidMessage('the value of a tombstone must be null or empty')
   const fields = fieldsOf(options, commonHeaders)
   const sizeBytes = ENTRY_BYTES + valueBytes + (fields === '' ? 0 : Buffer.byteLength(fields))
   return { value, valueBytes, fields, sizeBytes, acks: options.acks }
@@ -78,13 +80,16 @@ function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers'
   const timestamp = options.timestamp ?? undefined
   const delayMs = options.delayMs ?? undefined
   const deliverAt = options.deliverAt ?? undefined
+  const tombstone = options.tombstone === true ? true : undefined
   if (
+    tombstone === undefined &&
     (key ?? headers ?? commonHeaders ?? timestamp ?? partition ?? id ?? dedupKey ?? delayMs ?? deliverAt) ===
-    undefined
+      undefined
   )
     return ''
   const keyBytes = typeof key === 'object' ? bytesOf(key) : undefined
   const json = JSON.stringify({
+    tombstone,
     key: keyBytes === undefined ? key : undefined,
     key_base64: keyBytes?.toString('base64'),
     headers: commonHeaders === undefined ? headers : { ...commonHeaders, ...headers },
@@ -113,6 +118,7 @@ export function millisecondsOf(time: Date | number): number {
   throw invalidMessage('the time is not a valid date')
 }
 
-function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : jsonOf(value)
+function textOf(value: unknown, options: PublishOptions): string {
+  if (typeof value === 'string') return value
+  return value === null && options.tombstone === true ? '' : jsonOf(value)
 }

@@ -37,6 +37,11 @@ export interface PublishOptions {
    * replicating it. Default: the topic's setting, or `quorum`. A batch uses the strictest setting among its messages.
    */
   readonly acks?: 'quorum' | 'leader' | undefined
+  /**
+   * Publishes a null value, which Kafka consumers treat as the deletion of the key. The value must be `null` or empty.
+   * It cannot be combined with a delay or a transaction.
+   */
+  readonly tombstone?: boolean | undefined
 }
 
 /** The options of `publish()` for a message that is appended to its topic later. Give `delayMs` or `deliverAt`. */
@@ -81,6 +86,7 @@ export const PUBLISH_OPTIONS: OptionNames = {
     'id',
     'dedupKey',
     'acks',
+    'tombstone',
     'delayMs',
     'deliverAt',
     'scheduleId',
@@ -127,7 +133,10 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
   if (typeof options !== 'object' || options === null)
     throw invalidMessage(`${names.method} expects an object such as { key: 'a' }, not ${shown(options)}`)
   warnOfUnknownOptions(options, names)
-  const { key, headers, partition, id, dedupKey, acks } = options as Record<keyof PublishOptions, unknown>
+  const { key, headers, partition, id, dedupKey, acks, tombstone } = options as Record<
+    keyof PublishOptions,
+    unknown
+  >
   if (isGiven(key) && typeof key !== 'string' && bytesOf(key) === undefined)
     throw invalid('key', 'a string or bytes', key)
   if (isGiven(headers)) checkHeaders(headers)
@@ -137,6 +146,9 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
   if (isGiven(dedupKey) && typeof dedupKey !== 'string') throw invalid('dedupKey', 'a string', dedupKey)
   if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader')
     throw invalid('acks', "'quorum' or 'leader'", acks)
+  if (isGiven(tombstone) && typeof tombstone !== 'boolean') throw invalid('tombstone', 'a boolean', tombstone)
+  if (tombstone === true && 'transaction' in options)
+    throw invalidMessage('tombstone cannot be combined with transaction')
   const { delayMs, deliverAt, scheduleId } = options as Record<keyof DelayOptions, unknown>
   if (isGiven(delayMs ?? deliverAt ?? scheduleId)) checkDelay({ delayMs, deliverAt, scheduleId })
 }

@@ -3,7 +3,7 @@ import Type from 'typebox'
 import { objectSchema, optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { Count, List, Marker, Strict, Success } from '../definition/response.js'
-import { BASE64, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
+import { BASE64, BOOLEAN, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
 import { DELAY, DELIVER_AT, SCHEDULE_ID } from '../parsers/delay.js'
 import {
   ACKS,
@@ -21,6 +21,10 @@ import { scheduledMessage } from './shared/scheduled.js'
 export const messageFields = {
   message: optional(STRING, 'The message value, as a string.'),
   message_base64: optional(BASE64, 'A binary message value, instead of `message`.'),
+  tombstone: optional(
+    BOOLEAN,
+    'Publishes a null value, which Kafka consumers treat as the deletion of the key. `message` must be absent or empty, and the message cannot be delayed.',
+  ),
   key: optional(
     STRING,
     'The message key. Messages with the same key go to the same partition and keep their order.',

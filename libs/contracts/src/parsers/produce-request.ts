@@ -10,6 +10,7 @@ import {
 import { object, optional, required } from '../definition/fields.js'
 import {
   BASE64,
+  BOOLEAN,
   choice,
   matching,
   NAME,
@@ -24,7 +25,8 @@ import { type DelayInput, parseDelay } from './delay.js'
 
 /** A message as the client sent it, before it is encoded as a record. */
 export interface MessageInput {
-  readonly value: string | Uint8Array
+  /** Null for a tombstone, which is never delayed. */
+  readonly value: string | Uint8Array | null
   readonly key: string | Uint8Array | undefined
   readonly headers: Readonly<Record<string, string>> | undefined
   /** The timestamp that the producer gave the message, in milliseconds since the epoch. */
@@ -85,6 +87,7 @@ export const ACKS = choice(DURABILITIES)
 const MESSAGE_FIELDS = [
   'message',
   'message_base64',
+  'tombstone',
   'key',
   'key_base64',
   'headers',
@@ -218,8 +221,7 @@ export function parseMessage(
   limits: MessageLimits,
   path: string,
 ): MessageInput {
-  const value = textOrBytes(fields, 'message', path)
-  if (value === undefined) throw invalidField(`${path}message`, 'is missing')
+  const value = valueOf(fields, path)
   const key = textOrBytes(fields, 'key', path)
   const headers = parseHeaders(fields.value('headers'), `${path}headers`)
   const timestamp = fields.value('timestamp')
@@ -234,9 +236,22 @@ export function parseMessage(
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
     delay: parseDelay(fields, path),
   }
+  if (value === null && message.delay !== undefined)
+    throw invalidField(`${path}tombstone`, 'cannot be combined with a delay')
   const rejection = rejectionOf(message, limits.messageBytesMax, path)
   if (rejection !== undefined) throw rejection
   return message
+}
+
+function valueOf(fields: RequestFields, path: string): MessageInput['value'] {
+  const value = textOrBytes(fields, 'message', path)
+  const tombstone = fields.value('tombstone')
+  if (tombstone !== undefined && BOOLEAN.parse(tombstone, `${path}tombstone`)) {
+    if (value === undefined || value.length === 0) return null
+    throw invalidField(`${path}tombstone`, 'cannot be combined with a message that is not empty')
+  }
+  if (value === undefined) throw invalidField(`${path}message`, 'is missing')
+  return value
 }
 
 /**
@@ -259,7 +274,7 @@ function rejectionOf(
   bytesMax: number,
   path: string,
 ): BrokerError | undefined {
-  const sizeBytes = sizeOf(value) + (key === undefined ? 0 : sizeOf(key)) + headersSize(headers)
+  const sizeBytes = sizeOf(value ?? '') + (key === undefined ? 0 : sizeOf(key)) + headersSize(headers)
   if (sizeBytes <= bytesMax) return undefined
   return new BrokerError(
     'MESSAGE_TOO_LARGE',

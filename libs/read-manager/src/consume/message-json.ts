@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { asBuffer, invariant } from '@sluice/foundation'
 import { clockOffsetOf, dedupKeyOf, OWN_HEADER_PREFIX, type StoredRecord } from '@sluice/domain'
+import { headerFields } from './header-fields.js'
 
 const QUOTE = 0x22
 const COMMA = 0x2c
@@ -26,6 +27,7 @@ const IS_SPECIAL = IS_ESCAPED.map((isEscaped, byte) => (byte < 0x80 ? isEscaped 
 const MESSAGE_HEAD = Buffer.from(',"message":"')
 const LENGTH_HEAD = Buffer.from(',"message":')
 const KEY_HEAD = Buffer.from(',"key":"')
+const TOMBSTONE_FIELD = Buffer.from(',"tombstone":true')
 const NOTHING: Uint8Array = new Uint8Array(0)
 
 /**
@@ -120,6 +122,7 @@ export class MessageJson {
     this.#raw(this.#timestampField)
     if (clockOffsetMs !== undefined) this.#text(`,"clock_offset_ms":${clockOffsetMs}`)
     this.#value(value ?? NOTHING)
+    if (value === null) this.#raw(TOMBSTONE_FIELD)
     if (key !== null) this.#bytesField('key', key)
     if (headers.length > 0) this.#headers(headers)
     if (more !== '') this.#text(more)
@@ -155,9 +158,7 @@ export class MessageJson {
     const shown = headers.filter(({ key }) => !key.startsWith(OWN_HEADER_PREFIX))
     const dedupKey = shown.length === headers.length ? undefined : dedupKeyOf({ headers })
     if (dedupKey !== undefined) this.#text(`,"dedup_key":${JSON.stringify(dedupKey)}`)
-    if (shown.length === 0) return
-    const texts = shown.map(({ key, value }) => [key, Buffer.from(value ?? []).toString('utf8')])
-    this.#text(`,"headers":${JSON.stringify(Object.fromEntries(texts))}`)
+    if (shown.length > 0) this.#text(headerFields(shown))
   }
 
   #bytesField(name: 'message' | 'key', value: Uint8Array): void {

@@ -7,6 +7,7 @@ import {
   type GroupId,
   type KeyOutcome,
   readBatchHeader,
+  readDedupEntries,
   type RecordData,
   withAppendTime,
   withDedupEntries,
@@ -33,6 +34,8 @@ export interface Move {
 }
 
 const NO_PRODUCER = -1n
+/** The placeholder that takes the place of an idempotency key in the batch of a Kafka producer. */
+const NO_IDEMPOTENCY_KEY = '0'.repeat(32)
 
 /**
  * Stores a message in another partition. When this resolves, the message is stored and may be removed from its source.
@@ -54,11 +57,15 @@ export async function storeMoved(parts: MoverParts, move: Move): Promise<void> {
 
 /**
  * True for a record batch that a read manager, of this version or 0.3.0, wrote to dead-letter or redrive a message.
- * Such a batch has an append time but no producer id. The batches of write managers have a producer id, and those that
- * a broker has split or compacted have no append time.
+ * Such a batch has an append time but no producer id. The batches of write managers have a producer id, those that a
+ * broker has split or compacted have no append time, and those of Kafka producers have a placeholder idempotency key.
  */
 export function isMovedBatch(batch: Uint8Array): boolean {
-  return readBatchHeader(batch).producerId === NO_PRODUCER && appendTimeOf(batch) !== undefined
+  return (
+    readBatchHeader(batch).producerId === NO_PRODUCER &&
+    appendTimeOf(batch) !== undefined &&
+    readDedupEntries(batch)[0]?.id !== NO_IDEMPOTENCY_KEY
+  )
 }
 
 /**

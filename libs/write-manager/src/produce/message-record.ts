@@ -19,7 +19,7 @@ export function recordOf(
   return {
     timestamp: message.timestamp ?? now,
     key: message.key === undefined ? null : bytesOf(message.key),
-    value: bytesOf(message.value),
+    value: message.value === null ? null : bytesOf(message.value),
     headers:
       message.timestamp === undefined || clockOffsetMs === undefined
         ? headersOf(message)

@@ -10,6 +10,7 @@ import type { Clock } from '@sluice/foundation'
 import {
   APPEND_TIMES_LEVEL,
   DEDUP_KEYS_LEVEL,
+  KAFKA_LEVEL,
   LEADER_ACKS_LEVEL,
   type PartitionInfo,
   SHARED_DEDUP_IDS_LEVEL,
@@ -134,6 +135,8 @@ export class Publishing {
       await checkLevel(this.#metadata, 'clock_offset_ms', APPEND_TIMES_LEVEL)
     if (hasDedupKey(request)) await checkLevel(this.#metadata, 'dedup_key', DEDUP_KEYS_LEVEL)
     if (request.source !== undefined) await checkLevel(this.#metadata, 'source', SOURCES_LEVEL)
+    if (request.messages.some(({ value }) => value === null))
+      await checkLevel(this.#metadata, 'tombstone', KAFKA_LEVEL)
     this.#activity.seen('producer', request.producerId)
     try {
       return await this.#publishTo(await this.#topicFor(request, identity), request, identity, turn)

@@ -44,10 +44,10 @@ export function ownIdempotencyKey(producerId: ProducerId, messageId: string): st
 export function messageIdempotencyKey(requestId: string, place: number, message: MessageInput): string {
   const { value, key, headers, dedupKey = '' } = message
   return digest(
-    `c/${requestId}/${place}/`,
+    `${value === null ? 't' : 'c'}/${requestId}/${place}/`,
     key ?? '',
     '/',
-    value,
+    value ?? '',
     JSON.stringify(headers ?? {}),
     dedupKey,
     delayText(message),

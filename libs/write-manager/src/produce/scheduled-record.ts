@@ -6,6 +6,7 @@ import {
   scheduledName,
   scheduleRecord,
 } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
 import { bytesOf } from './message-record.js'
 import { partitionIndexOfKey } from './murmur2.js'
@@ -33,10 +34,11 @@ export function scheduledMessageOf(
   topic: TopicInfo,
   { dueAt, name }: Pick<ScheduledMessage, 'dueAt' | 'name'>,
 ): ScheduledMessage {
-  const { headers, timestamp } = message
+  const { value, headers, timestamp } = message
+  invariant(value !== null, 'a tombstone is never scheduled')
   const key = message.key === undefined ? null : bytesOf(message.key)
   const partition = permanentPartitionOf(topic, message.partition, key)?.number
-  return { dueAt, name, key, value: bytesOf(message.value), details: { partition, headers, timestamp } }
+  return { dueAt, name, key, value: bytesOf(value), details: { partition, headers, timestamp } }
 }
 
 /**

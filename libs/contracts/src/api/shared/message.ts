@@ -1,5 +1,5 @@
 import Type from 'typebox'
-import { Count, Marker, PartitionName, Positive, Text } from '../../definition/response.js'
+import { Count, List, Marker, PartitionName, Positive, Strict, Text } from '../../definition/response.js'
 
 const Base64 = (description: string) => Type.Optional(Type.String({ contentEncoding: 'base64', description }))
 
@@ -20,9 +20,19 @@ export const deliveredMessage = {
   dedup_key: Type.Optional(Text('The deduplication key that the producer sent.')),
   message: Type.Optional(Text('The message value, if it is valid UTF-8.')),
   message_base64: Base64('The message value, if it is not valid UTF-8.'),
+  tombstone: Marker('The message value is null, and `message` is empty.'),
   key: Type.Optional(Text('The message key, if it is valid UTF-8.')),
   key_base64: Base64('The message key, if it is not valid UTF-8.'),
   headers: Type.Optional(Type.Record(Type.String(), Type.String(), { description: 'The message headers.' })),
+  header_list: Type.Optional(
+    List(
+      Strict({
+        name: Text('The header name.'),
+        value_base64: Base64('The header value. Absent if the value is null.'),
+      }),
+      'The exact headers, in order. Present only if `headers` cannot represent them, as when a Kafka producer sent a binary value, a null value or a repeated name.',
+    ),
+  ),
   ack_id: Type.Optional(
     Text('With `ack: each`: identifies this delivery in ack, nack, release and extend requests.'),
   ),

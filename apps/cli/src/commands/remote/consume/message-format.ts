@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import type { Message } from '@sluice/client'
 import { InvalidArgumentError } from 'commander'
 import { escapeControls, unescapeText } from '../escapes.js'
@@ -54,17 +55,30 @@ export function jsonFormat(isForTerminal: boolean): MessageFormat {
       ...(key === undefined ? {} : typeof key === 'string' ? { key } : { key_base64: base64(key) }),
       dedup_key: message.dedupKey,
       ...(Object.keys(headers).length === 0 ? {} : { headers }),
+      header_list: headerListOf(message),
       ...(typeof value === 'string' ? { value } : { value_base64: base64(value) }),
+      ...(message.isTombstone ? { tombstone: true } : {}),
     })
     // JSON.stringify escapes only some control characters, and JSON allows `\u009b` but not `\x9b`.
     return `${isForTerminal ? escapeControls(text).replace(/\\x/g, '\\u00') : text}\n`
   }
 }
 
+/** Returns the headers in the format of the HTTP API's `header_list`, or `undefined` if `headers` is exact. */
+function headerListOf({ headers, headerList }: Message): readonly object[] | undefined {
+  const names = Object.keys(headers)
+  if (headerList.every(({ name, value }, i) => name === names[i] && value !== null && isUtf8(value)))
+    return undefined
+  return headerList.map(({ name, value }) =>
+    value === null ? { name } : { name, value_base64: base64(value) },
+  )
+}
+
 function fieldOf(name: string): Field | undefined {
   if (Object.hasOwn(FIELDS, name)) return FIELDS[name]
   const [, header] = /^header:(.+)$/.exec(name) ?? []
-  return header === undefined ? undefined : ({ headers }) => headers[header] ?? ''
+  if (header === undefined) return undefined
+  return ({ headers }) => (Object.hasOwn(headers, header) ? headers[header]! : '')
 }
 
 function valueOf(message: Message): string | Uint8Array {

@@ -12,6 +12,7 @@ interface DelayFields {
 export interface MessageFields extends DelayFields {
   readonly message?: string
   readonly message_base64?: string
+  readonly tombstone?: true
   readonly key?: string
   readonly key_base64?: string
   readonly headers?: Readonly<Record<string, string>>
@@ -35,6 +36,9 @@ export interface LineFormat {
 /** Fields that `sluice consume --json` writes and that are ignored when publishing. */
 const PLACE_FIELDS = new Set(['partition', 'offset'])
 
+/** The timestamp of a message that a Kafka producer sent without one. */
+const NO_TIMESTAMP = -1
+
 /** Parses a line into a message. Throws if the line is invalid. */
 export function messageOfLine(text: string, format: LineFormat): MessageFields {
   const fields = format.isJson ? messageOfJson(text, format) : messageOfText(text, format)
@@ -52,21 +56,22 @@ function messageOfText(text: string, { key, keySeparator, headers }: LineFormat)
 
 function messageOfJson(text: string, { key: commonKey, headers: common }: LineFormat): MessageFields {
   const fields = parseObject(text)
+  if ('header_list' in fields)
+    throw new Error(
+      'only a Kafka client can publish the headers in header_list. Remove the field to publish those in headers instead',
+    )
   const unknown = Object.keys(fields).find((name) => !JSON_FIELDS.has(name) && !PLACE_FIELDS.has(name))
   if (unknown !== undefined)
     throw new Error(
       `unknown field ${JSON.stringify(unknown)}; the fields are ${[...JSON_FIELDS].join(', ')}. ` +
         'To publish each line as it is, leave out --json',
     )
-  const { value, value_base64: valueBytes, key = commonKey, key_base64: keyBytes, timestamp } = fields
-  if ((value === undefined) === (valueBytes === undefined))
-    throw new Error('a message needs exactly one of value and value_base64')
+  const { key = commonKey, key_base64: keyBytes, timestamp } = fields
+  const value = valueOf(fields, text)
   const dedupKey = fields['dedup_key'] ?? undefined
   const headers = { ...common, ...headersOf(fields['headers']) }
   return {
-    ...(valueBytes === undefined
-      ? { message: typeof value === 'string' ? value : memberSource(text, 'value') }
-      : { message_base64: bytesOf('value_base64', valueBytes) }),
+    ...value,
     ...(keyBytes === undefined
       ? key === undefined || key === null
         ? {}
@@ -74,10 +79,25 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
       : { key_base64: bytesOf('key_base64', keyBytes) }),
     ...(Object.keys(headers).length === 0 ? {} : { headers }),
     ...(dedupKey === undefined ? {} : { dedup_key: textOf('dedup_key', dedupKey) }),
-    ...(timestamp === undefined || timestamp === null
+    ...(timestamp === undefined || timestamp === null || timestamp === NO_TIMESTAMP
       ? {}
       : { timestamp: toTimestamp(timestamp, 'timestamp') }),
   }
+}
+
+function valueOf(fields: Readonly<Record<string, unknown>>, line: string): MessageFields {
+  const { value, value_base64: valueBytes } = fields
+  const tombstone = fields['tombstone'] ?? false
+  if (typeof tombstone !== 'boolean') throw new Error('tombstone must be true or false')
+  if (tombstone) {
+    if ((value ?? '') === '' && valueBytes === undefined) return { message: '', tombstone }
+    throw new Error('the value of a tombstone must be absent, null or empty')
+  }
+  if ((value === undefined) === (valueBytes === undefined))
+    throw new Error('a message needs exactly one of value and value_base64')
+  return valueBytes === undefined
+    ? { message: typeof value === 'string' ? value : memberSource(line, 'value') }
+    : { message_base64: bytesOf('value_base64', valueBytes) }
 }
 
 const JSON_FIELDS = new Set([
@@ -88,6 +108,7 @@ const JSON_FIELDS = new Set([
   'headers',
   'timestamp',
   'dedup_key',
+  'tombstone',
 ])
 const JSON_LINES = '--json reads JSON Lines: one object such as {"value":…} per line'
 

@@ -14,6 +14,8 @@ export interface MeasuredCluster {
   readonly loadUrl: string
   /** The request headers, with an access key if the cluster requires one. */
   readonly headers: Readonly<Record<string, string>>
+  /** The Kafka listeners as `host:port`, in broker order. */
+  readonly kafkaBrokers: readonly string[]
   readonly running: RunningCluster
   readonly processes: Work['processes']
 }
@@ -60,6 +62,7 @@ async function start(
     url,
     loadUrl: isSecure ? url.replace('http:', 'https:') : url,
     headers: isSecure ? { authorization: `Bearer ${await keyOf(local)}` } : {},
+    kafkaBrokers: local.kafkaBrokers,
     running: findCluster(local.dataDirectory),
     processes: local.processes().map(({ kind, pid }) => ({ name: NAMES[kind] ?? kind, pid })),
   }

@@ -8,7 +8,7 @@ import type { MeasuredCluster } from './measured-cluster.js'
 
 /** A workload that publishes through the public API, to a new topic in each round. */
 export function produceWork(
-  { url, loadUrl, headers, processes }: Omit<MeasuredCluster, 'running'>,
+  { url, loadUrl, headers, processes }: Omit<MeasuredCluster, 'running' | 'kafkaBrokers'>,
   shape: ProduceShape,
 ): Work {
   const { name, connections, messagesPerCall, acks } = shape

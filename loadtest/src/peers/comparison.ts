@@ -74,7 +74,7 @@ function byRound(samples: readonly PeerSample[], { system, work, metric }: Serie
   return values
 }
 
-function spreadOf(values: readonly number[]): Spread | undefined {
+export function spreadOf(values: readonly number[]): Spread | undefined {
   if (values.length === 0) return undefined
   return { median: median(values), lowest: Math.min(...values), highest: Math.max(...values) }
 }

@@ -144,6 +144,10 @@ export class ChaosCluster {
     return this.#ports
   }
 
+  get kafkaBrokers(): readonly string[] {
+    return this.#cluster.kafkaBrokers
+  }
+
   /** The latest output of the supervisor and its processes. */
   get output(): string {
     return this.#cluster.output

@@ -66,7 +66,7 @@ export class ChaosRun {
     })
     let workload: Workload | undefined
     try {
-      workload = await Workload.start(cluster.ports, new SeededRandom(seed + 2))
+      workload = await Workload.start(cluster, new SeededRandom(seed + 2))
       const startedMs = performance.now()
       await delay(WARM_UP_MS, this.#stop)
       await this.#play(episodes, cluster, startedMs + minutes * 60_000)

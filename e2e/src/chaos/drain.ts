@@ -1,3 +1,4 @@
+import { GROUP_LOG } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import type pg from 'pg'
 import { until } from '@sluice/foundation/testing'
@@ -14,6 +15,8 @@ const REPLICAS = 3
 const READ_MESSAGES_MAX = 1000
 /** A topic that the checks ignore. */
 const PROBE_TOPIC = 'probe'
+/** No producer of the workload writes to these topics. */
+const UNCHECKED_TOPICS = [PROBE_TOPIC, GROUP_LOG]
 
 /** Waits until all replicas of all partitions have the same end, and their databases have it too. */
 export async function awaitConvergence(
@@ -123,13 +126,13 @@ export async function drain(cluster: ChaosCluster): Promise<Contents> {
 /** Reads all messages by partition. Empty partitions are included. */
 async function messagesIn(client: pg.Client): Promise<ReadonlyMap<string, readonly StoredMessage[]>> {
   const states = await client.query<{ partition: string }>(
-    `SELECT topic || '.' || number AS partition FROM partition_state WHERE topic <> $1`,
-    [PROBE_TOPIC],
+    `SELECT topic || '.' || number AS partition FROM partition_state WHERE topic <> ALL($1)`,
+    [UNCHECKED_TOPICS],
   )
   const partitions = new Map<string, StoredMessage[]>(states.rows.map(({ partition }) => [partition, []]))
   const { rows } = await client.query<{ partition: string; message_offset: string; value: string }>(
-    'SELECT partition, message_offset, value FROM messages WHERE topic <> $1 ORDER BY partition, message_offset',
-    [PROBE_TOPIC],
+    'SELECT partition, message_offset, value FROM messages WHERE topic <> ALL($1) ORDER BY partition, message_offset',
+    [UNCHECKED_TOPICS],
   )
   for (const { partition, message_offset, value } of rows)
     partitions.get(partition)!.push({ offset: Number(message_offset), value })

@@ -56,7 +56,8 @@ export class ProducerLane {
 
   async #sendOne(giveUp: AbortSignal): Promise<void> {
     const { api, onAcknowledged, onWrongResponse } = this.#options
-    const messages = this.#next()
+    const messages = numberedMessages(this.#options, this.sent.length)
+    this.sent.push(...messages)
     const body = this.#body(messages)
     const headers =
       this.#options.knownBy === 'idempotency-key' ? repeatableAs(randomBytes(16).toString('hex')) : {}
@@ -86,27 +87,6 @@ export class ProducerLane {
     }
   }
 
-  #next(): readonly SentMessage[] {
-    const { name, topic, messagesPerCall, key, keyCount = 1 } = this.#options
-    const sentMs = performance.now()
-    const messages = Array.from({ length: messagesPerCall }, (_, i): SentMessage => {
-      const number = this.sent.length + i
-      return {
-        lane: name,
-        number,
-        topic,
-        key: key === undefined || keyCount === 1 ? key : `${key}-${number % keyCount}`,
-        value: `${name}#${number}|${PADDING}`,
-        sentMs,
-        unknownAttempts: 0,
-        rejectedAttempts: 0,
-        acknowledged: undefined,
-      }
-    })
-    this.sent.push(...messages)
-    return messages
-  }
-
   #body(messages: readonly SentMessage[]): Record<string, unknown> {
     const { producerId, topic, knownBy } = this.#options
     const entries = messages.map(({ value, lane, number, key }) => ({
@@ -117,6 +97,34 @@ export class ProducerLane {
     const common = { producer_id: producerId, topic_name: topic }
     return entries.length === 1 ? { ...common, ...entries[0] } : { ...common, messages: entries }
   }
+}
+
+/** Returns the messages of a lane's next request. @param first the number of the first message */
+export function numberedMessages(
+  {
+    name,
+    topic,
+    messagesPerCall,
+    key,
+    keyCount = 1,
+  }: Pick<LaneOptions, 'name' | 'topic' | 'messagesPerCall' | 'key' | 'keyCount'>,
+  first: number,
+): readonly SentMessage[] {
+  const sentMs = performance.now()
+  return Array.from({ length: messagesPerCall }, (_, i) => {
+    const number = first + i
+    return {
+      lane: name,
+      number,
+      topic,
+      key: key === undefined || keyCount === 1 ? key : `${key}-${number % keyCount}`,
+      value: `${name}#${number}|${PADDING}`,
+      sentMs,
+      unknownAttempts: 0,
+      rejectedAttempts: 0,
+      acknowledged: undefined,
+    }
+  })
 }
 
 function placesOf(body: Record<string, unknown>): readonly Place[] {

@@ -1,13 +1,19 @@
 import { setMaxListeners } from 'node:events'
 import { delay, type Random } from '@sluice/foundation'
 import { attempt } from './request-outcome.js'
+import type { ChaosCluster } from './chaos-cluster.js'
 import { ConsumerReader } from './consumer-reader.js'
-import type { Acknowledgement, History, Violation, WrongResponse } from './history.js'
+import type { Acknowledgement, History, SentMessage, Violation, WrongResponse } from './history.js'
+import { kafkaClient } from './kafka-client.js'
+import { KafkaLane } from './kafka-lane.js'
+import { KafkaReader } from './kafka-reader.js'
 import { LeasedWorkers } from './leased-workers.js'
 import { MixedTransports } from './mixed-transports.js'
 import { ProducerLane } from './producer-lane.js'
 import { Registrar } from './registrar.js'
 
+/** The topic that Kafka clients share with HTTP clients. It has one Kafka producer for each partition. */
+const SHARED = { topic: 'clicks', partitions: 2, lanes: 1, paceMs: 100 } as const
 /**
  * The topic with five partitions exercises the read managers' skipping of empty partitions. The last topic has little
  * traffic and one partition, so its consumers often get empty responses.
@@ -16,6 +22,7 @@ const TOPICS = [
   { topic: 'orders', partitions: 2, lanes: 4, paceMs: 20 },
   { topic: 'events', partitions: 2, lanes: 4, paceMs: 20 },
   { topic: 'audit', partitions: 5, lanes: 4, paceMs: 20 },
+  SHARED,
   { topic: 'alarms', partitions: 1, lanes: 1, paceMs: 250 },
 ] as const
 /**
@@ -39,8 +46,8 @@ const FINISH_LIMITS_MAX = 5
 /** The clients of a run. They use both load balancers and both transports round robin, and record every outcome. */
 export class Workload {
   readonly #api: MixedTransports
-  readonly #lanes: ProducerLane[] = []
-  readonly #readers: ConsumerReader[] = []
+  readonly #lanes: (ProducerLane | KafkaLane)[] = []
+  readonly #readers: (ConsumerReader | KafkaReader)[] = []
   readonly #workers: LeasedWorkers[] = []
   /** The consumers of the dead-letter topics, which must keep reading until the workers have finished. */
   readonly #deadLetterReaders: ConsumerReader[] = []
@@ -79,7 +86,10 @@ export class Workload {
   }
 
   /** Creates the topics, registers all clients, and starts them. */
-  static async start(ports: readonly number[], random: Random): Promise<Workload> {
+  static async start(
+    { ports, kafkaBrokers }: Pick<ChaosCluster, 'ports' | 'kafkaBrokers'>,
+    random: Random,
+  ): Promise<Workload> {
     const api = new MixedTransports(...ports)
     for (const { topic, partitions } of TOPICS)
       await api.must('POST', '/topics', { topic_name: topic, partitions })
@@ -92,6 +102,7 @@ export class Workload {
     const workload = new Workload(api)
     await workload.#makeClients(random)
     await workload.#makeWorkers(random)
+    workload.#makeKafkaClients(kafkaBrokers)
     workload.#producing = Promise.all([
       ...workload.#lanes.map((lane) => lane.run(workload.#stopProducing.signal, workload.#giveUp.signal)),
       workload.#registrar.run(workload.#stopProducing.signal),
@@ -204,6 +215,30 @@ export class Workload {
         )
       }
     }
+  }
+
+  #makeKafkaClients(brokers: readonly string[]): void {
+    const { topic, partitions, paceMs } = SHARED
+    const kafka = kafkaClient(brokers)
+    for (let partition = 0; partition < partitions; partition++) {
+      const name = `${topic}-kafka-l${partition + 1}`
+      this.#lanes.push(
+        new KafkaLane({
+          kafka,
+          name,
+          topic,
+          partition,
+          messagesPerCall: partition === 0 ? 1 : BATCH_MESSAGES,
+          paceMs,
+          key: partition === 0 ? name : undefined,
+          onAcknowledged: (count, atMs) => this.#acknowledged.push({ lane: name, atMs, count }),
+          onWrongResponse: (response) => this.#wrongResponses.push(response),
+        }),
+      )
+    }
+    const sent = (): readonly SentMessage[] =>
+      this.#lanes.flatMap((lane) => lane.sent).filter((message) => message.topic === topic)
+    this.#readers.push(new KafkaReader({ kafka, name: `${topic}-kafka`, topic, sent }))
   }
 
   /** Creates two leased consumers of one topic, each with its own dead-letter topic. */

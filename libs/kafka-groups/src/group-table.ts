@@ -75,15 +75,12 @@ export class GroupTable {
 
   /** Calls `respond` exactly once: at once, or when the rebalance has collected its members. */
   join(name: string, request: JoinRequest, respond: (result: JoinResult) => void): void {
-    const { nameLengthMax, sessionTimeoutMsMin, sessionTimeoutMsMax } = this.#limits
-    const { memberId, sessionTimeoutMs } = request.member
-    const reject = (errorCode: number): void => respond(failedJoin(errorCode, memberId))
-    if (!this.#isValidName(name)) return reject(ErrorCode.INVALID_GROUP_ID)
-    if (request.protocolType.length > nameLengthMax) return reject(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    if (sessionTimeoutMs < sessionTimeoutMsMin || sessionTimeoutMs > sessionTimeoutMsMax)
-      return reject(ErrorCode.INVALID_SESSION_TIMEOUT)
+    const errorCode = this.#checkJoin(name, request)
     const group = this.#groupOrNew(name)
-    if (group === undefined) return reject(ErrorCode.GROUP_MAX_SIZE_REACHED)
+    if (errorCode !== ErrorCode.NONE || group === undefined) {
+      respond(failedJoin(errorCode || ErrorCode.GROUP_MAX_SIZE_REACHED, request.member.memberId))
+      return
+    }
     const bytesBefore = group.sizeBytes
     group.join(request, respond)
     this.#memberBytes += group.sizeBytes - bytesBefore
@@ -173,6 +170,14 @@ export class GroupTable {
   /** Ends all parked joins and syncs with NOT_COORDINATOR. The table must not be used afterwards. */
   close(): void {
     for (const group of this.#groups.values()) group.failParked(ErrorCode.NOT_COORDINATOR)
+  }
+
+  #checkJoin(name: string, { protocolType, member: { sessionTimeoutMs } }: JoinRequest): number {
+    const { nameLengthMax, sessionTimeoutMsMin, sessionTimeoutMsMax } = this.#limits
+    if (!this.#isValidName(name)) return ErrorCode.INVALID_GROUP_ID
+    if (protocolType.length > nameLengthMax) return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
+    const isInRange = sessionTimeoutMs >= sessionTimeoutMsMin && sessionTimeoutMs <= sessionTimeoutMsMax
+    return isInRange ? ErrorCode.NONE : ErrorCode.INVALID_SESSION_TIMEOUT
   }
 
   #storeOffsets(name: string, offsets: readonly CommittedOffset[]): number[] {

@@ -100,31 +100,33 @@ export class Group {
     const { memberId, instanceId, clientId, sessionTimeoutMs } = request.member
     const known = instanceId === null ? this.#members.get(memberId) : this.#staticMember(instanceId)
     const errorCode = this.#checkJoin(request, known)
-    if (errorCode !== ErrorCode.NONE) return respond(failedJoin(errorCode, memberId))
-    if (memberId !== '' && known !== undefined) return this.#rejoin(known, request, respond)
     const id =
       memberId || `${(instanceId ?? clientId).slice(0, ID_PREFIX_LENGTH_MAX)}-${this.#host.uniqueId()}`
-    if (memberId === '' && instanceId === null && request.canRetryWithId) {
+    if (errorCode !== ErrorCode.NONE) respond(failedJoin(errorCode, memberId))
+    else if (memberId !== '' && known !== undefined) this.#rejoin(known, request, respond)
+    else if (memberId === '' && instanceId === null && request.canRetryWithId) {
       this.#offeredIds.set(id, this.#host.now() + sessionTimeoutMs)
-      return respond(failedJoin(ErrorCode.MEMBER_ID_REQUIRED, id))
+      respond(failedJoin(ErrorCode.MEMBER_ID_REQUIRED, id))
+    } else {
+      this.#offeredIds.delete(id)
+      const record = { ...request.member, memberId: id, assignment: known?.record.assignment ?? '' }
+      this.#admit(new Member(record, this.#host.now), { replaced: known, request }, respond)
     }
-    this.#offeredIds.delete(id)
-    const record = { ...request.member, memberId: id, assignment: known?.record.assignment ?? '' }
-    this.#admit(new Member(record, this.#host.now), { replaced: known, request }, respond)
   }
 
   sync(request: SyncRequest, respond: (result: SyncResult) => void): void {
     const errorCode = this.heartbeat(request)
-    if (errorCode !== ErrorCode.NONE) return respond(failedSync(errorCode))
-    if (
-      (request.protocolType ?? this.#protocolType) !== this.#protocolType ||
-      (request.protocol ?? this.#protocol) !== this.#protocol
-    )
-      return respond(failedSync(ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
+    const isConsistent =
+      (request.protocolType ?? this.#protocolType) === this.#protocolType &&
+      (request.protocol ?? this.#protocol) === this.#protocol
+    if (errorCode !== ErrorCode.NONE || !isConsistent) {
+      respond(failedSync(errorCode || ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
+      return
+    }
     const member = this.#members.get(request.memberId)!
-    if (this.#state === 'Stable') return respond(this.#syncResult(member))
     member.parkSync(respond)
-    if (member.id === this.#leader) this.#assign(member, request.assignments)
+    if (this.#state === 'Stable') member.endSync(this.#syncResult(member))
+    else if (member.id === this.#leader) this.#assign(member, request.assignments)
   }
 
   heartbeat(claim: MemberClaim): number {
@@ -207,7 +209,10 @@ export class Group {
     const isRetry =
       this.#state === 'CompletingRebalance' || (this.#state === 'Stable' && member.id !== this.#leader)
     member.parkJoin(respond)
-    if (isUnchanged && isRetry) return member.endJoin(this.#joinResult(member))
+    if (isUnchanged && isRetry) {
+      member.endJoin(this.#joinResult(member))
+      return
+    }
     member.update({ ...request.member, instanceId: member.record.instanceId })
     this.#topics = undefined
     this.#rebalance()
@@ -235,7 +240,8 @@ export class Group {
     ) {
       this.#store()
       // The response names the previous leader, so that a restarted leader does not compute an assignment.
-      return member.endJoin({ ...this.#joinResult(member), leader, members: [] })
+      member.endJoin({ ...this.#joinResult(member), leader, members: [] })
+      return
     }
     this.#storeInstance(member.record)
     if (this.isEmpty || now() < this.#delayedUntil)
@@ -303,7 +309,8 @@ export class Group {
     const previousBytes = members.reduce((sum, { record }) => sum + record.assignment.length, 0)
     if (sizeBytes > Math.min(limits.groupBytesMax, previousBytes + roomBytes())) {
       leader.failParked(ErrorCode.MESSAGE_TOO_LARGE)
-      return this.#rebalance()
+      this.#rebalance()
+      return
     }
     for (const member of members) member.update({ assignment: assignments.get(member.id) ?? '' })
     this.#enter('Stable')

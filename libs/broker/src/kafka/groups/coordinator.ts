@@ -15,7 +15,7 @@ export class Coordinator {
   readonly #log: GroupLog
   readonly #parts: CoordinatorParts
   readonly #table: GroupTable
-  #rewriting: Promise<void> | undefined
+  /** The monotonic time before which no rewrite starts. It is infinite while one is running. */
   #rewriteAt = 0
   /** The version of the topics for which the offsets of deleted topics were last dropped. */
   #topicsVersion = -1
@@ -70,7 +70,7 @@ export class Coordinator {
       this.#table.dropTopics((topicId) => source.state.wasRemoved(Number.parseInt(topicId.slice(-8), 16)))
     }
     if (clock.monotonic() >= this.#rewriteAt && this.#log.needsRewrite(this.#table.stored.sizeBytes))
-      this.#rewriting ??= this.#rewrite().finally(() => (this.#rewriting = undefined))
+      void this.#rewrite()
   }
 
   /** Ends parked joins and syncs with NOT_COORDINATOR. A rewrite in flight ends with the leadership. */
@@ -81,8 +81,10 @@ export class Coordinator {
 
   async #rewrite(): Promise<void> {
     const { clock, logger } = this.#parts
+    this.#rewriteAt = Infinity
     try {
       await this.#log.rewrite(this.#table.stored)
+      this.#rewriteAt = 0
     } catch (err) {
       this.#rewriteAt = clock.monotonic() + REWRITE_RETRY_MS
       const level = this.#log.isWritable ? 'warn' : 'debug'

@@ -148,7 +148,7 @@ const CLIENTS: Record<string, Client> = {
           if (values.push(message.value) === count) break
         }
       } finally {
-        await promisify(consumer.close.bind(consumer, true))()
+        await consumer.close(true)
       }
       return values
     },

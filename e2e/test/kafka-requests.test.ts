@@ -320,10 +320,10 @@ describe('access control', () => {
         })
       ).responses[0],
     ]).toMatchObject(Array.from({ length: 6 }, () => denied))
-    const waiting = expect(fetch('read', 0, { client, maxWaitMs: 300_000 })).rejects.toThrow('closed')
+    const waiting = fetch('read', 0, { client, maxWaitMs: 300_000 }).catch(String)
     await sluice.request('DELETE', `/access-keys/${key_id}`)
     await produce('read', batchOf('secret'))
-    await waiting
+    expect(await waiting).toBe('Error: the connection was closed')
   })
 
   test('takes a token, reports its lifetime, and takes a key in a bare frame', async () => {

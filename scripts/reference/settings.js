@@ -32,7 +32,7 @@ function section(text) {
 }
 
 function row(block) {
-  const match = /^((?:# .*\n)+?)(?:# Default: (.*)\n)?#([A-Z_]+)=(.*)$/.exec(block)
+  const match = /^((?:# .*\n)+?)(?:# Default: (.*)\n)?#([A-Z][A-Z\d_]*)=(.*)$/.exec(block)
   if (match === null)
     throw new Error(`.env.example: expected a description followed by exactly one setting:\n${block}`)
   const [, description, defaultText, name, value] = match

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from '@jest/globals'
+import { ErrorCode as KafkaErrorCode } from '@sluice/kafka-protocol'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -58,7 +59,11 @@ test('every setting and error code that a page names exists', () => {
     'libs/client/src/sluice-error.ts',
     'apps/cli/src/test-broker/test-broker-error.ts',
   ].flatMap((file) => [...readFileSync(join(root, file), 'utf8').matchAll(/[|=] '([A-Z_]+)'/g)])
-  const known = new Set([...settings, ...codes, ...ofLibrary].map(([, name]) => name!).concat(OTHERS))
+  const known = new Set(
+    [...settings, ...codes, ...ofLibrary]
+      .map(([, name]) => name!)
+      .concat(OTHERS, Object.keys(KafkaErrorCode)),
+  )
   const named = pages
     .filter(({ file }) => !file.startsWith('libs/'))
     .flatMap(({ file, text }) =>

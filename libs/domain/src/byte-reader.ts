@@ -1,6 +1,7 @@
 import { BrokerError } from './errors.js'
 
-const utf8 = new TextDecoder('utf-8', { fatal: false })
+// Dropping a byte-order mark would let a client's header name decode as an internal one.
+const utf8 = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true })
 
 /** Reads Kafka's record encoding with bounds checks. Reading past the end throws CORRUPT_BATCH. */
 export class ByteReader {

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import { crc32c } from '@node-rs/crc32'
 import { asBuffer } from '@sluice/foundation'
 import { withAppendTime } from './append-time.js'
@@ -35,6 +36,8 @@ const CODEC_BITS = 0b111
 const TRANSACTION_BITS = 0b11_0000
 /** The end of the year 9999, in milliseconds since the epoch. Kafka's −1 stands for a message without a timestamp. */
 const TIMESTAMP_MAX = 253_402_300_799_999
+/** The most records and headers in one batch together. Each takes a few bytes, but is decoded into an object. */
+const ITEMS_MAX = 500_000
 const OWN_PREFIX = Buffer.from(OWN_HEADER_PREFIX)
 
 /** What a topic demands of its messages. */
@@ -98,11 +101,18 @@ export function toStoredBatch(
   const baseTimestamp = Number(view.getBigInt64(BASE_TIMESTAMP_AT))
   const reader = new ByteReader(records, 0, records.length)
   let maxTimestamp = -1
+  let itemCount = 0
   let first: RecordLayout | undefined
   for (let left = view.getInt32(RECORD_COUNT_AT); left > 0; left--) {
     const record = readLayout(reader, records)
     const timestamp = baseTimestamp + record.timestampDelta
     checkRecord(record, timestamp, rules)
+    itemCount += 1 + record.headerCount
+    if (itemCount > ITEMS_MAX)
+      throw new BrokerError(
+        'MESSAGE_TOO_LARGE',
+        `A record batch can have at most ${ITEMS_MAX} records and headers.`,
+      )
     // Some clients leave the batch's own field unset.
     maxTimestamp = Math.max(maxTimestamp, timestamp)
     first ??= record
@@ -150,7 +160,9 @@ interface RecordLayout {
   readonly end: number
   readonly timestampDelta: number
   readonly hasKey: boolean
+  readonly headerCount: number
   readonly hasOwnHeader: boolean
+  readonly hasBinaryName: boolean
   /** The size of the key, the value and the headers. */
   readonly sizeBytes: number
 }
@@ -166,15 +178,29 @@ function readLayout(reader: ByteReader, bytes: Uint8Array): RecordLayout {
   reader.span(keyBytes)
   let sizeBytes = Math.max(keyBytes, 0) + skipField(reader)
   const headerCountAt = reader.position
+  const headerCount = reader.varint()
   let hasOwnHeader = false
-  for (let left = reader.varint(); left > 0; left--) {
+  let hasBinaryName = false
+  for (let left = headerCount; left > 0; left--) {
     const nameBytes = skipField(reader)
     hasOwnHeader ||= isOwnName(bytes, reader.position, nameBytes)
+    hasBinaryName ||= !isText(bytes, reader.position, nameBytes)
     sizeBytes += nameBytes + skipField(reader)
   }
   const end = reader.position
   if (end !== bodyAt + length) throw corrupt('a record does not match its length field')
-  return { start, bodyAt, headerCountAt, end, timestampDelta, hasKey: keyBytes >= 0, hasOwnHeader, sizeBytes }
+  return {
+    start,
+    bodyAt,
+    headerCountAt,
+    end,
+    timestampDelta,
+    hasKey: keyBytes >= 0,
+    headerCount,
+    hasOwnHeader,
+    hasBinaryName,
+    sizeBytes,
+  }
 }
 
 /** Skips a field that is preceded by its length, and returns that length, or 0 for null. */
@@ -182,6 +208,11 @@ function skipField(reader: ByteReader): number {
   const length = reader.varint()
   reader.span(length)
   return Math.max(length, 0)
+}
+
+function isText(bytes: Uint8Array, end: number, length: number): boolean {
+  for (let at = end - length; at < end; at++) if (bytes[at]! >= 0x80) return isUtf8(bytes.subarray(at, end))
+  return true
 }
 
 function isOwnName(bytes: Uint8Array, end: number, length: number): boolean {
@@ -199,6 +230,7 @@ function checkRecord(
       `A message is ${record.sizeBytes} bytes including its key and headers; the limit is ${messageBytesMax}.`,
     )
   if (record.hasOwnHeader) throw invalid(`Header names that begin with ${OWN_HEADER_PREFIX} are reserved.`)
+  if (record.hasBinaryName) throw invalid('A header name must be valid UTF-8.')
   if (needsKey && !record.hasKey) throw invalid('A message for a compacted topic needs a key.')
   if (timestamp < -1 || timestamp > TIMESTAMP_MAX)
     throw invalid(`The timestamp ${timestamp} is not between the years 1970 and 9999, in milliseconds.`)

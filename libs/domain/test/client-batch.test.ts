@@ -99,3 +99,26 @@ test('a batch without a plausible timestamp is indexed under its arrival time', 
   )
   expect(timeOfBatchBytes(readBatchHeader(stored), stored)).toBe(NOW)
 })
+
+test('a header name that is not UTF-8 is rejected, and so are too many headers', () => {
+  const withHeaders = (count: number) =>
+    encodeRecordBatch({
+      records: [
+        {
+          timestamp: NOW,
+          key: null,
+          value: null,
+          headers: Array.from({ length: count }, () => ({ key: count === 1 ? 'a' : '', value: null })),
+        },
+      ],
+    })
+  const batch = withHeaders(1)
+  expect(() => store(batch, openClientBatch(batch).records.with(-2, 0xff))).toThrow('UTF-8')
+  expect(() => store(withHeaders(500_000))).toThrow('at most 500000 records and headers')
+})
+
+test('a byte-order mark does not turn a header into an internal one', () => {
+  const headers = [{ key: '\uFEFFsluice.origin', value: null }]
+  const stored = store(encodeRecordBatch({ records: [{ timestamp: NOW, key: null, value: null, headers }] }))
+  expect(decodeRecords(stored)[0]!.headers[0]).toEqual(headers[0])
+})

@@ -18,7 +18,7 @@ export interface RequestContext {
 
 /** Serves one API. A connection runs its requests one at a time, and closes if a handler throws. */
 export interface Handler {
-  readonly api: Api<unknown, unknown>
+  readonly api: Api
   /** Returns the response, or `undefined` if the request gets none. */
   readonly respond: (request: unknown, context: RequestContext) => unknown
   /** True if a request may start while earlier ones that have called `startNext` still wait for their responses. */

@@ -85,7 +85,10 @@ class Producing {
     }
     context.startNext()
     const results = await Promise.all(pending)
-    if (request.acks === 0) return noResponse(results)
+    if (request.acks === 0) {
+      disconnectOnFailure(results)
+      return undefined
+    }
     let place = 0
     return {
       responses: request.topicData.map(({ name, partitionData }) => ({
@@ -187,7 +190,6 @@ function appendFailureOf(error: unknown): Failure {
 }
 
 /** A producer with acks=0 learns of a failure only by losing its connection, and then refreshes its metadata. */
-function noResponse(results: readonly Result[]): undefined {
+function disconnectOnFailure(results: readonly Result[]): void {
   for (const result of results) if ('errorCode' in result) throw new ProtocolError(result.errorMessage)
-  return undefined
 }

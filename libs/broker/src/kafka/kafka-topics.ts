@@ -10,7 +10,7 @@ import type { ReplicaSet } from '../placement/replica-set.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { KafkaError } from './kafka-errors.js'
 
-/** Kafka producers hash keys over the current number of partitions, so that number must not change by itself. */
+/** Kafka producers hash keys over the current number of partitions, so that number must not change automatically. */
 export const FIXED_PARTITIONS = {
   fixedPartitions: true,
   growth: { by: 'off' },

@@ -111,7 +111,7 @@ const otherThan = (brokerId: number): number => BROKER_IDS.find((id) => id !== b
 
 /** Returns a group's offsets by partition index, from the first response without an error. */
 function committedOffsets(group: string, topic: string, askedId = 1): Promise<number[]> {
-  const query = { groupId: group, topics: [{ name: topic, partitionIndexes: PARTITIONS }] }
+  const query = { groupId: group, memberEpoch: -1, topics: [{ name: topic, partitionIndexes: PARTITIONS }] }
   return eventually(async () => {
     const coordinator = await coordinatorOf(group, askedId)
     const { groups } = await ask(coordinator, (to) => offsetFetchV8.api.async(to, [query], false))

@@ -1,4 +1,6 @@
 import { Connection, fetchV12, produceV9 } from '@platformatic/kafka'
+import { messageOf } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { withBrokerMemory } from '../behind/broker-memory.js'
 import type { MeasuredCluster } from '../bench/measured-cluster.js'
 import { closedLoop } from '../closed-loop.js'
@@ -9,16 +11,40 @@ const REQUEST_LIMIT_MS = 60_000
 const WAIT_MS = 500
 const FETCH_BYTES = 1024 * 1024
 const NONE = -1
+const ATTEMPTS_MAX = 4
+
+interface Load {
+  readonly count: number
+  readonly seconds: number
+}
+
+interface LoadResult {
+  /** The peak resident memory of the largest broker. */
+  readonly brokerMb: number
+  readonly published: number
+  readonly delivered: number
+}
 
 /**
  * Opens connections to the leader of one partition. Half of them publish single messages without a pause, and the others
  * each consume all messages with long polls.
- * @returns the peak resident memory of the largest broker, and the messages that were published and delivered
+ * @param onRetry is told why the load starts again, which happens if the broker loses the leadership on a busy machine
  */
 export async function loadConnections(
   cluster: MeasuredCluster,
-  { count, seconds }: { readonly count: number; readonly seconds: number },
-): Promise<{ readonly brokerMb: number; readonly published: number; readonly delivered: number }> {
+  load: Load,
+  onRetry: (reason: string) => void,
+): Promise<LoadResult> {
+  for (let attempt = 1; ; attempt++) {
+    const outcome = await loadOnce(cluster, load)
+    if (typeof outcome !== 'string') return outcome
+    if (attempt === ATTEMPTS_MAX) throw new Error(outcome)
+    onRetry(outcome)
+  }
+}
+
+/** Returns the result, or the error with which the broker has rejected a request. */
+async function loadOnce(cluster: MeasuredCluster, { count, seconds }: Load): Promise<LoadResult | string> {
   const topic = await createTopic(cluster)
   const [host, port] = topic.leader.split(':')
   const connections = Array.from(
@@ -27,6 +53,7 @@ export async function loadConnections(
   )
   const messages = [{ topic: topic.name, partition: 0, value: Buffer.from(sampleMessage) }]
   const offsets = new Map<Connection, bigint>()
+  let rejection: string | undefined
   let [published, delivered] = [0, 0]
 
   const publish = async (connection: Connection): Promise<void> => {
@@ -58,13 +85,24 @@ export async function loadConnections(
     }
     offsets.set(connection, fetchOffset)
   }
+  /** Ends a connection's loop after a response with an error code. The library's own message omits the codes. */
+  const noteRejection = (error: unknown): false => {
+    if (!(error instanceof AggregateError)) throw error
+    rejection ??= `${error.message}: ${error.errors.map(messageOf).join(' ')}`
+    return false
+  }
 
   try {
     for (const connection of connections) await connection.connect(host!, Number(port))
+    // A new leader rejects requests until it has committed its first entry, and these connections do not retry.
+    await eventually(() => consume(connections[1]!), REQUEST_LIMIT_MS)
     const { result, brokerMb } = await withBrokerMemory(cluster.running, () =>
-      closedLoop({ inFlight: count, seconds }, (i) => (i % 2 === 0 ? publish : consume)(connections[i]!)),
+      closedLoop({ inFlight: count, seconds }, (i) =>
+        (i % 2 === 0 ? publish : consume)(connections[i]!).catch(noteRejection),
+      ),
     )
     checkSucceeded(result)
+    if (rejection !== undefined) return rejection
     await checkStored(cluster, topic, published)
     return { brokerMb, published, delivered }
   } finally {

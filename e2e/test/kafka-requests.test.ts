@@ -284,6 +284,7 @@ describe('access control', () => {
         })
       await expect(client.send(METADATA, 12, { topics: null })).rejects.toThrow('closed')
     }
+    await eventually(() => expect(cluster.output).toContain('rejected a Kafka client'))
     expect(await admin.send(SASL_HANDSHAKE, 1, { mechanism: 'SCRAM-SHA-256' })).toEqual({
       errorCode: ErrorCode.UNSUPPORTED_SASL_MECHANISM,
       mechanisms: ['PLAIN', 'OAUTHBEARER'],
@@ -402,7 +403,7 @@ test('damaged requests get an error or a closed connection, and the broker stays
 })
 
 test('many large requests at once share the memory for requests, and all are stored', async () => {
-  await create('large')
+  await create('large', { 'max.message.bytes': '1048588' })
   const batch = batchOf(...Array.from({ length: 4 }, () => 'x'.repeat(1_000_000)))
   const clients = await Promise.all(Array.from({ length: 16 }, () => withKey(ADMIN_KEY)))
   await Promise.all(

@@ -187,7 +187,8 @@ export class Group {
     const member = this.#members.get(memberId)
     if (member !== undefined && (instanceId === null || instanceId === member.record.instanceId))
       return ErrorCode.NONE
-    const isReplaced = instanceId !== null && this.#staticMember(instanceId) !== undefined
+    // librdkafka commits without its member id after an outage, and would exit permanently if it were fenced.
+    const isReplaced = memberId !== '' && instanceId !== null && this.#staticMember(instanceId) !== undefined
     return isReplaced ? ErrorCode.FENCED_INSTANCE_ID : ErrorCode.UNKNOWN_MEMBER_ID
   }
 

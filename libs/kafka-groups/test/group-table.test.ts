@@ -211,6 +211,11 @@ describe('static members', () => {
     expect(table.heartbeat(GROUP, restarted)).toBe(ErrorCode.ILLEGAL_GENERATION)
   })
 
+  test('a member that commits without its member id is told to rejoin, and is not fenced', () => {
+    const [a] = formGroup(['a', 'b'])
+    expect(table.commit(GROUP, { ...a, memberId: '' }, [offset()])).toEqual([ErrorCode.UNKNOWN_MEMBER_ID])
+  })
+
   test('a restart with other topics causes a rebalance', () => {
     const [a] = formGroup(['a', 'b'])
     join({ instanceId: 'b', topics: ['refunds'] })

@@ -46,7 +46,8 @@ export class KafkaAccess {
   /** Authenticates with an access key or a token. @throws KafkaError, BrokerError UNAUTHENTICATED */
   async authenticate(secret: string): Promise<void> {
     this.#caller = undefined
-    this.#caller = await this.#control.identify(`Bearer ${secret}`)
+    // Any other text would get the advice for a missing HTTP header.
+    this.#caller = await this.#control.identify(`Bearer ${/^\s*(\S+)\s*$/.exec(secret)?.[1] ?? 'none'}`)
     if (!this.isAdmitted)
       throw new KafkaError(
         ErrorCode.SASL_AUTHENTICATION_FAILED,

@@ -14,8 +14,12 @@ export interface ConnectionParts {
   readonly access: KafkaAccess
   readonly router: RequestRouter
   readonly memory: RequestMemory
+  /** The bytes of all responses that the broker's clients have not received yet. */
+  readonly unsent: { bytes: number }
   readonly clock: Clock
   readonly logger: Logger
+  /** Reports a client that was rejected, probably because it is misconfigured. */
+  readonly onRejected: (client: string, reason: string) => void
 }
 
 /** A request that has started. Its response is set once it is known. */
@@ -53,12 +57,18 @@ export class KafkaConnection implements MemoryHolder {
     this.#parts = parts
     this.#clientHost = socket.remoteAddress ?? ''
     this.#frames = new FrameReader(() => (parts.access.isAdmitted ? FRAME_BYTES_MAX : SMALL_BYTES))
-    this.#sasl = new SaslSession(parts.access, parts.clock)
+    this.#sasl = new SaslSession(parts.access, parts.clock, (reason) =>
+      parts.onRejected(this.#clientHost, reason),
+    )
     const authentication = setTimeout(() => {
       if (!parts.access.isAdmitted) this.close('it did not authenticate in time')
     }, AUTHENTICATION_MS)
     socket.setTimeout(IDLE_MS, () => this.close('it was idle'))
-    socket.on('error', (error) => this.close(error.message))
+    socket.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code?.startsWith('ERR_SSL') === true)
+        parts.onRejected(this.#clientHost, `This listener needs TLS (${error.code}).`)
+      this.close(error.message)
+    })
     socket.on('drain', () => this.resume())
     socket.on('data', (chunk: Buffer) => {
       parts.memory.add(this, chunk.length)
@@ -71,11 +81,6 @@ export class KafkaConnection implements MemoryHolder {
       // A producer with acks=0 disconnects without waiting, so the requests that have arrived are still served.
       if (this.#exchanges.length === 0) parts.memory.release(this, Infinity)
     })
-  }
-
-  /** The bytes of responses that the client has not received yet. */
-  get unsentBytes(): number {
-    return this.#socket.writableLength
   }
 
   /** Starts the requests whose turn has come, and reads on if there is room for more. */
@@ -174,10 +179,20 @@ export class KafkaConnection implements MemoryHolder {
     }
     for (let first = this.#exchanges[0]; first?.response !== undefined; first = this.#exchanges[0]) {
       this.#exchanges.shift()
-      if (socket.writable) for (const chunk of first.response) socket.write(chunk)
+      if (socket.writable) this.#write(first.response)
       this.#parts.memory.release(this, first.requestBytes)
     }
     this.resume()
+  }
+
+  #write(response: readonly Uint8Array[]): void {
+    const { unsent } = this.#parts
+    const sizeBytes = response.reduce((sum, chunk) => sum + chunk.length, 0)
+    unsent.bytes += sizeBytes
+    // Node also calls back when the connection closes first.
+    const onSent = (): void => void (unsent.bytes -= sizeBytes)
+    for (const [i, chunk] of response.entries())
+      this.#socket.write(chunk, i === response.length - 1 ? onSent : undefined)
   }
 
   #fail(error: unknown): void {
@@ -185,6 +200,7 @@ export class KafkaConnection implements MemoryHolder {
       error instanceof ProtocolError || error instanceof KafkaError || error instanceof BrokerError
     if (!isExpected)
       this.#parts.logger.error({ err: error, client: this.#clientHost }, 'a Kafka request failed')
+    else if (!this.#socket.destroyed) this.#parts.onRejected(this.#clientHost, messageOf(error))
     this.close(messageOf(error))
   }
 }

@@ -24,6 +24,8 @@ interface Parts {
 
 const CONNECTIONS_MAX = 10_000
 const REQUEST_BYTES_MAX = 32 * 1024 * 1024
+/** Clients reconnect in a loop, so at most one rejection is logged in this many milliseconds. */
+const REPORT_MS = 10_000
 const WILDCARDS = new Set(['0.0.0.0', '::'])
 
 /** A broker's listeners for Kafka clients, and their connections. */
@@ -34,8 +36,10 @@ export class KafkaServer {
   readonly #servers: Server[] = []
   readonly #connections = new Set<KafkaConnection>()
   readonly #memory = new RequestMemory(REQUEST_BYTES_MAX)
+  readonly #unsent = { bytes: 0 }
   #stopWatching: (() => void) | undefined
   #loggedObstacle: string | undefined
+  #reportedAtMs = -Infinity
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -43,9 +47,7 @@ export class KafkaServer {
 
   /** The bytes of responses that clients have not received yet. */
   get unsentBytes(): number {
-    let sum = 0
-    for (const connection of this.#connections) sum += connection.unsentBytes
-    return sum
+    return this.#unsent.bytes
   }
 
   /** Opens the listeners. @throws Error if an address is not available */
@@ -81,6 +83,13 @@ export class KafkaServer {
     await Promise.all(closed)
   }
 
+  readonly #onRejected = (client: string, reason: string): void => {
+    const { clock, logger } = this.#parts
+    if (clock.monotonic() - this.#reportedAtMs < REPORT_MS) return
+    this.#reportedAtMs = clock.monotonic()
+    logger.warn({ client, reason }, 'rejected a Kafka client')
+  }
+
   #accept(plain: Socket, listener: string, isGuarded: boolean): void {
     const { config, control, logger } = this.#parts
     const obstacle =
@@ -89,7 +98,7 @@ export class KafkaServer {
         : this.#parts.obstacle()
     if (obstacle !== undefined) {
       if (obstacle !== this.#loggedObstacle)
-        logger.info({ reason: obstacle }, 'this broker rejects Kafka clients')
+        logger.info({ reason: obstacle }, 'this broker cannot serve Kafka clients at the moment')
       this.#loggedObstacle = obstacle
       plain.destroy()
       return
@@ -100,7 +109,14 @@ export class KafkaServer {
         ? plain
         : new TLSSocket(plain, { isServer: true, secureContext: certificates.context })
     const access = new KafkaAccess(control, isGuarded)
-    const connection = new KafkaConnection(socket, { ...this.#parts, listener, access, memory: this.#memory })
+    const connection = new KafkaConnection(socket, {
+      ...this.#parts,
+      listener,
+      access,
+      memory: this.#memory,
+      unsent: this.#unsent,
+      onRejected: this.#onRejected,
+    })
     this.#connections.add(connection)
     socket.once('close', () => this.#connections.delete(connection))
   }

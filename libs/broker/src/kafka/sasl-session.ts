@@ -27,9 +27,11 @@ export class SaslSession {
   expectsBareFrame = false
   readonly #access: KafkaAccess
   readonly #clock: Clock
+  readonly #onFailure: (reason: string) => void
   #mechanism: string | undefined
 
-  constructor(access: KafkaAccess, clock: Clock) {
+  constructor(access: KafkaAccess, clock: Clock, onFailure: (reason: string) => void) {
+    this.#onFailure = onFailure
     this.#access = access
     this.#clock = clock
   }
@@ -54,6 +56,7 @@ export class SaslSession {
       const failure = failureOf(error)
       // Clients never retry a failed authentication, so a broker that cannot decide closes the connection instead.
       if (failure.errorCode !== ErrorCode.SASL_AUTHENTICATION_FAILED) throw error
+      this.#onFailure(failure.errorMessage)
       return failure
     }
     const { expiresAt } = this.#access

@@ -25,6 +25,8 @@ const TYPES = {
   list: [7, /^[\w:*, ]{0,1000}$/],
 } as const
 
+/** Kafka's default of `max.message.bytes` is 1 MiB plus this prefix of a batch, and must be accepted. */
+const BATCH_PREFIX_BYTES = 12
 const FOREVER = '9223372036854775807'
 
 /**
@@ -151,11 +153,14 @@ function checked(name: string, given: string | null, { messageBytesMax }: Limits
     throw invalid(`cleanup.policy must be compact, delete or both, not ${value.slice(0, 100)}.`)
   if (name === 'message.timestamp.type' && value !== 'CreateTime')
     throw invalid('message.timestamp.type must be CreateTime.')
-  if (name === 'max.message.bytes' && (Number(value) < 1 || Number(value) > messageBytesMax))
+  if (
+    name === 'max.message.bytes' &&
+    (Number(value) < 1 || Number(value) > messageBytesMax + BATCH_PREFIX_BYTES)
+  )
     throw invalid(
       `max.message.bytes must be from 1 to ${messageBytesMax}, the cluster's limit (SLUICE_MESSAGE_BYTES_MAX).`,
     )
-  return value
+  return name === 'max.message.bytes' ? String(Math.min(Number(value), messageBytesMax)) : value
 }
 
 function invalid(message: string): KafkaError {

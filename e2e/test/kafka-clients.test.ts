@@ -148,7 +148,7 @@ const CLIENTS: Record<string, Client> = {
           if (values.push(message.value) === count) break
         }
       } finally {
-        await consumer.close(true)
+        await new Promise((resolve) => consumer.close(true, resolve))
       }
       return values
     },

@@ -1,4 +1,6 @@
+import { execFile } from 'node:child_process'
 import path from 'node:path'
+import { promisify } from 'node:util'
 import { afterAll, expect, test } from '@jest/globals'
 import type * as Client from '@sluice/client'
 import { delay } from '@sluice/foundation'
@@ -120,9 +122,18 @@ test('groups that 0.3.0 left with leases, retries, blocked keys and dead letters
     [[running.broker(3), running.broker(1)], current],
   ] as const) {
     await worker.progress()
-    for (const process of processes) await running.replace(process, build)
+    for (const process of processes)
+      await running.replace(process, build, { BROKER_KAFKA_LISTENERS: 'default://127.0.0.1:0' })
   }
   await worker.progress()
+  const producer = { producer_id: await api.registerProducer('jobs'), topic_name: 'jobs' }
+  const additions = [
+    { message: 'sourced', source: { id: 'import', position: 1 } },
+    { message: 'delayed', delay_ms: 1 },
+  ]
+  const publish = (fields: object) => sluice.request('POST', '/producer/produce', { ...producer, ...fields })
+  for (const fields of additions)
+    await expect(publish(fields)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 5 }), WAIT_MS)
   await worker.progress()
   await worker.finish()
@@ -134,4 +145,30 @@ test('groups that 0.3.0 left with leases, retries, blocked keys and dead letters
   expect(await sluice.request('POST', '/topics/jobs.dead/redrive')).toMatchObject({ moved: 1, left: 0 })
   expect(summary(await mail.consume(WAIT_MS / 3))).toEqual(['a1 1'])
   expect((await api.must('GET', '/topics/jobs/messages'))['messages']).toHaveLength(4)
+
+  // The features of level 5 work on the topic that 0.3.0 created, and a Kafka group reads what that version wrote.
+  for (const fields of [additions[0]!, ...additions]) await publish(fields)
+  const { host, port } = await eventually(async () => {
+    expect((await api.must('GET', '/topics/jobs/messages'))['messages']).toHaveLength(6)
+    const brokers = (await api.must('GET', '/brokers'))['brokers'] as {
+      kafka_listeners: { host: string; port: number }[]
+    }[]
+    expect(brokers.map(({ kafka_listeners }) => kafka_listeners.length)).toEqual([1, 1, 1])
+    return brokers[0]!.kafka_listeners[0]!
+  }, WAIT_MS)
+  const args = [
+    '-b',
+    `${host}:${port}`,
+    '-G',
+    'kafka',
+    '-e',
+    '-X',
+    'auto.offset.reset=earliest',
+    '-f',
+    '%s%h ',
+    'jobs',
+  ]
+  expect((await promisify(execFile)('kcat', args, { timeout: WAIT_MS })).stdout).toBe(
+    'a1 b1 a2 b2 sourced delayed ',
+  )
 }, 400_000)

@@ -111,6 +111,18 @@ const EXAMPLES = [
   }),
   example(protocol.HEARTBEAT, member),
   example(protocol.LEAVE_GROUP, { groupId: 'billing', members: [member] }),
+  example(protocol.CONSUMER_GROUP_HEARTBEAT, {
+    groupId: 'billing',
+    memberId: 'm-1',
+    memberEpoch: 3,
+    instanceId: 'host-1',
+    rackId: 'a',
+    rebalanceTimeoutMs: 9000,
+    subscribedTopicNames: ['orders'],
+    subscribedTopicRegex: 'o.*',
+    serverAssignor: 'range',
+    topicPartitions: [],
+  }),
   example(protocol.OFFSET_COMMIT, {
     groupId: 'billing',
     generationIdOrMemberEpoch: 3,
@@ -254,22 +266,34 @@ describe.each(EXAMPLES)('$api.name', ({ api, request, input }) => {
   })
 })
 
-// In OffsetForLeaderEpoch, the client reads the partition and the error code in the wrong order.
-describe.each(EXAMPLES.filter(({ api }) => api !== protocol.OFFSET_FOR_LEADER_EPOCH))(
-  '$api.name',
-  ({ api, input }) => {
-    test.each(sharedVersions(api))('the client finds every field of a response of version %i', (version) => {
-      const response = sampleMessage(api.response, version)
-      const frame = frameOf(protocol.encodeResponse(api, version, 7, response))
-      const found = scalarsOf(decodeWithClient(captureSend(api, version, input), frame)).map(String)
-      expect(
-        scalarsOf(response)
-          .map(String)
-          .filter((scalar) => !found.includes(scalar)),
-      ).toEqual([])
-    })
-  },
-)
+// In OffsetForLeaderEpoch, the client reads the partition and the error code in the wrong order. A response to
+// ConsumerGroupHeartbeat can only be an error, and has its own test.
+describe.each(
+  EXAMPLES.filter(
+    ({ api }) => api !== protocol.OFFSET_FOR_LEADER_EPOCH && api !== protocol.CONSUMER_GROUP_HEARTBEAT,
+  ),
+)('$api.name', ({ api, input }) => {
+  test.each(sharedVersions(api))('the client finds every field of a response of version %i', (version) => {
+    const response = sampleMessage(api.response, version)
+    const frame = frameOf(protocol.encodeResponse(api, version, 7, response))
+    const found = scalarsOf(decodeWithClient(captureSend(api, version, input), frame)).map(String)
+    expect(
+      scalarsOf(response)
+        .map(String)
+        .filter((scalar) => !found.includes(scalar)),
+    ).toEqual([])
+  })
+})
+
+test.each([0, 1])('the client reads the error of ConsumerGroupHeartbeat version %i', (version) => {
+  const { api, input } = EXAMPLES.find((one) => one.api === protocol.CONSUMER_GROUP_HEARTBEAT)!
+  const response = { errorCode: protocol.ErrorCode.UNSUPPORTED_VERSION, errorMessage: 'no' }
+  const frame = frameOf(protocol.encodeResponse(api, version, 7, response))
+  expect(decodeWithClient(captureSend(api, version, input), frame)).toMatchObject({
+    ...response,
+    assignment: null,
+  })
+})
 
 test.each(sharedVersions(protocol.FETCH))('the client reads the batches of Fetch version %i', (version) => {
   const { api, input } = EXAMPLES.find((one) => one.api === protocol.FETCH)!

@@ -303,7 +303,7 @@ test('batches in each codec are read over HTTP, by SQL, by a worker in key order
     expect(await kcat('-C -t codecs -e -o 300 -K :')).toEqual(kept)
   }, WAIT_MS)
 
-  // Even the smallest fetch in the middle of the gap reaches a message.
+  // Even the smallest fetch that starts inside the gap reaches a message.
   const client = await WireClient.open(
     cluster.kafkaBrokers[
       (await admin.fetchTopicMetadata({ topics: ['codecs'] })).topics[0]!.partitions[0]!.leader - 1

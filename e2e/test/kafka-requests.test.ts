@@ -152,6 +152,23 @@ describe('an idempotent producer with five requests in flight', () => {
     expect(await textsOf(topic)).toEqual(SEQUENCES.flatMap((n) => [`${n}a`, `${n}b`]))
   })
 
+  test('gets an error if it reuses a sequence number for other messages, but not for another timestamp', async () => {
+    await create('reused')
+    const records = [record('a'), record('b'), record('a', { timestamp: NOW + 1 })]
+    const results = await Promise.all(
+      records.map((one) =>
+        produce(
+          'reused',
+          encodeRecordBatch({ producerId: 7n, producerEpoch: 0, baseSequence: 0, records: [one] }),
+        ),
+      ),
+    )
+    expect([results.map(({ errorCode }) => errorCode), await textsOf('reused')]).toEqual([
+      [0, ErrorCode.INVALID_RECORD, 0],
+      ['a'],
+    ])
+  })
+
   test('wraps its sequence around, and starts a new epoch at 0', async () => {
     await create('wrapping')
     const sent: [epoch: number, sequence: number][] = [

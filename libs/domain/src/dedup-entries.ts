@@ -16,6 +16,9 @@ const KEYED_VERSION = 2
 const KEYED_ENTRY_BYTES = 48
 const NO_KEY_HASH = '0'.repeat(32)
 
+/** The placeholder key of a deduplication entry that only records when its batch arrived. */
+export const NO_IDEMPOTENCY_KEY = '0'.repeat(32)
+
 /** The name prefix of Sluice's internal message headers. Clients cannot set these headers and never see them. */
 export const OWN_HEADER_PREFIX = 'sluice.'
 const ENTRIES_HEADER = 'sluice.runs'
@@ -61,7 +64,7 @@ export function withDedupEntries(
  * time when the messages' own timestamps are wrong. It is stored in a deduplication entry with a placeholder key.
  */
 export function withArrivalTime(records: readonly RecordData[], at: number): readonly RecordData[] {
-  return withDedupEntries(records, [{ id: '0'.repeat(32), at, first: 0, count: 1 }])
+  return withDedupEntries(records, [{ id: NO_IDEMPOTENCY_KEY, at, first: 0, count: 1 }])
 }
 
 /** Encoded size in bytes of one idempotency key's entry in a record batch whose messages have no dedup keys. */

@@ -71,6 +71,7 @@ export {
   readDedupEntries,
   withArrivalTime,
   withDedupEntries,
+  NO_IDEMPOTENCY_KEY,
 } from './dedup-entries.js'
 export { checkRecurrence, MISSED_TICKS, nextTick, type Recurrence } from './recurrence.js'
 export {

@@ -7,6 +7,7 @@ import {
   type GroupId,
   type KeyOutcome,
   readBatchHeader,
+  NO_IDEMPOTENCY_KEY,
   readDedupEntries,
   type RecordData,
   withAppendTime,
@@ -34,8 +35,6 @@ export interface Move {
 }
 
 const NO_PRODUCER = -1n
-/** The placeholder that takes the place of an idempotency key in the batch of a Kafka producer. */
-const NO_IDEMPOTENCY_KEY = '0'.repeat(32)
 
 /**
  * Stores a message in another partition. When this resolves, the message is stored and may be removed from its source.

@@ -11,9 +11,11 @@ import {
   type ResponseOf,
 } from '@sluice/kafka-protocol'
 import type { TopicInfo } from '@sluice/metadata'
+import type { ProduceResult } from '../../replica/partition-appends.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import { type Failure, failureOf, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
+import { checkRetry } from './retry-check.js'
 import { UnsettledBatches } from './unsettled-batches.js'
 
 type Request = RequestOf<typeof PRODUCE>
@@ -161,11 +163,11 @@ class Producing {
         'A batch with a producer id needs an epoch and a sequence number.',
       )
     const durability = acks === 1 ? topic.settings.acks : 'quorum'
-    const result = await replica.appends.produce(batch, durability, { firstSequence })
-    return {
-      baseOffset: (result as { readonly baseOffset: number }).baseOffset,
-      logStartOffset: replica.logStart,
-    }
+    const { baseOffset, duplicate } = (await replica.appends.produce(batch, durability, {
+      firstSequence,
+    })) as ProduceResult
+    if (duplicate) await checkRetry(this.#parts.reader, replica, batch, baseOffset)
+    return { baseOffset, logStartOffset: replica.logStart }
   }
 }
 

@@ -1,0 +1,33 @@
+import { decodeRecords } from '@sluice/domain'
+import { ErrorCode } from '@sluice/kafka-protocol'
+import type { PartitionReader } from '../../delivery/partition-reader.js'
+import type { PartitionReplica } from '../../replica/partition-replica.js'
+import { KafkaError } from '../kafka-errors.js'
+
+/**
+ * Checks that a batch with a stored sequence number has the stored keys and values. Some clients reuse a number for other
+ * messages, which would be acknowledged and lost. Timestamps may change in a retry, and deleted messages cannot be compared.
+ * @param baseOffset the offset of the stored batch
+ * @throws KafkaError INVALID_RECORD
+ */
+export async function checkRetry(
+  reader: PartitionReader,
+  replica: PartitionReplica,
+  batch: Uint8Array,
+  baseOffset: number,
+): Promise<void> {
+  const sent = decodeRecords(batch)
+  const range = await reader.readExactly(replica, baseOffset, baseOffset + sent.length)
+  for (const { offset, key, value } of range?.batches.flatMap((stored) => decodeRecords(stored)) ?? []) {
+    const record = sent[offset - baseOffset]
+    if (record !== undefined && !(isSame(record.key, key) && isSame(record.value, value)))
+      throw new KafkaError(
+        ErrorCode.INVALID_RECORD,
+        'The producer has already used this sequence number for other messages. Await each send before the next one.',
+      )
+  }
+}
+
+function isSame(one: Uint8Array | null, other: Uint8Array | null): boolean {
+  return one === null || other === null ? one === other : Buffer.compare(one, other) === 0
+}

@@ -1,4 +1,4 @@
-import type { ChatEvent } from './chat-event.js'
+import { type ChatEvent, dedupKeyOf } from './chat-event.js'
 import { type ChatMessage, type FailureCode, MAILBOX_MAX, type Push, USERS_MAX } from './protocol.js'
 
 /** How many write outcomes are remembered, to deduplicate retries. */
@@ -57,10 +57,16 @@ export class ChatState {
   readonly #members = new Map<number, Member>()
   /** Members by lower-case name, because names are case-insensitive. */
   readonly #byName = new Map<string, Member>()
+  /** Outcomes by deduplication key. */
   readonly #outcomes = new Map<string, Outcome>()
+  /**
+   * Outcomes by request id, for the events of release 0.3.0, which ignored every event with a known id. Applying such an
+   * event now could take a name or delete an account that later events rely on.
+   */
+  readonly #oldOutcomes = new Map<string, Outcome>()
 
   /**
-   * Applies one event. An event whose id was applied before returns its earlier outcome.
+   * Applies one event. A retry changes nothing, and returns the earlier outcome.
    * @param position the event's offset, which increases with every call
    * @param time the event's timestamp, in milliseconds since the epoch
    */
@@ -69,7 +75,9 @@ export class ChatState {
     position: number,
     time: number,
   ): { readonly outcome: Outcome; readonly notices: readonly Notice[] } {
-    const known = this.#outcomes.get(event.id)
+    const key = dedupKeyOf(event)
+    const isOld = event.version === undefined
+    const known = this.#outcomes.get(key) ?? (isOld ? this.#oldOutcomes.get(event.id) : undefined)
     if (known !== undefined) return { outcome: known, notices: [] }
     const notices: Notice[] = []
     const tell: Tell = ({ number }, push) => notices.push({ account: number, push: { ...push, position } })
@@ -78,14 +86,14 @@ export class ChatState {
       result === undefined
         ? { kind: 'done', position }
         : { kind: 'refused', code: result.code, message: result.message }
-    this.#outcomes.set(event.id, outcome)
-    if (this.#outcomes.size > OUTCOMES_MAX) this.#outcomes.delete(this.#outcomes.keys().next().value!)
+    remember(this.#outcomes, key, outcome)
+    if (isOld) remember(this.#oldOutcomes, event.id, outcome)
     return { outcome, notices }
   }
 
   /** Returns the outcome of a recent write, or `undefined` if it is unknown. */
-  outcomeOf(id: string): Outcome | undefined {
-    return this.#outcomes.get(id)
+  outcomeOf(dedupKey: string): Outcome | undefined {
+    return this.#outcomes.get(dedupKey)
   }
 
   accountOf(username: string): Account | undefined {
@@ -224,6 +232,11 @@ export class ChatState {
   #partiesOf({ sender, recipient }: ChatMessage): ReadonlySet<Member> {
     return new Set([sender, recipient].flatMap((name) => this.#byName.get(name.toLowerCase()) ?? []))
   }
+}
+
+function remember(outcomes: Map<string, Outcome>, key: string, outcome: Outcome): void {
+  outcomes.set(key, outcome)
+  if (outcomes.size > OUTCOMES_MAX) outcomes.delete(outcomes.keys().next().value!)
 }
 
 function isUnreadBy(member: Member, { recipient, isRead }: ChatMessage): boolean {

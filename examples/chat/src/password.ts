@@ -1,11 +1,14 @@
-import { randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { createHash, scrypt, timingSafeEqual } from 'node:crypto'
 
 const SALT_BYTES = 16
 const HASH_BYTES = 32
 
-/** Returns `<salt>:<scrypt hash>`, both in hex. */
-export async function hashPassword(password: string): Promise<string> {
-  const salt = randomBytes(SALT_BYTES)
+/**
+ * Returns `<salt>:<scrypt hash>`, both in hex.
+ * @param registration the user name and the request id. The salt is derived from them, so a retry gets the same hash.
+ */
+export async function hashPassword(password: string, registration: string): Promise<string> {
+  const salt = createHash('sha256').update(registration).digest().subarray(0, SALT_BYTES)
   return `${salt.toString('hex')}:${(await derive(password, salt)).toString('hex')}`
 }
 

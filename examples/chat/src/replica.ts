@@ -1,5 +1,5 @@
 import { SluiceError } from '@sluice/client'
-import type { ChatEvent } from './chat-event.js'
+import { type ChatEvent, dedupKeyOf } from './chat-event.js'
 import { ChatState, type Notice, type Outcome } from './chat-state.js'
 import type { ChatTopic } from './chat-topic.js'
 import { ChatError } from './chat-error.js'
@@ -45,13 +45,14 @@ export class Replica {
   }
 
   /**
-   * Publishes an event and waits until it has been applied. A retry with the same id gets the original outcome.
+   * Publishes an event and waits until it has been applied. A retry gets the original outcome.
    * @returns the event's offset
    * @throws ChatError
    */
   async write(event: ChatEvent): Promise<number> {
-    if (this.state.outcomeOf(event.id) === undefined) await this.#store(event)
-    const outcome = await this.#awaited(() => this.state.outcomeOf(event.id))
+    const key = dedupKeyOf(event)
+    if (this.state.outcomeOf(key) === undefined) await this.#store(event, key)
+    const outcome = await this.#awaited(() => this.state.outcomeOf(key))
     if (outcome === undefined)
       throw new ChatError('UNCONFIRMED', 'The write was stored, but this server has not applied it yet.')
     return positionOf(outcome)
@@ -68,15 +69,15 @@ export class Replica {
       throw new ChatError('BEHIND', 'This server does not have the newest messages yet.')
   }
 
-  async #store(event: ChatEvent): Promise<void> {
+  async #store(event: ChatEvent, dedupKey: string): Promise<void> {
     if (!this.isWritable) throw noQuorum()
     try {
-      await this.#topic.publish(event)
+      await this.#topic.publish({ ...event, version: 2 })
     } catch (error) {
       if (!(error instanceof SluiceError)) throw error
       if (error.outcome === 'no') throw error.code === 'NO_QUORUM' ? noQuorum(error) : unavailable(error)
       // The outcome is unknown, unless the event has already arrived through the topic.
-      if (this.state.outcomeOf(event.id) === undefined)
+      if (this.state.outcomeOf(dedupKey) === undefined)
         throw new ChatError(
           'UNCONFIRMED',
           'A majority of the servers has not confirmed the write yet.',

@@ -88,7 +88,7 @@ export class Session {
 
   async #register({ id, payload }: Request & { type: 'R' }): Promise<number> {
     const { username, password } = payload
-    const passwordHash = await hashPassword(password)
+    const passwordHash = await hashPassword(password, `${username} ${id}`)
     return this.#replica.write({ type: 'R', id, username, passwordHash })
   }
 

@@ -10,7 +10,7 @@ class Log {
 
   /** @param event without an id, which each event gets of its own */
   apply(event: Record<string, unknown>): Outcome {
-    const whole = { id: `id-${this.#offset}`, ...event } as ChatEvent
+    const whole = { id: `id-${this.#offset}`, version: 2, ...event } as ChatEvent
     return this.state.apply(whole, this.#offset++, 1000).outcome
   }
 

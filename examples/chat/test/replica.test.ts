@@ -1,12 +1,104 @@
 import { expect, test } from '@jest/globals'
+import { type ChatEvent, chatEventSchema } from '../src/chat-event.js'
 import type { ChatTopic } from '../src/chat-topic.js'
+import type { Reply } from '../src/protocol.js'
 import { Replica } from '../src/replica.js'
+import { Session } from '../src/session.js'
+
+const SAME_ID = 'the-same-request-id'
+
+/** A topic in memory. It delivers events asynchronously, so concurrent writes are all published. */
+class MemoryTopic {
+  isWritable = true
+  readonly #followers: ((message: object) => void)[] = []
+  #offset = 0
+
+  readAll(apply: (message: object) => void): Promise<void> {
+    this.#followers.push(apply)
+    return Promise.resolve()
+  }
+
+  publish(event: ChatEvent): Promise<void> {
+    const value = chatEventSchema.parse(JSON.parse(JSON.stringify(event)))
+    const message = { value, offset: this.#offset++, timestamp: 1000 }
+    for (const apply of this.#followers) setImmediate(apply, message)
+    return Promise.resolve()
+  }
+
+  openReplica(): Promise<Replica> {
+    return Replica.open(this as unknown as ChatTopic, () => undefined)
+  }
+}
+
+/** Sends a registration on a new connection, always with the same request id. */
+function register(replica: Replica, username: string, password: string): Promise<Reply> {
+  return new Promise((resolve) => {
+    const directory = { add: () => undefined, remove: () => undefined }
+    const session = new Session(replica, directory, (text) => resolve(JSON.parse(text) as Reply))
+    void session.receive(JSON.stringify({ type: 'R', id: SAME_ID, payload: { username, password } }))
+  })
+}
+
+/** Opens two servers of a chat in which ann has account 0, and bob has account 1. */
+async function twoServers(): Promise<readonly [Replica, Replica]> {
+  const topic = new MemoryTopic()
+  const servers = [await topic.openReplica(), await topic.openReplica()] as const
+  for (const username of ['ann', 'bob'])
+    await servers[1].write({ type: 'R', id: username, username, passwordHash: 'hash' })
+  return servers
+}
+
+function send(replica: Replica, account: number, message: string): Promise<number> {
+  return replica.write({ type: 'M', id: SAME_ID, account, recipient: 'bob', message })
+}
+
+function textsOfBob({ state }: Replica): readonly string[] {
+  return state.messagesOf(1).map(({ message }) => message)
+}
+
+test('two users who use the same request id both get their message delivered', async () => {
+  const [first, second] = await twoServers()
+  await send(first, 0, 'hello')
+  await send(second, 1, 'hello')
+  expect(second.state.messagesOf(1).map(({ sender }) => sender)).toEqual(['ann', 'bob'])
+})
+
+test('a retry takes effect once, also while the first attempt is in flight on another server', async () => {
+  const [first, second] = await twoServers()
+  const positions = await Promise.all([send(first, 0, 'hello'), send(second, 0, 'hello')])
+  expect([...positions, await send(second, 0, 'hello')]).toEqual([2, 2, 2])
+  await second.reach(3)
+  expect(textsOfBob(second)).toEqual(['hello'])
+})
+
+test('a different request with an id that its user has used before takes effect', async () => {
+  const [replica] = await twoServers()
+  const number = await send(replica, 0, 'one')
+  await send(replica, 0, 'two')
+  await replica.write({ type: 'D', id: SAME_ID, account: 0, number })
+  expect(textsOfBob(replica)).toEqual(['two'])
+})
+
+test('registrations of different names with the same request id both create an account', async () => {
+  const [first, second] = await twoServers()
+  await register(first, 'carl', 'the-same-password')
+  await register(second, 'dora', 'the-same-password')
+  expect(second.state.usernames('')).toEqual(['ann', 'bob', 'carl', 'dora'])
+})
+
+test('a registration with the same name and request id succeeds only as a retry, with the same password', async () => {
+  const [first, second] = await twoServers()
+  const success = { type: 'S', payload: { position: 2 } }
+  expect(await register(first, 'carl', 'first-password')).toMatchObject(success)
+  expect(await register(second, 'carl', 'other-password')).toMatchObject({ payload: { code: 'NAME_TAKEN' } })
+  expect(await register(second, 'carl', 'first-password')).toMatchObject(success)
+})
 
 test('a server that lacks an event serves what it has, once no majority can tell it', async () => {
-  const topic = { isWritable: false, readAll: () => Promise.resolve() }
-  const replica = await Replica.open(topic as unknown as ChatTopic, () => undefined)
+  const topic = new MemoryTopic()
+  const replica = await topic.openReplica()
+  topic.isWritable = false
   await replica.reach(7)
   topic.isWritable = true
-  const later = replica.reach(7)
-  await expect(later).rejects.toMatchObject({ code: 'BEHIND' })
+  await expect(replica.reach(7)).rejects.toMatchObject({ code: 'BEHIND' })
 })

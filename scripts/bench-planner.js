@@ -13,6 +13,7 @@ function layouts({ brokers, before, partitions }) {
       rack: `r${i % 3}`,
       takes: i > 0,
       keeps: i > 0,
+      isAlive: true,
       isEvicted: false,
     })),
     partitions: Array.from({ length: partitions }, (_, i) => ({

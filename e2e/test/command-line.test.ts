@@ -99,6 +99,10 @@ test('a topic says what its producers wait for, and that can be changed', async 
   expect(described).not.toContain('leader')
   expect(described).toMatch(/^tombstone_retention_ms +7200000$/m)
   expect(described).toMatch(/^kafka_partitions +readings\.1=0$/m)
+  expect(await respond('sluice topic alter readings --replicas 1')).toContain('in the background')
+  const reduced = await respond('sluice topic describe readings')
+  expect(reduced).toMatch(/^replication_factor +1$/m)
+  expect(reduced).toMatch(/^replicas +readings\.1=\d(,\d)*$/m)
   expect((await type('sluice topic alter readings --acks all')).errors).toContain(
     'Allowed choices are quorum, leader',
   )

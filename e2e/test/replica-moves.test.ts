@@ -94,6 +94,44 @@ test('a partition moves to other brokers under load, and back to where it was', 
   await checkAll(topic)
 })
 
+test('the replication factor changes under load: five replicas survive two failures, and one replica has every message', async () => {
+  const topic = 'resized'
+  await startLoad(topic, 1)
+  const replicas = (): readonly number[] => partitionsOf(topic)[0]!.replicas
+  const acknowledgesMore = async (): Promise<void> => {
+    const wanted = load!.count + 50
+    await until(
+      () => load!.count >= wanted,
+      MOVE_LIMIT_MS,
+      () => `${topic} accepts no messages`,
+    )
+  }
+  const resize = async (count: number): Promise<void> => {
+    await cluster.api.must('PATCH', `/topics/${topic}`, { replication_factor: count })
+    await until(
+      () => replicas().length === count,
+      MOVE_LIMIT_MS,
+      () => `the replicas are ${replicas().join()}`,
+    )
+    await settled(topic)
+    await acknowledgesMore()
+  }
+  await acknowledgesMore()
+  const original = replicas().slice(0, 2)
+  await resize(5)
+  const frozen = cluster.processes().filter(({ kind, id }) => kind === 'broker' && original.includes(id))
+  expect(frozen).toHaveLength(2)
+  for (const { pid } of frozen) process.kill(pid, 'SIGSTOP')
+  try {
+    await acknowledgesMore()
+  } finally {
+    for (const { pid } of frozen) process.kill(pid, 'SIGCONT')
+  }
+  await resize(1)
+  await resize(3)
+  await checkAll(topic)
+})
+
 test('brokers are killed at any moment of moves: they end, nothing is lost or doubled, nothing is left behind', async () => {
   const topic = 'killed'
   await startLoad(topic, 3)

@@ -68,8 +68,14 @@ describe('the next step of a move', () => {
     expect(step({ votersOutgoing: ids(1, 2, 4) }, partition(1, [4, 2, 3]))).toEqual({ kind: 'wait' })
   })
 
-  test('only takes voters away when nobody is new', () => {
-    expect(step({}, partition(1, [1, 2]))).toEqual({
+  test('removes voters only after a quorum of the remaining ones has stored an entry of this move', () => {
+    expect(step({}, partition(1, [1, 2]), { caughtUp: [1, 2, 3] })).toEqual({
+      kind: 'change',
+      to: { voters: [1, 2, 3], learners: [], context: context(1) },
+    })
+    const begun = { context: context(1) }
+    expect(step(begun, partition(1, [1, 2]), { caughtUp: [1, 3] })).toEqual({ kind: 'wait' })
+    expect(step(begun, partition(1, [1, 2]), { caughtUp: [1, 2] })).toEqual({
       kind: 'change',
       to: { voters: [1, 2], context: context(1) },
     })

@@ -1,6 +1,7 @@
 import { parseAddresses } from './requests/cluster-address.js'
 import { ClusterRequests } from './requests/cluster-requests.js'
 import { createTopic } from './requests/create-topic.js'
+import { segmentOf } from './requests/path-segment.js'
 import type { Message } from './consume/message.js'
 import { OpenConsumers } from './consume/open-consumers.js'
 import { closeTimeoutOf } from './consume/option-checks.js'
@@ -52,7 +53,7 @@ import { shown } from './shown.js'
 import { invalidMessage, SluiceError } from './sluice-error.js'
 import { checkSluiceOptions, type SluiceOptions } from './sluice-options.js'
 import type { StandardSchema } from './standard-schema.js'
-import { topicFieldsOf, type TopicOptions } from './topic-options.js'
+import { topicFieldsOf, type TopicChange, type TopicOptions } from './topic-options.js'
 import type { OptionNames } from './unknown-options.js'
 import { schemaCodec, withTombstones } from './topic-codec.js'
 import { checkTypedTopicOptions, type Topic, typedTopic, type TypedTopicOptions } from './topic.js'
@@ -264,8 +265,19 @@ export class Sluice {
    * @returns `false` if the topic already exists, in which case it is not changed
    */
   async createTopic(name: string, options: TopicOptions = {}): Promise<boolean> {
-    const body = { topic_name: name, ...topicFieldsOf(options) }
+    const body = { topic_name: name, ...topicFieldsOf(options, 'createTopic()') }
     return createTopic(this.#requests, body, { deadline: this.#deadline() })
+  }
+
+  /**
+   * Changes the settings of a topic. After a change of `replicationFactor`, the cluster adds or removes replicas in the
+   * background.
+   * @throws SluiceError TOPIC_NOT_FOUND
+   */
+  async alterTopic(name: string, change: TopicChange): Promise<void> {
+    const fields = topicFieldsOf(change, 'alterTopic()')
+    const path = `topics/${segmentOf(name, 'topic')}`
+    await this.#requests.send('PATCH', path, fields, { deadline: this.#deadline() })
   }
 
   /**

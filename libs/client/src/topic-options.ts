@@ -49,6 +49,24 @@ export interface TopicOptions {
   readonly acks?: 'quorum' | 'leader' | undefined
 }
 
+/** The topic settings that `null` resets to their defaults. */
+type ResettableOption =
+  | 'retentionMs'
+  | 'retentionBytes'
+  | 'retentionMessages'
+  | 'tombstoneRetentionMs'
+  | 'messageBytesMax'
+  | 'dedupWindowMs'
+  | 'acks'
+
+/**
+ * A change to a topic, with the settings of `TopicOptions`. An omitted setting keeps its value. `null` removes a
+ * retention limit, and restores the default of `tombstoneRetentionMs`, `messageBytesMax`, `dedupWindowMs` or `acks`.
+ */
+export type TopicChange = {
+  readonly [Name in keyof TopicOptions]: TopicOptions[Name] | (Name extends ResettableOption ? null : never)
+}
+
 const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   partitions: 'partitions',
   partitionsMax: 'partitions_max',
@@ -66,8 +84,7 @@ const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   acks: 'acks',
 }
 
-const NAMES: OptionNames = {
-  method: 'createTopic()',
+const NAMES: Omit<OptionNames, 'method'> = {
   known: new Set(Object.keys(FIELDS)),
   hints: {
     numPartitions: 'Use "partitions".',
@@ -80,20 +97,20 @@ const NAMES: OptionNames = {
 }
 
 /**
- * Converts the options to the fields of `POST /topics`. The cluster checks their ranges.
+ * Converts the options to the fields of `POST /topics` or `PATCH /topics/{topic}`. The cluster checks their ranges.
  * @throws SluiceError INVALID_REQUEST for a value that JSON would drop, or for an option and its alias that disagree
  */
-export function topicFieldsOf(options: TopicOptions): Readonly<Record<string, unknown>> {
+export function topicFieldsOf(options: TopicChange, method: string): Readonly<Record<string, unknown>> {
   const given: unknown = options
   if (typeof given !== 'object' || given === null)
-    throw invalid(`createTopic() expects options such as { partitions: 3 }, not ${shown(given)}`)
-  warnOfUnknownOptions(options, NAMES)
+    throw invalid(`${method} expects options such as { partitions: 3 }, not ${shown(given)}`)
+  warnOfUnknownOptions(options, { ...NAMES, method })
   const fields: Record<string, unknown> = {}
   for (const [name, field] of Object.entries(FIELDS)) {
     const value = (options as Record<string, unknown>)[name]
     if (Number.isNaN(value) || ['bigint', 'function', 'symbol'].includes(typeof value))
       throw invalid(`${name} cannot be ${shown(value)}`)
-    fields[field] ??= value
+    if (value !== undefined) fields[field] ??= value
   }
   const { compacted, retentionByKey } = options
   if (typeof compacted === 'boolean' && retentionByKey === !compacted)

@@ -76,6 +76,16 @@ test.each([
   expect(stub.of('/topics')[0]!.body).toEqual({ topic_name: 't', retention_by_key: sent })
 })
 
+test('a topic change sends only the given settings, and null to remove a limit', async () => {
+  await sluice.alterTopic('t', { replicationFactor: 5, retentionMs: null, acks: undefined })
+  expect(stub.of('/topics/t').map(({ body }) => body)).toEqual([
+    { replication_factor: 5, retention_ms: null },
+  ])
+  await expect(sluice.alterTopic('..', { partitions: 2 })).rejects.toThrow('the topic must be')
+  await expect(sluice.alterTopic('t', { retentionMs: NaN })).rejects.toThrow('retentionMs cannot be NaN')
+  expect(stub.requests).toHaveLength(1)
+})
+
 test('a topic is not created when compacted and retentionByKey disagree', async () => {
   await expect(sluice.createTopic('t', { compacted: true, retentionByKey: false })).rejects.toMatchObject({
     code: 'INVALID_REQUEST',

@@ -166,6 +166,78 @@ describe('a partition that was made while a broker was dead', () => {
   })
 })
 
+describe('a change of the replication factor', () => {
+  const change = (replicationFactor: number) =>
+    ({ kind: 'alter-topic', at: AT, topic: 'orders', replicationFactor }) as const
+  const counts = (cluster: Cluster) => [...new Set(cluster.partitions.map(({ replicas }) => replicas.length))]
+  const die = (cluster: Cluster, id: number) =>
+    cluster.do({ kind: 'mark', at: AT, marks: [{ type: 'broker', id, status: 'dead', reason: 'silent' }] })
+
+  test('adds replicas when it is raised, and removes them evenly when it is lowered', () => {
+    const cluster = new Cluster([1, 2, 3, 4, 5])
+    const told = cluster.tellFrom()
+    cluster.do(change(5))
+    expect(told()).toEqual(['topic-changed topic/orders: {"replicationFactor":5} [nobody]'])
+    cluster.settle()
+    expect(cluster.plan).toMatchObject({ reason: 'replicas-missing', state: 'done' })
+    expect(counts(cluster)).toEqual([5])
+
+    const leaders = cluster.partitions.map(({ replicas }) => replicas[0])
+    cluster.do(change(2))
+    cluster.settle()
+    expect(cluster.plan).toMatchObject({ reason: 'replicas-surplus', state: 'done' })
+    expect(counts(cluster)).toEqual([2])
+    expect(cluster.partitions.map(({ replicas }) => replicas[0])).toEqual(leaders)
+    const held = cluster.partitions.flatMap(({ replicas }) => replicas)
+    expect(new Set(held).size).toBe(5)
+  })
+
+  test('applies to the delayed messages of the topic, and to partitions that are added later', () => {
+    const cluster = new Cluster([1, 2, 3, 4, 5])
+    cluster.do({ kind: 'create-schedule-log', at: AT, topic: 'orders', createsTopic: false })
+    cluster.do(change(5))
+    cluster.do({ kind: 'add-partition', at: AT, topic: 'orders' })
+    expect(cluster.partitions.at(-1)!.replicas).toHaveLength(5)
+    cluster.lead()
+    const log = cluster.state.scheduleLog('orders')!
+    expect(cluster.plan.moves.find(({ groupId }) => groupId === log.groupId)!.to).toHaveLength(5)
+  })
+
+  test('is rejected as a whole if it asks for more brokers than are alive, unless it is no increase', () => {
+    const cluster = new Cluster()
+    const before = cluster.state.topic('orders')
+    expect(cluster.errorOf({ ...change(4), settings: { retentionMs: 5 } })).toBe('NOT_ENOUGH_BROKERS')
+    expect(cluster.state.topic('orders')).toEqual(before)
+    die(cluster, 3)
+    expect(cluster.errorOf(change(3))).toBeUndefined()
+  })
+
+  test('keeps no replica on a dead broker, even if its replicas are not due to be rebuilt', () => {
+    const cluster = new Cluster([1, 2, 3], { ...DEFAULT_SETTINGS, rebuildAfterMs: 3_600_000 })
+    die(cluster, 1)
+    cluster.do(change(1))
+    cluster.settle()
+    expect(new Set(cluster.partitions.map(({ replicas }) => replicas.join()))).toEqual(new Set(['2', '3']))
+  })
+
+  test('removes no more replicas once it is reverted', () => {
+    const cluster = new Cluster()
+    cluster.do(change(1))
+    cluster.lead()
+    cluster.do(change(3))
+    cluster.settle()
+    expect(cluster.plan).toMatchObject({ reason: 'replicas-surplus', state: 'cancelled' })
+    expect(counts(cluster)).toEqual([3])
+  })
+
+  test('needs feature level 5, because an older broker would ignore it', () => {
+    const cluster = new Cluster([1, 2, 3], { ...DEFAULT_SETTINGS, featureLevel: 4 })
+    expect(cluster.errorOf(change(1))).toBe('UNSUPPORTED_VERSION')
+    const plan = { kind: 'start-plan', at: AT, reason: 'replicas-surplus', ...LIMITS, moves: [] } as const
+    expect(cluster.errorOf(plan)).toBe('UNSUPPORTED_VERSION')
+  })
+})
+
 describe('a clock of a leader before that ran ahead', () => {
   test('does not hold up the next plan, or a move that takes too long', () => {
     const cluster = new Cluster([1, 2, 3, 4])

@@ -8,6 +8,7 @@ const broker = (id: number, fields: BrokerFields = {}): PlanBroker => ({
   id: id as BrokerId,
   host: `host-${id}`,
   rack: '',
+  isAlive: true,
   takes: true,
   keeps: true,
   isEvicted: false,
@@ -111,6 +112,24 @@ describe('a plan', () => {
     expect(grown!.replicas).toEqual([2, 1, 3])
     expect(shrunk!.replicas).toHaveLength(2)
     expect(shrunk!.replicas[0]).toBe(1)
+  })
+
+  test('removes surplus replicas from the brokers that are least able to keep them, also the preferred leader', () => {
+    const brokers = [
+      broker(1, { isAlive: false, takes: false }),
+      broker(2, { takes: false }),
+      broker(3, { takes: false, keeps: false }),
+      broker(4),
+      broker(5, { takes: false, keeps: false, isEvicted: true }),
+      broker(6),
+    ]
+    const kept = (replicationFactor: number) =>
+      planChanges(
+        { brokers, partitions: [partition(1, [1, 2, 3, 4, 5], { replicationFactor })] },
+        'repair',
+      )[0]!.to
+    // Broker 6 replaces broker 3, which is leaving.
+    expect([4, 3, 2, 1].map(kept)).toEqual([[1, 2, 6, 4], [2, 6, 4], [2, 4], [4]])
   })
 
   test('never names a broker that is barred, and leaves alone what is being changed', () => {

@@ -115,12 +115,17 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     const topic = await administration.topic(request)
     const view = topicView(topic)
     const indexes = view.partitions.map((name, index) => ({ name, index }))
-    return { topic: topic.name, ...view, kafka_partitions: indexes, message: `Topic ${topic.name}` }
+    const replicas = topic.partitions.map(({ name, replicas: brokers }) => ({ name, brokers }))
+    return { topic: topic.name, ...view, replicas, kafka_partitions: indexes, message: `Topic ${topic.name}` }
   })
 
   serve(app, API.alterTopic, async (request, http) => {
     const topic = await administration.alterTopic(request, askerOf(http))
-    return { topic: topic.name, ...topicView(topic), message: `Topic ${topic.name} changed` }
+    const isPending =
+      request.replicationFactor !== undefined &&
+      topic.partitions.some(({ replicas }) => replicas.length !== topic.replicationFactor)
+    const pending = isPending ? '; a rebalance will add or remove replicas in the background' : ''
+    return { topic: topic.name, ...topicView(topic), message: `Topic ${topic.name} changed${pending}` }
   })
 
   serve(app, API.deleteTopic, async (request, http) => {

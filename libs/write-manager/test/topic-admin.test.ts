@@ -75,6 +75,23 @@ describe('topics and producers', () => {
     expect(await warnings('?type=broker')).toBeUndefined()
   })
 
+  test('the replication factor is changed, and the topic shows that the replicas have yet to follow', async () => {
+    await running.request('POST', '/topics', { name: 'A' })
+    const alter = (value: unknown) => running.request('PATCH', '/topics/A', { replication_factor: value })
+    expect((await alter(1)).body).toMatchObject({
+      replication_factor: 1,
+      message: expect.stringContaining('in the background'),
+    })
+    expect((await running.request('GET', '/topics/A')).body).toMatchObject({
+      replication_factor: 1,
+      replicas: [{ name: 'A.1', brokers: [1, 2, 3] }],
+    })
+    expect((await alter(3)).body).toMatchObject({ replication_factor: 3, message: 'Topic A changed' })
+    expect((await alter(4)).body).toMatchObject({ code: 'NOT_ENOUGH_BROKERS', field: 'replication_factor' })
+    for (const invalid of [0, 10, 2.5, 'many'])
+      expect(await alter(invalid)).toMatchObject({ status: 400, body: { field: 'replication_factor' } })
+  })
+
   test('a partition is added', async () => {
     await running.request('POST', '/topics', { topic_name: 'A' })
     const added = await running.request('POST', '/partition', { topic_name: 'A' })

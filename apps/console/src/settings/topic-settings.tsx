@@ -66,6 +66,13 @@ const SETTINGS: readonly Setting<Topic>[] = [
     warning: 'With acks from the leader, acknowledged messages can be lost if the leader fails.',
   },
   {
+    field: 'replication_factor',
+    label: 'Replication factor',
+    read: (topic) => topic.replication_factor,
+    warning:
+      'Replicas are added or removed in the background. Fewer replicas tolerate fewer broker failures.',
+  },
+  {
     field: 'partitions',
     label: 'Open partitions',
     read: (topic) => topic.partitions.length,

@@ -58,7 +58,11 @@ export function nextMoveStep(group: GroupView, partition: PartitionInfo): MoveSt
   }
   if (missing.some((id) => !learners.includes(id)) || learners.some((id) => !missing.includes(id)))
     return { kind: 'change', to: { voters, learners: missing, context } }
+  // A move that only removes replicas first commits an entry, to which only the members that are alive catch up.
+  if (moveId !== partition.moveId) return { kind: 'change', to: { voters, learners, context } }
   if (missing.some((id) => !caughtUp.has(id))) return WAIT
+  // Without a quorum of the new voters, the joint configuration could neither commit nor be rolled back.
+  if (2 * wanted.filter((id) => caughtUp.has(id)).length <= wanted.length) return WAIT
   return { kind: 'change', to: { voters: wanted, context } }
 }
 

@@ -1,6 +1,6 @@
 import type { ClusterRequests } from '../requests/cluster-requests.js'
-import { invalidMessage, isCode } from '../sluice-error.js'
-import { shown } from '../shown.js'
+import { segmentOf } from '../requests/path-segment.js'
+import { isCode } from '../sluice-error.js'
 import { checker, oneOf, ofType } from '../value-checks.js'
 import { encodeMessage } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
@@ -87,11 +87,4 @@ export async function removeScheduled(
 
 function pathOf(kind: string, { topic, id }: ScheduledId): string {
   return `topics/${segmentOf(topic, 'topic')}/${kind}/${segmentOf(id, 'id')}`
-}
-
-function segmentOf(text: unknown, name: string): string {
-  // A URL parser would remove these segments, and the request would reach another route.
-  if (typeof text === 'string' && !/^\.{0,2}$/.test(text) && text.isWellFormed())
-    return encodeURIComponent(text)
-  throw invalidMessage(`the ${name} must be a non-empty string other than "." and "..", not ${shown(text)}`)
 }

@@ -98,9 +98,9 @@ export class ClusterRequests {
     return this.#repeat({ method: 'POST', path, body, idempotencyKey }, options)
   }
 
-  /** Like `post`, for the PUT and DELETE requests that are safe to retry. */
+  /** Like `post`, for the PUT, PATCH and DELETE requests that are safe to retry. */
   send(
-    method: 'PUT' | 'DELETE',
+    method: 'PUT' | 'PATCH' | 'DELETE',
     path: string,
     fields: object | undefined,
     options: RequestOptions,

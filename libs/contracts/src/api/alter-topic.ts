@@ -5,6 +5,7 @@ import { validated } from '../definition/request.js'
 import { invalidField, TOPIC_SPELLINGS } from '../request-fields.js'
 import {
   PARTITION_COUNT,
+  REPLICATION_FACTOR,
   topicChangeOf,
   type TopicChangeRequest,
   topicSettingFields,
@@ -16,12 +17,17 @@ export interface AlterTopicRequest {
   readonly change: TopicChangeRequest
   /** The number of partitions that should accept messages. */
   readonly partitions: number | undefined
+  readonly replicationFactor: number | undefined
 }
 
 const body = {
   partitions: optional(
     PARTITION_COUNT,
     'The new number of open partitions. A higher number adds partitions. A lower number closes the newest ones, down to `key_partitions`.',
+  ),
+  replication_factor: optional(
+    REPLICATION_FACTOR,
+    'The new number of replicas of each partition. A rebalance adds or removes replicas after the response, and `GET /topics/{topic}` shows the current ones. Requires feature level 5.',
   ),
   ...topicSettingFields,
 }
@@ -35,22 +41,22 @@ export const alterTopic = defineOperation({
   tag: 'Topics',
   summary: 'Change a topic',
   description:
-    'Changes the settings of a topic or its number of partitions. Omitted fields keep their values. A topic cannot be renamed.',
+    'Changes the settings of a topic, its number of partitions or its replication factor. Omitted fields keep their values. A topic cannot be renamed.',
   request: validated(
     { params: topicParams, body, tolerated: TOPIC_SPELLINGS },
     (values, input): AlterTopicRequest => {
       const { field, value: newName } = input.pick(TOPIC_SPELLINGS)
       if (newName !== undefined)
         throw invalidField(field, 'is not allowed in the body, because a topic cannot be renamed')
-      const { topic, partitions } = values
+      const { topic, partitions, replication_factor: replicationFactor } = values
       const change = topicChangeOf(values)
-      if (partitions === undefined && Object.keys(change).length === 0)
+      if (partitions === undefined && replicationFactor === undefined && Object.keys(change).length === 0)
         throw new BrokerError(
           'INVALID_REQUEST',
           `the request changes nothing; set one of ${Object.keys(body).join(', ')}`,
           { field: 'partitions' },
         )
-      return { topic, change, partitions }
+      return { topic, change, partitions, replicationFactor }
     },
   ),
   response: TopicResponse,

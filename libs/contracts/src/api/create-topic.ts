@@ -3,7 +3,12 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { integer } from '../definition/value-types.js'
 import { TOPIC_SPELLINGS_ALL } from '../request-fields.js'
-import { topicChangeOf, type TopicChangeRequest, topicSettingFields } from './shared/topic-settings.js'
+import {
+  REPLICATION_FACTOR,
+  topicChangeOf,
+  type TopicChangeRequest,
+  topicSettingFields,
+} from './shared/topic-settings.js'
 import { topicNameField, type TopicRequest, TopicResponse } from './shared/topic.js'
 
 export interface CreateTopicRequest extends TopicRequest {
@@ -28,7 +33,7 @@ export const createTopic = defineOperation({
         topic_name: topicNameField(TOPIC_SPELLINGS_ALL),
         partitions: withDefault(integer({ min: 1, max: 64 }), 1, 'Number of partitions.'),
         replication_factor: optional(
-          integer({ min: 1, max: 9 }),
+          REPLICATION_FACTOR,
           'Number of replicas of each partition. The default is `replication_factor` in `GET /settings`.',
         ),
         ...topicSettingFields,

@@ -16,6 +16,13 @@ export const getTopic = defineOperation({
   response: Success({
     topic: TopicName,
     ...topicDetails,
+    replicas: List(
+      Strict({
+        name: Text('Name of the partition.'),
+        brokers: List(Type.Integer({ minimum: 1 }), 'Ids of the brokers that hold a replica.'),
+      }),
+      'The current replicas of each partition. Their number differs from `replication_factor` until a rebalance has added or removed replicas.',
+    ),
     kafka_partitions: List(
       Strict({
         name: Text('Name of the partition.'),

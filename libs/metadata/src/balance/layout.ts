@@ -5,6 +5,7 @@ import { betterSpread, crowding, type FailureDomain, leastCrowded } from '../ent
 /** A broker as the rebalance planner sees it. */
 export interface PlanBroker extends FailureDomain {
   readonly id: BrokerId
+  readonly isAlive: boolean
   /** True if the broker may receive replicas and leaderships, and takes part in balancing the load. */
   readonly takes: boolean
   /** True if the broker may keep its current replicas. */
@@ -158,13 +159,18 @@ export class Layout {
   }
 
   /**
-   * Returns the broker whose replica of a partition is best removed: the one that shares the most racks and hosts with
-   * the other replicas, then the one with the most replicas. It is never the preferred leader.
+   * Returns the broker whose replica of a partition is best removed. Brokers that are out of service come first, so that
+   * the remaining replicas have a quorum. Among the others, the preferred leader stays, and the broker that shares the
+   * most racks and hosts with the other replicas is chosen, then the one with the most replicas.
    */
-  mostLoaded(groupId: number): BrokerId {
-    const [, ...others] = this.#replicas.get(groupId)!
-    return others.toSorted(
-      (a, b) => this.crowding(groupId, b) - this.crowding(groupId, a) || this.loadOf(b) - this.loadOf(a),
+  mostDispensable(groupId: number): BrokerId {
+    const leader = this.leaderOf(groupId)
+    return this.replicasOf(groupId).toSorted(
+      (a, b) =>
+        fitness(this.broker(a)) - fitness(this.broker(b)) ||
+        Number(a === leader) - Number(b === leader) ||
+        this.crowding(groupId, b) - this.crowding(groupId, a) ||
+        this.loadOf(b) - this.loadOf(a),
     )[0]!
   }
 
@@ -251,4 +257,12 @@ export class Layout {
     if (held === undefined) this.#held.set(id, (held = new Set()))
     return held
   }
+}
+
+/** Ranks how well a broker is suited to keep a replica: evicted, dead, leaving, in maintenance, in service. */
+function fitness(broker: PlanBroker | undefined): number {
+  if (broker === undefined || broker.isEvicted) return 0
+  if (!broker.isAlive) return 1
+  if (!broker.keeps) return 2
+  return broker.takes ? 4 : 3
 }

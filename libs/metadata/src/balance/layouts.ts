@@ -18,9 +18,7 @@ export function layoutsOf(
   now = Infinity,
 ): Layouts {
   return {
-    brokers: state
-      .brokers()
-      .map((broker) => planBroker(broker, mayTake(state, broker), isRebuildDue(state, broker, now))),
+    brokers: state.brokers().map((broker) => planBroker(state, broker, now)),
     partitions: state.topics().flatMap(({ replicationFactor, partitions }) =>
       partitions.map((partition) => ({
         ...planPartition(partition, replicationFactor, sizes),
@@ -31,15 +29,16 @@ export function layoutsOf(
   }
 }
 
-function planBroker(broker: BrokerInfo, takes: boolean, isRebuildDue: boolean): PlanBroker {
-  const { id, host, rack, state } = broker
+function planBroker(state: MetadataState, broker: BrokerInfo, now: number): PlanBroker {
+  const { id, host, rack } = broker
   return {
     id,
     host,
     rack,
-    takes,
-    keeps: !isRebuildDue && !isLeaving(broker),
-    isEvicted: state === 'evicted',
+    isAlive: state.healthCheck('broker', id)?.status === 'alive',
+    takes: mayTake(state, broker),
+    keeps: !isRebuildDue(state, broker, now) && !isLeaving(broker),
+    isEvicted: broker.state === 'evicted',
   }
 }
 

@@ -1,4 +1,3 @@
-import type { BrokerId } from '@sluice/domain'
 import type { MetadataCommand, MoveOrder } from '../command/command.js'
 import type { BrokerInfo } from '../entities/entities.js'
 import { MISSING_REPLICAS_LEVEL, RACK_PLACEMENT_LEVEL } from '../entities/feature-level.js'
@@ -9,6 +8,7 @@ import type { MetadataState } from '../state/metadata-state.js'
 import { hasColocatedReplicas } from './colocation.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
 import { planChanges, type PlanGoal } from './planner.js'
+import { dropsWantedReplicas, hasSurplusReplicas, lacksReplicas } from './replica-counts.js'
 
 /** Maximum number of concurrent replica moves in a rebalance, so that copying does not crowd out client traffic. */
 export const MOVES_AT_ONCE = 4
@@ -23,7 +23,7 @@ const RETRY_MS = 10_000
 const RECOVERY_MS_MAX = 60_000
 /**
  * Remembers, for each metadata state, the version of the topics and the set of brokers for which no partition needed a
- * replica added or moved. An idle metadata leader then does not rescan the partitions.
+ * replica added, removed or moved. An idle metadata leader then does not rescan the partitions.
  */
 const soundWith = new WeakMap<MetadataState, string>()
 
@@ -43,7 +43,7 @@ export interface LeaderView {
 /**
  * Returns the next rebalancing command that the metadata leader should propose, if any. The commands advance the
  * running rebalance plan, remove drained brokers, and start plans for new, leaving and dead brokers, for missing
- * replicas, and for replicas that share a rack or host.
+ * and surplus replicas, and for replicas that share a rack or host.
  */
 export function nextAction(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const { plan } = state
@@ -96,6 +96,7 @@ function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
 function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderView): string | undefined {
   if (isOverdue(state, plan))
     return plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again'
+  if (dropsWantedReplicas(state, plan)) return 'a replication factor was raised'
   // Spreading replicas can take hours. It restarts after the more urgent plan.
   if (isSpreading(plan) && evacuationFor(state, view) !== undefined)
     return 'a dead or leaving broker has priority'
@@ -145,8 +146,8 @@ function shareFor(state: MetadataState, view: LeaderView): MetadataCommand | und
 }
 
 /**
- * Returns the command that starts a rebalance for partitions that lack replicas, or whose replicas share a rack or
- * host, if that is needed. A negative result is cached, so frequent calls are cheap.
+ * Returns the command that starts a rebalance for partitions that have too few or too many replicas, or whose replicas
+ * share a rack or host, if that is needed. A negative result is cached, so frequent calls are cheap.
  */
 function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
@@ -155,6 +156,9 @@ function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | un
   const plan =
     (lacksReplicas(state, takers)
       ? startOf({ reason: 'replicas-missing', goal: 'repair' }, state, view)
+      : undefined) ??
+    (hasSurplusReplicas(state)
+      ? startOf({ reason: 'replicas-surplus', goal: 'repair' }, state, view)
       : undefined) ??
     (hasColocatedReplicas(state)
       ? startOf({ reason: spreadReason(state), goal: 'spread' }, state, view)
@@ -184,24 +188,6 @@ function startOf(
   const about = brokerId === undefined ? {} : { brokerId }
   const limits = { movesAtOnce: MOVES_AT_ONCE, moveTimeoutMs: MOVE_TIMEOUT_MS }
   return { kind: 'start-plan', at: now, reason, ...about, ...limits, moves }
-}
-
-/**
- * Returns true if a partition has fewer replicas than its replication factor and a broker can take another. This
- * happens when the partition was created while too few brokers were alive.
- */
-function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boolean {
-  if (state.settings.featureLevel < MISSING_REPLICAS_LEVEL) return false
-  return state
-    .topics()
-    .some(({ replicationFactor, partitions }) =>
-      partitions.some(
-        ({ replicas, departing, departed, move }) =>
-          replicas.length < replicationFactor &&
-          move === undefined &&
-          takers.some((id) => ![...replicas, ...departing, ...departed].includes(id)),
-      ),
-    )
 }
 
 /** Returns the command that removes a drained broker from the cluster, once it has left the metadata Raft group. */

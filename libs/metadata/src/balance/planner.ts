@@ -54,6 +54,9 @@ export function planChanges({ brokers, partitions }: Layouts, goal: PlanGoal): r
 function repair(layout: Layout): void {
   for (const partition of layout.movable()) {
     const { groupId, replicationFactor } = partition
+    // Surplus replicas are removed first, so that no replica is rebuilt only to be removed.
+    while (layout.replicasOf(groupId).length > replicationFactor)
+      layout.remove(groupId, layout.mostDispensable(groupId))
     for (const id of layout.replicasOf(groupId)) {
       const broker = layout.broker(id)
       if (broker?.keeps === true) continue
@@ -66,8 +69,6 @@ function repair(layout: Layout): void {
       if (successor === undefined) break
       layout.add(groupId, successor)
     }
-    while (layout.replicasOf(groupId).length > replicationFactor)
-      layout.remove(groupId, layout.mostLoaded(groupId))
   }
 }
 

@@ -17,6 +17,7 @@ import {
   RACK_PLACEMENT_LEVEL,
   RATE_LIMITS_LEVEL,
   REPEATED_DELETION_LEVEL,
+  REPLICATION_CHANGE_LEVEL,
   SOURCES_LEVEL,
   TOMBSTONE_EXPIRY_LEVEL,
   TOPIC_MESSAGE_SIZE_LEVEL,
@@ -62,6 +63,8 @@ export function levelOf(command: MetadataCommand): number {
   if (command.kind === 'change-settings' && isGiven(command.rebuildAfterMs)) return 3
   if (command.kind === 'start-plan' && command.reason === 'replicas-missing') return MISSING_REPLICAS_LEVEL
   if (command.kind === 'start-plan' && command.reason === 'replicas-colocated') return RACK_PLACEMENT_LEVEL
+  if (command.kind === 'start-plan' && command.reason === 'replicas-surplus') return REPLICATION_CHANGE_LEVEL
+  if (command.kind === 'alter-topic' && isGiven(command.replicationFactor)) return REPLICATION_CHANGE_LEVEL
   // An older broker would ignore the id, and delete any topic with that name.
   if (command.kind === 'delete-topic' && isGiven(command.groupId)) return REPEATED_DELETION_LEVEL
   if (command.kind === 'update-broker' && isGiven(command.kafka)) return KAFKA_LEVEL

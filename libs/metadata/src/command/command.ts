@@ -79,7 +79,12 @@ type CommandFields =
       readonly partitions: number
       readonly replicationFactor?: number
     } & TopicChange)
-  | ({ readonly kind: 'alter-topic'; readonly at: number; readonly topic: string } & TopicChange)
+  | ({
+      readonly kind: 'alter-topic'
+      readonly at: number
+      readonly topic: string
+      readonly replicationFactor?: number
+    } & TopicChange)
   | {
       readonly kind: 'close-partition'
       readonly at: number

@@ -71,7 +71,13 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         ...topicChange(fields),
       }
     case 'alter-topic':
-      return { kind, at, topic: toTopicName(fields['topic']), ...topicChange(fields) }
+      return {
+        kind,
+        at,
+        topic: toTopicName(fields['topic']),
+        ...optional(fields, 'replicationFactor', positive),
+        ...topicChange(fields),
+      }
     case 'remove-partition':
       return {
         kind,

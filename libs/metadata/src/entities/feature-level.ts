@@ -117,6 +117,9 @@ export const TOMBSTONE_EXPIRY_LEVEL = 5
 /** From this feature level on, the metadata records the IP addresses from which producers and consumers register. */
 export const CLIENT_HOSTS_LEVEL = 5
 
+/** From this feature level on, a topic's replication factor can be changed. */
+export const REPLICATION_CHANGE_LEVEL = 5
+
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

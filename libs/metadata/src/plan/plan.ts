@@ -8,6 +8,7 @@ export const PLAN_REASONS = [
   'broker-dead',
   'replicas-missing',
   'replicas-colocated',
+  'replicas-surplus',
 ] as const
 
 export type PlanReason = (typeof PLAN_REASONS)[number]

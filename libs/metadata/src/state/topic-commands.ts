@@ -1,5 +1,4 @@
 import { scheduleLogOf, type TopicName } from '@sluice/domain'
-import type { TopicChange } from '../command/command.js'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
 import { type CommandOf, type Outcome, rejected } from './outcome.js'
@@ -38,14 +37,21 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
   }
 }
 
+/** Changes a topic's settings. A new replication factor also applies to its schedule log, and a rebalance carries it out. */
 export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topic'>): Outcome {
   const topic = tables.topics.get(command.topic)
   if (topic === undefined)
     return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
-  const altered = withTopicChange(topic, command)
-  tables.topics.set(topic.name, altered)
+  const { replicationFactor = topic.replicationFactor } = command
+  if (replicationFactor > topic.replicationFactor && replicationFactor > tables.placeable().length)
+    return tooFewBrokers(tables, replicationFactor)
+  const topics = [{ ...withTopicChange(topic, command), replicationFactor }]
+  const log = tables.topics.get(scheduleLogOf(topic.name))
+  if (log !== undefined && log.replicationFactor !== replicationFactor)
+    topics.push({ ...log, replicationFactor })
+  for (const altered of topics) tables.topics.set(altered.name, altered)
   const event = tables.record(command, 'topic-changed', `topic/${topic.name}`, changeText(command))
-  return { result: { topic: topic.name }, changes: { topics: [altered], auditEvents: [event] } }
+  return { result: { topic: topic.name }, changes: { topics, auditEvents: [event] } }
 }
 
 export function closePartition(tables: ClusterTables, command: CommandOf<'close-partition'>): Outcome {
@@ -183,7 +189,15 @@ export function addPartition(tables: ClusterTables, command: CommandOf<'add-part
 }
 
 /** Formats a topic change for the audit trail. Null means the cluster's default. */
-function changeText(change: TopicChange): string {
-  const { growth, growthMax, settings, fixedPartitions, trimmed, kafkaSettings } = change
-  return JSON.stringify({ growth, growthMax, ...settings, fixedPartitions, trimmed, ...kafkaSettings })
+function changeText(change: CommandOf<'alter-topic'>): string {
+  const { growth, growthMax, settings, fixedPartitions, trimmed, kafkaSettings, replicationFactor } = change
+  return JSON.stringify({
+    replicationFactor,
+    growth,
+    growthMax,
+    ...settings,
+    fixedPartitions,
+    trimmed,
+    ...kafkaSettings,
+  })
 }

@@ -107,16 +107,19 @@ export class Administration {
   }
 
   /**
-   * Changes a topic: first its settings, then the number of partitions that accept messages.
-   * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT if the number of partitions is too high or too low
+   * Changes a topic: first its settings and replication factor, then the number of partitions that accept messages.
+   * @throws BrokerError TOPIC_NOT_FOUND; PARTITION_LIMIT if the number of partitions is too high or too low;
+   * NOT_ENOUGH_BROKERS if the replication factor is raised above the number of available brokers
    */
-  async alterTopic({ topic, change, partitions }: AlterTopicRequest, by: string): Promise<TopicInfo> {
+  async alterTopic(request: AlterTopicRequest, by: string): Promise<TopicInfo> {
+    const { topic, change, partitions, replicationFactor } = request
     this.#checkMessageSize(change)
     const known = await this.topic({ topic, topicField: 'topic_name' })
     if (partitions !== undefined) this.#checkCount(known, partitions)
-    if (Object.keys(change).length > 0)
+    const fields = replicationFactor === undefined ? change : { ...change, replicationFactor }
+    if (Object.keys(fields).length > 0)
       await this.#metadata.propose(
-        { kind: 'alter-topic', at: this.#clock.now(), topic, ...change, by },
+        { kind: 'alter-topic', at: this.#clock.now(), topic, ...fields, by },
         { timeoutMs: this.#timeoutMs, repeatable: true },
       )
     if (partitions !== undefined) await this.#bringTo(topic, partitions, by)

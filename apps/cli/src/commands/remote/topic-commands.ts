@@ -35,13 +35,8 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
   const { say } = context
 
   const create = withSettings(topic.command('create').description('create a topic').argument('<name>'))
-  create.option(
-    '--replicas <number>',
-    'replication factor: the number of brokers that store each message (default: 3)',
-    parseWhole,
-  )
   remoteCommand<TopicFlags, [string]>(create, context, async (sluice, flags, name) => {
-    const body = { topic_name: name, replication_factor: flags.replicas, ...settingsOf(flags) }
+    const body = { topic_name: name, ...settingsOf(flags) }
     const response = await sluice.request('POST', '/topics', body)
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Created topic ${name}.`)
   })
@@ -73,8 +68,12 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     .argument('<name>')
   remoteCommand<object, [string]>(describe, context, async (sluice, flags, name) => {
     const response = await sluice.request('GET', pathOf(name))
-    const indexes = response['kafka_partitions'] as ResponseOf<'getTopic'>['kafka_partitions'] | undefined
-    const shown = indexes && { kafka_partitions: indexes.map((one) => `${one.name}=${one.index}`) }
+    // Older clusters return neither field.
+    const { replicas, kafka_partitions: indexes } = response as Partial<ResponseOf<'getTopic'>>
+    const shown = {
+      ...(replicas && { replicas: replicas.map((one) => `${one.name}=${one.brokers.join()}`) }),
+      ...(indexes && { kafka_partitions: indexes.map((one) => `${one.name}=${one.index}`) }),
+    }
     const rows = Object.entries({ ...response, ...shown }).flatMap(([field, value]) =>
       field === 'status' || field === 'message' || field === 'topic' ? [] : [[field, textOf(value)]],
     )
@@ -86,7 +85,11 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
   )
   remoteCommand<TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
     const response = await sluice.request('PATCH', pathOf(name), settingsOf(flags))
-    say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.`)
+    const pending =
+      flags.replicas === undefined
+        ? ''
+        : ` Replicas are added or removed in the background, and "sluice topic describe ${name}" shows them.`
+    say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.${pending}`)
   })
 
   addRedriveCommand(topic, context)
@@ -113,6 +116,11 @@ function withSettings(command: Command): Command {
     .option(
       '--partitions <number>',
       'number of partitions; keyed messages use only the partitions that the topic was created with',
+      parseWhole,
+    )
+    .option(
+      '--replicas <number>',
+      'replication factor: the number of brokers that store each message (3 for a new topic)',
       parseWhole,
     )
     .option(
@@ -160,6 +168,7 @@ function settingsOf(flags: TopicFlags): object {
   const field = (limit: Limit | undefined): number | null | undefined => (limit === 'none' ? null : limit)
   return {
     partitions,
+    replication_factor: flags.replicas,
     retention_ms: field(retention),
     retention_bytes: field(retentionBytes),
     retention_by_key: retentionByKey === undefined ? compacted : retentionByKey === 'on',

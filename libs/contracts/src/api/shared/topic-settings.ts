@@ -30,6 +30,7 @@ interface SettingsChange {
 }
 
 export const PARTITION_COUNT = integer({ min: 1, max: 1000 })
+export const REPLICATION_FACTOR = integer({ min: 1, max: 9 })
 const LIMIT = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
 
 /** The request fields for the topic settings that can be set at creation and changed later. */

@@ -6,6 +6,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   'broker-removed': 'a broker is being removed',
   'replicas-missing': 'partitions lacked a replica, or a replica in another rack',
   'replicas-colocated': 'replicas of a partition shared a rack or a host',
+  'replicas-surplus': 'a replication factor was lowered',
   'broker-dead': 'a broker stayed dead',
 }
 

@@ -1,0 +1,46 @@
+import type { BrokerId } from '@sluice/domain'
+import { MISSING_REPLICAS_LEVEL, REPLICATION_CHANGE_LEVEL } from '../entities/feature-level.js'
+import type { BalancePlan } from '../plan/plan.js'
+import type { MetadataState } from '../state/metadata-state.js'
+
+/**
+ * Returns true if a partition has fewer replicas than its replication factor and a broker can take another. This
+ * happens when the factor was raised, or when the partition was created while too few brokers were alive.
+ */
+export function lacksReplicas(state: MetadataState, takers: readonly BrokerId[]): boolean {
+  if (state.settings.featureLevel < MISSING_REPLICAS_LEVEL) return false
+  return state
+    .topics()
+    .some(({ replicationFactor, partitions }) =>
+      partitions.some(
+        ({ replicas, departing, departed, move }) =>
+          replicas.length < replicationFactor &&
+          move === undefined &&
+          takers.some((id) => ![...replicas, ...departing, ...departed].includes(id)),
+      ),
+    )
+}
+
+/** Returns true if a partition has more replicas than its replication factor, which happens when the factor was lowered. */
+export function hasSurplusReplicas(state: MetadataState): boolean {
+  if (state.settings.featureLevel < REPLICATION_CHANGE_LEVEL) return false
+  return state
+    .topics()
+    .some(({ replicationFactor, partitions }) =>
+      partitions.some(({ replicas, move }) => replicas.length > replicationFactor && move === undefined),
+    )
+}
+
+/**
+ * Returns true if a rebalance plan has yet to remove replicas that are no longer surplus, because the replication factor
+ * was raised after the plan started. A replica on an evicted broker is never wanted.
+ */
+export function dropsWantedReplicas(state: MetadataState, plan: BalancePlan): boolean {
+  return plan.moves.some(({ groupId, from, to, state: progress }) => {
+    if (to.length >= from.length || (progress !== 'waiting' && progress !== 'moving')) return false
+    const partition = state.partitionByGroup(groupId)
+    if (partition === undefined) return false
+    const usable = from.filter((id) => (state.broker(id)?.state ?? 'evicted') !== 'evicted')
+    return to.length < Math.min(usable.length, state.topic(partition.topic)!.replicationFactor)
+  })
+}

@@ -11,6 +11,9 @@ const commandSchema = z.discriminatedUnion('type', [
   z.object({ type: z.literal('D'), id, account, number: z.int() }),
   z.object({ type: z.literal('U'), id, account }),
   z.object({ type: z.literal('W'), id, account, sender: z.string(), upTo: z.int() }),
+  // A login, a log-off and a new view count in the TCP protocol.
+  z.object({ type: z.literal(['L', 'O']), id, account, address: z.string() }),
+  z.object({ type: z.literal('V'), id, account, viewCount: z.int() }),
 ])
 
 /**

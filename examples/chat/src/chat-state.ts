@@ -1,5 +1,6 @@
 import { type ChatEvent, dedupKeyOf } from './chat-event.js'
-import { type ChatMessage, type FailureCode, MAILBOX_MAX, type Push, USERS_MAX } from './protocol.js'
+import { type ChatMessage, type FailureCode, MAILBOX_MAX, nameKey, type Push, USERS_MAX } from './protocol.js'
+import { TcpProfile } from './tcp-profile.js'
 
 /** How many write outcomes are remembered, to deduplicate retries. */
 const OUTCOMES_MAX = 100_000
@@ -10,6 +11,7 @@ export interface Account {
   readonly number: number
   readonly username: string
   readonly passwordHash: string
+  readonly tcp: TcpProfile
 }
 
 /** The result of applying an event. */
@@ -55,7 +57,7 @@ class Rejection {
  */
 export class ChatState {
   readonly #members = new Map<number, Member>()
-  /** Members by lower-case name, because names are case-insensitive. */
+  /** Members by the `nameKey` of their name. */
   readonly #byName = new Map<string, Member>()
   /** Outcomes by deduplication key. */
   readonly #outcomes = new Map<string, Outcome>()
@@ -97,21 +99,21 @@ export class ChatState {
   }
 
   accountOf(username: string): Account | undefined {
-    return this.#byName.get(username.toLowerCase())
+    return this.#byName.get(nameKey(username))
   }
 
   hasAccount(account: number): boolean {
     return this.#members.has(account)
   }
 
-  /** Returns the first 50 user names, in alphabetical order, that contain `search`. */
-  usernames(search: string): readonly string[] {
-    const wanted = search.normalize('NFKC').toLowerCase()
+  /** Returns the first user names, in alphabetical order, that contain `search`. */
+  usernames(search: string, countMax = SEARCH_MAX): readonly string[] {
+    const wanted = nameKey(search)
     return [...this.#byName.entries()]
       .filter(([name]) => name.includes(wanted))
       .map(([, { username }]) => username)
       .sort((a, b) => a.localeCompare(b, 'en'))
-      .slice(0, SEARCH_MAX)
+      .slice(0, countMax)
   }
 
   /** Returns an account's messages, oldest first. */
@@ -142,15 +144,26 @@ export class ChatState {
       case 'W':
         this.#markRead(member, event, tell)
         return undefined
+      case 'L':
+      case 'O':
+      case 'V':
+        member.tcp.apply(event, place.time)
+        return undefined
     }
   }
 
   #register({ username, passwordHash }: ChatEvent & { type: 'R' }, position: number): Rejection | undefined {
-    const name = username.toLowerCase()
+    const name = nameKey(username)
     if (this.#byName.has(name)) return new Rejection('NAME_TAKEN', `The name ${username} is taken.`)
     if (this.#members.size >= USERS_MAX)
       return new Rejection('CHAT_FULL', 'The chat has reached its user limit.')
-    const member = { number: position, username, passwordHash, messages: new Map<number, ChatMessage>() }
+    const member = {
+      number: position,
+      username,
+      passwordHash,
+      tcp: new TcpProfile(),
+      messages: new Map<number, ChatMessage>(),
+    }
     this.#members.set(position, member)
     this.#byName.set(name, member)
     return undefined
@@ -162,7 +175,7 @@ export class ChatState {
     place: Place,
     tell: Tell,
   ): Rejection | undefined {
-    const recipient = this.#byName.get(name.toLowerCase())
+    const recipient = this.#byName.get(nameKey(name))
     if (recipient === undefined) return new Rejection('USER_NOT_FOUND', `There is no user ${name}.`)
     const both = new Set([sender, recipient])
     for (const member of both)
@@ -199,7 +212,7 @@ export class ChatState {
   #leave(member: Member, tell: Tell): void {
     const { username } = member
     this.#members.delete(member.number)
-    this.#byName.delete(username.toLowerCase())
+    this.#byName.delete(nameKey(username))
     const push = { type: 'U', payload: { username } } as const
     tell(member, push)
     // Check every member, because others may still have messages that were evicted from this member's mailbox.
@@ -213,7 +226,7 @@ export class ChatState {
   }
 
   #markRead(member: Member, { sender: name, upTo }: ChatEvent & { type: 'W' }, tell: Tell): void {
-    const sender = this.#byName.get(name.toLowerCase())
+    const sender = this.#byName.get(nameKey(name))
     if (sender === undefined) return
     const unread = [...member.messages.values()].filter(
       (message) =>
@@ -230,7 +243,7 @@ export class ChatState {
   }
 
   #partiesOf({ sender, recipient }: ChatMessage): ReadonlySet<Member> {
-    return new Set([sender, recipient].flatMap((name) => this.#byName.get(name.toLowerCase()) ?? []))
+    return new Set([sender, recipient].flatMap((name) => this.#byName.get(nameKey(name)) ?? []))
   }
 }
 

@@ -1,16 +1,28 @@
 import { z } from 'zod'
+import { MESSAGE_LENGTH_MAX } from './limits.js'
 
 /** Limits on the number of users, and on the sent and received messages that are kept per user. */
 export const USERS_MAX = 1000
 export const MAILBOX_MAX = 500
-/** Maximum message length in characters. */
-const MESSAGE_LENGTH_MAX = 1000
+export const LOGIN_FAILED = 'Incorrect name or password.'
 
+/**
+ * Returns the form in which names are compared. It ignores case and the zero-width joiner and non-joiner, which are
+ * invisible between most letters.
+ */
+export function nameKey(name: string): string {
+  return name
+    .replace(/\p{Join_Control}/gu, '')
+    .normalize('NFKC')
+    .toLowerCase()
+}
+
+/** A letter may be followed by a zero-width joiner or non-joiner, which Sinhala, Persian and other scripts need. */
 const username = z
   .string()
   .normalize('NFKC')
   .regex(
-    /^[\p{L}\p{M}\p{N}_.-]{1,20}$/u,
+    /^(?:[\p{L}\p{M}]\p{Join_Control}?|[\p{N}_.-]){1,20}$/u,
     'A name must be 1 to 20 letters, digits, dots, hyphens or underscores.',
   )
 const newPassword = z
@@ -39,8 +51,18 @@ export const requestSchema = z.discriminatedUnion('type', [
     type: z.literal('L'),
     id,
     payload: z.strictObject({
-      username: z.string().normalize('NFKC').max(100),
-      password: z.string().max(200),
+      username: z.string().normalize('NFKC').max(100, LOGIN_FAILED),
+      password: z.string().max(200, LOGIN_FAILED),
+      position: position.optional(),
+    }),
+  }),
+  /** Log in with the token from the response to an earlier `L`, on any server. */
+  z.strictObject({
+    type: z.literal('LT'),
+    id,
+    payload: z.strictObject({
+      username: z.string().max(100),
+      token: z.string().max(200),
       position: position.optional(),
     }),
   }),
@@ -62,7 +84,9 @@ export const requestSchema = z.discriminatedUnion('type', [
   z.strictObject({
     type: z.literal('G'),
     id,
-    payload: z.strictObject({ search: z.string().max(100) }).optional(),
+    payload: z
+      .strictObject({ search: z.string().max(100, 'A search must have at most 100 characters.') })
+      .optional(),
   }),
   /** List the user's messages, optionally only the unread ones. */
   z.strictObject({
@@ -122,11 +146,11 @@ export interface Failure {
 
 /** A response. It carries the `id` of its request. */
 export type Reply =
-  /** Success. `position` is the offset of the write's event, and `username` is the user who has logged in. */
+  /** Success. `position` is the offset of the write's event, and `username` and `token` belong to a login. */
   | {
       readonly type: 'S'
       readonly id: string
-      readonly payload: { readonly position?: number; readonly username?: string }
+      readonly payload: { readonly position?: number; readonly username?: string; readonly token?: string }
     }
   | { readonly type: 'E'; readonly id: string; readonly payload: Failure }
   | { readonly type: 'G'; readonly id: string; readonly payload: { readonly users: readonly string[] } }

@@ -1,8 +1,18 @@
+import type { z } from 'zod'
 import { ChatError } from './chat-error.js'
 import type { Account } from './chat-state.js'
 import { hashPassword, isPassword } from './password.js'
-import { type Push, type Reply, type Request, requestSchema } from './protocol.js'
+import {
+  type Failure,
+  LOGIN_FAILED,
+  nameKey,
+  type Push,
+  type Reply,
+  type Request,
+  requestSchema,
+} from './protocol.js'
 import type { Replica } from './replica.js'
+import { issueToken, isValidToken } from './resume-token.js'
 
 /** A registry of the sessions of logged-in accounts. */
 export interface Directory {
@@ -14,34 +24,44 @@ export interface Directory {
 export class Session {
   readonly #replica: Replica
   readonly #directory: Directory
-  readonly #send: (text: string) => void
+  readonly #onPush: (push: Push) => void
   #account: Account | undefined
   #isClosed = false
 
-  /** @param send sends a JSON string to the client */
-  constructor(replica: Replica, directory: Directory, send: (text: string) => void) {
+  constructor(replica: Replica, directory: Directory, onPush: (push: Push) => void) {
     this.#replica = replica
     this.#directory = directory
-    this.#send = send
+    this.#onPush = onPush
   }
 
-  /** Handles a request and sends the response. Never throws. */
-  async receive(text: string): Promise<void> {
-    const { id, request, problem } = parseRequest(text)
+  /** The user who is logged in. */
+  get account(): Account | undefined {
+    return this.#account
+  }
+
+  /** Handles a WebSocket message and returns the response. Never throws. */
+  async receive(bytes: Buffer): Promise<Reply> {
+    let id: unknown
     try {
-      if (request === undefined) throw new ChatError('INVALID_REQUEST', problem)
-      this.#reply(await this.#respond(request))
+      const value = parseJson(bytes)
+      id = (value as { id?: unknown } | null)?.id
+      return await this.handle(value)
     } catch (error) {
-      if (!(error instanceof ChatError)) console.error('A request failed:', error)
-      const known =
-        error instanceof ChatError ? error : new ChatError('UNCONFIRMED', 'Internal server error.')
-      this.#reply({ type: 'E', id, payload: known.failure })
+      return { type: 'E', id: typeof id === 'string' ? id : '', payload: failureOf(error) }
     }
   }
 
   push(push: Push): void {
-    this.#send(JSON.stringify(push))
+    this.#onPush(push)
     if (push.type === 'U' && push.payload.username === this.#account?.username) this.logOff()
+  }
+
+  /** Logs in without a password. The caller must have authenticated the client. */
+  logInAs(account: Account): void {
+    this.logOff()
+    if (this.#isClosed) return
+    this.#account = account
+    this.#directory.add(account.number, this)
   }
 
   logOff(): void {
@@ -55,18 +75,21 @@ export class Session {
     this.logOff()
   }
 
-  #reply(reply: Reply): void {
-    this.#send(JSON.stringify(reply))
-  }
-
-  async #respond(request: Request): Promise<Reply> {
+  /** Validates and handles a request. @throws ChatError */
+  async handle(value: unknown): Promise<Reply> {
+    const request = validate(requestSchema, value)
     const { type, id } = request
     const { state } = this.#replica
     switch (type) {
       case 'R':
         return { type: 'S', id, payload: { position: await this.#register(request) } }
       case 'L':
-        return { type: 'S', id, payload: { username: await this.#logIn(request.payload) } }
+      case 'LT': {
+        const account = await this.#logIn(request.payload)
+        // Only the password earns a token, so that a token cannot extend its own lifetime.
+        const token = type === 'L' ? { token: issueToken(account) } : {}
+        return { type: 'S', id, payload: { username: account.username, ...token } }
+      }
       case 'O':
         this.logOff()
         return { type: 'S', id, payload: {} }
@@ -92,19 +115,20 @@ export class Session {
     return this.#replica.write({ type: 'R', id, username, passwordHash })
   }
 
-  async #logIn({ username, password, position = -1 }: (Request & { type: 'L' })['payload']): Promise<string> {
+  async #logIn(login: (Request & { type: 'L' | 'LT' })['payload']): Promise<Account> {
+    const { username, position = -1 } = login
     await this.#replica.reach(position)
     const account = this.#replica.state.accountOf(username)
-    const isRight = account !== undefined && (await isPassword(password, account.passwordHash))
+    const isRight =
+      account !== undefined &&
+      ('token' in login
+        ? isValidToken(login.token, account)
+        : await isPassword(login.password, account.passwordHash))
     // The account may have been deleted while the password was checked.
     if (!isRight || !this.#replica.state.hasAccount(account.number))
-      throw new ChatError('LOGIN_FAILED', 'Incorrect name or password.')
-    this.logOff()
-    if (!this.#isClosed) {
-      this.#account = account
-      this.#directory.add(account.number, this)
-    }
-    return account.username
+      throw new ChatError('LOGIN_FAILED', LOGIN_FAILED)
+    this.logInAs(account)
+    return account
   }
 
   #write(request: Request & { type: 'M' | 'D' | 'U' | 'W' }): Promise<number> {
@@ -113,7 +137,7 @@ export class Session {
     switch (request.type) {
       case 'M': {
         const { sender = username, recipient, message } = request.payload
-        if (sender.toLowerCase() !== username.toLowerCase())
+        if (nameKey(sender) !== nameKey(username))
           throw new ChatError('LOGIN_FIRST', `Cannot send as ${sender}: you are logged in as ${username}.`)
         return this.#replica.write({ type: 'M', id, account, recipient, message })
       }
@@ -133,24 +157,33 @@ export class Session {
   }
 }
 
-/**
- * Parses a request. Returns the id even for an invalid request, if it has one, so that the error response can carry it.
- */
-function parseRequest(text: string): {
-  readonly id: string
-  readonly request?: Request
-  readonly problem: string
-} {
-  let value: unknown
+/** @throws ChatError INVALID_REQUEST */
+export function parseJson(bytes: Buffer): unknown {
   try {
-    value = JSON.parse(text)
+    return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch {
-    return { id: '', problem: 'The request is not JSON.' }
+    throw new ChatError('INVALID_REQUEST', 'The request is not JSON.')
   }
-  const id = (value as { id?: unknown } | null)?.id
-  const result = requestSchema.safeParse(value)
-  if (result.success) return { id: result.data.id, request: result.data, problem: '' }
-  const [issue] = result.error.issues
-  const place = issue?.path.join('.') ?? ''
-  return { id: typeof id === 'string' ? id : '', problem: `${place}: ${issue?.message ?? 'is invalid'}` }
+}
+
+/** @throws ChatError INVALID_REQUEST, with a sentence that a client can show to its user */
+export function validate<Value>(schema: z.ZodType<Value>, value: unknown): Value {
+  const result = schema.safeParse(value, {
+    // The schemas have their own messages for the mistakes that users can make. This one is for programmers.
+    error: ({ code, path = [] }) => {
+      const field = path.findLast((key) => typeof key === 'string')
+      if (code === 'unrecognized_keys') return 'The request has an unknown field.'
+      if (field === undefined) return 'A request must be a JSON object.'
+      return `The request's "${field}" is missing or invalid.`
+    },
+  })
+  if (result.success) return result.data
+  throw new ChatError('INVALID_REQUEST', result.error.issues[0]!.message)
+}
+
+/** Returns what the client is told about an error, and logs the error if it is unexpected. */
+export function failureOf(error: unknown): Failure {
+  if (error instanceof ChatError) return error.failure
+  console.error('A request failed:', error)
+  return new ChatError('UNCONFIRMED', 'Internal server error.').failure
 }

@@ -7,6 +7,8 @@ export interface ServerSettings {
   readonly port: number
   /** The public addresses of all chat servers. */
   readonly chatAddresses: readonly string[]
+  /** How long a login over TCP also covers other TCP connections from the same IP address. */
+  readonly tcpLoginMs: number
 }
 
 /** The settings of the launcher, which runs all chat servers on one machine. */
@@ -33,6 +35,7 @@ export function readServerSettings(env: NodeJS.ProcessEnv): ServerSettings {
     host,
     port,
     chatAddresses: addresses(env, 'CHAT_ADDRESSES', [`http://${host}:${port}`]),
+    tcpLoginMs: integer(env, 'CHAT_TCP_LOGIN_MINUTES', { min: 0, max: 10_080, fallback: 480 }) * 60_000,
   }
 }
 

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { openLocalCluster } from './local-cluster.js'
-import { localAddresses, readServerAddresses, readStartSettings } from './settings.js'
+import { localAddresses, readServerAddresses, readServerSettings, readStartSettings } from './settings.js'
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 const RESTART_MS = 1000
@@ -9,6 +9,8 @@ const RESTART_MS = 1000
 /** Runs the chat servers, and a cluster if none is running, until this process receives a stop signal. */
 export async function start(env: NodeJS.ProcessEnv): Promise<void> {
   const { serverCount, host, port, clusterAddresses, clusterPort } = readStartSettings(env)
+  // Report an invalid setting once, instead of restarting servers that reject it.
+  readServerSettings(env)
   const stopping = new AbortController()
   const stopped = new Promise((resolve) => stopping.signal.addEventListener('abort', resolve))
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(name, () => stopping.abort())

@@ -6,7 +6,7 @@ const CLUSTER = ['e2e/test/real-input.test.ts']
 /** Faults in clusters of several processes, exhaustive crash tests and simulations, and packaging. */
 const SLOW = [
   'e2e/test/!(chaos-*).test.ts',
-  'examples/chat/test/{chat-client,failover}.test.ts',
+  'examples/chat/test/{chat-client,failover,terminal}.test.ts',
   'examples/logging/test/{nodes,proof}.test.ts',
   'loadtest/test/bench/bench.test.ts',
   'apps/cli/test/{run-cluster,test-broker}.test.ts',

@@ -1,4 +1,6 @@
-import type { ChatClient } from '../src/chat-client.js'
+import type { ChatClient, OutgoingMessage } from '../src/chat-client.js'
+import type { ChatMessage } from '../src/protocol.js'
+import { confirm } from './confirm.js'
 import { showItems } from './keyed-list.js'
 
 /** One line of a conversation: a stored, pending or rejected message. */
@@ -9,7 +11,7 @@ interface Line {
   /** The status text under the message, such as its time. */
   readonly about: string
   readonly actions: readonly Action[]
-  readonly rejected?: boolean
+  readonly hasFailed?: boolean
 }
 
 interface Action {
@@ -17,8 +19,7 @@ interface Action {
   readonly run: () => void
 }
 
-interface RejectedMessage {
-  readonly key: string
+export interface RejectedMessage {
   readonly recipient: string
   readonly text: string
   readonly reason: string
@@ -31,13 +32,19 @@ const EARLIER = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeSt
 export class Conversation {
   readonly #client: ChatClient
   readonly #list: HTMLElement
-  #rejected: readonly RejectedMessage[] = []
+  readonly #onChange: () => void
+  /** Rejected messages by the key of their line. */
+  readonly #rejected = new Map<string, RejectedMessage>()
+  /** The status of pending and failed deletions, by message number. */
+  readonly #deletions = new Map<number, Pick<Line, 'about' | 'hasFailed'>>()
   #rejectedCount = 0
   #partner = ''
 
-  constructor(client: ChatClient, list: HTMLElement) {
+  /** @param onChange called when the conversation has to be shown again */
+  constructor(client: ChatClient, list: HTMLElement, onChange: () => void) {
     this.#client = client
     this.#list = list
+    this.#onChange = onChange
   }
 
   get partner(): string {
@@ -47,21 +54,29 @@ export class Conversation {
   set partner(name: string) {
     this.#partner = name
     this.#list.replaceChildren()
-    this.show()
+  }
+
+  get rejected(): readonly RejectedMessage[] {
+    return [...this.#rejected.values()]
   }
 
   /** Shows the message immediately as pending, and updates it when the server responds. */
-  send(text: string, recipient = this.#partner): void {
-    this.#client.send(recipient, text).catch((error: unknown) => {
-      const reason = error instanceof Error ? error.message : String(error)
-      this.#rejected = [
-        ...this.#rejected,
-        { key: `refused-${this.#rejectedCount++}`, recipient, text, reason },
-      ]
-      this.show()
-    })
-    this.show()
+  send(text: string): void {
+    this.#send(this.#partner, text)
+    this.#onChange()
     this.#list.scrollTop = this.#list.scrollHeight
+  }
+
+  /** Continues with the messages that were unsent before a reload. Their ids prevent duplicates. */
+  restore(outgoing: readonly OutgoingMessage[], rejected: readonly RejectedMessage[]): void {
+    for (const one of rejected) this.#addRejected(one)
+    for (const { recipient, message, id } of outgoing) this.#send(recipient, message, id)
+  }
+
+  /** Forgets the rejected messages and deletions. */
+  clear(): void {
+    this.#rejected.clear()
+    this.#deletions.clear()
   }
 
   show(): void {
@@ -71,43 +86,80 @@ export class Conversation {
     if (isAtEnd) list.scrollTop = list.scrollHeight
   }
 
+  #send(recipient: string, text: string, id?: string): void {
+    this.#onFailure(this.#client.send(recipient, text, id), (reason) =>
+      this.#addRejected({ recipient, text, reason }),
+    )
+  }
+
+  #addRejected(message: RejectedMessage): void {
+    this.#rejected.set(`rejected-${this.#rejectedCount++}`, message)
+  }
+
+  async #delete({ number, message }: ChatMessage): Promise<void> {
+    const question = { title: 'Delete this message?', quote: message, action: 'Delete' }
+    if (
+      !(await confirm({ ...question, consequence: 'It is deleted for both its sender and its recipient.' }))
+    )
+      return
+    this.#deletions.set(number, { about: 'deleting …' })
+    this.#onFailure(
+      this.#client.deleteMessage(number).then(() => void this.#deletions.delete(number)),
+      (reason) => this.#deletions.set(number, { about: `Not deleted: ${reason}`, hasFailed: true }),
+    )
+    this.#onChange()
+  }
+
+  #onFailure(write: Promise<void>, record: (reason: string) => void): void {
+    write.catch((error: unknown) => {
+      // Logging out rejects all pending writes, and the next user must not see them.
+      if (this.#client.username === undefined) return
+      record((error as Error).message)
+      this.#onChange()
+    })
+  }
+
   #lines(): readonly Line[] {
-    const client = this.#client
+    const { messages, outgoing, username: me } = this.#client
     const partner = this.#partner
-    const stored = client.messages
-      .filter(({ sender, recipient }) => (sender === client.username ? recipient : sender) === partner)
-      .map(({ number, id, sender, message, time, isRead }) => {
-        const isMine = sender === client.username
-        const remove = (): void => void client.deleteMessage(number).catch(() => undefined)
-        return {
-          key: id,
-          text: message,
-          isMine,
-          about: isMine && isRead ? `${timeOf(time)} · read` : timeOf(time),
-          actions: [{ name: 'Delete', run: remove }],
-        }
-      })
-    const outgoing = client.outgoing
+    const stored = messages
+      .filter(({ sender, recipient }) => (sender === me ? recipient : sender) === partner)
+      .map((one) => ({
+        // Request ids are unique only per sender.
+        key: `${one.sender} ${one.id}`,
+        text: one.message,
+        isMine: one.sender === me,
+        about: one.sender === me && one.isRead ? `${timeOf(one.time)} · read` : timeOf(one.time),
+        actions: [{ name: 'Delete', run: () => void this.#delete(one) }],
+        ...this.#deletions.get(one.number),
+      }))
+    const pending = outgoing
       .filter(({ recipient }) => recipient === partner)
-      .map(({ id, message }) => ({ key: id, text: message, isMine: true, about: 'sending …', actions: [] }))
-    const rejected = this.#rejected
-      .filter(({ recipient }) => recipient === partner)
-      .map(({ key, text, reason }) => {
-        const drop = (): void => {
-          this.#rejected = this.#rejected.filter((one) => one.key !== key)
-          this.show()
+      .map(({ id, message }) => ({
+        key: `${me} ${id}`,
+        text: message,
+        isMine: true,
+        about: 'sending …',
+        actions: [],
+      }))
+    const rejected = [...this.#rejected]
+      .filter(([, { recipient }]) => recipient === partner)
+      .map(([key, { text, reason }]) => {
+        const discard = (): void => {
+          this.#rejected.delete(key)
+          this.#onChange()
         }
-        const again = (): void => {
-          drop()
+        const retry = (): void => {
+          discard()
           this.send(text)
         }
         const actions = [
-          { name: 'Retry', run: again },
-          { name: 'Discard', run: drop },
+          { name: 'Retry', run: retry },
+          { name: 'Discard', run: discard },
         ]
-        return { key, text, isMine: true, about: `Not sent: ${reason}`, actions, rejected: true }
+        return { key, text, isMine: true, about: `Not sent: ${reason}`, actions, hasFailed: true }
       })
-    return [...stored, ...outgoing, ...rejected]
+    return [...stored, ...pending, ...rejected]
   }
 }
 
@@ -124,9 +176,9 @@ function createLine({ text }: Line): HTMLElement {
   return line
 }
 
-function updateLine(line: HTMLElement, { isMine, about, actions, rejected = false }: Line): void {
+function updateLine(line: HTMLElement, { isMine, about, actions, hasFailed = false }: Line): void {
   line.classList.toggle('mine', isMine)
-  line.classList.toggle('refused', rejected)
+  line.classList.toggle('failed', hasFailed)
   const place = line.querySelector('.about')!
   if (place.firstChild?.textContent === about && place.childElementCount === actions.length + 1) return
   const note = document.createElement('span')

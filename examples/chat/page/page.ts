@@ -1,6 +1,10 @@
 import { ChatClient } from '../src/chat-client.js'
+import { ChatError } from '../src/chat-error.js'
+import { lengthProblemOf } from '../src/limits.js'
+import { cancelConfirmation, confirm } from './confirm.js'
 import { Conversation } from './conversation.js'
 import { People } from './people.js'
+import { loadTab, saveTab } from './tab-storage.js'
 
 function byId(id: string): HTMLElement {
   return document.getElementById(id)!
@@ -14,15 +18,21 @@ const password = byId('password') as HTMLInputElement
 const problem = byId('entrance-problem')
 const compose = byId('compose') as HTMLFormElement
 const text = byId('text') as HTMLTextAreaElement
-const confirm = byId('confirm') as HTMLDialogElement
 
 const others = (await (await fetch('/servers.json')).json()) as readonly string[]
+const saved = loadTab()
 const client = new ChatClient({
   addresses: [...new Set([location.origin, ...others])],
   openSocket: (address) => new WebSocket(address),
+  login: saved?.login,
   onChange: show,
+  onLoginLost: (reason) => {
+    problem.textContent = hasUnsent()
+      ? `${reason} Messages that were not confirmed have been discarded.`
+      : reason
+  },
 })
-const conversation = new Conversation(client, byId('messages'))
+const conversation = new Conversation(client, byId('messages'), show)
 const people = new People({
   client,
   list: byId('names'),
@@ -32,9 +42,9 @@ const people = new People({
 })
 
 function show(): void {
-  const { username: me, server, isWritable } = client
+  const { username: me, server, isWritable, savedLogin: login, outgoing } = client
   const isLoggedIn = me !== undefined
-  if (!isLoggedIn && conversation.partner !== '') choose('')
+  if (!isLoggedIn) forgetUser()
   entrance.hidden = isLoggedIn
   for (const id of ['account', 'people', 'conversation']) byId(id).hidden = !isLoggedIn
   byId('me').textContent = me ?? ''
@@ -49,18 +59,92 @@ function show(): void {
   document.title = unreadCount === 0 ? 'Chat' : `(${unreadCount}) Chat`
   people.show()
   conversation.show()
-  if (document.visibilityState === 'visible') client.markRead(conversation.partner)
+  const { partner, rejected } = conversation
+  if (document.visibilityState === 'visible') client.markRead(partner)
+  saveTab(login && { login, partner, draft: text.value, outgoing, rejected })
+}
+
+/** Removes everything that the previous user left on the page. */
+function forgetUser(): void {
+  setPartner('')
+  setDraft('')
+  notify('')
+  conversation.clear()
+  people.clear()
+  cancelConfirmation()
 }
 
 /** Opens the conversation with a user. An empty name closes the conversation. */
 function choose(name: string): void {
+  setPartner(name)
+  show()
+  if (name !== '') text.focus()
+}
+
+function setPartner(name: string): void {
   byId('partner').textContent = name === '' ? 'Select a user to chat with' : name
   compose.hidden = name === ''
   main.classList.toggle('has-partner', name !== '')
   people.partner = name
   conversation.partner = name
-  client.markRead(name)
-  if (name !== '') text.focus()
+}
+
+function setDraft(draft: string): void {
+  text.value = draft
+  checkDraft()
+}
+
+/** Says when the draft is too long. The draft stays complete, so that the user decides what to cut. */
+function checkDraft(): void {
+  byId('text-problem').textContent = lengthProblemOf(text.value) ?? ''
+}
+
+/** Shows a sentence below the header. An empty string hides it. */
+function notify(sentence: string): void {
+  byId('notice').hidden = sentence === ''
+  byId('notice-text').textContent = sentence
+}
+
+function hasUnsent(): boolean {
+  return client.outgoing.length > 0 || conversation.rejected.length > 0
+}
+
+async function enter(isNew: boolean): Promise<void> {
+  const name = username.value.trim()
+  const typed = password.value
+  problem.textContent = ''
+  try {
+    if (isNew) await client.register(name, typed)
+    await client.logIn(name, typed)
+    await people.find()
+    byId('search').focus()
+  } catch (error) {
+    const mayBeCut = error instanceof ChatError && error.code === 'LOGIN_FAILED' && /\s/.test(typed)
+    const hint =
+      ' If you registered in the terminal of release 0.3.0, type only the first word of your password.'
+    if (client.username === undefined) problem.textContent = (error as Error).message + (mayBeCut ? hint : '')
+  }
+  if (client.username !== undefined) entrance.reset()
+}
+
+async function logOut(): Promise<void> {
+  const consequence = 'They are discarded. A message that is being sent may still be delivered.'
+  if (
+    !hasUnsent() ||
+    (await confirm({ title: 'You have unsent messages', consequence, action: 'Log out anyway' }))
+  )
+    client.logOff()
+}
+
+async function deleteAccount(): Promise<void> {
+  const consequence = 'All messages that you sent or received are deleted too, for everyone.'
+  if (!(await confirm({ title: 'Delete your account?', consequence, action: 'Delete' }))) return
+  notify('Deleting your account …')
+  try {
+    await client.deleteAccount()
+  } catch (error) {
+    if (client.username !== undefined) notify(`Your account was not deleted. ${(error as Error).message}`)
+  }
 }
 
 entrance.addEventListener('submit', (event) => {
@@ -68,28 +152,16 @@ entrance.addEventListener('submit', (event) => {
   void enter((event.submitter as HTMLButtonElement | null)?.value === 'register')
 })
 
-async function enter(isNew: boolean): Promise<void> {
-  const name = username.value.trim()
-  problem.textContent = ''
-  try {
-    if (isNew) await client.register(name, password.value)
-    await client.logIn(name, password.value)
-    entrance.reset()
-    await people.find()
-    byId('search').focus()
-  } catch (error) {
-    problem.textContent = (error as Error).message
-  }
-}
-
 compose.addEventListener('submit', (event) => {
   event.preventDefault()
-  if (text.value.trim() === '') return
-  conversation.send(text.value)
-  text.value = ''
+  const message = text.value
   text.focus()
+  if (message.trim() === '' || lengthProblemOf(message) !== undefined) return
+  setDraft('')
+  conversation.send(message)
 })
 
+text.addEventListener('input', checkDraft)
 text.addEventListener('keydown', (event) => {
   // Input method editors use Enter to confirm a word.
   if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return
@@ -101,11 +173,19 @@ byId('back').addEventListener('click', () => {
   choose('')
   byId('search').focus()
 })
-byId('log-off').addEventListener('click', () => void client.logOff())
-byId('delete-account').addEventListener('click', () => confirm.showModal())
-confirm.addEventListener('close', () => {
-  if (confirm.returnValue === 'delete')
-    client.deleteAccount().catch((error: unknown) => (status.textContent = (error as Error).message))
-  confirm.returnValue = ''
-})
+byId('log-off').addEventListener('click', () => void logOut())
+byId('delete-account').addEventListener('click', () => void deleteAccount())
+byId('dismiss').addEventListener('click', () => notify(''))
+// This event also precedes a reload, so the newest draft is saved.
 document.addEventListener('visibilitychange', show)
+// Unsent messages survive a reload, but not the closing of the tab.
+addEventListener('beforeunload', (event) => {
+  if (hasUnsent()) event.preventDefault()
+})
+
+if (saved !== undefined) {
+  setDraft(saved.draft)
+  conversation.restore(saved.outgoing, saved.rejected)
+  choose(saved.partner)
+  void people.find()
+}

@@ -33,6 +33,12 @@ export class People {
     this.show()
   }
 
+  /** Forgets the search and its results. */
+  clear(): void {
+    this.#parts.search.value = ''
+    this.#found = []
+  }
+
   async find(): Promise<void> {
     const { client, search } = this.#parts
     const text = search.value
@@ -51,8 +57,8 @@ export class People {
       const other = sender === client.username ? recipient : sender
       unread.set(other, (unread.get(other) ?? 0) + (isUnread ? 1 : 0))
     }
-    const wanted = search.value.toLowerCase()
-    const isWanted = (name: string): boolean => name.toLowerCase().includes(wanted)
+    const wanted = searchFormOf(search.value)
+    const isWanted = (name: string): boolean => searchFormOf(name).includes(wanted)
     const known = [...unread.keys()].filter(isWanted).sort()
     // The results may belong to an earlier search, so filter them again.
     const others = this.#found.filter((name) => isWanted(name) && !unread.has(name))
@@ -68,6 +74,14 @@ export class People {
     })
     nobody.hidden = people.length > 0
   }
+}
+
+/** Ignores the differences that users cannot see or that depend on the keyboard, such as a zero-width joiner. */
+function searchFormOf(text: string): string {
+  return text
+    .normalize('NFKC')
+    .replaceAll(/\p{Join_Control}/gu, '')
+    .toLowerCase()
 }
 
 function createPerson(name: string, onChoose: (name: string) => void): HTMLElement {

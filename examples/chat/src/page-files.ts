@@ -5,11 +5,18 @@ import type { RequestListener } from 'node:http'
 const FILES = [
   { path: '/', file: '../page/index.html', type: 'text/html' },
   { path: '/style.css', file: '../page/style.css', type: 'text/css' },
-  ...['page', 'conversation', 'people', 'keyed-list'].map((name) =>
+  ...['page', 'conversation', 'people', 'keyed-list', 'confirm', 'tab-storage'].map((name) =>
     script(`/page/${name}.js`, `./page/${name}.js`),
   ),
   // The page imports the client by its source path.
-  ...['chat-client', 'chat-error'].map((name) => script(`/src/${name}.js`, `./${name}.js`)),
+  ...[
+    'chat-client',
+    'chat-error',
+    'limits',
+    'client/connection',
+    'client/mailbox',
+    'client/pending-requests',
+  ].map((name) => script(`/src/${name}.js`, `./${name}.js`)),
 ]
 
 function script(path: string, file: string): { path: string; file: string; type: string } {

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
-import { freePort, openBrowser } from '@sluice/e2e'
+import { freePort, openBrowser, until } from '@sluice/e2e'
 import { RunningChat } from './running-chat.js'
 
 type Browser = Awaited<ReturnType<typeof openBrowser>>
@@ -66,6 +66,35 @@ async function choose(page: Page, name: string): Promise<void> {
   await page.locator('#names').getByRole('button', { name }).click()
 }
 
+async function confirm(page: Page, action: string): Promise<void> {
+  await page.getByRole('dialog').getByRole('button', { name: action }).click()
+}
+
+/** Lets a test lose the responses to a page's writes, or reject them as a server without a quorum does. */
+async function interceptWrites(page: Page): Promise<{ mode: 'pass' | 'lose-response' | 'reject' }> {
+  const control = { mode: 'pass' } as Awaited<ReturnType<typeof interceptWrites>>
+  const payload = { code: 'NO_QUORUM', message: 'Most servers are down.', retriable: true, outcome: 'no' }
+  await page.routeWebSocket(/./, (socket) => {
+    const server = socket.connectToServer()
+    socket.onMessage((text) => {
+      const { type, id } = JSON.parse(String(text)) as { type: string; id: string }
+      if (control.mode === 'reject' && /^[MDU]$/.test(type))
+        socket.send(JSON.stringify({ type: 'E', id, payload }))
+      else server.send(text)
+    })
+    server.onMessage((text) => {
+      const { type } = JSON.parse(String(text)) as { type: string }
+      if (control.mode !== 'lose-response' || !/^[SM]$/.test(type)) socket.send(text)
+    })
+  })
+  await page.reload()
+  return control
+}
+
+function storageOf(page: Page): Promise<string> {
+  return page.evaluate('JSON.stringify([sessionStorage, localStorage, document.cookie])')
+}
+
 /** The texts of the conversation that is open, in order. */
 function texts(page: Page): Promise<string[]> {
   return page.locator('#messages .text').allTextContents()
@@ -90,6 +119,7 @@ test('two people write to each other through two servers, and what they write st
   await send(ann, 'a second one')
   await bob.getByText('a second one').waitFor()
   await bob.getByRole('button', { name: 'Delete', exact: true }).first().click()
+  await confirm(bob, 'Delete')
   await ann.getByText('bold').waitFor({ state: 'detached' })
   expect(await texts(ann)).toEqual(['a second one'])
 
@@ -110,6 +140,21 @@ test('the page goes on at another server when its own is killed', async () => {
   expect(await texts(page)).toEqual(['before', 'one', 'two', 'three'])
   await page.getByText(`Connected to ${new URL(chat.addresses[0]!).host}`).waitFor()
   await chat.command.says(/^chat-3 exited/)
+
+  // The restarted server accepts the token that another server issued.
+  await until(
+    () => chat.pidsOf(3).length === 2,
+    60_000,
+    () => 'chat-3 did not restart',
+  )
+  await page.reload()
+  await page.getByText(`Connected to ${new URL(chat.addresses[2]!).host}`).waitFor()
+  await page.getByText('three').waitFor()
+  // Without the password, the page fails over with the token.
+  process.kill(chat.pidsOf(3).at(-1)!, 'SIGKILL')
+  await send(page, 'four')
+  await page.getByRole('button', { name: 'Delete', exact: true }).nth(4).waitFor()
+  expect(await texts(page)).toEqual(['before', 'one', 'two', 'three', 'four'])
 })
 
 test('a message that nobody gets says why, and can be sent again', async () => {
@@ -147,7 +192,9 @@ test('everything can be done with the keyboard', async () => {
   expect(await texts(page)).toEqual(['a note to myself'])
   await keyboard.press('Shift+Tab')
   await keyboard.press('Enter')
-  await page.getByText('a note to myself').waitFor({ state: 'detached' })
+  await keyboard.press('Shift+Tab')
+  await keyboard.press('Enter')
+  await page.locator('#messages').getByText('a note to myself').waitFor({ state: 'detached' })
   expect(complaints).toEqual([])
 })
 
@@ -163,4 +210,128 @@ test('on a phone everything fits the width', async () => {
   expect(await width()).toBe(PHONE.width)
   await page.getByRole('button', { name: 'Back to people' }).click()
   await page.getByRole('searchbox', { name: 'Find people' }).waitFor()
+})
+
+test.each([
+  ['gina', 'Log out', 'Log out anyway'],
+  ['hugo', 'Delete account', 'Delete'],
+])('the next user finds nothing of %s after "%s"', async (name, button, action) => {
+  const page = await openPage()
+  const writes = await interceptWrites(page)
+  await register(page, name)
+  await register(await openPage(1), `${name}-friend`)
+  await choose(page, `${name}-friend`)
+  await send(page, 'secret stored')
+  await page.getByRole('button', { name: 'Delete', exact: true }).waitFor()
+  writes.mode = 'reject'
+  await send(page, 'secret rejected')
+  await page.getByText('Not sent').waitFor()
+  if (button === 'Log out') {
+    writes.mode = 'lose-response'
+    for (const text of ['secret in flight', 'secret queued']) await send(page, text)
+  } else writes.mode = 'pass'
+  await page.getByRole('textbox', { name: 'Message' }).fill('secret draft')
+  await page.getByRole('button', { name: button }).click()
+  await confirm(page, action)
+  await page.getByRole('heading', { name: 'Log in' }).waitFor()
+  expect(await page.content()).not.toMatch(new RegExp(`secret|${name}`))
+  expect(await storageOf(page)).toBe('[{},{},""]')
+  expect(
+    await page.evaluate("[...document.querySelectorAll('input, textarea')].map((one) => one.value).join('')"),
+  ).toBe('')
+
+  writes.mode = 'pass'
+  await register(page, `${name}-next`)
+  await choose(page, `${name}-friend`)
+  await send(page, 'mine')
+  await page.getByRole('button', { name: 'Delete', exact: true }).waitFor()
+  expect(await texts(page)).toEqual(['mine'])
+  expect(complaints).toEqual([])
+})
+
+test('a reload keeps the login, the draft and unsent messages, sends each once, and stores no password', async () => {
+  const page = await openPage()
+  const writes = await interceptWrites(page)
+  await register(page, 'iris')
+  await choose(page, 'iris')
+  writes.mode = 'reject'
+  await send(page, 'rejected')
+  await page.getByText('Not sent').waitFor()
+  writes.mode = 'lose-response'
+  for (const text of ['in flight', 'queued']) await send(page, text)
+  await page.getByRole('textbox', { name: 'Message' }).fill('draft')
+  expect(await storageOf(page)).not.toContain(PASSWORD)
+  const dialogs: string[] = []
+  page.on('dialog', (dialog) => {
+    dialogs.push(dialog.type())
+    writes.mode = 'pass'
+    void dialog.accept()
+  })
+  await page.reload()
+  await page.getByRole('button', { name: 'Delete', exact: true }).nth(1).waitFor()
+  expect(await texts(page)).toEqual(['in flight', 'queued', 'rejected'])
+  expect(await page.getByRole('textbox', { name: 'Message' }).inputValue()).toBe('draft')
+  expect(dialogs).toEqual(['beforeunload'])
+
+  await page.addInitScript(`sessionStorage.chat = sessionStorage.chat.replace('"token":"', '"token":"9')`)
+  await page.reload()
+  await page.getByText(/Your login has expired.* have been discarded\./).waitFor()
+  expect(await storageOf(page)).toBe('[{},{},""]')
+  expect(complaints).toEqual([])
+})
+
+test('deleting asks first, and shows a failure', async () => {
+  const page = await openPage()
+  const writes = await interceptWrites(page)
+  await register(page, 'jan')
+  await choose(page, 'jan')
+  await send(page, 'keep me')
+  const remove = page.locator('#messages').getByRole('button', { name: 'Delete' })
+  await remove.click()
+  await page.getByRole('dialog').getByText('keep me').waitFor()
+  await confirm(page, 'Cancel')
+  writes.mode = 'reject'
+  await remove.click()
+  await confirm(page, 'Delete')
+  await page.getByText('Not deleted: Most servers are down.').waitFor()
+  await page.getByRole('button', { name: 'Delete account' }).click()
+  await confirm(page, 'Delete')
+  const notice = page.getByText('Your account was not deleted. Most servers are down.')
+  await notice.waitFor()
+  writes.mode = 'pass'
+  await send(page, 'later')
+  await remove.nth(1).waitFor()
+  expect(await texts(page)).toEqual(['keep me', 'later'])
+  expect(await notice.isVisible()).toBe(true)
+})
+
+test('long input is not cut, errors are sentences, and Sinhala and right-to-left text work', async () => {
+  const page = await openPage()
+  const enter = async (name: string, button: string, problem: string): Promise<void> => {
+    await page.getByLabel('Name').fill(name)
+    await page.getByLabel('Password').fill(PASSWORD)
+    await page.getByRole('button', { name: button }).click()
+    await page
+      .getByRole('alert')
+      .getByText(new RegExp(`^${problem}`))
+      .waitFor()
+  }
+  await enter('a-name-of-more-than-20-letters', 'Register', 'A name must')
+  await enter('nobody', 'Log in', 'Incorrect name or password.*only the first word')
+  const name = 'ශ්\u200dරී'
+  await register(page, name)
+  await page.getByRole('searchbox').fill(name.replace('\u200d', ''))
+  await page.locator('#names button').click()
+  expect(await page.locator('#partner').textContent()).toBe(name)
+  const box = page.getByRole('textbox', { name: 'Message' })
+  await page.keyboard.insertText('x'.repeat(20_000))
+  await page.keyboard.press('Enter')
+  await page.getByText('A message must have at most 1000 characters, and this one has 20000.').waitFor()
+  expect(await box.inputValue()).toHaveLength(20_000)
+  await box.fill('مرحبا بالعالم!')
+  expect(await page.locator('#text:dir(rtl)').count()).toBe(1)
+  await page.keyboard.press('Enter')
+  await page.getByRole('button', { name: 'Delete', exact: true }).waitFor()
+  expect(await page.locator('#messages .text:dir(rtl)').allTextContents()).toEqual(['مرحبا بالعالم!'])
+  expect(await texts(page)).toHaveLength(1)
 })

@@ -249,10 +249,7 @@ export class TcpSession {
   /** The client shows a message as sent without waiting, and never retries, so the error has to say what became of it. */
   #fail(error: unknown, request: TcpRequest | undefined): void {
     const { message, outcome } = failureOf(error)
-    const subject =
-      request?.type === 'M'
-        ? `Your message "${[...request.payload.message].slice(0, 30).join('')}"`
-        : undefined
+    const subject = request?.type === 'M' ? `Your message "${excerpt(request.payload.message)}"` : undefined
     const sentences =
       outcome === 'unknown'
         ? [message, `${subject ?? 'The request'} may still be stored, so check before you retry.`]
@@ -266,4 +263,8 @@ export class TcpSession {
 
 function success(payload: string): TcpReply {
   return { type: 'S', payload }
+}
+
+function excerpt(text: string): string {
+  return text.replace(/^(.{30}).+/su, '$1…')
 }

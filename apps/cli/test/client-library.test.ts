@@ -88,3 +88,21 @@ test('a tombstone needs a key and the tombstones option, and other values are st
   await plain.subscribe({ follow: false, onInvalid: (_, problem) => problems.push(problem) }).next()
   expect(problems).toEqual(['the value is not JSON', expect.stringContaining('{ tombstones: true }')])
 })
+
+test('a topic, its offsets and the brokers can be inspected', async () => {
+  await sluice.createTopic('inspected', { partitions: 2, replicationFactor: 1, retentionMs: 60_000 })
+  const { partition } = await sluice.publish('inspected', 'one')
+  const topic = await sluice.describeTopic('inspected')
+  const partitions = ['inspected.1', 'inspected.2']
+  expect(topic).toMatchObject({ partitions, replicationFactor: 1, retentionMs: 60_000 })
+  expect(topic.createdAt.toISOString()).toBe((await sluice.request('GET', 'topics/inspected'))['created_at'])
+  await sluice.alterTopic('inspected', { retentionMs: null })
+  expect(await sluice.describeTopic('inspected')).toMatchObject({ retentionMs: null })
+  expect(await sluice.listOffsets('inspected')).toEqual(
+    partitions.map((name) => ({ partition: name, start: 0, end: name === partition ? 1 : 0 })),
+  )
+  expect(await sluice.listBrokers()).toEqual([
+    { id: 1, host: '127.0.0.1', port: expect.any(Number), isAlive: true },
+  ])
+  await expect(sluice.describeTopic('absent')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })
+})

@@ -1,4 +1,12 @@
 import { parseAddresses } from './requests/cluster-address.js'
+import {
+  type BrokerDescription,
+  describeTopic,
+  listBrokers,
+  listOffsets,
+  type PartitionOffsets,
+  type TopicDescription,
+} from './requests/cluster-info.js'
 import { ClusterRequests } from './requests/cluster-requests.js'
 import { createTopic } from './requests/create-topic.js'
 import { segmentOf } from './requests/path-segment.js'
@@ -278,6 +286,27 @@ export class Sluice {
     const fields = topicFieldsOf(change, 'alterTopic()')
     const path = `topics/${segmentOf(name, 'topic')}`
     await this.#requests.send('PATCH', path, fields, { deadline: this.#deadline() })
+  }
+
+  /**
+   * Returns the partitions and main settings of a topic.
+   * @throws SluiceError TOPIC_NOT_FOUND
+   */
+  describeTopic(name: string): Promise<TopicDescription> {
+    return describeTopic(this.#requests, name, { deadline: this.#deadline() })
+  }
+
+  /**
+   * Returns the start and end offset of each partition of a topic.
+   * @throws SluiceError TOPIC_NOT_FOUND, or NO_QUORUM if a partition still has no leader after `timeoutMs`
+   */
+  listOffsets(topic: string): Promise<readonly PartitionOffsets[]> {
+    return listOffsets(this.#requests, topic, { deadline: this.#deadline() })
+  }
+
+  /** Returns the brokers of the cluster, including those that are down. */
+  listBrokers(): Promise<readonly BrokerDescription[]> {
+    return listBrokers(this.#requests, { deadline: this.#deadline() })
   }
 
   /**

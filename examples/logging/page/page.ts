@@ -1,8 +1,9 @@
 import { followNodes } from './node-table.js'
-import { RecordList, type ShownRecord } from './record-list.js'
+import { RecordList, ROWS_MAX, type ShownRecord } from './record-list.js'
 
 const form = document.querySelector<HTMLFormElement>('#filter')!
 const state = document.querySelector<HTMLElement>('#state')!
+const summary = document.querySelector<HTMLElement>('#summary')!
 const records = document.querySelector<HTMLElement>('#records')!
 const newest = document.querySelector<HTMLButtonElement>('#newest')!
 const nodes = document.querySelector<HTMLElement>('#nodes')!
@@ -28,16 +29,55 @@ function follow(): void {
   )
   stream?.close()
   list.clear()
-  const opened = new EventSource(`/logs/stream?${new URLSearchParams(query).toString()}`)
+  summarize('Searching …')
+  const url = `/logs/stream?${new URLSearchParams([...query, ['limit', String(ROWS_MAX)]]).toString()}`
+  const opened = new EventSource(url)
   stream = opened
   opened.onopen = () => (state.textContent = 'Live')
-  opened.onmessage = ({ data }) => list.add(JSON.parse(data as string) as ShownRecord)
-  opened.onerror = () => {
-    state.textContent = 'Cannot reach this node. Reconnecting …'
-    // EventSource reconnects automatically, except after an error response.
-    if (opened.readyState === EventSource.CLOSED)
-      setTimeout(() => (opened === stream ? follow() : undefined), RETRY_MS)
+  // The node reports the number of stored matches before it sends them.
+  let stored = 0
+  const showCount = (): void => summarize(countText(Math.max(stored, list.count), fields.length > 0))
+  opened.addEventListener('found', ({ data }) => {
+    stored = Number(data)
+    showCount()
+  })
+  opened.onmessage = ({ data }) => {
+    list.add(JSON.parse(data as string) as ShownRecord)
+    showCount()
   }
+  opened.onerror = () => {
+    // EventSource reconnects automatically, except after an error response.
+    if (opened.readyState === EventSource.CLOSED) void explain(opened)
+    else state.textContent = 'Not connected to this node. Reconnecting …'
+  }
+}
+
+function countText(count: number, isFiltered: boolean): string {
+  if (count === 0) return isFiltered ? 'No records match this filter.' : 'No records yet.'
+  const noun = `${isFiltered ? 'matching ' : ''}${count === 1 ? 'record' : 'records'}`
+  if (count < ROWS_MAX) return `${count.toLocaleString()} ${noun}.`
+  return `Showing the newest ${ROWS_MAX.toLocaleString()} ${noun}. Set “Until” to see older ones.`
+}
+
+function summarize(text: string, className = ''): void {
+  if (summary.textContent !== text) summary.textContent = text
+  summary.className = className
+}
+
+/** EventSource hides error responses, so this repeats the request to read the error. An invalid filter is not retried. */
+async function explain(failed: EventSource): Promise<void> {
+  const { status, message } = await errorOf(failed.url).catch(() => ({ status: 0, message: '' }))
+  if (failed !== stream) return
+  summarize(message, 'rejected')
+  state.textContent = status === 400 ? 'Invalid filter' : 'The log is unavailable. Retrying …'
+  if (status !== 400) setTimeout(() => (failed === stream ? follow() : undefined), RETRY_MS)
+}
+
+async function errorOf(url: string): Promise<{ readonly status: number; readonly message: string }> {
+  const response = await fetch(url)
+  if (response.ok) await response.body?.cancel()
+  const { message = '' } = response.ok ? {} : ((await response.json()) as { readonly message?: string })
+  return { status: response.status, message }
 }
 
 readAddress()

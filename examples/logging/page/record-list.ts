@@ -8,7 +8,8 @@ export interface ShownRecord {
   readonly late: boolean
 }
 
-const ROWS_MAX = 1000
+/** The maximum number of records in the list. */
+export const ROWS_MAX = 1000
 const KNOWN_MAX = 20_000
 const day = new Intl.DateTimeFormat(undefined, { dateStyle: 'full' })
 const clock = new Intl.DateTimeFormat(undefined, {
@@ -32,7 +33,8 @@ export class RecordList {
   #waiting: ShownRecord[] = []
   /** The number of records not rendered yet, including those dropped from `#waiting`. */
   #waitingCount = 0
-  #lastDay = ''
+  /** The rendered records, oldest first, each with its row and date. */
+  readonly #shown: { readonly row: HTMLElement; readonly date: string }[] = []
   #isDrawing = false
 
   /** @param newest the button that jumps to the end of the list */
@@ -44,6 +46,11 @@ export class RecordList {
       this.#show()
       rows.focus()
     })
+  }
+
+  /** The number of records received since the list was cleared, up to a limit that is far above `ROWS_MAX`. */
+  get count(): number {
+    return this.#known.size
   }
 
   add(record: ShownRecord): void {
@@ -61,7 +68,7 @@ export class RecordList {
     this.#known.clear()
     this.#waiting = []
     this.#waitingCount = 0
-    this.#lastDay = ''
+    this.#shown.length = 0
     this.#rows.replaceChildren()
     this.#newest.hidden = true
   }
@@ -85,9 +92,17 @@ export class RecordList {
     this.#rows.append(...this.#waiting.slice(-ROWS_MAX).flatMap((record) => this.#rowsOf(record)))
     this.#waiting = []
     this.#waitingCount = 0
-    while (this.#rows.childElementCount > ROWS_MAX) this.#rows.firstElementChild!.remove()
+    this.#trim()
     this.#newest.hidden = true
     this.#rows.scrollTop = this.#rows.scrollHeight
+  }
+
+  /** Removes the oldest records beyond the limit, and keeps a date heading above the first remaining one. */
+  #trim(): void {
+    if (this.#shown.splice(0, this.#shown.length - ROWS_MAX).length === 0) return
+    const { row, date } = this.#shown[0]!
+    while (row.previousElementSibling !== null) this.#rows.firstElementChild!.remove()
+    row.before(element('li', 'note', date))
   }
 
   /** Returns the row for a record, preceded by a date heading when the day changes. */
@@ -104,9 +119,9 @@ export class RecordList {
     }
     row.append(shownTime, element('span', 'level', level), element('span', 'service', service), text)
     const date = day.format(time)
-    if (date === this.#lastDay) return [row]
-    this.#lastDay = date
-    return [element('li', 'note', date), row]
+    const isSameDay = date === this.#shown.at(-1)?.date
+    this.#shown.push({ row, date })
+    return isSameDay ? [row] : [element('li', 'note', date), row]
   }
 }
 

@@ -55,9 +55,7 @@ export class Cluster {
 
 /** Returns the number of brokers in the cluster, including those that are down. */
 export async function countBrokers(url: string): Promise<number> {
-  const sluice = new Sluice(url)
-  const { brokers } = await sluice.request('GET', 'brokers')
-  return (brokers as readonly object[]).length
+  return (await new Sluice(url).listBrokers()).length
 }
 
 /** Returns true if an HTTP server responds at this address. */

@@ -25,6 +25,8 @@ export async function runNode({ id, urls, ntp, clockError, ...settings }: NodeSe
   const address = { host: hostname, port: Number(port) }
   await serveTime(address, clock.correctedNow)
   await server.listen(address)
+  // If this fails, the first search does the same work and reports the error.
+  log.search.index().catch(() => undefined)
   const stop = async (): Promise<void> => {
     await server.close()
     await log.close()

@@ -31,7 +31,7 @@ export class LoggingSystem {
 
   /** @throws Error when a node cannot start */
   static async start(settings: SystemSettings): Promise<LoggingSystem> {
-    const { ports, clockErrors, url, topic, acks, windowMs } = settings
+    const { ports, clockErrors, url, topic, acks, windowMs, retentionDays } = settings
     const urls = ports.map((port) => `http://127.0.0.1:${port}`)
     const { host: timeHost, port: timePort } =
       settings.ntp ?? (await serveTime({ host: '127.0.0.1', port: 0 }, Date.now))
@@ -42,6 +42,7 @@ export class LoggingSystem {
       topic,
       acks,
       'window-ms': windowMs,
+      ...(retentionDays === undefined ? {} : { 'retention-days': retentionDays }),
       ntp: `${timeHost}:${timePort}`,
     }
     try {

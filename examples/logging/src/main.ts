@@ -1,12 +1,13 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { Cluster, countBrokers, isRunning } from './cluster.js'
+import { clusterAddress } from './cluster-address.js'
 import { freePorts } from './free-ports.js'
 import { type NodeSettings, runNode } from './log-node.js'
 import { LoggingSystem, type SystemSettings } from './logging-system.js'
 import type { TimeServer } from './ntp.js'
 import { describeProof, type ProofSettings, prove } from './proof.js'
+import { WINDOW_MS_MAX } from './record-log.js'
 
-const CLUSTER_PORT = 8080
 /** The log has a replica on every broker, and this is Sluice's maximum replication factor. */
 const NODES_MAX = 9
 
@@ -27,16 +28,20 @@ program
     wholeNumber(1, NODES_MAX),
   )
   .option('--port <number>', 'port of the first node; 0 picks free ports', wholeNumber(0, 65_000), 8001)
-  .option('--url <address>', 'address of an existing cluster')
+  .option(
+    '--url <address>',
+    'address of an existing cluster (default: SLUICE_URL, or SLUICE_PORT on this machine)',
+  )
   .option('--ntp <host:port>', "NTP server (default: use this machine's clock as the reference)", timeServer)
   .option('--clock-errors <ms,ms,…>', 'artificial clock error of each node, for demos', numbers, [])
   .addOption(topicOption())
   .addOption(acksOption())
   .addOption(windowOption())
+  .addOption(retentionOption())
   .action(async ({ nodes, port, ...flags }: StartFlags) => {
     const stopped = stopSignal()
-    const url = flags.url ?? `http://127.0.0.1:${CLUSTER_PORT}`
-    const isRunningAlready = flags.url !== undefined || (await isRunning(url))
+    const { url, isExisting } = clusterAddress(flags.url)
+    const isRunningAlready = isExisting || (await isRunning(url))
     const cluster = isRunningAlready ? undefined : await startCluster(url, nodes)
     try {
       const brokers = await countBrokers(url)
@@ -47,6 +52,12 @@ program
       const ports =
         port === 0 ? await freePorts(brokers) : Array.from({ length: brokers }, (_, i) => port + i)
       const system = await LoggingSystem.start({ ...flags, url, ports })
+      const { retentionDays: days } = flags
+      console.log(
+        days === undefined
+          ? 'Records are kept forever. Use --retention-days to set a limit.'
+          : `Records are deleted after ${days} ${days === 1 ? 'day' : 'days'}.`,
+      )
       console.log(`The log is at ${system.urls.join(' ')} (press Ctrl-C to stop)`)
       await stopped
       await system.stop()
@@ -67,6 +78,10 @@ program
     if (!proof.holds) process.exitCode = 1
   })
 
+interface NodeFlags extends Omit<NodeSettings, 'url'> {
+  readonly url?: string
+}
+
 program
   .command('node')
   .description('run a single log node next to a broker, on any machine')
@@ -78,13 +93,14 @@ program
   .requiredOption('--urls <address,address,…>', 'addresses of all nodes, in order of id', (urls) =>
     urls.split(','),
   )
-  .requiredOption('--url <address>', 'address of the cluster')
+  .option('--url <address>', 'address of the cluster (default: SLUICE_URL, or SLUICE_PORT on this machine)')
   .requiredOption('--ntp <host:port>', 'NTP server', timeServer)
   .option('--clock-error <ms>', 'artificial clock error, for demos', Number, 0)
   .addOption(topicOption())
   .addOption(acksOption())
   .addOption(windowOption())
-  .action((settings: NodeSettings) => runNode(settings))
+  .addOption(retentionOption())
+  .action(({ url, ...flags }: NodeFlags) => runNode({ ...flags, url: clusterAddress(url).url }))
 
 function topicOption(): Option {
   return new Option('--topic <name>', 'topic that holds the log').default('logs')
@@ -104,8 +120,15 @@ function windowOption(): Option {
     '--window-ms <ms>',
     'reordering window: how long to wait for records with earlier timestamps',
   )
-    .argParser(wholeNumber(1, 60_000))
+    .argParser(wholeNumber(1, WINDOW_MS_MAX))
     .default(1000)
+}
+
+function retentionOption(): Option {
+  return new Option(
+    '--retention-days <days>',
+    'delete records this long after they were stored (default: keep them forever)',
+  ).argParser(wholeNumber(1, 36_500))
 }
 
 function wholeNumber(min: number, max: number): (text: string) => number {
@@ -138,7 +161,7 @@ function stopSignal(): Promise<void> {
 async function startCluster(url: string, brokers: number | undefined): Promise<Cluster> {
   console.log('Starting a Sluice cluster …')
   const more = brokers === undefined ? [] : ['--brokers', String(brokers)]
-  return Cluster.start(url, ['--port', String(CLUSTER_PORT), ...more])
+  return Cluster.start(url, ['--port', new URL(url).port || '80', ...more])
 }
 
 await program.parseAsync().catch((error: unknown) => {

@@ -1,12 +1,15 @@
 import { measureOffset, type TimeServer } from './ntp.js'
 
 const COMPARE_EVERY_MS = 300_000
+/** NTP servers block clients that query them too often. */
+const SYNC_INTERVAL_MS_MIN = 15_000
 
 /** A node's system clock, with the correction that NTP has measured for it. */
 export class NodeClock {
   readonly #server: TimeServer
   readonly #errorMs: number
   #offsetMs = 0
+  #lastSync: { readonly at: number; readonly result: Promise<void> } | undefined
 
   /** @param errorMs an artificial clock error, for tests and demos */
   constructor(server: TimeServer, errorMs: number) {
@@ -30,6 +33,14 @@ export class NodeClock {
     const keepLastOffset = (error: Error): void =>
       console.error(`Could not measure the clock offset, keeping the previous one: ${error.message}`)
     setInterval(() => void this.#compare().catch(keepLastOffset), COMPARE_EVERY_MS).unref()
+  }
+
+  /** Measures the offset now. Calls within 15 seconds share one measurement. @throws Error when it fails */
+  sync(): Promise<void> {
+    const at = performance.now()
+    if (this.#lastSync === undefined || at - this.#lastSync.at > SYNC_INTERVAL_MS_MIN)
+      this.#lastSync = { at, result: this.#compare() }
+    return this.#lastSync.result
   }
 
   async #compare(): Promise<void> {

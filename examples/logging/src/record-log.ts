@@ -1,5 +1,7 @@
-import { type Message, type Published, Sluice } from '@sluice/client'
-import { type Filter, isLevel, type LogRecord, matches } from './record.js'
+import { type Published, Sluice, type TopicDescription } from '@sluice/client'
+import type { LogRecord } from './record.js'
+import { RecordSearch } from './record-search.js'
+import { recordOf } from './stored-record.js'
 
 export interface LogSettings {
   /** Address of the Sluice cluster. */
@@ -9,6 +11,8 @@ export interface LogSettings {
   readonly acks: 'quorum' | 'leader'
   /** The reordering window: how long a record is held back to wait for records with earlier timestamps. */
   readonly windowMs: number
+  /** Records are deleted this many days after they were stored. If absent, they are kept forever. */
+  readonly retentionDays?: number | undefined
 }
 
 /** A replica of the log, as reported by its broker. */
@@ -21,43 +25,39 @@ export interface Replica {
   readonly end: number
 }
 
-interface BrokerAddress {
-  readonly host: string
-  readonly port: number
-}
+/** Where a stream starts: at a time, or at an offset. */
+export type StreamStart = number | { readonly offset: number }
 
-const WEEK_MS = 7 * 86_400_000
+/** The largest reordering window that Sluice supports. */
+export const WINDOW_MS_MAX = 60_000
+const DAY_MS = 86_400_000
 /** How long a node retries storing a record before it returns an error. */
 const TIMEOUT_MS = 10_000
 const BROKER_TIMEOUT_MS = 1000
-/** How many past records a stream replays when it has no start time. */
-const FOLLOWED_MAX = 10_000
-const LISTED_MAX = 10_000
-
-export class TooManyRecordsError extends Error {}
 
 /** The shared log: a topic with a single partition, whose leader is the primary. */
 export class RecordLog {
+  readonly search: RecordSearch
   readonly #settings: LogSettings
   readonly #sluice: Sluice
+  #windowMs: number
+  /** Ends the open streams when the reordering window changes. */
+  readonly #streams = new Set<AbortController>()
 
   private constructor(settings: LogSettings, producer: number) {
     this.#settings = settings
     const producers = { [settings.topic]: producer }
     this.#sluice = new Sluice(settings.url, { timeoutMs: TIMEOUT_MS, producers })
+    this.#windowMs = settings.windowMs
+    this.search = new RecordSearch(this.#sluice, settings.topic)
   }
 
   /** Opens the log, and creates its topic if necessary. @param copies the replication factor */
   static async open(settings: LogSettings, copies: number): Promise<RecordLog> {
-    const { url, topic } = settings
-    const sluice = new Sluice(url)
+    const sluice = new Sluice(settings.url)
     try {
-      const options = { partitions: 1, partitionsMax: 1, replicationFactor: copies, retentionMs: WEEK_MS }
-      await sluice.createTopic(topic, options)
-      const { partitions, created_at: createdAt } = await sluice.request('GET', `topics/${topic}`)
-      if ((partitions as readonly string[]).length !== 1)
-        throw new Error(`Topic ${topic} has more than one partition. Choose another topic with --topic.`)
-      return new RecordLog(settings, await sharedProducer(sluice, topic, String(createdAt)))
+      const { createdAt } = await prepareTopic(sluice, settings, copies)
+      return new RecordLog(settings, await sharedProducer(sluice, settings.topic, createdAt.toISOString()))
     } finally {
       await sluice.close()
     }
@@ -70,44 +70,34 @@ export class RecordLog {
     return this.#sluice.publish(topic, message, { id: fields.id, timestamp, headers, acks })
   }
 
+  get windowMs(): number {
+    return this.#windowMs
+  }
+
+  /** Changes this node's reordering window. A subscription keeps its window, so open streams end and must reconnect. */
+  setWindow(windowMs: number): void {
+    if (windowMs === this.#windowMs) return
+    this.#windowMs = windowMs
+    for (const stream of this.#streams) stream.abort()
+  }
+
   /**
-   * Streams the log in timestamp order until `signal` aborts. Records that miss the reordering window are marked as
+   * Streams the log in timestamp order until `stream` aborts. Records that miss the reordering window are marked as
    * late.
-   * @param from the start time; if absent, the stream starts with the most recent records
    * @throws SluiceError
    */
   async *follow(
-    filter: Filter,
-    signal: AbortSignal,
-    from = filter.from,
+    from: StreamStart,
+    stream: AbortController,
   ): AsyncGenerator<LogRecord & { readonly late: boolean }, void, undefined> {
-    const { topic, windowMs } = this.#settings
-    const begin = from ?? { offset: Math.max((await this.#end()) - FOLLOWED_MAX, 0) }
-    for await (const message of this.#sluice.subscribe(topic, {
-      order: 'time',
-      windowMs,
-      from: begin,
-      signal,
-    })) {
-      const record = recordOf(message)
-      if (matches(filter, record)) yield { ...record, late: message.isLate }
+    const options = { order: 'time', windowMs: this.#windowMs, from, signal: stream.signal } as const
+    this.#streams.add(stream)
+    try {
+      for await (const message of this.#sluice.subscribe(this.#settings.topic, options))
+        yield { ...recordOf(message), late: message.isLate }
+    } finally {
+      this.#streams.delete(stream)
     }
-  }
-
-  /** Returns the stored records that match the filter, in timestamp order. @throws SluiceError, TooManyRecordsError */
-  async list(filter: Filter): Promise<readonly LogRecord[]> {
-    const records: LogRecord[] = []
-    const options = { from: filter.from ?? 'earliest', follow: false } as const
-    for await (const message of this.#sluice.subscribe(this.#settings.topic, options)) {
-      const record = recordOf(message)
-      if (!matches(filter, record)) continue
-      if (records.length === LISTED_MAX)
-        throw new TooManyRecordsError(
-          `More than ${LISTED_MAX} records match. Narrow the time range with from and until.`,
-        )
-      records.push(record)
-    }
-    return records.sort((a, b) => a.timestamp - b.timestamp)
   }
 
   /**
@@ -116,8 +106,7 @@ export class RecordLog {
    * @throws Error when the broker does not respond
    */
   async replicaAt(place: number): Promise<Replica | undefined> {
-    const { brokers } = await this.#sluice.request('GET', 'brokers')
-    const { host, port } = (brokers as readonly BrokerAddress[])[place - 1]!
+    const { host, port } = (await this.#sluice.listBrokers())[place - 1]!
     const response = await fetch(`http://${host}:${port}/status`, {
       signal: AbortSignal.timeout(BROKER_TIMEOUT_MS),
     })
@@ -128,17 +117,22 @@ export class RecordLog {
   close(): Promise<void> {
     return this.#sluice.close()
   }
+}
 
-  /** The offset of the next record. */
-  async #end(): Promise<number> {
-    const { topic } = this.#settings
-    const { consumer_id: id } = await this.#sluice.request('POST', 'consumer/register', { topic_name: topic })
-    const consumer = { consumer_id: id, topic_name: topic }
-    const query = `consumer_id=${String(id)}&topic_name=${topic}`
-    const { partitions } = await this.#sluice.request('GET', `consumer/lag?${query}`)
-    await this.#sluice.request('POST', 'consumer/deregister', consumer)
-    return (partitions as readonly { readonly end: number }[])[0]!.end
-  }
+/** Creates the log's topic, or applies the settings to the existing one. Version 0.3.0 gave it a retention of 7 days. */
+async function prepareTopic(
+  sluice: Sluice,
+  settings: LogSettings,
+  copies: number,
+): Promise<TopicDescription> {
+  const { topic, retentionDays } = settings
+  await sluice.createTopic(topic, { partitions: 1, partitionsMax: 1, replicationFactor: copies })
+  const current = await sluice.describeTopic(topic)
+  if (current.partitions.length !== 1)
+    throw new Error(`Topic ${topic} has more than one partition. Choose another topic with --topic.`)
+  const retentionMs = retentionDays === undefined ? null : retentionDays * DAY_MS
+  if (current.retentionMs !== retentionMs) await sluice.alterTopic(topic, { retentionMs })
+  return current
 }
 
 /**
@@ -153,19 +147,5 @@ async function sharedProducer(sluice: Sluice, topic: string, createdAt: string):
     for await (const { key, text } of sluice.subscribe(register, { follow: false }))
       if (key === createdAt) return Number(text)
     await sluice.publish(register, String(await sluice.createProducer(topic)), { key: createdAt })
-  }
-}
-
-/** Converts a message to a record. Defaults cover messages from other producers, such as `sluice produce`. */
-function recordOf({ partition, offset, timestamp, bytes, headers }: Message): LogRecord {
-  const { id = `${partition}/${offset}`, level, service = '', node, clock_offset_ms: offsetMs } = headers
-  return {
-    id,
-    timestamp,
-    level: isLevel(level) ? level : 'info',
-    service,
-    message: new TextDecoder().decode(bytes),
-    node: Number(node ?? 0),
-    clock_offset_ms: Number(offsetMs ?? 0),
   }
 }

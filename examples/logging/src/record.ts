@@ -1,15 +1,14 @@
 import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
-
-/** The log levels, from least to most severe. */
-const LEVELS = ['debug', 'info', 'warn', 'error'] as const
+import { type Level, LEVEL_FORMS, LEVELS, parseLevel } from './level.js'
+import { parseTime, TIME_FORMS } from './time.js'
 
 export interface LogRecord {
   /** A UUID, by which retried records are deduplicated. */
   readonly id: string
   /** The corrected time at which the record was written, in milliseconds since the epoch. */
   readonly timestamp: number
-  readonly level: (typeof LEVELS)[number]
+  readonly level: Level
   readonly service: string
   readonly message: string
   /** The id of the node that received the record. */
@@ -19,9 +18,8 @@ export interface LogRecord {
 }
 
 const DAY_MS = 86_400_000
-/** An earlier timestamp is probably in seconds instead of milliseconds. */
-const EARLIEST = Date.UTC(1980, 0)
-const LATEST = Date.UTC(2100, 0)
+/** The maximum number of records in one response. */
+export const LISTED_MAX = 10_000
 
 const text = (lengthMax: number): z.ZodType<string> =>
   z
@@ -30,40 +28,52 @@ const text = (lengthMax: number): z.ZodType<string> =>
     .max(lengthMax)
     .refine((value) => value.isWellFormed(), 'The string contains an incomplete Unicode character.')
 
-/** Milliseconds since the epoch, or an ISO 8601 time. A time without a zone is read as UTC. */
-const time = z
-  .union([
-    z.number(),
-    z.iso
-      .datetime({ offset: true, local: true })
-      .transform((iso) => Date.parse(/(Z|[+-]\d\d:\d\d)$/.test(iso) ? iso : `${iso}Z`)),
-  ])
-  .pipe(z.number().min(EARLIEST).max(LATEST))
+/** An optional field, for which `null` and the empty string count as absent. Its error names the accepted forms. */
+function optional<T>(
+  parse: (value: unknown) => T | undefined,
+  forms: string,
+): z.ZodOptional<z.ZodType<T | undefined>> {
+  return z
+    .unknown()
+    .transform((value, context) => {
+      if (value === undefined || value === null || value === '') return undefined
+      const parsed = parse(value)
+      if (parsed === undefined)
+        context.addIssue(`Cannot read ${JSON.stringify(value).slice(0, 60)}. ${forms}`)
+      return parsed
+    })
+    .optional()
+}
 
-const sentRecord = z.strictObject({
-  id: z
-    .uuid()
-    .transform((id) => id.toLowerCase())
-    .default(() => randomUUID()),
-  /** The time on the node's machine, or on another machine whose correction is given in `clock_offset_ms`. */
-  timestamp: time.optional(),
-  clock_offset_ms: z.number().min(-DAY_MS).max(DAY_MS).optional(),
-  level: z.enum(LEVELS).default('info'),
-  service: text(200),
-  message: text(32_768),
-})
+const sentRecord = z
+  .strictObject({
+    id: z
+      .uuid()
+      .transform((id) => id.toLowerCase())
+      .default(() => randomUUID()),
+    /** The time on the node's machine, or on another machine whose correction is given in `clock_offset_ms`. */
+    timestamp: optional(parseTime, TIME_FORMS),
+    clock_offset_ms: z.number().min(-DAY_MS).max(DAY_MS).optional(),
+    level: optional(parseLevel, LEVEL_FORMS),
+    service: text(200),
+    message: text(32_768).optional(),
+    /** Clients of the earlier system send this instead of a message. It is discarded. */
+    password: z.unknown().optional(),
+  })
+  .transform(({ password, message, ...fields }, context) => {
+    if (message === undefined && password === undefined)
+      context.addIssue({ code: 'custom', path: ['message'], message: 'A record needs a message.' })
+    return { ...fields, message: message ?? '' }
+  })
 
 /** A record as submitted by a client. */
 export type SentRecord = z.output<typeof sentRecord>
 
-/**
- * Also accepts records from clients of the older system, which send the service as `name` and the message as
- * `password`.
- */
+/** Clients of the earlier system send the service as `name`. */
 const recordOfAnyAge = z.preprocess((fields) => {
   if (typeof fields !== 'object' || fields === null || !('name' in fields)) return fields
-  const { name: service, password: message, ...others } = fields as Readonly<Record<string, unknown>>
-  return { service, message, ...others }
+  const { name: service, ...others } = fields
+  return { service, ...others }
 }, sentRecord)
 
 const recordList = z.array(recordOfAnyAge).min(1).max(1000)
@@ -73,13 +83,26 @@ export function parseRecords(body: unknown): readonly SentRecord[] {
   return Array.isArray(body) ? recordList.parse(body) : [recordOfAnyAge.parse(body)]
 }
 
+/** An unescaped `+` in a URL arrives as a space, as in `03:12:18 0530`. */
+function parseQueryTime(value: unknown): number | undefined {
+  return parseTime(
+    typeof value === 'string' ? value.replace(/(?<=:[\d.,]+ ?) (?=\d\d(:?\d\d)?$)/, '+') : value,
+  )
+}
+
+function parseLimit(value: unknown): number | undefined {
+  return z.coerce.number().int().min(1).max(LISTED_MAX).safeParse(value).data
+}
+
 const filter = z.strictObject({
   /** The minimum level. */
-  level: z.enum(LEVELS).default('debug'),
+  level: optional(parseLevel, LEVEL_FORMS),
   /** A substring of the service name. */
   service: z.string().max(200).default(''),
-  from: z.preprocess(numberOf, time).optional(),
-  until: z.preprocess(numberOf, time).optional(),
+  from: optional(parseQueryTime, TIME_FORMS),
+  until: optional(parseQueryTime, TIME_FORMS),
+  /** Selects only this many matches, those that were stored last. */
+  limit: optional(parseLimit, `Use an integer from 1 to ${LISTED_MAX}.`),
 })
 
 /** The criteria by which a client selects records. */
@@ -90,20 +113,16 @@ export function parseFilter(query: unknown): Filter {
   return filter.parse(query)
 }
 
-/** Converts a numeric query parameter to a number. */
-function numberOf(value: unknown): unknown {
-  return typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value
-}
-
-export function matches({ level, service, from = 0, until = Infinity }: Filter, record: LogRecord): boolean {
+export function matches(filter: Filter, record: LogRecord): boolean {
+  const { level = 'debug', from = 0, until = Infinity } = filter
   return (
     LEVELS.indexOf(record.level) >= LEVELS.indexOf(level) &&
-    record.service.toLowerCase().includes(service.toLowerCase()) &&
+    matchesService(filter, record.service) &&
     record.timestamp >= from &&
     record.timestamp < until
   )
 }
 
-export function isLevel(value: string | undefined): value is LogRecord['level'] {
-  return LEVELS.some((level) => level === value)
+export function matchesService({ service }: Filter, name: string): boolean {
+  return name.toLowerCase().includes(service.toLowerCase())
 }

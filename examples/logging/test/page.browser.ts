@@ -36,6 +36,29 @@ async function openPage(options: Parameters<Browser['newPage']>[0] = {}, query =
   return page
 }
 
+test('an empty log and a filter without matches are told apart', async () => {
+  const page = await openPage()
+  await page.getByText('No records yet.').waitFor()
+  await log.send(1, { service: 'first', message: 'the first record' })
+  await page.getByText('1 record.', { exact: true }).waitFor()
+  await page.getByLabel('Service').fill('absent')
+  await page.getByLabel('Service').press('Enter')
+  await page.getByText('No records match this filter.').waitFor()
+  await page.close()
+})
+
+test('a rejected filter is explained, and the page recovers when it is cleared', async () => {
+  const page = await openPage()
+  await page.getByLabel('From').fill('1970-01-05T10:00')
+  await page.getByRole('status').getByText('Invalid filter').waitFor()
+  await page.getByText('Use a time from 1980 to 2099').waitFor()
+  await page.getByRole('button', { name: 'Clear' }).click()
+  await page.getByText('the first record').waitFor()
+  // The browser logs each error response.
+  expect(faults.splice(0).filter((fault) => !fault.includes('status of 400'))).toEqual([])
+  await page.close()
+})
+
 test('records appear while they come, and late ones are marked', async () => {
   const page = await openPage()
   await log.send(2, { service: 'live', message: 'in time' })
@@ -108,3 +131,17 @@ test.each(['light', 'dark'] as const)(
     await page.close()
   },
 )
+
+test('the page shows as many records as it says, under their date', async () => {
+  const batch = (start: number, length: number): unknown[] =>
+    Array.from({ length }, (_, i) => ({ service: 'bulk', message: `number ${start + i}` }))
+  await log.send(1, batch(0, 1000))
+  const page = await openPage({}, '?service=bulk')
+  await page.getByText('number 999', { exact: true }).waitFor()
+  await log.send(1, batch(1000, 200))
+  await page.getByText('number 1199', { exact: true }).waitFor()
+  await page.getByText('Showing the newest 1,000 matching records.').waitFor()
+  expect(await page.locator('.message').count()).toBe(1000)
+  expect(await page.getByRole('listitem').first().getAttribute('class')).toBe('note')
+  await page.close()
+})

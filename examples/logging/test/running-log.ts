@@ -11,34 +11,45 @@ export interface Reply {
   readonly body: unknown
 }
 
+interface StartOptions {
+  readonly flags?: readonly string[]
+  /** Runs before the example starts, with the address of the cluster. */
+  readonly prepare?: (url: string) => Promise<void>
+}
+
 /** The example as users start it, on a cluster of its own. */
 export class RunningLog {
   /** Addresses of its nodes. */
   readonly urls: readonly string[]
+  readonly clusterUrl: string
   readonly #cluster: LocalCluster
   readonly #process: ChildProcess
 
   private constructor(urls: readonly string[], cluster: LocalCluster, program: ChildProcess) {
     this.urls = urls
+    this.clusterUrl = `http://127.0.0.1:${cluster.port}`
     this.#cluster = cluster
     this.#process = program
   }
 
-  static async start(...flags: readonly string[]): Promise<RunningLog> {
+  static async start({ flags = [], prepare }: StartOptions = {}): Promise<RunningLog> {
     const cluster = await LocalCluster.start({ single: true, brokers: 3 })
     const url = `http://127.0.0.1:${cluster.port}`
-    const program = spawn(process.execPath, [PROGRAM, '--url', url, '--port', '0', ...flags])
+    let program: ChildProcess | undefined
     let output = ''
-    for (const stream of [program.stdout, program.stderr])
-      stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
     try {
+      await prepare?.(url)
+      const env = { ...process.env, SLUICE_URL: url }
+      program = spawn(process.execPath, [PROGRAM, '--port', '0', ...flags], { env })
+      for (const stream of [program.stdout!, program.stderr!])
+        stream.on('data', (chunk: Buffer) => (output += chunk.toString()))
       await until(
         () => output.includes('press Ctrl-C to stop'),
         LIMIT_MS,
         () => `the nodes do not start: ${output}`,
       )
     } catch (error) {
-      program.kill()
+      program?.kill()
       await cluster.destroy()
       throw error
     }
@@ -61,6 +72,22 @@ export class RunningLog {
   async call(node: number, path: string, init?: RequestInit): Promise<Reply> {
     const response = await fetch(`${this.urls[node - 1]!}${path}`, init)
     return { status: response.status, body: await response.json() }
+  }
+
+  /** Opens a node's stream, and yields each event's fields, such as `id` and `data`. */
+  async *events(
+    node: number,
+    query: string,
+    headers: Readonly<Record<string, string>> = {},
+  ): AsyncGenerator<Readonly<Record<string, string>>, void, undefined> {
+    const response = await fetch(`${this.urls[node - 1]!}/logs/stream?${query}`, { headers })
+    let rest = ''
+    for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+      const events = (rest + chunk).split('\n\n')
+      rest = events.pop()!
+      for (const event of events.filter((text) => text.includes('data: ')))
+        yield Object.fromEntries([...event.matchAll(/^(\w+): (.*)$/gm)].map((line) => [line[1]!, line[2]!]))
+    }
   }
 
   /** Ends it as Ctrl-C does. @returns the exit code of the example */

@@ -1,0 +1,33 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { parseEnv } from 'node:util'
+
+type Variables = Readonly<Record<string, string | undefined>>
+
+export interface ClusterAddress {
+  readonly url: string
+  /** True if the user named a cluster, in which case the example never starts one. */
+  readonly isExisting: boolean
+}
+
+/**
+ * Returns the address from `--url`, SLUICE_URL or SLUICE_PORT. As for the `sluice` command, the environment overrides
+ * the `.env` file, and an empty variable counts as unset.
+ * @throws Error if SLUICE_PORT is not a port
+ */
+export function clusterAddress(
+  flag: string | undefined,
+  sources: readonly Variables[] = [process.env, envFile()],
+): ClusterAddress {
+  const setting = (name: string): string | undefined =>
+    sources.map((variables) => variables[name]?.trim()).find(Boolean)
+  const url = flag ?? setting('SLUICE_URL')
+  if (url !== undefined) return { url, isExisting: true }
+  const port = setting('SLUICE_PORT') ?? '8080'
+  if (!/^[1-9]\d*$/.test(port) || Number(port) > 65_535)
+    throw new Error(`SLUICE_PORT must be an integer from 1 to 65535, not "${port}".`)
+  return { url: `http://127.0.0.1:${port}`, isExisting: false }
+}
+
+function envFile(): Variables {
+  return existsSync('.env') ? (parseEnv(readFileSync('.env', 'utf8')) as Variables) : {}
+}

@@ -1,0 +1,23 @@
+/** The log levels, from least to most severe. */
+export const LEVELS = ['debug', 'info', 'warn', 'error'] as const
+
+export type Level = (typeof LEVELS)[number]
+
+/** The names that Python, syslog, Java and .NET use for each level. */
+const NAMES: Readonly<Record<Level, readonly string[]>> = {
+  debug: ['debug', 'trace', 'verbose'],
+  info: ['info', 'information', 'notice'],
+  warn: ['warn', 'warning'],
+  error: ['error', 'err', 'severe', 'critical', 'crit', 'fatal', 'alert', 'emerg', 'emergency', 'panic'],
+}
+
+export const LEVEL_FORMS =
+  `Use one of these level names, in upper or lower case: ${Object.values(NAMES).flat().join(', ')}. ` +
+  'Numbers are ambiguous, because logging libraries number their levels differently.'
+
+/** Returns the level that a name stands for, or `undefined` if the name is unknown. */
+export function parseLevel(value: unknown): Level | undefined {
+  if (typeof value !== 'string') return undefined
+  const name = value.trim().toLowerCase()
+  return LEVELS.find((level) => NAMES[level].includes(name))
+}

@@ -18,6 +18,10 @@ class MemoryTopic {
     return Promise.resolve()
   }
 
+  waitUntilWritable(): Promise<boolean> {
+    return Promise.resolve(this.isWritable)
+  }
+
   publish(event: ChatEvent): Promise<void> {
     const value = chatEventSchema.parse(JSON.parse(JSON.stringify(event)))
     const message = { value, offset: this.#offset++, timestamp: 1000 }
@@ -32,11 +36,9 @@ class MemoryTopic {
 
 /** Sends a registration on a new connection, always with the same request id. */
 function register(replica: Replica, username: string, password: string): Promise<Reply> {
-  return new Promise((resolve) => {
-    const directory = { add: () => undefined, remove: () => undefined }
-    const session = new Session(replica, directory, (text) => resolve(JSON.parse(text) as Reply))
-    void session.receive(JSON.stringify({ type: 'R', id: SAME_ID, payload: { username, password } }))
-  })
+  const directory = { add: () => undefined, remove: () => undefined }
+  const request = { type: 'R', id: SAME_ID, payload: { username, password } }
+  return new Session(replica, directory, () => undefined).receive(Buffer.from(JSON.stringify(request)))
 }
 
 /** Opens two servers of a chat in which ann has account 0, and bob has account 1. */

@@ -50,6 +50,18 @@ test('an empty log with the default sizes takes 5 MiB', async () => {
   expect(Math.floor(total / MIB)).toBe(5)
 })
 
+test('a group pins the full segments from its oldest entry on', async () => {
+  const wal = await bench.openOn(new SimulatedDisk(), GROWING)
+  await fillTo(wal, 4)
+  expect(wal.pinnedBytes(groupId(1))).toBe((1 + 2 + 4) * KIB)
+  await appendEntry(wal)
+  const { lastIndex } = openGroup(wal, 1)
+  wal.compact(groupId(1), lastIndex - 1)
+  expect(wal.pinnedBytes(groupId(1))).toBe(0)
+  wal.compact(groupId(1), lastIndex)
+  expect(wal.pinnedBytes(groupId(1))).toBe(0)
+})
+
 test('segments double up to segmentBytes, and the spare and the reserve follow', async () => {
   const disk = new SimulatedDisk()
   const wal = await bench.openOn(disk, { ...GROWING, segmentBytes: 12 * KIB })

@@ -70,6 +70,13 @@ export class SegmentStore {
     return total
   }
 
+  /** Total size of the segments from number `first` up to, but not including, `end`. */
+  bytesBetween(first: number, end: number): number {
+    let total = 0
+    for (let seq = first; seq < end; seq++) total += this.#segments.get(seq)?.sizeBytes ?? 0
+    return total
+  }
+
   /** Size of the next segment's preallocated file. */
   get spareBytes(): number {
     return this.#options.sizes.after(this.#newestBytes)

@@ -308,6 +308,15 @@ export class Wal implements LogStore {
     return this.#writer.stalledMs
   }
 
+  /**
+   * Returns the size of the segments that cannot be deleted until a Raft group's log is truncated. It does not include
+   * the newest segment, which is always needed.
+   */
+  pinnedBytes(id: RaftGroupId): number {
+    const first = this.#known(id).firstSegmentSeq
+    return first === undefined ? 0 : this.#store.bytesBetween(first, this.#writer.segmentSeq)
+  }
+
   stats(): WalStats {
     return {
       segments: this.#store.count,

@@ -134,8 +134,15 @@ test('groups that 0.3.0 left with leases, retries, blocked keys and dead letters
   const publish = (fields: object) => sluice.request('POST', '/producer/produce', { ...producer, ...fields })
   for (const fields of additions)
     await expect(publish(fields)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  const shrink = () => sluice.request('PATCH', '/topics/jobs', { replication_factor: 2 })
+  await expect(shrink()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 5 }), WAIT_MS)
+  await shrink()
   await worker.progress()
+  await eventually(async () => {
+    const two = { brokers: [expect.any(Number), expect.any(Number)] }
+    expect((await api.must('GET', '/topics/jobs'))['replicas']).toMatchObject([two])
+  }, WAIT_MS)
   await worker.finish()
 
   expect(await billing.consume()).toEqual([])

@@ -20,12 +20,16 @@ export class ManagerGroup {
     return this.managers.some((manager) => manager.up)
   }
 
-  /** Returns true if a healthy manager can publish messages, or else the reason why none can. */
-  async publishes(): Promise<true | string> {
-    const responses = await Promise.all(
-      this.managers.filter((manager) => manager.up).map((manager) => manager.publishes()),
-    )
-    return responses.includes(true) || (responses[0] ?? `no ${this.component} is ready`)
+  /**
+   * Returns true as soon as one healthy manager can publish messages, so that a hung manager does not delay the result.
+   * Otherwise it returns the reason why none can.
+   */
+  publishes(): Promise<true | string> {
+    const checks = this.managers.filter((manager) => manager.up).map((manager) => manager.publishes())
+    return new Promise((resolve) => {
+      for (const check of checks) void check.then((result) => result === true && resolve(true))
+      void Promise.all(checks).then(([first]) => resolve(first ?? `no ${this.component} is ready`))
+    })
   }
 
   /**

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from '@jest/globals'
+import { afterEach, describe, expect, jest, test } from '@jest/globals'
 import { eventually, until } from '@sluice/foundation/testing'
 import type { Behaviour } from './fake-manager.js'
 import { REQUEST_TIMEOUT_MS, DRAIN_MS, failureOf, WAIT_TIMEOUT_MS, World } from './world.js'
@@ -199,6 +199,18 @@ describe('readiness', () => {
     const response = await world.get('/health/ready')
     expect(response.status).toBe(503)
     expect((await failureOf(response)).message).toBe('no write-manager is ready')
+  })
+
+  test('does not wait for a hung write manager if another one can publish', async () => {
+    world = await World.start({ write: 2 })
+    world.write[0]!.hangs = true
+    // Without its timeout, the check of the hung manager never ends.
+    const timeout = jest.spyOn(AbortSignal, 'timeout').mockReturnValue(new AbortController().signal)
+    try {
+      expect((await world.get('/health/ready')).status).toBe(200)
+    } finally {
+      timeout.mockRestore()
+    }
   })
 
   test('sees managers come up without waiting for the periodic health check', async () => {

@@ -331,6 +331,15 @@ export class Sluice {
     return this.#requests.request(method, path, body, { deadline: this.#deadline() })
   }
 
+  /**
+   * Checks whether the cluster can store messages. It takes at most three seconds, and waits for a leader election
+   * within that time. If the current address is slow or not ready, the client fails over to an address that is ready.
+   * @returns false if the cluster has no quorum, or if no address responds
+   */
+  isReady(): Promise<boolean> {
+    return this.#requests.isReady()
+  }
+
   /** Resolves when every earlier `publish` has succeeded or failed. */
   async flush(): Promise<void> {
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.flush()))

@@ -8,7 +8,7 @@ export interface ReceivedRequest {
   readonly body: Record<string, unknown>
 }
 
-type Reply = Record<string, unknown> | 'hang up' | { readonly html: number }
+type Reply = Record<string, unknown> | 'hang up' | 'silence' | { readonly html: number }
 
 /** A server that responds as the test specifies, and records the requests. */
 export class StubCluster {
@@ -34,6 +34,7 @@ export class StubCluster {
       }
       stub.requests.push(received)
       const reply = respond(received, stub.requests.filter(({ path }) => path === received.path).length)
+      if (reply === 'silence') return
       if (reply === 'hang up') request.socket.destroy()
       else if ('html' in reply) response.writeHead(reply.html as number).end('<html>')
       else {

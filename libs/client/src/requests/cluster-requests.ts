@@ -6,6 +6,7 @@ import { backOffMs } from './back-off.js'
 import { readCaFile } from './ca-file.js'
 import { connectorFor, parseProxy } from './connector.js'
 import { Endpoint } from './endpoint.js'
+import { findReady } from './find-ready.js'
 import { KeyCache, type KeyFunction } from './key-cache.js'
 import { type Attempt, jsonBody, type Reply, type RequestBody } from './request.js'
 import { inDoubt } from './response.js'
@@ -127,6 +128,17 @@ export class ClusterRequests {
     return this.#repeat(request, options, method === 'GET')
   }
 
+  /** Returns whether any address passes its readiness check. Later requests go to that address. */
+  async isReady(): Promise<boolean> {
+    const current = this.#current
+    const index = await findReady(this.#endpoints, current)
+    if (index === undefined) return false
+    // Another request may have failed over in the meantime.
+    if (this.#current === current) this.#current = index
+    this.#wasReached = true
+    return true
+  }
+
   /** Closes the WebSocket connections once their requests have ended. */
   close(): void {
     for (const endpoint of this.#endpoints) endpoint.close()
@@ -165,9 +177,10 @@ export class ClusterRequests {
         const pauseMs = error.retryAfterMs + backOffMs(failures)
         const lastTryAt = this.#wasReached ? deadline : Math.min(deadline, firstContactDeadline)
         const isOver = performance.now() + pauseMs > lastTryAt
-        if (!mayRetry || isOver || (isInDoubt && !mayRepeat)) throw isInDoubt ? inDoubt(error) : error
+        // Fail over even if this request is not retried, so that the next one does not go to the same address.
         if (ELSEWHERE.has(error.code) && this.#current === index)
           this.#current = (index + 1) % this.#endpoints.length
+        if (!mayRetry || isOver || (isInDoubt && !mayRepeat)) throw isInDoubt ? inDoubt(error) : error
         this.#onRetry?.(error)
         await delay(pauseMs, undefined, signal === undefined ? {} : { signal })
       }

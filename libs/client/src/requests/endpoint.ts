@@ -76,6 +76,23 @@ export class Endpoint {
     )
   }
 
+  /**
+   * Sends one readiness check. It needs no key, and therefore opens no WebSocket connection.
+   * @throws SluiceError unless the cluster is ready, or the abort reason of `signal`
+   */
+  async checkReady(timeoutMs: number, signal: AbortSignal): Promise<void> {
+    const request: Attempt = {
+      method: 'GET',
+      path: 'health/ready',
+      body: undefined,
+      idempotencyKey: undefined,
+      isRetry: false,
+      timeoutMs,
+      signal,
+    }
+    await attempt(this.#parts.dispatcher, this.#address, request, () => undefined)
+  }
+
   /** Closes the WebSocket connection once its requests have ended. Later requests use HTTP. */
   close(): void {
     this.#connectAt = Infinity

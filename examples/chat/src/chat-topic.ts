@@ -2,25 +2,25 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { Sluice, SluiceError, type Topic, type TypedMessage } from '@sluice/client'
 import { type ChatEvent, chatEventSchema } from './chat-event.js'
 
-/** The timeout for publish and consume requests. It is well above the time that a leader election takes. */
-const CALL_MS = 5000
+/** How long a failover may take. Sluice needs up to five seconds to detect a hung host, which closes no connections. */
+export const FAILOVER_MS = 10_000
 const PROBE_INTERVAL_MS = 500
-/** After the cluster has been unready for this long, writes are rejected immediately instead of timing out. */
-const QUORUM_LOST_MS = 2000
+/** How long the cluster may stay unready after a failed readiness check, before its quorum counts as lost. */
+const QUORUM_LOST_MS = 1500
 const REPLICAS_MAX = 5
 
 /** The Sluice topic that holds all chat events. */
 export class ChatTopic {
   readonly #sluice: Sluice
-  readonly #probe: Sluice
   readonly #topic: Topic<ChatEvent>
   readonly #stopping = new AbortController()
   #nextOffset = 0
-  #writableAt = -Infinity
+  /** Resolves when the latest readiness check, or a retry of it, has passed. */
+  #ready = Promise.resolve()
+  #unreadySince = Infinity
 
   private constructor(addresses: readonly string[], name: string) {
-    this.#sluice = new Sluice(addresses, { timeoutMs: CALL_MS })
-    this.#probe = new Sluice(addresses, { timeoutMs: PROBE_INTERVAL_MS })
+    this.#sluice = new Sluice(addresses, { timeoutMs: FAILOVER_MS })
     this.#topic = this.#sluice.topic(name, chatEventSchema)
   }
 
@@ -32,9 +32,22 @@ export class ChatTopic {
     return topic
   }
 
-  /** True if the cluster passed a readiness check recently. */
+  /** False while the cluster has no quorum. It stays true during a failover. */
   get isWritable(): boolean {
-    return performance.now() - this.#writableAt < QUORUM_LOST_MS
+    return performance.now() - this.#unreadySince < QUORUM_LOST_MS
+  }
+
+  /**
+   * Waits for earlier publishes, and for a failover that is in progress. Returns false if the quorum is lost instead. An
+   * event that has waited here is certainly not stored, whereas the outcome of a published one would be unknown.
+   */
+  async waitUntilWritable(): Promise<boolean> {
+    let turn: Promise<boolean> | undefined
+    while (this.isWritable) {
+      turn ??= this.#sluice.flush().then(() => this.#ready.then(() => true))
+      if (await Promise.race([turn, delay(PROBE_INTERVAL_MS, false)])) return true
+    }
+    return false
   }
 
   /** @throws SluiceError whose `outcome` says whether the event may have been stored anyway */
@@ -63,24 +76,16 @@ export class ChatTopic {
 
   async close(): Promise<void> {
     this.#stopping.abort()
-    await Promise.all([this.#sluice.close(), this.#probe.close()])
+    await this.#sluice.close()
   }
 
-  /** Creates the topic with exactly one partition, so that all events have a single total order. */
+  /**
+   * Creates the topic with exactly one partition, so that all events have a single total order. It has no retention
+   * limit, because every server replays all events.
+   */
   async #create(): Promise<void> {
-    const { brokers } = await this.#sluice.request('GET', 'brokers')
-    const fields = {
-      topic_name: this.#topic.name,
-      partitions: 1,
-      growth: 'off',
-      replication_factor: Math.min((brokers as readonly unknown[]).length, REPLICAS_MAX),
-    }
-    try {
-      await this.#sluice.request('POST', 'topics', fields)
-    } catch (error) {
-      // Another server has created the topic first.
-      if (!(error instanceof SluiceError) || error.code !== 'TOPIC_EXISTS') throw error
-    }
+    const replicationFactor = Math.min((await this.#sluice.listBrokers()).length, REPLICAS_MAX)
+    await this.#sluice.createTopic(this.#topic.name, { partitions: 1, growth: 'off', replicationFactor })
   }
 
   async #read(apply: (message: TypedMessage<ChatEvent>) => void, follow: boolean): Promise<void> {
@@ -106,13 +111,17 @@ export class ChatTopic {
 
   async #watchQuorum(): Promise<void> {
     while (!this.#stopping.signal.aborted) {
-      try {
-        await this.#probe.request('GET', 'health/ready')
-        this.#writableAt = performance.now()
-      } catch {
-        // `isWritable` depends only on the time since the last success.
-      }
+      this.#ready = this.#untilReady()
+      await this.#ready
       await delay(PROBE_INTERVAL_MS)
     }
+  }
+
+  async #untilReady(): Promise<void> {
+    while (!this.#stopping.signal.aborted && !(await this.#sluice.isReady())) {
+      this.#unreadySince = Math.min(this.#unreadySince, performance.now())
+      await delay(PROBE_INTERVAL_MS)
+    }
+    this.#unreadySince = Infinity
   }
 }

@@ -1,11 +1,11 @@
 import { SluiceError } from '@sluice/client'
 import { type ChatEvent, dedupKeyOf } from './chat-event.js'
 import { ChatState, type Notice, type Outcome } from './chat-state.js'
-import type { ChatTopic } from './chat-topic.js'
+import { type ChatTopic, FAILOVER_MS } from './chat-topic.js'
 import { ChatError } from './chat-error.js'
 
-/** How long to wait for this server to apply an event that is already stored. */
-const APPLY_MS = 5000
+/** How long a login waits for this server to catch up, before the client is sent to another server. */
+const CATCH_UP_MS = 5000
 
 /**
  * This server's replica of the chat state. It applies the topic's events, and completes a write once it has applied it.
@@ -52,7 +52,7 @@ export class Replica {
   async write(event: ChatEvent): Promise<number> {
     const key = dedupKeyOf(event)
     if (this.state.outcomeOf(key) === undefined) await this.#store(event, key)
-    const outcome = await this.#awaited(() => this.state.outcomeOf(key))
+    const outcome = await this.#awaited(() => this.state.outcomeOf(key), FAILOVER_MS)
     if (outcome === undefined)
       throw new ChatError('UNCONFIRMED', 'The write was stored, but this server has not applied it yet.')
     return positionOf(outcome)
@@ -64,13 +64,16 @@ export class Replica {
    * @throws ChatError BEHIND
    */
   async reach(position: number): Promise<void> {
-    const isThere = await this.#awaited(() => this.#position >= position || !this.isWritable || undefined)
+    const isThere = await this.#awaited(
+      () => this.#position >= position || !this.isWritable || undefined,
+      CATCH_UP_MS,
+    )
     if (isThere === undefined && this.isWritable)
       throw new ChatError('BEHIND', 'This server does not have the newest messages yet.')
   }
 
   async #store(event: ChatEvent, dedupKey: string): Promise<void> {
-    if (!this.isWritable) throw noQuorum()
+    if (!(await this.#topic.waitUntilWritable())) throw noQuorum()
     try {
       await this.#topic.publish({ ...event, version: 2 })
     } catch (error) {
@@ -94,7 +97,7 @@ export class Replica {
   }
 
   /** Calls `find` after each event until it returns a value. Resolves to `undefined` on timeout. */
-  #awaited<Value>(find: () => Value | undefined): Promise<Value | undefined> {
+  #awaited<Value>(find: () => Value | undefined, timeoutMs: number): Promise<Value | undefined> {
     return new Promise((resolve) => {
       const end = (value: Value | undefined): void => {
         clearTimeout(timer)
@@ -105,7 +108,7 @@ export class Replica {
         const value = find()
         if (value !== undefined) end(value)
       }
-      const timer = setTimeout(() => end(undefined), APPLY_MS)
+      const timer = setTimeout(() => end(undefined), timeoutMs)
       this.#waiters.add(check)
       check()
     })

@@ -132,6 +132,18 @@ async function whileDown(
     )
 }
 
+/** Freezes the Sluice processes of a host during an action. Their connections stay open. */
+async function whileHung(host: number, happens: () => Promise<void>): Promise<void> {
+  const [, ...processes] = processesOf(host)
+  const pids = [cluster.supervisorPid, ...processes.map(({ pid }) => pid)]
+  for (const pid of pids) process.kill(pid, 'SIGSTOP')
+  try {
+    await happens()
+  } finally {
+    for (const pid of pids.reverse()) process.kill(pid, 'SIGCONT')
+  }
+}
+
 function isResponding(port: number): Promise<boolean> {
   return fetch(`http://127.0.0.1:${port}/health/ready`).then(
     () => true,
@@ -167,6 +179,10 @@ test('while hosts fail and return, accepted messages are shown once and in order
   ann.startTyping('bob')
   bob.startTyping('ann')
   await chatGoesOn()
+
+  await whileHung((await cluster.leaderOf('chat.1')).id, chatGoesOn)
+  const reasons = typists.flatMap(({ rejected }) => [...rejected.values()])
+  expect(reasons.filter((reason) => reason.startsWith('Most servers are down'))).toEqual([])
 
   const primary = (await cluster.leaderOf('chat.1')).id
   await whileDown([primary], 'SIGTERM', chatGoesOn)

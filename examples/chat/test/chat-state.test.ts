@@ -1,5 +1,6 @@
+import { readFileSync } from 'node:fs'
 import { expect, test } from '@jest/globals'
-import type { ChatEvent } from '../src/chat-event.js'
+import { type ChatEvent, chatEventSchema, dedupKeyOf } from '../src/chat-event.js'
 import { ChatState, type Outcome } from '../src/chat-state.js'
 import { MAILBOX_MAX, USERS_MAX } from '../src/protocol.js'
 
@@ -109,4 +110,39 @@ test('the chat has a bounded number of members', () => {
   for (let count = 0; count < USERS_MAX; count++) log.register(`user-${count}`)
   expect(() => log.register('one-more')).toThrow('The chat has reached its user limit.')
   expect(log.state.accountOf('one-more')).toBeUndefined()
+})
+
+/** The events that release 0.3.0 stored in a short session, and the mailboxes that it then showed to its users. */
+const OLD_TOPIC = JSON.parse(readFileSync(new URL('topic-0.3.0.json', import.meta.url), 'utf8')) as {
+  readonly events: readonly { offset: number; timestamp: number; value: ChatEvent }[]
+  readonly mailboxes: Readonly<Record<string, unknown>>
+}
+
+function replayOldTopic(): ChatState {
+  const state = new ChatState()
+  for (const { value, offset, timestamp } of OLD_TOPIC.events)
+    state.apply(chatEventSchema.parse(value), offset, timestamp)
+  return state
+}
+
+test('a topic of release 0.3.0 replays to the mailboxes that its users saw', () => {
+  const state = replayOldTopic()
+  const mailboxes = state.usernames('').map((name) => [name, state.messagesOf(state.accountOf(name)!.number)])
+  expect(Object.fromEntries(mailboxes)).toEqual(OLD_TOPIC.mailboxes)
+})
+
+test('after an upgrade, a retry is recognised if release 0.3.0 applied the write, and not if it dropped it', () => {
+  const state = replayOldTopic()
+  const writes = OLD_TOPIC.events.filter(({ value }) => value.id === 'one-id-of-two-users')
+  const outcomes = writes.map(({ value }) => state.outcomeOf(dedupKeyOf({ ...value, version: 2 })))
+  expect(outcomes).toEqual([{ kind: 'done', position: 9 }, undefined])
+})
+
+test('a registration that release 0.3.0 dropped does not take the name from a later account', () => {
+  const log = new Log()
+  const old = { type: 'R', passwordHash: 'hash', version: undefined }
+  log.apply({ ...old, id: 'the-same', username: 'ann' })
+  log.apply({ ...old, id: 'the-same', username: 'bob' })
+  log.apply({ ...old, username: 'bob' })
+  expect(log.state.accountOf('bob')?.number).toBe(2)
 })

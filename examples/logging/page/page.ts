@@ -23,9 +23,9 @@ function readAddress(): void {
 function follow(): void {
   const fields = [...new FormData(form)].filter((field): field is [string, string] => field[1] !== '')
   history.replaceState(null, '', `?${new URLSearchParams(fields).toString()}`)
-  // The inputs hold the browser's local time.
+  // The inputs hold the browser's local time. As milliseconds, a date in 1970 could be mistaken for seconds.
   const query = fields.map(([name, value]) =>
-    name === 'from' || name === 'until' ? [name, String(Date.parse(value))] : [name, value],
+    name === 'from' || name === 'until' ? [name, new Date(value).toJSON()] : [name, value],
   )
   stream?.close()
   list.clear()

@@ -29,5 +29,5 @@ export function clusterAddress(
 }
 
 function envFile(): Variables {
-  return existsSync('.env') ? (parseEnv(readFileSync('.env', 'utf8')) as Variables) : {}
+  return existsSync('.env') ? parseEnv(readFileSync('.env', 'utf8')) : {}
 }

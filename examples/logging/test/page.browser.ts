@@ -44,6 +44,7 @@ test('an empty log and a filter without matches are told apart', async () => {
   await page.getByLabel('Service').fill('absent')
   await page.getByLabel('Service').press('Enter')
   await page.getByText('No records match this filter.').waitFor()
+  expect(await page.getByRole('listitem').count()).toBe(0)
   await page.close()
 })
 

@@ -90,7 +90,9 @@ test('every form of a time means the same instant, also in a URL whose plus sign
 test('a level is read in any mix of cases', () => {
   const name = fc.mixedCase(fc.constantFrom(...LEVELS))
   fc.assert(
-    fc.property(name, (text) => parseLevel(text) === text.toLowerCase()),
+    fc.property(name, (text) => {
+      expect(parseLevel(text)).toBe(text.toLowerCase())
+    }),
     SEEDED,
   )
 })

@@ -3,7 +3,7 @@ import { issueToken, isValidToken } from '../src/resume-token.js'
 import { TcpProfile } from '../src/tcp-profile.js'
 
 const HOUR_MS = 3_600_000
-const ann = { number: 3, username: 'ann', passwordHash: 'salt:hash', tcp: new TcpProfile() }
+const ann = { number: 3, passwordHash: 'salt:hash', tcp: new TcpProfile() }
 const token = issueToken(ann, 0)
 
 test('a token is valid for twelve hours', () => {

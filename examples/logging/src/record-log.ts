@@ -25,7 +25,7 @@ export interface Replica {
   readonly end: number
 }
 
-/** Where a stream starts: at a time, or at an offset. */
+/** The start of a stream: a time or an offset. */
 export type StreamStart = number | { readonly offset: number }
 
 /** The largest reordering window that Sluice supports. */

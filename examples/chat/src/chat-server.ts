@@ -8,7 +8,7 @@ import type { Push, Reply } from './protocol.js'
 import { Replica } from './replica.js'
 import { type Directory, Session } from './session.js'
 import type { ServerSettings } from './settings.js'
-import { TcpServer } from './tcp-server.js'
+import { TcpServer } from './tcp/tcp-server.js'
 
 /** Maximum number of WebSocket and TCP clients together. */
 const CONNECTIONS_MAX = 1000

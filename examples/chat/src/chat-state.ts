@@ -1,6 +1,6 @@
 import { type ChatEvent, dedupKeyOf } from './chat-event.js'
 import { type ChatMessage, type FailureCode, MAILBOX_MAX, nameKey, type Push, USERS_MAX } from './protocol.js'
-import { TcpProfile } from './tcp-profile.js'
+import { TcpProfile } from './tcp/tcp-profile.js'
 
 /** How many write outcomes are remembered, to deduplicate retries. */
 const OUTCOMES_MAX = 100_000

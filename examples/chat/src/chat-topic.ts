@@ -85,7 +85,17 @@ export class ChatTopic {
    */
   async #create(): Promise<void> {
     const replicationFactor = Math.min((await this.#sluice.listBrokers()).length, REPLICAS_MAX)
-    await this.#sluice.createTopic(this.#topic.name, { partitions: 1, growth: 'off', replicationFactor })
+    const { name } = this.#topic
+    await this.#sluice.createTopic(name, { partitions: 1, growth: 'off', replicationFactor })
+    // The topic may be from an earlier run with fewer hosts.
+    const current = (await this.#sluice.describeTopic(name)).replicationFactor
+    if (current >= replicationFactor) return
+    await this.#sluice.alterTopic(name, { replicationFactor }).catch((error: unknown) => {
+      if (!(error instanceof SluiceError)) throw error
+      console.error(
+        `Cannot raise the topic's replicas from ${current} to ${replicationFactor}: ${error.message}`,
+      )
+    })
   }
 
   async #read(apply: (message: TypedMessage<ChatEvent>) => void, follow: boolean): Promise<void> {

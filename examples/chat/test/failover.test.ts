@@ -80,8 +80,17 @@ beforeAll(async () => {
   opened.push({ stop: () => cluster.destroy() })
   const balancers = cluster.processes().filter(({ kind }) => kind === 'load-balancer')
   const addresses = balancers.map(({ port }) => `http://127.0.0.1:${port}`)
+  // An earlier run with one server left this topic. The tests survive failures only if the chat adds replicas.
+  await cluster.api.must('POST', '/topics', { topic_name: 'chat', growth: 'off', replication_factor: 1 })
   chat = await RunningChat.start(await freePort(3), { SLUICE_URL: addresses.join(',') })
   opened.push(chat.command)
+  const replicas = async () =>
+    (await cluster.api.must('GET', '/topics/chat'))['replicas'] as { brokers: number[] }[]
+  await until(
+    async () => (await replicas())[0]!.brokers.length === 3,
+    LIMIT_MS,
+    () => 'the topic gets no more replicas',
+  )
   const [first, ...others] = chat.addresses
   typists = [new Typist('ann', chat.addresses), new Typist('bob', [...others, first!])]
   opened.push(...typists)

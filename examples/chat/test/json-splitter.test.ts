@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import fc from 'fast-check'
-import { JsonSplitter } from '../src/json-splitter.js'
+import { JsonSplitter } from '../src/tcp/json-splitter.js'
 
 const tricky = fc.string({ unit: fc.constantFrom('{', '}', '"', '\\', ' ', 'a', 'é', 'ශ', '😀') })
 const object = fc.dictionary(tricky, fc.oneof(tricky, fc.jsonValue({ maxDepth: 2 })), { maxKeys: 4 })

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { issueToken, isValidToken } from '../src/resume-token.js'
-import { TcpProfile } from '../src/tcp-profile.js'
+import { TcpProfile } from '../src/tcp/tcp-profile.js'
 
 const HOUR_MS = 3_600_000
 const ann = { number: 3, passwordHash: 'salt:hash', tcp: new TcpProfile() }

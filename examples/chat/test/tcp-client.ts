@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { until } from '@sluice/e2e'
-import type { TcpReply } from '../src/tcp-protocol.js'
+import type { TcpReply } from '../src/tcp/tcp-protocol.js'
 
 const READ_BYTES = 4096
 

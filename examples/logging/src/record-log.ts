@@ -1,4 +1,4 @@
-import { type Published, Sluice, type TopicDescription } from '@sluice/client'
+import { type Published, Sluice, SluiceError, type TopicDescription } from '@sluice/client'
 import type { LogRecord } from './record.js'
 import { RecordSearch } from './record-search.js'
 import { recordOf } from './stored-record.js'
@@ -132,6 +132,14 @@ async function prepareTopic(
     throw new Error(`Topic ${topic} has more than one partition. Choose another topic with --topic.`)
   const retentionMs = retentionDays === undefined ? null : retentionDays * DAY_MS
   if (current.retentionMs !== retentionMs) await sluice.alterTopic(topic, { retentionMs })
+  // The topic may be from an earlier run with fewer nodes.
+  if (current.replicationFactor < copies)
+    await sluice.alterTopic(topic, { replicationFactor: copies }).catch((error: unknown) => {
+      if (!(error instanceof SluiceError)) throw error
+      console.error(
+        `Cannot raise the log's replicas from ${current.replicationFactor} to ${copies}: ${error.message}`,
+      )
+    })
   return current
 }
 

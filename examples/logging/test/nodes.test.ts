@@ -69,6 +69,16 @@ test('the retention of a log follows the setting at each start', async () => {
   expect(retentions).toEqual([null, 30 * 24 * HOUR_MS, null])
 })
 
+test('a log from a run with fewer nodes gets more replicas, and keeps them when there are fewer nodes again', async () => {
+  const settings = { url: log.clusterUrl, topic: 'grown', acks: 'quorum', windowMs: 1000 } as const
+  const factors: number[] = []
+  for (const nodeCount of [1, 3, 2]) {
+    await (await RecordLog.open(settings, nodeCount)).close()
+    factors.push((await sluice.describeTopic('grown')).replicationFactor)
+  }
+  expect(factors).toEqual([1, 3, 3])
+})
+
 test('another site can link to the page, and cannot read the log', async () => {
   const statusOf = (path: string, headers: Record<string, string>): Promise<number | undefined> =>
     new Promise((resolve, reject) => {

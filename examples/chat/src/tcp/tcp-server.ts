@@ -1,8 +1,8 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
-import { ChatError } from './chat-error.js'
+import { ChatError } from '../chat-error.js'
 import { JsonSplitter } from './json-splitter.js'
-import { failureOf } from './session.js'
+import { failureOf } from '../session.js'
 import { frameOf, type TcpReply } from './tcp-protocol.js'
 import { type TcpContext, TcpSession } from './tcp-session.js'
 

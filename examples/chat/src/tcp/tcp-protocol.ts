@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { type ChatMessage, nameKey } from './protocol.js'
+import { type ChatMessage, nameKey } from '../protocol.js'
 
 /** The TCP client reads this many bytes at a time, and discards whatever is not a complete JSON object. */
 const FRAME_BYTES = 4096

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto'
-import { ChatError } from './chat-error.js'
-import type { Account } from './chat-state.js'
-import type { Push, Request } from './protocol.js'
-import type { Replica } from './replica.js'
-import { type Directory, failureOf, parseJson, Session, validate } from './session.js'
+import { ChatError } from '../chat-error.js'
+import type { Account } from '../chat-state.js'
+import type { Push, Request } from '../protocol.js'
+import type { Replica } from '../replica.js'
+import { type Directory, failureOf, parseJson, Session, validate } from '../session.js'
 import {
   findShown,
   localTime,

@@ -1,4 +1,4 @@
-import { ChatError } from './chat-error.js'
+import { ChatError } from '../chat-error.js'
 
 /** Splits a byte stream of JSON objects that have no framing, by matching their braces. */
 export class JsonSplitter {

@@ -1,4 +1,4 @@
-import type { ChatEvent } from './chat-event.js'
+import type { ChatEvent } from '../chat-event.js'
 
 /** Maximum number of IP addresses from which one user is logged in. A further login ends the oldest one. */
 const LOGINS_MAX = 16

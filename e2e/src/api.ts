@@ -79,7 +79,11 @@ export class Api {
   }
 
   /** Sends a request and returns the response body. Throws unless the request succeeds. */
-  async must(method: 'GET' | 'POST', path: string, body?: unknown): Promise<Record<string, unknown>> {
+  async must(
+    method: 'GET' | 'POST' | 'PATCH',
+    path: string,
+    body?: unknown,
+  ): Promise<Record<string, unknown>> {
     const response = await this.raw(method, path, body === undefined ? undefined : JSON.stringify(body))
     if (response.status !== 200 && response.status !== 201)
       throw new Error(

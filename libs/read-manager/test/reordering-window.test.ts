@@ -20,6 +20,15 @@ test('messages that came within the window of each other leave in the order of t
   expect(take([message(10, 7), message(20, 3), message(110, 5), message(150, 9)])).toEqual([3, 5, 7, 9])
 })
 
+test('the messages of one batch with equal timestamps keep their order', () => {
+  const messages = Array.from({ length: 24 }, (_, offset) => ({
+    offset,
+    ...message(10, offset < 12 ? 7 : 3),
+  }))
+  const window = new ReorderingWindow({ windowMs: 100, messages, completeTo: 1000 })
+  expect(messages.map(() => window.next())).toEqual([...messages.slice(12), ...messages.slice(0, 12)])
+})
+
 test('a message that came after the window of a later one leaves behind it', () => {
   expect(take([message(10, 7), message(111, 5)])).toEqual([7, 5])
 })

@@ -9,7 +9,8 @@ interface Timed {
 /**
  * Sorts messages by timestamp if they arrived within `windowMs` of each other. A message is held until `windowMs` after
  * its arrival, and is then released after all messages with earlier timestamps that arrived by then. The order depends
- * only on stored data, so it is the same whenever and by whichever process the messages are read.
+ * only on stored data, so it is the same whenever and by whichever process the messages are read. Messages with equal
+ * timestamps keep their order of arrival, and then the order in which they are given.
  */
 export class ReorderingWindow<T extends Timed> {
   readonly #windowMs: number
@@ -17,7 +18,10 @@ export class ReorderingWindow<T extends Timed> {
   readonly #arrived: readonly T[]
   /** Every message that arrived before this time is in `#arrived`. */
   readonly #completeTo: number
-  readonly #heap = new PriorityQueue<T>((a, b) => a.time - b.time || a.appendedAt - b.appendedAt)
+  /** Indexes into `#arrived`. They also break ties, because a heap does not keep the order of equal elements. */
+  readonly #heap = new PriorityQueue<number>(
+    (a, b) => this.#arrived[a]!.time - this.#arrived[b]!.time || a - b,
+  )
   readonly #taken = new Set<T>()
   /**
    * The index in `#arrived` of the oldest message that `next` may not have returned yet. `#entered` is the index of the
@@ -45,8 +49,8 @@ export class ReorderingWindow<T extends Timed> {
     if (waitMs === undefined || waitMs > 0) return undefined
     const closesAt = this.#arrived[this.#oldest]!.appendedAt + this.#windowMs
     while (this.#entered < this.#arrived.length && this.#arrived[this.#entered]!.appendedAt <= closesAt)
-      this.#heap.enqueue(this.#arrived[this.#entered++]!)
-    const next = this.#heap.dequeue()!
+      this.#heap.enqueue(this.#entered++)
+    const next = this.#arrived[this.#heap.dequeue()!]!
     this.#taken.add(next)
     return next
   }

@@ -3,12 +3,25 @@ export const LEVELS = ['debug', 'info', 'warn', 'error'] as const
 
 export type Level = (typeof LEVELS)[number]
 
-/** The names that Python, syslog, Java and .NET use for each level. */
+/** The names that Python, syslog, Java, Go and .NET use for each level. */
 const NAMES: Readonly<Record<Level, readonly string[]>> = {
-  debug: ['debug', 'trace', 'verbose'],
-  info: ['info', 'information', 'notice'],
-  warn: ['warn', 'warning'],
-  error: ['error', 'err', 'severe', 'critical', 'crit', 'fatal', 'alert', 'emerg', 'emergency', 'panic'],
+  debug: ['debug', 'trace', 'verbose', 'fine', 'finer', 'finest', 'notset', 'dbg', 'vrb'],
+  info: ['info', 'information', 'informational', 'notice', 'config', 'inf'],
+  warn: ['warn', 'warning', 'wrn'],
+  error: [
+    'error',
+    'err',
+    'severe',
+    'critical',
+    'crit',
+    'fatal',
+    'alert',
+    'emerg',
+    'emergency',
+    'panic',
+    'dpanic',
+    'ftl',
+  ],
 }
 
 export const LEVEL_FORMS =

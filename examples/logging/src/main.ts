@@ -24,7 +24,7 @@ program
   .description('start one log node per broker, and a cluster if none is running; stop with Ctrl-C')
   .option(
     '--nodes <number>',
-    'number of log nodes and brokers in a new cluster (default: 3)',
+    'number of log nodes and brokers (default: unchanged, or 3 in a new cluster)',
     wholeNumber(1, NODES_MAX),
   )
   .option('--port <number>', 'port of the first node; 0 picks free ports', wholeNumber(0, 65_000), 8001)

@@ -58,12 +58,9 @@ function serveRecords(app: FastifyInstance, parts: NodeParts, format: ResponseFo
 
 /** Returns the record with its timestamp corrected by the clock offset. */
 function dated(sent: SentRecord, { id: node, clock }: NodeParts): LogRecord {
-  const {
-    timestamp = clock.now(),
-    clock_offset_ms: offsetMs = clock.offsetMs,
-    level = 'info',
-    ...fields
-  } = sent
+  const { timestamp = clock.now(), level = 'info', ...fields } = sent
+  // A sender's offset corrects only a time from the sender's clock.
+  const offsetMs = (sent.timestamp === undefined ? undefined : sent.clock_offset_ms) ?? clock.offsetMs
   return { ...fields, level, timestamp: Math.round(timestamp + offsetMs), node, clock_offset_ms: offsetMs }
 }
 

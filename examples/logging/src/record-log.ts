@@ -1,6 +1,6 @@
 import { type Published, Sluice, SluiceError, type TopicDescription } from '@sluice/client'
 import type { LogRecord } from './record.js'
-import { RecordSearch } from './record-search.js'
+import { type Entry, RecordSearch } from './record-search.js'
 import { recordOf } from './stored-record.js'
 
 export interface LogSettings {
@@ -24,9 +24,6 @@ export interface Replica {
   /** The offset of the next record. */
   readonly end: number
 }
-
-/** The start of a stream: a time or an offset. */
-export type StreamStart = number | { readonly offset: number }
 
 /** The largest reordering window that Sluice supports. */
 export const WINDOW_MS_MAX = 60_000
@@ -82,19 +79,24 @@ export class RecordLog {
   }
 
   /**
-   * Streams the log in timestamp order until `stream` aborts. Records that miss the reordering window are marked as
+   * Streams the log from an offset in timestamp order until `stream` aborts. Records that miss the reordering window are marked as
    * late.
    * @throws SluiceError
    */
   async *follow(
-    from: StreamStart,
+    offset: number,
     stream: AbortController,
-  ): AsyncGenerator<LogRecord & { readonly late: boolean }, void, undefined> {
-    const options = { order: 'time', windowMs: this.#windowMs, from, signal: stream.signal } as const
+  ): AsyncGenerator<Entry & { readonly late: boolean }, void, undefined> {
+    const options = {
+      order: 'time',
+      windowMs: this.#windowMs,
+      from: { offset },
+      signal: stream.signal,
+    } as const
     this.#streams.add(stream)
     try {
       for await (const message of this.#sluice.subscribe(this.#settings.topic, options))
-        yield { ...recordOf(message), late: message.isLate }
+        yield { offset: message.offset, record: recordOf(message), late: message.isLate }
     } finally {
       this.#streams.delete(stream)
     }

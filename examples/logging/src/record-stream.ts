@@ -3,44 +3,46 @@ import type { FastifyInstance } from 'fastify'
 import { HttpError } from './http-error.js'
 import type { NodeParts } from './node-api.js'
 import { type Filter, type LogRecord, matches, parseFilter } from './record.js'
-import type { StreamStart } from './record-log.js'
 import { byTimestamp, type RecordSearch } from './record-search.js'
 import { CURRENT } from './response-format.js'
+import { StreamPosition } from './stream-position.js'
 
 const STREAMS_MAX = 100
 /** How many past records a stream replays when it has no start time. */
 const REPLAYED_MAX = 10_000
-/** A reconnected stream rewinds this far beyond the window, to include late records. Clients drop duplicates by id. */
-const OVERLAP_MS = 10_000
+/** A stream reports its position after this many records, even if the filter matches none of them. */
+const POSITION_EVERY = 1000
+/** Version 0.3.0 used times as event ids. A stream that resumes from one rewinds this far, to include late records. */
+const OVERLAP_MS = 70_000
 
 /** The past records with which a stream begins. */
 interface Replay {
-  readonly start: StreamStart
+  /** The offset from which the stream follows the log. */
+  readonly start: number
   /** With a `limit`: the number of stored matches, and those of them that precede `start`. */
   readonly found?: { readonly count: number; readonly older: readonly LogRecord[] }
 }
 
 /** Serves the log as server-sent events. */
-export function serveStream(app: FastifyInstance, { log, clock }: NodeParts): void {
+export function serveStream(app: FastifyInstance, { log }: NodeParts): void {
   async function* eventsOf(
     filter: Filter,
-    lastTime: number,
+    lastEventId: string,
     stream: AbortController,
   ): AsyncGenerator<string, void, undefined> {
     // Send something immediately, so that the browser sees the connection as open.
     yield 'retry: 1000\n\n'
-    const resumeAt = lastTime > 0 ? lastTime - log.windowMs - OVERLAP_MS : undefined
-    const { start, found } = await replayOf(log.search, filter, { resumeAt, signal: stream.signal })
-    let id = lastTime > 0 ? lastTime : 0
-    const eventOf = (record: LogRecord, late: boolean): string => {
-      // A stream that resumed from a future timestamp would skip records.
-      if (record.timestamp <= clock.correctedNow()) id = record.timestamp
-      return `id: ${id}\ndata: ${JSON.stringify({ ...CURRENT.record(record), late })}\n\n`
-    }
+    const { start, found } = await replayOf(log.search, filter, { lastEventId, signal: stream.signal })
     if (found !== undefined) yield `event: found\ndata: ${found.count}\n\n`
-    for (const record of found?.older ?? []) yield eventOf(record, false)
-    for await (const record of log.follow(start, stream))
-      if (matches(filter, record)) yield eventOf(record, record.late)
+    for (const record of found?.older ?? []) yield `${dataOf(record, false)}\n`
+    const position = new StreamPosition(start)
+    const id = (): string => `id: offset-${position.next}\n`
+    yield `${id()}\n`
+    for await (const { offset, record, late } of log.follow(start, stream)) {
+      position.pass(offset)
+      if (matches(filter, record)) yield `${id()}${dataOf(record, late)}\n`
+      else if (offset % POSITION_EVERY === 0) yield `${id()}\n`
+    }
   }
 
   let streamCount = 0
@@ -58,28 +60,35 @@ export function serveStream(app: FastifyInstance, { log, clock }: NodeParts): vo
       streamCount--
       stream.abort()
     })
-    const events = eventsOf(filter, Number(headers['last-event-id'] ?? NaN), stream)
+    const events = eventsOf(filter, String(headers['last-event-id'] ?? ''), stream)
     return reply.type('text/event-stream').header('cache-control', 'no-store').send(Readable.from(events))
   })
+}
+
+function dataOf(record: LogRecord, late: boolean): string {
+  return `data: ${JSON.stringify({ ...CURRENT.record(record), late })}\n`
 }
 
 async function replayOf(
   search: RecordSearch,
   filter: Filter,
-  { resumeAt, signal }: { readonly resumeAt: number | undefined; readonly signal: AbortSignal },
+  { lastEventId, signal }: { readonly lastEventId: string; readonly signal: AbortSignal },
 ): Promise<Replay> {
-  if (filter.limit === undefined && resumeAt !== undefined) return { start: resumeAt }
-  const { end } = await search.offsets()
-  const recent = Math.max(end - REPLAYED_MAX, 0)
+  const { start, end } = await search.offsets()
+  const resumeAt = Number(/^offset-(\d+)$/.exec(lastEventId)?.[1])
+  if (resumeAt <= end) return { start: Math.max(resumeAt, start) }
+  const recent = Math.max(end - REPLAYED_MAX, start)
   if (filter.limit !== undefined) {
     const entries = await search.last(filter.limit, filter, signal)
     // Timestamp order is slower than a search, so only recent matches are replayed through it.
     const offset = Math.min(entries.find((entry) => entry.offset >= recent)?.offset ?? end, end)
     const older = byTimestamp(entries.filter((entry) => entry.offset < offset))
-    return { start: { offset }, found: { count: entries.length, older } }
+    return { start: offset, found: { count: entries.length, older } }
   }
-  if (filter.from === undefined) return { start: { offset: recent } }
+  const from = Number(lastEventId) > 0 ? Number(lastEventId) - OVERLAP_MS : filter.from
+  if (from === undefined) return { start: recent }
   let offset = end
-  for await (const entry of search.backwards(filter, signal)) offset = Math.min(offset, entry.offset)
-  return { start: { offset } }
+  for await (const entry of search.backwards({ ...filter, from }, signal))
+    offset = Math.min(offset, entry.offset)
+  return { start: offset }
 }

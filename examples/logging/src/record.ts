@@ -21,10 +21,9 @@ const DAY_MS = 86_400_000
 /** The maximum number of records in one response. */
 export const LISTED_MAX = 10_000
 
-const text = (lengthMax: number): z.ZodType<string> =>
+const text = (lengthMax: number): z.ZodString =>
   z
     .string()
-    .min(1)
     .max(lengthMax)
     .refine((value) => value.isWellFormed(), 'The string contains an incomplete Unicode character.')
 
@@ -55,7 +54,7 @@ const sentRecord = z
     timestamp: optional(parseTime, TIME_FORMS),
     clock_offset_ms: z.number().min(-DAY_MS).max(DAY_MS).optional(),
     level: optional(parseLevel, LEVEL_FORMS),
-    service: text(200),
+    service: text(200).min(1),
     message: text(32_768).optional(),
     /** Clients of the earlier system send this instead of a message. It is discarded. */
     password: z.unknown().optional(),

@@ -129,7 +129,7 @@ test('one node is the primary, and every clock is right once it is corrected', a
 test.each([
   ['no message', { service: 'bad' }],
   ['a field that is not known', { service: 'bad', message: 'a', colour: 'red' }],
-  ['an empty message', { service: 'bad', message: '' }],
+  ['an empty service', { service: '', message: 'a' }],
   ['an ambiguous date', { service: 'bad', message: 'a', timestamp: '03/04/2026' }],
   ['an id that is no UUID', { service: 'bad', message: 'a', id: '7' }],
   ['a level that does not exist', { service: 'bad', message: 'a', level: 'loud' }],
@@ -248,7 +248,7 @@ test('flush-delay changes how long a stream waits for earlier records', async ()
   expect(await setDelay('0')).toMatchObject({ status: 200, body: { window_ms: 1 } })
 })
 
-test('from finds a record that is dated hours ahead, and a stream resumes correctly after it', async () => {
+test('from finds a record that is dated hours ahead', async () => {
   await log.send(3, {
     service: 'ahead',
     message: 'early',
@@ -260,10 +260,39 @@ test('from finds a record that is dated hours ahead, and a stream resumes correc
     { message: 'early', level: 'warn' },
   ])
   const stream = log.events(3, `from=${from}`)
-  const { id, data } = (await stream.next()).value!
+  const { data } = (await stream.next()).value!
   await stream.return()
   expect(data).toContain('"early"')
-  expect(Number(id)).toBeLessThanOrEqual(Date.now())
+})
+
+test('a stream resumes after its last event, whatever its limit and the timestamps, and keeps a batch in order', async () => {
+  const service = 'resumed'
+  const query = `service=${service}&limit=2`
+  const before = log.events(3, query)
+  await before.next()
+  await log.send(3, { service, message: 'yesterday', timestamp: Date.now() - 24 * HOUR_MS })
+  const { id } = (await before.next()).value!
+  await before.return()
+  const lines = Array.from({ length: 12 }, (_, line) => `line ${line}`)
+  const timestamp = Date.now()
+  await log.send(
+    3,
+    lines.map((message) => ({ service, message, timestamp })),
+  )
+  const resume = async (filter: string, lastEventId: string): Promise<string[]> => {
+    const messages: string[] = []
+    for await (const { data } of log.events(2, filter, { 'last-event-id': lastEventId }))
+      if (messages.push((JSON.parse(data!) as { message: string }).message) === lines.length) break
+    return messages
+  }
+  expect(await resume(query, id!)).toEqual(lines)
+  // Version 0.3.0 used times as event ids.
+  expect(await resume(`service=${service}`, String(timestamp))).toEqual(lines)
+})
+
+test('a clock offset without a timestamp is ignored', async () => {
+  const { body } = await log.send(1, { service: 'undated', message: 'm', clock_offset_ms: HOUR_MS })
+  expect((body as { timestamp: number }).timestamp).toBeLessThan(Date.now() + HOUR_MS / 2)
 })
 
 test('a search finds the same records before and after it has summarized the blocks', async () => {

@@ -17,6 +17,8 @@ test.each([
   ['FATAL', 'error'],
   ['trace', 'debug'],
   ['notice', 'info'],
+  ['FINE', 'debug'],
+  ['WRN', 'warn'],
   ...LEVELS.map((level) => [level, level]),
 ])('the level %j is %s', (name, level) => {
   expect(parseLevel(name)).toBe(level)
@@ -42,6 +44,11 @@ test.each([
   ['2026-12-26T03:12', TIME - 18_000],
   ['2026-12-26', Date.UTC(2026, 11, 26)],
   ['2028-02-29', Date.UTC(2028, 1, 29)],
+  ['2026/12/26 03:12:18', TIME],
+  ['2026-12-26 04:12:18.25 +0100 CET', TIME + 250],
+  ['2026-12-26T04:12:18+01:00[Europe/Paris]', TIME],
+  [TIME * 1e3, TIME],
+  [`${TIME}000000`, TIME],
   [TIME, TIME],
   [TIME / 1000, TIME],
   [TIME / 1000 + 0.25, TIME + 250],
@@ -66,7 +73,7 @@ test.each([
   0,
   -TIME,
   TIME / 100,
-  TIME * 1000,
+  TIME * 100,
   true,
 ])('the time %j is rejected with the accepted forms', (timestamp) => {
   expect(() => parseRecords({ ...RECORD, timestamp })).toThrow(/2026-12-26 03:12:18.*seconds or milliseconds/)
@@ -95,6 +102,10 @@ test('a level is read in any mix of cases', () => {
     }),
     SEEDED,
   )
+})
+
+test('a blank line is a valid message', () => {
+  expect(parseRecords({ ...RECORD, message: '' })).toMatchObject([{ message: '' }])
 })
 
 test('empty filters select everything', () => {

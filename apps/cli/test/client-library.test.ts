@@ -94,7 +94,12 @@ test('a topic, its offsets and the brokers can be inspected', async () => {
   const { partition } = await sluice.publish('inspected', 'one')
   const topic = await sluice.describeTopic('inspected')
   const partitions = ['inspected.1', 'inspected.2']
-  expect(topic).toMatchObject({ partitions, replicationFactor: 1, retentionMs: 60_000 })
+  expect(topic).toMatchObject({
+    partitions,
+    replicationFactor: 1,
+    isReplicationSettled: true,
+    retentionMs: 60_000,
+  })
   expect(topic.createdAt.toISOString()).toBe((await sluice.request('GET', 'topics/inspected'))['created_at'])
   await sluice.alterTopic('inspected', { retentionMs: null })
   expect(await sluice.describeTopic('inspected')).toMatchObject({ retentionMs: null })

@@ -279,8 +279,8 @@ export class Sluice {
 
   /**
    * Changes the settings of a topic. After a change of `replicationFactor`, the cluster adds or removes replicas in the
-   * background.
-   * @throws SluiceError TOPIC_NOT_FOUND
+   * background, until `describeTopic` reports `isReplicationSettled`.
+   * @throws SluiceError TOPIC_NOT_FOUND, or NOT_ENOUGH_BROKERS if there are still too few brokers after `timeoutMs`
    */
   async alterTopic(name: string, change: TopicChange): Promise<void> {
     const fields = topicFieldsOf(change, 'alterTopic()')

@@ -40,6 +40,7 @@ export { restoredCluster } from './state/restored-cluster.js'
 export type { MetadataSnapshot } from './state/snapshot.js'
 export { DEFAULT_SETTINGS } from './state/tables.js'
 export { type Layouts, planChanges, type PlanGoal, type PlannedChange } from './balance/planner.js'
+export { isReplicationSettled, replicatedPartitions } from './balance/replica-counts.js'
 export type { PlanBroker, PlanPartition } from './balance/layout.js'
 export { isLeaving } from './entities/leaving.js'
 export {

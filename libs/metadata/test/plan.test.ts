@@ -2,6 +2,7 @@ import { describe, expect, jest, test } from '@jest/globals'
 import {
   type BalancePlan,
   DEFAULT_SETTINGS,
+  isReplicationSettled,
   type MetadataCommand,
   MetadataState,
   type MoveOrder,
@@ -228,6 +229,22 @@ describe('a change of the replication factor', () => {
     cluster.settle()
     expect(cluster.plan).toMatchObject({ reason: 'replicas-surplus', state: 'cancelled' })
     expect(counts(cluster)).toEqual([3])
+  })
+
+  test('is not settled while the delayed messages lack replicas, or while a reverted change is under way', () => {
+    const cluster = new Cluster()
+    const isSettled = () => isReplicationSettled(cluster.state, cluster.state.topic('orders')!)
+    expect(isSettled()).toBe(true)
+    cluster.do(change(1))
+    cluster.lead()
+    cluster.do(change(3))
+    expect([counts(cluster), isSettled()]).toEqual([[3], false])
+    cluster.settle()
+    expect(isSettled()).toBe(true)
+
+    die(cluster, 3)
+    cluster.do({ kind: 'create-schedule-log', at: AT, topic: 'orders', createsTopic: false })
+    expect([counts(cluster), isSettled()]).toEqual([[3], false])
   })
 
   test('needs feature level 5, because an older broker would ignore it', () => {

@@ -2,6 +2,7 @@ import { type AccessControl, askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import { API, clientHostOf, encodeJson, OPERATIONS } from '@sluice/contracts'
 import { partitionName, isInternalTopic } from '@sluice/domain'
+import { isReplicationSettled, replicatedPartitions } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import { addBrokerRoutes, type BrokerRouteParts } from './admin/broker-routes.js'
@@ -115,15 +116,25 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     const topic = await administration.topic(request)
     const view = topicView(topic)
     const indexes = view.partitions.map((name, index) => ({ name, index }))
-    const replicas = topic.partitions.map(({ name, replicas: brokers }) => ({ name, brokers }))
-    return { topic: topic.name, ...view, replicas, kafka_partitions: indexes, message: `Topic ${topic.name}` }
+    const { state } = cluster.metadata
+    const replicas = replicatedPartitions(state, topic).map(({ name, replicas: brokers }) => ({
+      name,
+      brokers,
+    }))
+    return {
+      topic: topic.name,
+      ...view,
+      replicas,
+      replication_settled: isReplicationSettled(state, topic),
+      kafka_partitions: indexes,
+      message: `Topic ${topic.name}`,
+    }
   })
 
   serve(app, API.alterTopic, async (request, http) => {
     const topic = await administration.alterTopic(request, askerOf(http))
     const isPending =
-      request.replicationFactor !== undefined &&
-      topic.partitions.some(({ replicas }) => replicas.length !== topic.replicationFactor)
+      request.replicationFactor !== undefined && !isReplicationSettled(cluster.metadata.state, topic)
     const pending = isPending ? '; a rebalance will add or remove replicas in the background' : ''
     return { topic: topic.name, ...topicView(topic), message: `Topic ${topic.name} changed${pending}` }
   })

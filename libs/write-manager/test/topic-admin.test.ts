@@ -85,6 +85,7 @@ describe('topics and producers', () => {
     expect((await running.request('GET', '/topics/A')).body).toMatchObject({
       replication_factor: 1,
       replicas: [{ name: 'A.1', brokers: [1, 2, 3] }],
+      replication_settled: false,
     })
     expect((await alter(3)).body).toMatchObject({ replication_factor: 3, message: 'Topic A changed' })
     expect((await alter(4)).body).toMatchObject({ code: 'NOT_ENOUGH_BROKERS', field: 'replication_factor' })

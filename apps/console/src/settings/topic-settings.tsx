@@ -70,7 +70,7 @@ const SETTINGS: readonly Setting<Topic>[] = [
     label: 'Replication factor',
     read: (topic) => topic.replication_factor,
     warning:
-      'Replicas are added or removed in the background. Fewer replicas tolerate fewer broker failures.',
+      'Replicas are added or removed in the background. A topic tolerates the failure of fewer than half of its replicas.',
   },
   {
     field: 'partitions',

@@ -8,8 +8,10 @@ import { segmentOf } from './path-segment.js'
 export interface TopicDescription {
   /** The names of the partitions that accept messages, such as `orders.1`. */
   readonly partitions: readonly string[]
-  /** The number of replicas of each partition. */
+  /** The number of replicas that each partition should have. */
   readonly replicationFactor: number
+  /** Whether every partition has that many replicas, and none is being moved. Clusters before 0.4.0 report `false`. */
+  readonly isReplicationSettled: boolean
   /** How long a message is kept, in milliseconds. `null` if there is no time limit. */
   readonly retentionMs: number | null
   /** When the topic was created. It distinguishes the topic from a deleted one with the same name. */
@@ -34,7 +36,7 @@ export interface BrokerDescription {
   readonly host: string
   /** The port of the broker. */
   readonly port: number
-  /** Whether the broker passes its health check. */
+  /** Whether the broker passes its health check and responds. */
   readonly isAlive: boolean
 }
 
@@ -47,6 +49,7 @@ export async function describeTopic(
   return {
     partitions: response['partitions'] as readonly string[],
     replicationFactor: response['replication_factor'] as number,
+    isReplicationSettled: response['replication_settled'] === true,
     retentionMs: (response['retention_ms'] as number | undefined) ?? null,
     createdAt: new Date(response['created_at'] as string),
   }
@@ -78,6 +81,8 @@ export async function listOffsets(
 interface ReportedBroker extends Pick<BrokerDescription, 'host' | 'port'> {
   readonly broker_id: number
   readonly status: string
+  /** Null if the broker does not respond. */
+  readonly leads: number | null
 }
 
 export async function listBrokers(
@@ -85,10 +90,10 @@ export async function listBrokers(
   options: RequestOptions,
 ): Promise<readonly BrokerDescription[]> {
   const { brokers } = await requests.request('GET', 'brokers', undefined, options)
-  return (brokers as readonly ReportedBroker[]).map(({ broker_id: id, host, port, status }) => ({
+  return (brokers as readonly ReportedBroker[]).map(({ broker_id: id, host, port, status, leads }) => ({
     id,
     host,
     port,
-    isAlive: status === 'alive',
+    isAlive: status === 'alive' && leads !== null,
   }))
 }

@@ -21,8 +21,12 @@ export const getTopic = defineOperation({
         name: Text('Name of the partition.'),
         brokers: List(Type.Integer({ minimum: 1 }), 'Ids of the brokers that hold a replica.'),
       }),
-      'The current replicas of each partition. Their number differs from `replication_factor` until a rebalance has added or removed replicas.',
+      'The current replicas of each partition, including the internal one that holds delayed messages.',
     ),
+    replication_settled: Type.Boolean({
+      description:
+        'Whether every partition has `replication_factor` replicas, and none is being moved. It does not say whether their brokers are running.',
+    }),
     kafka_partitions: List(
       Strict({
         name: Text('Name of the partition.'),

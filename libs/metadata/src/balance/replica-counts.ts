@@ -1,6 +1,7 @@
 import type { BrokerId } from '@sluice/domain'
+import type { PartitionInfo, TopicInfo } from '../entities/entities.js'
 import { MISSING_REPLICAS_LEVEL, REPLICATION_CHANGE_LEVEL } from '../entities/feature-level.js'
-import type { BalancePlan } from '../plan/plan.js'
+import { type BalancePlan, isRunning } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
 
 /**
@@ -43,4 +44,23 @@ export function dropsWantedReplicas(state: MetadataState, plan: BalancePlan): bo
     const usable = from.filter((id) => (state.broker(id)?.state ?? 'evicted') !== 'evicted')
     return to.length < Math.min(usable.length, state.topic(partition.topic)!.replicationFactor)
   })
+}
+
+/** Returns the partitions that a topic's replication factor applies to: its own, and its schedule log. */
+export function replicatedPartitions(state: MetadataState, topic: TopicInfo): readonly PartitionInfo[] {
+  const log = state.scheduleLog(topic.name)
+  return log === undefined ? topic.partitions : [...topic.partitions, log]
+}
+
+/**
+ * Returns true if every partition of a topic has as many replicas as its replication factor, and no replica move of the
+ * topic is in progress or planned. Such a move could still carry out an earlier, lower factor.
+ */
+export function isReplicationSettled(state: MetadataState, topic: TopicInfo): boolean {
+  const moves = isRunning(state.plan) ? state.plan.moves : []
+  const planned = new Set(moves.filter((move) => move.state === 'waiting').map(({ groupId }) => groupId))
+  return replicatedPartitions(state, topic).every(
+    ({ groupId, replicas, move }) =>
+      replicas.length === topic.replicationFactor && move === undefined && !planned.has(groupId),
+  )
 }

@@ -88,7 +88,7 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     const pending =
       flags.replicas === undefined
         ? ''
-        : ` Replicas are added or removed in the background, and "sluice topic describe ${name}" shows them.`
+        : ` Replicas are added or removed in the background, until "sluice topic describe ${name}" shows replication_settled as true.`
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.${pending}`)
   })
 

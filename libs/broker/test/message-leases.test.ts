@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import type { LeaseResponse, LeasedRange, LeaseRequest, Settlement } from '@sluice/contracts'
 import { decodeRecords, encodeRecordBatch } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
@@ -158,6 +158,38 @@ describe('messages under lease', () => {
       [2, 'no ink'],
       [1, ''],
     ])
+  })
+
+  /** Advances the clock when the next lease is proposed, which is in the middle of a lease request. */
+  const advanceDuringLease = (ms: number): void => {
+    const { replica, clock } = partition
+    jest.spyOn(replica, 'moveCursor').mockImplementationOnce((operation) => {
+      clock.advance(ms)
+      return replica.moveCursor(operation)
+    })
+  }
+
+  test.each(['any', 'key'] as const)(
+    'are returned in offset order when a backoff ends during the lease request (order: %s)',
+    async (order) => {
+      for (const value of ['a', 'b', 'c']) await partition.replica.appends.produce(keyedBatch([value]))
+      await take(1, { order })
+      await settle({ kind: 'return', afterMs: 50, error: '' }, [[1, 0]])
+      advanceDuringLease(50)
+      const { parts, batches } = await lease(2, { order, messagesMax: 9 })
+      expect(parts).toMatchObject([
+        { from: 0, to: 1, deliveries: 2 },
+        { from: 1, to: 3, deliveries: 1 },
+      ])
+      expect(batches.flatMap((batch) => decodeRecords(batch)).map(({ offset }) => offset)).toEqual([0, 1, 2])
+    },
+  )
+
+  test('are returned only once when their lease expires during the lease request', async () => {
+    await produce('a', 'b')
+    advanceDuringLease(LEASE_MS)
+    expect(await take(1, { messagesMax: 9 })).toEqual(['a', 'b'])
+    expect((await lease(2, { messagesMax: 9 })).parts).toMatchObject([{ from: 0, to: 2, deliveries: 2 }])
   })
 
   test('that reached nobody are free at once', async () => {
@@ -337,8 +369,8 @@ describe('messages under lease', () => {
     expect((await leaseDead(3)).parts).toMatchObject([rejected])
     partition.clock.advance(LEASE_MS)
     expect((await leaseDead(4)).parts).toMatchObject([
-      rejected,
       { from: 0, deliveries: 3, death: { attempts: 2 } },
+      rejected,
     ])
   })
 

@@ -108,6 +108,8 @@ export class LeasePass {
       this.#checkNotOvertaken()
       for (let next: Step = 'continue'; next === 'continue' && !leased.isFull && leased.bytes < bytesMax;) {
         const now = this.#replica.appendTime
+        // The request's own messages are available again, and another step would lease them a second time.
+        if (now >= leased.expiresAt) break
         next = step(this.#replica.projection().leases(consumerId, now), now)
         if (typeof next === 'string') continue
         next = await next

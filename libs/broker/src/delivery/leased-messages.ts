@@ -49,7 +49,10 @@ export class LeasedMessages {
    * find one.
    */
   hasMore = false
-  readonly #parts: LeasedPart[] = []
+  /** When the request's first lease expires, in milliseconds since the epoch. */
+  expiresAt = Infinity
+  readonly #parts: { readonly part: LeasedPart; readonly batches: readonly Uint8Array[] }[] = []
+  /** The record batches that are counted in `bytes`. */
   readonly #batches = new Set<Uint8Array>()
   readonly #planned: (Offsets & { readonly decided: Promise<MoveOutcome> })[] = []
   readonly #replica: PartitionReplica
@@ -76,6 +79,7 @@ export class LeasedMessages {
     const dead = isDead(earlier, deliveriesMax)
     // A lease that only moves messages to the dead-letter topic does not count as a delivery.
     const isMove = dead && this.#replica.hasLeaseTable
+    const until = now + Math.min(leaseMs, LEASE_MS_MAX)
     this.propose({
       kind: 'lease',
       consumerId,
@@ -84,19 +88,23 @@ export class LeasedMessages {
       from,
       to,
       at: now,
-      until: now + Math.min(leaseMs, LEASE_MS_MAX),
+      until,
       ...(keys === undefined ? {} : to - from === 1 ? { key: keys[0]! } : { keys: keys.slice(0, to - from) }),
       ...(isMove ? { isDead: true } : {}),
     })
     settleGaps(this.#replica, this.#request, gapsIn(range))
     if (!isMove) this.#skipped += skipped
     if (count === 0) return
+    this.expiresAt = Math.min(this.expiresAt, until)
     const { deliveries = 0, deliveredAt = [], error = '', stack = '' } = earlier ?? {}
     const part = { from, to, deliveries: deliveries + 1, deliveredAt: [...deliveredAt, now], error }
     // Read managers recognise messages for the dead-letter topic by a delivery count above the limit.
-    this.#parts.push(
-      isMove ? { ...part, deliveries: deliveriesMax + 1, death: { attempts: deliveries, stack } } : part,
-    )
+    this.#parts.push({
+      part: isMove
+        ? { ...part, deliveries: deliveriesMax + 1, death: { attempts: deliveries, stack } }
+        : part,
+      batches,
+    })
     if (dead) this.deadCount += count
     else this.liveCount += count
     for (const batch of batches) {
@@ -134,9 +142,18 @@ export class LeasedMessages {
     }
   }
 
+  /**
+   * Returns the leased messages in offset order, which read managers need to decode them. They may have been leased in
+   * another order: an earlier message can become available during the request, for example when its backoff ends.
+   */
   toResponse(): LeaseResponse {
-    const { lastWaits } = this
-    const response = { parts: this.#parts, skipped: this.#skipped, lastWaits, batches: [...this.#batches] }
+    const sorted = this.#parts.toSorted((a, b) => a.part.from - b.part.from)
+    const response = {
+      parts: sorted.map(({ part }) => part),
+      skipped: this.#skipped,
+      lastWaits: this.lastWaits,
+      batches: [...new Set(sorted.flatMap(({ batches }) => batches))],
+    }
     return this.hasMore ? { ...response, hasMore: true } : response
   }
 

@@ -70,6 +70,7 @@ export interface LeasedPart extends DeliveryHistory {
 }
 
 export interface LeaseResponse {
+  /** The leased offset ranges, in offset order and without overlaps. */
   readonly parts: readonly LeasedPart[]
   /** Number of messages that were deleted before the consumer received them. */
   readonly skipped: number

@@ -125,8 +125,8 @@ export class Conversation {
     const stored = messages
       .filter(({ sender, recipient }) => (sender === me ? recipient : sender) === partner)
       .map((one) => ({
-        // Request ids are unique only per sender.
-        key: `${one.sender} ${one.id}`,
+        // A sender may use one request id for several messages.
+        key: `stored-${one.number}`,
         text: one.message,
         isMine: one.sender === me,
         about: one.sender === me && one.isRead ? `${timeOf(one.time)} · read` : timeOf(one.time),
@@ -136,7 +136,7 @@ export class Conversation {
     const pending = outgoing
       .filter(({ recipient }) => recipient === partner)
       .map(({ id, message }) => ({
-        key: `${me} ${id}`,
+        key: `pending-${id}`,
         text: message,
         isMine: true,
         about: 'sending …',

@@ -10,14 +10,24 @@ function byId(id: string): HTMLElement {
   return document.getElementById(id)!
 }
 
+type FieldId = 'username' | 'password' | 'search' | 'text'
+
+/** Returns a field's current element. `resetField` replaces it, so listeners belong on an ancestor. */
+function field(id: FieldId): HTMLInputElement | HTMLTextAreaElement {
+  return byId(id) as HTMLInputElement | HTMLTextAreaElement
+}
+
+/** Replaces a field with an empty copy. Clearing its value is not enough, because undo would restore earlier text. */
+function resetField(id: FieldId): void {
+  field(id).replaceWith(field(id).cloneNode())
+  field(id).value = ''
+}
+
 const status = byId('status')
 const main = document.querySelector('main')!
 const entrance = byId('entrance') as HTMLFormElement
-const username = byId('username') as HTMLInputElement
-const password = byId('password') as HTMLInputElement
 const problem = byId('entrance-problem')
 const compose = byId('compose') as HTMLFormElement
-const text = byId('text') as HTMLTextAreaElement
 
 const others = (await (await fetch('/servers.json')).json()) as readonly string[]
 const saved = loadTab()
@@ -36,15 +46,19 @@ const conversation = new Conversation(client, byId('messages'), show)
 const people = new People({
   client,
   list: byId('names'),
-  search: byId('search') as HTMLInputElement,
+  searchText: () => field('search').value,
   nobody: byId('no-users'),
   onChoose: choose,
 })
+/** The drafts by conversation partner. */
+const drafts = new Map(saved?.drafts)
+let shownUser = client.username
 
 function show(): void {
   const { username: me, server, isWritable, savedLogin: login, outgoing } = client
   const isLoggedIn = me !== undefined
-  if (!isLoggedIn) forgetUser()
+  if (me !== shownUser) forgetUser()
+  shownUser = me
   entrance.hidden = isLoggedIn
   for (const id of ['account', 'people', 'conversation']) byId(id).hidden = !isLoggedIn
   byId('me').textContent = me ?? ''
@@ -61,13 +75,14 @@ function show(): void {
   conversation.show()
   const { partner, rejected } = conversation
   if (document.visibilityState === 'visible') client.markRead(partner)
-  saveTab(login && { login, partner, draft: text.value, outgoing, rejected })
+  saveTab(login && { login, partner, drafts: [...drafts], outgoing, rejected })
 }
 
-/** Removes everything that the previous user left on the page. */
+/** Removes everything that was typed or shown before a login or logout. */
 function forgetUser(): void {
+  for (const id of ['username', 'password', 'search'] as const) resetField(id)
+  drafts.clear()
   setPartner('')
-  setDraft('')
   notify('')
   conversation.clear()
   people.clear()
@@ -78,7 +93,7 @@ function forgetUser(): void {
 function choose(name: string): void {
   setPartner(name)
   show()
-  if (name !== '') text.focus()
+  if (name !== '') field('text').focus()
 }
 
 function setPartner(name: string): void {
@@ -87,16 +102,21 @@ function setPartner(name: string): void {
   main.classList.toggle('has-partner', name !== '')
   people.partner = name
   conversation.partner = name
+  resetField('text')
+  setDraft(drafts.get(name) ?? '')
 }
 
 function setDraft(draft: string): void {
-  text.value = draft
-  checkDraft()
+  field('text').value = draft
+  recordDraft()
 }
 
-/** Says when the draft is too long. The draft stays complete, so that the user decides what to cut. */
-function checkDraft(): void {
-  byId('text-problem').textContent = lengthProblemOf(text.value) ?? ''
+/** Keeps the draft, and says when it is too long. It stays complete, so that the user decides what to cut. */
+function recordDraft(): void {
+  const draft = field('text').value
+  if (draft === '') drafts.delete(conversation.partner)
+  else drafts.set(conversation.partner, draft)
+  byId('text-problem').textContent = lengthProblemOf(draft) ?? ''
 }
 
 /** Shows a sentence below the header. An empty string hides it. */
@@ -110,21 +130,20 @@ function hasUnsent(): boolean {
 }
 
 async function enter(isNew: boolean): Promise<void> {
-  const name = username.value.trim()
-  const typed = password.value
+  const name = field('username').value.trim()
+  const typed = field('password').value
   problem.textContent = ''
   try {
     if (isNew) await client.register(name, typed)
     await client.logIn(name, typed)
     await people.find()
-    byId('search').focus()
+    field('search').focus()
   } catch (error) {
     const mayBeCut = error instanceof ChatError && error.code === 'LOGIN_FAILED' && /\s/.test(typed)
     const hint =
       ' If you registered in the terminal of release 0.3.0, type only the first word of your password.'
     if (client.username === undefined) problem.textContent = (error as Error).message + (mayBeCut ? hint : '')
   }
-  if (client.username !== undefined) entrance.reset()
 }
 
 async function logOut(): Promise<void> {
@@ -154,24 +173,30 @@ entrance.addEventListener('submit', (event) => {
 
 compose.addEventListener('submit', (event) => {
   event.preventDefault()
-  const message = text.value
-  text.focus()
+  const message = field('text').value
+  field('text').focus()
   if (message.trim() === '' || lengthProblemOf(message) !== undefined) return
   setDraft('')
   conversation.send(message)
 })
 
-text.addEventListener('input', checkDraft)
-text.addEventListener('keydown', (event) => {
+compose.addEventListener('input', recordDraft)
+compose.addEventListener('keydown', (event) => {
+  if (event.target !== field('text')) return
   // Input method editors use Enter to confirm a word.
   if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return
   event.preventDefault()
   compose.requestSubmit()
 })
 
+for (const type of ['input', 'focusin'])
+  byId('people').addEventListener(type, ({ target }) => {
+    if (target === field('search')) void people.find()
+  })
+
 byId('back').addEventListener('click', () => {
   choose('')
-  byId('search').focus()
+  field('search').focus()
 })
 byId('log-off').addEventListener('click', () => void logOut())
 byId('delete-account').addEventListener('click', () => void deleteAccount())
@@ -184,7 +209,6 @@ addEventListener('beforeunload', (event) => {
 })
 
 if (saved !== undefined) {
-  setDraft(saved.draft)
   conversation.restore(saved.outgoing, saved.rejected)
   choose(saved.partner)
   void people.find()

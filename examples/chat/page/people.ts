@@ -10,7 +10,7 @@ interface Person {
 export interface PeopleParts {
   readonly client: ChatClient
   readonly list: HTMLElement
-  readonly search: HTMLInputElement
+  readonly searchText: () => string
   /** The element to show when no user matches the search. */
   readonly nobody: HTMLElement
   readonly onChoose: (name: string) => void
@@ -24,8 +24,6 @@ export class People {
 
   constructor(parts: PeopleParts) {
     this.#parts = parts
-    parts.search.addEventListener('input', () => void this.find())
-    parts.search.addEventListener('focus', () => void this.find())
   }
 
   set partner(name: string) {
@@ -33,31 +31,30 @@ export class People {
     this.show()
   }
 
-  /** Forgets the search and its results. */
+  /** Forgets the search results. */
   clear(): void {
-    this.#parts.search.value = ''
     this.#found = []
   }
 
   async find(): Promise<void> {
-    const { client, search } = this.#parts
-    const text = search.value
+    const { client, searchText } = this.#parts
+    const text = searchText()
     const found = await client.users(text).catch(() => undefined)
     // Ignore a late response to an earlier search.
-    if (found === undefined || text !== search.value) return
+    if (found === undefined || text !== searchText()) return
     this.#found = found
     this.show()
   }
 
   show(): void {
-    const { client, list, search, nobody, onChoose } = this.#parts
+    const { client, list, searchText, nobody, onChoose } = this.#parts
     const unread = new Map<string, number>()
     for (const { sender, recipient, isRead } of client.messages) {
       const isUnread = sender !== client.username && !isRead
       const other = sender === client.username ? recipient : sender
       unread.set(other, (unread.get(other) ?? 0) + (isUnread ? 1 : 0))
     }
-    const wanted = searchFormOf(search.value)
+    const wanted = searchFormOf(searchText())
     const isWanted = (name: string): boolean => searchFormOf(name).includes(wanted)
     const known = [...unread.keys()].filter(isWanted).sort()
     // The results may belong to an earlier search, so filter them again.

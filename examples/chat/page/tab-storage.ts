@@ -5,7 +5,7 @@ import type { RejectedMessage } from './conversation.js'
 interface TabState {
   readonly login: SavedLogin
   readonly partner: string
-  readonly draft: string
+  readonly drafts: readonly (readonly [partner: string, draft: string])[]
   readonly outgoing: readonly OutgoingMessage[]
   readonly rejected: readonly RejectedMessage[]
 }

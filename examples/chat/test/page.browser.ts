@@ -95,6 +95,11 @@ function storageOf(page: Page): Promise<string> {
   return page.evaluate('JSON.stringify([sessionStorage, localStorage, document.cookie])')
 }
 
+/** The contents of all fields, including hidden ones. */
+function valuesOf(page: Page): Promise<string> {
+  return page.evaluate("[...document.querySelectorAll('input, textarea')].map((one) => one.value).join('')")
+}
+
 /** The texts of the conversation that is open, in order. */
 function texts(page: Page): Promise<string[]> {
   return page.locator('#messages .text').allTextContents()
@@ -236,9 +241,7 @@ test.each([
   await page.getByRole('heading', { name: 'Log in' }).waitFor()
   expect(await page.content()).not.toMatch(new RegExp(`secret|${name}`))
   expect(await storageOf(page)).toBe('[{},{},""]')
-  expect(
-    await page.evaluate("[...document.querySelectorAll('input, textarea')].map((one) => one.value).join('')"),
-  ).toBe('')
+  expect(await valuesOf(page)).toBe('')
 
   writes.mode = 'pass'
   await register(page, `${name}-next`)
@@ -278,6 +281,90 @@ test('a reload keeps the login, the draft and unsent messages, sends each once, 
   await page.getByText(/Your login has expired.* have been discarded\./).waitFor()
   expect(await storageOf(page)).toBe('[{},{},""]')
   expect(complaints).toEqual([])
+})
+
+test('messages that share a request id are all shown, in order, and deleted one by one', async () => {
+  const page = await openPage()
+  await register(page, 'kim')
+  const sender = await openPage(1)
+  // This client gives all its messages one id.
+  const id = 'the-same-request-id'
+  await sender.routeWebSocket(/./, (socket) => {
+    const server = socket.connectToServer()
+    let originalId = ''
+    socket.onMessage((text) => {
+      const request = JSON.parse(String(text)) as { type: string; id: string }
+      if (request.type === 'M') originalId = request.id
+      server.send(request.type === 'M' ? JSON.stringify({ ...request, id }) : text)
+    })
+    server.onMessage((text) => socket.send(String(text).replace(id, originalId)))
+  })
+  await sender.reload()
+  await register(sender, 'leo')
+  await choose(sender, 'kim')
+  for (const text of ['first', 'second', 'third']) await send(sender, text)
+  await page.getByRole('button', { name: 'leo 3' }).click()
+  await send(page, 'reply')
+  const remove = page.locator('#messages').getByRole('button', { name: 'Delete' })
+  await remove.nth(3).waitFor()
+  expect(await texts(page)).toEqual(['first', 'second', 'third', 'reply'])
+  await remove.nth(1).click()
+  await confirm(page, 'Delete')
+  await remove.nth(3).waitFor({ state: 'detached' })
+  expect(await texts(page)).toEqual(['first', 'third', 'reply'])
+})
+
+test('undo restores nothing that the previous user typed', async () => {
+  const page = await openPage()
+  const { keyboard } = page
+  const typeAndDelete = async (id: string): Promise<void> => {
+    await page.locator(id).pressSequentially('secret')
+    for (const key of ['ControlOrMeta+a', 'Backspace']) await keyboard.press(key)
+  }
+  const expectNothingRestored = async (id: string): Promise<void> => {
+    await page.locator(id).focus()
+    for (const key of ['ControlOrMeta+z', 'ControlOrMeta+Shift+z'])
+      for (let count = 0; count < 12; count++) {
+        await keyboard.press(key)
+        expect(await valuesOf(page)).not.toMatch(/secret|lena|password/)
+      }
+  }
+  for (const id of ['#username', '#password']) await typeAndDelete(id)
+  await register(page, 'lena')
+  await typeAndDelete('#search')
+  await choose(page, 'lena')
+  await typeAndDelete('#text')
+  await page.getByRole('button', { name: 'Log out' }).click()
+  for (const id of ['#username', '#password']) await expectNothingRestored(id)
+  await register(page, 'max')
+  await choose(page, 'max')
+  for (const id of ['#text', '#search']) await expectNothingRestored(id)
+  expect(complaints).toEqual([])
+})
+
+test('each conversation keeps its own draft, also across a reload', async () => {
+  const page = await openPage()
+  await register(await openPage(1), 'olga')
+  await register(page, 'nina')
+  const box = page.getByRole('textbox', { name: 'Message' })
+  for (const name of ['olga', 'nina']) {
+    await choose(page, name)
+    expect(await box.inputValue()).toBe('')
+    await box.fill(`for ${name}`)
+  }
+  await page.reload()
+  await box.waitFor()
+  expect(await box.inputValue()).toBe('for nina')
+  await choose(page, 'olga')
+  await box.press('Enter')
+  expect(await texts(page)).toEqual(['for olga'])
+  for (const [name, draft] of [
+    ['nina', 'for nina'],
+    ['olga', ''],
+  ] as const) {
+    await choose(page, name)
+    expect(await box.inputValue()).toBe(draft)
+  }
 })
 
 test('deleting asks first, and shows a failure', async () => {

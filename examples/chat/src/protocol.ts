@@ -92,7 +92,7 @@ export const requestSchema = z.discriminatedUnion('type', [
   z.strictObject({
     type: z.literal('GM'),
     id,
-    payload: z.strictObject({ unread: z.boolean() }).optional(),
+    payload: z.strictObject({ unread: z.boolean().optional() }).optional(),
   }),
   /** Get the number of unread messages, and whether writes are possible. */
   z.strictObject({ type: z.literal('GS'), id, payload: z.strictObject({}).optional() }),
@@ -119,6 +119,8 @@ export type FailureCode =
   | 'LOGIN_FAILED'
   | 'LOGIN_FIRST'
   | 'NAME_TAKEN'
+  /** A registration was retried after its account had been deleted. */
+  | 'ACCOUNT_DELETED'
   | 'USER_NOT_FOUND'
   | 'MESSAGE_NOT_FOUND'
   | 'MAILBOX_FULL'

@@ -112,7 +112,11 @@ export class Session {
   async #register({ id, payload }: Request & { type: 'R' }): Promise<number> {
     const { username, password } = payload
     const passwordHash = await hashPassword(password, `${username} ${id}`)
-    return this.#replica.write({ type: 'R', id, username, passwordHash })
+    const account = await this.#replica.write({ type: 'R', id, username, passwordHash })
+    // A retry gets the first outcome, so it does not create a deleted account again.
+    if (this.#replica.state.hasAccount(account)) return account
+    const message = `The account ${username} that this request created was deleted. Register with a new request id.`
+    throw new ChatError('ACCOUNT_DELETED', message)
   }
 
   async #logIn(login: (Request & { type: 'L' | 'LT' })['payload']): Promise<Account> {

@@ -34,11 +34,14 @@ class MemoryTopic {
   }
 }
 
+function connect(replica: Replica): Session {
+  return new Session(replica, { add: () => undefined, remove: () => undefined }, () => undefined)
+}
+
 /** Sends a registration on a new connection, always with the same request id. */
 function register(replica: Replica, username: string, password: string): Promise<Reply> {
-  const directory = { add: () => undefined, remove: () => undefined }
   const request = { type: 'R', id: SAME_ID, payload: { username, password } }
-  return new Session(replica, directory, () => undefined).receive(Buffer.from(JSON.stringify(request)))
+  return connect(replica).receive(Buffer.from(JSON.stringify(request)))
 }
 
 /** Opens two servers of a chat in which ann has account 0, and bob has account 1. */
@@ -94,6 +97,28 @@ test('a registration with the same name and request id succeeds only as a retry,
   expect(await register(first, 'carl', 'first-password')).toMatchObject(success)
   expect(await register(second, 'carl', 'other-password')).toMatchObject({ payload: { code: 'NAME_TAKEN' } })
   expect(await register(second, 'carl', 'first-password')).toMatchObject(success)
+})
+
+test('a retried registration fails once its account is deleted, also if the name is in use again', async () => {
+  const [first, second] = await twoServers()
+  await register(first, 'carl', 'first-password')
+  await second.write({ type: 'U', id: SAME_ID, account: 2 })
+  const failure = { type: 'E', payload: { code: 'ACCOUNT_DELETED', retriable: false } }
+  expect(await register(second, 'carl', 'first-password')).toMatchObject(failure)
+  expect(second.state.accountOf('carl')).toBeUndefined()
+  expect(await register(second, 'carl', 'other-password')).toMatchObject({ type: 'S' })
+  expect(await register(first, 'carl', 'first-password')).toMatchObject(failure)
+})
+
+test('GM lists read messages too, unless `unread` is true', async () => {
+  const [replica] = await twoServers()
+  const upTo = await send(replica, 0, 'read')
+  await replica.write({ type: 'W', id: SAME_ID, account: 1, sender: 'ann', upTo })
+  const session = connect(replica)
+  session.logInAs(replica.state.accountOf('bob')!)
+  const list = (payload: object): Promise<Reply> => session.handle({ type: 'GM', id: SAME_ID, payload })
+  expect(await list({})).toMatchObject({ payload: { messages: [{ message: 'read' }] } })
+  expect(await list({ unread: true })).toMatchObject({ payload: { messages: [] } })
 })
 
 test('a server that lacks an event serves what it has, once no majority can tell it', async () => {

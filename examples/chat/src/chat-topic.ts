@@ -90,12 +90,15 @@ export class ChatTopic {
     // The topic may be from an earlier run with fewer hosts.
     const current = (await this.#sluice.describeTopic(name)).replicationFactor
     if (current >= replicationFactor) return
-    await this.#sluice.alterTopic(name, { replicationFactor }).catch((error: unknown) => {
+    try {
+      await this.#sluice.alterTopic(name, { replicationFactor })
+      console.log(`Raised the topic's replication factor from ${current} to ${replicationFactor}.`)
+    } catch (error) {
       if (!(error instanceof SluiceError)) throw error
       console.error(
         `Cannot raise the topic's replicas from ${current} to ${replicationFactor}: ${error.message}`,
       )
-    })
+    }
   }
 
   async #read(apply: (message: TypedMessage<ChatEvent>) => void, follow: boolean): Promise<void> {

@@ -3,11 +3,13 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
 import { until } from '@sluice/e2e'
 import { startTestBroker, type TestBroker } from 'sluice/testing'
 import { WebSocket } from 'ws'
 import { ChatError } from '../src/chat-error.js'
 import type { ChatServer } from '../src/chat-server.js'
+import { ChatTopic } from '../src/chat-topic.js'
 import type { Push, Reply } from '../src/protocol.js'
 import { Replica } from '../src/replica.js'
 import { readServerSettings } from '../src/settings.js'
@@ -251,6 +253,43 @@ test('the newest messages that fit in one read are listed, however long they are
   expect(await texts(bob, ann)).toEqual(['}{'.repeat(500)])
   await say(ann, bob, '\u0001'.repeat(1000))
   expect(await texts(bob, ann)).toEqual(['\ufffd'.repeat(1000)])
+})
+
+test('a message that is too large for one read is shortened, marked as read, and can be deleted', async () => {
+  const [ann, bob] = [await user(), await user()]
+  const [full, shortened] = ['😀'.repeat(1000), `${'😀'.repeat(500)}… (shortened)`]
+  await say(ann, bob, 'earlier')
+  const listening = await listen(bob)
+  for (const message of [shortened, full]) {
+    await say(ann, bob, full)
+    expect(await listening.read()).toMatchObject({ type: 'M', payload: { message: shortened } })
+    const write = jest.spyOn(Replica.prototype, 'write').mockClear()
+    const shown = await conversation(bob, ann)
+    expect(shown).toMatchObject([{ message: 'earlier' }, { message: shortened }])
+    expect(write).toHaveBeenCalledWith(expect.objectContaining({ type: 'W', sender: ann }))
+    expect(await request('D', { ...shown[1], message })).toEqual({ type: 'S', payload: 'Message deleted' })
+    expect(await texts(bob, ann)).toEqual(['earlier'])
+  }
+})
+
+test('the longest text that is not shortened fits in one read with the longest names', async () => {
+  const name = '𐐨\u200d'.repeat(20)
+  for (const type of ['R', 'L']) await request(type, [name, PASSWORD])
+  await say(name, name, '😀'.repeat(875))
+  expect(await texts(name, name)).toEqual(['😀'.repeat(875)])
+})
+
+test('a server prints a line when it raises the replication factor', async () => {
+  const sluice = new Sluice(broker.url)
+  const { replicationFactor } = await sluice.describeTopic('chat')
+  const [one] = await sluice.listBrokers()
+  await sluice.close()
+  jest.spyOn(Sluice.prototype, 'listBrokers').mockResolvedValue(Array.from({ length: 5 }, () => one!))
+  for (const method of ['createTopic', 'alterTopic'] as const)
+    jest.spyOn(Sluice.prototype, method).mockResolvedValue(undefined as never)
+  const log = jest.spyOn(console, 'log').mockReturnValue()
+  await (await ChatTopic.open([broker.url], 'chat')).close()
+  expect(log.mock.calls).toEqual([[`Raised the topic's replication factor from ${replicationFactor} to 5.`]])
 })
 
 test('writes keep their order across connections, and an error follows the user to the newest one', async () => {

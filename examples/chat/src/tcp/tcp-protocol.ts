@@ -3,6 +3,10 @@ import { type ChatMessage, nameKey } from '../protocol.js'
 
 /** The TCP client reads this many bytes at a time, and discards whatever is not a complete JSON object. */
 const FRAME_BYTES = 4096
+/** The longest encoded text that is sent in full. The rest of a frame is enough for the longest names. */
+const TEXT_BYTES_MAX = 3500
+/** How many code points of a longer text are sent. They leave about half of a frame for other messages. */
+const SHORTENED_LENGTH = 500
 /** The client shows the messages that it sends with the time of its own clock, which may differ by this much. */
 const CLOCK_SKEW_MS = 10_000
 
@@ -64,7 +68,7 @@ export function mailboxOf(
     const conversations = new Map<string, object[]>()
     for (const { sender, recipient, message, time } of newest(count)) {
       const partner = sender === username ? recipient : sender
-      const shown = { sender, receiver: recipient, message: printable(message), timestamp: localTime(time) }
+      const shown = { sender, receiver: recipient, message: shownText(message), timestamp: localTime(time) }
       conversations.set(partner, [...(conversations.get(partner) ?? []), shown])
     }
     return { type: 'BM', payload: Object.fromEntries(conversations) }
@@ -74,7 +78,7 @@ export function mailboxOf(
 }
 
 export function pushOf({ sender, recipient, message }: ChatMessage): TcpReply {
-  return { type: 'M', payload: { sender, recipient, message: printable(message) } }
+  return { type: 'M', payload: { sender, recipient, message: shownText(message) } }
 }
 
 /** Finds a message by what the client shows of it, because the protocol has no message ids. */
@@ -84,10 +88,13 @@ export function findShown(
 ): ChatMessage | undefined {
   const distance = ({ time }: ChatMessage): number =>
     Math.abs(Date.parse(localTime(time)) - Date.parse(timestamp))
+  // The sender's client may still show the full text of a message that others see shortened.
+  const hasText = (one: ChatMessage): boolean =>
+    [shownText(one.message), printable(one.message)].some((text) => text.trim() === printable(message).trim())
   return messages
     .filter((one) => nameKey(one.sender) === nameKey(sender))
     .filter((one) => nameKey(one.recipient) === nameKey(receiver ?? one.recipient))
-    .filter((one) => printable(one.message).trim() === printable(message).trim())
+    .filter(hasText)
     .filter((one) => distance(one) <= CLOCK_SKEW_MS)
     .sort((a, b) => distance(a) - distance(b))[0]
 }
@@ -98,8 +105,15 @@ export function localTime(time: number): string {
 }
 
 /** Escapes `}{`, which the client takes for the boundary between two replies even inside a string. */
-function encode(reply: TcpReply): string {
-  return JSON.stringify(reply).replaceAll('}{', '}\\u007b')
+function encode(value: TcpReply | string): string {
+  return JSON.stringify(value).replaceAll('}{', '}\\u007b')
+}
+
+/** Returns a message's text in a form that always fits in a frame. */
+function shownText(message: string): string {
+  const text = printable(message)
+  if (Buffer.byteLength(encode(text)) - '""'.length <= TEXT_BYTES_MAX) return text
+  return `${Array.from(text).slice(0, SHORTENED_LENGTH).join('')}… (shortened)`
 }
 
 /** Replaces control characters. JSON needs six bytes for each, so a message full of them would not fit in a frame. */

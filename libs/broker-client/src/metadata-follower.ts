@@ -42,7 +42,7 @@ export type MetadataListener = (changes: readonly MetadataChanges[] | undefined)
 
 /**
  * A local copy of the cluster metadata, kept current by long polling one broker at a time. Reads are local and may be
- * slightly stale. `refresh` brings the copy up to date.
+ * slightly stale, but never older than this process. `refresh` brings the copy up to date.
  */
 export class MetadataFollower {
   readonly #seeds: readonly BrokerAddress[]
@@ -59,6 +59,11 @@ export class MetadataFollower {
   // The log index up to which the state is complete. The entry at this index may not be a command.
   #version = 0
   /**
+   * The empty metadata that readers see until the local copy has reached a version that the metadata leader confirmed.
+   * The first responses can be much older, for example from a broker that is still replaying its log after a restart.
+   */
+  #placeholder: MetadataState | undefined = new MetadataState()
+  /**
    * The brokers that can be polled for metadata: the addresses in the metadata, and the configured bootstrap addresses,
    * which may be more recent.
    */
@@ -72,6 +77,7 @@ export class MetadataFollower {
   #unsupported: BrokerError | undefined
   #polling = new AbortController()
   #following: Promise<void> | undefined
+  #catchingUp: Promise<void> | undefined
 
   constructor(parts: {
     readonly seeds: readonly BrokerAddress[]
@@ -90,7 +96,7 @@ export class MetadataFollower {
       {
         name: 'the metadata',
         members: () => this.#membersFrom(this.#source),
-        addressOf: (brokerId) => this.addressOf(brokerId),
+        addressOf: (brokerId) => addressIn(this.#state, brokerId),
       },
       parts,
     )
@@ -101,19 +107,19 @@ export class MetadataFollower {
    * object.
    */
   get state(): MetadataState {
-    return this.#state
+    return this.#placeholder ?? this.#state
   }
 
   get version(): number {
-    return this.#version
+    return this.#placeholder === undefined ? this.#version : 0
   }
 
   /**
-   * True if this process has received the cluster's metadata. False before that, and while the metadata log has a
-   * command that this version of Sluice does not support.
+   * True if this process has received every metadata change that was committed before it started. False before that,
+   * and while the metadata log has a command that this version of Sluice does not support.
    */
   get ready(): boolean {
-    return this.#state.clusterId !== '' && this.#unsupported === undefined
+    return this.state.clusterId !== '' && this.#unsupported === undefined
   }
 
   start(): void {
@@ -128,25 +134,19 @@ export class MetadataFollower {
   }
 
   addressOf(brokerId: number): BrokerAddress | undefined {
-    return addressIn(this.#state, brokerId)
+    return addressIn(this.state, brokerId)
   }
 
   /**
    * Resolves once the local metadata copy has applied the metadata log up to index `version`.
+   * @param version a version that the metadata leader returned to this process
    * @throws BrokerError TIMEOUT, SHUTTING_DOWN
    */
   async awaitVersion(version: number, timeoutMs: number): Promise<void> {
-    if (this.#version >= version) return
-    const lagMs = Math.min(LAG_MS, timeoutMs)
-    if (await this.#waiters.wait(version, lagMs, this.#closing.signal)) return
-    // The leader has this version and the source does not, so the source may be cut off. Switch to another one.
-    this.#polling.abort()
-    if (timeoutMs > lagMs && (await this.#waiters.wait(version, timeoutMs - lagMs, this.#closing.signal)))
-      return
-    this.#closing.signal.throwIfAborted()
-    throw new BrokerError('TIMEOUT', 'timed out waiting for a metadata update from the brokers', {
-      outcome: 'unknown',
-    })
+    if (this.#version < version) await this.#reach(version, timeoutMs)
+    if (this.#placeholder === undefined) return
+    this.#placeholder = undefined
+    for (const listener of this.#listeners) listener(undefined)
   }
 
   /**
@@ -225,6 +225,32 @@ export class MetadataFollower {
     this.#closing.abort(new BrokerError('SHUTTING_DOWN', 'this process is stopping'))
     this.#polling.abort()
     await this.#following
+    await this.#catchingUp
+  }
+
+  async #reach(version: number, timeoutMs: number): Promise<void> {
+    const lagMs = Math.min(LAG_MS, timeoutMs)
+    if (await this.#waiters.wait(version, lagMs, this.#closing.signal)) return
+    // The leader has this version and the source does not, so the source may be cut off. Switch to another one.
+    this.#polling.abort()
+    if (timeoutMs > lagMs && (await this.#waiters.wait(version, timeoutMs - lagMs, this.#closing.signal)))
+      return
+    this.#closing.signal.throwIfAborted()
+    throw new BrokerError('TIMEOUT', 'timed out waiting for a metadata update from the brokers', {
+      outcome: 'unknown',
+    })
+  }
+
+  /** Refreshes the local copy until it has caught up with the metadata leader for the first time. */
+  async #catchUp(): Promise<void> {
+    for (let failures = 1; this.#placeholder !== undefined && !this.#isClosed(); failures++) {
+      try {
+        await this.refresh()
+      } catch (error) {
+        this.#logger.debug({ err: error }, 'could not catch up with the metadata leader')
+        await delay(retryDelayMs(failures, this.#random), this.#closing.signal).catch(() => undefined)
+      }
+    }
   }
 
   async #refreshNow(): Promise<void> {
@@ -245,6 +271,8 @@ export class MetadataFollower {
         await this.#askForUpdates(source)
         failures = 0
         this.#unsupported = undefined
+        // Starts after the first response, which has the addresses that are needed to find the metadata leader.
+        this.#catchingUp ??= this.#catchUp()
       } catch (error) {
         this.#source++
         if (this.#isClosed()) return
@@ -297,7 +325,7 @@ export class MetadataFollower {
   #changed(changes: readonly MetadataChanges[] | undefined): void {
     if (changes?.some(changesBrokers) ?? true)
       this.#learnMembers(changes?.some(({ removedBrokers }) => removedBrokers.length > 0) ?? false)
-    for (const listener of this.#listeners) listener(changes)
+    if (this.#placeholder === undefined) for (const listener of this.#listeners) listener(changes)
   }
 
   /**

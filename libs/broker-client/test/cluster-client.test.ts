@@ -112,6 +112,30 @@ describe('the metadata follower', () => {
     }
   })
 
+  test('becomes ready only after the leader has confirmed its version, and stays ready without a leader', async () => {
+    createTopic('orders')
+    cluster.metadataLeader = 99
+    clock.advanceOnFailure(cluster, [RpcMethod.META_VERSION], TIMEOUT_MS)
+    const before = cluster.callsOf(RpcMethod.META_VERSION).length
+    const late = connect()
+    const changes: unknown[] = []
+    late.metadata.onChange((change) => changes.push(change))
+    try {
+      await eventually(() =>
+        expect(cluster.callsOf(RpcMethod.META_VERSION).length).toBeGreaterThan(before + 2),
+      )
+      expect(late.metadata.ready).toBe(false)
+      expect(late.metadata.state.topic('orders')).toBeUndefined()
+      expect(client.metadata.ready).toBe(true)
+      cluster.metadataLeader = 2
+      await eventually(() => expect(late.metadata.ready).toBe(true))
+      expect(late.metadata.state.topic('orders')).toBeDefined()
+      expect(changes).toEqual([undefined])
+    } finally {
+      await late.close()
+    }
+  })
+
   test('goes on with another broker when its source dies', async () => {
     await cluster.broker(1).stop()
     await cluster.broker(2).stop()

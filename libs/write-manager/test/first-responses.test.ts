@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import { hashOfKey, newKey } from '@sluice/access'
 import { TestCluster } from '@sluice/broker/testing'
-import { RpcMethod } from '@sluice/contracts'
+import { encodeJson, RpcMethod } from '@sluice/contracts'
 import { Closers, type Deferred, deferred, SeededRandom, systemClock } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
 import { pino } from 'pino'
 import { startWriteManager } from '../src/app.js'
 import { readWriteManagerConfig } from '../src/config.js'
@@ -12,6 +14,20 @@ beforeEach(() => {
   closers = new Closers()
 })
 afterEach(() => closers.closeAll())
+
+async function startManager(cluster: TestCluster): ReturnType<typeof startWriteManager> {
+  const brokers = cluster.addresses().map(({ host, port }) => `${host}:${port}`)
+  const manager = await startWriteManager(
+    readWriteManagerConfig({
+      WRITE_MANAGER_PORT: '0',
+      SLUICE_CLUSTER_ID: cluster.clusterId,
+      SLUICE_BROKERS: brokers.join(),
+    }),
+    { clock: systemClock, random: new SeededRandom(3), logger: pino({ level: 'silent' }) },
+  )
+  closers.add('manager', () => manager.stop())
+  return manager
+}
 
 const deadAfterMs = { broker: 7000, producer: 8000, consumer: 9000 }
 
@@ -26,18 +42,44 @@ test.each([
     if (method === RpcMethod.META_FOLLOW) await metadata.promise
     return next()
   }
-  const brokers = cluster.addresses().map(({ host, port }) => `${host}:${port}`)
-  const manager = await startWriteManager(
-    readWriteManagerConfig({
-      WRITE_MANAGER_PORT: '0',
-      SLUICE_CLUSTER_ID: cluster.clusterId,
-      SLUICE_BROKERS: brokers.join(),
-    }),
-    { clock: systemClock, random: new SeededRandom(3), logger: pino({ level: 'silent' }) },
-  )
-  closers.add('manager', () => manager.stop())
+  const manager = await startManager(cluster)
   const response = manager.app.inject({ method: 'GET', url })
   expect((await manager.app.inject({ method: 'GET', url: '/health/ready' })).statusCode).toBe(503)
   metadata.resolve()
   expect((await response).json()).toMatchObject(expected)
+})
+
+test('a manager that starts while its broker replays the metadata log revives no revoked key and no deleted topic', async () => {
+  const cluster = await TestCluster.start()
+  closers.add('cluster', () => cluster.close())
+  const { metadata } = cluster
+  const [kept, revoked] = [newKey(), newKey()]
+  for (const { id, key } of [kept, revoked])
+    metadata.propose({ kind: 'create-access-key', at: 1, id, hash: hashOfKey(key), scopes: ['view'] })
+  metadata.propose({ kind: 'create-topic', at: 1, topic: 'deleted', partitions: 1 })
+  const snapshot = encodeJson({ snapshot: metadata.state.toJSON(), entries: [], version: metadata.version })
+  metadata.propose({ kind: 'revoke-access-key', at: 1, id: revoked.id, mayBeLast: false })
+  metadata.propose({ kind: 'delete-topic', at: 1, topic: 'deleted' })
+  const replayed: Deferred<void> = deferred()
+  const polls = (): number => cluster.callsOf(RpcMethod.META_FOLLOW).length
+  cluster.script = async ({ method }, next) => {
+    if (method !== RpcMethod.META_FOLLOW) return next()
+    if (polls() === 1) return snapshot
+    await replayed.promise
+    return next()
+  }
+  const { app } = await startManager(cluster)
+  const statusOf = async (url: string, { key } = kept): Promise<number> =>
+    (await app.inject({ method: 'GET', url, headers: { authorization: `Bearer ${key}` } })).statusCode
+  await eventually(() => expect(polls()).toBeGreaterThan(1))
+
+  const [withRevokedKey, deletedTopic] = [statusOf('/brokers', revoked), statusOf('/topics/deleted')]
+  const readiness = await statusOf('/health/ready')
+  replayed.resolve()
+  expect({ readiness, withRevokedKey: await withRevokedKey, deletedTopic: await deletedTopic }).toEqual({
+    readiness: 503,
+    withRevokedKey: 401,
+    deletedTopic: 404,
+  })
+  expect(await statusOf('/health/ready?publish=false')).toBe(200)
 })

@@ -22,7 +22,10 @@ export interface BackgroundWorkParts extends Pick<
   readonly host: RaftHost
   readonly copying: Pick<Copying, 'recovery' | 'logRecovery'>
   readonly placement: Pick<Placement, 'replicas' | 'mover' | 'closer' | 'reportDropped'>
-  readonly metadata: Pick<Metadata, 'replica' | 'source' | 'activity' | 'balancer' | 'flusher'>
+  readonly metadata: Pick<
+    Metadata,
+    'replica' | 'source' | 'firstRefresh' | 'activity' | 'balancer' | 'flusher'
+  >
   readonly upkeep: Upkeep
   readonly schedulers: Schedulers
   readonly forced: Pick<ForcedRecovery, 'observe'>
@@ -80,6 +83,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
         if (known?.state !== 'joining' || known.rack === config.rack) await source.reportAlive()
       }),
     },
+    { name: 'first metadata refresh', everyMs: 250, run: () => metadata.firstRefresh.attempt() },
     { name: 'failure detector for forced recovery', everyMs: 250, run: () => forced.observe() },
     { name: 'replica moves', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },
     { name: 'closing partitions', everyMs: 250, run: whenReady(() => closer.round()) },

@@ -71,7 +71,7 @@ export class ClusterMember {
         flushStall: this.flushStall,
       })
     const metadata = openMetadata({ ...parts, loaded, peers, status })
-    const { source } = metadata
+    const { source, firstRefresh } = metadata
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
     const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp })
@@ -109,7 +109,15 @@ export class ClusterMember {
       source,
     })
     const { schedulers, client } = this.#scheduling
-    this.#kafka = openKafka({ ...parts, source, replicas, reader: fetches.reader, peers, client })
+    this.#kafka = openKafka({
+      ...parts,
+      source,
+      firstRefresh,
+      replicas,
+      reader: fetches.reader,
+      peers,
+      client,
+    })
     this.#tasks = new BackgroundTasks(
       backgroundWork({
         ...parts,
@@ -250,9 +258,9 @@ export class ClusterMember {
 
   /** True if the broker is ready to serve requests, otherwise the reason why it is not. */
   get ready(): true | string {
-    const { source } = this.#metadata
+    const { source, firstRefresh } = this.#metadata
     const { openingCount } = this.placement.replicas
-    if (!source.ready) return 'the cluster metadata has not been loaded yet'
+    if (!source.ready || !firstRefresh.isDone) return 'the cluster metadata has not been loaded yet'
     if (!isWhereKnown({ ...this.#parts, source }))
       return "the cluster metadata still has this broker's previous address"
     if (lacksKafkaAddresses(source.state, this.#parts.brokerId, this.#kafka.server.addresses))

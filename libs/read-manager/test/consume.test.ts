@@ -106,8 +106,10 @@ describe('one message at a time', () => {
     }
     running.cluster.metadata.propose({ kind: 'add-partition', at: 1, topic: 'A' })
     await publish(running.cluster, { topic: 'A', partition: 2 }, ['new'])
+    const refreshCount = (): number => running.cluster.callsOf(RpcMethod.META_VERSION).length
+    const before = refreshCount()
     const consumed = running.consume(consumer, 'A')
-    await eventually(() => expect(running.cluster.callsOf(RpcMethod.META_VERSION)).not.toHaveLength(0))
+    await eventually(() => expect(refreshCount()).toBeGreaterThan(before))
     isHeld = false
     expect((await consumed).body).toMatchObject({ partition: 'A.2', message: 'new' })
   })
@@ -339,14 +341,16 @@ describe('a consumer that is paused', () => {
     await running.createTopic('A')
     await publish(running.cluster, { topic: 'A' }, ['m'])
     const consumer = await running.register('A')
-    await pause(consumer)
-    let isHeld = true
+    let isHeld = false
     running.cluster.script = async (call, next) => {
       const response = await next()
       if (call.method !== RpcMethod.META_FOLLOW) return response
       while (isHeld) await delay(5)
       return response
     }
+    // The pause ends the poll that began before the script, so the script holds the next one.
+    await pause(consumer)
+    isHeld = true
     running.cluster.metadata.propose({
       kind: 'pause-consumer',
       at: 1,
@@ -354,8 +358,10 @@ describe('a consumer that is paused', () => {
       topic: 'A',
       isPaused: false,
     })
+    const refreshCount = (): number => running.cluster.callsOf(RpcMethod.META_VERSION).length
+    const before = refreshCount()
     const consumed = running.consume(consumer, 'A')
-    await eventually(() => expect(running.cluster.callsOf(RpcMethod.META_VERSION)).not.toHaveLength(0))
+    await eventually(() => expect(refreshCount()).toBeGreaterThan(before))
     isHeld = false
     expect((await consumed).body).toMatchObject({ message: 'm' })
   })

@@ -2,6 +2,7 @@ import { AccessControl } from '@sluice/access'
 import { KAFKA_LEVEL } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
+import type { FirstRefresh } from '../metadata/first-refresh.js'
 import { clusterHandlers } from './apis/cluster.js'
 import { configHandlers } from './apis/configs.js'
 import { fetchHandler } from './apis/fetch.js'
@@ -21,6 +22,7 @@ interface Needs
     Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'random' | 'logger'>,
     Pick<KafkaParts, 'source' | 'replicas' | 'reader' | 'client'> {
   readonly peers: BrokerPeers
+  readonly firstRefresh: Pick<FirstRefresh, 'isDone'>
 }
 
 export interface Kafka {
@@ -51,7 +53,7 @@ export function openKafka(needs: Needs): Kafka {
     NEW_GROUP_PROTOCOL,
   ]
   const obstacle = (): string | undefined => {
-    if (source.state.clusterId === '') return 'it has not loaded the cluster metadata yet'
+    if (!needs.firstRefresh.isDone) return 'it has not loaded the cluster metadata yet'
     const { featureLevel } = source.state.settings
     return featureLevel < KAFKA_LEVEL
       ? `they need feature level ${KAFKA_LEVEL}, but the cluster is at ${featureLevel}`

@@ -9,6 +9,7 @@ import type { MemberParts } from '../member-parts.js'
 import { groupUuid } from '../placement/replica-set.js'
 import { ActivityGatherer } from './activity-gatherer.js'
 import { ClusterBalancer } from './cluster-balancer.js'
+import { FirstRefresh } from './first-refresh.js'
 import { gatherSizes } from './gather-sizes.js'
 import type { LoadedMetadata } from './load-metadata.js'
 import { MetadataFlusher } from './metadata-flusher.js'
@@ -36,6 +37,7 @@ interface Needs extends Pick<
 export interface Metadata {
   readonly replica: MetadataReplica
   readonly source: MetadataSource
+  readonly firstRefresh: FirstRefresh
   /** Closes the connections that a broker opens only to follow the cluster metadata. */
   readonly closeSource: () => Promise<void>
   readonly activity: ActivityGatherer
@@ -70,6 +72,7 @@ export function openMetadata(needs: Needs): Metadata {
   return {
     replica,
     source,
+    firstRefresh: new FirstRefresh(source),
     closeSource: close,
     activity,
     balancer: new ClusterBalancer({

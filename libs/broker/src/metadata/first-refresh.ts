@@ -23,7 +23,7 @@ export class FirstRefresh {
     if (this.#isDone || !this.#source.ready) return
     this.#source.refresh().then(
       () => (this.#isDone = true),
-      // The metadata has no quorum or a new leader, and the next attempt tries again.
+      // The metadata has no quorum or a new leader, so the next attempt retries.
       () => undefined,
     )
   }

@@ -6,6 +6,8 @@ import { ChatError } from './chat-error.js'
 
 /** How long a login waits for this server to catch up, before the client is sent to another server. */
 const CATCH_UP_MS = 5000
+/** How often a waiting login checks whether the quorum is lost, because no event reports that. */
+const QUORUM_POLL_MS = 100
 
 /**
  * This server's replica of the chat state. It applies the topic's events, and completes a write once it has applied it.
@@ -64,12 +66,12 @@ export class Replica {
    * @throws ChatError BEHIND
    */
   async reach(position: number): Promise<void> {
-    const isThere = await this.#awaited(
-      () => this.#position >= position || !this.isWritable || undefined,
-      CATCH_UP_MS,
-    )
-    if (isThere === undefined && this.isWritable)
-      throw new ChatError('BEHIND', 'This server does not have the newest messages yet.')
+    const deadline = performance.now() + CATCH_UP_MS
+    while (this.#position < position && this.isWritable) {
+      if (performance.now() >= deadline)
+        throw new ChatError('BEHIND', 'This server does not have the newest messages yet.')
+      await this.#awaited(() => this.#position >= position || undefined, QUORUM_POLL_MS)
+    }
   }
 
   async #store(event: ChatEvent, dedupKey: string): Promise<void> {

@@ -7,6 +7,7 @@ import { Command, RunningChat } from './running-chat.js'
 const HOSTS = [1, 2, 3]
 const LIMIT_MS = 60_000
 const TYPING_MS = 100
+const NO_QUORUM = 'Most servers are down: messages cannot be sent.'
 
 let cluster: LocalCluster
 let chat: RunningChat
@@ -43,7 +44,15 @@ class Typist {
     clearInterval(this.#timer)
   }
 
-  async usersFound(): Promise<void> {
+  /** Lists the users, once a server has reported the lost quorum. Until then, the client may still be failing over. */
+  async listUsersWithoutQuorum(): Promise<void> {
+    const status = (): string | undefined =>
+      this.#terminal.lines.findLast((line) => line === NO_QUORUM || line === 'Messages can be sent again.')
+    await until(
+      () => status() === NO_QUORUM,
+      LIMIT_MS,
+      () => `${this.#name} is not told that the quorum is lost`,
+    )
     this.#terminal.type('/users')
     await this.#terminal.says('Users: ann, bob')
   }
@@ -127,7 +136,8 @@ async function whileDown(
       )
     await happens()
   } catch (cause) {
-    throw new Error(`The chat servers said:\n${chat.command.lines.slice(-30).join('\n')}`, { cause })
+    const said = chat.command.lines.slice(-30).join('\n')
+    throw new Error(`${String(cause).slice(0, 200)}\nThe chat servers said:\n${said}`, { cause })
   } finally {
     for (const pid of supervisors) process.kill(pid, 'SIGCONT')
   }
@@ -210,7 +220,7 @@ test('while hosts fail and return, accepted messages are shown once and in order
       const areTold = (): boolean =>
         typists.every(({ rejected }, index) => rejected.size >= rejectedBefore[index]! + 20)
       await until(areTold, LIMIT_MS, () => 'writes are not refused')
-      for (const typist of typists) await typist.usersFound()
+      for (const typist of typists) await typist.listUsersWithoutQuorum()
     },
   )
   await chatGoesOn()

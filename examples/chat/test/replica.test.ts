@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals'
+import { expect, jest, test } from '@jest/globals'
 import { type ChatEvent, chatEventSchema } from '../src/chat-event.js'
 import type { ChatTopic } from '../src/chat-topic.js'
 import type { Reply } from '../src/protocol.js'
@@ -128,4 +128,21 @@ test('a server that lacks an event serves what it has, once no majority can tell
   await replica.reach(7)
   topic.isWritable = true
   await expect(replica.reach(7)).rejects.toMatchObject({ code: 'BEHIND' })
+})
+
+test('a login that waits for a lagging server continues as soon as the quorum is lost', async () => {
+  const topic = new MemoryTopic()
+  const replica = await topic.openReplica()
+  jest.useFakeTimers()
+  try {
+    const onReached = jest.fn()
+    void replica.reach(7).then(onReached)
+    await jest.advanceTimersByTimeAsync(1000)
+    expect(onReached).not.toHaveBeenCalled()
+    topic.isWritable = false
+    await jest.advanceTimersByTimeAsync(200)
+    expect(onReached).toHaveBeenCalled()
+  } finally {
+    jest.useRealTimers()
+  }
 })

@@ -1,7 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { BUILD_VERSION } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
@@ -177,6 +179,25 @@ test('a reader ends at a count, at a time, or when the program behind it does, a
   child.kill('SIGINT')
   expect(await ended).toEqual({ code: 0, out: '', errors: '' })
   expect(await consumers()).toEqual(before)
+})
+
+test.each([
+  ['past', 0],
+  ['future', 3000],
+])('--until a %s time prints every message although the cluster stalls', async (topic, aheadMs) => {
+  const count = 30_000
+  await respond(`seq 1 ${count} | sluice produce ${topic}`)
+  const time = Date.now() + aheadMs
+  const { child, ended } = begin(`exec sluice consume ${topic} --until ${new Date(time).toISOString()}`)
+  await once(child.stdout!, 'data')
+  const { pid } = cluster.processes().find(({ kind }) => kind !== 'postgres') ?? {
+    pid: cluster.supervisorPid,
+  }
+  process.kill(pid, 'SIGSTOP')
+  await delay(Math.max(time - Date.now(), 0) + 3500)
+  process.kill(pid, 'SIGCONT')
+  const { code, out } = await ended
+  expect({ code, printed: out.split('\n').length - 1 }).toEqual({ code: 0, printed: count })
 })
 
 test('a group goes on where it was, and can be looked at, moved, paused and deleted', async () => {

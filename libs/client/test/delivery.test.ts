@@ -350,6 +350,23 @@ test('follow: false continues past empty responses until nothing is undelivered,
   ])
 })
 
+test('follow with a time ends only after a fetch that began after that time is empty', async () => {
+  const now = jest.spyOn(Date, 'now').mockReturnValue(0)
+  const times = [25_000, 31_000]
+  await start([[], [], [leased(0)]], {
+    respond: ({ path }, nth) => {
+      if (path === '/consumer/consume') now.mockReturnValue(times[nth - 1] ?? 32_000)
+      return undefined
+    },
+  })
+  const read: number[] = []
+  for await (const { offset } of sluice.subscribe('t', { group: 'g', follow: new Date(30_000) }))
+    read.push(offset)
+  expect(read).toEqual([0])
+  const waits = stub.of('/consumer/consume').map(({ body }) => body['wait_ms'])
+  expect(waits.slice(0, 4)).toEqual([20_000, 5000, 0, 0])
+})
+
 test('a message can be extended, nacked with a delay, and printed', async () => {
   await start([[leased(0, { key: 'k' })]])
   let printed = ''

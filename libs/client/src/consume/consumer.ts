@@ -354,6 +354,8 @@ export class Consumer implements DeliveryOwner {
       if (wasIdle) this.#lastAttemptWait.end()
       const defers = this.#lastAttemptWait.isDeferring
       const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
+      // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
+      const { isFollowing } = this.#policy
       const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, wasIdle ? {} : holding)
       const count = fetched.messages.length
       this.#policy.fetched({
@@ -369,7 +371,7 @@ export class Consumer implements DeliveryOwner {
         if (!defers) this.#makeRoomForLastAttempt()
         else if (fetched.messages.length === 0) await delay(DEFERRING_POLL_MS)
       }
-      if (!this.#parts.capacity.follows && fetched.messages.length === 0 && fetched.skipped === undefined)
+      if (!isFollowing && fetched.messages.length === 0 && fetched.skipped === undefined)
         await this.#endIfDrained(fetched, wasIdle)
     } catch (error) {
       if (!this.isStopped) this.#failure ??= { error }

@@ -16,9 +16,10 @@ export interface Capacity {
    */
   readonly isAheadChosen: boolean
   /**
-   * Whether the consumer keeps waiting for new messages. If false, it ends when it has consumed all existing messages.
+   * The time until which the consumer waits for new messages, in milliseconds since the epoch. After that time, it ends
+   * when it has consumed all existing messages.
    */
-  readonly follows: boolean
+  readonly followsUntil: number
   /** Whether the consumer shares its handlers with the consumers of other topics. */
   readonly isPooled?: boolean
 }
@@ -92,9 +93,14 @@ export class FetchPolicy {
     return this.#capacity.isPooled === true && this.#hasBacklog && !this.#isRateLimited
   }
 
+  /** Whether the consumer still waits for new messages. */
+  get isFollowing(): boolean {
+    return Date.now() < this.#capacity.followsUntil
+  }
+
   get waitMs(): number {
     if (this.isAwaited) return 0
-    return this.#capacity.follows ? LONG_POLL_MS : this.#drainPollMs
+    return Math.max(Math.min(this.#capacity.followsUntil - Date.now(), LONG_POLL_MS), this.#drainPollMs)
   }
 
   /**

@@ -123,7 +123,10 @@ export const checkSubscribeOptions = consumerChecker(
   {
     ...CONSUMER,
     database: onlyInWork,
-    follow: oneOf(true, false),
+    follow: mustBe(
+      'true, false or a Date',
+      (value) => typeof value === 'boolean' || (types.isDate(value) && !Number.isNaN(value.getTime())),
+    ),
     aheadMax: integerOrDigits(1, MESSAGES_MAX),
     onLost: callback,
   },

@@ -81,8 +81,11 @@ export interface ConsumerOptions extends GroupOptions {
 export interface SubscribeOptions extends ConsumerOptions {
   /** When this signal aborts, the `subscribe()` loop ends after its current message. */
   readonly signal?: AbortSignal | undefined
-  /** `false` ends the loop when all messages have been consumed. By default the loop waits for new messages. */
-  readonly follow?: boolean | undefined
+  /**
+   * `false` ends the loop when all messages have been consumed. A `Date` makes the loop wait for new messages until that
+   * time, and then end in the same way. By default the loop waits for new messages forever.
+   */
+  readonly follow?: boolean | Date | undefined
   /** The number of messages to prefetch, 1 to 10,000. Default 2000; in a group 200, or none with `maxDeliveries: 1`. */
   readonly aheadMax?: number | undefined
   /** Called when an acknowledgement or nack failed, so that messages may be redelivered. */

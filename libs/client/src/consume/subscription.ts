@@ -1,3 +1,4 @@
+import { types } from 'node:util'
 import type { Batch } from './consumer.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
@@ -31,7 +32,7 @@ async function* messagesOf(
     batchSize: 1,
     aheadMax: options.aheadMax ?? (options.group === undefined ? AHEAD_MAX : AHEAD_MAX_GROUP),
     isAheadChosen: options.aheadMax !== undefined,
-    follows: options.follow ?? true,
+    followsUntil: endOfFollowing(options),
   }
   const consumer = await consumers.open({ kind: 'loop', topic, options, capacity, onLost: options.onLost })
   if (consumer === undefined) return
@@ -50,4 +51,9 @@ async function* messagesOf(
     }
     await consumer.close()
   }
+}
+
+function endOfFollowing({ follow }: SubscribeOptions): number {
+  if (follow === false) return Number.NEGATIVE_INFINITY
+  return types.isDate(follow) ? follow.getTime() : Number.POSITIVE_INFINITY
 }

@@ -178,7 +178,7 @@ async function open(
     aheadMax,
     grownMax,
     isAheadChosen: false,
-    follows: true,
+    followsUntil: Number.POSITIVE_INFINITY,
     isPooled: pool !== undefined,
   }
   const onLost = options.onError ?? printError

@@ -6,7 +6,6 @@ import { remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { jsonFormat, type MessageFormat, parseFormat } from './message-format.js'
 import { MessageOutput } from './message-output.js'
 import { watchReader } from './reader-watch.js'
-import { Silence } from './silence.js'
 import { TimeLimit } from './time-limit.js'
 
 interface ConsumeFlags extends RemoteFlags {
@@ -86,17 +85,15 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   const format = json === true ? jsonFormat(isTerminal) : (flags.format ?? parseFormat('{value}', isTerminal))
   const output = new MessageOutput(process.stdout)
   const limit = until === undefined ? undefined : new TimeLimit(until, partitions as readonly string[])
-  const silence = new Silence(until ?? Number.POSITIVE_INFINITY, clock)
-  silence.begin()
-  const follow = flags.follow && (until === undefined || until > clock.now())
+  const follow = flags.follow && (limit?.follow(clock.now()) ?? true)
   const watch = new AbortController()
-  if (follow) watchReader(process.stdout.fd, watch.signal, () => output.close())
+  if (follow !== false) watchReader(process.stdout.fd, watch.signal, () => output.close())
   const messages = sluice.subscribe(topic, {
     group,
     order,
     from: startOf(from),
     follow,
-    signal: AbortSignal.any([interruption(context), output.closed, silence.signal]),
+    signal: AbortSignal.any([interruption(context), output.closed]),
     onSkipped: (partition, skipped) =>
       notes.notice(
         `${skipped} messages of ${partition} were skipped: retention deleted them, or they were dead letters that were redriven or discarded`,
@@ -118,13 +115,8 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
     return printed < count
   }
   try {
-    for await (const message of messages) {
-      silence.end()
-      if (!(await print(message))) break
-      silence.begin()
-    }
+    for await (const message of messages) if (!(await print(message))) break
   } finally {
-    silence.end()
     watch.abort()
   }
   await output.end()

@@ -1,5 +1,8 @@
 import type { Message } from '@sluice/client'
 
+/** How long messages that were published just before the `--until` time may still be in flight, in milliseconds. */
+const IN_FLIGHT_MS = 2000
+
 /**
  * Implements `sluice consume --until`. In each partition, consuming stops before the first message whose timestamp is
  * at or after the given time. `--from` with the same time starts at exactly that message, so a run with `--until T` and
@@ -13,6 +16,11 @@ export class TimeLimit {
   constructor(untilMs: number, partitions: readonly string[]) {
     this.#untilMs = untilMs
     this.#open = new Set(partitions)
+  }
+
+  /** Returns the time until which the command waits for new messages, or false if the `--until` time has passed. */
+  follow(nowMs: number): Date | false {
+    return this.#untilMs > nowMs && new Date(this.#untilMs + IN_FLIGHT_MS)
   }
 
   /**

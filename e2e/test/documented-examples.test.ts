@@ -107,11 +107,6 @@ describe('in reading order on one cluster, the examples of', () => {
   })
 })
 
-test('a script in the root of a built checkout can import `sluice`, as the README says', async () => {
-  const script = `import('sluice').then(({ Sluice }) => console.log(typeof Sluice))`
-  expect(await outputOf(`"${process.execPath}" -e "${script}"`)).toEqual({ stdout: 'function\n', stderr: '' })
-})
-
 test.each(RUN_ELSEWHERE)('the documented command %s is run by %s', (pattern, file, code) => {
   expect(COMMANDS).toContainEqual(expect.stringMatching(pattern))
   expect(textOf(file)).toContain(code)

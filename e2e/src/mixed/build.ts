@@ -26,6 +26,7 @@ const UNPACKED = path.join(ROOT, 'node_modules/.cache/sluice-builds')
 export const RELEASES = [
   { version: '0.2.0', featureLevel: 3 },
   { version: '0.3.0', featureLevel: 4 },
+  { version: '0.4.0', featureLevel: 5 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

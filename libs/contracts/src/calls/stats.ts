@@ -28,6 +28,27 @@ export interface KafkaGroupStats extends KafkaGroupSummary {
   readonly offsets: readonly (readonly [partition: number, offset: number])[]
 }
 
+/** The fullest of a broker's disks. */
+interface DiskStats {
+  /** What the disk holds, such as `database`. */
+  readonly user: string
+  readonly freeBytes: number
+  readonly totalBytes: number
+  /** Publishing stops when less than this is free. */
+  readonly freeBytesMin: number
+  /** Why the broker rejects messages. Absent while it accepts them. */
+  readonly shortage?: string
+}
+
+/** How much of a limit is used. For a limit per topic or partition, this is the highest use. */
+export interface LimitUsage {
+  readonly name: string
+  readonly used: number
+  readonly max: number
+  /** What has this use, such as a partition's name. Absent for a limit of the cluster or the broker. */
+  readonly subject?: string
+}
+
 /** The response of STATS: the partitions that a broker leads, and the Kafka groups that it coordinates. */
 export interface BrokerStats {
   readonly partitions: readonly PartitionStats[]
@@ -35,6 +56,9 @@ export interface BrokerStats {
   /** The Raft group ids of the partitions of the group log whose groups are in `kafkaGroups`. */
   readonly groupLogs: readonly number[]
   readonly flushStall?: { readonly durationMs: number; readonly reason: string }
+  /** This field and the next are absent before version 0.5.0. */
+  readonly disk?: DiskStats
+  readonly limits?: readonly LimitUsage[]
 }
 
 /** The response of PARTITION_SIZES. */

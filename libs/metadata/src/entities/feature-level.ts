@@ -9,7 +9,7 @@ export interface FeatureRange {
  * every broker supports them and an operator raises the level. Until then, a broker can be downgraded.
  * The minimum never rises, so a cluster whose level was never raised can run every later version.
  */
-export const FEATURES: FeatureRange = { min: 2, max: 5 }
+export const FEATURES: FeatureRange = { min: 2, max: 6 }
 
 /**
  * From this feature level on, a partition's Raft snapshot may omit the record batches, which the receiving broker then

@@ -149,6 +149,7 @@ export class ClusterMember {
         fetches,
         kafkaGroups: () => this.#kafka.groups.reports.stats(),
         flushStall: () => this.flushStall,
+        disk: parts.diskStats,
         retainedBytes: () => retainedBytes(parts.database),
         clock: parts.clock,
       }),

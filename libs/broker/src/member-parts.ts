@@ -1,3 +1,4 @@
+import type { BrokerStats } from '@sluice/contracts'
 import type { Clock, Random } from '@sluice/foundation'
 import type { BatchReader, Database } from '@sluice/persistence'
 import type { SnapshotStore, Wal } from '@sluice/raft'
@@ -26,6 +27,7 @@ export interface MemberParts {
   readonly wal: Wal
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: () => string | undefined
+  readonly diskStats: () => BrokerStats['disk']
   /** Number of times this broker has started. */
   readonly starts: number
   readonly lostLog: Omit<LogRecoveryParts, 'logger'>

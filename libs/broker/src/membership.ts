@@ -144,6 +144,7 @@ export class Membership {
       batches,
       wal: log.wal,
       diskShortage: () => disk.shortage,
+      diskStats: () => disk.stats,
       starts,
       lostLog: { lost: log.lost, recovered: () => log.recovered() },
       snapshots,

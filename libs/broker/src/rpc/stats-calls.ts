@@ -21,6 +21,7 @@ interface StatsParts {
   readonly fetches: Pick<ConsumerFetches, 'memberships' | 'reader'>
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
+  readonly disk: () => BrokerStats['disk']
   /** Returns the size of each partition in the database, by Raft group id. */
   readonly retainedBytes: () => Promise<ReadonlyMap<number, number>>
   readonly clock: Clock
@@ -46,7 +47,8 @@ export class StatsCalls {
   async stats(): Promise<BrokerStats> {
     const [partitions, kafka] = await Promise.all([this.#partitions.read(), this.#parts.kafkaGroups()])
     const flushStall = this.#parts.flushStall()
-    return { partitions, ...kafka, ...(flushStall && { flushStall }) }
+    const disk = this.#parts.disk()
+    return { partitions, ...kafka, ...(disk && { disk }), ...(flushStall && { flushStall }) }
   }
 
   /** @throws BrokerError STORAGE_FAILED */

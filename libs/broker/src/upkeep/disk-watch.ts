@@ -1,3 +1,4 @@
+import type { BrokerStats } from '@sluice/contracts'
 import { nearlyFullBytes } from '@sluice/raft'
 import type { Logger } from 'pino'
 import { type DiskSpace, usableBytes } from './disk-space.js'
@@ -28,6 +29,7 @@ const MIB = 1024 * 1024
  */
 export class DiskWatch {
   readonly #parts: DiskWatchParts
+  #disk: DiskSpace | undefined
   #isNearlyFull = false
   #shortage: string | undefined
 
@@ -40,6 +42,14 @@ export class DiskWatch {
     return this.#shortage
   }
 
+  /** The last measurement, or `undefined` if the file system does not report its size. */
+  get stats(): BrokerStats['disk'] {
+    if (this.#disk === undefined || this.#disk.totalBytes === 0) return undefined
+    const shortage = this.#shortage
+    const freeBytesMin = nearlyFullBytes(this.#parts.segmentBytes)
+    return { ...this.#disk, freeBytesMin, ...(shortage !== undefined && { shortage }) }
+  }
+
   /** Checks the free disk space once, and updates whether the broker rejects new messages. */
   async look(): Promise<void> {
     const { fullestDisk, segmentBytes, changed, logger } = this.#parts
@@ -47,6 +57,7 @@ export class DiskWatch {
     const before = this.#shortage
     try {
       const disk = await fullestDisk()
+      this.#disk = disk
       const free = usableBytes(disk)
       this.#isNearlyFull = free < (this.#isNearlyFull ? 2 * fullBytes : fullBytes)
       if (!this.#isNearlyFull || (await this.#mostHaveRoom(2 * fullBytes))) this.#shortage = undefined

@@ -61,7 +61,7 @@ const floors = {
     base: [],
     folders: ['core', 'storage', 'host', 'wal', 'transport', 'snapshot', 'objects', 'node'],
   },
-  'libs/metadata/src': { base: [], folders: ['entities', 'plan', 'command', 'state', 'balance'] },
+  'libs/metadata/src': { base: [], folders: ['entities', 'plan', 'command', 'state', 'balance', 'transfer'] },
 }
 const floorRules = Object.entries(floors).flatMap(([source, { base, folders }]) =>
   folders.map((folder, at) => ({

@@ -1,8 +1,15 @@
 import { setMaxListeners } from 'node:events'
-import { decodeJson, encodeJson, RpcMethod, toBrokerError } from '@sluice/contracts'
+import { setImmediate } from 'node:timers/promises'
+import { decodeJson, decodeMetadataChunk, encodeJson, RpcMethod, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, delay, messageOf, type Random, toError, TurnoverList } from '@sluice/foundation'
-import { changesBrokers, type MetadataChanges, type MetadataCommand, MetadataState } from '@sluice/metadata'
+import {
+  changesBrokers,
+  downloadSnapshot,
+  type MetadataChanges,
+  type MetadataCommand,
+  MetadataState,
+} from '@sluice/metadata'
 import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
 import { retryDelayMs } from './retry-delay.js'
@@ -22,6 +29,7 @@ const FOLLOW_WAIT_MS = 2000
 const FOLLOW_HASTE_MS = 20
 const FOLLOW_TIMEOUT_MS = FOLLOW_WAIT_MS + 1500
 const REFRESH_TIMEOUT_MS = 5000
+const CHUNK_TIMEOUT_MS = 10_000
 /**
  * How long a broker batches metadata updates before it responds to a long poll, in milliseconds. This bounds the rate
  * of responses, however many changes other processes make. There is no batching while a caller waits for a metadata
@@ -229,12 +237,14 @@ export class MetadataFollower {
   }
 
   async #reach(version: number, timeoutMs: number): Promise<void> {
-    const lagMs = Math.min(LAG_MS, timeoutMs)
-    if (await this.#waiters.wait(version, lagMs, this.#closing.signal)) return
-    // The leader has this version and the source does not, so the source may be cut off. Switch to another one.
-    this.#polling.abort()
-    if (timeoutMs > lagMs && (await this.#waiters.wait(version, timeoutMs - lagMs, this.#closing.signal)))
-      return
+    let leftMs = timeoutMs
+    for (let before = -1; before < this.#version && leftMs > 0; leftMs -= LAG_MS) {
+      before = this.#version
+      if (await this.#waiters.wait(version, Math.min(LAG_MS, leftMs), this.#closing.signal)) return
+      // The leader has this version and the source makes no progress, so it may be cut off. Switch to another one.
+      if (before === this.#version) this.#polling.abort()
+    }
+    if (leftMs > 0 && (await this.#waiters.wait(version, leftMs, this.#closing.signal))) return
     this.#closing.signal.throwIfAborted()
     throw new BrokerError('TIMEOUT', 'timed out waiting for a metadata update from the brokers', {
       outcome: 'unknown',
@@ -301,25 +311,37 @@ export class MetadataFollower {
       from: this.#version,
       waitMs: waiting ? FOLLOW_HASTE_MS : FOLLOW_WAIT_MS,
       gatherMs: waiting ? 0 : FOLLOW_GATHER_MS,
+      readsChunks: true,
     }
     const bytes = await this.#links.to(source).request(RpcMethod.META_FOLLOW, encodeJson(question), {
       timeoutMs: FOLLOW_TIMEOUT_MS,
       signal: this.#polling.signal,
     })
-    const { snapshot, entries, version } = parseFollowResponse(decodeJson(bytes))
+    const response = parseFollowResponse(decodeJson(bytes))
+    const { snapshot, version } = response.needsSnapshot ? await this.#download(source) : response
     const before = this.#state.version
     let replaced = false
     if (snapshot !== undefined) {
-      const state = MetadataState.fromJSON(snapshot)
+      const state = await MetadataState.load(snapshot, setImmediate)
       replaced = state.version > before
       if (replaced) this.#state = state
     }
     const changes: MetadataChanges[] = []
-    for (const [index, command] of entries)
+    for (const [index, command] of response.entries)
       if (index > this.#state.version) changes.push(this.#state.apply(index, command).changes)
     this.#version = Math.max(this.#version, this.#state.version, version)
     if (this.#state.version > before || replaced) this.#changed(replaced ? undefined : changes)
     this.#waiters.advanced(this.#version)
+  }
+
+  /** A caller that waits for a version does not interrupt the download, which would then never finish. */
+  async #download(source: BrokerAddress): Promise<{ readonly snapshot: unknown; readonly version: number }> {
+    const { head, state } = await downloadSnapshot(async (next) => {
+      const call = encodeJson({ ...next, indexMin: this.#version })
+      const limits = { timeoutMs: CHUNK_TIMEOUT_MS, signal: this.#closing.signal }
+      return decodeMetadataChunk(await this.#links.to(source).request(RpcMethod.META_CHUNK, call, limits))
+    })
+    return { snapshot: state, version: head.index }
   }
 
   #changed(changes: readonly MetadataChanges[] | undefined): void {

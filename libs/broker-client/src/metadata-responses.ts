@@ -4,7 +4,9 @@ import { type MetadataCommand, parseMetadataCommand } from '@sluice/metadata'
 
 /** A broker's response to a request for metadata updates. */
 export interface FollowResponse {
-  /** A snapshot of the cluster metadata, sent instead of log entries that the broker has already truncated. */
+  /** True if the broker no longer has the log entries, so that a snapshot must be downloaded. */
+  readonly needsSnapshot: boolean
+  /** The snapshot that a broker before version 0.5.0 sends in that case. */
   readonly snapshot: unknown
   readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
   /** The index in the metadata log up to which this response and the earlier ones contain every update. */
@@ -16,9 +18,10 @@ export interface FollowResponse {
  * @throws BrokerError BAD_UPSTREAM_ANSWER, INVALID_REQUEST
  */
 export function parseFollowResponse(json: unknown): FollowResponse {
-  const { snapshot, entries, version } = fields(json)
+  const { needsSnapshot, snapshot, entries, version } = fields(json)
   if (!Array.isArray(entries)) throw broken('entries')
   return {
+    needsSnapshot: needsSnapshot === true,
     snapshot: snapshot ?? undefined,
     entries: entries.map((entry: unknown) => {
       if (!Array.isArray(entry) || entry.length !== 2) throw broken('entries')

@@ -1,7 +1,14 @@
 import { createHash } from 'node:crypto'
 import { BrokerError, METADATA_GROUP } from '@sluice/domain'
 import { BUILD_VERSION, Closers, deferred } from '@sluice/foundation'
-import { FEATURES, isClosing, type MetadataSnapshot, restoredCluster, supports } from '@sluice/metadata'
+import {
+  FEATURES,
+  isClosing,
+  jsonPieces,
+  type MetadataSnapshot,
+  restoredCluster,
+  supports,
+} from '@sluice/metadata'
 import type { StoredBatch } from '@sluice/partition'
 import { BatchSlices, type Database, MetadataStore, restorePartition } from '@sluice/persistence'
 import type { RaftGroupId, Wal } from '@sluice/raft'
@@ -50,7 +57,9 @@ export async function restoreBroker(
     clusterId,
     brokers,
   })
-  const digest = createHash('sha256').update(JSON.stringify(metadata)).digest('hex')
+  const hash = createHash('sha256')
+  for (const piece of jsonPieces(metadata)) hash.update(piece)
+  const digest = hash.digest('hex')
   const logger = pino({ level: 'silent' })
   const identity = await IdentityFile.open(config, logger)
   checkUnused(identity.current, digest, config)

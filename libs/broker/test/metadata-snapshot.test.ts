@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals'
 import { decodeJson, encodeJson } from '@sluice/contracts'
-import { DEFAULT_SETTINGS, type MetadataCommand } from '@sluice/metadata'
+import { DEFAULT_SETTINGS, downloadSnapshot, type MetadataCommand } from '@sluice/metadata'
 import { EntryKind, type RaftGroup, Role } from '@sluice/raft'
-import { type MetadataCopy, MetadataReplica } from '../src/metadata/metadata-replica.js'
+import { MetadataReplica } from '../src/metadata/metadata-replica.js'
+import type { MetadataCopy } from '../src/metadata/metadata-snapshot.js'
 
 const CONFIGURATION = Uint8Array.of(1, 2, 3)
 const AT_ONCE = { waitMs: 0, gatherMs: 0 }
@@ -75,13 +76,8 @@ test('a broker that comes late takes the metadata as a whole, durably first, and
   apply(sender, topic('c'))
   apply(receiver, topic('c'))
   expect(receiver.state.toJSON()).toEqual(sender.state.toJSON())
-  // A follower that has less than the snapshot gets the whole, one that has it what came after.
-  expect(await receiver.follow(1, AT_ONCE)).toMatchObject({
-    version: 4,
-    entries: [],
-    snapshot: { clusterId: 'c' },
-  })
-  expect((await receiver.follow(3, AT_ONCE)).entries.map(([index]) => index)).toEqual([4])
+  expect(await receiver.follow(1, AT_ONCE)).toBeUndefined()
+  expect((await receiver.follow(3, AT_ONCE))?.entries.map(([index]) => index)).toEqual([4])
 })
 
 test('a snapshot that cannot be kept is not taken', async () => {
@@ -114,4 +110,80 @@ test('news goes at once to a follower in a hurry, and together to one that has t
       [3, { topic: 'b' }],
     ],
   })
+})
+
+/** Registers producers, in batches of 1,000 whose commands take a quarter of a megabyte. */
+function register(to: MetadataReplica, batchCount: number): void {
+  const command: MetadataCommand = { kind: 'register-producer', at: 3, topic: 't'.repeat(190) }
+  for (let batch = 0; batch < batchCount; batch++) apply(to, ...Array<MetadataCommand>(1000).fill(command))
+}
+
+function largeReplica(): MetadataReplica {
+  const large = replica(() => Promise.resolve())
+  apply(large, found)
+  register(large, 5)
+  return large
+}
+
+test('a Raft snapshot of many pieces has the bytes that earlier versions read, and is installed whole', async () => {
+  const [sender, receiver] = [largeReplica(), replica(() => Promise.resolve())]
+  const source = await sender.openSnapshot()
+  const json = JSON.stringify(sender.state)
+  expect(Buffer.from(await source.read(0, source.sizeBytes)).toString()).toBe(json)
+  await receiver.restore(source)
+  expect(JSON.stringify(receiver.state)).toBe(json)
+})
+
+test('a download has the state of its first request, and the commands since then are kept for it', async () => {
+  const sender = largeReplica()
+  const json = JSON.stringify(sender.state)
+  const { head, state } = await downloadSnapshot((next) => {
+    if (next.chunk === 1) register(sender, 20)
+    return Promise.resolve(sender.readChunk({ ...next, indexMin: 0 }))
+  })
+  expect(JSON.stringify(state)).toBe(json)
+  expect((await sender.follow(head.index, AT_ONCE))?.entries[0]?.[0]).toBe(head.index + 1)
+  sender.close()
+  apply(sender, topic('a'))
+  expect(await sender.follow(head.index, AT_ONCE)).toBeUndefined()
+})
+
+test('a download whose snapshot is gone starts again, but not forever', async () => {
+  const sender = largeReplica()
+  const download = (losses: number) =>
+    downloadSnapshot((next) => {
+      if (next.chunk === 2 && losses-- > 0) {
+        sender.close()
+        apply(sender, topic('a'))
+      }
+      return Promise.resolve(sender.readChunk({ ...next, indexMin: 0 }))
+    })
+  expect(JSON.stringify((await download(1)).state)).toBe(JSON.stringify(sender.state))
+  await expect(download(Infinity)).rejects.toMatchObject({ code: 'OVERLOADED' })
+})
+
+test('downloads share a snapshot only if it is recent enough', () => {
+  const sender = largeReplica()
+  const begin = (indexMin: number) => sender.readChunk({ snapshot: undefined, chunk: 0, indexMin }).head
+  const { snapshot, index } = begin(0)
+  apply(sender, topic('a'))
+  expect(begin(index).snapshot).toBe(snapshot)
+  expect(begin(index + 1).index).toBe(index + 1)
+  expect(() => begin(index + 2)).toThrow('not the metadata leader')
+  expect(() => sender.readChunk({ snapshot, chunk: 99, indexMin: 0 })).toThrow('read the chunks in order')
+})
+
+test('large commands reach a follower in several responses', async () => {
+  const sender = replica(() => Promise.resolve())
+  const producers = Array.from({ length: 5000 }, (_, id) => [id + 1, 1_700_000_000_000] as const)
+  const activity: MetadataCommand = { kind: 'activity', at: 3, producers, consumers: [], brokers: [] }
+  apply(sender, found, ...Array<MetadataCommand>(30).fill(activity))
+  const indexes: number[] = []
+  for (let version = 0; version < sender.appliedIndex;) {
+    const response = (await sender.follow(version, AT_ONCE))!
+    expect(encodeJson(response).length).toBeLessThan(1_100_000)
+    indexes.push(...response.entries.map(([index]) => index))
+    version = response.version
+  }
+  expect(indexes).toEqual(Array.from({ length: 31 }, (_, at) => at + 1))
 })

@@ -113,6 +113,12 @@ export {
 } from './calls/stats.js'
 export { type RequestFacts, clientHostOf, ManagerHeader, readRequestFacts } from './calls/manager-headers.js'
 export { type MetadataFollowCall, parseMetadataFollowCall } from './calls/metadata-follow.js'
+export {
+  decodeMetadataChunk,
+  type MetadataChunk,
+  type MetadataChunkCall,
+  parseMetadataChunkCall,
+} from './calls/metadata-snapshot.js'
 export type { NodeInfoResponse } from './calls/node-info.js'
 export type { NodeJoinCall } from './calls/node-join.js'
 export {

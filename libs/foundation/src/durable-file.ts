@@ -1,18 +1,22 @@
-import { mkdir, open, readFile, rename, rm } from 'node:fs/promises'
+import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 
 /**
- * Replaces a small file atomically, so that a crash leaves either the old or the new content. It writes and fsyncs a
+ * Replaces a file atomically, so that a crash leaves either the old or the new content. It writes and fsyncs a
  * temporary file, renames it, and fsyncs the directory. Only one writer may run at a time.
  * @param mode the permissions of the new file
  */
-export async function writeDurably(path: string, content: string, mode = 0o600): Promise<void> {
+export async function writeDurably(
+  path: string,
+  content: string | Iterable<string>,
+  mode = 0o600,
+): Promise<void> {
   const draft = join(dirname(path), `.${basename(path)}.draft`)
   // An existing temporary file would keep its permissions, and a symlink in its place would be followed.
   await rm(draft, { force: true })
   const handle = await open(draft, 'wx', mode)
   try {
-    await handle.writeFile(content)
+    await writeFile(handle, content)
     await handle.sync()
   } finally {
     await handle.close()

@@ -38,6 +38,8 @@ export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'
 export { restoredCluster } from './state/restored-cluster.js'
 export type { MetadataSnapshot } from './state/snapshot.js'
+export { jsonPieces, LargeJsonParser } from './transfer/large-json.js'
+export { downloadSnapshot, snapshotChunks, unpackChunk } from './transfer/snapshot-chunks.js'
 export { DEFAULT_SETTINGS } from './state/tables.js'
 export { type Layouts, planChanges, type PlanGoal, type PlannedChange } from './balance/planner.js'
 export { isReplicationSettled, replicatedPartitions } from './balance/replica-counts.js'
@@ -59,6 +61,7 @@ export {
   KAFKA_LEVEL,
   TOMBSTONE_EXPIRY_LEVEL,
   LEADER_ACKS_LEVEL,
+  CHUNKED_METADATA_LEVEL,
   CLIENT_HOSTS_LEVEL,
   CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,

@@ -14,12 +14,8 @@ export {
 export { type DatabaseShape, DatabaseView, fillDatabase, type TableCopy } from './database-copy.js'
 export { type LoadBatches, StaleDeltaError } from './delta-writer.js'
 export { LeftoverBatches } from './leftover-batches.js'
-export {
-  type MetadataDelta,
-  MetadataLostError,
-  MetadataStore,
-  type StoredMetadata,
-} from './metadata-store.js'
+export { type MetadataDelta, MetadataLostError, MetadataStore } from './metadata-store.js'
+export type { StoredMetadata } from './metadata-snapshots.js'
 export { migrate, migrateDatabase, migrationsDigest } from './migrations.js'
 export { PartitionRemovals } from './partition-removals.js'
 export { PartitionStore, type StoredPartition } from './partition-store.js'

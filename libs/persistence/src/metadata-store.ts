@@ -1,22 +1,15 @@
 import { type ConsumerInfo, isClosing, type MetadataChanges } from '@sluice/metadata'
 import { type RawBuilder, sql, type Transaction } from 'kysely'
 import type { Database } from './database.js'
-import { toAsciiJson, toStorableJson } from './storable-text.js'
+import { loadSnapshot, type StoredMetadata, writeSnapshot } from './metadata-snapshots.js'
+import { toStorableJson } from './storable-text.js'
 import type { Tables } from './tables.js'
-
-/** The stored snapshot from which a broker starts its metadata replica. */
-export interface StoredMetadata {
-  /** The Raft index of the last entry in the snapshot. The log is replayed from the next entry. */
-  readonly appliedIndex: number
-  readonly appliedTerm: number
-  readonly snapshot: unknown
-}
 
 export interface MetadataDelta {
   readonly appliedIndex: number
   readonly appliedTerm: number
   /** The complete cluster metadata at the applied Raft index, as JSON. If absent, the stored snapshot is kept. */
-  readonly snapshot?: unknown
+  readonly snapshot?: StoredMetadata['snapshot']
   /** The changed rows. If a row occurs several times, the last version wins. */
   readonly changes: MetadataChanges
   /** The applied Raft index of the previous metadata flush, which the database must have reached. Defaults to 0. */
@@ -33,20 +26,14 @@ export class MetadataLostError extends Error {
 /** Number of audit events kept in the database. The oldest are deleted. */
 const AUDIT_EVENTS_MAX = 100_000
 
+/** Keeps each statement far below the statement timeout and the size limit of `jsonb`. */
+const ROWS_PER_STATEMENT = 5000
+
 /** Stores the cluster metadata in PostgreSQL, as a snapshot for restarts and as tables for SQL queries. */
 export class MetadataStore {
   /** Returns the stored snapshot, or `undefined` if none has been written. */
-  async load(db: Database): Promise<StoredMetadata | undefined> {
-    const row = await db
-      .selectFrom('metadata_state')
-      .select(['snapshot', 'snapshot_index', 'snapshot_term'])
-      .executeTakeFirst()
-    if (row === undefined || row.snapshot === null) return undefined
-    return {
-      appliedIndex: row.snapshot_index!,
-      appliedTerm: row.snapshot_term!,
-      snapshot: JSON.parse(row.snapshot) as unknown,
-    }
+  load(db: Database): Promise<StoredMetadata | undefined> {
+    return loadSnapshot(db)
   }
 
   /** Returns the Raft log index up to which the metadata tables are written, or 0 if they are empty. */
@@ -64,7 +51,8 @@ export class MetadataStore {
     return db.transaction().execute(async (transaction) => {
       if (delta.whole === true) for (const table of TABLES) await transaction.deleteFrom(table).execute()
       else await checkNothingLost(transaction, delta.previousIndex ?? 0)
-      if (delta.snapshot !== undefined) await writeSnapshot(transaction, delta)
+      if (delta.snapshot !== undefined)
+        await writeSnapshot(transaction, { ...delta, snapshot: delta.snapshot })
       if (!(await advance(transaction, delta))) return false
       await writeChanges(transaction, delta.changes)
       return true
@@ -94,21 +82,6 @@ async function checkNothingLost(transaction: Transaction<Tables>, previousIndex:
     throw new MetadataLostError(
       `the database has the metadata up to index ${stored}, but index ${previousIndex} was already flushed`,
     )
-}
-
-/**
- * Writes the metadata snapshot to `metadata_state`. A newly inserted row has applied index 0 until the metadata tables
- * are updated.
- */
-async function writeSnapshot(transaction: Transaction<Tables>, delta: MetadataDelta): Promise<void> {
-  await sql`
-    INSERT INTO metadata_state AS state (applied_index, applied_term, snapshot, snapshot_index, snapshot_term)
-    VALUES (0, 0, ${toAsciiJson(delta.snapshot)}, ${delta.appliedIndex}, ${delta.appliedTerm})
-    ON CONFLICT (single) DO UPDATE SET
-      snapshot = excluded.snapshot,
-      snapshot_index = excluded.snapshot_index,
-      snapshot_term = excluded.snapshot_term
-    WHERE state.snapshot_index IS NULL OR state.snapshot_index < excluded.snapshot_index`.execute(transaction)
 }
 
 async function advance(transaction: Transaction<Tables>, delta: MetadataDelta): Promise<boolean> {
@@ -219,20 +192,21 @@ async function writeRemovals(
     if (removal.kind === 'topic') names.push(removal.name)
     else if (removal.kind === 'partition') groups.push(removal.groupId)
     else actors[removal.kind].push(removal.id)
-  if (names.length > 0) await transaction.deleteFrom('topics').where('name', 'in', names).execute()
+  for (const some of inStatements(names))
+    await transaction.deleteFrom('topics').where('name', 'in', some).execute()
   if (groups.length > 0)
     for (const table of ['replicas', 'partitions'] as const)
       await sql`DELETE FROM ${sql.table(table)} WHERE group_id = ANY(${groups}::integer[])`.execute(
         transaction,
       )
-  for (const type of ['broker', 'producer', 'consumer'] as const) {
-    if (actors[type].length === 0) continue
-    const ids = sql`${actors[type]}::bigint[]`
-    await sql`DELETE FROM ${sql.table(`${type}s`)} WHERE id = ANY(${ids})`.execute(transaction)
-    await sql`DELETE FROM health_checks WHERE actor_type = ${type} AND actor_id = ANY(${ids})`.execute(
-      transaction,
-    )
-  }
+  for (const type of ['broker', 'producer', 'consumer'] as const)
+    for (const some of inStatements(actors[type])) {
+      const ids = sql`${some}::bigint[]`
+      await sql`DELETE FROM ${sql.table(`${type}s`)} WHERE id = ANY(${ids})`.execute(transaction)
+      await sql`DELETE FROM health_checks WHERE actor_type = ${type} AND actor_id = ANY(${ids})`.execute(
+        transaction,
+      )
+    }
 }
 
 async function writeAuditEvents(
@@ -301,20 +275,33 @@ async function writeReplicas(
   })
 }
 
-/** Upserts rows, which are passed as one JSON parameter that PostgreSQL converts to the table's row type. */
+function* inStatements<Row>(rows: readonly Row[]): Generator<readonly Row[]> {
+  for (let at = 0; at < rows.length; at += ROWS_PER_STATEMENT) yield rows.slice(at, at + ROWS_PER_STATEMENT)
+}
+
+interface Upsert<Name extends keyof Tables> {
+  readonly key: readonly (keyof Tables[Name] & string)[]
+  readonly rows: readonly Partial<Tables[Name]>[]
+}
+
 async function upsert<Name extends keyof Tables>(
   transaction: Transaction<Tables>,
   table: Name,
-  change: {
-    readonly key: readonly (keyof Tables[Name] & string)[]
-    readonly rows: readonly Partial<Tables[Name]>[]
-  },
+  { key, rows }: Upsert<Name>,
+): Promise<void> {
+  for (const some of inStatements(rows)) await upsertAtOnce(transaction, table, { key, rows: some })
+}
+
+/** Passes the rows as one JSON parameter, which PostgreSQL converts to the table's row type. */
+async function upsertAtOnce<Name extends keyof Tables>(
+  transaction: Transaction<Tables>,
+  table: Name,
+  change: Upsert<Name>,
 ): Promise<void> {
   // One INSERT … ON CONFLICT statement cannot change the same row twice.
   const last = new Map(change.rows.map((row) => [JSON.stringify(change.key.map((name) => row[name])), row]))
   const rows = [...last.values()]
   const first = rows[0]
-  if (first === undefined) return
   const columns = Object.keys(first as object).filter(
     (name) => !(change.key as readonly string[]).includes(name),
   )

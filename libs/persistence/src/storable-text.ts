@@ -42,8 +42,9 @@ export async function toStorableJson(db: Database, value: unknown): Promise<stri
 
 /** Serialises a value without loss for a `text` column of any encoding. */
 export function toAsciiJson(value: unknown): string {
-  return JSON.stringify(value).replace(
-    NON_ASCII,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
+  return escapeNonAscii(JSON.stringify(value))
+}
+
+export function escapeNonAscii(json: string): string {
+  return json.replace(NON_ASCII, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

@@ -101,6 +101,10 @@ export interface Tables {
     snapshot_index: number | null
     snapshot_term: number | null
   }
+  metadata_snapshot_chunks: {
+    number: number
+    bytes: Buffer
+  }
   brokers: {
     id: number
     host: string

@@ -47,6 +47,32 @@ test('nothing is loaded before the first snapshot', async () => {
   expect(await store.load(database.db)).toBeUndefined()
 })
 
+test('a large snapshot is one text that 0.4.0 reads until the level is raised, and chunks afterwards', async () => {
+  const state = new MetadataState()
+  let { changes } = state.apply(1, commands[0]!)
+  for (let index = 2; index <= 14_001; index++)
+    state.apply(index, { kind: 'register-producer', at, topic: 't'.repeat(190), host: 'é' })
+  const { producers } = state.toJSON()
+  changes = { ...changes, producers }
+  const write = async (appliedIndex: number, featureLevel: number, rows = producers) => {
+    const snapshot = { ...state.toJSON(), producers: rows, settings: { ...state.settings, featureLevel } }
+    await store.flush(database.db, { appliedIndex, appliedTerm: 1, snapshot, changes })
+    return JSON.stringify(snapshot)
+  }
+  const loaded = async () => JSON.stringify((await store.load(database.db))!.snapshot)
+  const text = async () =>
+    (await database.db.selectFrom('metadata_state').select('snapshot').executeTakeFirstOrThrow()).snapshot
+
+  expect(await write(1, 5)).toBe(JSON.stringify(JSON.parse((await text())!)))
+  expect(await countOf('producers')).toBe(14_000)
+  expect(await write(2, 6)).toBe(await loaded())
+  expect(await text()).toBeNull()
+  expect(await countOf('metadata_snapshot_chunks')).toBeGreaterThan(8)
+  const smaller = await write(4, 6, [])
+  await write(3, 6)
+  expect(await loaded()).toBe(smaller)
+})
+
 test('the tables show what the commands led to, and the snapshot gives the state back', async () => {
   const state = new MetadataState()
   for (const [i, command] of commands.entries()) {

@@ -19,6 +19,8 @@ const GATHER_MS = 100
  */
 const SNAPSHOT_ENTRIES_MIN = 1000
 const SNAPSHOT_ENTRIES_PER_ROW = 0.25
+/** One entry can change thousands of clients. This many such changes count as an entry, which bounds the log's size. */
+const CHANGES_PER_ENTRY = 10
 const RETRY_MS_MAX = 2000
 
 type Gathered = { -readonly [K in keyof MetadataChanges]: Map<string, MetadataChanges[K][number]> }
@@ -32,6 +34,8 @@ export class MetadataFlusher {
   readonly #stopped = new AbortController()
   #changes = empty()
   #snapshotIndex: number
+  /** The number of health changes and removals since the last snapshot. */
+  #changeCount = 0
   /** The last index of the metadata's Raft log whose changes the database has committed. */
   #writtenIndex = 0
   /** True if the database has lost data, so that all metadata must be rewritten. */
@@ -52,6 +56,8 @@ export class MetadataFlusher {
     this.#logger = parts.logger.child({ part: 'metadata-flusher' })
     this.#snapshotIndex = parts.replica.appliedIndex
     parts.replica.onChange((changes) => {
+      // An installed snapshot has rewritten the tables with newer rows than those that are waiting.
+      if (changes === undefined) this.#changes = empty()
       for (const change of changes ?? []) this.#gather(change)
     })
   }
@@ -86,6 +92,7 @@ export class MetadataFlusher {
   }
 
   #gather(changes: MetadataChanges): void {
+    this.#changeCount += changes.healthChecks.length + changes.removed.length
     for (const removal of changes.removed) this.#remove(removal)
     for (const broker of changes.brokers) this.#changes.brokers.set(String(broker.id), broker)
     for (const topic of changes.topics) this.#changes.topics.set(topic.name, topic)
@@ -139,7 +146,9 @@ export class MetadataFlusher {
       const { appliedIndex, appliedTerm } = this.#replica
       const whole = this.#lost
       const entriesMin = Math.max(SNAPSHOT_ENTRIES_MIN, this.#replica.state.size * SNAPSHOT_ENTRIES_PER_ROW)
-      const withSnapshot = whole || appliedIndex - this.#snapshotIndex >= entriesMin
+      const entryCount = Math.max(appliedIndex - this.#snapshotIndex, this.#changeCount / CHANGES_PER_ENTRY)
+      const withSnapshot = whole || entryCount >= entriesMin
+      if (withSnapshot) this.#changeCount = 0
       const snapshot = withSnapshot ? this.#replica.state.toJSON() : undefined
       this.#progress = new FlushProgress(this.#clock)
       const written = await this.#write({

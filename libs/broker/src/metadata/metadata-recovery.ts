@@ -1,11 +1,11 @@
-import { decodeJson, encodeJson, RpcMethod } from '@sluice/contracts'
+import { decodeJson, decodeMetadataChunk, encodeJson, RpcMethod, toBrokerError } from '@sluice/contracts'
 import { delay, messageOf } from '@sluice/foundation'
+import { downloadSnapshot } from '@sluice/metadata'
 import type { MetadataDelta, StoredMetadata } from '@sluice/persistence'
-import type { RpcLink } from '@sluice/rpc'
+import { RpcError, type RpcLink } from '@sluice/rpc'
 import type { SnapshotMeta } from '@sluice/raft'
 import type { Logger } from 'pino'
-import type { MetadataCopy } from './metadata-replica.js'
-import { allOf } from './metadata-snapshot.js'
+import { allOf, type MetadataCopy } from './metadata-snapshot.js'
 
 /** The stored state from which a metadata replica starts. */
 export interface MetadataStart {
@@ -70,11 +70,7 @@ async function copyFrom(
   needed: number,
   { flush, logger, signal }: MetadataRecoveryParts,
 ): Promise<MetadataStart> {
-  const response = await link.request(RpcMethod.META_COPY, encodeJson({}), {
-    timeoutMs: CALL_TIMEOUT_MS,
-    signal,
-  })
-  const { index, term, configuration, state } = decodeJson(response) as MetadataCopy
+  const { index, term, configuration, state } = await download(link, needed, signal)
   if (index < needed)
     throw new Error(
       `the other broker has the metadata only up to index ${index}, but the local log starts after index ${needed}`,
@@ -90,5 +86,23 @@ async function copyFrom(
   return {
     stored: { appliedIndex: index, appliedTerm: term, snapshot: state },
     snapshot: { index, term, configuration: Uint8Array.from(Buffer.from(configuration, 'base64')) },
+  }
+}
+
+async function download(link: RpcLink, indexMin: number, signal: AbortSignal): Promise<MetadataCopy> {
+  const request = (method: number, call: object): Promise<Uint8Array> =>
+    link.request(method, encodeJson(call), { timeoutMs: CALL_TIMEOUT_MS, signal })
+  try {
+    const { head, state } = await downloadSnapshot(async (next) =>
+      decodeMetadataChunk(await request(RpcMethod.META_CHUNK, { ...next, indexMin })),
+    )
+    return { ...head, state }
+  } catch (error) {
+    const isOlderBroker =
+      error instanceof RpcError &&
+      error.code === 'REMOTE' &&
+      toBrokerError(error.remote).code === 'UNSUPPORTED_VERSION'
+    if (!isOlderBroker) throw error
+    return decodeJson(await request(RpcMethod.META_COPY, {})) as MetadataCopy
   }
 }

@@ -1,4 +1,4 @@
-import { decodeJson } from '@sluice/contracts'
+import { decodeJson, type MetadataChunk, type MetadataChunkCall } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay, invariant } from '@sluice/foundation'
 import {
@@ -6,7 +6,6 @@ import {
   type MetadataChanges,
   type MetadataCommand,
   type MetadataResult,
-  type MetadataSnapshot,
   MetadataState,
   parseMetadataCommand,
 } from '@sluice/metadata'
@@ -21,29 +20,14 @@ import {
 } from '@sluice/raft'
 import { EndWaiters } from '../replica/end-waiters.js'
 import { PendingProposals } from '../replica/pending-proposals.js'
-import { MetadataSnapshotSource, readMetadataSnapshot } from './metadata-snapshot.js'
-
-/**
- * Number of recent metadata commands kept for the processes, such as managers, that follow the metadata by long
- * polling. A follower that lags further receives a snapshot.
- */
-const RECENT_MAX = 10_000
-/** Maximum number of metadata commands in one response to a process that follows the metadata. */
-const ENTRIES_PER_RESPONSE = 2000
+import { type MetadataCopy, openMetadataSnapshot, readMetadataSnapshot } from './metadata-snapshot.js'
+import { type IndexedCommand, PAGE_COMMANDS_MAX, RecentCommands } from './recent-commands.js'
+import { SnapshotDownloads } from './snapshot-downloads.js'
 
 export interface MetadataEntries {
-  readonly snapshot?: MetadataSnapshot
-  readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
+  readonly entries: readonly IndexedCommand[]
   /** The metadata version that the follower has after applying this response. */
   readonly version: number
-}
-
-export interface MetadataCopy {
-  readonly index: number
-  readonly term: number
-  /** The Raft configuration at `index`, in base64. */
-  readonly configuration: string
-  readonly state: MetadataSnapshot
 }
 
 /**
@@ -66,13 +50,9 @@ export class MetadataReplica implements StateMachine {
   readonly #pending = new PendingProposals<Decision>()
   readonly #waiters = new EndWaiters()
   readonly #listeners = new Set<(changes: readonly MetadataChanges[] | undefined) => void>()
+  readonly #downloads = new SnapshotDownloads(() => this.copy())
   #group: RaftGroup | undefined
-  #recent: (readonly [index: number, command: MetadataCommand])[] = []
-  /**
-   * A process whose copy of the metadata is at this Raft index or later can catch up from the recent commands, without
-   * a snapshot.
-   */
-  #recentFrom: number
+  #recent: RecentCommands
   #appliedIndex: number
   #appliedTerm = 0
   #leading: GroupState = { role: Role.FOLLOWER, term: 0, leader: 0 }
@@ -89,7 +69,7 @@ export class MetadataReplica implements StateMachine {
     this.#state = stored === undefined ? new MetadataState() : MetadataState.fromJSON(stored.snapshot)
     this.#appliedIndex = stored?.appliedIndex ?? 0
     this.#appliedTerm = stored?.appliedTerm ?? 0
-    this.#recentFrom = this.#appliedIndex
+    this.#recent = new RecentCommands(this.#appliedIndex)
   }
 
   attach(group: RaftGroup): void {
@@ -135,12 +115,9 @@ export class MetadataReplica implements StateMachine {
 
   apply(entries: readonly Entry[]): void {
     const changes: MetadataChanges[] = []
+    this.#recent.trim({ isDownloading: this.#downloads.isActive })
     for (const entry of entries) this.#applyEntry(entry, changes)
     if (changes.length > 0) for (const listener of this.#listeners) listener(changes)
-    if (this.#recent.length > RECENT_MAX * 2) {
-      this.#recent = this.#recent.slice(-RECENT_MAX)
-      this.#recentFrom = this.#recent[0]![0] - 1
-    }
     this.#waiters.advanced(this.#appliedIndex + 1)
   }
 
@@ -173,23 +150,28 @@ export class MetadataReplica implements StateMachine {
 
   /**
    * Returns the metadata changes after Raft index `from`. If there are none, waits up to `waitMs` for one, then another
-   * `gatherMs` to batch more.
+   * `gatherMs` to batch more. Returns `undefined` if the follower needs a snapshot.
    * @throws BrokerError NOT_LEADER if this broker knows no leader, because its metadata may then be stale
    */
-  async follow(from: number, { waitMs, gatherMs }: FollowPace): Promise<MetadataEntries> {
+  async follow(from: number, { waitMs, gatherMs }: FollowPace): Promise<MetadataEntries | undefined> {
     if (this.#leading.leader === 0) throw this.#notLeader()
     if (from >= this.#appliedIndex && waitMs > 0) await this.#waiters.wait({ offset: from }, waitMs)
     const lag = this.#appliedIndex - from
-    if (gatherMs > 0 && lag > 0 && lag < ENTRIES_PER_RESPONSE) await delay(gatherMs)
-    if (from < this.#recentFrom)
-      return { snapshot: this.state.toJSON(), entries: [], version: this.#appliedIndex }
-    const position = this.#positionAfter(from)
-    const entries = this.#recent.slice(position, position + ENTRIES_PER_RESPONSE)
-    const complete = entries.length < ENTRIES_PER_RESPONSE
-    return { entries, version: complete ? this.#appliedIndex : entries.at(-1)![0] }
+    if (gatherMs > 0 && lag > 0 && lag < PAGE_COMMANDS_MAX) await delay(gatherMs)
+    if (from < this.#recent.from) return undefined
+    const { entries, hasMore } = this.#recent.pageAfter(from)
+    return { entries, version: hasMore ? entries.at(-1)![0] : this.#appliedIndex }
   }
 
-  /** Returns the complete current metadata, for a broker whose database has lost it. */
+  /**
+   * Returns a chunk of a snapshot from which `follow` can continue.
+   * @throws BrokerError NOT_LEADER if this replica has not reached `indexMin`; INVALID_REQUEST
+   */
+  readChunk(call: MetadataChunkCall): MetadataChunk {
+    if (this.#appliedIndex < call.indexMin) throw this.#notLeader()
+    return this.#downloads.read({ ...call, indexMin: Math.max(call.indexMin, this.#recent.from) })
+  }
+
   copy(): MetadataCopy {
     return {
       index: this.#appliedIndex,
@@ -202,7 +184,7 @@ export class MetadataReplica implements StateMachine {
   openSnapshot(): Promise<SnapshotSource> {
     const index = this.#appliedIndex
     const meta = { index, term: this.#appliedTerm, configuration: this.group.configurationAt(index) }
-    return Promise.resolve(new MetadataSnapshotSource(meta, this.state.toJSON()))
+    return openMetadataSnapshot(meta, this.state.toJSON())
   }
 
   /** Installs a peer's snapshot. The database is written first, so that after a restart it matches the Raft log. */
@@ -214,8 +196,7 @@ export class MetadataReplica implements StateMachine {
     this.#state = state
     this.#appliedIndex = index
     this.#appliedTerm = term
-    this.#recent = []
-    this.#recentFrom = index
+    this.#recent = new RecentCommands(index)
     this.#waiters.advanced(index + 1)
     for (const listener of this.#listeners) listener(undefined)
   }
@@ -234,6 +215,7 @@ export class MetadataReplica implements StateMachine {
   }
 
   close(): void {
+    this.#downloads.close()
     this.#serving = false
     this.#pending.leadershipLost(0)
     this.#waiters.reject(new BrokerError('SHUTTING_DOWN', 'this broker is stopping', { component: 'broker' }))
@@ -248,21 +230,9 @@ export class MetadataReplica implements StateMachine {
     }
     const command = parseMetadataCommand(decodeJson(entry.data))
     const { result, changes } = this.state.apply(entry.index, command)
-    this.#recent.push([entry.index, command])
+    this.#recent.add(entry.index, command, entry.data.length)
     this.#pending.applied(entry.index, entry.term, { version: entry.index, result })
     allChanges.push(changes)
-  }
-
-  /** Returns the position in `#recent` of the first metadata command after Raft index `index`. */
-  #positionAfter(index: number): number {
-    let low = 0
-    let high = this.#recent.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#recent[middle]![0] <= index) low = middle + 1
-      else high = middle
-    }
-    return low
   }
 
   #notLeader(): BrokerError {

@@ -1,50 +1,63 @@
-import { decodeJson, encodeJson } from '@sluice/contracts'
+import { setImmediate } from 'node:timers/promises'
 import { invariant } from '@sluice/foundation'
-import { type MetadataChanges, type MetadataSnapshot, MetadataState } from '@sluice/metadata'
+import {
+  jsonPieces,
+  LargeJsonParser,
+  type MetadataChanges,
+  type MetadataSnapshot,
+  MetadataState,
+} from '@sluice/metadata'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
-/**
- * Maximum size of a metadata snapshot. The numbers of topics, partitions, producers and consumers are limited, so a
- * valid snapshot is smaller.
- */
-const SIZE_BYTES_MAX = 1024 * 1024 * 1024
-const READ_BYTES = 1024 * 1024
+const READ_BYTES = 512 * 1024
 
-/** A snapshot of the complete metadata at one log index, held in memory as JSON. */
-export class MetadataSnapshotSource implements SnapshotSource {
-  readonly meta: SnapshotMeta
-  readonly #bytes: Uint8Array
+/** The complete metadata at one Raft log index. */
+export interface MetadataCopy {
+  readonly index: number
+  readonly term: number
+  /** The Raft configuration at `index`, in base64. */
+  readonly configuration: string
+  readonly state: MetadataSnapshot
+}
 
-  constructor(meta: SnapshotMeta, state: MetadataSnapshot) {
-    this.meta = meta
-    this.#bytes = encodeJson(state)
+/** Encodes the metadata as the JSON of a Raft snapshot, which is held in memory. */
+export async function openMetadataSnapshot(
+  meta: SnapshotMeta,
+  state: MetadataSnapshot,
+): Promise<SnapshotSource> {
+  const pieces: { readonly start: number; readonly bytes: Uint8Array }[] = []
+  let sizeBytes = 0
+  for (const piece of jsonPieces(state)) {
+    if (sizeBytes > 0) await setImmediate()
+    const bytes = Buffer.from(piece)
+    pieces.push({ start: sizeBytes, bytes })
+    sizeBytes += bytes.length
   }
-
-  get sizeBytes(): number {
-    return this.#bytes.length
-  }
-
-  read(offset: number, lengthMax: number): Promise<Uint8Array> {
-    return Promise.resolve(this.#bytes.slice(offset, offset + lengthMax))
-  }
-
-  close(): Promise<void> {
-    return Promise.resolve()
+  const slice = (from: number, to: number): Uint8Array =>
+    Buffer.concat(
+      pieces
+        .filter(({ start, bytes }) => start < to && start + bytes.length > from)
+        .map(({ start, bytes }) => bytes.subarray(Math.max(from - start, 0), to - start)),
+    )
+  return {
+    meta,
+    sizeBytes,
+    read: (offset, lengthMax) => Promise.resolve(slice(offset, offset + lengthMax)),
+    close: () => Promise.resolve(),
   }
 }
 
 /** Reads a snapshot that another broker sent, and closes it. */
 export async function readMetadataSnapshot(source: SnapshotSource): Promise<MetadataState> {
   try {
-    invariant(source.sizeBytes <= SIZE_BYTES_MAX, 'a metadata snapshot is within the size limit')
-    const parts: Uint8Array[] = []
+    const parser = new LargeJsonParser()
     for (let offset = 0; offset < source.sizeBytes;) {
       const bytes = await source.read(offset, READ_BYTES)
       invariant(bytes.length > 0, 'a snapshot is as long as its declared size')
-      parts.push(bytes)
+      parser.write(bytes)
       offset += bytes.length
     }
-    return MetadataState.fromJSON(decodeJson(Buffer.concat(parts)))
+    return await MetadataState.load(parser.end(), setImmediate)
   } finally {
     await source.close()
   }

@@ -77,6 +77,7 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.META_PROPOSE]: metadata.propose,
   [RpcMethod.META_FOLLOW]: metadata.follow,
   [RpcMethod.META_VERSION]: metadata.version,
+  [RpcMethod.META_CHUNK]: metadata.chunk,
   [RpcMethod.META_COPY]: metadata.copy,
   [RpcMethod.ACTIVITY]: metadata.reportActivity,
   [RpcMethod.RATE_SHARES]: metadata.shareRates,

@@ -21,6 +21,7 @@ import { discard } from './discard.js'
 import { extend } from './extend.js'
 import { getBackupBatches } from './get-backup-batches.js'
 import { getBackupMetadata } from './get-backup-metadata.js'
+import { getBackupMetadataChunk } from './get-backup-metadata-chunk.js'
 import { getBackupState } from './get-backup-state.js'
 import { getGroup } from './get-group.js'
 import { getOverview } from './get-overview.js'
@@ -125,6 +126,7 @@ export const API = {
   listAccessKeys,
   revokeAccessKey,
   getBackupMetadata,
+  getBackupMetadataChunk,
   getBackupBatches,
   getBackupState,
 }

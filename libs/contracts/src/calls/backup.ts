@@ -38,7 +38,7 @@ export interface BackupChunk<Head> {
   readonly bytes: Uint8Array
 }
 
-/** Encodes the response to BACKUP_STATE or BACKUP_BATCHES: the length of the head, the head as JSON, and the bytes. */
+/** Encodes the response to BACKUP_STATE, BACKUP_BATCHES or META_CHUNK: the length of the head, the head as JSON, and the bytes. */
 export function encodeBackupChunk({ head, bytes }: BackupChunk<object>): Uint8Array {
   const json = encodeJson(head)
   return new BinaryWriter(4 + json.length + bytes.length).u32(json.length).raw(json).raw(bytes).bytes

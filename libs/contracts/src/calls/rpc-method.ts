@@ -21,6 +21,8 @@ export const RpcMethod = {
   META_PROPOSE: 10,
   META_FOLLOW: 11,
   META_VERSION: 12,
+  /** Reads a chunk of a snapshot of the metadata. */
+  META_CHUNK: 100,
   SETTLE: 13,
   AWAIT_LEASE: 14,
   /** Deletes the messages of a partition before an offset. */
@@ -38,8 +40,8 @@ export const RpcMethod = {
   BROKER_STATUS: 23,
   /**
    * Opens a snapshot of a partition in the broker's database, for another broker whose database has lost that
-   * partition. COPY_READ then reads the snapshot. META_COPY returns the cluster metadata to a broker that has lost its
-   * own copy.
+   * partition. COPY_READ then reads the snapshot. META_COPY returns the cluster metadata in one frame, to a broker before
+   * version 0.5.0.
    */
   COPY_OPEN: 24,
   COPY_READ: 25,

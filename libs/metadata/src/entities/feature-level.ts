@@ -120,6 +120,9 @@ export const CLIENT_HOSTS_LEVEL = 5
 /** From this feature level on, a topic's replication factor can be changed. */
 export const REPLICATION_CHANGE_LEVEL = 5
 
+/** From this feature level on, a broker's database holds the metadata snapshot in compressed chunks. */
+export const CHUNKED_METADATA_LEVEL = 6
+
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

@@ -40,7 +40,7 @@ import { changePlan, changeReplicas } from './replica-commands.js'
 import { createScheduleLog } from './schedule-log.js'
 import { createGroupLog } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
-import { type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
+import { type MetadataSnapshot, restored, restoreInSteps, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
 import {
   addPartition,
@@ -307,6 +307,14 @@ export class MetadataState {
   static fromJSON(value: unknown): MetadataState {
     const { version, tables } = restored(value)
     return new MetadataState(version, tables)
+  }
+
+  /** Like `fromJSON`, for a process that must stay responsive: it awaits `pause` every few milliseconds. */
+  static async load(value: unknown, pause: () => Promise<void>): Promise<MetadataState> {
+    for (const steps = restoreInSteps(value); ; await pause()) {
+      const step = steps.next()
+      if (step.done === true) return new MetadataState(step.value.version, step.value.tables)
+    }
   }
 
   #carryOut(command: MetadataCommand): Outcome {

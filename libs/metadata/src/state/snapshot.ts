@@ -19,6 +19,7 @@ import { ClusterTables } from './tables.js'
 
 /** Version of the metadata snapshot format. Adding an optional field does not require a new version. */
 const SNAPSHOT_FORMAT = 1
+const ROWS_PER_STEP = 10_000
 
 export interface MetadataSnapshot {
   readonly format?: number
@@ -66,11 +67,24 @@ export function snapshotOf(version: number, tables: ClusterTables): MetadataSnap
   }
 }
 
+interface Restored {
+  readonly version: number
+  readonly tables: ClusterTables
+}
+
 /**
  * Rebuilds the in-memory metadata tables from a snapshot.
  * @throws BrokerError UNSUPPORTED_VERSION if a newer version wrote the snapshot
  */
-export function restored(value: unknown): { readonly version: number; readonly tables: ClusterTables } {
+export function restored(value: unknown): Restored {
+  for (const steps = restoreInSteps(value); ;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}
+
+/** Does the work of `restored`, and yields every few milliseconds. */
+export function* restoreInSteps(value: unknown): Generator<void, Restored> {
   const snapshot = value as MetadataSnapshot
   invariant(
     typeof value === 'object' && value !== null && 'version' in value && 'topics' in value,
@@ -104,13 +118,21 @@ export function restored(value: unknown): { readonly version: number; readonly t
     if (topic.closing.length > 0) tables.closing.add(topic.name)
     for (const partition of topic.partitions) tables.countPartition(partition)
   }
-  for (const producer of snapshot.producers) tables.producers.put(producer)
-  for (const consumer of snapshot.consumers) tables.consumers.put(consumer)
-  for (const check of snapshot.healthChecks) tables.health.put(check)
+  yield* putAll(tables.producers, snapshot.producers)
+  yield* putAll(tables.consumers, snapshot.consumers)
+  yield* putAll(tables.health, snapshot.healthChecks)
   // Absent in snapshots of the first version.
   const { audit } = snapshot as Partial<MetadataSnapshot>
   if (audit !== undefined) tables.audit.load(audit)
   for (const recovery of snapshot.recoveries ?? []) tables.putRecovery(recovery)
   for (const key of snapshot.accessKeys ?? []) tables.accessKeys.set(key.id, key)
   return { version: snapshot.version, tables }
+}
+
+function* putAll<Row>(table: { put(row: Row): unknown }, rows: readonly Row[]): Generator<void> {
+  let count = 0
+  for (const row of rows) {
+    table.put(row)
+    if (++count % ROWS_PER_STEP === 0) yield
+  }
 }

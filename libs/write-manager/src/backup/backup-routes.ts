@@ -1,6 +1,6 @@
 import type { AccessControl } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
-import { API } from '@sluice/contracts'
+import { API, decodeMetadataChunk, encodeJson, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
 import { serve } from '@sluice/service'
@@ -26,6 +26,17 @@ export function addBackupRoutes(
   serve(app, API.getBackupMetadata, async () => {
     await metadata.refresh()
     return { metadata: metadata.state.toJSON(), access_control: access.isOn }
+  })
+
+  // The snapshot is kept on a broker, because the next request may reach another write manager.
+  serve(app, API.getBackupMetadataChunk, async (next) => {
+    await metadata.refresh()
+    const call = encodeJson({ ...next, indexMin: metadata.version })
+    const { head, bytes } = decodeMetadataChunk(
+      await metadata.callLeader(RpcMethod.META_CHUNK, call, { ...TIME, repeatable: true, kind: 'question' }),
+    )
+    const data = asBuffer(bytes).toString('base64')
+    return { snapshot: head.snapshot, last: head.isLast, data, access_control: access.isOn }
   })
 
   serve(app, API.getBackupBatches, async ({ groupId, offset }) => {

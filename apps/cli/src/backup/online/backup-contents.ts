@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupContents } from '@sluice/broker'
 import { splitBatches } from '@sluice/domain'
-import type { MetadataSnapshot } from '@sluice/metadata'
+import { LargeJsonParser, type MetadataSnapshot } from '@sluice/metadata'
 import { BackupError, type BackupFile, type OnlineManifest } from '../manifest.js'
 
 const READ_BYTES = 1024 * 1024
@@ -20,7 +20,7 @@ export async function openContents(directory: string, manifest: OnlineManifest):
   return {
     id: manifest.id,
     at: Date.parse(manifest.made_at),
-    metadata: JSON.parse((await read(manifest.metadata)).toString()) as MetadataSnapshot,
+    metadata: parseMetadata(await read(manifest.metadata)),
     partition: async (groupId) => {
       const entry = entries.get(groupId)
       if (entry === undefined) throw new BackupError(`the backup in ${directory} lacks partition ${groupId}`)
@@ -32,6 +32,12 @@ export async function openContents(directory: string, manifest: OnlineManifest):
       }
     },
   }
+}
+
+function parseMetadata(bytes: Uint8Array): MetadataSnapshot {
+  const parser = new LargeJsonParser()
+  for (let at = 0; at < bytes.length; at += READ_BYTES) parser.write(bytes.subarray(at, at + READ_BYTES))
+  return parser.end() as MetadataSnapshot
 }
 
 async function* batchesIn(directory: string, segments: readonly BackupFile[]): AsyncIterable<Uint8Array> {

@@ -57,3 +57,9 @@ export function deletedTopics(before: MetadataSnapshot, after: MetadataSnapshot)
     .filter(({ id, kind }) => id >= before.audit.nextId && kind === 'topic-deleted')
     .map(({ subject }) => subject.slice('topic/'.length))
 }
+
+/** Drops the rows that take most of a snapshot's memory, for a snapshot that is only compared with the stored one. */
+export function withoutClients(snapshot: MetadataSnapshot): MetadataSnapshot {
+  const consumers = snapshot.consumers.filter(({ leases }) => leases !== undefined)
+  return { ...snapshot, producers: [], consumers, healthChecks: [] }
+}

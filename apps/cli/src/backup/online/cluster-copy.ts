@@ -7,7 +7,13 @@ import {
   type TopicInfo,
 } from '@sluice/metadata'
 import { BackupError, type PartitionEntry } from '../manifest.js'
-import { backupMetadata, deadLetterTopics, deletedTopics, partitionIds } from './backup-metadata.js'
+import {
+  backupMetadata,
+  deadLetterTopics,
+  deletedTopics,
+  partitionIds,
+  withoutClients,
+} from './backup-metadata.js'
 import { PartitionDeletedError } from './cluster-reader.js'
 import { type CopyParts, type EarlierPartition, PartitionCopy } from './partition-copy.js'
 
@@ -55,7 +61,7 @@ export class ClusterCopy {
 
   /** @throws BackupError, SluiceError */
   async run(): Promise<CopiedCluster> {
-    const first = await this.#parts.reader.metadata()
+    const first = withoutClients(await this.#parts.reader.metadata())
     let before = first
     for (let round = 1; ; round++) {
       const { obstacle, ...readings } = await this.#round(before)
@@ -97,7 +103,7 @@ export class ClusterCopy {
       deadLetterTopics([before, middle], middle),
     ))
       await pass(topics, (copy) => copy.copyToEnd())
-    const readings = { before, middle, after: await reader.metadata() }
+    const readings = { before, middle, after: withoutClients(await reader.metadata()) }
     return {
       ...readings,
       obstacle: this.#lostStart(readings, starts) ?? this.#lostPartition(readings, unread),

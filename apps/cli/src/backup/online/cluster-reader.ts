@@ -1,7 +1,7 @@
 import { type Sluice, SluiceError } from '@sluice/client'
 import type { ResponseOf, StatePart } from '@sluice/contracts'
 import { splitBatches } from '@sluice/domain'
-import type { MetadataSnapshot } from '@sluice/metadata'
+import { downloadSnapshot, type MetadataSnapshot } from '@sluice/metadata'
 import { BackupError } from '../manifest.js'
 
 /** A partition's start and end offsets at the time of a read. */
@@ -49,11 +49,21 @@ export class HttpClusterReader implements ClusterReader {
   }
 
   async hasAccessControl(): Promise<boolean> {
-    return (await this.#client.request('GET', '/backup/metadata'))['access_control'] !== false
+    const response = await this.#metadataChunk('').catch((error: unknown) => this.#wholeMetadata(error))
+    return response.access_control
   }
 
   async metadata(): Promise<MetadataSnapshot> {
-    return (await this.#client.request('GET', '/backup/metadata'))['metadata'] as MetadataSnapshot
+    try {
+      const { state } = await downloadSnapshot(async (next) => {
+        const query = next.snapshot === undefined ? '' : `?snapshot=${next.snapshot}&chunk=${next.chunk}`
+        const { snapshot, last, data } = await this.#metadataChunk(query)
+        return { head: { snapshot, isLast: last }, bytes: Buffer.from(data, 'base64') }
+      })
+      return state
+    } catch (error) {
+      return (await this.#wholeMetadata(error)).metadata as MetadataSnapshot
+    }
   }
 
   async batches(groupId: number, offset: number): Promise<Page> {
@@ -81,6 +91,18 @@ export class HttpClusterReader implements ClusterReader {
       if (sizeOf(chunks) === sizeBytes) return { start, end, bytes: Buffer.concat(chunks) }
     }
     throw new BackupError(`the leader of partition ${groupId} keeps changing: run the backup again`)
+  }
+
+  async #metadataChunk(query: string): Promise<ResponseOf<'getBackupMetadataChunk'>> {
+    const response = await this.#client.request('GET', `/backup/metadata/chunks${query}`)
+    return response as ResponseOf<'getBackupMetadataChunk'>
+  }
+
+  /** Reads the metadata in one response if `error` comes from a version without chunks, and otherwise throws `error`. */
+  async #wholeMetadata(error: unknown): Promise<ResponseOf<'getBackupMetadata'>> {
+    if (!(error instanceof SluiceError && ['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'].includes(error.code)))
+      throw error
+    return (await this.#client.request('GET', '/backup/metadata')) as ResponseOf<'getBackupMetadata'>
   }
 
   async #get(groupId: number, path: string): Promise<unknown> {

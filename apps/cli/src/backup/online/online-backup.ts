@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { BUILD_VERSION, syncDirectory, writeDurably } from '@sluice/foundation'
+import { jsonPieces } from '@sluice/metadata'
 import {
   BackupError,
   digestOfFile,
@@ -41,7 +42,7 @@ export async function backUpOnline(options: OnlineBackupOptions): Promise<Online
   await mkdir(join(target, PARTITIONS_DIRECTORY), { mode: 0o700 })
   const { metadata, partitions, reusedBytes } = await new ClusterCopy(options, earlier).run()
   await syncDirectory(join(target, PARTITIONS_DIRECTORY))
-  await writeDurably(join(target, METADATA_FILE), JSON.stringify(metadata), 0o600)
+  await writeDurably(join(target, METADATA_FILE), jsonPieces(metadata), 0o600)
   const manifest: OnlineManifest = {
     version: BUILD_VERSION,
     made_at: new Date(startedAt).toISOString(),

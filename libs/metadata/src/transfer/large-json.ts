@@ -1,0 +1,104 @@
+/*
+ * Writes and reads a JSON object whose top-level arrays can have millions of elements. As one string, such an object would
+ * block the event loop for seconds, and could exceed V8's limit of 512 MiB.
+ */
+
+const PIECE_LENGTH = 512 * 1024
+
+const QUOTE = 0x22
+const COMMA = 0x2c
+const OPEN_ARRAY = 0x5b
+const BACKSLASH = 0x5c
+const CLOSE_ARRAY = 0x5d
+const OPEN_OBJECT = 0x7b
+const CLOSE_OBJECT = 0x7d
+
+/** Yields the text of `JSON.stringify(object)` in pieces. The object must not change in the meantime. */
+export function* jsonPieces(object: object, pieceLength = PIECE_LENGTH): Generator<string, void> {
+  let piece = '{'
+  const fields = Object.entries(object).filter(([, value]) => value !== undefined)
+  for (const [position, [name, value]] of fields.entries()) {
+    piece += `${position === 0 ? '' : ','}${JSON.stringify(name)}:`
+    if (!Array.isArray(value)) {
+      piece += JSON.stringify(value)
+      continue
+    }
+    piece += '['
+    for (let index = 0; index < value.length; index++) {
+      piece += `${index === 0 ? '' : ','}${JSON.stringify(value[index])}`
+      if (piece.length < pieceLength) continue
+      yield piece
+      piece = ''
+    }
+    piece += ']'
+  }
+  yield `${piece}}`
+}
+
+/**
+ * Parses a JSON object from UTF-8 bytes that are split anywhere. It only finds the boundaries of the elements of top-level
+ * arrays, and leaves the parsing to `JSON.parse`.
+ */
+export class LargeJsonParser {
+  /** The text outside the top-level arrays. Each of those arrays contains only its position in `#arrays`. */
+  readonly #outline: Uint8Array[] = []
+  readonly #arrays: unknown[][] = []
+  /** The unparsed bytes of the top-level array that is open, if there is one. */
+  #elements: Uint8Array[] | undefined
+  #depth = 0
+  #isInString = false
+  #isEscaped = false
+
+  /**
+   * @param bytes must not change afterwards
+   * @throws SyntaxError
+   */
+  write(bytes: Uint8Array): void {
+    let start = 0
+    let lastComma = -1
+    for (let at = 0; at < bytes.length; at++) {
+      const byte = bytes[at]
+      if (this.#isInString) {
+        if (this.#isEscaped) this.#isEscaped = false
+        else if (byte === BACKSLASH) this.#isEscaped = true
+        else if (byte === QUOTE) this.#isInString = false
+      } else if (byte === QUOTE) this.#isInString = true
+      else if (byte === COMMA) {
+        if (this.#depth === 2) lastComma = at
+      } else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) {
+        if (++this.#depth !== 2 || byte !== OPEN_ARRAY) continue
+        this.#outline.push(bytes.subarray(start, at + 1), Buffer.from(String(this.#arrays.length)))
+        this.#arrays.push([])
+        this.#elements = []
+        start = at + 1
+      } else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) {
+        if (--this.#depth !== 1 || this.#elements === undefined) continue
+        this.#parseElements([...this.#elements, bytes.subarray(start, at)])
+        this.#elements = undefined
+        start = at
+      }
+    }
+    if (this.#elements === undefined) this.#outline.push(bytes.subarray(start))
+    else if (lastComma < start) this.#elements.push(bytes.subarray(start))
+    else {
+      this.#parseElements([...this.#elements, bytes.subarray(start, lastComma)])
+      this.#elements = [bytes.subarray(lastComma + 1)]
+    }
+  }
+
+  /** @throws SyntaxError if the text is incomplete */
+  end(): unknown {
+    const outline = JSON.parse(Buffer.concat(this.#outline).toString()) as object
+    return Object.fromEntries(
+      Object.entries(outline).map(([name, value]) => [
+        name,
+        Array.isArray(value) ? this.#arrays[value[0] as number] : value,
+      ]),
+    )
+  }
+
+  #parseElements(parts: readonly Uint8Array[]): void {
+    const array = this.#arrays.at(-1)!
+    for (const element of JSON.parse(`[${Buffer.concat(parts).toString()}]`) as unknown[]) array.push(element)
+  }
+}

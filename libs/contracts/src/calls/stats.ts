@@ -1,5 +1,11 @@
 import type { KafkaGroupSummary } from './kafka-groups.js'
 
+/** The request of STATS. */
+export interface StatsRequest {
+  /** Limits the idle groups in the response to the most recently active ones, which keeps periodic samples cheap. */
+  readonly isBrief?: boolean
+}
+
 /** The committed position of a consumer group in one partition. */
 export interface PositionStats {
   readonly consumerId: number
@@ -12,6 +18,8 @@ export interface PositionStats {
   readonly parked?: number
   /** The number of named members, which only the topic's first partition knows. */
   readonly members?: number
+  /** How long ago the oldest message in flight was delivered. */
+  readonly inFlightMs?: number
 }
 
 export interface PartitionStats {
@@ -26,6 +34,40 @@ export interface PartitionStats {
 export interface KafkaGroupStats extends KafkaGroupSummary {
   /** The committed offsets, by the Raft group id of their partition. */
   readonly offsets: readonly (readonly [partition: number, offset: number])[]
+  /** How long the group has had no member and no commit. Absent if it has members, and before version 0.5.0. */
+  readonly idleMs?: number
+}
+
+/** The latest outcomes of a group's delivery attempts at one broker. Ages are in milliseconds. */
+export interface AttemptStats {
+  readonly consumerId: number
+  readonly successAgeMs?: number
+  /** Present if messages that were first delivered after the last success have failed. */
+  readonly failures?: {
+    readonly firstAgeMs: number
+    readonly lastAgeMs: number
+    /** How long ago the newest of these messages were first delivered, for up to `FAILING_MESSAGES_MIN` of them. */
+    readonly deliveryAgesMs: readonly number[]
+  }
+}
+
+/** A group is failing once this many different messages have failed, and none has succeeded. */
+export const FAILING_MESSAGES_MIN = 3
+
+/** The oldest message of a partition that `retention_acked_ms` cannot delete, and what holds it. */
+interface DeletionHold {
+  readonly groupId: number
+  readonly offset: number
+  /** A phrase such as `group billing`, `consumer 7` or `a dead letter in jobs.dead`. */
+  readonly holder: string
+}
+
+/** The dead consumers that have unread messages in a closing partition. */
+interface ShrinkBlock {
+  readonly groupId: number
+  readonly count: number
+  /** The id of one of them. */
+  readonly consumerId: number
 }
 
 /** The fullest of a broker's disks. */
@@ -56,9 +98,19 @@ export interface BrokerStats {
   /** The Raft group ids of the partitions of the group log whose groups are in `kafkaGroups`. */
   readonly groupLogs: readonly number[]
   readonly flushStall?: { readonly durationMs: number; readonly reason: string }
-  /** This field and the next are absent before version 0.5.0. */
+  /** This field and the following ones are absent before version 0.5.0. */
   readonly disk?: DiskStats
   readonly limits?: readonly LimitUsage[]
+  /** Why a partition that this broker leads rejects messages. */
+  readonly rejection?: string
+  readonly databaseFailure?: string
+  readonly attempts?: readonly AttemptStats[]
+  readonly deletionHolds?: readonly DeletionHold[]
+  readonly shrinkBlocks?: readonly ShrinkBlock[]
+  /** The number of the cluster's Sluice groups whose positions were left out. */
+  readonly groupsOmitted?: { readonly idle: number; readonly live: number }
+  /** The number of this broker's Kafka groups that were left out. */
+  readonly kafkaGroupsOmitted?: { readonly idle: number; readonly live: number }
 }
 
 /** The response of PARTITION_SIZES. */

@@ -12,6 +12,7 @@ const FRAME_BYTES_MAX = 16 * 1024 * 1024
 const topic = 't'.repeat(190)
 const CONSUMER = { topic, ack: 'each', dead_letter_topic: 'd'.repeat(190) }
 const COUNT = 24_000
+const BACKED_UP = { code: 0, output: expect.stringContaining('Backed up') }
 
 let cluster: MixedCluster | undefined
 let restored: LocalCluster | undefined
@@ -30,19 +31,19 @@ test('metadata of 0.4.0 that exceeds a frame restarts, is copied, backed up and 
   cluster = old
   const { api, dataDirectory } = old
   const backUp = (name: string) =>
-    sluice(['backup', '--url', `http://127.0.0.1:${old.loadBalancer.port}`, name], dataDirectory)
+    sluice(['backup', '--url', `http://127.0.0.1:${old.loadBalancer.plan.port}`, name], dataDirectory)
   const producer_id = await api.registerProducer(topic)
   await api.must('POST', '/producer/produce', { producer_id, topic, message: 'kept' })
   await repeat(COUNT, 64, () => api.must('POST', '/consumer/register', CONSUMER))
   expect(JSON.stringify(await api.must('GET', '/backup/metadata')).length).toBeGreaterThan(FRAME_BYTES_MAX)
-  expect(await backUp('in-one-response')).toMatchObject({ code: 0 })
+  expect(await backUp('in-one-response')).toEqual(BACKED_UP)
 
   await old.stop()
   await old.query(3, 'TRUNCATE metadata_state, consumers')
   await old.up(currentBuild())
   expect(old.broker(3).output).toContain('restored the metadata in the database')
   expect(await firstMessage(api, COUNT)).toBe('kept')
-  expect(await backUp('in-chunks')).toMatchObject({ code: 0 })
+  expect(await backUp('in-chunks')).toEqual(BACKED_UP)
   await old.stop()
 
   restored = await LocalCluster.start({

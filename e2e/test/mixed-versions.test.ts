@@ -255,8 +255,8 @@ test('a cluster is upgraded one process after the other under load, one broker g
   expect(await running.broker(3).runToEnd(previous)).toBe(1)
   for (const text of [
     'UNSUPPORTED_VERSION',
-    `at feature level ${NEW_LEVEL}, as version ${current.version} noted`,
-    `version ${previous.version} runs in levels 2 to ${OLD_LEVEL}`,
+    `at feature level ${NEW_LEVEL} (recorded by version ${current.version})`,
+    `version ${previous.version} supports levels 2 to ${OLD_LEVEL}`,
     `start version ${current.version} or a later one`,
     'nothing was changed',
   ])

@@ -43,6 +43,7 @@ export class MetadataFlusher {
   #running: Promise<void> | undefined
   #progress: FlushProgress | undefined
   #waiting = false
+  #isSnapshotRequested = false
 
   constructor(parts: {
     readonly replica: MetadataReplica
@@ -83,6 +84,13 @@ export class MetadataFlusher {
   rewrite(): void {
     this.#logger.error('the database has lost metadata; rewriting all of it')
     this.#lost = true
+    this.#wake()
+  }
+
+  /** Stores a snapshot soon, so that the Raft log can be truncated. */
+  requestSnapshot(): void {
+    if (this.#snapshotIndex === this.#replica.appliedIndex) return
+    this.#isSnapshotRequested = true
     this.#wake()
   }
 
@@ -147,7 +155,7 @@ export class MetadataFlusher {
       const whole = this.#lost
       const entriesMin = Math.max(SNAPSHOT_ENTRIES_MIN, this.#replica.state.size * SNAPSHOT_ENTRIES_PER_ROW)
       const entryCount = Math.max(appliedIndex - this.#snapshotIndex, this.#changeCount / CHANGES_PER_ENTRY)
-      const withSnapshot = whole || entryCount >= entriesMin
+      const withSnapshot = whole || this.#isSnapshotRequested || entryCount >= entriesMin
       if (withSnapshot) this.#changeCount = 0
       const snapshot = withSnapshot ? this.#replica.state.toJSON() : undefined
       this.#progress = new FlushProgress(this.#clock)
@@ -163,7 +171,9 @@ export class MetadataFlusher {
       if (!written) continue
       this.#writtenIndex = appliedIndex
       if (whole) this.#lost = false
-      if (withSnapshot) this.#snapshotIndex = appliedIndex
+      if (!withSnapshot) continue
+      this.#snapshotIndex = appliedIndex
+      this.#isSnapshotRequested = false
     }
   }
 

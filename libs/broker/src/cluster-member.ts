@@ -16,6 +16,7 @@ import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { fencedError } from './joining/admission-check.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
+import { LimitUsages } from './limits/limit-usage.js'
 import type { MemberParts } from './member-parts.js'
 import { describeMember } from './metrics/describe-member.js'
 import { type LoadedMetadata, loadMetadata } from './metadata/load-metadata.js'
@@ -49,6 +50,7 @@ export class ClusterMember {
   readonly #metadata: Metadata
   readonly #scheduling: ReturnType<typeof openScheduling>
   readonly #kafka: Kafka
+  readonly #limits: LimitUsages
   readonly #tasks: BackgroundTasks
   readonly #closers = new Closers()
 
@@ -132,6 +134,13 @@ export class ClusterMember {
       }),
       parts.logger,
     )
+    this.#limits = new LimitUsages({
+      ...parts,
+      metadata: metadata.replica,
+      replicas: partitions.replicas,
+      unflushedBytes: () => partitions.flusher.unflushedBytes,
+      scheduledCount: (replica) => schedulers.waitingCount(replica),
+    })
     this.calls = new BrokerCalls({
       replicas,
       fetches,
@@ -150,6 +159,7 @@ export class ClusterMember {
         kafkaGroups: () => this.#kafka.groups.reports.stats(),
         flushStall: () => this.flushStall,
         disk: parts.diskStats,
+        limits: () => this.#limits.read(),
         retainedBytes: () => retainedBytes(parts.database),
         clock: parts.clock,
       }),
@@ -244,6 +254,7 @@ export class ClusterMember {
       kafkaLags: () => this.#kafka.groups.reports.lags(),
     })
     this.#scheduling.schedulers.describe(metrics)
+    this.#limits.describe(metrics)
   }
 
   /** Records in the audit trail that this machine's clock is skewed, or has recovered. @throws BrokerError */

@@ -15,6 +15,7 @@ import {
 } from '@sluice/service'
 import type { BrokerAddress } from './broker-address.js'
 import { type KafkaConfig, readKafkaConfig } from './kafka-config.js'
+import { type ClusterLimits, readClusterLimits } from './limits/cluster-limits.js'
 
 /** A broker's startup configuration. */
 export interface BrokerConfig {
@@ -65,6 +66,7 @@ export interface BrokerConfig {
   readonly copyBytesPerSecond: number
   /** The maximum number of delayed messages and schedules that wait in one topic. */
   readonly scheduledMessagesMax: number
+  readonly clusterLimits: ClusterLimits
   /** Interval between retention checks. */
   readonly retentionCheckMs: number
   /**
@@ -159,6 +161,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
       max: 64 * 1024 * MIB,
       fallback: 32 * MIB,
     }),
+    clusterLimits: readClusterLimits(reader),
     scheduledMessagesMax: reader.integer('BROKER_SCHEDULED_MESSAGES_MAX', {
       min: 1,
       max: 1_000_000_000,

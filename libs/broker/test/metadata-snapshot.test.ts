@@ -5,11 +5,13 @@ import { EntryKind, type RaftGroup, Role } from '@sluice/raft'
 import { MetadataReplica } from '../src/metadata/metadata-replica.js'
 import type { MetadataCopy } from '../src/metadata/metadata-snapshot.js'
 
+const LIMITS = { partitions: 100, groups: 100, accessKeys: 100 }
+
 const CONFIGURATION = Uint8Array.of(1, 2, 3)
 const AT_ONCE = { waitMs: 0, gatherMs: 0 }
 
 function replica(persist: (copy: MetadataCopy) => Promise<unknown>): MetadataReplica {
-  const made = new MetadataReplica(undefined, persist)
+  const made = new MetadataReplica(undefined, persist, LIMITS)
   made.attach({ configurationAt: () => CONFIGURATION } as unknown as RaftGroup)
   made.stateChanged({ role: Role.FOLLOWER, term: 1, leader: 1 as never })
   return made
@@ -38,7 +40,7 @@ const found: MetadataCommand = {
 const topic = (name: string): MetadataCommand => ({ kind: 'create-topic', at: 2, topic: name, partitions: 1 })
 
 test('a command of a later feature level is refused before it is in the log, where older brokers would read it', async () => {
-  const leader = new MetadataReplica(undefined, () => Promise.resolve())
+  const leader = new MetadataReplica(undefined, () => Promise.resolve(), LIMITS)
   const logged: unknown[] = []
   const propose = (commands: readonly Uint8Array[]): { readonly kind: 'overloaded' } => {
     logged.push(...commands.map((command) => decodeJson(command)))

@@ -105,6 +105,7 @@ export {
 export {
   type BrokerStats,
   type KafkaGroupStats,
+  type LimitUsage,
   MESSAGE_TIMES_MAX,
   type MessagePosition,
   type PartitionSizes,

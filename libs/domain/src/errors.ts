@@ -46,6 +46,10 @@ export const ERROR_CODES = {
       'access control is disabled, and creating the first access key would lock out all clients that have no key',
   },
   ACCESS_KEY_NOT_FOUND: { retriable: false, summary: 'no access key has this id' },
+  ACCESS_KEY_LIMIT: {
+    retriable: false,
+    summary: 'the cluster has reached its maximum number of access keys',
+  },
   LAST_ACCESS_KEY: {
     retriable: false,
     summary: 'removing the last access key would leave the cluster open to everyone',
@@ -54,11 +58,15 @@ export const ERROR_CODES = {
   TOPIC_EXISTS: { retriable: false, summary: 'a topic with this name already exists' },
   PARTITION_NOT_FOUND: { retriable: false, summary: 'the topic has no such partition' },
   PARTITION_CLOSED: { retriable: false, summary: 'the partition is closed and no longer accepts messages' },
-  PARTITION_LIMIT: { retriable: false, summary: 'the topic has reached its maximum number of partitions' },
+  PARTITION_LIMIT: {
+    retriable: false,
+    summary: 'the topic or the cluster has reached its maximum number of partitions',
+  },
   PRODUCER_NOT_FOUND: { retriable: false, summary: 'no producer has this id' },
   PRODUCER_TOPIC_MISMATCH: { retriable: false, summary: 'the producer is registered for another topic' },
   CONSUMER_NOT_FOUND: { retriable: false, summary: 'no consumer has this id' },
   CONSUMER_TOPIC_MISMATCH: { retriable: false, summary: 'the consumer is registered for another topic' },
+  GROUP_LIMIT: { retriable: false, summary: 'the cluster has reached its maximum number of consumer groups' },
   GROUP_NOT_FOUND: { retriable: false, summary: 'no consumer group has this name' },
   GROUP_MISMATCH: {
     retriable: false,

@@ -1,5 +1,10 @@
 export type { AccessKey, RequestLimit } from './entities/access-key.js'
-export { AUDIT_KINDS, type AuditEvent, type AuditKind } from './entities/audit-trail.js'
+export {
+  AUDIT_EVENTS_PER_CATEGORY_MAX,
+  AUDIT_KINDS,
+  type AuditEvent,
+  type AuditKind,
+} from './entities/audit-trail.js'
 export {
   encodeMetadataCommand,
   type Mark,
@@ -36,6 +41,7 @@ export { dedupWindowMsOf, hasRetention, tombstoneRetentionMsOf } from './entitie
 export { isHolder, mayHold, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'
+export { RECOVERIES_MAX } from './state/recovery-commands.js'
 export { restoredCluster } from './state/restored-cluster.js'
 export type { MetadataSnapshot } from './state/snapshot.js'
 export { jsonPieces, LargeJsonParser } from './transfer/large-json.js'

@@ -25,7 +25,7 @@ export {
   encodeReturn,
   joinCompactCursors,
 } from './entries/compact-cursors.js'
-export { isBlank, type Unread } from './consumer/cursor.js'
+export { isBlank, REMEMBERED_DELIVERIES_MAX, type Unread } from './consumer/cursor.js'
 export type { MoveOutcome } from './consumer/consumer.js'
 export type { CursorOperation, FirstCursorOperation } from './consumer/cursor-operation.js'
 export {
@@ -34,7 +34,7 @@ export {
   lastOffsetOfDedupKeys,
   PACKED_DEDUP_KEY_BYTES,
 } from './dedup/dedup-keys.js'
-export { DuplicateBudget } from './dedup/duplicate-budget.js'
+export { DuplicateBudget, IDEMPOTENCY_KEYS_PER_BROKER_MAX } from './dedup/duplicate-budget.js'
 export { DUPLICATE_WINDOW_CALLS } from './dedup/duplicate-window.js'
 export {
   checkEntryLevel,
@@ -44,12 +44,14 @@ export {
   LEASE_TABLE_LEVEL,
   RETURN_LEVEL,
 } from './entries/entry-level.js'
-export { GroupMembers } from './consumer/group-members.js'
+export { GROUP_MEMBERS_MAX, GroupMembers } from './consumer/group-members.js'
 export {
   type Available,
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
   isDead,
+  LEASED_MESSAGES_MAX,
+  PARTITION_LEASE_BYTES_MAX,
 } from './consumer/consumer-leases.js'
 export { encodeLease, joinLeases } from './entries/lease-entry.js'
 export type { KeyBacklog, LeaseOperation, Settlement as LeaseSettlement } from './consumer/lease-operation.js'
@@ -71,7 +73,7 @@ export type {
   StoredBatch,
   StoredDedupEntries,
 } from './rows.js'
-export { type Applied, PartitionState } from './state.js'
+export { type Applied, PartitionState, REMEMBERED_PRODUCERS_MAX } from './state.js'
 export { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 export { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from './schedule-changes.js'
 export type { StrictSequence } from './dedup/producer-sequence.js'

@@ -32,7 +32,7 @@ import type {
 } from './rows.js'
 
 /** Maximum number of producers whose sequence numbers a partition keeps. Above it, the longest-idle one is evicted. */
-const REMEMBERED_PRODUCERS_MAX = 1000
+export const REMEMBERED_PRODUCERS_MAX = 1000
 
 export type Applied =
   | { readonly kind: 'appended'; readonly batch: ResidentBatch }

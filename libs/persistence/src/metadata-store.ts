@@ -24,7 +24,7 @@ export class MetadataLostError extends Error {
 }
 
 /** Number of audit events kept in the database. The oldest are deleted. */
-const AUDIT_EVENTS_MAX = 100_000
+export const AUDIT_EVENTS_MAX = 100_000
 
 /** Keeps each statement far below the statement timeout and the size limit of `jsonb`. */
 const ROWS_PER_STATEMENT = 5000

@@ -37,7 +37,7 @@ const RECREATE =
 
 /** Manages consumer groups. A group is a named consumer that all of its members share. */
 export class ConsumerGroups {
-  readonly #offsets: Pick<ConsumerOffsets, 'register' | 'lagOf'>
+  readonly #offsets: Pick<ConsumerOffsets, 'register' | 'deregister' | 'lagOf'>
   readonly #members: Pick<MemberPartitions, 'view'>
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
   readonly #activity: Pick<ActivityReporter, 'seen'>
@@ -45,7 +45,7 @@ export class ConsumerGroups {
   readonly #timeoutMs: number
 
   constructor(parts: {
-    readonly offsets: Pick<ConsumerOffsets, 'register' | 'lagOf'>
+    readonly offsets: Pick<ConsumerOffsets, 'register' | 'deregister' | 'lagOf'>
     readonly members: Pick<MemberPartitions, 'view'>
     readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
     readonly activity: Pick<ActivityReporter, 'seen'>
@@ -168,10 +168,16 @@ export class ConsumerGroups {
         { outcome: 'no' },
       )
     const id = await this.#offsets.register(registration, registration.host)
-    await this.#metadata.propose(
-      { kind: 'name-consumer', at: this.#clock.now(), id, topic, groupName },
-      { timeoutMs: this.#timeoutMs, repeatable: true },
-    )
+    try {
+      await this.#metadata.propose(
+        { kind: 'name-consumer', at: this.#clock.now(), id, topic, groupName },
+        { timeoutMs: this.#timeoutMs, repeatable: true },
+      )
+    } catch (error) {
+      if (error instanceof BrokerError && error.code === 'GROUP_LIMIT')
+        await this.#offsets.deregister({ consumerId: id, topic })
+      throw error
+    }
     const consumer = this.#metadata.state.consumerOfGroup(topic, groupName)
     if (consumer === undefined)
       throw new BrokerError('GROUP_NOT_FOUND', `group ${groupName} of topic ${topic} was just removed`, {

@@ -27,14 +27,17 @@ export async function loadMetadata(parts: MemberParts): Promise<LoadedMetadata> 
   const firstVoters = firstMetadataVoters(bootstrapMembers)
   const store = new MetadataStore()
   const { stored, snapshot } = await findStart(parts, store)
-  const replica = new MetadataReplica(stored, ({ index, term, state }) =>
-    store.flush(database, {
-      appliedIndex: index,
-      appliedTerm: term,
-      snapshot: state,
-      changes: allOf(state),
-      whole: true,
-    }),
+  const replica = new MetadataReplica(
+    stored,
+    ({ index, term, state }) =>
+      store.flush(database, {
+        appliedIndex: index,
+        appliedTerm: term,
+        snapshot: state,
+        changes: allOf(state),
+        whole: true,
+      }),
+    parts.config.clusterLimits,
   )
   return { replica, store, snapshot, firstVoters: firstVoters.includes(brokerId) ? firstVoters : [] }
 }

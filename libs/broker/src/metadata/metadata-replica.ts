@@ -5,7 +5,6 @@ import {
   encodeMetadataCommand,
   type MetadataChanges,
   type MetadataCommand,
-  type MetadataResult,
   MetadataState,
   parseMetadataCommand,
 } from '@sluice/metadata'
@@ -18,6 +17,8 @@ import {
   type SnapshotSource,
   type StateMachine,
 } from '@sluice/raft'
+import type { ClusterLimits } from '../limits/cluster-limits.js'
+import { type Decision, MetadataAdmission } from '../limits/metadata-admission.js'
 import { EndWaiters } from '../replica/end-waiters.js'
 import { PendingProposals } from '../replica/pending-proposals.js'
 import { type MetadataCopy, openMetadataSnapshot, readMetadataSnapshot } from './metadata-snapshot.js'
@@ -38,15 +39,11 @@ export interface FollowPace {
   readonly gatherMs: number
 }
 
-export interface Decision {
-  readonly version: number
-  readonly result: MetadataResult
-}
-
 /** This broker's replica of the cluster metadata: the state machine of the metadata Raft group. */
 export class MetadataReplica implements StateMachine {
   #state: MetadataState
   readonly #persist: (copy: MetadataCopy) => Promise<unknown>
+  readonly #admission: MetadataAdmission
   readonly #pending = new PendingProposals<Decision>()
   readonly #waiters = new EndWaiters()
   readonly #listeners = new Set<(changes: readonly MetadataChanges[] | undefined) => void>()
@@ -64,8 +61,13 @@ export class MetadataReplica implements StateMachine {
     stored:
       { readonly appliedIndex: number; readonly appliedTerm: number; readonly snapshot: unknown } | undefined,
     persist: (copy: MetadataCopy) => Promise<unknown>,
+    limits: ClusterLimits,
   ) {
     this.#persist = persist
+    this.#admission = new MetadataAdmission(limits, {
+      state: () => this.#state,
+      append: (command) => this.#append(command),
+    })
     this.#state = stored === undefined ? new MetadataState() : MetadataState.fromJSON(stored.snapshot)
     this.#appliedIndex = stored?.appliedIndex ?? 0
     this.#appliedTerm = stored?.appliedTerm ?? 0
@@ -139,6 +141,12 @@ export class MetadataReplica implements StateMachine {
     // A command above the feature level must not reach the log: an older broker could not parse it, and would exit.
     const rejection = this.state.levelRejection(command)
     if (rejection !== undefined) return { version: this.#appliedIndex, result: rejection }
+    return this.#admission.propose(command)
+  }
+
+  async #append(command: MetadataCommand): Promise<Decision> {
+    // The command may have waited for admission.
+    if (!this.#serving) throw this.#notLeader()
     const outcome = this.group.propose([encodeMetadataCommand(command)])
     if (outcome.kind === 'accepted') return this.#pending.wait(outcome.firstIndex, outcome.term)
     if (outcome.kind === 'overloaded')

@@ -4,8 +4,9 @@ import type { Clock } from '@sluice/foundation'
 import type { MetadataFollower, MetadataListener } from '@sluice/broker-client'
 import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
+import type { Decision } from '../limits/metadata-admission.js'
 import type { ActivityGatherer } from './activity-gatherer.js'
-import type { Decision, MetadataReplica } from './metadata-replica.js'
+import type { MetadataReplica } from './metadata-replica.js'
 
 /** A broker's interface for reading and changing the metadata, whether or not it is a metadata voter. */
 export interface MetadataSource {

@@ -6,7 +6,7 @@ import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys } from '@sluice/partition'
  * Maximum number of dedup keys across all partition replicas of a broker. At this limit, the keys take 200 to 400 MB of
  * memory.
  */
-const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
+export const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
 /** Expired dedup keys stay in memory for this many more milliseconds, in case the next leader's clock is behind. */
 const CLOCK_SKEW_MS = 60_000
 

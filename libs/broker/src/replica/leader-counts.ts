@@ -7,21 +7,21 @@ export interface TopicTraffic {
 }
 
 /** Maximum number of topics with their own traffic counters in the metrics. */
-const TOPICS_MAX = 1000
+export const TOPIC_SERIES_MAX = 1000
 
 /** The metrics counters that a broker updates as a partition leader. */
 export class LeaderCounts {
   /** Number of partition leader elections that this broker has won. */
   elections = 0
   readonly #topics = new Map<string, TopicTraffic>()
-  /** Shared counters for the topics beyond `TOPICS_MAX`. */
+  /** Shared counters for the topics beyond `TOPIC_SERIES_MAX`. */
   readonly #others = blank()
 
   /** Returns a topic's counters. The caller keeps the object and increments it directly. */
   of(topic: string): TopicTraffic {
     const known = this.#topics.get(topic)
     if (known !== undefined) return known
-    if (this.#topics.size >= TOPICS_MAX) return this.#others
+    if (this.#topics.size >= TOPIC_SERIES_MAX) return this.#others
     const traffic = blank()
     this.#topics.set(topic, traffic)
     return traffic

@@ -248,8 +248,11 @@ export class PartitionReplica implements StateMachine {
     return this.#projection
   }
 
-  /** The state without uncommitted proposals, for a backup. */
-  get committed(): Pick<PartitionState, 'consumerSnapshot' | 'producerSnapshot'> {
+  /** The state without uncommitted proposals. */
+  get committed(): Pick<
+    PartitionState,
+    'consumerSnapshot' | 'producerSnapshot' | 'sources' | 'leasingConsumers'
+  > {
     return this.#state
   }
 

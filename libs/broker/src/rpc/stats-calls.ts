@@ -1,6 +1,7 @@
 import {
   type BrokerStats,
   type FlushStall,
+  type LimitUsage,
   MESSAGE_TIMES_MAX,
   type MessagePosition,
   type PartitionSizes,
@@ -22,6 +23,7 @@ interface StatsParts {
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly disk: () => BrokerStats['disk']
+  readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
   readonly retainedBytes: () => Promise<ReadonlyMap<number, number>>
   readonly clock: Clock
@@ -46,9 +48,10 @@ export class StatsCalls {
   /** @throws BrokerError OVERLOADED */
   async stats(): Promise<BrokerStats> {
     const [partitions, kafka] = await Promise.all([this.#partitions.read(), this.#parts.kafkaGroups()])
+    const limits = await this.#parts.limits()
     const flushStall = this.#parts.flushStall()
     const disk = this.#parts.disk()
-    return { partitions, ...kafka, ...(disk && { disk }), ...(flushStall && { flushStall }) }
+    return { partitions, ...kafka, limits, ...(disk && { disk }), ...(flushStall && { flushStall }) }
   }
 
   /** @throws BrokerError STORAGE_FAILED */

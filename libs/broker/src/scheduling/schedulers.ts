@@ -28,6 +28,11 @@ export class Schedulers {
     return scheduler
   }
 
+  /** Counts the waiting messages of a schedule log. Returns 0 for any other partition. */
+  waitingCount(replica: PartitionReplica): number {
+    return this.#schedulers.get(replica)?.index.waitingCount ?? 0
+  }
+
   /** Lets every scheduler index new entries and notice a change of leadership. Call it several times per second. */
   wakeAll(): void {
     for (const [replica, scheduler] of this.#schedulers) {

@@ -48,5 +48,5 @@ export const createTopic = defineOperation({
   ),
   response: TopicResponse,
   example: { body: { topic_name: 'orders', partitions: 3, retention_ms: 604_800_000 } },
-  errors: ['TOPIC_EXISTS', 'NOT_ENOUGH_BROKERS'],
+  errors: ['TOPIC_EXISTS', 'PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'],
 })

@@ -153,6 +153,7 @@ export const produce = defineOperation({
     'OUT_OF_ORDER',
     'SOURCE_BEHIND',
     'SOURCE_LIMIT',
+    'PARTITION_LIMIT',
     'SCHEDULE_LIMIT',
   ],
 })

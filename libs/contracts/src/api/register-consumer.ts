@@ -74,5 +74,5 @@ export const registerConsumer = defineOperation({
     settings: Type.Optional(EffectiveSettings),
   }),
   example: { body: { topic_name: 'orders', group: 'billing', ack: 'each' } },
-  errors: ['TOPIC_NOT_FOUND', 'GROUP_MISMATCH'],
+  errors: ['TOPIC_NOT_FOUND', 'GROUP_MISMATCH', 'GROUP_LIMIT'],
 })

@@ -14,5 +14,5 @@ export const registerProducer = defineOperation({
   request: topicInBody,
   response: Success({ producer_id: Positive('The id to send with publish requests.'), topic: TopicName }),
   example: { body: { topic_name: 'orders' } },
-  errors: ['NOT_ENOUGH_BROKERS'],
+  errors: ['PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'],
 })

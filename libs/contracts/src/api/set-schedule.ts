@@ -66,5 +66,5 @@ export const setSchedule = defineOperation({
     params: { topic: 'reports', schedule_id: 'nightly' },
     body: { cron: '0 3 * * *', time_zone: 'Europe/Berlin', message: 'sales' },
   },
-  errors: ['MESSAGE_TOO_LARGE', 'SCHEDULE_LIMIT', 'NOT_ENOUGH_BROKERS'],
+  errors: ['MESSAGE_TOO_LARGE', 'SCHEDULE_LIMIT', 'PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'],
 })

@@ -64,7 +64,7 @@ export interface AuditEvent {
 }
 
 /** Number of audit events retained per category (cluster, replica moves, clients). The oldest are evicted first. */
-const EVENTS_MAX = 2000
+export const AUDIT_EVENTS_PER_CATEGORY_MAX = 2000
 
 export interface AuditSnapshot {
   readonly nextId: number
@@ -119,6 +119,6 @@ export class AuditTrail {
     const events = this.#events[AUDIT_KINDS[event.kind].of]
     events.set(event.id, event)
     // A Map iterates in insertion order, so the first key is the oldest.
-    if (events.size > EVENTS_MAX) events.delete(events.keys().next().value!)
+    if (events.size > AUDIT_EVENTS_PER_CATEGORY_MAX) events.delete(events.keys().next().value!)
   }
 }

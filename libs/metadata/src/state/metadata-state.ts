@@ -117,6 +117,11 @@ export class MetadataState {
     )
   }
 
+  get counts(): Readonly<Record<'partitions' | 'groups' | 'accessKeys', number>> {
+    const { partitions, consumers, accessKeys } = this.#tables
+    return { partitions: partitions.size, groups: consumers.groupCount, accessKeys: accessKeys.size }
+  }
+
   topic(name: string): TopicInfo | undefined {
     return this.#tables.topics.get(name)
   }

@@ -7,7 +7,7 @@ import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
 /** Maximum number of forced recoveries. Their records are kept permanently, and each requires an operator. */
-const RECOVERIES_MAX = 1000
+export const RECOVERIES_MAX = 1000
 /**
  * Number of Raft group, producer and consumer ids that a forced recovery leaves unused, because lost log entries may
  * have assigned them. It is more than the metadata leader can assign while its followers lag.

@@ -16,6 +16,10 @@ export class TopicActors<T extends TopicActor> {
     return this.#byId.size
   }
 
+  get groupCount(): number {
+    return this.#byGroup.size
+  }
+
   get(id: number): T | undefined {
     return this.#byId.get(id)
   }

@@ -91,7 +91,8 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
   const topic = tables.topics.get(partition.topic)!
   if (!isClosing(topic, partition.number))
     return rejected('PARTITION_LIMIT', `partition ${partition.name} still accepts messages: close it first`)
-  const newest = Math.max(0, ...tables.consumers.of(topic.name))
+  let newest = 0
+  for (const id of tables.consumers.of(topic.name)) newest = Math.max(newest, id)
   if (command.newestConsumer !== undefined && newest > command.newestConsumer)
     return rejected(
       'PARTITION_LIMIT',

@@ -17,7 +17,7 @@ export const CONSUMER_LEASE_BYTES_MAX = 64 * 1024 * 1024
  * When the lease state of all consumers of a partition reaches this size, each consumer is limited to
  * `LEASED_MESSAGES_MAX` unacknowledged messages.
  */
-const PARTITION_LEASE_BYTES_MAX = 160 * 1024 * 1024
+export const PARTITION_LEASE_BYTES_MAX = 160 * 1024 * 1024
 
 const EMPTY = new LeaseTable()
 

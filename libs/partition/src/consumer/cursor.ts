@@ -8,7 +8,7 @@ import type { CursorDelivery, CursorRow } from '../rows.js'
  * that a retried request gets the same messages. The leader keeps older ones in memory for a while, so that it can
  * still requeue their messages.
  */
-const REMEMBERED_DELIVERIES_MAX = 64
+export const REMEMBERED_DELIVERIES_MAX = 64
 
 /** Returns the cursor of a consumer that has received nothing yet, or whose state was deleted. */
 export function blankCursor(consumerId: number): CursorRow {

@@ -37,7 +37,7 @@ interface Member {
 }
 
 /** Maximum number of members in one consumer group. */
-const MEMBERS_MAX = 1000
+export const GROUP_MEMBERS_MAX = 1000
 /** Number of recent partition reassignments that are kept in a consumer group's history. */
 const MOVES_MAX = 50
 /**
@@ -77,8 +77,8 @@ export class GroupMembers {
     const { member, had, silenceMs } = sign
     const { now } = times
     if (this.isAbandoned(now)) this.#settledAt = had.length === 0 ? now : now + SETTLE_MS
-    if (!this.#members.has(member) && this.#members.size >= MEMBERS_MAX)
-      throw new BrokerError('OVERLOADED', `a consumer group can have at most ${MEMBERS_MAX} members`, {
+    if (!this.#members.has(member) && this.#members.size >= GROUP_MEMBERS_MAX)
+      throw new BrokerError('OVERLOADED', `a consumer group can have at most ${GROUP_MEMBERS_MAX} members`, {
         outcome: 'no',
       })
     this.#members.set(member, { seenAt: now, silenceMs })

@@ -2,7 +2,7 @@
  * Maximum number of idempotency keys that a broker remembers across all its partitions. They take 40 to 80 MB, and
  * cover ten minutes at 1,600 requests per second.
  */
-const IDS_MAX = 1_000_000
+export const IDEMPOTENCY_KEYS_PER_BROKER_MAX = 1_000_000
 
 /** A set of idempotency keys that can evict its oldest ones. */
 interface Window {
@@ -19,7 +19,7 @@ export class DuplicateBudget {
   readonly #windows = new Set<Window>()
   #taken = 0
 
-  constructor(max = IDS_MAX) {
+  constructor(max = IDEMPOTENCY_KEYS_PER_BROKER_MAX) {
     this.#max = max
   }
 

@@ -1,0 +1,283 @@
+import { GROUP_LIMITS } from '@sluice/kafka-groups'
+import {
+  AUDIT_EVENTS_PER_CATEGORY_MAX,
+  ERASED_MESSAGES_MAX,
+  erasedFrom,
+  RECOVERIES_MAX,
+} from '@sluice/metadata'
+import {
+  CONSUMER_LEASE_BYTES_MAX,
+  DEDUP_KEYS_PER_PARTITION_MAX,
+  DUPLICATE_WINDOW_CALLS,
+  GROUP_MEMBERS_MAX,
+  IDEMPOTENCY_KEYS_PER_BROKER_MAX,
+  LEASED_MESSAGES_MAX,
+  PARTITION_LEASE_BYTES_MAX,
+  REMEMBERED_DELIVERIES_MAX,
+  REMEMBERED_PRODUCERS_MAX,
+  SOURCES_MAX,
+} from '@sluice/partition'
+import { AUDIT_EVENTS_MAX } from '@sluice/persistence'
+import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
+import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { CLUSTER_LIMITS } from './cluster-limits.js'
+import type { Limit } from './limit.js'
+
+const CLUSTER: readonly Limit[] = [
+  {
+    what: 'Partitions of all topics, including dead-letter topics and internal logs',
+    max: ({ config }) => config.clusterLimits.partitions,
+    setting: CLUSTER_LIMITS.partitions.setting,
+    removedBy: 'Deleting or shrinking a topic',
+    atLimit:
+      "New topics, new partitions and a topic's first delayed message fail with `PARTITION_LIMIT`. Dead letters wait until their topic can be created.",
+    meter: { name: 'partitions', kind: 'cluster', read: ({ counts }) => counts.partitions },
+  },
+  {
+    what: 'Partitions per topic',
+    max: '`SLUICE_TOPIC_PARTITIONS_MAX`',
+    removedBy: 'Shrinking the topic',
+    atLimit: 'Automatic growth stops, and adding a partition fails with `PARTITION_LIMIT`.',
+  },
+  {
+    what: 'Consumer groups, counted once for each topic that they consume',
+    max: ({ config }) => config.clusterLimits.groups,
+    setting: CLUSTER_LIMITS.groups.setting,
+    removedBy: 'Deleting the group or its topic',
+    atLimit: 'A new group fails with `GROUP_LIMIT`.',
+    meter: { name: 'groups', kind: 'cluster', read: ({ counts }) => counts.groups },
+  },
+  {
+    what: 'Access keys, including expired ones',
+    max: ({ config }) => config.clusterLimits.accessKeys,
+    setting: CLUSTER_LIMITS.accessKeys.setting,
+    removedBy: 'Revoking the key',
+    atLimit: 'A new key replaces the oldest expired key, or fails with `ACCESS_KEY_LIMIT` if there is none.',
+    meter: { name: 'access_keys', kind: 'cluster', read: ({ counts }) => counts.accessKeys },
+  },
+  {
+    what: 'Records of forced recoveries',
+    max: RECOVERIES_MAX,
+    removedBy: 'Nothing, because they fence the lost brokers',
+    atLimit: 'A recovery fails with `RECOVERY_REFUSED`.',
+    meter: { name: 'forced_recoveries', kind: 'cluster', read: (state) => state.recoveries().length },
+  },
+  {
+    what: 'Rebalance plans',
+    max: 'The newest plan',
+    removedBy: 'The next plan',
+    atLimit: 'While a plan runs, another fails with `PLAN_RUNNING`.',
+  },
+  {
+    what: 'Audit events per category in the API',
+    max: AUDIT_EVENTS_PER_CATEGORY_MAX,
+    removedBy: 'Newer events',
+    atLimit: 'The oldest event is evicted.',
+  },
+  {
+    what: 'Rows of the table `audit_events`',
+    max: AUDIT_EVENTS_MAX,
+    removedBy: 'Newer events',
+    atLimit: 'The oldest row is deleted.',
+  },
+]
+
+const DEDUP_KEYS = {
+  removedBy: "The end of the topic's `dedup_window_ms`",
+  atLimit: 'Batches that contain a dedup key fail with `OVERLOADED`.',
+}
+
+const PUBLISHING: readonly Limit[] = [
+  {
+    what: 'Delayed messages and schedules per topic',
+    max: ({ config }) => config.scheduledMessagesMax,
+    setting: 'BROKER_SCHEDULED_MESSAGES_MAX',
+    removedBy: 'Release, cancellation, or deleting the schedule',
+    atLimit: 'New ones fail with `SCHEDULE_LIMIT`.',
+    meter: {
+      name: 'scheduled_messages_per_topic',
+      kind: 'partition',
+      read: (replica, broker) => broker.scheduledCount(replica),
+    },
+  },
+  {
+    what: 'Dedup keys per partition',
+    max: DEDUP_KEYS_PER_PARTITION_MAX,
+    ...DEDUP_KEYS,
+    meter: { name: 'dedup_keys_per_partition', kind: 'partition', read: ({ dedupKeys }) => dedupKeys.size },
+  },
+  {
+    what: 'Dedup keys per broker',
+    max: DEDUP_KEYS_PER_BROKER_MAX,
+    ...DEDUP_KEYS,
+    meter: {
+      name: 'dedup_keys_per_broker',
+      kind: 'broker',
+      read: ({ replicas }) => sum(Array.from(replicas.values(), ({ dedupKeys }) => dedupKeys.size)),
+    },
+  },
+  {
+    what: 'Sources per partition',
+    max: SOURCES_MAX,
+    removedBy: 'Deleting the source',
+    atLimit: 'A new source fails with `SOURCE_LIMIT`.',
+    meter: {
+      name: 'sources_per_partition',
+      kind: 'partition',
+      read: ({ committed }) => committed.sources.size,
+    },
+  },
+  {
+    what: 'Idempotency keys per partition',
+    max: DUPLICATE_WINDOW_CALLS,
+    removedBy: '[Expiry](../guides/idempotent-publishing.md)',
+    atLimit: 'The oldest key is evicted, so a late retry of its request is stored again.',
+  },
+  {
+    what: 'Idempotency keys per broker',
+    max: IDEMPOTENCY_KEYS_PER_BROKER_MAX,
+    removedBy: 'Expiry',
+    atLimit: 'The partition with the most keys evicts its older half.',
+  },
+  {
+    what: 'Producer sequences per partition, one for each write manager process or Kafka producer',
+    max: REMEMBERED_PRODUCERS_MAX,
+    removedBy: 'Newer producers',
+    atLimit: 'The longest-idle producer is evicted.',
+  },
+]
+
+const CONSUMING: readonly Limit[] = [
+  {
+    what: 'Cursors per partition',
+    max: 'One per registered consumer',
+    removedBy: 'Removing the consumer',
+    atLimit: 'The limit on registrations applies.',
+  },
+  {
+    what: 'Deliveries that a cursor remembers for retried requests',
+    max: REMEMBERED_DELIVERIES_MAX,
+    removedBy: 'Newer deliveries',
+    atLimit: 'The oldest delivery is evicted.',
+  },
+  {
+    what: 'Leased messages per group and partition',
+    max: LEASED_MESSAGES_MAX,
+    removedBy: 'An ack, a nack or a release',
+    atLimit: 'The group receives no new messages from the partition.',
+    metric: 'sluice_consumer_leased_messages',
+  },
+  {
+    what: 'State of unfinished messages per group and partition, including their error texts',
+    max: CONSUMER_LEASE_BYTES_MAX,
+    unit: 'bytes',
+    removedBy: 'An ack, dead-lettering, a seek or retention',
+    atLimit: 'All unfinished messages of the group count towards its limit of leased messages.',
+    meter: {
+      name: 'lease_bytes_per_group',
+      kind: 'partition',
+      read: (replica) => leaseBytes(replica).reduce((most, bytes) => Math.max(most, bytes), 0),
+    },
+  },
+  {
+    what: 'State of unfinished messages per partition',
+    max: PARTITION_LEASE_BYTES_MAX,
+    unit: 'bytes',
+    removedBy: 'An ack, dead-lettering, a seek or retention',
+    atLimit: 'All unfinished messages of each group count towards its limit of leased messages.',
+    meter: {
+      name: 'lease_bytes_per_partition',
+      kind: 'partition',
+      read: (replica) => sum(leaseBytes(replica)),
+    },
+  },
+  {
+    what: 'Named members per group',
+    max: GROUP_MEMBERS_MAX,
+    removedBy: 'Leaving, or missed heartbeats',
+    atLimit: 'A new member fails with `OVERLOADED`.',
+  },
+  {
+    what: 'Individually removed dead letters per partition',
+    max: ERASED_MESSAGES_MAX,
+    removedBy: 'Redriving or discarding the older dead letters, or retention',
+    atLimit: 'Removing another one fails with `INVALID_REQUEST`.',
+    meter: {
+      name: 'removed_dead_letters_per_partition',
+      kind: 'partition',
+      read: ({ info, logStart }) => erasedFrom(info, logStart).length,
+    },
+  },
+]
+
+const KAFKA: readonly Limit[] = [
+  {
+    what: 'Members per Kafka group',
+    max: GROUP_LIMITS.membersMax,
+    removedBy: 'Leaving, or the session timeout',
+    atLimit: 'A new member fails with `GROUP_MAX_SIZE_REACHED`.',
+  },
+]
+
+const BROKER: readonly Limit[] = [
+  {
+    what: 'Messages that are not yet flushed to PostgreSQL',
+    max: ({ config }) => config.unflushedBytesMax,
+    unit: 'bytes',
+    setting: 'BROKER_UNMATERIALISED_BYTES',
+    removedBy: 'The next flush',
+    atLimit: 'Publishing fails with `OVERLOADED`.',
+    meter: { name: 'unflushed_bytes', kind: 'broker', read: (broker) => broker.unflushedBytes() },
+  },
+  {
+    what: 'Write-ahead log that is kept for lagging replicas',
+    max: ({ config }) => config.logBytesMax,
+    unit: 'bytes',
+    setting: 'BROKER_LOG_BYTES',
+    removedBy: 'Log truncation after a flush',
+    atLimit: 'The lagging replicas catch up from a snapshot.',
+  },
+  cache('Cache of log entries', 'BROKER_LOG_CACHE_BYTES', 'logCacheBytesMax'),
+  cache('Cache of recent messages', 'BROKER_RECENT_BYTES', 'recentBytesMax'),
+  cache('Cache of older messages', 'BROKER_READ_CACHE_BYTES', 'readCacheBytesMax'),
+  {
+    what: 'Topics with their own traffic metrics',
+    max: TOPIC_SERIES_MAX,
+    removedBy: 'Deleting the topic',
+    atLimit: 'Further topics are summed as `(others)`.',
+  },
+]
+
+/** Everything that accumulates in a cluster, by section of the limits reference. Meter names are public API. */
+export const LIMITS: Readonly<Record<string, readonly Limit[]>> = {
+  Cluster: CLUSTER,
+  Publishing: PUBLISHING,
+  Consuming: CONSUMING,
+  'Kafka groups': KAFKA,
+  "A broker's disk and memory": BROKER,
+}
+
+function cache(
+  what: string,
+  setting: string,
+  field: 'logCacheBytesMax' | 'recentBytesMax' | 'readCacheBytesMax',
+): Limit {
+  return {
+    what,
+    max: ({ config }) => config[field],
+    unit: 'bytes',
+    setting,
+    removedBy: 'Eviction',
+    atLimit: 'Evicted data is read from disk.',
+  }
+}
+
+/** Returns the size of each consumer's leases in a partition. */
+function leaseBytes({ committed }: PartitionReplica): readonly number[] {
+  return Array.from(committed.leasingConsumers.values(), ({ table }) => table!.index.counts.bytes)
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
+}

@@ -1,0 +1,72 @@
+import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
+import { type ClusterLimits, type Growth, growthOf, limitRejection } from './cluster-limits.js'
+
+export interface Decision {
+  readonly version: number
+  readonly result: MetadataResult
+}
+
+interface MetadataLog {
+  readonly state: () => MetadataState
+  /** Resolves once the command is committed and applied. */
+  readonly append: (command: MetadataCommand) => Promise<Decision>
+}
+
+/**
+ * Enforces the cluster's limits on the metadata leader. A rejected command never reaches the log, so replicas with other
+ * limits or of older versions cannot diverge, and metadata that already exceeds a limit stays valid.
+ */
+export class MetadataAdmission {
+  readonly #limits: ClusterLimits
+  readonly #log: MetadataLog
+  /** What the commands in flight may add. */
+  readonly #reserved = { partitions: 0, groups: 0, accessKeys: 0 }
+  /** Resolves when all current reservations have ended. */
+  #settled: Promise<unknown> = Promise.resolve()
+
+  constructor(limits: ClusterLimits, log: MetadataLog) {
+    this.#limits = limits
+    this.#log = log
+  }
+
+  propose(command: MetadataCommand): Promise<Decision> {
+    const state = this.#log.state()
+    const growth = growthOf(state, command)
+    if (growth === undefined) return this.#log.append(command)
+    const [resource, count] = growth
+    const room = this.#limits[resource] - state.counts[resource]
+    if (count + this.#reserved[resource] <= room) return this.#appendReserving(command, growth)
+    // The commands in flight may add less than they reserved, or the very topic that this one needs.
+    if (this.#reserved[resource] > 0) return this.#settled.then(() => this.propose(command))
+    const eviction = resource === 'accessKeys' ? evictionOf(state, command.at) : undefined
+    if (eviction !== undefined) return this.#replaceKey(eviction, command)
+    return Promise.resolve({
+      version: state.version,
+      result: limitRejection(state, resource, this.#limits[resource]),
+    })
+  }
+
+  /** Adds the new key before it revokes the expired one, because a cluster without keys can be open to everyone. */
+  async #replaceKey(eviction: MetadataCommand, creation: MetadataCommand): Promise<Decision> {
+    const [created] = await Promise.all([
+      this.#appendReserving(creation, ['accessKeys', 1]),
+      this.#appendReserving(eviction, ['accessKeys', 1]),
+    ])
+    return created
+  }
+
+  #appendReserving(command: MetadataCommand, [resource, count]: Growth): Promise<Decision> {
+    this.#reserved[resource] += count
+    const decision = this.#log.append(command).finally(() => (this.#reserved[resource] -= count))
+    this.#settled = Promise.allSettled([this.#settled, decision]).then(() => undefined)
+    return decision
+  }
+}
+
+/** Returns the command that revokes the oldest expired access key, if there is one. */
+function evictionOf(state: MetadataState, at: number): MetadataCommand | undefined {
+  const expired = state.accessKeys().find(({ expiresAt = Infinity }) => expiresAt <= at)
+  return (
+    expired && { kind: 'revoke-access-key', at, id: expired.id, mayBeLast: false, by: 'access key limit' }
+  )
+}

@@ -1,0 +1,43 @@
+/** Generates the limits reference from the broker's catalogue of limits, with the default settings. */
+import { readBrokerConfig } from '../../libs/broker/dist/config.js'
+import { LIMITS } from '../../libs/broker/dist/limits/catalogue.js'
+import { maximumOf } from '../../libs/broker/dist/limits/limit.js'
+import { DEFAULT_SETTINGS } from '../../libs/metadata/dist/index.js'
+
+const DEFAULTS = {
+  config: readBrokerConfig({ BROKER_DATA_DIR: '.', BROKER_DATABASE_URL: 'postgres://localhost/sluice' }),
+  cluster: DEFAULT_SETTINGS,
+}
+const HEADER = ['| what | limit | removed by | at the limit | metric |', '| --- | --- | --- | --- | --- |']
+const INTRODUCTION = `# Limits
+
+This page lists everything that accumulates in a cluster. Where a limit names a [setting](settings.md), the number is its default.
+The sizes of messages and requests are under [Request limits](settings.md#request-limits).
+
+A metric such as \`limit="partitions"\` is a label of the brokers' [metrics](metrics.md) \`sluice_limit_used\` and
+\`sluice_limit_max\`. The console, \`sluice health\` and the alerts warn when one of these limits is more than 80% used. Windows and
+caches have no such label, because they are normally full.
+
+The metadata leader enforces and reports the limits of the cluster, so give all brokers the same settings. A cluster that already
+exceeds a limit keeps working, and only further growth is rejected.`
+
+export default async function generate() {
+  const sections = Object.entries(LIMITS).map(([heading, limits]) =>
+    [`## ${heading}`, '', ...HEADER, ...limits.map(row)].join('\n'),
+  )
+  return { 'docs/reference/limits.md': [INTRODUCTION, ...sections].join('\n\n') }
+}
+
+function row(limit) {
+  const { what, setting, removedBy, atLimit, meter } = limit
+  const bound = setting === undefined ? amount(limit) : `${amount(limit)} (\`${setting}\`)`
+  const metric = meter === undefined ? limit.metric : `limit="${meter.name}"`
+  return `| ${what} | ${bound} | ${removedBy} | ${atLimit} | ${metric === undefined ? 'none' : `\`${metric}\``} |`
+}
+
+function amount({ max, unit }) {
+  if (typeof max === 'string') return max
+  const value = maximumOf(max, DEFAULTS)
+  if (unit !== 'bytes') return value.toLocaleString('en-US')
+  return value >= 2 ** 30 ? `${value / 2 ** 30} GiB` : `${value / 2 ** 20} MiB`
+}

@@ -9,7 +9,7 @@ export { NodeCalls, type NodeInfo } from './node-calls.js'
 export { PartitionClient } from './partition-client.js'
 export { PartitionLeaders } from './partition-leaders.js'
 export { SharedRun } from './shared-run.js'
-export { hasDeadLetterName, topicNotFound } from './topic-names.js'
+export { topicNotFound } from './topic-names.js'
 export { type ManagerConfig, type ManagerKind, readManagerConfig } from './manager/manager-config.js'
 export {
   type ManagerDependencies,

@@ -1,9 +1,4 @@
-import { BrokerError } from '@sluice/domain'
-
-/** Returns whether a topic has the default name of a dead-letter topic, such as `orders.dead`. */
-export function hasDeadLetterName(topic: string): boolean {
-  return topic.endsWith('.dead')
-}
+import { BrokerError, hasDeadLetterName } from '@sluice/domain'
 
 /**
  * Returns the error for a request that names a topic which does not exist.

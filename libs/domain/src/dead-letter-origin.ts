@@ -1,4 +1,7 @@
-import { batchHeader } from './dedup-entries.js'
+import { appendTimeOf } from './append-time.js'
+import { batchHeader, NO_IDEMPOTENCY_KEY, readDedupEntries } from './dedup-entries.js'
+import { parsePartitionName, type TopicName } from './ids.js'
+import { readBatchHeader, type RecordData } from './record-batch.js'
 
 /**
  * The header in which a read manager records the source partition of a dead letter. Producers cannot set it, and
@@ -9,4 +12,70 @@ export const ORIGIN_HEADER = 'sluice.origin'
 /** Returns true if the first message of a record batch was moved to a dead-letter topic. */
 export function isDeadLetterBatch(batch: Uint8Array): boolean {
   return batchHeader(batch, ORIGIN_HEADER) !== null
+}
+
+/** Returns whether a topic has the default name of a dead-letter topic, such as `orders.dead`. */
+export function hasDeadLetterName(topic: string): boolean {
+  return topic.endsWith('.dead')
+}
+
+/**
+ * The names of the headers that tell consumers where a dead letter came from and why it failed. Producers can set these
+ * headers too, so a redrive does not trust them alone.
+ */
+export const DEAD_LETTER_HEADERS = {
+  topic: 'dead-letter-topic',
+  partition: 'dead-letter-partition',
+  offset: 'dead-letter-offset',
+  consumer: 'dead-letter-consumer',
+  group: 'dead-letter-group',
+  deliveries: 'dead-letter-deliveries',
+  deliveredAt: 'dead-letter-delivered-at',
+  error: 'dead-letter-error',
+  stack: 'dead-letter-stack',
+} as const
+
+/** The position of the original message that a dead letter is a copy of, and the consumer that failed to process it. */
+export interface Origin {
+  readonly topic: TopicName
+  /** The number of the partition. */
+  readonly number: number
+  readonly offset: number
+  readonly consumerId: number
+}
+
+/**
+ * Returns the partition, offset and consumer that a dead letter came from, or undefined unless a read manager wrote the
+ * dead letter. A read manager replaces every public dead-letter header of the message, so those headers can then be
+ * trusted. Version 0.3.0 wrote no internal origin header, so for its dead letters `isInMovedBatch` says whether a read
+ * manager wrote the record batch.
+ */
+export function originOf({ headers }: RecordData, isInMovedBatch: boolean): Origin | undefined {
+  const textOf = (name: string): string | undefined => {
+    const header = headers.find(({ key }) => key === name)
+    return header === undefined ? undefined : Buffer.from(header.value ?? []).toString()
+  }
+  const name = textOf(ORIGIN_HEADER) ?? (isInMovedBatch ? textOf(DEAD_LETTER_HEADERS.partition) : undefined)
+  const partition = parsePartitionName(name ?? '')
+  if (partition === undefined) return undefined
+  return {
+    ...partition,
+    offset: Number(textOf(DEAD_LETTER_HEADERS.offset)),
+    consumerId: Number(textOf(DEAD_LETTER_HEADERS.consumer)),
+  }
+}
+
+const NO_PRODUCER = -1n
+
+/**
+ * True for a record batch that a read manager, of this version or 0.3.0, wrote to dead-letter or redrive a message.
+ * Such a batch has an append time but no producer id. The batches of write managers have a producer id, those that a
+ * broker has split or compacted have no append time, and those of Kafka producers have a placeholder idempotency key.
+ */
+export function isMovedBatch(batch: Uint8Array): boolean {
+  return (
+    readBatchHeader(batch).producerId === NO_PRODUCER &&
+    appendTimeOf(batch) !== undefined &&
+    readDedupEntries(batch)[0]?.id !== NO_IDEMPOTENCY_KEY
+  )
 }

@@ -25,7 +25,15 @@ export {
   toTopicName,
   toConsumerGroupName,
 } from './ids.js'
-export { isDeadLetterBatch, ORIGIN_HEADER } from './dead-letter-origin.js'
+export {
+  DEAD_LETTER_HEADERS,
+  hasDeadLetterName,
+  isDeadLetterBatch,
+  isMovedBatch,
+  type Origin,
+  ORIGIN_HEADER,
+  originOf,
+} from './dead-letter-origin.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
 export { dedupKeyHeader, dedupKeyOf } from './dedup-key.js'
 export { DURABILITIES, type Durability } from './durability.js'

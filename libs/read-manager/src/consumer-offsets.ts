@@ -1,14 +1,20 @@
 import { randomBytes } from 'node:crypto'
 import {
   type ActivityReporter,
-  hasDeadLetterName,
   type LeaseClient,
   type MetadataFollower,
   type PartitionClient,
   topicNotFound,
 } from '@sluice/broker-client'
 import { newLeaseTerms, type RegisterConsumerRequest, type SeekTarget } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, type GroupId, toConsumerId, type TopicName } from '@sluice/domain'
+import {
+  BrokerError,
+  type ConsumerId,
+  type GroupId,
+  hasDeadLetterName,
+  toConsumerId,
+  type TopicName,
+} from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'

@@ -1,5 +1,6 @@
+import { DEAD_LETTER_HEADERS } from '@sluice/domain'
 import { type ConsumerInfo, openPartitions, type TopicInfo } from '@sluice/metadata'
-import { DEAD_LETTER_HEADERS, messageHeaders, originHeader } from './dead-letter-headers.js'
+import { messageHeaders, originHeader } from './dead-letter-headers.js'
 import type { LeasedMessage } from './leased-message.js'
 import type { Move } from './message-mover.js'
 

@@ -1,14 +1,12 @@
 import { createHash, randomBytes } from 'node:crypto'
 import type { PartitionClient } from '@sluice/broker-client'
 import {
-  appendTimeOf,
   BrokerError,
   encodeRecordBatch,
   type GroupId,
+  isMovedBatch,
   type KeyOutcome,
   readBatchHeader,
-  NO_IDEMPOTENCY_KEY,
-  readDedupEntries,
   type RecordData,
   withAppendTime,
   withDedupEntries,
@@ -34,8 +32,6 @@ export interface Move {
   readonly record: RecordData
 }
 
-const NO_PRODUCER = -1n
-
 /**
  * Stores a message in another partition. When this resolves, the message is stored and may be removed from its source.
  * A retry of the same move is deduplicated.
@@ -52,19 +48,6 @@ export async function storeMoved(parts: MoverParts, move: Move): Promise<void> {
   const retried = await append(parts, move, randomBytes(16).toString('hex'))
   if (retried?.kind === 'fenced')
     throw new BrokerError('INTERNAL', 'A random idempotency key was already fenced.')
-}
-
-/**
- * True for a record batch that a read manager, of this version or 0.3.0, wrote to dead-letter or redrive a message.
- * Such a batch has an append time but no producer id. The batches of write managers have a producer id, those that a
- * broker has split or compacted have no append time, and those of Kafka producers have a placeholder idempotency key.
- */
-export function isMovedBatch(batch: Uint8Array): boolean {
-  return (
-    readBatchHeader(batch).producerId === NO_PRODUCER &&
-    appendTimeOf(batch) !== undefined &&
-    readDedupEntries(batch)[0]?.id !== NO_IDEMPOTENCY_KEY
-  )
 }
 
 /**

@@ -1,7 +1,10 @@
 import {
   BrokerError,
   isBatchHeader,
+  isMovedBatch,
+  type Origin,
   ORIGIN_HEADER,
+  originOf,
   partitionName,
   readBatchHeader,
   type StoredRecord,
@@ -16,8 +19,8 @@ import {
   type TopicInfo,
 } from '@sluice/metadata'
 import { recordsOf } from '../consume/fetched-records.js'
-import { type Origin, originHeader, originOf } from '../leases/dead-letter-headers.js'
-import { isMovedBatch, storeMoved } from '../leases/message-mover.js'
+import { originHeader } from '../leases/dead-letter-headers.js'
+import { storeMoved } from '../leases/message-mover.js'
 import type { RedriveParts } from './redrive-parts.js'
 
 /** A message of a dead-letter topic. */

@@ -1,4 +1,4 @@
-import { hasDeadLetterName } from '@sluice/broker-client'
+import { hasDeadLetterName } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 
 /**

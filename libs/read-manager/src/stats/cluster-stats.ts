@@ -1,11 +1,11 @@
 import {
   type ActivityReporter,
-  hasDeadLetterName,
   type MetadataFollower,
   type PartitionClient,
   SharedRun,
 } from '@sluice/broker-client'
 import type { MessagePosition, ResponseOf } from '@sluice/contracts'
+import { hasDeadLetterName } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
 import { erasedFrom } from '@sluice/metadata'
 import type { Logger } from 'pino'

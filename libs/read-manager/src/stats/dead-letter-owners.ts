@@ -1,8 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, originOf } from '@sluice/domain'
 import { erasedFrom } from '@sluice/metadata'
 import { recordsOf } from '../consume/fetched-records.js'
-import { originOf } from '../leases/dead-letter-headers.js'
 import type { PartitionSnapshot } from './snapshot.js'
 
 /** Consecutive dead letters of one consumer, at the offsets [from, to). */

@@ -272,7 +272,7 @@ export class Sluice {
    * Creates a topic.
    * @returns `false` if the topic already exists, in which case it is not changed
    */
-  async createTopic(name: string, options: TopicOptions = {}): Promise<boolean> {
+  async createTopic(name: string, options: TopicOptions | TopicChange = {}): Promise<boolean> {
     const body = { topic_name: name, ...topicFieldsOf(options, 'createTopic()') }
     return createTopic(this.#requests, body, { deadline: this.#deadline() })
   }

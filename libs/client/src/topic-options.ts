@@ -2,7 +2,10 @@ import { shown } from './shown.js'
 import { SluiceError } from './sluice-error.js'
 import { type OptionNames, warnOfUnknownOptions } from './unknown-options.js'
 
-/** The settings of a new topic. */
+/**
+ * The settings of a new topic. Without any retention option, the topic gets the cluster's default retention, which is
+ * unlimited unless an operator has set one. Pass `retentionMs: null` to keep every message regardless.
+ */
 export interface TopicOptions {
   /**
    * The number of partitions, 1 to 64. Keys are hashed only to these initial partitions, so create a topic with keyed
@@ -14,21 +17,27 @@ export interface TopicOptions {
   /**
    * When the topic automatically gets another partition. `messages` or `bytes`: when its partitions hold more than
    * `growthLimit` on average. `rate`: when each receives more than `growthLimit` messages per second. `off`: never.
-   * `default`: the cluster's rule, which counts messages.
+   * `default`: the cluster's rule, which counts messages, and skips topics with `retentionBytes`, `retentionMessages` or
+   * `retentionAckedMs`.
    */
   readonly growth?: 'default' | 'off' | 'messages' | 'bytes' | 'rate' | undefined
   /** The threshold per partition for `growth`. Required with `messages`, `bytes` and `rate`, and invalid otherwise. */
   readonly growthLimit?: number | undefined
   /** The number of replicas of each partition, on different brokers. Default 3. */
   readonly replicationFactor?: number | undefined
-  /** Messages are deleted this long after they arrived, in milliseconds. Default: no limit. */
+  /** Messages are deleted this long after they arrived, in milliseconds. */
   readonly retentionMs?: number | undefined
   /**
-   * Each partition keeps at least this many bytes of its newest messages, and deletes older ones. Default: no limit.
+   * Each partition keeps at least this many bytes of its newest messages, and deletes older ones.
    */
   readonly retentionBytes?: number | undefined
-  /** Each partition keeps at least this many of its newest messages, and deletes older ones. Default: no limit. */
+  /** Each partition keeps at least this many of its newest messages, and deletes older ones. */
   readonly retentionMessages?: number | undefined
+  /**
+   * Messages are deleted this long after every consumer has finished them, in milliseconds, but by default no sooner than
+   * ten minutes after. Use it for a work queue: it keeps unfinished jobs, and those that have a dead letter.
+   */
+  readonly retentionAckedMs?: number | undefined
   /**
    * Enables compaction: older messages with the same key are eventually deleted. The newest message of each key is kept, and
    * so are messages without a key. Default `false`.
@@ -54,6 +63,7 @@ type ResettableOption =
   | 'retentionMs'
   | 'retentionBytes'
   | 'retentionMessages'
+  | 'retentionAckedMs'
   | 'tombstoneRetentionMs'
   | 'messageBytesMax'
   | 'dedupWindowMs'
@@ -76,6 +86,7 @@ const FIELDS: Readonly<Record<keyof TopicOptions, string>> = {
   retentionMs: 'retention_ms',
   retentionBytes: 'retention_bytes',
   retentionMessages: 'retention_messages',
+  retentionAckedMs: 'retention_acked_ms',
   compacted: 'retention_by_key',
   retentionByKey: 'retention_by_key',
   tombstoneRetentionMs: 'tombstone_retention_ms',
@@ -91,6 +102,7 @@ const NAMES: Omit<OptionNames, 'method'> = {
     replicas: 'Use "replicationFactor".',
     ttl: 'Use "retentionMs".',
     maxAge: 'Use "retentionMs".',
+    removeOnComplete: 'Use "retentionAckedMs".',
     compact: 'Use "compacted".',
     cleanupPolicy: 'Use "compacted".',
   },

@@ -134,6 +134,7 @@ async function writeChanges(transaction: Transaction<Tables>, changes: MetadataC
       retention_messages: topic.settings.retentionMessages ?? null,
       retention_by_key: topic.settings.retentionByKey ?? null,
       message_bytes_max: topic.settings.messageBytesMax ?? null,
+      retention_acked_ms: topic.settings.retentionAckedMs ?? null,
       tombstone_retention_ms: topic.settings.tombstoneRetentionMs ?? null,
       dedup_window_ms: topic.settings.dedupWindowMs ?? null,
       acks: topic.settings.acks ?? null,

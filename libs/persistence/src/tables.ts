@@ -128,6 +128,7 @@ export interface Tables {
     retention_messages: number | null
     retention_by_key: boolean | null
     message_bytes_max: number | null
+    retention_acked_ms: number | null
     tombstone_retention_ms: number | null
     dedup_window_ms: number | null
     acks: string | null

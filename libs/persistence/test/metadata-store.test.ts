@@ -89,6 +89,7 @@ test('the tables show what the commands led to, and the snapshot gives the state
     {
       name: 'orders',
       replication_factor: 3,
+      retention_acked_ms: null,
       tombstone_retention_ms: null,
       dedup_window_ms: null,
       partition_count: 3,

@@ -14,6 +14,8 @@ export interface TopicDescription {
   readonly isReplicationSettled: boolean
   /** How long a message is kept, in milliseconds. `null` if there is no time limit. */
   readonly retentionMs: number | null
+  /** How long a message is kept after every consumer has finished it, in milliseconds. Absent if there is no such limit. */
+  readonly retentionAckedMs?: number
   /** When the topic was created. It distinguishes the topic from a deleted one with the same name. */
   readonly createdAt: Date
 }
@@ -51,6 +53,7 @@ export async function describeTopic(
     replicationFactor: response['replication_factor'] as number,
     isReplicationSettled: response['replication_settled'] === true,
     retentionMs: (response['retention_ms'] as number | undefined) ?? null,
+    ...('retention_acked_ms' in response && { retentionAckedMs: response['retention_acked_ms'] as number }),
     createdAt: new Date(response['created_at'] as string),
   }
 }

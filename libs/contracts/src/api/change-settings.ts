@@ -5,11 +5,13 @@ import { validated } from '../definition/request.js'
 import { integer } from '../definition/value-types.js'
 import { SettingsResponse } from './shared/cluster-settings.js'
 import { ACTOR_TYPES, type ActorType } from './shared/health.js'
+import { type RetentionChange, retentionChangeOf, retentionFields } from './shared/topic-settings.js'
 
 export interface SettingsChange {
   readonly featureLevel: number | undefined
   readonly deadAfterMs: Partial<Record<ActorType, number>>
   readonly rebuildAfterMs: number | undefined
+  readonly defaultRetention: RetentionChange | undefined
 }
 
 const TIMEOUT = integer({ min: 1000, max: 86_400_000 })
@@ -22,6 +24,10 @@ const body = {
       consumer: optional(TIMEOUT, 'The timeout for consumers.'),
     }),
     'How long a broker, producer or consumer can be inactive before it is marked dead, in milliseconds.',
+  ),
+  default_retention: optional(
+    object(retentionFields),
+    'The retention settings of topics that are created from now on, except compacted topics, dead-letter topics, and topics that are created with a retention field. Requires feature level 6.',
   ),
   feature_level: optional(
     integer({ min: 1, max: 1_000_000 }),
@@ -42,13 +48,17 @@ export const changeSettings = defineOperation({
   tag: 'Cluster',
   summary: 'Change cluster settings',
   description: 'Changes settings that apply to the whole cluster. Omitted settings keep their values.',
-  request: validated({ body }, ({ dead_after_ms, feature_level, rebuild_after_ms }): SettingsChange => {
+  request: validated({ body }, (values): SettingsChange => {
+    const { dead_after_ms, default_retention, feature_level, rebuild_after_ms } = values
     const deadAfterMs: SettingsChange['deadAfterMs'] = {}
     for (const type of ACTOR_TYPES) {
       const ms = dead_after_ms?.[type]
       if (ms !== undefined) deadAfterMs[type] = ms
     }
+    const retention = default_retention === undefined ? {} : retentionChangeOf(default_retention)
+    const defaultRetention = Object.keys(retention).length === 0 ? undefined : retention
     if (
+      defaultRetention === undefined &&
       Object.keys(deadAfterMs).length === 0 &&
       rebuild_after_ms === undefined &&
       feature_level === undefined
@@ -58,7 +68,7 @@ export const changeSettings = defineOperation({
         `the request changes nothing; set one of ${Object.keys(body).join(', ')}`,
         { field: 'dead_after_ms' },
       )
-    return { deadAfterMs, rebuildAfterMs: rebuild_after_ms, featureLevel: feature_level }
+    return { deadAfterMs, defaultRetention, rebuildAfterMs: rebuild_after_ms, featureLevel: feature_level }
   }),
   response: SettingsResponse,
   example: { body: { dead_after_ms: { consumer: 120_000 } } },

@@ -26,7 +26,7 @@ export const createTopic = defineOperation({
   tag: 'Topics',
   summary: 'Create a topic',
   description:
-    'Creates a topic and its partitions. Messages with a key are only spread over the partitions that the topic is created with.',
+    'Creates a topic and its partitions. Messages with a key are only spread over the partitions that the topic is created with. Without any retention field, the topic gets `default_retention` of `GET /settings`, unless it is compacted or a dead-letter topic.',
   request: validated(
     {
       body: {

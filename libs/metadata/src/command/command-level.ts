@@ -1,5 +1,6 @@
 import {
   ACCESS_KEYS_LEVEL,
+  ACKED_RETENTION_LEVEL,
   CLIENT_HOSTS_LEVEL,
   CLOCK_EVENTS_LEVEL,
   COMPACTED_TOPICS_LEVEL,
@@ -59,6 +60,7 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
 
 /** Returns the cluster feature level that a metadata command requires, because of its kind or one of its fields. */
 export function levelOf(command: MetadataCommand): number {
+  if (command.kind === 'change-settings' && isGiven(command.defaultRetention)) return ACKED_RETENTION_LEVEL
   // An older broker would ignore the field, and rebuild replicas immediately.
   if (command.kind === 'change-settings' && isGiven(command.rebuildAfterMs)) return 3
   if (command.kind === 'start-plan' && command.reason === 'replicas-missing') return MISSING_REPLICAS_LEVEL
@@ -73,6 +75,7 @@ export function levelOf(command: MetadataCommand): number {
   if (command.kind === 'register-consumer' && command.ack === 'each') return LEASED_CONSUMERS_LEVEL
   // An older broker would ignore these settings. Even a null value counts, because it appears in the audit trail.
   if (command.kind === 'create-topic' || command.kind === 'alter-topic') {
+    if (command.settings?.retentionAckedMs !== undefined) return ACKED_RETENTION_LEVEL
     if ([command.fixedPartitions, command.trimmed, command.kafkaSettings].some(isGiven)) return KAFKA_LEVEL
     if (command.settings?.tombstoneRetentionMs !== undefined) return TOMBSTONE_EXPIRY_LEVEL
     if (command.settings?.dedupWindowMs !== undefined) return DEDUP_KEYS_LEVEL

@@ -12,7 +12,7 @@ import type {
 } from '../entities/entities.js'
 import type { FeatureRange } from '../entities/feature-level.js'
 import type { TopicGrowth } from '../entities/topic-growth.js'
-import type { TopicSettingsChange } from '../entities/topic-settings.js'
+import type { RetentionChange, TopicSettingsChange } from '../entities/topic-settings.js'
 import type { PlanReason } from '../plan/plan.js'
 
 /** The id of a broker, producer or consumer, and the time of its last activity in milliseconds since the epoch. */
@@ -219,6 +219,7 @@ type CommandFields =
       readonly at: number
       readonly deadAfterMs: Partial<ClusterSettings['deadAfterMs']>
       readonly rebuildAfterMs?: number
+      readonly defaultRetention?: RetentionChange
     }
   /** Creates an access key. Idempotent. */
   | ({ readonly kind: 'create-access-key'; readonly at: number } & Omit<AccessKey, 'createdAt'>)

@@ -3,7 +3,7 @@ import type { RequestLimit } from '../entities/access-key.js'
 import type { ActorType, ClusterSettings, ConsumerStart } from '../entities/entities.js'
 import { type FeatureRange, toFeatureRange } from '../entities/feature-level.js'
 import { parseTopicGrowth } from '../entities/topic-growth.js'
-import { parseSettingsChange } from '../entities/topic-settings.js'
+import { parseRetentionChange, parseSettingsChange } from '../entities/topic-settings.js'
 import { PLAN_REASONS } from '../plan/plan.js'
 import { invalid, list, natural, oneOf, optional, positive, record, text } from './command-fields.js'
 import { parseKafkaAddresses, parseKafkaSettings } from './parse-kafka-fields.js'
@@ -279,6 +279,7 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         at,
         deadAfterMs: someThresholds(fields['deadAfterMs']),
         ...optional(fields, 'rebuildAfterMs', positive),
+        ...optional(fields, 'defaultRetention', parseRetentionChange),
       }
     default:
       throw new BrokerError(

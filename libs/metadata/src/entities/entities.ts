@@ -124,6 +124,8 @@ export interface TopicSettings {
   readonly retentionBytes?: number
   /** A partition keeps at least this many of its newest messages, and deletes older ones. */
   readonly retentionMessages?: number
+  /** A message is deleted no earlier than this long after every consumer has finished it. */
+  readonly retentionAckedMs?: number
   /** Enables compaction: a partition keeps the newest message of each key, and eventually removes the older ones. */
   readonly retentionByKey?: true
   /** How long compaction keeps a message with a null value, in milliseconds. Defaults to one day. */
@@ -135,6 +137,11 @@ export interface TopicSettings {
   /** The default durability of produce requests that do not specify one. Defaults to `quorum`. */
   readonly acks?: Durability
 }
+
+export type RetentionSettings = Pick<
+  TopicSettings,
+  'retentionMs' | 'retentionBytes' | 'retentionMessages' | 'retentionAckedMs'
+>
 
 export interface TopicInfo {
   readonly name: TopicName
@@ -159,6 +166,8 @@ export interface TopicInfo {
   readonly fixedPartitions?: true
   /** The Kafka configuration entries that Sluice only stores and reports, by name. */
   readonly kafkaSettings?: Readonly<Record<string, string>>
+  /** Dead-letter topics that the topic's consumers used earlier, and whose dead letters can still be redriven. */
+  readonly formerDeadLetterTopics?: readonly TopicName[]
 }
 
 export interface ProducerInfo {
@@ -205,6 +214,8 @@ export interface ClusterSettings {
   /** The inactivity timeouts after which a broker, a producer and a consumer are marked as dead. */
   readonly deadAfterMs: Readonly<Record<ActorType, number>>
   readonly partitionsPerTopicMax: number
+  /** The retention settings that are copied to new topics. */
+  readonly defaultRetention?: RetentionSettings
   /**
    * The cluster's feature level, which determines the features and formats that it uses. It can be raised only when
    * every broker supports the new level.

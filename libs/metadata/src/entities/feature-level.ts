@@ -123,6 +123,9 @@ export const REPLICATION_CHANGE_LEVEL = 5
 /** From this feature level on, a broker's database holds the metadata snapshot in compressed chunks. */
 export const CHUNKED_METADATA_LEVEL = 6
 
+/** From this feature level on, a topic can delete finished messages, and the cluster can have a default retention. */
+export const ACKED_RETENTION_LEVEL = 6
+
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

@@ -1,7 +1,8 @@
 import { BrokerError, DURABILITIES } from '@sluice/domain'
-import type { TopicInfo, TopicSettings } from './entities.js'
+import type { RetentionSettings, TopicInfo, TopicSettings } from './entities.js'
 
-const RETENTION_FIELDS = ['retentionMs', 'retentionBytes', 'retentionMessages'] as const
+const RETENTION_LIMITS = ['retentionMs', 'retentionBytes', 'retentionMessages'] as const
+export const RETENTION_FIELDS = [...RETENTION_LIMITS, 'retentionAckedMs'] as const
 const LIMITS = [...RETENTION_FIELDS, 'messageBytesMax', 'dedupWindowMs', 'tombstoneRetentionMs'] as const
 const FIELDS = [...LIMITS, 'retentionByKey', 'acks'] as const
 const DEDUP_WINDOW_MS = 10 * 60_000
@@ -43,6 +44,16 @@ export function parseSettingsChange(value: unknown): TopicSettingsChange {
   return change
 }
 
+export type RetentionChange = Pick<TopicSettingsChange, keyof RetentionSettings>
+
+/** Validates a change to the cluster's default retention. @throws BrokerError INVALID_REQUEST */
+export function parseRetentionChange(value: unknown): RetentionChange {
+  const change = parseSettingsChange(value)
+  return Object.fromEntries(
+    RETENTION_FIELDS.filter((field) => field in change).map((field) => [field, change[field]]),
+  )
+}
+
 /** Returns a copy of the topic with a change to its settings applied. */
 export function withSettingsChange(topic: TopicInfo, change: TopicSettingsChange): TopicInfo {
   const merged = { ...topic.settings, ...change }
@@ -55,9 +66,9 @@ export function withoutNulls<Value>(settings: Readonly<Record<string, Value | nu
   )
 }
 
-/** Returns true if the topic has any retention limit. */
+/** Returns true if the topic has a limit on age, size or count, which deletes unfinished messages too. */
 export function hasRetention(settings: TopicSettings): boolean {
-  return RETENTION_FIELDS.some((field) => settings[field] !== undefined)
+  return RETENTION_LIMITS.some((field) => settings[field] !== undefined)
 }
 
 export function dedupWindowMsOf(settings: TopicSettings): number {
@@ -73,7 +84,8 @@ export function tombstoneRetentionMsOf(settings: TopicSettings): number {
  * messages, stays true once retention has been enabled.
  */
 function withSettings(topic: TopicInfo, settings: TopicSettings): TopicInfo {
-  return { ...topic, settings, trimmed: topic.trimmed || hasRetention(settings) }
+  const trimmed = topic.trimmed || RETENTION_FIELDS.some((field) => settings[field] !== undefined)
+  return { ...topic, settings, trimmed }
 }
 
 function invalid(field: string, expected: string): BrokerError {

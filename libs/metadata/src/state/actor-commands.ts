@@ -4,6 +4,7 @@ import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, withConsumerChange } from '../entities/consumer-settings.js'
 import type { HealthCheck } from '../entities/entities.js'
 import { CLIENT_HOSTS_LEVEL, CLOCKS_SET_LEVEL } from '../entities/feature-level.js'
+import { recordFormerDeadLetterTopic } from './former-dead-letter-topics.js'
 import { type Change, type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { noBrokerTakesReplicas } from './too-few-brokers.js'
@@ -119,7 +120,8 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
   const event = tables.record(command, 'consumer-changed', `consumer/${id}`, reason)
-  return { result: {}, changes: { consumers: [changed], auditEvents: [event] } }
+  const topics = recordFormerDeadLetterTopic(tables, consumer, changed)
+  return { result: {}, changes: { consumers: [changed], topics, auditEvents: [event] } }
 }
 
 export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-consumer'>): Outcome {

@@ -1,4 +1,5 @@
 import { FIRST_FEATURES, RAISE_TIME_LEVEL, supports } from '../entities/feature-level.js'
+import { withoutNulls } from '../entities/topic-settings.js'
 import { type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 
@@ -30,6 +31,14 @@ export function changeSettings(tables: ClusterTables, command: CommandOf<'change
   }
   const given = Object.entries(command.deadAfterMs).map(([type, ms]) => `${type} dead after ${ms} ms`)
   if (rebuildAfterMs !== undefined) given.push(`broker rebuilt after ${rebuildAfterMs} ms`)
+  if (command.defaultRetention !== undefined) {
+    const defaultRetention = withoutNulls({
+      ...tables.settings.defaultRetention,
+      ...command.defaultRetention,
+    })
+    tables.settings = { ...tables.settings, defaultRetention }
+    given.push(`default retention ${JSON.stringify(command.defaultRetention)}`)
+  }
   const changed = tables.record(command, 'settings-changed', 'cluster', given.join(', '))
   return { result: {}, changes: { auditEvents: [changed] } }
 }

@@ -2,6 +2,7 @@ import { type BrokerId, type GroupId, METADATA_GROUP, partitionName, type TopicN
 import type { MetadataCommand, TopicChange } from '../command/command.js'
 import type { AccessKey } from '../entities/access-key.js'
 import { type AuditEvent, type AuditKind, AuditTrail } from '../entities/audit-trail.js'
+import { inheritedRetention } from '../entities/default-retention.js'
 import type {
   BrokerInfo,
   ClusterSettings,
@@ -112,7 +113,7 @@ export class ClusterTables {
     const made = {
       name,
       replicationFactor,
-      settings: {},
+      settings: inheritedRetention(this, name, change.settings),
       trimmed: false,
       createdAt: at,
       partitions,

@@ -23,6 +23,7 @@ export interface TopicView {
   readonly retention_ms?: number
   readonly retention_bytes?: number
   readonly retention_messages?: number
+  readonly retention_acked_ms?: number
   /** True if the topic is compacted by key, and absent otherwise. */
   readonly retention_by_key?: true
   /** How long compaction keeps a message with a null value, in milliseconds. If absent, one day. */
@@ -49,15 +50,23 @@ export function topicView(topic: TopicInfo): TopicView {
     ...(topic.growth === undefined || topic.growth.by === 'off' ? {} : { growth_limit: topic.growth.limit }),
     ...(topic.growthMax === undefined ? {} : { partitions_max: topic.growthMax }),
     replication_factor: topic.replicationFactor,
+    ...retentionView(topic.settings),
     ...settingsView(topic.settings),
     created_at: new Date(topic.createdAt).toISOString(),
   }
 }
 
+export function retentionView(settings: TopicSettings): Partial<TopicView> {
+  const { retentionMs, retentionBytes, retentionMessages, retentionAckedMs } = settings
+  return {
+    ...(retentionMs === undefined ? {} : { retention_ms: retentionMs }),
+    ...(retentionBytes === undefined ? {} : { retention_bytes: retentionBytes }),
+    ...(retentionMessages === undefined ? {} : { retention_messages: retentionMessages }),
+    ...(retentionAckedMs === undefined ? {} : { retention_acked_ms: retentionAckedMs }),
+  }
+}
+
 function settingsView({
-  retentionMs,
-  retentionBytes,
-  retentionMessages,
   retentionByKey,
   tombstoneRetentionMs,
   messageBytesMax,
@@ -65,9 +74,6 @@ function settingsView({
   acks,
 }: TopicSettings): Partial<TopicView> {
   return {
-    ...(retentionMs === undefined ? {} : { retention_ms: retentionMs }),
-    ...(retentionBytes === undefined ? {} : { retention_bytes: retentionBytes }),
-    ...(retentionMessages === undefined ? {} : { retention_messages: retentionMessages }),
     ...(retentionByKey === undefined ? {} : { retention_by_key: retentionByKey }),
     ...(tombstoneRetentionMs === undefined ? {} : { tombstone_retention_ms: tombstoneRetentionMs }),
     ...(messageBytesMax === undefined ? {} : { message_bytes_max: messageBytesMax }),

@@ -5,6 +5,7 @@ import type { ClusterSettings } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import { brokerStatuses } from './broker-statuses.js'
+import { retentionView } from './cluster-view.js'
 import { auditPage, healthPage, withFlushStalls } from './health-view.js'
 import type { Administration } from './topic-admin.js'
 import { topicWarnings } from './topic-warnings.js'
@@ -58,6 +59,7 @@ function settingsView(
     dead_after_ms: settings.deadAfterMs,
     rebuild_after_ms: Math.max(settings.rebuildAfterMs ?? 0, settings.deadAfterMs.broker),
     replication_factor: settings.replicationFactor,
+    default_retention: retentionView(settings.defaultRetention ?? {}),
     // The cluster and this process each have a limit. The lower one applies.
     partitions_per_topic_max: Math.min(settings.partitionsPerTopicMax, topicPartitionsMax),
     feature_level: settings.featureLevel,

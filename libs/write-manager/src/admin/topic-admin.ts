@@ -195,11 +195,11 @@ export class Administration {
   }
 
   /**
-   * Changes the cluster's settings: its feature level, and the timeouts for dead processes and for rebuilding replicas.
+   * Changes the cluster's settings. The feature level is raised first, because the others may need it.
    * @throws BrokerError UNSUPPORTED_VERSION if a broker does not support the requested feature level
    */
   async changeSettings(
-    { deadAfterMs, rebuildAfterMs, featureLevel }: SettingsChange,
+    { deadAfterMs, rebuildAfterMs, defaultRetention, featureLevel }: SettingsChange,
     by: string,
   ): Promise<ClusterSettings> {
     if (featureLevel !== undefined)
@@ -207,11 +207,22 @@ export class Administration {
         { kind: 'raise-feature-level', at: this.#clock.now(), level: featureLevel, by },
         { timeoutMs: this.#timeoutMs, repeatable: true },
       )
-    if (Object.keys(deadAfterMs).length === 0 && rebuildAfterMs === undefined)
+    if (
+      Object.keys(deadAfterMs).length === 0 &&
+      rebuildAfterMs === undefined &&
+      defaultRetention === undefined
+    )
       return this.#metadata.state.settings
     const rebuild = rebuildAfterMs === undefined ? {} : { rebuildAfterMs }
     await this.#metadata.propose(
-      { kind: 'change-settings', at: this.#clock.now(), deadAfterMs, ...rebuild, by },
+      {
+        kind: 'change-settings',
+        at: this.#clock.now(),
+        deadAfterMs,
+        ...rebuild,
+        ...(defaultRetention && { defaultRetention }),
+        by,
+      },
       { timeoutMs: this.#timeoutMs, repeatable: true },
     )
     return this.#metadata.state.settings

@@ -143,7 +143,7 @@ export function changeOf(
     settings.tombstoneRetentionMs = toTombstoneRetention(valueOf(TOMBSTONE_RETENTION))
   for (const [name, field] of Object.entries(LIMITS)) {
     const isRetention = name.startsWith('retention.')
-    if (!given.has(name) && !(isRetention && given.has('cleanup.policy'))) continue
+    if (!given.has(name) && !(isRetention && kept.has(name) && given.has('cleanup.policy'))) continue
     const limit = Number(valueOf(name) ?? -1)
     // As in Kafka, a topic that is only compacted ignores its retention limits.
     const applies = limit >= 0 && Number.isSafeInteger(limit) && (!isRetention || policy.includes('delete'))

@@ -1,4 +1,5 @@
 import { Count, Positive, Strict, Success } from '../../definition/response.js'
+import { retentionDetails } from './topic.js'
 
 export const SettingsResponse = Success({
   dead_after_ms: Strict(
@@ -16,6 +17,9 @@ export const SettingsResponse = Success({
     'How long a dead broker can be inactive before its replicas are rebuilt on other brokers, in milliseconds.',
   ),
   replication_factor: Positive('The default replication factor of new topics.'),
+  default_retention: Strict(retentionDetails, {
+    description: 'The default retention settings of new topics.',
+  }),
   partitions_per_topic_max: Positive('Maximum number of partitions in a topic.'),
   feature_level: Positive(
     'The feature level, which determines the features and data formats that the cluster may use.',

@@ -16,10 +16,7 @@ export interface TopicChangeRequest {
  * A change to the settings of a topic. An absent property stays as it is, and `null` removes a limit or restores a
  * default.
  */
-interface SettingsChange {
-  readonly retentionMs?: number | null
-  readonly retentionBytes?: number | null
-  readonly retentionMessages?: number | null
+interface SettingsChange extends RetentionChange {
   readonly retentionByKey?: true | null
   readonly tombstoneRetentionMs?: number | null
   /** Maximum size of a message in bytes, including its key and headers. */
@@ -29,33 +26,45 @@ interface SettingsChange {
   readonly acks?: Durability | null
 }
 
+export interface RetentionChange {
+  readonly retentionMs?: number | null
+  readonly retentionBytes?: number | null
+  readonly retentionMessages?: number | null
+  readonly retentionAckedMs?: number | null
+}
+
 export const PARTITION_COUNT = integer({ min: 1, max: 1000 })
 export const REPLICATION_FACTOR = integer({ min: 1, max: 9 })
 const LIMIT = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
+
+export const retentionFields = {
+  retention_ms: resettable(LIMIT, 'How long a message is kept, in milliseconds. `null` means no time limit.'),
+  retention_bytes: resettable(
+    LIMIT,
+    'Bytes that each partition keeps before its oldest messages are deleted. `null` means no limit.',
+  ),
+  retention_messages: resettable(
+    LIMIT,
+    'Messages that each partition keeps before the oldest are deleted. `null` means no limit.',
+  ),
+  retention_acked_ms: resettable(
+    LIMIT,
+    'How long a message is kept after every consumer has finished it, in milliseconds. Brokers keep it for at least `BROKER_RETENTION_ACKED_MS_MIN` (ten minutes), and delete nothing while the topic has no consumer group. `null` means no limit. Requires feature level 6.',
+  ),
+}
 
 /** The request fields for the topic settings that can be set at creation and changed later. */
 export const topicSettingFields = {
   growth: optional(
     choice(['off', 'messages', 'bytes', 'rate', 'default']),
-    'When a partition is added automatically. `messages` or `bytes`: when the partitions hold more than `growth_limit` on average. `rate`: when each receives more than `growth_limit` msg/s. `off`: never. `default`: as the cluster is configured.',
+    'When a partition is added automatically. `messages` or `bytes`: when the partitions hold more than `growth_limit` on average. `rate`: when each receives more than `growth_limit` msg/s. `off`: never. `default`: as the cluster is configured, but never with `retention_bytes`, `retention_messages` or `retention_acked_ms`.',
   ),
   growth_limit: optional(
     LIMIT,
     'The threshold per partition for `growth`, in messages, bytes or msg/s. Required if `growth` is `messages`, `bytes` or `rate`, and rejected otherwise.',
   ),
   partitions_max: optional(PARTITION_COUNT, 'The number of partitions at which automatic growth stops.'),
-  retention_ms: resettable(
-    LIMIT,
-    'How long a message is kept, in milliseconds. `null`, the default, means no time limit.',
-  ),
-  retention_bytes: resettable(
-    LIMIT,
-    'Bytes that each partition keeps before its oldest messages are deleted. `null`, the default, means no limit.',
-  ),
-  retention_messages: resettable(
-    LIMIT,
-    'Messages that each partition keeps before the oldest are deleted. `null`, the default, means no limit.',
-  ),
+  ...retentionFields,
   message_bytes_max: resettable(
     LIMIT,
     'Maximum size of a message in bytes, including its key and headers. It cannot exceed `SLUICE_MESSAGE_BYTES_MAX`, which is the default.',
@@ -86,9 +95,7 @@ type Values = ValuesOf<typeof topicSettingFields>
 /** @throws BrokerError INVALID_REQUEST */
 export function topicChangeOf(values: Values): TopicChangeRequest {
   const settings = withoutUndefined<SettingsChange>({
-    retentionMs: values.retention_ms,
-    retentionBytes: values.retention_bytes,
-    retentionMessages: values.retention_messages,
+    ...retentionChangeOf(values),
     messageBytesMax: values.message_bytes_max,
     dedupWindowMs: values.dedup_window_ms,
     retentionByKey: values.compacted === false ? null : values.compacted,
@@ -99,6 +106,15 @@ export function topicChangeOf(values: Values): TopicChangeRequest {
     growth: growthOf(values),
     growthMax: values.partitions_max,
     settings: Object.keys(settings).length === 0 ? undefined : settings,
+  })
+}
+
+export function retentionChangeOf(values: ValuesOf<typeof retentionFields>): RetentionChange {
+  return withoutUndefined<RetentionChange>({
+    retentionMs: values.retention_ms,
+    retentionBytes: values.retention_bytes,
+    retentionMessages: values.retention_messages,
+    retentionAckedMs: values.retention_acked_ms,
   })
 }
 

@@ -46,6 +46,15 @@ export const topicInBody = validated(
 
 const Limit = (description: string) => Type.Optional(Positive(description))
 
+export const retentionDetails = {
+  retention_ms: Limit('How long a message is kept, in milliseconds. Absent if there is no time limit.'),
+  retention_bytes: Limit('Bytes that each partition keeps. Absent if there is no size limit.'),
+  retention_messages: Limit('Messages that each partition keeps. Absent if there is no such limit.'),
+  retention_acked_ms: Limit(
+    'How long a message is kept after every consumer has finished it, in milliseconds. Absent if there is no such limit.',
+  ),
+}
+
 export const topicDetails = {
   name: TopicName,
   partitions: List(Type.String(), 'Names of the partitions that accept messages.'),
@@ -62,9 +71,7 @@ export const topicDetails = {
   growth_limit: Limit('The threshold per partition for `growth`.'),
   partitions_max: Limit('The number of partitions at which automatic growth stops.'),
   replication_factor: Positive('Number of replicas of each partition.'),
-  retention_ms: Limit('How long a message is kept, in milliseconds. Absent if there is no time limit.'),
-  retention_bytes: Limit('Bytes that each partition keeps. Absent if there is no size limit.'),
-  retention_messages: Limit('Messages that each partition keeps. Absent if there is no such limit.'),
+  ...retentionDetails,
   retention_by_key: Marker('The topic is compacted. Requests set this with `compacted`.'),
   tombstone_retention_ms: Limit(
     'How long compaction keeps a message with a null value, in milliseconds. Absent if it is the default, one day.',

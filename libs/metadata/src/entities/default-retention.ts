@@ -1,0 +1,25 @@
+import { hasDeadLetterName, isInternalTopic } from '@sluice/domain'
+import type { ClusterSettings, ConsumerInfo, RetentionSettings } from './entities.js'
+import { RETENTION_FIELDS, type TopicSettingsChange } from './topic-settings.js'
+
+interface Cluster {
+  readonly settings: ClusterSettings
+  readonly consumers: { all(): Iterable<ConsumerInfo> }
+}
+
+/**
+ * Returns the retention settings that a new topic takes from the cluster. One retention setting of its own replaces all
+ * of them: each deletes independently, so an inherited one would delete what the topic's own is meant to keep.
+ */
+export function inheritedRetention(
+  cluster: Cluster,
+  topic: string,
+  own: TopicSettingsChange = {},
+): RetentionSettings {
+  const { defaultRetention = {} } = cluster.settings
+  if (Object.keys(defaultRetention).length === 0) return {}
+  if (own.retentionByKey === true || RETENTION_FIELDS.some((field) => own[field] !== undefined)) return {}
+  if (isInternalTopic(topic) || hasDeadLetterName(topic)) return {}
+  for (const { leases } of cluster.consumers.all()) if (leases?.deadLetterTopic === topic) return {}
+  return defaultRetention
+}

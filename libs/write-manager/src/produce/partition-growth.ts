@@ -102,7 +102,7 @@ export class PartitionGrowth {
     const isAsked = load.askedAtCount >= count || this.#running.has(topic.name)
     const max = Math.min(topic.growthMax ?? limits.topicPartitionsMax, limits.topicPartitionsMax)
     if (count >= max || isAsked || clock.monotonic() < load.notBefore || !spreads(topic.name)) return
-    const growth = topic.growth ?? ({ by: 'messages', limit: limits.partitionMessagesMax } as const)
+    const growth = topic.growth ?? defaultGrowth(topic, limits)
     if (!this.#isOver(growth, load, load.sum, count)) return
     this.#running.set(topic.name, this.#grow(topic, growth, load, count))
   }
@@ -182,4 +182,13 @@ export class PartitionGrowth {
     this.#topics.set(topic, load)
     return load
   }
+}
+
+/**
+ * Returns the rule for a topic that has none of its own. Limits on size and count apply to each partition, so growth
+ * would multiply them. A work queue holds mostly finished messages, which more partitions would not help.
+ */
+function defaultGrowth({ settings }: TopicInfo, limits: GrowthLimits): TopicGrowth {
+  const bound = settings.retentionBytes ?? settings.retentionMessages ?? settings.retentionAckedMs
+  return bound === undefined ? { by: 'messages', limit: limits.partitionMessagesMax } : { by: 'off' }
 }

@@ -103,7 +103,9 @@ export {
   kafkaLagOf,
 } from './calls/kafka-groups.js'
 export {
+  type AttemptStats,
   type BrokerStats,
+  FAILING_MESSAGES_MIN,
   type KafkaGroupStats,
   type LimitUsage,
   MESSAGE_TIMES_MAX,
@@ -111,7 +113,9 @@ export {
   type PartitionSizes,
   type PartitionStats,
   type PositionStats,
+  type StatsRequest,
 } from './calls/stats.js'
+export { PROBLEM_KINDS } from './api/shared/problem.js'
 export { type RequestFacts, clientHostOf, ManagerHeader, readRequestFacts } from './calls/manager-headers.js'
 export { type MetadataFollowCall, parseMetadataFollowCall } from './calls/metadata-follow.js'
 export {

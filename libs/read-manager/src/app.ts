@@ -29,6 +29,7 @@ import { PushWaits } from './modes/push-waits.js'
 import { Redrive } from './redrive/redrive.js'
 import { addRoutes } from './routes.js'
 import { ClusterStats } from './stats/cluster-stats.js'
+import { describeHealth } from './stats/describe-health.js'
 import { MessageStreams } from './stream/message-streams.js'
 import { SharedReads } from './stream/shared-reads.js'
 import { StreamCommands } from './stream/stream-commands.js'
@@ -144,6 +145,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   )
   const groups = new ConsumerGroups({ offsets, members, metadata, activity, clock, timeoutMs })
   const stats = new ClusterStats({ metadata, partitions, activity, clock, logger })
+  describeHealth(metrics, () => stats.health())
   closers.add('statistics', () => stats.close())
   const guarded = new GuardedStreams(access)
   closers.add('access checks of streams', () => guarded.close())

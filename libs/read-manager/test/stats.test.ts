@@ -3,7 +3,9 @@ import type { BrokerStats, KafkaGroupStats, PositionStats } from '@sluice/contra
 import { DEFAULT_SETTINGS, MetadataState } from '@sluice/metadata'
 import { type GroupFacts, type GroupStats, groupStats } from '../src/stats/group-stats.js'
 import { History, SAMPLE_MS } from '../src/stats/history.js'
-import { clusterProblems, deadLetterProblem, groupProblem } from '../src/stats/problems.js'
+import { brokerProblems } from '../src/stats/problems/broker-problems.js'
+import { deadLetterProblem, groupProblem } from '../src/stats/problems/group-problems.js'
+import { replicaProblems } from '../src/stats/problems/partition-problems.js'
 import { type BrokerReport, type Snapshot, snapshotOf } from '../src/stats/snapshot.js'
 import { topicStats } from '../src/stats/topic-stats.js'
 
@@ -36,6 +38,7 @@ function snapshot(reports: readonly BrokerReport[], at = NOW): Snapshot {
 }
 
 describe('brokers and partitions', () => {
+  const clusterProblems = (taken: Snapshot) => [...brokerProblems(taken), ...replicaProblems(taken, state)]
   const flushStall = { durationMs: 45_000, reason: 'disk full' }
 
   test.each<[string, readonly BrokerReport[], readonly string[]]>([
@@ -135,7 +138,7 @@ describe('the problem of a group', () => {
     ['a fluctuating lag', {}, { ...rising, lags: [10, 90, 20, 80, 10, 95, 99] }, undefined],
     ['less than a minute of history', {}, undefined, undefined],
   ])('with %s', (_name, more, lastMinute, expected) => {
-    const problem = groupProblem({ ...groupStats(group!, facts), ...more }, lastMinute, NOW)
+    const problem = groupProblem(group!, { ...groupStats(group!, facts), ...more }, lastMinute, NOW)
     expect(problem && `${problem.severity} ${problem.kind}`).toBe(expected)
   })
 })

@@ -1,7 +1,7 @@
 import { query } from '../api.js'
 import { BrokerTable } from '../parts/broker-table.js'
 import { Failure } from '../parts/failure.js'
-import { Problems } from '../parts/problems.js'
+import { Problems, problemsOf } from '../parts/problems.js'
 import { type Column, Table } from '../parts/table.js'
 import { UnhealthyPartitions } from '../parts/unhealthy-partitions.js'
 import type { AuditEvent, Broker, ClusterOverview } from '../responses.js'
@@ -37,7 +37,7 @@ export function BrokerPage({ id }: { readonly id: string }) {
       ) : null}
       {broker === undefined ? null : (
         <>
-          <Problems problems={overview.data?.problems.filter(({ broker_id }) => isThis(broker_id)) ?? []} />
+          <Problems problems={problemsOf(overview.data).filter(({ broker_id }) => isThis(broker_id))} />
           <p>Its last heartbeat was at {moment(broker.last_seen)}.</p>
           <BrokerTable caption="Status" brokers={[broker]} onChange={reload} />
           {overview.data === undefined ? null : (

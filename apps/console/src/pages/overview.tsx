@@ -5,7 +5,7 @@ import { Action } from '../parts/action.js'
 import { BrokerTable, isAlive } from '../parts/broker-table.js'
 import { Chart } from '../parts/chart.js'
 import { Failure } from '../parts/failure.js'
-import { Problems } from '../parts/problems.js'
+import { Problems, problemsOf } from '../parts/problems.js'
 import { count, rate } from '../text.js'
 import { useResponse } from '../use-response.js'
 
@@ -18,15 +18,17 @@ export function Overview() {
   const { data, failure, reload } = useResponse<{ readonly brokers: readonly Broker[] }>('brokers', EVERY_MS)
   const brokers = data?.brokers ?? []
   const aliveCount = brokers.filter(isAlive).length
-  const isWhole = aliveCount === brokers.length
-  const summary = `${isWhole ? '' : `${aliveCount} of `}${counted(brokers.length, 'broker')}${isWhole ? ', all' : ''} alive`
+  const isCurrent = data !== undefined && (overview.failure ?? failure) === undefined
+  const failing = problemsOf(overview.data).filter(({ severity }) => severity === 'error')
+  const failingCount = new Set(failing.flatMap(({ broker_id }) => broker_id ?? [])).size
+  const summary = brokersText(brokers.length, aliveCount, failingCount)
   return (
     <>
       <h1>Overview</h1>
       <Failure failure={overview.failure ?? failure} />
       {overview.data === undefined ? null : (
         <>
-          <Health overview={overview.data} isCurrent={overview.failure === undefined} />
+          <Health overview={overview.data} isCurrent={isCurrent} />
           <Traffic overview={overview.data} />
         </>
       )}
@@ -50,6 +52,8 @@ function Health({
 }) {
   const [isExpanded, setExpanded] = useState(false)
   const { problems, problem_count: total, incomplete } = overview
+  // A read manager of version 0.4.0 returns neither field.
+  const { verdict, unchecked }: Partial<ClusterOverview> = overview
   const shown = isExpanded ? problems : problems.slice(0, PROBLEMS_SHOWN)
   return (
     <section class="health">
@@ -59,10 +63,8 @@ function Health({
         <a href="#/groups">{counted(overview.group_count, 'consumer group')}</a>
       </p>
       {total > 0 ? <h2>{counted(total, 'problem')}</h2> : null}
-      {total === 0 && isCurrent && incomplete !== true ? <p class="all-clear">No problems found.</p> : null}
-      {incomplete === true ? (
-        <p role="status">Problems may be missing, because some brokers reported no statistics.</p>
-      ) : null}
+      {verdict === 'healthy' && isCurrent ? <p class="all-clear">No problems found.</p> : null}
+      {incomplete === true ? <p role="status">Problems may be missing. {unchecked?.join(' ')}</p> : null}
       <Problems problems={shown} />
       {shown.length < problems.length ? (
         <button type="button" onClick={() => setExpanded(true)}>
@@ -98,6 +100,12 @@ function Traffic({ overview: { history } }: { readonly overview: ClusterOverview
       </div>
     </section>
   )
+}
+
+function brokersText(total: number, aliveCount: number, failingCount: number): string {
+  const brokers = counted(total, 'broker')
+  if (aliveCount < total) return `${aliveCount} of ${brokers} alive`
+  return failingCount > 0 ? `${brokers}, ${failingCount} with errors` : `${brokers}, all alive`
 }
 
 function counted(value: number, noun: string): string {

@@ -4,7 +4,12 @@ import { UnhealthyPartitions } from '../parts/unhealthy-partitions.js'
 import type { ClusterOverview } from '../responses.js'
 import { useResponse } from '../use-response.js'
 
-const KINDS: ReadonlySet<string> = new Set(['broker_down', 'no_leader', 'under_replicated'])
+const KINDS: ReadonlySet<string> = new Set([
+  'broker_down',
+  'no_leader',
+  'under_replicated',
+  'missing_replicas',
+])
 
 /** Lists the partitions that lack a leader or a replica, below the broker failures that explain them. */
 export function Partitions() {
@@ -21,7 +26,7 @@ export function Partitions() {
           <Problems problems={data.problems.filter(({ kind }) => KINDS.has(kind))} />
           <UnhealthyPartitions
             partitions={data.unhealthy_partitions}
-            nothing="Every partition has a leader and all of its replicas."
+            nothing="Every partition has a leader and can reach its replicas."
           />
         </>
       )}

@@ -81,6 +81,8 @@ function State({ group }: { readonly group: GroupStats }) {
 
 function stateOf({ state, problems }: GroupStats): string {
   if (state !== 'active') return state
+  if (problems.some(({ kind }) => kind === 'group_failing')) return 'failing'
+  if (problems.some(({ kind }) => kind === 'handler_hung')) return 'handler hung'
   if (problems.some(({ kind }) => kind === 'group_stalled')) return 'stalled'
   return problems.some(({ kind }) => kind === 'lag_growing') ? 'lag growing' : state
 }

@@ -1,5 +1,6 @@
 import { at } from '../api.js'
-import type { Problem } from '../responses.js'
+import type { ClusterOverview, Problem } from '../responses.js'
+import { count } from '../text.js'
 
 /** Lists problems. Each links to the page that shows its cause, unless that is the current page. */
 export function Problems({ problems }: { readonly problems: readonly Problem[] }) {
@@ -7,14 +8,31 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
   return (
     <ul class="problems" aria-label="Problems">
       {problems.map((problem) => {
-        const { kind, severity, summary, detail, topic = '' } = problem
+        const { kind, severity, summary, detail, topic = '', instances } = problem
         const cause = `#/${causeOf(problem)}`
         return (
-          <li key={`${kind} ${cause} ${topic}`} class={severity}>
+          <li
+            key={`${kind} ${severity} ${cause} ${kind === 'limit_usage' ? summary : topic}`}
+            class={severity}
+          >
             <span class="severity">{severity}</span>
             <div>
-              <strong>{cause === location.hash ? summary : <a href={cause}>{summary}</a>}</strong>
+              <strong>
+                {cause === location.hash || instances !== undefined ? summary : <a href={cause}>{summary}</a>}
+              </strong>
               <p>{detail}</p>
+              {instances === undefined ? null : (
+                <details>
+                  <summary>
+                    Show {instances.length} of {count(problem.count ?? 0)}
+                  </summary>
+                  {instances.map((instance) => (
+                    <p>
+                      <a href={`#/${causeOf({ kind, severity, ...instance })}`}>{instance.summary}</a>
+                    </p>
+                  ))}
+                </details>
+              )}
             </div>
           </li>
         )
@@ -23,7 +41,16 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
   )
 }
 
-function causeOf({ broker_id: broker, group, topic }: Problem): string {
+/** Returns the overview's problems, with each combined row replaced by its instances. */
+export function problemsOf(overview: ClusterOverview | undefined): readonly Problem[] {
+  return (overview?.problems ?? []).flatMap(
+    (row) =>
+      row.instances?.map((instance) => ({ kind: row.kind, severity: row.severity, ...instance })) ?? [row],
+  )
+}
+
+function causeOf({ kind, broker_id: broker, group, topic }: Problem): string {
+  if (kind === 'idle_groups') return 'groups'
   if (broker !== undefined) return `brokers/${broker}`
   if (group !== undefined) return at('groups', group)
   return topic === undefined ? 'partitions' : at('topics', topic)

@@ -19,6 +19,7 @@ import { GroupMemberships } from './group-memberships.js'
 import { unusedRequestId } from './ids.js'
 import { deletedUnread, outOfRange } from './offset-errors.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
+import { AttemptOutcomes } from './attempt-outcomes.js'
 import { RateLimits } from './rate-limits.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -31,6 +32,7 @@ export class ConsumerFetches {
   readonly forgotten = new ForgottenDeliveries()
   readonly delivered = new DeliveredTimes()
   readonly memberships = new GroupMemberships()
+  readonly outcomes = new AttemptOutcomes()
   readonly rateLimits = new RateLimits()
 
   constructor(reader: PartitionReader, wasDeregistered: (consumerId: number) => boolean) {

@@ -1,4 +1,4 @@
-import { decodeJson, encodeJson, type MessagePosition, RpcMethod } from '@sluice/contracts'
+import { decodeJson, encodeJson, type MessagePosition, RpcMethod, type StatsRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { RpcConnection } from '@sluice/rpc'
 import { BackupReads } from '../backup/backup-reads.js'
@@ -92,7 +92,8 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.BACKUP_STATE]: backups.state,
 
   [RpcMethod.BROKER_STATUS]: async ({ status }) => encodeJson(await reading(status)),
-  [RpcMethod.STATS]: async ({ stats }) => encodeJson(await stats.stats()),
+  [RpcMethod.STATS]: async ({ stats }, payload) =>
+    encodeJson(await stats.stats(decodeJson(payload) as StatsRequest)),
   [RpcMethod.PARTITION_SIZES]: async ({ stats }) => encodeJson(await reading(() => stats.sizes())),
   [RpcMethod.MESSAGE_TIMES]: async ({ stats }, payload) =>
     encodeJson(await reading(() => stats.messageTimes(decodeJson(payload) as readonly MessagePosition[]))),

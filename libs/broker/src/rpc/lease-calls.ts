@@ -130,6 +130,8 @@ export async function leaseChosen(parts: CallParts, payload: Uint8Array): Promis
 
 export async function settle(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const request = decodeSettleCall(payload)
+  const { consumers, appendTime } = replicaOf(parts, request.groupId)
+  parts.fetches.outcomes.record(request, consumers.leases(request.consumerId), appendTime)
   return encodeRanges(await leasesOf(parts, request.groupId).settle(request))
 }
 

@@ -7,6 +7,7 @@ import {
   type PartitionSizes,
   type PartitionStats,
   type PositionStats,
+  type StatsRequest,
 } from '@sluice/contracts'
 import { appendTimeOf, BrokerError, readBatchHeader } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
@@ -15,11 +16,12 @@ import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { reportedGroups } from './reported-groups.js'
 
 interface StatsParts {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly state: () => MetadataState
-  readonly fetches: Pick<ConsumerFetches, 'memberships' | 'reader'>
+  readonly fetches: Pick<ConsumerFetches, 'memberships' | 'outcomes' | 'reader'>
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly disk: () => BrokerStats['disk']
@@ -29,8 +31,7 @@ interface StatsParts {
   readonly clock: Clock
 }
 
-/** Maximum number of pairs of a partition and a consumer group in one response. */
-const POSITIONS_MAX = 100_000
+type Scanned = Pick<BrokerStats, 'partitions' | 'attempts' | 'groupsOmitted' | 'rejection'>
 
 /**
  * Reports statistics of the partitions that this broker leads. Leadership is not confirmed with the other replicas,
@@ -38,20 +39,24 @@ const POSITIONS_MAX = 100_000
  */
 export class StatsCalls {
   readonly #parts: StatsParts
-  readonly #partitions: PacedScan<readonly PartitionStats[]>
+  readonly #brief: PacedScan<Scanned>
+  readonly #full: PacedScan<Scanned>
 
   constructor(parts: StatsParts) {
     this.#parts = parts
-    this.#partitions = new PacedScan(parts.clock, () => this.#scan())
+    this.#brief = new PacedScan(parts.clock, () => this.#scan(true))
+    this.#full = new PacedScan(parts.clock, () => this.#scan(false))
   }
 
-  /** @throws BrokerError OVERLOADED */
-  async stats(): Promise<BrokerStats> {
-    const [partitions, kafka] = await Promise.all([this.#partitions.read(), this.#parts.kafkaGroups()])
+  async stats({ isBrief = false }: StatsRequest): Promise<BrokerStats> {
+    const [scanned, kafka] = await Promise.all([
+      (isBrief ? this.#brief : this.#full).read(),
+      this.#parts.kafkaGroups(),
+    ])
     const limits = await this.#parts.limits()
     const flushStall = this.#parts.flushStall()
     const disk = this.#parts.disk()
-    return { partitions, ...kafka, limits, ...(disk && { disk }), ...(flushStall && { flushStall }) }
+    return { ...scanned, ...kafka, limits, ...(disk && { disk }), ...(flushStall && { flushStall }) }
   }
 
   /** @throws BrokerError STORAGE_FAILED */
@@ -87,22 +92,24 @@ export class StatsCalls {
     return time > 0 ? time : null
   }
 
-  *#scan(): Generator<undefined, readonly PartitionStats[]> {
+  *#scan(isBrief: boolean): Generator<undefined, Scanned> {
+    const { replicas, fetches, clock } = this.#parts
+    const state = this.#parts.state()
+    const led = [...replicas.values()].filter(({ isLeading }) => isLeading)
+    const ledCounts = new Map<string, number>()
+    for (const { info } of led) ledCounts.set(info.topic, (ledCounts.get(info.topic) ?? 0) + 1)
+    const { byTopic, omitted } = reportedGroups(state, { isBrief, now: clock.now(), ledCounts })
+    fetches.outcomes.retain((id) => state.consumer(id)?.groupName !== undefined)
+    const attempts = [...byTopic.values()]
+      .flat()
+      .flatMap((id) => fetches.outcomes.stats(id, clock.now()) ?? [])
     const partitions: PartitionStats[] = []
-    let positionCount = 0
-    for (const replica of [...this.#parts.replicas.values()]) {
+    let rejection: string | undefined
+    for (const replica of led) {
       if (!replica.isLeading) continue
-      const state = this.#parts.state()
       const { groupId, topic } = replica.info
-      const positions: PositionStats[] = []
-      for (const id of state.consumersOf(topic))
-        if (state.consumer(id)?.groupName !== undefined) positions.push(this.#position(replica, id))
-      positionCount += positions.length
-      if (positionCount > POSITIONS_MAX)
-        throw new BrokerError(
-          'OVERLOADED',
-          `statistics are limited to ${POSITIONS_MAX} group offsets per broker`,
-        )
+      const positions = (byTopic.get(topic) ?? []).map((id) => this.#position(replica, id))
+      rejection ??= replica.shortage
       const missing = missingReplicas(replica)
       partitions.push({
         groupId,
@@ -113,7 +120,12 @@ export class StatsCalls {
       })
       yield
     }
-    return partitions
+    return {
+      partitions,
+      attempts,
+      ...(omitted.idle + omitted.live > 0 && { groupsOmitted: omitted }),
+      ...(rejection !== undefined && { rejection }),
+    }
   }
 
   #position({ consumers, info }: PartitionReplica, consumerId: number): PositionStats {
@@ -126,7 +138,7 @@ export class StatsCalls {
       consumerId,
       lag: consumers.countUnread(consumerId),
       first: consumers.unread(consumerId).from,
-      ...(inFlight > 0 && { inFlight }),
+      ...(inFlight > 0 && { inFlight, inFlightMs: leases.longestInFlightMs() }),
       ...(backingOff > 0 && { backingOff }),
       ...(parked > 0 && { parked }),
       ...(members > 0 && { members }),

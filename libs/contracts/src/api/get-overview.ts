@@ -13,7 +13,7 @@ import {
   Success,
   TopicName,
 } from '../definition/response.js'
-import { Problem } from './shared/problem.js'
+import { ProblemRow } from './shared/problem.js'
 
 const BrokerIds = (description: string) => List(Type.Integer({ minimum: 1 }), description)
 
@@ -26,14 +26,20 @@ export const getOverview = defineOperation({
   tag: 'Cluster',
   summary: 'Get problems and recent throughput',
   description:
-    'Returns the current problems of the cluster, and its throughput and consumer lag in the last hour. Each read manager keeps this history in memory, so it starts when the read manager starts.',
+    'Returns the health verdict and the current problems of the cluster, and its throughput and consumer lag in the last hour. Each read manager keeps this history in memory, so it starts when the read manager starts.',
   request: NO_FIELDS,
   response: Success({
-    problems: List(Problem, 'Up to 200 problems, errors first.'),
-    problem_count: Count('Number of problems, including those that are not listed.'),
-    incomplete: Marker(
-      'Present if a broker or a coordinator of Kafka groups is running but gave no statistics, so that problems may be missing.',
+    verdict: Type.Enum(['healthy', 'warning', 'unknown', 'error'], {
+      description:
+        'The severity of the worst problem. It is `unknown` if no error was found but something could not be checked.',
+    }),
+    problems: List(
+      ProblemRow,
+      'The problems, the worst first. More than three of one kind and severity are combined into one entry.',
     ),
+    problem_count: Count('Number of problems, including those that are not listed.'),
+    incomplete: Marker('Present if something could not be checked, so that problems may be missing.'),
+    unchecked: List(Type.String(), 'What could not be checked. Its wording can change.'),
     topic_count: Count('Number of topics.'),
     partition_count: Count('Number of partitions, including internal ones.'),
     group_count: Count('Number of consumer groups, including those of Kafka clients.'),

@@ -193,6 +193,15 @@ export class ConsumerLeases {
     return count
   }
 
+  /** Returns how long ago the oldest message with an unexpired lease was delivered to a worker, or 0 if there is none. */
+  longestInFlightMs(): number {
+    const { now } = this.#parts
+    let oldestAt = now
+    for (const { until, isDead, deliveredAt } of this.#index.held())
+      if (isDead !== true && !isExpired(until, now)) oldestAt = Math.min(oldestAt, deliveredAt.at(-1) ?? now)
+    return Math.round(now - oldestAt)
+  }
+
   /** Returns when the consumer's next lease or backoff ends, in milliseconds since the epoch. */
   nextExpiry(): number | undefined {
     for (const { until } of this.#index.waiting()) return until

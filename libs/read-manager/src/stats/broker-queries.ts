@@ -7,27 +7,28 @@ import {
   type MessagePosition,
   type PartitionSizes,
   RpcMethod,
+  type StatsRequest,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { BrokerReport, Snapshot } from './snapshot.js'
 
 /** A broker that takes longer than this many milliseconds to respond counts as down. */
 const TIMEOUT_MS = 3000
-/** Maximum number of cached message times. The least recently used are evicted. */
-const TIMES_MAX = 100_000
 
 /** Asks the brokers for statistics, with one request per broker however many partitions there are. */
 export class BrokerQueries {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'callBroker'>
-  readonly #times = new Map<string, number>()
+  /** The times of the messages that the last call of `times` named. */
+  #times = new Map<string, number>()
 
   constructor(metadata: Pick<MetadataFollower, 'state' | 'callBroker'>) {
     this.#metadata = metadata
   }
 
-  async reports(): Promise<ReadonlyMap<number, BrokerReport>> {
+  async reports(request: StatsRequest): Promise<ReadonlyMap<number, BrokerReport>> {
     const brokers = this.#metadata.state.brokers()
-    const ask = async (id: number) => [id, await this.#ask<BrokerStats>(id, RpcMethod.STATS)] as const
+    const ask = async (id: number) =>
+      [id, await this.#ask<BrokerStats>(id, RpcMethod.STATS, request)] as const
     return new Map(await Promise.all(brokers.map(({ id }) => ask(id))))
   }
 
@@ -40,7 +41,7 @@ export class BrokerQueries {
 
   /**
    * Looks up when messages were appended. Times are cached, so a stuck group costs one read. Each leader is asked for a
-   * limited number of them, and a later call continues with the rest.
+   * limited number of them, and a later call continues with the rest. Calls must not overlap.
    * @returns a function that returns the time of a message, if it is known
    */
   async times(
@@ -48,30 +49,26 @@ export class BrokerQueries {
     messages: readonly MessagePosition[],
   ): Promise<(message: MessagePosition) => number | undefined> {
     const unknown = new Map<number, MessagePosition[]>()
-    for (const message of messages) {
-      const time = this.#times.get(message.join())
+    const known = this.#times
+    const times = new Map<string, number>()
+    this.#times = times
+    for (const [key, message] of new Map(messages.map((one) => [one.join(), one]))) {
+      const time = known.get(key)
       const leader = partitions.get(message[0])?.led?.leader
-      if (time !== undefined) this.#remember(message, time)
+      if (time !== undefined) times.set(key, time)
       else if (leader === undefined) continue
       else if (unknown.has(leader)) unknown.get(leader)!.push(message)
       else unknown.set(leader, [message])
     }
     await Promise.all(Array.from(unknown, ([leader, all]) => this.#lookUp(leader, all)))
-    return (message) => this.#times.get(message.join())
+    return (message) => times.get(message.join())
   }
 
   async #lookUp(leader: number, messages: readonly MessagePosition[]): Promise<void> {
     const asked = messages.slice(0, MESSAGE_TIMES_MAX)
     const times = await this.#ask<readonly (number | null)[]>(leader, RpcMethod.MESSAGE_TIMES, asked)
     if (typeof times === 'string') return
-    for (const [i, time] of times.entries()) if (time !== null) this.#remember(asked[i]!, time)
-  }
-
-  #remember(message: MessagePosition, time: number): void {
-    const key = message.join()
-    this.#times.delete(key)
-    this.#times.set(key, time)
-    if (this.#times.size > TIMES_MAX) this.#times.delete(this.#times.keys().next().value!)
+    for (const [i, time] of times.entries()) if (time !== null) this.#times.set(asked[i]!.join(), time)
   }
 
   async #ask<Response>(

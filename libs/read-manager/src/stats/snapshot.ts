@@ -1,4 +1,11 @@
-import { type BrokerStats, type KafkaGroupStats, kafkaLagOf, type PositionStats } from '@sluice/contracts'
+import {
+  type AttemptStats,
+  type StatsRequest,
+  type BrokerStats,
+  type KafkaGroupStats,
+  kafkaLagOf,
+  type PositionStats,
+} from '@sluice/contracts'
 import { GROUP_LOG } from '@sluice/domain'
 import type { ConsumerInfo, MetadataState, PartitionInfo } from '@sluice/metadata'
 
@@ -24,6 +31,8 @@ export interface GroupSnapshot {
   readonly topic: string | undefined
   readonly consumer?: ConsumerInfo
   readonly kafka?: KafkaGroupStats
+  /** One entry for each broker that has settled messages of the group. */
+  readonly attempts?: readonly AttemptStats[]
   /** The positions by Raft group id. A position is `undefined` if no leader reported its partition. */
   readonly positions: ReadonlyMap<number, Position | undefined>
 }
@@ -47,36 +56,29 @@ export function snapshotOf(
   state: MetadataState,
   brokers: ReadonlyMap<number, BrokerReport>,
   at: number,
+  { isBrief = false }: StatsRequest = {},
 ): Snapshot {
-  const reports = [...brokers].flatMap(([leader, stats]) =>
-    typeof stats === 'string' ? [] : [{ leader, stats }],
-  )
+  const reports = reportsOf({ brokers })
   const claims = new Map<number, Claim>()
-  for (const { leader, stats } of reports)
+  for (const { id: leader, stats } of reports)
     for (const one of stats.partitions)
       // A deposed leader may not know of its successor yet.
       if (one.end >= (claims.get(one.groupId)?.stats.end ?? 0))
         claims.set(one.groupId, { leader, stats: one })
   const partitions = new Map<number, PartitionSnapshot>()
-  const positions = new Map<string, Position>()
+  const positions = new Map<number, Map<number, Position>>()
   for (const info of state.partitions()) {
     const claim = claims.get(info.groupId)
     const partition = partitionOf(info, claim, brokers, at)
     partitions.set(info.groupId, partition)
     if (partition.led === undefined) continue
-    for (const one of claim?.stats.positions ?? []) positions.set(`${info.groupId}/${one.consumerId}`, one)
+    for (const one of claim?.stats.positions ?? [])
+      positions.set(
+        one.consumerId,
+        (positions.get(one.consumerId) ?? new Map<number, Position>()).set(info.groupId, one),
+      )
   }
-  const own = Array.from(state.groupConsumers(), (consumer) => ({
-    key: String(consumer.id),
-    name: consumer.groupName!,
-    topic: consumer.topic,
-    consumer,
-    positions: new Map(
-      state
-        .partitionsOf(consumer.topic)
-        .map(({ groupId }) => [groupId, positions.get(`${groupId}/${consumer.id}`)]),
-    ),
-  }))
+  const own = sluiceGroups(state, brokers, positions, isBrief)
   const kafka = new Map(reports.flatMap(({ stats }) => stats.kafkaGroups.map((one) => [one.group, one])))
   const groupLogs = new Set(reports.flatMap(({ stats }) => stats.groupLogs))
   return {
@@ -86,6 +88,20 @@ export function snapshotOf(
     groups: [...own, ...[...kafka.values()].flatMap((group) => kafkaGroupOf(group, partitions))],
     lacksKafkaGroups: state.partitionsOf(GROUP_LOG).some(({ groupId }) => !groupLogs.has(groupId)),
   }
+}
+
+/** Returns the statistics of the brokers that reported any. */
+export function reportsOf({
+  brokers,
+}: Pick<Snapshot, 'brokers'>): readonly { readonly id: number; readonly stats: BrokerStats }[] {
+  return [...brokers].flatMap(([id, stats]) => (typeof stats === 'string' ? [] : [{ id, stats }]))
+}
+
+/** Counts the groups of both protocols that the brokers left out of their statistics. */
+export function omittedGroups(snapshot: Snapshot, activity: 'idle' | 'live'): number {
+  const reports = reportsOf(snapshot)
+  const own = Math.max(...reports.map(({ stats }) => stats.groupsOmitted?.[activity] ?? 0), 0)
+  return reports.reduce((sum, { stats }) => sum + (stats.kafkaGroupsOmitted?.[activity] ?? 0), own)
 }
 
 /** Sums a count over a group's partitions. Returns `null` unless all of them were reported. */
@@ -121,6 +137,38 @@ function partitionOf(
   }
   const led = { leader: claim.leader, start: claim.stats.start, end: claim.stats.end }
   return { info, led, health: missing.length > 0 && !isNew ? 'under-replicated' : 'healthy', missing }
+}
+
+/** @param positions by consumer id and Raft group id */
+function sluiceGroups(
+  state: MetadataState,
+  brokers: Snapshot['brokers'],
+  positions: ReadonlyMap<number, ReadonlyMap<number, Position>>,
+  isBrief: boolean,
+): readonly GroupSnapshot[] {
+  const reports = reportsOf({ brokers })
+  const hasOmissions = reports.some(({ stats }) => stats.groupsOmitted !== undefined)
+  const attempts = new Map<number, readonly AttemptStats[]>()
+  for (const one of reports.flatMap(({ stats }) => stats.attempts ?? []))
+    attempts.set(one.consumerId, [...(attempts.get(one.consumerId) ?? []), one])
+  const groups: GroupSnapshot[] = []
+  for (const consumer of state.groupConsumers()) {
+    const { id, groupName, topic } = consumer
+    const reported = positions.get(id)
+    const isOmitted = hasOmissions && reported === undefined
+    if (isOmitted && isBrief) continue
+    // One unknown position is enough to make a group's totals unknown.
+    const partitions = state.partitionsOf(topic).slice(0, isOmitted ? 1 : undefined)
+    groups.push({
+      key: String(id),
+      name: groupName!,
+      topic,
+      consumer,
+      attempts: attempts.get(id) ?? [],
+      positions: new Map(partitions.map(({ groupId }) => [groupId, reported?.get(groupId)])),
+    })
+  }
+  return groups
 }
 
 function kafkaGroupOf(kafka: KafkaGroupStats, partitions: Snapshot['partitions']): readonly GroupSnapshot[] {

@@ -36,6 +36,9 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
 function reportOf(results: Readonly<Record<CheckName, CheckResult>>): object {
   return {
     findings: CHECKS.flatMap((check) => results[check].findings.map((finding) => ({ check, ...finding }))),
+    warnings: CHECKS.flatMap((check) =>
+      (results[check].warnings ?? []).map((warning) => ({ check, ...warning })),
+    ),
     unchecked: CHECKS.flatMap((check) => results[check].unchecked ?? []),
     checks: CHECKS.map((check) => ({ check, result: resultOf(results[check]) })),
   }
@@ -47,12 +50,16 @@ function resultOf({ findings, isSkipped }: CheckResult): 'ok' | 'fault' | 'skipp
 }
 
 function tell(name: CheckName, result: CheckResult, { say, alarm }: OperatorContext): void {
-  const { findings, summary, isSkipped, unchecked = [] } = result
+  const { findings, summary, isSkipped, warnings = [], unchecked = [] } = result
   const title = name.replace('-', ' ').padEnd(11)
-  if (findings.length === 0)
+  if (findings.length + warnings.length === 0)
     say(`${title} ${isSkipped === true ? '-' : 'ok'}`.padEnd(19) + printable(summary))
   for (const { code, problem, remedy } of findings) {
     alarm(`${title} FAULT  ${printable(problem)} [${code}]`)
+    say(`${' '.repeat(19)}${printable(remedy)}`)
+  }
+  for (const { code, problem, remedy } of warnings) {
+    say(`${title} WARN   ${printable(problem)} [${code}]`)
     say(`${' '.repeat(19)}${printable(remedy)}`)
   }
   for (const line of unchecked) say(`${title} ?      ${printable(line)}`)

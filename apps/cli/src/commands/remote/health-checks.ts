@@ -26,6 +26,21 @@ export async function allChecks(sluice: Sluice, query: HealthQuery): Promise<rea
   return checks
 }
 
+/** Returns the liveness records of the brokers and of the first producers and consumers, and the types that have more. */
+export async function firstChecks(
+  sluice: Sluice,
+  clientsMax: number,
+): Promise<{ readonly checks: readonly HealthCheck[]; readonly truncated: readonly string[] }> {
+  const checks = [...(await allChecks(sluice, { type: 'broker' }))]
+  const truncated: string[] = []
+  for (const type of ['producer', 'consumer'] as const) {
+    const { rows, next } = await checksAfter(sluice, { type }, { after: null, limit: clientsMax })
+    checks.push(...rows)
+    if (next !== null) truncated.push(type)
+  }
+  return { checks, truncated }
+}
+
 /** Returns the cluster's warnings about topics. */
 export async function topicWarnings(sluice: Sluice): Promise<readonly TopicWarning[]> {
   const response = await sluice.request('GET', '/health-checks')

@@ -1,30 +1,87 @@
+import type { Sluice } from '@sluice/client'
 import { type Command, Option } from 'commander'
-import { allChecks, type HealthQuery, topicWarnings } from './health-checks.js'
-import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
+import { printable } from '../../terminal/printable.js'
+import { type ClusterHealth, clusterHealth } from './cluster-health.js'
+import { allChecks, firstChecks, type HealthCheck, type HealthQuery, topicWarnings } from './health-checks.js'
+import type { OperatorContext } from './operator-context.js'
+import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 
-export function addHealthCommand(program: Command, context: RemoteContext): void {
+const EXIT_CODES = { healthy: 0, warning: 0, error: 1, unknown: 2 } as const
+const HEADING = ['subject', 'status', 'since', 'last active', 'reason']
+/** Maximum number of producers, and of consumers, in the unfiltered table. */
+const CLIENTS_SHOWN = 100
+const INDENT = 9
+
+export function addHealthCommand(program: Command, context: OperatorContext): void {
   const health = program
     .command('health')
-    .description('show which brokers, producers and consumers are alive or dead, since when, and why')
-    .addOption(new Option('--type <type>', 'show only this type').choices(['broker', 'producer', 'consumer']))
-    .addOption(new Option('--status <status>', 'show only this status').choices(['alive', 'dead']))
+    .description(
+      'show the health verdict, the problems, and which brokers, producers and consumers are alive or dead; ' +
+        'exits with 1 if there is an error, or with 2 if it could not check everything',
+    )
+    .addOption(
+      new Option('--type <type>', 'show only this type, without the verdict').choices([
+        'broker',
+        'producer',
+        'consumer',
+      ]),
+    )
+    .addOption(
+      new Option('--status <status>', 'show only this status, without the verdict').choices([
+        'alive',
+        'dead',
+      ]),
+    )
   remoteCommand<HealthQuery>(health, context, async (sluice, flags) => {
+    if (flags.type === undefined && flags.status === undefined) return printHealth(sluice, flags, context)
     const checks = await allChecks(sluice, flags)
-    const rows = checks.map(({ type, id, status, since, last_seen_at: seen, reason, flush_stall: stall }) => [
-      `${type}/${id}`,
-      status,
-      since,
-      seen,
-      stall === undefined
-        ? reason
-        : `flush stalled for ${Math.round(stall.duration_ms / 1000)} s: ${stall.reason}`,
-    ])
-    const isFiltered = flags.type !== undefined || flags.status !== undefined
-    const warnings = isFiltered ? [] : await topicWarnings(sluice)
-    for (const { topic, reason } of warnings) rows.push([`topic/${topic}`, 'warning', '', '', reason])
-    printRows(context, flags, {
-      rows: [['subject', 'status', 'since', 'last active', 'reason'], ...rows],
-      response: { health_checks: checks, ...(warnings.length > 0 && { topic_warnings: warnings }) },
-    })
+    printRows(context, flags, { rows: [HEADING, ...checks.map(rowOf)], response: { health_checks: checks } })
   })
+}
+
+async function printHealth(sluice: Sluice, flags: RemoteFlags, context: OperatorContext): Promise<void> {
+  const isJson = flags.json === true
+  const [health, warnings] = await Promise.all([clusterHealth(sluice), topicWarnings(sluice)])
+  const { checks, truncated } = isJson
+    ? { checks: await allChecks(sluice, {}), truncated: [] }
+    : await firstChecks(sluice, CLIENTS_SHOWN)
+  printRows(context, flags, {
+    rows: [
+      HEADING,
+      ...checks.map(rowOf),
+      ...warnings.map(({ topic, reason }) => [`topic/${topic}`, 'warning', '', '', reason]),
+    ],
+    response: { ...health, health_checks: checks, ...(warnings.length > 0 && { topic_warnings: warnings }) },
+  })
+  for (const type of truncated)
+    context.say(`Only ${CLIENTS_SHOWN} ${type}s are shown. To list all, add --type ${type}.`)
+  if (!isJson) printVerdict(health, context)
+  context.setExitCode(EXIT_CODES[health.verdict])
+}
+
+function printVerdict(
+  { verdict, problems, unchecked }: ClusterHealth,
+  { say, alarm }: OperatorContext,
+): void {
+  say('')
+  say(`Verdict: ${verdict}`)
+  for (const { kind, severity, summary, detail } of problems) {
+    const print = severity === 'error' ? alarm : say
+    print(`${severity.padEnd(INDENT)}${printable(summary)} [${kind}]`)
+    say(' '.repeat(INDENT) + printable(detail))
+  }
+  for (const line of unchecked) say('unknown'.padEnd(INDENT) + printable(line))
+}
+
+function rowOf({
+  type,
+  id,
+  status,
+  since,
+  last_seen_at: seen,
+  reason,
+  flush_stall: stall,
+}: HealthCheck): string[] {
+  const stalled = stall && `flush stalled for ${Math.round(stall.duration_ms / 1000)} s: ${stall.reason}`
+  return [`${type}/${id}`, status, since, seen, stalled ?? reason]
 }

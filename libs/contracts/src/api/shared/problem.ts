@@ -1,28 +1,50 @@
 import Type from 'typebox'
-import { Strict, Text } from '../../definition/response.js'
+import { List, Positive, Strict, Text } from '../../definition/response.js'
 import { BrokerId } from './broker.js'
 
-export const Problem = Strict({
-  kind: Type.Enum(
-    [
-      'broker_down',
-      'flush_stalled',
-      'no_leader',
-      'under_replicated',
-      'group_inactive',
-      'group_blocked',
-      'group_stalled',
-      'lag_growing',
-      'dead_letters',
-    ],
-    { description: 'The rule that found the problem. Later versions may add kinds.' },
-  ),
-  severity: Type.Enum(['error', 'warning'], {
-    description: 'With `error`, a broker has failed or messages are not being processed.',
-  }),
+/** The kinds of problems, the worst first. */
+export const PROBLEM_KINDS = [
+  'publishing_rejected',
+  'disk_space',
+  'broker_down',
+  'no_leader',
+  'flush_stalled',
+  'database_failing',
+  'limit_usage',
+  'under_replicated',
+  'missing_replicas',
+  'group_failing',
+  'group_blocked',
+  'group_stalled',
+  'handler_hung',
+  'lag_growing',
+  'dead_letters',
+  'deletion_held',
+  'shrink_blocked',
+  'group_inactive',
+  'idle_groups',
+] as const
+
+const DESCRIPTION = {
   summary: Text('What is wrong. Its wording can change.'),
   detail: Text('The evidence, and what to do. Its wording can change.'),
   broker_id: Type.Optional(BrokerId),
   group: Type.Optional(Text('The consumer group that has the problem.')),
-  topic: Type.Optional(Text('The topic that the group consumes, or the dead-letter topic.')),
+  topic: Type.Optional(Text('The topic that has the problem, or that the group consumes.')),
+}
+
+export const Problem = Strict({
+  kind: Type.Enum([...PROBLEM_KINDS], {
+    description: 'The rule that found the problem. Later versions may add kinds.',
+  }),
+  severity: Type.Enum(['error', 'warning'], {
+    description: 'With `error`, a broker has failed, or messages are not being accepted or processed.',
+  }),
+  ...DESCRIPTION,
+})
+
+export const ProblemRow = Strict({
+  ...Problem.properties,
+  count: Type.Optional(Positive('Number of problems that this entry combines. Absent for a single problem.')),
+  instances: Type.Optional(List(Strict(DESCRIPTION), 'The first 20 of the combined problems.')),
 })

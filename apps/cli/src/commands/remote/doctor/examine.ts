@@ -7,6 +7,7 @@ import { checkClock } from './check-clock.js'
 import { checkClusters } from './check-clusters.js'
 import { checkDatabases } from './check-database.js'
 import { checkDisks, checkReportedDisks } from './check-disk.js'
+import { checkHealth } from './check-health.js'
 import { checkKafka, type KafkaProbe } from './check-kafka.js'
 import { checkOpenFiles, openFilesMaxOf } from './check-open-files.js'
 import { checkPeers } from './check-peers.js'
@@ -31,7 +32,7 @@ export async function examine(
   parts: AskParts,
 ): Promise<Readonly<Record<CheckName, CheckResult>>> {
   const site = local === undefined ? undefined : readLocalSite(local.dataDirectory)
-  const { brokers, silence, notReady } = await askCluster(sluice, site, parts)
+  const { brokers, silence, notReady, health } = await askCluster(sluice, site, parts)
   const [disk, database, ports, kafka] = await Promise.all([
     site === undefined
       ? checkReportedDisks(brokers)
@@ -55,6 +56,7 @@ export async function examine(
     peers: checkPeers({ processes, brokers, silence, notReady }),
     clusters: checkClusters(site?.state?.clusterId, site?.brokerDirectories ?? [], brokers),
     kafka,
+    health: checkHealth(health),
   }
 }
 

@@ -1,3 +1,5 @@
+import type { Problem } from '../cluster-health.js'
+
 /** The checks of `sluice doctor`, in output order. */
 export const CHECKS = [
   'clock',
@@ -9,6 +11,7 @@ export const CHECKS = [
   'peers',
   'clusters',
   'kafka',
+  'health',
 ] as const
 export type CheckName = (typeof CHECKS)[number]
 
@@ -35,6 +38,7 @@ type FindingCode =
   | 'clusters-mixed'
   | 'kafka-unreachable'
   | 'kafka-listener-missing'
+  | Problem['kind']
 
 export interface Finding {
   readonly code: FindingCode
@@ -48,6 +52,8 @@ export interface Finding {
 
 export interface CheckResult {
   readonly findings: readonly Finding[]
+  /** Findings that do not affect the exit code. */
+  readonly warnings?: readonly Finding[]
   /** Short text that is printed after the check's name if the check passed or was skipped. */
   readonly summary: string
   /** True if there was nothing to check. */

@@ -9,6 +9,7 @@ import { dataPaths } from '../../../data-directory/data-paths.js'
 import { stillRuns } from '../../../supervisor/leftovers.js'
 import { type AskParts, askBroker } from '../broker-status.js'
 import { addressOf, type BrokerView, listBrokers } from '../broker-view.js'
+import { type ClusterHealth, clusterHealth } from '../cluster-health.js'
 import type { BrokerReport } from './broker-report.js'
 import type { BrokerDirectory } from './check-clusters.js'
 import type { LocalProcess } from './check-peers.js'
@@ -36,6 +37,8 @@ export interface ClusterSite {
   readonly silence: string | undefined
   /** Why the cluster cannot store messages. */
   readonly notReady: string | undefined
+  /** Absent if the cluster is stopped. */
+  readonly health?: ClusterHealth
 }
 
 const SILENT_SITE: ClusterSite = { brokers: [], silence: undefined, notReady: undefined }
@@ -66,9 +69,10 @@ export async function askCluster(
   parts: AskParts,
 ): Promise<ClusterSite> {
   if (local !== undefined && !local.processes.some(({ isAlive }) => isAlive)) return SILENT_SITE
-  const [views, notReady] = await Promise.all([
+  const [views, notReady, health] = await Promise.all([
     listBrokers(sluice).catch((error: unknown) => networkReason(error)),
     readiness(sluice),
+    clusterHealth(sluice),
   ])
   const known = typeof views === 'string' ? [] : views
   const isKnown = (address: string): boolean => known.some((view) => addressOf(view) === address)
@@ -85,6 +89,7 @@ export async function askCluster(
     ),
     silence: typeof views === 'string' ? views : undefined,
     notReady: typeof views === 'string' ? undefined : notReady,
+    health,
   }
 }
 

@@ -1,0 +1,216 @@
+import {
+  type ActivityReporter,
+  type MetadataFollower,
+  type PartitionClient,
+  SharedRun,
+} from '@sluice/broker-client'
+import type { MessagePosition, StatsRequest } from '@sluice/contracts'
+import { hasDeadLetterName } from '@sluice/domain'
+import { type Clock, endedWithin } from '@sluice/foundation'
+import { erasedFrom } from '@sluice/metadata'
+import { BrokerQueries } from './broker-queries.js'
+import { DeadLetterOwners } from './dead-letter-owners.js'
+import { type GroupStats, groupStats } from './group-stats.js'
+import type { History } from './history.js'
+import { brokerProblems } from './problems/broker-problems.js'
+import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
+import {
+  blockedShrinks,
+  heldDeletions,
+  heldMessages,
+  replicaProblems,
+} from './problems/partition-problems.js'
+import type { Problem } from './problems/problem.js'
+import { gapsOf, type Health, healthOf } from './problems/verdict.js'
+import { type GroupSnapshot, type PartitionSnapshot, type Snapshot, snapshotOf } from './snapshot.js'
+import { messageCount, partitionsByTopic } from './topic-stats.js'
+
+export interface ExaminerParts {
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'callBroker'>
+  readonly partitions: Pick<PartitionClient, 'read'>
+  readonly activity: Pick<ActivityReporter, 'lastSeen'>
+  readonly clock: Clock
+}
+
+interface ExaminedGroup {
+  readonly stats: GroupStats
+  readonly problem: Problem | undefined
+  readonly isUndecided: boolean
+}
+
+interface Examined {
+  readonly snapshot: Snapshot
+  readonly groups: readonly ExaminedGroup[]
+  /** By dead-letter topic. */
+  readonly deadLetters: ReadonlyMap<string | null, Problem>
+  readonly health: Health
+}
+
+type TimeOf = (message: MessagePosition) => number | undefined
+
+/** Statistics are needed most when the metadata has no leader, so they wait only this long for a fresh copy. */
+const REFRESH_MS = 1000
+
+/** Takes brief or full snapshots of the cluster, and applies the rules to them. Concurrent requests share the work. */
+export class Examiner {
+  readonly brokers: BrokerQueries
+  readonly snapshot = new SharedRun(() => this.#takeSnapshot())
+  readonly examined = new SharedRun(() => this.#examine())
+  readonly #parts: ExaminerParts
+  readonly #history: History
+  readonly #request: StatsRequest
+  readonly #owners: DeadLetterOwners
+
+  constructor(parts: ExaminerParts, history: History, request: StatsRequest) {
+    this.#parts = parts
+    this.#history = history
+    this.#request = request
+    this.brokers = new BrokerQueries(parts.metadata)
+    this.#owners = new DeadLetterOwners(parts.partitions)
+  }
+
+  /** Refreshes the metadata before it takes a snapshot. */
+  async freshSnapshot(): Promise<{ readonly snapshot: Snapshot; readonly isRefreshed: boolean }> {
+    let isRefreshed = false
+    await endedWithin([this.#parts.metadata.refresh().then(() => (isRefreshed = true))], REFRESH_MS)
+    const snapshot = await this.snapshot.ask()
+    return { snapshot, isRefreshed }
+  }
+
+  async #takeSnapshot(): Promise<Snapshot> {
+    const reports = await this.brokers.reports(this.#request)
+    return snapshotOf(this.#parts.metadata.state, reports, this.#parts.clock.now(), this.#request)
+  }
+
+  async #examine(): Promise<Examined> {
+    const { snapshot: taken, isRefreshed } = await this.freshSnapshot()
+    const snapshot = { ...taken, groups: this.#byActivity(taken) }
+    const letterTopics = deadLetterTopics(snapshot)
+    const letterPartitions = [...letterTopics.values()].flat()
+    const [timeOf] = await Promise.all([
+      this.brokers.times(snapshot, [
+        ...letterPartitions.flatMap(newestMessage),
+        ...snapshot.groups.flatMap(oldestMessages),
+        ...heldMessages(snapshot),
+      ]),
+      this.#owners.update(letterPartitions),
+    ])
+    const groups = this.#examineGroups(snapshot, letterTopics, timeOf)
+    const failing = groups.flatMap(({ stats }) => ((stats.dead_letters ?? 0) > 0 ? [stats] : []))
+    const deadLetters = deadLetterProblems(letterTopics, failing, timeOf, snapshot.at)
+    const { state } = this.#parts.metadata
+    const problems = [
+      ...brokerProblems(snapshot),
+      ...replicaProblems(snapshot, state),
+      ...heldDeletions(snapshot, timeOf),
+      ...blockedShrinks(snapshot),
+      ...idleGroups(snapshot),
+      ...deadLetters.values(),
+      ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
+    ]
+    const unchecked = [...gapsOf(snapshot)]
+    if (!isRefreshed) unchecked.push('The metadata leader did not respond.')
+    const undecided = groups.find(({ isUndecided }) => isUndecided)
+    if (undecided !== undefined)
+      unchecked.push(
+        `Group ${undecided.stats.group} may be stalled. The read manager can tell a minute after its start.`,
+      )
+    return { snapshot, groups, deadLetters, health: healthOf(problems, unchecked) }
+  }
+
+  #examineGroups(
+    snapshot: Snapshot,
+    letterTopics: ReadonlyMap<string, readonly PartitionSnapshot[]>,
+    timeOf: TimeOf,
+  ): readonly ExaminedGroup[] {
+    const { at: now } = snapshot
+    const trends = this.#history.trends(snapshot)
+    return snapshot.groups.map((group) => {
+      const { key, consumer } = group
+      const times = oldestMessages(group).map(timeOf)
+      const stats = groupStats(group, {
+        now,
+        lastSeenAt: consumer && this.#lastSeenAt(consumer.id),
+        oldestAt:
+          times.length === 0 || times.includes(undefined) ? undefined : Math.min(...(times as number[])),
+        consumeRate: trends.consumeRate(key),
+        deadLetters:
+          consumer?.leases === undefined
+            ? null
+            : this.#owners.count(consumer.id, letterTopics.get(consumer.leases.deadLetterTopic) ?? []),
+      })
+      const lastMinute = trends.lastMinute(key)
+      const problem = groupProblem(group, stats, lastMinute, now)
+      return { stats, problem, isUndecided: problem === undefined && mayBeStalled(stats, lastMinute) }
+    })
+  }
+
+  /** Puts the most recently active groups first, so that abandoned ones neither delay nor hide their problems. */
+  #byActivity({ groups, at }: Snapshot): readonly GroupSnapshot[] {
+    const silentMsOf = ({ consumer, kafka }: GroupSnapshot): number =>
+      consumer === undefined ? (kafka?.idleMs ?? 0) : at - (this.#lastSeenAt(consumer.id) ?? 0)
+    return groups
+      .map((group) => ({ group, silentMs: silentMsOf(group) }))
+      .sort((a, b) => a.silentMs - b.silentMs)
+      .map(({ group }) => group)
+  }
+
+  /** Includes this process's own record, because the metadata is not updated while it has no leader. */
+  #lastSeenAt(consumerId: number): number | undefined {
+    const { metadata, activity } = this.#parts
+    const recorded = metadata.state.healthCheck('consumer', consumerId)?.lastSeenAt
+    return recorded && Math.max(recorded, activity.lastSeen('consumer', consumerId) ?? 0)
+  }
+}
+
+/** Ignores the lag of an inactive group, which is highest for those that were abandoned first. */
+function liveLag({ stats }: ExaminedGroup): number {
+  return stats.state === 'inactive' ? 0 : (stats.lag ?? 0)
+}
+
+/** Returns the partitions of each existing topic that receives dead letters. */
+function deadLetterTopics(snapshot: Snapshot): ReadonlyMap<string, readonly PartitionSnapshot[]> {
+  const named = new Set<string | undefined>(
+    snapshot.groups.map(({ consumer }) => consumer?.leases?.deadLetterTopic),
+  )
+  return new Map(
+    [...partitionsByTopic(snapshot)].filter(([name]) => named.has(name) || hasDeadLetterName(name)),
+  )
+}
+
+/** @param failing the groups that have dead letters */
+function deadLetterProblems(
+  topics: ReadonlyMap<string, readonly PartitionSnapshot[]>,
+  failing: readonly GroupStats[],
+  timeOf: TimeOf,
+  now: number,
+): Examined['deadLetters'] {
+  const problems = new Map<string, Problem>()
+  for (const [topic, partitions] of topics) {
+    const newestAt = Math.max(...partitions.flatMap(newestMessage).map((one) => timeOf(one) ?? 0), 0)
+    const problem = deadLetterProblem({
+      topic,
+      count: messageCount(partitions.filter(({ led }) => led !== undefined)) ?? 0,
+      newestAgeMs: now - newestAt,
+      groups: [...new Set(failing.flatMap((one) => (one.dead_letter_topic === topic ? [one.group] : [])))],
+    })
+    if (problem !== undefined) problems.set(topic, problem)
+  }
+  return problems
+}
+
+/** Returns the newest message of a partition that has not been discarded, if there is one. */
+function newestMessage({ info, led }: PartitionSnapshot): readonly MessagePosition[] {
+  if (led === undefined) return []
+  const erased = new Set(erasedFrom(info, led.start))
+  let offset = led.end - 1
+  while (erased.has(offset)) offset--
+  return offset < led.start ? [] : [[info.groupId, offset]]
+}
+
+/** Returns the oldest unacknowledged message in each partition in which a group has lag. */
+function oldestMessages({ positions }: GroupSnapshot): readonly MessagePosition[] {
+  return [...positions].flatMap(([groupId, position]) =>
+    position === undefined || position.lag === 0 ? [] : [[groupId, position.first] as const],
+  )
+}

@@ -1,0 +1,103 @@
+import type { BrokerStats, LimitUsage } from '@sluice/contracts'
+import { bytesText } from '@sluice/foundation'
+import { type PartitionSnapshot, reportsOf, type Snapshot } from '../snapshot.js'
+import { counted, durationText, numberText } from './amount-text.js'
+import type { Problem } from './problem.js'
+
+/** A limit is reported when more than this share of it is used. */
+const USED_SHARE_MAX = 0.8
+/** The threshold of the alert SluiceDiskNearlyFull. */
+const FREE_SHARE_MIN = 0.1
+const DISK_ADVICE = 'Lower the retention of topics, delete topics, or enlarge the disk.'
+
+/** Finds the problems of the brokers, and of their disks, databases and limits. */
+export function brokerProblems(snapshot: Snapshot): readonly Problem[] {
+  const problems = [...snapshot.brokers].flatMap(([id, report]) => {
+    if (report === 'down') return [brokerDown(id, [...snapshot.partitions.values()])]
+    if (report === 'unreported') return []
+    return [rejected, diskSpace, database].flatMap((rule) => rule(id, report) ?? [])
+  })
+  const limits = reportsOf(snapshot)
+    .flatMap(({ id, stats }) =>
+      (stats.limits ?? []).map((usage) => ({ id, usage, share: usage.used / usage.max })),
+    )
+    .filter(({ share }) => share > USED_SHARE_MAX)
+    .sort((a, b) => b.share - a.share)
+    .filter(({ usage }, i, all) => i === all.findIndex((other) => other.usage.name === usage.name))
+  return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage))]
+}
+
+function brokerDown(id: number, partitions: readonly PartitionSnapshot[]): Problem {
+  const held = partitions.filter(({ info }) => info.replicas.some((replica) => replica === id))
+  return {
+    kind: 'broker_down',
+    severity: 'error',
+    summary: `Broker ${id} does not respond`,
+    detail: `It holds ${counted(held.length, 'replica', 'replicas')}. Check its process, its machine and the network. It catches up automatically when it returns.`,
+    broker_id: id,
+  }
+}
+
+function rejected(id: number, { rejection, disk }: BrokerStats): Problem | undefined {
+  if (rejection === undefined || disk?.shortage !== undefined) return undefined
+  return {
+    kind: 'publishing_rejected',
+    severity: 'error',
+    summary: `Broker ${id} rejects new messages`,
+    detail: `${rejection}. Check the broker's database, or reduce the publish rate.`,
+    broker_id: id,
+  }
+}
+
+function diskSpace(id: number, { disk }: BrokerStats): Problem | undefined {
+  if (disk === undefined) return undefined
+  const { user, freeBytes, totalBytes, freeBytesMin, shortage } = disk
+  const free = `The disk of its ${user} has ${bytesText(freeBytes)} of ${bytesText(totalBytes)} free.`
+  if (shortage !== undefined)
+    return {
+      kind: 'disk_space',
+      severity: 'error',
+      summary: `Broker ${id} rejects new messages, because its disk is full`,
+      detail: `${free} ${DISK_ADVICE} Publishing then resumes automatically.`,
+      broker_id: id,
+    }
+  // On a small disk, publishing stops before the share is reached.
+  if (freeBytes >= Math.max(FREE_SHARE_MIN * totalBytes, 2 * freeBytesMin)) return undefined
+  return {
+    kind: 'disk_space',
+    severity: 'warning',
+    summary: `Broker ${id} is low on disk space`,
+    detail: `${free} Publishing stops below ${bytesText(freeBytesMin)}. ${DISK_ADVICE}`,
+    broker_id: id,
+  }
+}
+
+function database(id: number, { flushStall, databaseFailure }: BrokerStats): Problem | undefined {
+  if (flushStall !== undefined)
+    return {
+      kind: 'flush_stalled',
+      severity: 'error',
+      summary: `Broker ${id} has been unable to write to its database for ${durationText(flushStall.durationMs)}`,
+      detail: `The messages are safe in its write-ahead log, but publishing stops when the backlog reaches its limit. The last error: ${flushStall.reason}`,
+      broker_id: id,
+    }
+  if (databaseFailure === undefined) return undefined
+  return {
+    kind: 'database_failing',
+    severity: 'error',
+    summary: `The database of broker ${id} is unreachable or unsafe`,
+    detail: `Check its PostgreSQL server. The last error: ${databaseFailure}`,
+    broker_id: id,
+  }
+}
+
+function limitUsage(id: number, { name, used, max, subject }: LimitUsage): Problem {
+  const amountText = name.includes('bytes') ? bytesText : numberText
+  return {
+    kind: 'limit_usage',
+    severity: used >= max ? 'error' : 'warning',
+    summary: `The limit ${name} is ${Math.floor((100 * used) / max)}% used`,
+    detail: `Broker ${id} reports ${amountText(used)} of ${amountText(max)}${subject === undefined ? '' : ` for ${subject}`}. The limits reference says what happens at the limit, and how to lower the usage.`,
+    broker_id: id,
+  }
+}

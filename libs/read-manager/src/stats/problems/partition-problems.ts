@@ -1,0 +1,101 @@
+import type { MessagePosition } from '@sluice/contracts'
+import type { MetadataState } from '@sluice/metadata'
+import { type PartitionSnapshot, reportsOf, type Snapshot } from '../snapshot.js'
+import { counted, durationText } from './amount-text.js'
+import type { Problem } from './problem.js'
+
+/** A message that holds back the deletion of later ones is reported from this age on. */
+const HELD_AGE_MS = 3_600_000
+
+export function replicaProblems({ brokers, partitions }: Snapshot, state: MetadataState): readonly Problem[] {
+  const all = [...partitions.values()]
+  const problems: Problem[] = []
+  const leaderless = all.filter(({ health }) => health === 'leaderless')
+  if (leaderless.length > 0)
+    problems.push({
+      kind: 'no_leader',
+      severity: 'error',
+      summary: `${counted(leaderless.length, 'partition has', 'partitions have')} no leader`,
+      detail: `A partition needs a majority of its replicas to accept and deliver messages. ${missingText(leaderless)}`,
+    })
+  const short = all.filter(({ health }) => health === 'under-replicated')
+  if (short.length > 0)
+    problems.push({
+      kind: 'under_replicated',
+      severity: 'warning',
+      summary: `${counted(short.length, 'partition is', 'partitions are')} under-replicated`,
+      detail: `They are available, but tolerate fewer failures. ${missingText(short)}`,
+    })
+  const few = all.filter(({ info: { topic, replicas, founders } }) => {
+    // Topics have the default replication factor even in a cluster that was set up with one broker.
+    if (brokers.size === 1 && founders.length === 1) return false
+    return replicas.length < (state.topic(topic)?.replicationFactor ?? 0)
+  })
+  if (few.length > 0) {
+    const { name, replicas, topic } = few[0]!.info
+    problems.push({
+      kind: 'missing_replicas',
+      severity: 'warning',
+      summary: `${counted(few.length, 'partition has', 'partitions have')} fewer replicas than the replication factor`,
+      detail: `${name} has ${replicas.length} of ${state.topic(topic)!.replicationFactor}. Replicas are added automatically when enough brokers can take them. Add a broker, or lower the replication factor.`,
+    })
+  }
+  return problems
+}
+
+/** Returns the messages whose times `heldDeletions` needs. */
+export function heldMessages(snapshot: Snapshot): readonly MessagePosition[] {
+  return reportsOf(snapshot)
+    .flatMap(({ stats }) => stats.deletionHolds ?? [])
+    .map(({ groupId, offset }) => [groupId, offset])
+}
+
+/** Reports the oldest message of each work queue whose deletion is held back. */
+export function heldDeletions(
+  snapshot: Snapshot,
+  timeOf: (message: MessagePosition) => number | undefined,
+): readonly Problem[] {
+  const { at, partitions } = snapshot
+  const holds = reportsOf(snapshot)
+    .flatMap(({ stats }) => stats.deletionHolds ?? [])
+    .map((hold) => ({ ...hold, ageMs: at - (timeOf([hold.groupId, hold.offset]) ?? at) }))
+    .sort((a, b) => b.ageMs - a.ageMs)
+  const byTopic = new Map<string, Problem>()
+  for (const { groupId, offset, holder, ageMs } of holds) {
+    const { info, led } = partitions.get(groupId) ?? {}
+    if (info === undefined || led === undefined || byTopic.has(info.topic)) continue
+    if (ageMs < HELD_AGE_MS) continue
+    byTopic.set(info.topic, {
+      kind: 'deletion_held',
+      severity: 'warning',
+      summary: `Deletion in ${info.topic} is held back by ${holder}`,
+      detail: `Message ${info.name}/${offset} is ${durationText(ageMs)} old and unfinished, which retains ${counted(led.end - offset, 'message', 'messages')}. Finish it, redrive or discard its dead letter, or delete a consumer that is no longer used.`,
+      topic: info.topic,
+    })
+  }
+  return [...byTopic.values()]
+}
+
+/** Reports each topic that cannot remove a closing partition because of dead consumers. */
+export function blockedShrinks(snapshot: Snapshot): readonly Problem[] {
+  const blocks = reportsOf(snapshot).flatMap(({ stats }) => stats.shrinkBlocks ?? [])
+  const byTopic = new Map<string, Problem>()
+  for (const { groupId, count, consumerId } of blocks.sort((a, b) => b.count - a.count)) {
+    const info = snapshot.partitions.get(groupId)?.info
+    if (info === undefined || byTopic.has(info.topic)) continue
+    byTopic.set(info.topic, {
+      kind: 'shrink_blocked',
+      severity: 'warning',
+      summary: `${info.topic} cannot shrink because of ${counted(count, 'dead consumer', 'dead consumers')}`,
+      detail: `The closing partition ${info.name} has messages that consumer ${consumerId} has not read. Restart the topic's dead consumers, or delete them.`,
+      topic: info.topic,
+    })
+  }
+  return [...byTopic.values()]
+}
+
+function missingText(partitions: readonly PartitionSnapshot[]): string {
+  const ids = [...new Set(partitions.flatMap(({ missing }) => missing))].sort((a, b) => a - b)
+  if (ids.length === 0) return 'All brokers respond, so an election is probably in progress.'
+  return `Replicas on ${ids.length === 1 ? 'broker' : 'brokers'} ${ids.join(', ')} are unreachable or catching up.`
+}

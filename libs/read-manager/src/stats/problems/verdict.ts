@@ -1,0 +1,82 @@
+import { PROBLEM_KINDS, type ResponseOf } from '@sluice/contracts'
+import { omittedGroups, type Snapshot } from '../snapshot.js'
+import { counted, numberText } from './amount-text.js'
+import type { Problem } from './problem.js'
+
+export type Health = Pick<
+  ResponseOf<'getOverview'>,
+  'verdict' | 'problems' | 'problem_count' | 'incomplete' | 'unchecked'
+>
+
+export const SEVERITIES = ['error', 'warning'] as const
+
+/** More problems of one kind and severity than this are combined into one row. */
+const SEPARATE_MAX = 3
+const INSTANCES_MAX = 20
+
+/** The summary of a combined row, after its count. The other kinds occur at most once. */
+const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
+  publishing_rejected: 'brokers reject new messages',
+  disk_space: 'brokers lack disk space',
+  broker_down: 'brokers do not respond',
+  flush_stalled: 'brokers cannot write to their databases',
+  database_failing: 'databases are unreachable or unsafe',
+  limit_usage: 'limits are nearly or fully used',
+  group_failing: 'groups fail all their messages',
+  group_blocked: 'groups are blocked by dead letters',
+  group_stalled: 'groups have finished no message for a minute',
+  handler_hung: 'groups have a handler that may be hung',
+  lag_growing: 'groups have a growing lag',
+  dead_letters: 'topics have new dead letters',
+  deletion_held: 'topics cannot delete finished messages',
+  shrink_blocked: 'topics cannot shrink because of dead consumers',
+  group_inactive: 'groups have no live member',
+}
+
+/** @param problems those of one kind in order of importance */
+export function healthOf(problems: readonly Problem[], unchecked: readonly string[]): Health {
+  const rows = SEVERITIES.flatMap((severity) =>
+    PROBLEM_KINDS.flatMap((kind) =>
+      rowsOf(problems.filter((one) => one.kind === kind && one.severity === severity)),
+    ),
+  )
+  const worst = rows[0]?.severity ?? 'healthy'
+  return {
+    verdict: worst !== 'error' && unchecked.length > 0 ? 'unknown' : worst,
+    problems: rows,
+    problem_count: problems.length,
+    ...(unchecked.length > 0 && { incomplete: true }),
+    unchecked,
+  }
+}
+
+/** Says what the rules cannot check, because the brokers did not report it. */
+export function gapsOf(snapshot: Snapshot): readonly string[] {
+  const gaps = [...snapshot.brokers].flatMap(([id, report]) => {
+    if (report === 'unreported') return [`Broker ${id} reported no statistics.`]
+    if (report === 'down' || (report.disk !== undefined && report.limits !== undefined)) return []
+    return [`Broker ${id} did not report its disk space or limits. It may run an older version.`]
+  })
+  if (snapshot.lacksKafkaGroups) gaps.push('A coordinator of Kafka groups reported no statistics.')
+  const liveCount = omittedGroups(snapshot, 'live')
+  if (liveCount > 0)
+    gaps.push(`The statistics have no room for ${counted(liveCount, 'active group', 'active groups')}.`)
+  return gaps
+}
+
+function rowsOf(alike: readonly Problem[]): Health['problems'] {
+  if (alike.length <= SEPARATE_MAX) return alike
+  const { kind, severity, summary, detail } = alike[0]!
+  return [
+    {
+      kind,
+      severity,
+      summary: `${numberText(alike.length)} ${PLURALS[kind]!}`,
+      detail: `${summary}. ${detail}`,
+      count: alike.length,
+      instances: alike
+        .slice(0, INSTANCES_MAX)
+        .map(({ kind: _kind, severity: _severity, ...instance }) => instance),
+    },
+  ]
+}

@@ -11,6 +11,7 @@ import { scramVerifier } from './scram-verifier.js'
 import type { ServerUser } from './server-user.js'
 import { HBA_FILE, serverSettings } from './settings.js'
 import { PostgresStartError } from './start-error.js'
+import { walMibOn } from './wal-size.js'
 
 export const SUPERUSER = 'sluice'
 export const PASSWORD_FILE = 'sluice.password'
@@ -70,7 +71,12 @@ export async function setSuperuserPassword(
   { binaries, user, durable }: ServerSetup,
 ): Promise<void> {
   const { cwd, argument } = dataPlace(directory, user)
-  const settings = serverSettings({ durable, starter: processToken(process.pid), directory: argument })
+  const settings = serverSettings({
+    durable,
+    starter: processToken(process.pid),
+    directory: argument,
+    walMib: walMibOn(directory),
+  })
   const child = launch(
     binaries.postgres,
     ['--single', '-D', argument, ...settings, '-c', 'exit_on_error=on', 'template1'],

@@ -1,8 +1,36 @@
-import { closeSync, fstatSync, openSync, readSync, renameSync, statSync } from 'node:fs'
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
+import { copyFile, stat, truncate } from 'node:fs/promises'
 
-/** A log file that exceeds this size at startup is rotated to `<name>.1`. */
+/** A log file that exceeds this size is rotated to `<name>.1`. */
 const LOG_BYTES_MAX = 16 * 1024 * 1024
 const TAIL_BYTES = 4000
+const ROTATION_CHECK_MS = 2000
+
+/** Rotates a log file whenever it is too large, until the server has exited. */
+export function keepRotating(path: string, exited: Promise<unknown>): void {
+  let rotating: Promise<void> | undefined
+  const timer = setInterval(() => {
+    // The next check retries after a failure.
+    rotating ??= rotate(path)
+      .catch(() => undefined)
+      .finally(() => (rotating = undefined))
+  }, ROTATION_CHECK_MS).unref()
+  void exited.then(() => clearInterval(timer))
+}
+
+/**
+ * The server cannot reopen its standard error, so the file is copied and truncated. A line that is logged between the
+ * two steps is lost.
+ */
+async function rotate(path: string): Promise<void> {
+  if ((await stat(path)).size <= LOG_BYTES_MAX) return
+  try {
+    await copyFile(path, `${path}.1`)
+  } finally {
+    // A full disk has no room for the copy, and needs the space most.
+    await truncate(path)
+  }
+}
 
 /** The PostgreSQL log file. The server writes to it directly, so logging never depends on this process. */
 export class ServerLog {
@@ -12,8 +40,6 @@ export class ServerLog {
   #closed = false
 
   constructor(path: string) {
-    const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0
-    if (size > LOG_BYTES_MAX) renameSync(path, `${path}.1`)
     this.path = path
     this.descriptor = openSync(path, 'a+', 0o640)
     this.#start = fstatSync(this.descriptor).size
@@ -27,7 +53,7 @@ export class ServerLog {
   /** Returns the last part of what PostgreSQL has logged since this process opened the log file. */
   tail(): string {
     const { size } = this
-    const from = Math.max(this.#start, size - TAIL_BYTES)
+    const from = Math.max(size < this.#start ? 0 : this.#start, size - TAIL_BYTES)
     const bytes = Buffer.alloc(Math.max(0, size - from))
     const count = readSync(this.descriptor, bytes, 0, bytes.length, from)
     return bytes.toString('utf8', 0, count).trim()

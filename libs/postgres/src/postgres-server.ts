@@ -19,6 +19,7 @@ import {
 } from './server-process.js'
 import { serverUser } from './server-user.js'
 import { PostgresStartError } from './start-error.js'
+import { shrinkWal } from './wal-size.js'
 
 export interface PostgresOptions {
   /** The data directory. It is created if it does not exist. */
@@ -36,6 +37,8 @@ export interface PostgresOptions {
   readonly template?: PostgresTemplate | undefined
   /** The server's log file. Defaults to `<dataDirectory>.log`. */
   readonly logFile?: string
+  /** PostgreSQL's `max_wal_size`, which is lowered to fit a small disk. Defaults to 1 GiB. */
+  readonly walBytesMax?: number | undefined
   /** Receives notices to show to the user. */
   readonly onLog?: (line: string) => void
   /** A directory that contains `initdb` and `postgres`. Defaults to the system installation, then the embedded one. */
@@ -49,8 +52,8 @@ const PORT_ATTEMPTS = 10
 const FAST_STOP_MS = 60_000
 const IMMEDIATE_STOP_MS = 10_000
 const CONNECT_TIMEOUT_MS = 15_000
-/** Timeout for CREATE DATABASE, which copies a template database and takes a while on a slow disk. */
-const CREATE_TIMEOUT_MS = 120_000
+/** CREATE DATABASE and CHECKPOINT take a while on a slow disk. */
+const QUERY_TIMEOUT_MS = 120_000
 
 /**
  * Starts a PostgreSQL server that listens on loopback and requires a password (SCRAM). If the OS supports it, the
@@ -99,21 +102,13 @@ export class PostgresServer {
 
   /** Creates the database unless it exists, and returns its connection string. */
   async createDatabase(name: string): Promise<string> {
-    const client = new pg.Client({
-      connectionString: this.url('postgres'),
-      connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-      query_timeout: CREATE_TIMEOUT_MS,
-    })
-    // An idle connection reports errors here. They can be ignored, because the next query fails too.
-    client.on('error', () => undefined)
     try {
-      await client.connect()
-      await client.query(`CREATE DATABASE ${pg.escapeIdentifier(name)} TEMPLATE template0`)
+      await asSuperuser(this, (client) =>
+        client.query(`CREATE DATABASE ${pg.escapeIdentifier(name)} TEMPLATE template0`),
+      )
     } catch (error) {
       const exists = error instanceof pg.DatabaseError && (error.code === '42P04' || error.code === '23505')
       if (!exists) throw error
-    } finally {
-      await client.end().catch(() => undefined)
     }
     return this.url(name)
   }
@@ -124,6 +119,25 @@ export class PostgresServer {
   stop(): Promise<void> {
     this.#stopping ??= stopServer(this.#running)
     return this.#stopping
+  }
+}
+
+async function asSuperuser(
+  server: PostgresServer,
+  run: (client: pg.Client) => Promise<unknown>,
+): Promise<void> {
+  const client = new pg.Client({
+    connectionString: server.url('postgres'),
+    connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+    query_timeout: QUERY_TIMEOUT_MS,
+  })
+  // An idle connection reports errors here. They can be ignored, because the next query fails too.
+  client.on('error', () => undefined)
+  try {
+    await client.connect()
+    await run(client)
+  } finally {
+    await client.end().catch(() => undefined)
   }
 }
 
@@ -174,7 +188,11 @@ async function start(options: PostgresOptions): Promise<PostgresServer> {
           build: () => buildTemplate(template, { ...setup, dataDirectory: empty }),
         }),
   )
-  return launchOn(options, { ...setup, dataDirectory })
+  const server = await launchOn(options, { ...setup, dataDirectory, walBytesMax: options.walBytesMax })
+  await asSuperuser(server, shrinkWal).catch((error: unknown) =>
+    onLog(`Could not shrink PostgreSQL's write-ahead log: ${messageOf(error)}`),
+  )
+  return server
 }
 
 async function buildTemplate(

@@ -4,10 +4,11 @@ import pg from 'pg'
 import { type ServerSetup, SUPERUSER } from './authentication.js'
 import { dataPlace } from './data-place.js'
 import { launch } from './launcher.js'
-import { ServerLog } from './log-file.js'
+import { keepRotating, ServerLog } from './log-file.js'
 import { serverIsReady, STARTER_SETTING } from './pid-file.js'
 import { processToken } from './process-token.js'
 import { serverSettings } from './settings.js'
+import { walMibOn } from './wal-size.js'
 
 export const HOST = '127.0.0.1'
 const READY_POLL_MS = 15
@@ -27,6 +28,7 @@ export interface ServerExit {
 export interface Launch extends ServerSetup {
   readonly dataDirectory: string
   readonly logFile: string
+  readonly walBytesMax?: number | undefined
   readonly port: number
   readonly password: string
 }
@@ -49,10 +51,11 @@ export interface RunningServer {
 
 /** Makes one attempt to start PostgreSQL, and waits until it accepts connections, exits or hangs. */
 export async function launchServer(launched: Launch): Promise<RunningServer | FailedLaunch> {
+  const walMib = walMibOn(launched.dataDirectory, launched.walBytesMax)
   const log = new ServerLog(launched.logFile)
   const token = processToken(process.pid)
   const { cwd, argument } = dataPlace(launched.dataDirectory, launched.user)
-  const settings = serverSettings({ durable: launched.durable, starter: token, directory: argument })
+  const settings = serverSettings({ durable: launched.durable, starter: token, directory: argument, walMib })
   const child = launch(
     launched.binaries.postgres,
     ['-D', argument, '-p', String(launched.port), ...settings],
@@ -64,6 +67,7 @@ export async function launchServer(launched: Launch): Promise<RunningServer | Fa
     child.once('error', () => resolve({ code: null, signal: null }))
   })
   void exited.then((value) => (exit = value))
+  keepRotating(launched.logFile, exited)
   try {
     let heard = { size: log.size, at: performance.now() }
     while (exit === undefined && performance.now() - heard.at < SILENCE_LIMIT_MS) {

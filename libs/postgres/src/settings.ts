@@ -19,11 +19,13 @@ export function serverSettings({
   durable,
   starter,
   directory,
+  walMib,
 }: {
   readonly durable: boolean
   readonly starter: string
   /** The path under which the server process reaches its data directory. */
   readonly directory: string
+  readonly walMib: number
 }): string[] {
   const settings: Readonly<Record<string, string>> = {
     listen_addresses: '127.0.0.1',
@@ -35,7 +37,9 @@ export function serverSettings({
     max_locks_per_transaction: '256',
     shared_buffers: '128MB',
     wal_compression: 'off',
-    max_wal_size: '1GB',
+    max_wal_size: `${walMib}MB`,
+    min_wal_size: '32MB',
+    checkpoint_warning: '0',
     wal_level: 'minimal',
     max_wal_senders: '0',
     // JIT compilation takes longer than Sluice's queries run, and not all builds support it.

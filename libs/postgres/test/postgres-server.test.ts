@@ -15,6 +15,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { until } from '@sluice/foundation/testing'
 import {
   type PostgresOptions,
   type PostgresServer,
@@ -377,5 +378,33 @@ describe('what a start finds is cleaned up', () => {
     writeFileSync(file, content.replace(/^\d+/, String(process.pid)))
     const second = await start()
     expect(await query(second, 'SELECT 1 AS one')).toEqual([{ one: 1 }])
+  })
+})
+
+describe('disk use', () => {
+  test('the log is rotated while the server runs, and logging continues', async () => {
+    const server = await start()
+    const log = `${dataDirectory}.log`
+    await query(server, `DO $$ BEGIN RAISE LOG '%', repeat('x', 17 << 20); END $$`)
+    await until(
+      () => statSync(log).size < 1000,
+      30_000,
+      () => 'the log was not rotated',
+    )
+    await query(server, `DO $$ BEGIN RAISE LOG 'afterwards'; END $$`)
+    expect(statSync(`${log}.1`).size).toBeGreaterThan(2 ** 24)
+    expect(statSync(log).size).toBeLessThan(1000)
+    expect(readFileSync(log, 'utf8')).toContain('afterwards')
+  })
+
+  test('a start with a lower limit shrinks the write-ahead log', async () => {
+    const segments = async (server: PostgresServer): Promise<number> =>
+      (await query(server, 'SELECT FROM pg_ls_waldir()')).length
+    const before = await start()
+    for (let i = 0; i < 8; i++) await query(before, 'SELECT txid_current(), pg_switch_wal()')
+    await query(before, 'CHECKPOINT')
+    expect(await segments(before)).toBeGreaterThan(7)
+    await before.stop()
+    expect(await segments(await start({ walBytesMax: 2 ** 25 }))).toBeLessThanOrEqual(3)
   })
 })

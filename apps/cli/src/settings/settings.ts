@@ -41,6 +41,8 @@ export interface ClusterSettings {
   readonly databaseUrls: readonly string[]
   /** Prefix of each broker's database name, to which the broker's number is appended. */
   readonly databasePrefix: string
+  /** The embedded PostgreSQL server's `max_wal_size`. */
+  readonly postgresWalBytes: number
   /** Initial delay before a process that exited is restarted. */
   readonly restartDelayMs: number
   /** Startup fails if it makes no progress for this long. */
@@ -118,6 +120,11 @@ export function readSettings(env: NodeJS.ProcessEnv, flags: SettingsFlags): Clus
       reader.parse('DATABASE_URL', parseDatabaseUrls, []),
     ),
     databasePrefix: reader.parse('SLUICE_DATABASE_PREFIX', parsePrefix, 'sluice_broker_'),
+    postgresWalBytes: reader.integer('SLUICE_POSTGRES_WAL_BYTES', {
+      min: 2 ** 25,
+      max: 2 ** 40,
+      fallback: 2 ** 30,
+    }),
     restartDelayMs: reader.integer('SLUICE_RESTART_DELAY_MS', { min: 10, max: 60_000, fallback: 1000 }),
     startTimeoutMs: reader.integer('SLUICE_START_TIMEOUT_MS', { min: 1000, max: 600_000, fallback: 60_000 }),
     stopTimeoutMs: reader.integer('SLUICE_STOP_TIMEOUT_MS', { min: 100, max: 600_000, fallback: 15_000 }),

@@ -36,6 +36,7 @@ export function databaseOpener(
       port,
       durable,
       template,
+      walBytesMax: settings.postgresWalBytes,
       restartDelayMs: settings.restartDelayMs,
       terminal,
       clock,

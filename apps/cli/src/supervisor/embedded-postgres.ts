@@ -17,6 +17,7 @@ export interface EmbeddedPostgresOptions {
   readonly port: number | undefined
   readonly durable: boolean
   readonly template: PostgresTemplate | undefined
+  readonly walBytesMax?: number
   readonly restartDelayMs: number
   readonly terminal: Terminal
   readonly clock: Clock
@@ -134,12 +135,13 @@ function launch(
   options: EmbeddedPostgresOptions,
   fixed: Pick<PostgresOptions, 'port' | 'password'> = {},
 ): Promise<PostgresServer> {
-  const { dataDirectory, logFile, durable, template, terminal } = options
+  const { dataDirectory, logFile, durable, template, walBytesMax, terminal } = options
   return startPostgres({
     dataDirectory,
     logFile,
     durable,
     template,
+    walBytesMax,
     onLog: (line) => terminal.notice(line),
     ...fixed,
   })

@@ -1,76 +1,11 @@
 import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import type { Database } from './database.js'
-import { moveKept } from './slice-moves.js'
-import { ChangedSlices, usageOf } from './slice-usage.js'
 
-/** A new slice (a table partition of `record_batches`) is created when the newest one reaches this many bytes. */
-const SLICE_BYTES = 256 * 1024 * 1024
-/**
- * When less than this fraction of a slice (a table partition of `record_batches`) is still retained, the retained
- * batches move to the newest slice so that the old one can be dropped.
- */
-const MOVE_BELOW = 0.25
-/**
- * Lock timeout for dropping a slice (a table partition of `record_batches`). It limits how long the drop blocks reads;
- * a longer read postpones the drop.
- */
-const LOCK_TIMEOUT_MS = 250
 /**
  * Maximum number of rows of `batch_ranges` that one SQL condition from `partsOf` covers, which limits how many tables
  * one query locks.
  */
 const PART_RANGES = 64
-const LOCK_NOT_AVAILABLE = '55P03'
-
-/**
- * Manages slices: table partitions of `record_batches` that hold batches of similar age, and are dropped as a whole.
- */
-export class BatchSlices {
-  readonly #sliceBytes: number
-  readonly #changed = new ChangedSlices()
-
-  constructor({ sliceBytes = SLICE_BYTES }: { readonly sliceBytes?: number } = {}) {
-    this.#sliceBytes = sliceBytes
-  }
-
-  /**
-   * Reclaims disk space in the slices (table partitions) of `record_batches`. Creates a new slice if the newest is
-   * full, moves the retained batches out of mostly deleted slices, and drops the empty ones. It must not be called
-   * concurrently, or with different databases.
-   */
-  async tidy(db: Database): Promise<{ readonly dropped: number }> {
-    await this.openNext(db)
-    const newest = await newestSlice(db)
-    for (const slice of await mostlyCompacted(db, newest)) {
-      this.#changed.unsettle(slice)
-      await moveKept(db, slice, newest)
-    }
-    const empty: number[] = []
-    for (const { slice, size, kept } of await usageOf(db, await this.#changed.find(db, newest))) {
-      if (kept > 0 && kept >= MOVE_BELOW * size) this.#changed.settle(slice)
-      else {
-        if (kept > 0) await moveKept(db, slice, newest)
-        empty.push(slice)
-      }
-    }
-    let dropped = 0
-    for (const slice of empty) if (await drop(db, slice)) dropped++
-    return { dropped }
-  }
-
-  /** Creates a new slice if the newest is full. */
-  async openNext(db: Database): Promise<void> {
-    const newest = await newestSlice(db)
-    const { rows } = await sql<{ bytes: number }>`
-      SELECT pg_total_relation_size(${tableOf(newest)}::regclass) AS bytes`.execute(db)
-    if (rows[0]!.bytes < this.#sliceBytes) return
-    const next = newest + 1
-    await db.transaction().execute(async (transaction) => {
-      await makeSlice(transaction, next)
-      await transaction.insertInto('batch_slices').values({ slice: next }).execute()
-    })
-  }
-}
 
 /**
  * Creates a slice (a table partition of `record_batches`). The table is created separately and then attached, which
@@ -206,48 +141,6 @@ export function inSlices(slices: readonly number[]): RawBuilder<SqlBool> {
   return sql<SqlBool>`slice = ANY(${[...slices]}::integer[])`
 }
 
-function tableOf(slice: number): string {
+export function tableOf(slice: number): string {
   return `record_batches_${slice}`
-}
-
-/** Returns the slices (table partitions of `record_batches`) that key compaction has mostly emptied. */
-async function mostlyCompacted(db: Database, newest: number): Promise<readonly number[]> {
-  const { rows } = await sql<{ slice: number; size: number }>`
-    SELECT slice, size
-    FROM batch_slices
-    CROSS JOIN LATERAL pg_total_relation_size(('record_batches_' || slice)::regclass) AS size
-    WHERE slice <> ${newest} AND compacted_bytes > 0 AND compacted_bytes > size / 2
-    ORDER BY slice`.execute(db)
-  const found: number[] = []
-  for (const { slice, size } of rows) {
-    const left = await sql<{ bytes: number }>`
-      SELECT coalesce(sum(octet_length(bytes)), 0)::bigint AS bytes FROM ${sql.table(tableOf(slice))}`.execute(
-      db,
-    )
-    if (left.rows[0]!.bytes < MOVE_BELOW * size) found.push(slice)
-  }
-  return found
-}
-
-/**
- * Drops a slice (a table partition of `record_batches`). Returns false if a reader holds a lock or the slice still has
- * retained batches; a later cleanup retries.
- */
-async function drop(db: Database, slice: number): Promise<boolean> {
-  try {
-    return await db.transaction().execute(async (transaction) => {
-      await sql`SET LOCAL lock_timeout = ${sql.lit(LOCK_TIMEOUT_MS)}`.execute(transaction)
-      // Every reader of a slice holds a lock on the parent table.
-      await sql`LOCK TABLE ONLY record_batches IN ACCESS EXCLUSIVE MODE`.execute(transaction)
-      // A transaction that began while this slice was the newest may have written to it.
-      if ((await usageOf(transaction, [slice])).some(({ kept }) => kept > 0)) return false
-      await sql`DROP TABLE ${sql.table(tableOf(slice))}`.execute(transaction)
-      await transaction.deleteFrom('batch_ranges').where('slice', '=', slice).execute()
-      await transaction.deleteFrom('batch_slices').where('slice', '=', slice).execute()
-      return true
-    })
-  } catch (error) {
-    if ((error as { code?: unknown }).code === LOCK_NOT_AVAILABLE) return false
-    throw error
-  }
 }

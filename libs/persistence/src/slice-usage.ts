@@ -14,6 +14,8 @@ export interface SliceUsage {
   readonly slice: number
   readonly size: number
   readonly kept: number
+  /** A checksum of the Raft group ids of the slice's partitions. */
+  readonly groups: number
 }
 
 /**
@@ -32,15 +34,16 @@ export async function usageOf(db: Database, slices: readonly number[]): Promise<
     const some = slices.slice(at, at + SLICES_PER_STATEMENT)
     const { rows } = await sql<SliceUsage>`
       WITH ranges AS MATERIALIZED (
-        SELECT range.slice, range.first_offset, state.log_start, ${RANGE_END} AS ends
+        SELECT group_id, range.slice, range.first_offset, state.log_start, ${RANGE_END} AS ends
         FROM batch_ranges AS range JOIN partition_state AS state USING (group_id)
         WHERE range.slice = ANY(${some}::integer[])
       )
       SELECT slice, sum(ends - first_offset)::bigint AS size,
-        sum(least(ends - first_offset, greatest(ends - log_start, 0)))::bigint AS kept
+        sum(least(ends - first_offset, greatest(ends - log_start, 0)))::bigint AS kept,
+        sum(DISTINCT hashint4(group_id)) AS groups
       FROM ranges GROUP BY slice`.execute(db)
     for (const slice of some)
-      usage.push(rows.find((row) => row.slice === slice) ?? { slice, size: 0, kept: 0 })
+      usage.push(rows.find((row) => row.slice === slice) ?? { slice, size: 0, kept: 0, groups: 0 })
   }
   return usage
 }
@@ -52,6 +55,8 @@ export async function usageOf(db: Database, slices: readonly number[]): Promise<
 export class ChangedSlices {
   /** The log start offsets at the last call of `find`, by Raft group id. */
   #starts: ReadonlyMap<number, number> = new Map()
+  /** The bytes that compaction had replaced at that call, by slice. */
+  #compacted: ReadonlyMap<number, number> = new Map()
   /** The slices that have been measured, and have not changed since. */
   readonly #settled = new Set<number>()
   #rotation = 0
@@ -67,10 +72,13 @@ export class ChangedSlices {
     this.#starts = starts
     const rows = await db
       .selectFrom('batch_slices')
-      .select('slice')
+      .select(['slice', 'compacted_bytes'])
       .where('slice', '<', newest)
       .orderBy('slice')
       .execute()
+    for (const { slice, compacted_bytes } of rows)
+      if (compacted_bytes !== this.#compacted.get(slice)) this.#settled.delete(slice)
+    this.#compacted = new Map(rows.map((row) => [row.slice, row.compacted_bytes]))
     if (this.#rotation >= rows.length) this.#rotation = 0
     for (const { slice } of rows.slice(this.#rotation, this.#rotation + ROTATED_SLICES))
       this.#settled.delete(slice)
@@ -81,11 +89,6 @@ export class ChangedSlices {
   /** Records that a slice needs no cleanup until it changes. */
   settle(slice: number): void {
     this.#settled.add(slice)
-  }
-
-  /** Records that a slice has changed. */
-  unsettle(slice: number): void {
-    this.#settled.delete(slice)
   }
 
   /** Returns the slices that hold the offsets between each partition's previous and current log start offset. */

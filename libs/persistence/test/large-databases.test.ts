@@ -36,11 +36,17 @@ afterEach(() => database.drop())
 
 async function write(
   groupId: number,
-  { batches, messages = 1 }: { readonly batches: number; readonly messages?: number },
+  {
+    batches,
+    messages = 1,
+    bytes = 1,
+  }: { readonly batches: number; readonly messages?: number; readonly bytes?: number },
 ): Promise<void> {
   const { index, offset } = ends.get(groupId) ?? { index: 0, offset: 0 }
   const added = Array.from({ length: batches }, (_, i): ResidentBatch => {
-    const records = Array.from({ length: messages }, () => record('m', { timestamp: BASE_TIME }))
+    const records = Array.from({ length: messages }, () =>
+      record('m'.repeat(bytes), { timestamp: BASE_TIME }),
+    )
     return batchAt(offset + i * messages, records, index + 1)
   })
   ends.set(groupId, { index: index + 1, offset: offset + batches * messages })
@@ -115,13 +121,13 @@ test('a partition that comes back after it was moved away has nothing of what it
 })
 
 test('what is kept of a slice moves in pieces, and a reader who asks for much gets it without a gap', async () => {
-  await write(2, { batches: 4, messages: 10_000 })
+  await write(2, { batches: 4, messages: 10_000, bytes: 250 })
   await write(3, { batches: MANY })
   await slices.tidy(database.db)
   await write(3, { batches: 10 })
   await slices.tidy(database.db)
   await trimAll(2)
-  await slices.tidy(database.db)
+  expect((await slices.tidy(database.db)).dropped).toBe(2)
   // The first and the last messages are in one slice now, those between them in another.
   await write(3, { batches: 10 })
   expect(await readAll(3)).toBe(MANY + 20)

@@ -95,8 +95,9 @@ startupProbe:
   periodSeconds: 2
   timeoutSeconds: 2
   failureThreshold: {{ div (add1 .startSeconds) 2 }}
+{{- /* A load balancer must stay reachable for consumers and operators while a full disk stops publishing. */}}
 readinessProbe:
-  httpGet: { path: /health/ready, port: {{ .port }}, scheme: {{ $scheme }} }
+  httpGet: { path: "/health/ready{{ if eq .port "http" }}?publish=false{{ end }}", port: {{ .port }}, scheme: {{ $scheme }} }
   periodSeconds: 3
   timeoutSeconds: 3
 livenessProbe:

@@ -17,7 +17,7 @@ import type { Upkeep } from './upkeep/open-upkeep.js'
 
 export interface BackgroundWorkParts extends Pick<
   MemberParts,
-  'clusterId' | 'brokerId' | 'nodeUuid' | 'address' | 'founders' | 'config' | 'wal' | 'clock'
+  'clusterId' | 'brokerId' | 'nodeUuid' | 'address' | 'founders' | 'config' | 'wal' | 'diskStats' | 'clock'
 > {
   readonly host: RaftHost
   readonly copying: Pick<Copying, 'recovery' | 'logRecovery'>
@@ -116,8 +116,9 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     {
       name: 'cleanup of deleted partitions',
       everyMs: 5000,
-      run: (signal) => upkeep.deleteLeftovers(signal),
+      run: (signal) => upkeep.reclamation.deleteLeftovers(signal),
     },
+    { name: 'slice rollover', everyMs: 500, run: () => upkeep.reclamation.rollOver() },
     {
       name: 'cleanup of obsolete schedule indexes',
       everyMs: 10_000,
@@ -149,7 +150,7 @@ function leadershipBalancer({ metadata, placement, brokerId }: BackgroundWorkPar
 
 /** Truncates the Raft logs up to the last database flush, unless a database crash could still lose that flush. */
 function freeLog(
-  { host, wal, config, metadata, upkeep }: BackgroundWorkParts,
+  { host, wal, config, diskStats, metadata, upkeep }: BackgroundWorkParts,
   replicas: readonly PartitionReplica[],
 ): void {
   if (!upkeep.databaseWatch.isSafe) return
@@ -157,8 +158,13 @@ function freeLog(
     host,
     wal,
     limits: config,
+    disk: diskStats(),
     replicas,
-    metadata: { group: metadata.replica.group, snapshotIndex: metadata.flusher.snapshotIndex },
+    metadata: {
+      group: metadata.replica.group,
+      rowCount: metadata.replica.state.size,
+      flusher: metadata.flusher,
+    },
   })
 }
 

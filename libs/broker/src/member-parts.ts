@@ -6,6 +6,7 @@ import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
 import type { LogRecoveryParts } from './copying/log-recovery.js'
+import type { EssentialWrite } from './upkeep/disk-budget.js'
 
 export interface MemberParts {
   readonly config: BrokerConfig
@@ -26,7 +27,7 @@ export interface MemberParts {
   readonly batches: Pick<BatchReader, 'read'>
   readonly wal: Wal
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
-  readonly diskShortage: () => string | undefined
+  readonly diskShortage: (write?: EssentialWrite) => string | undefined
   readonly diskStats: () => BrokerStats['disk']
   /** Number of times this broker has started. */
   readonly starts: number

@@ -143,7 +143,7 @@ export class Membership {
       database,
       batches,
       wal: log.wal,
-      diskShortage: () => disk.shortage,
+      diskShortage: (write) => disk.shortageFor(write),
       diskStats: () => disk.stats,
       starts,
       lostLog: { lost: log.lost, recovered: () => log.recovered() },

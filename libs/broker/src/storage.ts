@@ -1,6 +1,7 @@
+import { rm } from 'node:fs/promises'
 import path from 'node:path'
 import { BrokerError } from '@sluice/domain'
-import type { Closers } from '@sluice/foundation'
+import { type Closers, systemClock } from '@sluice/foundation'
 import {
   BatchReader,
   type Database,
@@ -22,7 +23,8 @@ import type { BrokerConfig } from './config.js'
 import type { NodeIdentity } from './joining/node-identity.js'
 import { describeStorage } from './metrics/describe-storage.js'
 import { BackgroundTasks } from './upkeep/background-tasks.js'
-import { fullestDisk } from './upkeep/disk-space.js'
+import { segmentBytesOn } from './upkeep/disk-budget.js'
+import { fullestDisk, measureDisk } from './upkeep/disk-space.js'
 import { DiskWatch, type DiskWatchParts } from './upkeep/disk-watch.js'
 
 const DISK_CHECK_MS = 500
@@ -55,8 +57,11 @@ export async function openStorage(needs: Needs): Promise<Storage> {
   const { database, batches } = await connect(needs)
   if (!identity.isPlaced && identity.restore === undefined) await checkUnused(database, config)
   const { log, disk } = await openLog(needs)
+  const directory = path.join(config.dataDirectory, 'snapshots')
+  // Installed snapshots are in the database, and leaders send the others again.
+  await rm(directory, { recursive: true, force: true })
   const snapshots = await openSnapshotStore({
-    directory: path.join(config.dataDirectory, 'snapshots'),
+    directory,
     onEvent: (event) => logger.debug(event, 'snapshot store event'),
   })
   closers.add('snapshots', () => snapshots.close())
@@ -111,14 +116,18 @@ async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
   const opened: { wal?: Wal } = {}
   const disk = await watchDisk(needs, () => opened.wal?.adjustReserve())
   const syncSeconds = new Histogram(LATENCY_BOUNDS)
+  const logDisk = await measureDisk('broker', config.dataDirectory).catch(() => ({ totalBytes: 0 }))
   const log = await openOrReplaceWal({
     directory: logDirectory(config),
     isUsed: identity.isPlaced,
     nodeUuid: new Uint8Array(Buffer.from(identity.nodeUuid, 'hex')),
-    segmentBytes: config.segmentBytes,
+    segmentBytes: segmentBytesOn(logDisk, config.segmentBytes),
     cacheBytesMax: config.logCacheBytesMax,
     mayReserve: () => disk.shortage === undefined,
-    onWritten: (tookMs) => syncSeconds.observe(tookMs / 1000),
+    onWritten: (tookMs) => {
+      syncSeconds.observe(tookMs / 1000)
+      disk.written()
+    },
     onFatal,
   })
   const { wal } = log
@@ -136,6 +145,7 @@ async function watchDisk(needs: Needs, changed: () => void): Promise<DiskWatch> 
     segmentBytes: config.segmentBytes,
     freeElsewhere,
     changed,
+    clock: systemClock,
     logger,
   })
   await disk.look()

@@ -1,6 +1,7 @@
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { expect, test } from '@jest/globals'
+import { systemClock } from '@sluice/foundation'
 import { pino } from 'pino'
 import { readBrokerConfig } from '../src/config.js'
 import { type DiskSpace, fullestDisk } from '../src/upkeep/disk-space.js'
@@ -10,6 +11,7 @@ const MIB = 1024 * 1024
 
 interface World {
   free: number
+  total: number
   user: DiskSpace['user']
   elsewhere: (number | undefined)[]
   changes: (string | undefined)[]
@@ -20,6 +22,7 @@ interface World {
 function open(): World {
   const world: World = {
     free: 256 * MIB,
+    total: 8192 * MIB,
     user: 'broker',
     elsewhere: [],
     changes: [],
@@ -27,10 +30,11 @@ function open(): World {
       fullestDisk: () =>
         Number.isNaN(world.free)
           ? Promise.reject(new Error('EIO'))
-          : Promise.resolve({ user: world.user, freeBytes: world.free, totalBytes: 1024 * MIB }),
+          : Promise.resolve({ user: world.user, freeBytes: world.free, totalBytes: world.total }),
       segmentBytes: 64 * MIB,
       freeElsewhere: () => Promise.resolve(world.elsewhere),
       changed: () => world.changes.push(world.watch.shortage),
+      clock: systemClock,
       logger: pino({ enabled: false }),
     }),
   }
@@ -48,11 +52,48 @@ test('a disk that is nearly full has no room for messages until twice as much is
   // Reserves that other brokers on this disk release must not resume publishing.
   world.free = 511 * MIB
   await world.watch.look()
-  expect(world.watch.shortage).toEqual(reason)
+  expect(world.watch.shortage).toContain('511 MiB free')
   world.free = 512 * MIB
   await world.watch.look()
   expect(world.watch.shortage).toBeUndefined()
   expect(world.changes).toEqual([reason, undefined])
+})
+
+test.each([
+  { total: 1024, stop: 256, resume: 384 },
+  { total: 512, stop: 128, resume: 192 },
+])(
+  'a disk of $total MiB stops below $stop MiB and resumes at $resume MiB',
+  async ({ total, stop, resume }) => {
+    const world = open()
+    world.total = total * MIB
+    const accepts: boolean[] = []
+    for (const free of [stop, stop - 1, resume - 1, resume]) {
+      world.free = free * MIB
+      await world.watch.look()
+      accepts.push(world.watch.stats?.shortage === undefined)
+    }
+    expect(accepts).toEqual([true, false, false, true])
+    expect(world.watch.stats).toEqual({
+      user: 'broker',
+      freeBytes: resume * MIB,
+      totalBytes: total * MIB,
+      freeBytesMin: stop * MIB,
+    })
+  },
+)
+
+test.each([
+  [160, ['compaction', 'dead-letters', 'group-log']],
+  [96, ['dead-letters', 'group-log']],
+  [95, ['group-log']],
+  [15, []],
+])('with %i MiB free, the writes that continue are %j', async (free, expected) => {
+  const world = open()
+  world.free = free * MIB
+  await world.watch.look()
+  const writes = [undefined, 'compaction', 'dead-letters', 'group-log'] as const
+  expect(writes.filter((write) => world.watch.shortageFor(write) === undefined)).toEqual(expected)
 })
 
 test.each([

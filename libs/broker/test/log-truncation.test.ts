@@ -5,22 +5,39 @@ const MIB = 2 ** 20
 const FLUSHED = 90
 const HELD_BY_ALL = 10
 
-test.each([
-  ['overtakes a lagging replica whose entries pin too much of the log', 32, FLUSHED],
-  [
-    'keeps what a lagging replica needs while only other Raft groups keep the log above its limit',
-    31,
-    HELD_BY_ALL,
-  ],
-])('log truncation %s', (_, pinnedMib, expected) => {
+function truncate({ pinnedMib = 0, freeMib = 10_000, rowCount = 10, snapshotIndex = 0 }) {
   const group = { log: { compactedIndex: 0 }, compactionLimit: () => HELD_BY_ALL }
-  const truncatedTo: number[] = []
+  const result = { truncatedTo: [] as number[], snapshots: 0 }
   truncateLogs({
-    host: { compact: (_group: unknown, index: number) => truncatedTo.push(index) },
+    host: { compact: (_group: unknown, index: number) => result.truncatedTo.push(index) },
     wal: { stats: () => ({ diskBytes: 96 * MIB }), pinnedBytes: () => pinnedMib * MIB },
     limits: { logBytesMax: 32 * MIB },
+    disk: { freeBytes: freeMib * MIB, freeBytesMin: 256 * MIB },
     replicas: [{ group, flushedIndex: FLUSHED }],
-    metadata: { group, snapshotIndex: 0 },
+    metadata: { group, rowCount, flusher: { snapshotIndex, requestSnapshot: () => result.snapshots++ } },
   } as unknown as LogTruncationParts)
-  expect(truncatedTo).toEqual([expected])
+  return result
+}
+
+test.each([
+  ['overtakes a lagging replica whose entries pin too much of the log', { pinnedMib: 32 }, FLUSHED],
+  [
+    'overtakes a lagging replica earlier on a disk that is filling up',
+    { pinnedMib: 31, freeMib: 300 },
+    FLUSHED,
+  ],
+  [
+    'keeps what a lagging replica needs while only other Raft groups keep the log above its limit',
+    { pinnedMib: 31 },
+    HELD_BY_ALL,
+  ],
+])('log truncation %s', (_, given, expected) => {
+  expect(truncate(given).truncatedTo).toEqual([expected])
+})
+
+test('a metadata snapshot is requested only if it frees much more than it writes', () => {
+  expect(truncate({ pinnedMib: 8 }).snapshots).toBe(1)
+  expect(truncate({ pinnedMib: 0 }).snapshots).toBe(0)
+  expect(truncate({ pinnedMib: 8, rowCount: 10_000 }).snapshots).toBe(0)
+  expect(truncate({ pinnedMib: 8, snapshotIndex: FLUSHED }).snapshots).toBe(0)
 })

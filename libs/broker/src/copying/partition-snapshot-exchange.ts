@@ -32,6 +32,10 @@ export function snapshotExchange({
     uuidOf: (group) => host().group(group)?.log.uuid,
     onReceived: (group, from, term, { index }, source) => {
       logger.info({ groupId: group, from, term, index }, 'received a snapshot of a partition')
+      // The snapshot is installed into the database, so its file is deleted as soon as `source` is closed.
+      snapshots
+        .removeGroup(group)
+        .catch((err: unknown) => logger.warn({ err, groupId: group }, 'could not delete a received snapshot'))
       arrived(group, from, source)
     },
     onSent: (group, peer) => {

@@ -2,6 +2,7 @@ import {
   BrokerError,
   type DedupEntry,
   type Durability,
+  isDeadLetterBatch,
   isSparse,
   type KeyOutcome,
   readDedupEntries,
@@ -25,6 +26,7 @@ import {
   type StrictSequence,
 } from '@sluice/partition'
 import type { RaftGroup } from '@sluice/raft'
+import type { EssentialWrite } from '../upkeep/disk-budget.js'
 import { DelayedReplication } from './delayed-replication.js'
 import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'
@@ -53,6 +55,7 @@ interface Replica {
   readonly appendTime: number
   readonly shortage: string | undefined
   readonly dedupKeys: DedupKeys
+  shortageFor(write: EssentialWrite): string | undefined
   projection(): LeaderProjection
   batchProposed(): void
   barrier(): Promise<void>
@@ -94,7 +97,9 @@ export class PartitionAppends {
         outcome: 'no',
       })
     const projection = this.#replica.projection()
-    const { shortage } = this.#replica
+    let { shortage } = this.#replica
+    if (shortage !== undefined && isDeadLetterBatch(batch))
+      shortage = this.#replica.shortageFor('dead-letters')
     if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
     // A batch is deduplicated either by its producer's sequence number or by its source position.
     const source = header.producerId < 0n ? sourcePositionOf(batch) : undefined

@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, GROUP_LOG } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import {
@@ -30,6 +30,7 @@ import {
   type StateMachine,
   WalCorruptError,
 } from '@sluice/raft'
+import type { EssentialWrite } from '../upkeep/disk-budget.js'
 import { AppendClock } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
 import { EndWaiters } from './end-waiters.js'
@@ -196,10 +197,15 @@ export class PartitionReplica implements StateMachine {
 
   /** The reason why this replica cannot accept more messages, or `undefined` if it can. */
   get shortage(): string | undefined {
+    return this.shortageFor(this.info.topic === GROUP_LOG ? 'group-log' : undefined)
+  }
+
+  /** Like `shortage`, for a write that may continue on a nearly full disk. */
+  shortageFor(write: EssentialWrite | undefined): string | undefined {
     const unflushedBytes = this.#owner.backlogBytes(this)
     if (unflushedBytes > this.#limits.unflushedBytesMax)
       return `${unflushedBytes} bytes are waiting to be flushed to the database, which is slow, down, or rejecting them`
-    return this.#limits.diskShortage()
+    return this.#limits.diskShortage(write)
   }
 
   get recent(): RecentBatches {

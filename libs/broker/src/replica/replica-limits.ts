@@ -1,5 +1,6 @@
 import type { Clock } from '@sluice/foundation'
 import type { DuplicateBudget, RecentBudget } from '@sluice/partition'
+import type { EssentialWrite } from '../upkeep/disk-budget.js'
 import type { DedupKeyPolicy } from './dedup-key-policy.js'
 import type { EarlyResponses } from './early-responses.js'
 import type { LeaderCounts } from './leader-counts.js'
@@ -24,5 +25,5 @@ export interface ReplicaLimits {
   /** Returns the highest cluster feature level whose Raft entry formats this broker may write. It never decreases. */
   readonly featureLevel: () => number
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
-  readonly diskShortage: () => string | undefined
+  readonly diskShortage: (write?: EssentialWrite) => string | undefined
 }

@@ -1,4 +1,6 @@
 import { statfs } from 'node:fs/promises'
+import type { SliceSpace } from '@sluice/persistence'
+import { diskBudget, floorBytes } from './disk-budget.js'
 
 export interface DiskDirectories {
   readonly dataDirectory: string
@@ -15,10 +17,10 @@ export interface DiskSpace {
 
 /** Measures the disk of a broker's data directory or of its database, whichever has less free space. */
 export async function fullestDisk({ dataDirectory, databaseDirectory }: DiskDirectories): Promise<DiskSpace> {
-  const own = await measure('broker', dataDirectory)
+  const own = await measureDisk('broker', dataDirectory)
   if (databaseDirectory === undefined) return own
   // An unreadable database disk must not hide that the log's disk is filling up.
-  const database = await measure('database', databaseDirectory).catch(() => own)
+  const database = await measureDisk('database', databaseDirectory).catch(() => own)
   return usableBytes(database) < usableBytes(own) ? database : own
 }
 
@@ -27,7 +29,22 @@ export function usableBytes({ freeBytes, totalBytes }: DiskSpace): number {
   return totalBytes === 0 ? Number.POSITIVE_INFINITY : freeBytes
 }
 
-async function measure(user: DiskSpace['user'], directory: string): Promise<DiskSpace> {
+/** Measures the database's disk, which is taken to be the data directory's unless the operator has named another. */
+export async function sliceSpace(
+  config: DiskDirectories & { readonly segmentBytes: number },
+): Promise<SliceSpace | undefined> {
+  const directory = config.databaseDirectory ?? config.dataDirectory
+  const disk = await measureDisk('database', directory).catch(() => undefined)
+  if (disk === undefined || disk.totalBytes === 0) return undefined
+  const budget = diskBudget(disk, config.segmentBytes)
+  return {
+    totalBytes: disk.totalBytes,
+    spareBytes: Math.max(0, disk.freeBytes - floorBytes(budget, 'reclamation')),
+    isLow: disk.freeBytes < budget.resumeBytes,
+  }
+}
+
+export async function measureDisk(user: DiskSpace['user'], directory: string): Promise<DiskSpace> {
   const { bavail, blocks, bsize } = await statfs(directory)
   return { user, freeBytes: bavail * bsize, totalBytes: blocks * bsize }
 }

@@ -1,6 +1,7 @@
 import type { BrokerStats } from '@sluice/contracts'
-import { nearlyFullBytes } from '@sluice/raft'
+import type { Clock } from '@sluice/foundation'
 import type { Logger } from 'pino'
+import { diskBudget, type EssentialWrite, floorBytes } from './disk-budget.js'
 import { type DiskSpace, usableBytes } from './disk-space.js'
 
 export interface DiskWatchParts {
@@ -11,15 +12,18 @@ export interface DiskWatchParts {
   readonly freeElsewhere: () => Promise<readonly (number | undefined)[]>
   /** Called when the broker starts or stops rejecting messages for lack of disk space. */
   readonly changed: () => void
+  readonly clock: Clock
   readonly logger: Logger
 }
 
 const MIB = 1024 * 1024
+/** Interval between checks while the log is being written. Producers can use up the margin between two periodic checks. */
+const BUSY_CHECK_MS = 50
 
 /**
  * Monitors the free space on the disks of the write-ahead log and the database. When either is nearly full, the broker
  * rejects new messages and the log gives up the space that it had preallocated for its next segment. This leaves room
- * to flush acknowledged messages to the database. Publishing resumes only when the free space reaches twice the
+ * to flush acknowledged messages to the database. Publishing resumes only when the free space is well above the
  * nearly-full threshold. The margin is needed because other brokers on the same disk also give up their preallocated
  * space, which raises the free space only temporarily.
  *
@@ -30,6 +34,8 @@ const MIB = 1024 * 1024
 export class DiskWatch {
   readonly #parts: DiskWatchParts
   #disk: DiskSpace | undefined
+  #looking: Promise<void> | undefined
+  #lookedAtMs = 0
   #isNearlyFull = false
   #shortage: string | undefined
 
@@ -42,31 +48,52 @@ export class DiskWatch {
     return this.#shortage
   }
 
+  /** Like `shortage`, but a write that is given may use part of the remaining space. */
+  shortageFor(write?: EssentialWrite): string | undefined {
+    const disk = this.#disk
+    if (this.#shortage === undefined || write === undefined || disk === undefined) return this.#shortage
+    const floor = floorBytes(diskBudget(disk, this.#parts.segmentBytes), write)
+    return disk.freeBytes < floor ? this.#shortage : undefined
+  }
+
   /** The last measurement, or `undefined` if the file system does not report its size. */
   get stats(): BrokerStats['disk'] {
     if (this.#disk === undefined || this.#disk.totalBytes === 0) return undefined
     const shortage = this.#shortage
-    const freeBytesMin = nearlyFullBytes(this.#parts.segmentBytes)
+    const freeBytesMin = diskBudget(this.#disk, this.#parts.segmentBytes).stopBytes
     return { ...this.#disk, freeBytesMin, ...(shortage !== undefined && { shortage }) }
   }
 
+  /** Call it after each write to the log. */
+  written(): void {
+    // A check of a nearly full disk also queries the other brokers.
+    if (!this.#isNearlyFull && this.#parts.clock.monotonic() - this.#lookedAtMs >= BUSY_CHECK_MS)
+      void this.look()
+  }
+
   /** Checks the free disk space once, and updates whether the broker rejects new messages. */
-  async look(): Promise<void> {
-    const { fullestDisk, segmentBytes, changed, logger } = this.#parts
-    const fullBytes = nearlyFullBytes(segmentBytes)
-    const before = this.#shortage
+  look(): Promise<void> {
+    this.#looking ??= this.#look().finally(() => (this.#looking = undefined))
+    return this.#looking
+  }
+
+  async #look(): Promise<void> {
+    const { fullestDisk, segmentBytes, changed, clock, logger } = this.#parts
+    const hadRoom = this.#shortage === undefined
+    this.#lookedAtMs = clock.monotonic()
     try {
       const disk = await fullestDisk()
       this.#disk = disk
       const free = usableBytes(disk)
-      this.#isNearlyFull = free < (this.#isNearlyFull ? 2 * fullBytes : fullBytes)
-      if (!this.#isNearlyFull || (await this.#mostHaveRoom(2 * fullBytes))) this.#shortage = undefined
+      const { stopBytes, resumeBytes } = diskBudget(disk, segmentBytes)
+      this.#isNearlyFull = free < (this.#isNearlyFull ? resumeBytes : stopBytes)
+      if (!this.#isNearlyFull || (await this.#mostHaveRoom(2 * stopBytes))) this.#shortage = undefined
       else
-        this.#shortage ??= `the disk of the ${disk.user} is nearly full (${Math.floor(free / MIB)} MiB free): publishing resumes when ${Math.ceil((2 * fullBytes) / MIB)} MiB are free`
+        this.#shortage = `the disk of the ${disk.user} is nearly full (${Math.floor(free / MIB)} MiB free): publishing resumes when ${Math.ceil(resumeBytes / MIB)} MiB are free`
     } catch (err) {
       logger.debug({ err }, 'could not read the free disk space')
     }
-    if (this.#shortage === before) return
+    if ((this.#shortage === undefined) === hadRoom) return
     if (this.#shortage === undefined) logger.info('disk space is available again; publishing has resumed')
     else logger.error({ reason: this.#shortage }, 'this broker is rejecting produce requests')
     changed()

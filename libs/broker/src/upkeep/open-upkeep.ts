@@ -1,13 +1,5 @@
 import { hasRetention, type MetadataState, type TopicSettings } from '@sluice/metadata'
-import {
-  appliedChecksum,
-  BatchSlices,
-  crashSafetyOff,
-  ensureDatabase,
-  LeftoverBatches,
-  migrate,
-  retentionStart,
-} from '@sluice/persistence'
+import { appliedChecksum, crashSafetyOff, ensureDatabase, migrate, retentionStart } from '@sluice/persistence'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { MemberParts } from '../member-parts.js'
 import { GroupSweep } from '../replica/group-sweep.js'
@@ -19,6 +11,7 @@ import { ReplicaCheck } from './replica-check.js'
 import { ReplicaCheckRounds } from './replica-check-rounds.js'
 import { ReplicasBySetting } from './replicas-by-setting.js'
 import { Retention } from './retention.js'
+import { SpaceReclamation } from './space-reclamation.js'
 import { TopicCompaction } from './topic-compaction.js'
 
 /** Timeout after which an unresponsive database counts as failing. */
@@ -28,7 +21,7 @@ interface Needs extends Pick<
   MemberParts,
   'brokerId' | 'config' | 'database' | 'batches' | 'featureLevel' | 'clock' | 'logger'
 > {
-  readonly partitions: Pick<Partitions, 'replicas' | 'store'>
+  readonly partitions: Pick<Partitions, 'replicas' | 'store' | 'flushSeconds'>
   readonly ranges: RangeCalls
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
@@ -43,8 +36,7 @@ export interface Upkeep {
   readonly databaseWatch: DatabaseWatch
   readonly retention: Retention
   readonly compaction: TopicCompaction
-  /** Deletes the leftover batches of removed replicas. */
-  readonly deleteLeftovers: (signal: AbortSignal) => Promise<void>
+  readonly reclamation: SpaceReclamation
   readonly departedConsumers: DepartedConsumers
   readonly replicaChecks: ReplicaCheckRounds
   /** Compares a partition's replicas, both in the background and on an operator's request. */
@@ -60,7 +52,7 @@ export function openUpkeep(needs: Needs): Upkeep {
     now: () => clock.now(),
     logger: logger.child({ part: 'replica-check' }),
   })
-  const slices = new BatchSlices()
+  const reclamation = new SpaceReclamation(needs)
   const settingsOf = (topic: string): TopicSettings =>
     needs.metadata.source.state.topic(topic)?.settings ?? {}
   const retained = new ReplicasBySetting(partitions.replicas, hasRetention)
@@ -78,11 +70,10 @@ export function openUpkeep(needs: Needs): Upkeep {
     replicas: () => retentionSweep.nextRound(),
     settingsOf,
     startOf: (groupId, limits) => retentionStart(database, groupId, limits),
-    tidy: () => slices.tidy(database),
+    tidy: () => reclamation.tidy(),
     clock,
     logger: logger.child({ part: 'retention' }),
   })
-  const leftovers = new LeftoverBatches()
   return {
     databaseWatch: openDatabaseWatch(needs),
     retention,
@@ -94,9 +85,7 @@ export function openUpkeep(needs: Needs): Upkeep {
       readBatches: (groupId, offset, bytesMax) => needs.batches.read(groupId, offset, bytesMax),
       logger: logger.child({ part: 'compaction' }),
     }),
-    deleteLeftovers: async (signal) => {
-      await leftovers.delete(database, signal)
-    },
+    reclamation,
     departedConsumers: new DepartedConsumers({ metadata: () => needs.metadata.source.state }),
     replicaChecks: new ReplicaCheckRounds({ check, replicas, logger }),
     check,

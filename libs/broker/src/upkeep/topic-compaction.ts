@@ -184,7 +184,7 @@ export class TopicCompaction {
         await put(compactor.finish())
         return { count, to }
       }
-      if (replica.shortage !== undefined) return undefined
+      if (replica.shortageFor('compaction') !== undefined) return undefined
       await put(compactor.add(bytes))
       to = end
     }

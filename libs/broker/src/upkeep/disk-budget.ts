@@ -1,0 +1,39 @@
+import { nearlyFullBytes } from '@sluice/raft'
+
+const MIB = 1024 * 1024
+const STOP_BYTES = 256 * MIB
+/** A log always has three files of a segment's size, and several brokers may share a disk. */
+const SEGMENTS_PER_DISK = 128
+
+/**
+ * The writes that continue after publishing has stopped, because they drain a backlog or free space. Each stops when
+ * the free space falls below this fraction of `stopBytes`, so that it cannot starve those after it.
+ */
+const FLOORS = { compaction: 5 / 8, 'dead-letters': 3 / 8, reclamation: 1 / 4, 'group-log': 1 / 16 } as const
+
+export type EssentialWrite = keyof typeof FLOORS
+
+/** The free space below which publishing stops, and at which it resumes. */
+export interface DiskBudget {
+  readonly stopBytes: number
+  readonly resumeBytes: number
+}
+
+export function diskBudget(disk: { readonly totalBytes: number }, segmentBytes: number): DiskBudget {
+  const stopBytes = Math.min(
+    Math.max(STOP_BYTES, nearlyFullBytes(segmentBytes)),
+    Math.floor(disk.totalBytes / 4),
+  )
+  return { stopBytes, resumeBytes: stopBytes + Math.min(stopBytes, Math.floor(disk.totalBytes / 8)) }
+}
+
+/** Returns the free space that a kind of write must leave. */
+export function floorBytes({ stopBytes }: DiskBudget, write: EssentialWrite): number {
+  return stopBytes * FLOORS[write]
+}
+
+/** Returns the size of the write-ahead log's segments on a disk. */
+export function segmentBytesOn({ totalBytes }: { readonly totalBytes: number }, bytesMax: number): number {
+  if (totalBytes === 0) return bytesMax
+  return Math.min(bytesMax, Math.ceil(totalBytes / SEGMENTS_PER_DISK / MIB) * MIB)
+}

@@ -93,6 +93,16 @@ test('messages of the command line, of standard input and of a file come back in
   )
 })
 
+test('a new topic gets the default retention, unless it opts out', async () => {
+  await respond('sluice topic defaults --retention-acked 2d --retention-messages 5000000')
+  expect(await respond('sluice topic defaults')).toContain('5000000 messages, 2 days after ack')
+  expect(await respond('sluice topic create inheriting --json')).toContain('"retention_acked_ms": 172800000')
+  expect(await respond('sluice topic create forever --retention none --json')).not.toContain('retention')
+  expect(await respond('sluice topic defaults --retention-acked none --retention-messages none')).toContain(
+    'unlimited',
+  )
+})
+
 test('a topic says what its producers wait for, and that can be changed', async () => {
   await respond('sluice topic create readings --partitions 1 --acks leader')
   expect(await respond('sluice topic describe readings')).toMatch(/^acks +leader$/m)

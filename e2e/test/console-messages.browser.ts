@@ -242,6 +242,18 @@ test('topic settings are changed and removed, and a rejected change is shown as 
   expect(await confirm(page, 'Save')).toMatch(/^alert: partitions must be/)
 })
 
+test('the default retention is edited, and a new topic shows it', async () => {
+  const page = await open('topics')
+  await page.getByText('Edit the default retention').click()
+  await page.getByLabel('Retention after ack').fill('3600000')
+  await click(page, 'Save')
+  expect(await confirm(page, 'Save')).toBe('status: Saved the settings of new topics.')
+  await call('POST', '/topics', { topic: 'inheriting' })
+  await call('PATCH', '/settings', { default_retention: { retention_acked_ms: null } })
+  await page.getByRole('link', { name: 'inheriting' }).click()
+  await page.getByText('Retention: 1 hour after ack').waitFor()
+})
+
 test('a group is edited, and moves to a time or an offset only after a confirmation', async () => {
   await publish(
     'jobs',

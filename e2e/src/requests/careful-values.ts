@@ -21,6 +21,10 @@ export function carefulValues(ownPorts: readonly number[]): Readonly<Record<stri
     producer: deadAfter,
     consumer: deadAfter,
     rebuild_after_ms: deadAfter,
+    default_retention: {
+      right: [{ retention_acked_ms: 86_400_000 }, { retention_ms: null }],
+      wrong: [{ retention_ms: 0 }, 'long'],
+    },
     partitions: { right: [1, 2, '3'], wrong: [0, 1001, -1, 1.5, 'two', []] },
     // Brokers in maintenance accept no replicas, which most requests need, so `true` is rare.
     enabled: { right: [false, 'false', false, true], wrong: ['yes', 1, null] },

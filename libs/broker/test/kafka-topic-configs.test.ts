@@ -26,3 +26,13 @@ test('delete.retention.ms follows a change over HTTP, can be reset, and cannot b
   expect(change(null).settings).toEqual({ tombstoneRetentionMs: null })
   expect(() => change('-1')).toThrow('must be at least 0')
 })
+
+test('cleanup.policy changes only the retention limits that a topic has, so a new topic still gets the defaults', () => {
+  expect(changeOf(new Map([['cleanup.policy', 'delete']]), limits).settings).toEqual({ retentionByKey: null })
+  const compacted = changeOf(
+    new Map([['cleanup.policy', 'compact']]),
+    limits,
+    new Map([['retention.ms', '5']]),
+  )
+  expect(compacted.settings).toEqual({ retentionByKey: true, retentionMs: null })
+})

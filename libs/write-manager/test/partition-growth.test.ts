@@ -174,3 +174,16 @@ test('a topic that is gone is forgotten', async () => {
   await settled()
   expect(asked).toEqual([])
 })
+
+test.each(['retentionBytes', 'retentionMessages', 'retentionAckedMs'])(
+  'a topic with %s grows only by a rule of its own',
+  async (field) => {
+    const { asked, note, settled } = open()
+    const settings = { [field]: 5000 }
+    note(topicOf('default', 1, { settings }), 2, 1000)
+    note(topicOf('own', 1, { settings, growth: { by: 'messages', limit: 100 } }), 3, 1000)
+    note(topicOf('aged', 1, { settings: { retentionMs: 5000 } }), 4, 1000)
+    await settled()
+    expect(asked.map(({ topic }) => topic)).toEqual(['own', 'aged'])
+  },
+)

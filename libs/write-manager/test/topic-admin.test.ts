@@ -41,6 +41,16 @@ describe('topics and producers', () => {
     })
   })
 
+  test.each([{}, 7, { retention_acked_ms: 0 }, { retention_ms: 5, compacted: true }])(
+    'the default retention %j is rejected',
+    async (default_retention) => {
+      expect((await running.request('PATCH', '/settings', { default_retention })).body).toMatchObject({
+        code: 'INVALID_REQUEST',
+      })
+      expect((await running.request('GET', '/settings')).body).toHaveProperty('default_retention', {})
+    },
+  )
+
   test('the tombstone retention time is set and reset', async () => {
     const created = await running.request('POST', '/topics', { name: 'A', tombstone_retention_ms: 5000 })
     expect(created.body).toMatchObject({ tombstone_retention_ms: 5000 })

@@ -76,13 +76,14 @@ export function TopicPage({ name }: { readonly name: string }) {
 }
 
 function settingsOf(topic: Topic): readonly string[] {
-  const { retention_ms, retention_bytes, retention_messages, retention_by_key } = topic
+  const { retention_ms, retention_bytes, retention_messages, retention_acked_ms, retention_by_key } = topic
   const { message_bytes_max, acks, created_at } = topic
   const retention = [
     ...(retention_by_key === true ? ['compacted by key'] : []),
     ...(retention_ms === undefined ? [] : [duration(retention_ms)]),
     ...(retention_bytes === undefined ? [] : [`${bytes(retention_bytes)} per partition`]),
     ...(retention_messages === undefined ? [] : [`${count(retention_messages)} messages per partition`]),
+    ...(retention_acked_ms === undefined ? [] : [`${duration(retention_acked_ms)} after ack`]),
   ]
   return [
     `Replication factor: ${topic.replication_factor}`,

@@ -2,8 +2,10 @@ import { useState } from 'preact/hooks'
 import type { TopicStats } from '../responses.js'
 import { ApiFailure, at, request } from '../api.js'
 import { Failure } from '../parts/failure.js'
+import { Fold } from '../parts/fold.js'
 import { Search } from '../parts/search.js'
 import { type Column, numberColumn, Table } from '../parts/table.js'
+import { DefaultRetention } from '../settings/retention-settings.js'
 import { bytes, rate } from '../text.js'
 import { useResponse } from '../use-response.js'
 
@@ -58,6 +60,9 @@ export function Topics() {
             nothing={all.length === 0 ? 'No topics yet. Create one below.' : 'No topics match your search.'}
           />
           <NewTopic onMade={reload} />
+          <Fold kind="panel" summary="Edit the default retention">
+            <DefaultRetention />
+          </Fold>
         </>
       )}
     </>

@@ -1,35 +1,13 @@
 import { at, request } from '../api.js'
 import type { Topic } from '../responses.js'
 import { bytes, duration } from '../text.js'
+import { RETENTION_SETTINGS } from './retention-settings.js'
 import { type Setting, SettingsForm } from './settings-form.js'
 
-const DELETES = 'Messages beyond a retention limit are deleted permanently, even if they are unread.'
 const GROWTH_WITH_LIMIT = ['messages', 'bytes', 'rate']
 
 const SETTINGS: readonly Setting<Topic>[] = [
-  {
-    field: 'retention_ms',
-    label: 'Retention time (ms)',
-    read: (topic) => topic.retention_ms,
-    unset: 'unlimited',
-    format: duration,
-    warning: DELETES,
-  },
-  {
-    field: 'retention_bytes',
-    label: 'Bytes kept per partition',
-    read: (topic) => topic.retention_bytes,
-    unset: 'unlimited',
-    format: bytes,
-    warning: DELETES,
-  },
-  {
-    field: 'retention_messages',
-    label: 'Messages kept per partition',
-    read: (topic) => topic.retention_messages,
-    unset: 'unlimited',
-    warning: DELETES,
-  },
+  ...RETENTION_SETTINGS,
   {
     field: 'compacted',
     label: 'Compacted',

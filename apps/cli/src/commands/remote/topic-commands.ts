@@ -1,27 +1,26 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { type Command, Option } from 'commander'
-import { durationText } from '../../terminal/amount-text.js'
 import { TOPIC_STATS_HEADING, topicStats, topicStatsCells } from './list-stats.js'
 import { parseDuration, parseSize, parseWhole } from './quantity.js'
 import { addRedriveCommand } from './redrive-command.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
-
-const DAY_MS = 86_400_000
+import {
+  addDefaultsCommand,
+  type Limit,
+  limitField,
+  orNone,
+  retentionFieldsOf,
+  type RetentionFlags,
+  retentionText,
+  withRetention,
+} from './topic-retention.js'
 
 /** A topic, as the API returns it. */
 type Topic = ResponseOf<'listTopics'>['details'][number]
 
-/**
- * A topic's retention or size limit, or `none` to remove the limit. It cannot be `null`, which Commander treats as a
- * missing value.
- */
-type Limit = number | 'none'
-
-interface TopicFlags {
+interface TopicFlags extends RetentionFlags {
   readonly partitions?: number
   readonly replicas?: number
-  readonly retention?: Limit
-  readonly retentionBytes?: Limit
   readonly compacted?: boolean
   readonly retentionByKey?: 'on' | 'off'
   readonly messageBytesMax?: Limit
@@ -51,7 +50,7 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
         name,
         String(partitions.length),
         String(replicas),
-        retentionOf(rest),
+        retentionText(rest),
         made,
         ...topicStatsCells(byName.get(name)),
       ],
@@ -92,6 +91,7 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Updated topic ${name}.${pending}`)
   })
 
+  addDefaultsCommand(topic, context)
   addRedriveCommand(topic, context)
 
   const remove = topic
@@ -111,8 +111,7 @@ export function addTopicCommands(program: Command, context: RemoteContext): void
 }
 
 function withSettings(command: Command): Command {
-  const orNone = (parse: (text: string) => number) => (text: string) => (text === 'none' ? text : parse(text))
-  return command
+  command
     .option(
       '--partitions <number>',
       'number of partitions; keyed messages use only the partitions that the topic was created with',
@@ -123,16 +122,7 @@ function withSettings(command: Command): Command {
       'replication factor: the number of brokers that store each message (3 for a new topic)',
       parseWhole,
     )
-    .option(
-      '--retention <time>',
-      'delete messages older than this, such as 12h or 7d; "none" removes the limit',
-      orNone(parseDuration),
-    )
-    .option(
-      '--retention-bytes <size>',
-      'delete the oldest messages of a partition beyond this size, such as 2GiB; "none" removes the limit',
-      orNone(parseSize),
-    )
+  return withRetention(command)
     .option('--compacted', 'compact the topic: keep only the newest message of each key')
     .option('--no-compacted', 'do not compact the topic')
     .addOption(
@@ -164,15 +154,13 @@ function withSettings(command: Command): Command {
 }
 
 function settingsOf(flags: TopicFlags): object {
-  const { partitions, retention, retentionBytes, compacted, retentionByKey, messageBytesMax, acks } = flags
-  const field = (limit: Limit | undefined): number | null | undefined => (limit === 'none' ? null : limit)
+  const { partitions, compacted, retentionByKey, messageBytesMax, acks } = flags
   return {
     partitions,
     replication_factor: flags.replicas,
-    retention_ms: field(retention),
-    retention_bytes: field(retentionBytes),
+    ...retentionFieldsOf(flags),
     retention_by_key: retentionByKey === undefined ? compacted : retentionByKey === 'on',
-    message_bytes_max: field(messageBytesMax),
+    message_bytes_max: limitField(messageBytesMax),
     tombstone_retention_ms: flags.tombstoneRetention,
     dedup_window_ms: flags.dedupWindow,
     acks,
@@ -181,19 +169,6 @@ function settingsOf(flags: TopicFlags): object {
 
 function pathOf(topic: string): string {
   return `/topics/${encodeURIComponent(topic)}`
-}
-
-function retentionOf(topic: Partial<Topic>): string {
-  const { retention_ms: ms, retention_bytes: bytes, retention_messages: messages } = topic
-  const parts = [
-    ...(ms === undefined
-      ? []
-      : [ms < DAY_MS ? durationText(ms) : `${Number((ms / DAY_MS).toFixed(2))} days`]),
-    ...(bytes === undefined ? [] : [`${Number((bytes / 2 ** 20).toFixed(1))} MiB`]),
-    ...(messages === undefined ? [] : [`${messages} messages`]),
-    ...(topic.retention_by_key === true ? ['compacted'] : []),
-  ]
-  return parts.length === 0 ? 'unlimited' : parts.join(', ')
 }
 
 function textOf(value: unknown): string {

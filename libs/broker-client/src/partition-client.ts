@@ -24,8 +24,13 @@ import {
   type FetchRequest,
   type IsEmptyResponse,
   type IsEmptyRequest,
+  type KafkaGroupChange,
   type KafkaGroupDetail,
+  type KafkaGroupPage,
+  type KafkaGroupsQuery,
   type KafkaGroupSummary,
+  type KafkaLowestOffset,
+  type KafkaPartitionKey,
   type OffsetsResponse,
   type PositionResponse,
   type ProduceResponse,
@@ -306,28 +311,52 @@ export class PartitionClient {
     return decodePosition(response)
   }
 
-  /** Lists the Kafka groups that a partition of the group log stores. */
-  kafkaGroups(groupId: GroupId, time: CallTime): Promise<readonly KafkaGroupSummary[]> {
-    return this.#kafkaGroups(groupId, {}, time)
+  /** Returns a page of the Kafka groups that a partition of the group log stores. */
+  async kafkaGroups(
+    groupId: GroupId,
+    page: NonNullable<KafkaGroupsQuery['page']>,
+    time: CallTime,
+  ): Promise<KafkaGroupPage> {
+    const found = (await this.#callCoordinator(groupId, RpcMethod.KAFKA_GROUPS, { page }, time)) as
+      KafkaGroupPage | readonly KafkaGroupSummary[]
+    return 'groups' in found
+      ? found
+      : { groups: found.filter(({ group }) => group > page.after), hasMore: false }
   }
 
   /** Returns a Kafka group's members and offsets, or `undefined` if its partition of the group log has no such group. */
   async kafkaGroup(groupId: GroupId, group: string, time: CallTime): Promise<KafkaGroupDetail | undefined> {
-    return (await this.#kafkaGroups(groupId, { group }, time))[0] as KafkaGroupDetail | undefined
+    const found = await this.#callCoordinator(groupId, RpcMethod.KAFKA_GROUPS, { group }, time)
+    return (found as readonly KafkaGroupDetail[])[0]
   }
 
-  async #kafkaGroups(
+  async changeKafkaGroup(groupId: GroupId, change: KafkaGroupChange, time: CallTime): Promise<void> {
+    await this.#callCoordinator(groupId, RpcMethod.CHANGE_KAFKA_GROUP, change, time)
+  }
+
+  /** Returns the lowest offset of one coordinator's groups in each partition, or `null` where none of them consumes. */
+  async kafkaLowestOffsets(
     groupId: GroupId,
-    query: { readonly group?: string },
+    keys: readonly KafkaPartitionKey[],
+    time: CallTime,
+  ): Promise<readonly (KafkaLowestOffset | null)[]> {
+    const found = await this.#callCoordinator(groupId, RpcMethod.KAFKA_LOWEST_OFFSETS, keys, time)
+    return found as readonly (KafkaLowestOffset | null)[]
+  }
+
+  async #callCoordinator(
+    groupId: GroupId,
+    method: RpcMethod,
+    query: object,
     { timeoutMs }: CallTime,
-  ): Promise<readonly KafkaGroupSummary[]> {
+  ): Promise<unknown> {
     const response = await this.#leaders.of(groupId).call({
-      method: RpcMethod.KAFKA_GROUPS,
+      method,
       payload: encodePartitionJson(groupId, query),
       timeoutMs,
       repeatable: true,
-      kind: 'question',
+      kind: method === RpcMethod.CHANGE_KAFKA_GROUP ? 'change' : 'question',
     })
-    return decodeJson(response) as readonly KafkaGroupSummary[]
+    return decodeJson(response)
   }
 }

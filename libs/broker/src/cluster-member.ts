@@ -164,7 +164,7 @@ export class ClusterMember {
         clock: parts.clock,
       }),
       sql: new SqlCalls(parts.config, parts.logger),
-      kafkaGroups: (groupId, group) => this.#kafka.groups.reports.groups(groupId, group),
+      kafkaGroups: this.#kafka.groups.calls,
     })
     this.host = host
     this.partitions = partitions

@@ -17,6 +17,8 @@ export interface KafkaConfig {
   readonly createsTopics: boolean
   /** Kafka's `num.partitions`. */
   readonly defaultPartitions: number
+  /** How long an empty group keeps its offsets. It is infinite unless expiry is on. */
+  readonly offsetsRetentionMs: number
 }
 
 const MIB = 1024 * 1024
@@ -34,6 +36,11 @@ export function readKafkaConfig(reader: EnvReader): KafkaConfig {
     max: 1000,
     fallback: 64,
   })
+  const retentionMs = reader.integer('SLUICE_KAFKA_OFFSETS_RETENTION_MS', {
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    fallback: 0,
+  })
   const certificateFiles = { cert: 'LOAD_BALANCER_TLS_CERT_FILE', key: 'LOAD_BALANCER_TLS_KEY_FILE' }
   return {
     listeners,
@@ -42,6 +49,7 @@ export function readKafkaConfig(reader: EnvReader): KafkaConfig {
     certificates: listeners.length === 0 ? undefined : readCertificates(reader, certificateFiles),
     messageBytesMax: reader.integer('SLUICE_MESSAGE_BYTES_MAX', { min: 1, max: 8 * MIB, fallback: MIB }),
     topicPartitionsMax,
+    offsetsRetentionMs: retentionMs === 0 ? Infinity : retentionMs,
     createsTopics: reader.choice('SLUICE_KAFKA_AUTO_CREATE_TOPICS', ['true', 'false'], 'true') === 'true',
     defaultPartitions: reader.integer('SLUICE_KAFKA_DEFAULT_PARTITIONS', {
       min: 1,

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { BrokerError } from '@sluice/domain'
 import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { GROUP_LIMITS } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { pino } from 'pino'
 import { PartitionReader } from '../src/delivery/partition-reader.js'
@@ -25,6 +26,9 @@ async function load(): Promise<{ readonly log: GroupLog; readonly coordinator: C
     }),
     source: { state: { topicsVersion: 1, wasRemoved: () => false } } as unknown as CoordinatorParts['source'],
     clock: single.clock,
+    limits: GROUP_LIMITS,
+    standalone: { groups: new Map() },
+    audit: { add: () => undefined },
     logger: pino({ level: 'silent' }),
   }
   const log = new GroupLog(single.replica, parts)
@@ -104,4 +108,21 @@ test('a log that has outgrown its state is trimmed, while commits and deletions 
   }
   await eventually(() => expect(single.replica.logStart).toBeGreaterThan(10))
   expect(await offsetsOf(await restart())).toEqual({ idle: [7], busy: [15] })
+})
+
+test('a rewrite keeps idle times, and is not due again if long names make up most of the log', async () => {
+  const { coordinator, log } = await load()
+  const { stored } = coordinator.table
+  const names = Array.from({ length: 1000 }, (_, i) => String(i).padEnd(1024, 'x'))
+  const offset = { topicId: 'id', topic: 'orders', partition: 0, offset: 1, leaderEpoch: 1, metadata: '' }
+  const claim = { memberId: '', instanceId: null, generation: -1 }
+  await coordinator.change((table) => names.map((name) => table.commit(name, claim, [offset])))
+  const later = single.clock.now() + 3_600_000
+  const now = jest.spyOn(single.clock, 'now').mockReturnValue(later)
+  await log.rewrite(stored)
+  const { table } = await restart()
+  now.mockRestore()
+  expect(log.needsRewrite(stored.sizeBytes)).toBe(false)
+  expect(log.needsRewrite(0)).toBe(true)
+  expect(table.idleMs(names[0]!)).toBeGreaterThanOrEqual(3_600_000)
 })

@@ -1,5 +1,6 @@
 export type { AddBrokerRequest } from './api/add-broker.js'
 export type { AlterGroupRequest } from './api/alter-group.js'
+export type { SeekKafkaGroupRequest } from './api/seek-kafka-group.js'
 export type { AlterTopicRequest } from './api/alter-topic.js'
 export type { BrowsePlace, BrowseRequest } from './api/browse-messages.js'
 export type { SettingsChange } from './api/change-settings.js'
@@ -98,9 +99,14 @@ export {
 } from './calls/fetch.js'
 export {
   groupLogPartitionOf,
+  type KafkaGroupChange,
   type KafkaGroupDetail,
+  type KafkaGroupPage,
+  type KafkaGroupsQuery,
   type KafkaGroupSummary,
   kafkaLagOf,
+  type KafkaLowestOffset,
+  type KafkaPartitionKey,
 } from './calls/kafka-groups.js'
 export {
   type AttemptStats,

@@ -31,6 +31,7 @@ export const PROBLEMS = {
   CONSUMER_TOPIC_MISMATCH: { status: 403, title: 'The consumer belongs to another topic' },
   GROUP_LIMIT: { status: 409, title: 'The cluster has too many consumer groups' },
   GROUP_NOT_FOUND: { status: 404, title: 'The consumer group does not exist' },
+  GROUP_NOT_EMPTY: { status: 409, title: 'The Kafka group has members' },
   GROUP_MISMATCH: { status: 409, title: 'The request conflicts with the settings of the consumer group' },
   NO_MESSAGES: { status: 404, title: 'No messages are available' },
   OFFSET_OUT_OF_RANGE: { status: 416, title: 'The offset is out of range' },

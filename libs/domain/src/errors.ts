@@ -68,6 +68,10 @@ export const ERROR_CODES = {
   CONSUMER_TOPIC_MISMATCH: { retriable: false, summary: 'the consumer is registered for another topic' },
   GROUP_LIMIT: { retriable: false, summary: 'the cluster has reached its maximum number of consumer groups' },
   GROUP_NOT_FOUND: { retriable: false, summary: 'no consumer group has this name' },
+  GROUP_NOT_EMPTY: {
+    retriable: false,
+    summary: 'the Kafka group has members, so it cannot be moved or deleted',
+  },
   GROUP_MISMATCH: {
     retriable: false,
     summary: 'the request conflicts with a setting of the consumer group that cannot be changed',

@@ -15,6 +15,10 @@ export interface GroupLimits {
   readonly initialRebalanceDelayMs: number
   /** How long a group with neither members nor offsets stays listed. */
   readonly emptyRetentionMs: number
+  /** How long an empty group keeps its offsets after its last member or commit. */
+  readonly offsetsRetentionMs: number
+  /** How long a group counts as in use after a repeated commit of a client that is not a member. */
+  readonly inUseMs: number
 }
 
 export const GROUP_LIMITS: GroupLimits = {
@@ -28,4 +32,6 @@ export const GROUP_LIMITS: GroupLimits = {
   sessionTimeoutMsMax: 30 * 60_000,
   initialRebalanceDelayMs: 300,
   emptyRetentionMs: 10 * 60_000,
+  offsetsRetentionMs: Infinity,
+  inUseMs: 60_000,
 }

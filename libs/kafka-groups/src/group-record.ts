@@ -4,9 +4,17 @@
  */
 export type GroupRecord =
   | GenerationRecord
-  | { readonly kind: 'offsets'; readonly group: string; readonly offsets: readonly CommittedOffset[] }
+  | OffsetsRecord
   | { readonly kind: 'delete-offsets'; readonly group: string; readonly partitions: readonly PartitionKey[] }
   | { readonly kind: 'delete-group'; readonly group: string }
+
+interface OffsetsRecord {
+  readonly kind: 'offsets'
+  readonly group: string
+  readonly offsets: readonly CommittedOffset[]
+  /** Present if a client without membership committed to a group that already had offsets, as one that uses `assign()` does. */
+  readonly isStandalone?: true
+}
 
 /** A completed generation: either every member has its assignment, or the group is empty. */
 export interface GenerationRecord {

@@ -13,16 +13,30 @@ import {
   type SyncResult,
 } from './group-requests.js'
 import { Group, type GroupHost } from './group.js'
+import { IdleGroups } from './idle-groups.js'
 import { deletionRecords, offsetRecords, type StoredGroups } from './stored-groups.js'
+import type { LowestOffset } from './topic-readers.js'
+
+export type RemovalCause = 'evicted' | 'expired'
+
+/** Bounds the work of one tick. */
+const EXPIRIES_PER_TICK = 500
 
 interface Environment {
   readonly limits: GroupLimits
   /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
+  /** Returns the time in milliseconds since the epoch. */
+  readonly date: () => number
   /** Returns a string that no coordinator has returned before. */
   readonly uniqueId: () => string
   /** Appends a record to the log, after all records that were passed before. */
-  readonly append: (record: GroupRecord) => void
+  readonly append: (record: GroupRecord, at: number) => void
+  /** Has a key for each group whose client commits without membership and is still connected. */
+  readonly connected: ReadonlyMap<string, unknown>
+  readonly mayEvict: () => boolean
+  /** Reports groups that have lost their offsets, after the records of that were appended. */
+  readonly onRemoved: (cause: RemovalCause, groups: readonly string[]) => void
 }
 
 /**
@@ -38,26 +52,76 @@ export class GroupTable {
   readonly #host: GroupHost
   readonly #write: (record: GroupRecord) => void
   readonly #groups = new Map<string, Group>()
+  /** Each group is either active or idle. Only active ones cost time in a tick. */
+  readonly #active = new Map<string, Group>()
+  readonly #idle: IdleGroups
+  readonly #environment: Environment
   /** The size of all members. Joins add to it, and each tick measures it again. */
   #memberBytes = 0
 
   /** @param stored the state of the log, which the table takes over */
-  constructor(stored: StoredGroups, { limits, now, uniqueId, append }: Environment) {
+  constructor(stored: StoredGroups, environment: Environment) {
+    const { limits, now, date, uniqueId, append, connected } = environment
+    this.#environment = environment
+    this.#idle = new IdleGroups({ stored, limits, now, connected })
     this.stored = stored
     this.#limits = limits
     this.#write = (record) => {
-      stored.apply(record)
-      append(record)
+      const at = date()
+      stored.apply(record, at)
+      append(record, at)
     }
     this.#host = {
       limits,
       now,
       uniqueId,
-      roomBytes: () => Math.max(limits.stateBytesMax - stored.sizeBytes - this.#memberBytes, 0),
+      makeRoom: (name, growthBytes) => this.#makeRoom(name, growthBytes),
       storedGeneration: (name) => stored.generation(name),
       store: this.#write,
     }
-    for (const name of stored.names()) this.#groups.set(name, new Group(name, this.#host))
+    for (const name of stored.names().sort((a, b) => stored.usedAt(a)! - stored.usedAt(b)!))
+      this.#track(name, new Group(name, this.#host), Math.max(date() - stored.usedAt(name)!, 0))
+  }
+
+  get groupCount(): number {
+    return this.#groups.size
+  }
+
+  /** The size that counts towards `stateBytesMax`. */
+  get sizeBytes(): number {
+    return this.stored.sizeBytes + this.#memberBytes
+  }
+
+  /** The groups that have or expect members. */
+  get active(): ReadonlyMap<string, Pick<Group, 'memberCount' | 'sizeBytes'>> {
+    return this.#active
+  }
+
+  /** Returns how long a group has had no member and no commit, or `undefined` if it has members. */
+  idleMs(name: string): number | undefined {
+    return this.#idle.idleMs(name)
+  }
+
+  /** Returns the groups that are in use, and the most recently used of the others. */
+  recent(unusedMax: number): { readonly inUse: string[]; readonly unused: string[] } {
+    const { inUse, unused } = this.#idle.recent(unusedMax)
+    return { inUse: [...this.#active.keys(), ...inUse], unused }
+  }
+
+  /**
+   * Returns the lowest offset in each partition, of the groups that subscribe to its topic or have offsets for it. A
+   * group without an offset in the partition counts as 0.
+   */
+  lowestOffsets(keys: readonly (PartitionKey & { readonly topic: string })[]): (LowestOffset | undefined)[] {
+    const subscribers = new Map<string | null, string[]>(keys.map(({ topic }) => [topic, []]))
+    for (const [name, { topics }] of this.#active)
+      for (const topic of topics) subscribers.get(topic)?.push(name)
+    return keys.map((key) => {
+      const group = subscribers.get(key.topic)!.find((name) => this.stored.offset(name, key) === undefined)
+      return group === undefined
+        ? this.stored.readers.get(key.topicId)?.lowest(key.partition)
+        : { group, offset: 0 }
+    })
   }
 
   names(): string[] {
@@ -76,15 +140,15 @@ export class GroupTable {
   /** Calls `respond` exactly once: at once, or when the rebalance has collected its members. */
   join(name: string, request: JoinRequest, respond: (result: JoinResult) => void): void {
     const errorCode = this.#checkJoin(name, request)
-    const group = this.#groupOrNew(name)
-    if (errorCode !== ErrorCode.NONE || group === undefined) {
-      respond(failedJoin(errorCode || ErrorCode.GROUP_MAX_SIZE_REACHED, request.member.memberId))
+    if (errorCode !== ErrorCode.NONE) {
+      respond(failedJoin(errorCode, request.member.memberId))
       return
     }
+    const group = this.#groupOrNew(name)
     const bytesBefore = group.sizeBytes
     group.join(request, respond)
     this.#memberBytes += group.sizeBytes - bytesBefore
-    if (!group.isAbandoned) this.#groups.set(name, group)
+    if (!group.isIdle) this.#track(name, group)
   }
 
   /** Calls `respond` exactly once: at once, or when the group's leader has sent the assignments. */
@@ -106,30 +170,41 @@ export class GroupTable {
   commit(name: string, claim: MemberClaim, offsets: readonly CommittedOffset[]): number[] {
     if (!this.#isValidName(name)) return offsets.map(() => ErrorCode.INVALID_GROUP_ID)
     const group = this.#groupOrNew(name)
-    if (group === undefined) return offsets.map(() => ErrorCode.INVALID_COMMIT_OFFSET_SIZE)
     const errorCode = group.checkCommit(claim)
     if (errorCode !== ErrorCode.NONE) return offsets.map(() => errorCode)
-    const errorCodes = this.#storeOffsets(name, offsets)
-    if (errorCodes.includes(ErrorCode.NONE)) this.#groups.set(name, group)
-    return errorCodes
+    return this.#storeOffsets(name, offsets, group.isEmpty && this.stored.hasOffsets(name))
+  }
+
+  /** Returns NONE if a group exists and has no members. */
+  checkEmpty(name: string): number {
+    const group = this.#groups.get(name)
+    if (!this.#isValidName(name)) return ErrorCode.INVALID_GROUP_ID
+    if (group === undefined) return ErrorCode.GROUP_ID_NOT_FOUND
+    // A client may have waited exactly as long as the session timeout.
+    group.tick()
+    return group.isEmpty ? ErrorCode.NONE : ErrorCode.NON_EMPTY_GROUP
+  }
+
+  /** Sets offsets of an empty group: all of them, or none. */
+  moveOffsets(name: string, offsets: readonly CommittedOffset[]): number {
+    const errorCode = this.checkEmpty(name)
+    if (errorCode !== ErrorCode.NONE) return errorCode
+    if (!this.#makeRoomForOffsets(name, offsets)) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
+    this.#writeOffsets(name, offsets, false)
+    return ErrorCode.NONE
   }
 
   /** Gives an existing group its starting offsets. A partition with a committed offset keeps it. */
   seedOffsets(name: string, offsets: readonly CommittedOffset[]): void {
     if (!this.#groups.has(name)) return
     const missing = offsets.filter((offset) => this.stored.offset(name, offset) === undefined)
-    this.#storeOffsets(name, missing)
+    this.#storeOffsets(name, missing, this.stored.isStandalone(name))
   }
 
   deleteGroup(name: string): number {
-    const group = this.#groups.get(name)
-    if (!this.#isValidName(name)) return ErrorCode.INVALID_GROUP_ID
-    if (group === undefined) return ErrorCode.GROUP_ID_NOT_FOUND
-    // A client may have waited exactly as long as the session timeout.
-    group.tick()
-    if (!group.isEmpty) return ErrorCode.NON_EMPTY_GROUP
-    this.#drop(name)
-    return ErrorCode.NONE
+    const errorCode = this.checkEmpty(name)
+    if (errorCode === ErrorCode.NONE) this.#drop(name)
+    return errorCode
   }
 
   /** Deletes the offsets of topics that no member subscribes to. Returns an error code for the group, and one for each. */
@@ -143,7 +218,7 @@ export class GroupTable {
     const deleted = keys.filter(
       (key) => !topics.has(key.topic) && this.stored.offset(name, key) !== undefined,
     )
-    deletionRecords(name, deleted).forEach(this.#write)
+    this.#deleteOffsets(name, deleted)
     return {
       errorCode: ErrorCode.NONE,
       errorCodes: keys.map(({ topic }) =>
@@ -154,24 +229,32 @@ export class GroupTable {
 
   /** Deletes every group's offsets for topics that have been deleted. */
   dropTopics(isDeleted: (topicId: string) => boolean): void {
-    for (const name of this.#groups.keys())
-      for (const { topicId, partitions } of this.stored.topics(name))
-        if (isDeleted(topicId)) deletionRecords(name, [...partitions.values()]).forEach(this.#write)
+    for (const [topicId, readers] of this.stored.readers)
+      if (isDeleted(topicId))
+        for (const name of readers.names()) {
+          const { partitions } = this.stored.topics(name).find((topic) => topic.topicId === topicId)!
+          this.#deleteOffsets(name, [...partitions.values()])
+        }
   }
 
-  /** Applies timeouts, and drops groups with neither members nor offsets. Call it several times per second. */
+  /** Applies timeouts, and drops groups that have expired or have neither members nor offsets. Call it several times per second. */
   tick(): void {
     this.#memberBytes = 0
-    for (const [name, group] of this.#groups) {
+    for (const [name, group] of this.#active) {
       group.tick()
       this.#memberBytes += group.sizeBytes
-      if (group.isAbandoned && !this.stored.hasOffsets(name)) this.#drop(name)
+      if (group.isIdle) this.#track(name, group)
     }
+    for (const name of this.#idle.withoutOffsets) {
+      if (!this.#groups.get(name)!.isAbandoned) break
+      this.#drop(name)
+    }
+    this.#remove('expired', this.#idle.expired(EXPIRIES_PER_TICK))
   }
 
   /** Ends all parked joins and syncs with NOT_COORDINATOR. The table must not be used afterwards. */
   close(): void {
-    for (const group of this.#groups.values()) group.failParked(ErrorCode.NOT_COORDINATOR)
+    for (const group of this.#active.values()) group.failParked(ErrorCode.NOT_COORDINATOR)
   }
 
   #checkJoin(name: string, { protocolType, member: { sessionTimeoutMs } }: JoinRequest): number {
@@ -182,30 +265,87 @@ export class GroupTable {
     return isInRange ? ErrorCode.NONE : ErrorCode.INVALID_SESSION_TIMEOUT
   }
 
-  #storeOffsets(name: string, offsets: readonly CommittedOffset[]): number[] {
-    let roomBytes = this.#host.roomBytes()
+  #storeOffsets(name: string, offsets: readonly CommittedOffset[], isStandalone: boolean): number[] {
+    const isValid = ({ metadata }: CommittedOffset): boolean =>
+      metadata.length <= this.#limits.offsetMetadataLengthMax
+    const hasRoom = this.#makeRoomForOffsets(name, offsets.filter(isValid))
     const errorCodes = offsets.map((offset) => {
-      if (offset.metadata.length > this.#limits.offsetMetadataLengthMax)
-        return ErrorCode.OFFSET_METADATA_TOO_LARGE
-      const previous = this.stored.offset(name, offset)
-      const growthBytes = offsetBytes(offset) - (previous === undefined ? 0 : offsetBytes(previous))
-      if (growthBytes > roomBytes) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
-      roomBytes -= Math.max(growthBytes, 0)
-      return ErrorCode.NONE
+      if (!isValid(offset)) return ErrorCode.OFFSET_METADATA_TOO_LARGE
+      return hasRoom || this.#growthBytes(name, offset) <= 0
+        ? ErrorCode.NONE
+        : ErrorCode.INVALID_COMMIT_OFFSET_SIZE
     })
     const accepted = offsets.filter((_, i) => errorCodes[i] === ErrorCode.NONE)
-    offsetRecords(name, accepted).forEach(this.#write)
+    this.#writeOffsets(name, accepted, isStandalone)
     return errorCodes
   }
 
-  /** Returns a group, or a new one that is not in the table yet, or `undefined` if the table is full. */
-  #groupOrNew(name: string): Group | undefined {
-    const hasRoom = this.#groups.size < this.#limits.groupsMax
-    return this.#groups.get(name) ?? (hasRoom ? new Group(name, this.#host) : undefined)
+  #writeOffsets(name: string, offsets: readonly CommittedOffset[], isStandalone: boolean): void {
+    if (offsets.length === 0) return
+    offsetRecords(name, offsets, isStandalone).forEach(this.#write)
+    this.#idle.delete(name)
+    this.#track(name, this.#groupOrNew(name))
+  }
+
+  #deleteOffsets(name: string, keys: readonly PartitionKey[]): void {
+    deletionRecords(name, keys).forEach(this.#write)
+    this.#track(name, this.#groups.get(name)!)
+  }
+
+  #growthBytes(name: string, offset: CommittedOffset): number {
+    const previous = this.stored.offset(name, offset)
+    return offsetBytes(offset) - (previous === undefined ? 0 : offsetBytes(previous))
+  }
+
+  #makeRoomForOffsets(name: string, offsets: readonly CommittedOffset[]): boolean {
+    // A request may name a partition many times, which must not evict more groups.
+    const growths = new Map<string, number>()
+    for (const offset of offsets) {
+      const bytes = this.#growthBytes(name, offset)
+      if (bytes > 0) growths.set(`${offset.topicId}/${offset.partition}`, bytes)
+    }
+    const growthBytes = [...growths.values()].reduce((sum, bytes) => sum + bytes, 0)
+    return this.#makeRoom(name, growthBytes)
+  }
+
+  #makeRoom(name: string, growthBytes: number): boolean {
+    if (growthBytes <= 0) return true
+    const neededBytes = this.sizeBytes + growthBytes - this.#limits.stateBytesMax
+    if (neededBytes <= 0 && (this.#groups.has(name) || this.#groups.size < this.#limits.groupsMax))
+      return true
+    const evicted = this.#environment.mayEvict() ? this.#idle.toEvict(neededBytes, name) : []
+    this.#remove('evicted', evicted)
+    return evicted.length > 0
+  }
+
+  /** Returns a group, or a new one that is not in the table yet. */
+  #groupOrNew(name: string): Group {
+    return this.#groups.get(name) ?? new Group(name, this.#host)
+  }
+
+  /** Files a new or changed group as active or idle, or drops it if nothing is left of it. */
+  #track(name: string, group: Group, idleMs = 0): void {
+    this.#groups.set(name, group)
+    if (!group.isIdle) {
+      this.#idle.delete(name)
+      this.#active.set(name, group)
+    } else if (group.isAbandoned && !this.stored.hasOffsets(name)) this.#drop(name)
+    else {
+      this.#active.delete(name)
+      this.#idle.add(name, idleMs)
+    }
+  }
+
+  #remove(cause: RemovalCause, names: readonly string[]): void {
+    const withOffsets = names.filter((name) => this.stored.hasOffsets(name))
+    for (const name of names) this.#drop(name)
+    if (withOffsets.length > 0) this.#environment.onRemoved(cause, withOffsets)
   }
 
   #drop(name: string): void {
     this.#groups.delete(name)
+    this.#active.delete(name)
+    this.#idle.delete(name)
     if (this.stored.generation(name) !== undefined || this.stored.hasOffsets(name))
       this.#write({ kind: 'delete-group', group: name })
   }

@@ -21,8 +21,8 @@ export interface GroupHost {
   readonly limits: GroupLimits
   readonly now: () => number
   readonly uniqueId: () => string
-  /** Returns by how many bytes the coordinator's state may still grow. */
-  readonly roomBytes: () => number
+  /** Makes room for a group to exist and to grow, by evicting others if necessary. Returns false if it cannot. */
+  readonly makeRoom: (group: string, growthBytes: number) => boolean
   readonly storedGeneration: (group: string) => GenerationRecord | undefined
   readonly store: (record: GenerationRecord) => void
 }
@@ -66,10 +66,20 @@ export class Group {
     return this.#state === 'Empty'
   }
 
-  /** True if the group is empty, expects no member, and has either never had one or had none for a while. */
+  /** True if the group is empty and expects no member, so that it has no timeouts. */
+  get isIdle(): boolean {
+    return this.memberCount === 0
+  }
+
+  /** The number of members, including those that have received an id but have not joined with it. */
+  get memberCount(): number {
+    return this.#members.size + this.#offeredIds.size
+  }
+
+  /** True if the group is idle, and has either never had a member or had none for a while. */
   get isAbandoned(): boolean {
     const { now, limits } = this.#host
-    if (!this.isEmpty || this.#offeredIds.size > 0) return false
+    if (!this.isIdle) return false
     return this.#generation === 0 || now() - this.#stateSince >= limits.emptyRetentionMs
   }
 
@@ -167,7 +177,7 @@ export class Group {
   }
 
   #checkJoin({ member, protocolType }: JoinRequest, known: Member | undefined): number {
-    const { limits, roomBytes } = this.#host
+    const { limits, makeRoom } = this.#host
     const isOffered = member.instanceId === null && this.#offeredIds.has(member.memberId)
     const errorCode = member.memberId === '' || isOffered ? ErrorCode.NONE : this.#checkMember(member)
     if (errorCode !== ErrorCode.NONE) return errorCode
@@ -178,8 +188,9 @@ export class Group {
     const isNew = known === undefined && !isOffered
     const growthBytes = memberBytes(member) - (known?.sizeBytes ?? 0)
     const isFull =
-      (isNew && this.#members.size + this.#offeredIds.size >= limits.membersMax) ||
-      growthBytes > Math.max(Math.min(roomBytes(), limits.groupBytesMax - this.sizeBytes), 0)
+      (isNew && this.memberCount >= limits.membersMax) ||
+      growthBytes > Math.max(limits.groupBytesMax - this.sizeBytes, 0) ||
+      !makeRoom(this.#name, growthBytes)
     return isFull ? ErrorCode.GROUP_MAX_SIZE_REACHED : ErrorCode.NONE
   }
 
@@ -304,11 +315,11 @@ export class Group {
   }
 
   #assign(leader: Member, assignments: SyncRequest['assignments']): void {
-    const { limits, roomBytes } = this.#host
+    const { limits, makeRoom } = this.#host
     const members = this.#all()
     const sizeBytes = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
     const previousBytes = members.reduce((sum, { record }) => sum + record.assignment.length, 0)
-    if (sizeBytes > Math.min(limits.groupBytesMax, previousBytes + roomBytes())) {
+    if (sizeBytes > limits.groupBytesMax || !makeRoom(this.#name, sizeBytes - previousBytes)) {
       leader.failParked(ErrorCode.MESSAGE_TOO_LARGE)
       this.#rebalance()
       return

@@ -9,5 +9,5 @@ export type {
   SyncRequest,
   SyncResult,
 } from './group-requests.js'
-export { GroupTable } from './group-table.js'
+export { GroupTable, type RemovalCause } from './group-table.js'
 export { StoredGroups } from './stored-groups.js'

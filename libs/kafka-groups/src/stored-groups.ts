@@ -7,6 +7,7 @@ import {
   offsetBytes,
   type PartitionKey,
 } from './group-record.js'
+import { TopicReaders } from './topic-readers.js'
 
 /** The maximum number of offsets per record, which bounds a record's size. */
 const OFFSETS_PER_RECORD = 128
@@ -19,6 +20,10 @@ export interface TopicOffsets {
 }
 
 interface StoredGroup {
+  readonly name: string
+  sizeBytes: number
+  usedAt: number
+  isStandalone: boolean
   generation: GenerationRecord | undefined
   readonly topics: Map<string, TopicOffsets & { readonly partitions: Map<number, CommittedOffset> }>
 }
@@ -26,6 +31,8 @@ interface StoredGroup {
 /** The state that the records of one partition of the group log add up to. */
 export class StoredGroups {
   readonly #groups = new Map<string, StoredGroup>()
+  /** By topic id. */
+  readonly #readers = new Map<string, TopicReaders>()
   #sizeBytes = 0
 
   /** The approximate size of the records that would recreate this state. */
@@ -35,6 +42,25 @@ export class StoredGroups {
 
   names(): string[] {
     return [...this.#groups.keys()]
+  }
+
+  sizeBytesOf(group: string): number {
+    return this.#groups.get(group)?.sizeBytes ?? 0
+  }
+
+  /** Returns the time of a group's last commit or generation, in milliseconds since the epoch. */
+  usedAt(group: string): number | undefined {
+    return this.#groups.get(group)?.usedAt
+  }
+
+  /** Returns true if a group's last commit has the mark `isStandalone`, and no generation has followed it. */
+  isStandalone(group: string): boolean {
+    return this.#groups.get(group)?.isStandalone ?? false
+  }
+
+  /** The groups with offsets for each topic, by topic id. */
+  get readers(): ReadonlyMap<string, Pick<TopicReaders, 'names' | 'lowest'>> {
+    return this.#readers
   }
 
   generation(group: string): GenerationRecord | undefined {
@@ -60,17 +86,31 @@ export class StoredGroups {
   /** Returns records that recreate a group. Once they are in the log, the group's earlier records are not needed. */
   recordsOf(group: string): GroupRecord[] {
     const generation = this.generation(group)
-    return [...(generation === undefined ? [] : [generation]), ...offsetRecords(group, this.offsets(group))]
+    const offsets = offsetRecords(group, this.offsets(group), this.isStandalone(group))
+    return generation === undefined ? offsets : [generation, ...offsets]
   }
 
-  apply(record: GroupRecord): void {
-    const stored = this.#groups.get(record.group) ?? { generation: undefined, topics: new Map() }
+  /** @param at the record's timestamp */
+  apply(record: GroupRecord, at: number): void {
+    const stored: StoredGroup = this.#groups.get(record.group) ?? {
+      name: record.group,
+      sizeBytes: 0,
+      usedAt: at,
+      isStandalone: false,
+      generation: undefined,
+      topics: new Map(),
+    }
+    const bytesBefore = stored.sizeBytes
     switch (record.kind) {
       case 'generation':
         this.#setGeneration(stored, record)
+        stored.usedAt = at
+        stored.isStandalone = false
         break
       case 'offsets':
         for (const offset of record.offsets) this.#setOffset(stored, offset)
+        stored.usedAt = at
+        stored.isStandalone = record.isStandalone === true
         break
       case 'delete-offsets':
         for (const key of record.partitions) this.#deleteOffset(stored, key)
@@ -82,38 +122,55 @@ export class StoredGroups {
       default:
         unreachable(record)
     }
+    this.#sizeBytes += stored.sizeBytes - bytesBefore
     if (stored.generation === undefined && stored.topics.size === 0) this.#groups.delete(record.group)
     else this.#groups.set(record.group, stored)
   }
 
   #setGeneration(stored: StoredGroup, generation: GenerationRecord | undefined): void {
-    if (stored.generation !== undefined) this.#sizeBytes -= generationBytes(stored.generation)
-    if (generation !== undefined) this.#sizeBytes += generationBytes(generation)
+    if (stored.generation !== undefined) stored.sizeBytes -= generationBytes(stored.generation)
+    if (generation !== undefined) stored.sizeBytes += generationBytes(generation)
     stored.generation = generation
   }
 
-  #setOffset({ topics }: StoredGroup, offset: CommittedOffset): void {
+  #setOffset(stored: StoredGroup, offset: CommittedOffset): void {
+    const { name, topics } = stored
     const { topicId, topic, partition } = offset
     if (!topics.has(topicId)) topics.set(topicId, { topicId, topic, partitions: new Map() })
     const { partitions } = topics.get(topicId)!
     const previous = partitions.get(partition)
-    this.#sizeBytes += offsetBytes(offset) - (previous === undefined ? 0 : offsetBytes(previous))
+    stored.sizeBytes += offsetBytes(offset) - (previous === undefined ? 0 : offsetBytes(previous))
     partitions.set(partition, offset)
+    if (!this.#readers.has(topicId)) this.#readers.set(topicId, new TopicReaders())
+    this.#readers.get(topicId)!.update(name, partition, partitions)
   }
 
-  #deleteOffset({ topics }: StoredGroup, { topicId, partition }: PartitionKey): void {
+  #deleteOffset(stored: StoredGroup, { topicId, partition }: PartitionKey): void {
+    const { name, topics } = stored
     const partitions = topics.get(topicId)?.partitions
     const previous = partitions?.get(partition)
     if (partitions === undefined || previous === undefined) return
-    this.#sizeBytes -= offsetBytes(previous)
+    stored.sizeBytes -= offsetBytes(previous)
     partitions.delete(partition)
     if (partitions.size === 0) topics.delete(topicId)
+    const readers = this.#readers.get(topicId)!
+    readers.update(name, partition, partitions)
+    if (readers.isEmpty) this.#readers.delete(topicId)
   }
 }
 
 /** Returns the records that commit these offsets. */
-export function offsetRecords(group: string, offsets: readonly CommittedOffset[]): GroupRecord[] {
-  return inChunks(offsets).map((chunk) => ({ kind: 'offsets', group, offsets: chunk }))
+export function offsetRecords(
+  group: string,
+  offsets: readonly CommittedOffset[],
+  isStandalone: boolean,
+): GroupRecord[] {
+  return inChunks(offsets).map((chunk) => ({
+    kind: 'offsets',
+    group,
+    offsets: chunk,
+    ...(isStandalone && { isStandalone }),
+  }))
 }
 
 /** Returns the records that delete the offsets of these partitions. */

@@ -1,5 +1,6 @@
-import { beforeEach, describe, expect, test } from '@jest/globals'
+import { beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { ErrorCode } from '@sluice/kafka-protocol'
+import { Group } from '../src/group.js'
 import {
   type CommittedOffset,
   GROUP_LIMITS,
@@ -17,24 +18,32 @@ const GROUP = 'billing'
 const NO_MEMBER: MemberClaim = { memberId: '', instanceId: null, generation: -1 }
 
 let now: number
-let log: GroupRecord[]
+let log: [GroupRecord, number][]
+let removed: string[]
+let connected: Map<string, number>
 let table: GroupTable
 let idCount = 0
 
 beforeEach(() => {
   now = 0
   log = []
+  removed = []
+  connected = new Map()
   load()
 })
 
 function load(limits: Partial<GroupLimits> = {}): void {
   const stored = new StoredGroups()
-  for (const record of log) stored.apply(record)
+  for (const [record, at] of log) stored.apply(record, at)
   table = new GroupTable(stored, {
     limits: { ...GROUP_LIMITS, ...limits },
     now: () => now,
     uniqueId: () => String(++idCount),
-    append: (record) => log.push(record),
+    append: (record, at) => log.push([record, at]),
+    date: () => 1_700_000_000_000 + now,
+    connected,
+    mayEvict: () => true,
+    onRemoved: (cause, groups) => removed.push(...groups.map((group) => `${cause} ${group}`)),
   })
 }
 
@@ -316,4 +325,123 @@ describe('offsets', () => {
     load()
     expect(table.names()).toEqual([])
   })
+})
+
+describe('idle groups', () => {
+  function commitEach(...groups: string[]): number[] {
+    return groups.flatMap((group) => {
+      advance(1)
+      return table.commit(group, NO_MEMBER, [offset()])
+    })
+  }
+
+  test('a tick does not visit them', () => {
+    commitEach('a', 'b')
+    table.leave('b', claimOf(join({}, { group: 'b', canRetryWithId: true })))
+    formGroup()
+    const tick = jest.spyOn(Group.prototype, 'tick')
+    advance(1)
+    expect(tick).toHaveBeenCalledTimes(1)
+    tick.mockRestore()
+  })
+
+  test('a commit or a join evicts the longest-idle one, also after a failover', () => {
+    commitEach('a', 'b', 'c', 'a')
+    advance(GROUP_LIMITS.inUseMs)
+    load({ groupsMax: 3 })
+    expect(commitEach('d')).toEqual([ErrorCode.NONE])
+    formGroup()
+    expect(removed).toEqual(['evicted b', 'evicted c'])
+    load()
+    expect(table.names()).toEqual(['a', 'd', GROUP])
+  })
+
+  test('growth evicts only as many as it needs, and none if that would not be enough', () => {
+    commitEach('a', 'b', 'c', 'd')
+    load({ stateBytesMax: table.sizeBytes })
+    expect(table.commit('a', NO_MEMBER, [offset({ metadata: 'x'.repeat(4000) })])).toEqual([
+      ErrorCode.INVALID_COMMIT_OFFSET_SIZE,
+    ])
+    expect(removed).toEqual([])
+    table.commit(
+      'a',
+      NO_MEMBER,
+      [1, 2, 2].map((partition) => offset({ partition })),
+    )
+    expect(removed).toEqual(['evicted b', 'evicted c'])
+    expect(table.stored.offsets('a')).toHaveLength(3)
+  })
+
+  test('a rejected request evicts none', () => {
+    commitEach('a')
+    load({ groupsMax: 1 })
+    table.commit('b', { ...NO_MEMBER, generation: 3 }, [offset()])
+    table.commit('b', NO_MEMBER, [offset({ metadata: 'x'.repeat(4097) })])
+    join({ memberId: 'unknown' })
+    join({ protocols: [] })
+    expect(table.names()).toEqual(['a'])
+  })
+
+  test('a group with members, a connected client or repeated commits is not evicted', () => {
+    table.commit(GROUP, formGroup()[0], [offset()])
+    commitEach('quiet', 'busy', 'busy')
+    connected.set('quiet', 1)
+    load({ groupsMax: 3 })
+    expect(commitEach('new')).toEqual([ErrorCode.INVALID_COMMIT_OFFSET_SIZE])
+    advance(GROUP_LIMITS.inUseMs)
+    commitEach('new')
+    expect(removed).toEqual(['evicted busy'])
+  })
+
+  test('they expire after their last commit or member, and a failover does not restart that time', () => {
+    const limits = { offsetsRetentionMs: 5000, inUseMs: 100 }
+    table.commit(GROUP, formGroup()[0], [offset()])
+    commitEach('gone', 'renewed')
+    advance(4000)
+    load(limits)
+    commitEach('renewed')
+    advance(1000)
+    expect(removed).toEqual(['expired gone'])
+    advance(9000)
+    load(limits)
+    advance(4999)
+    expect(table.names()).toEqual([GROUP])
+    advance(1)
+    expect(table.names()).toEqual([])
+  })
+
+  test('after a long outage, a client has time to commit before its group expires', () => {
+    commitEach('gone', 'back')
+    now += 10_000_000
+    load({ offsetsRetentionMs: 1_000_000 })
+    commitEach('back')
+    advance(GROUP_LIMITS.inUseMs)
+    expect(removed).toEqual(['expired gone'])
+  })
+
+  test('newer ones do not displace the groups in use from reports', () => {
+    formGroup()
+    commitEach('busy', 'busy', 'a', 'b', 'c')
+    expect(table.recent(2)).toEqual({ inUse: [GROUP, 'busy'], unused: ['c', 'b'] })
+  })
+})
+
+test('the lowest offset follows every change, and is 0 where a consuming group has no offset', () => {
+  const lowest = (partition = 0) => table.lowestOffsets([offset({ partition })])[0]
+  expect(lowest()).toBeUndefined()
+  table.commit('a', NO_MEMBER, [offset()])
+  expect([lowest(), lowest(1)]).toEqual([
+    { group: 'a', offset: 7 },
+    { group: 'a', offset: 0 },
+  ])
+  table.commit('b', NO_MEMBER, [offset({ partition: 1 })])
+  expect(lowest()).toEqual({ group: 'b', offset: 0 })
+  table.commit('b', NO_MEMBER, [offset({ offset: 9 })])
+  expect(lowest()).toEqual({ group: 'a', offset: 7 })
+  table.moveOffsets('b', [offset({ offset: 2 })])
+  expect(lowest()).toEqual({ group: 'b', offset: 2 })
+  table.deleteGroup('b')
+  expect(lowest()).toEqual({ group: 'a', offset: 7 })
+  join()
+  expect(lowest()).toEqual({ group: GROUP, offset: 0 })
 })

@@ -47,10 +47,14 @@ export class SimulatedCoordinator {
 
   #load(): GroupTable {
     const stored = new StoredGroups()
-    for (const json of this.#log) stored.apply(JSON.parse(json) as GroupRecord)
+    for (const json of this.#log) stored.apply(JSON.parse(json) as GroupRecord, this.now)
     return new GroupTable(stored, {
       limits: GROUP_LIMITS,
       now: () => this.now,
+      date: () => this.now,
+      connected: new Map(),
+      mayEvict: () => true,
+      onRemoved: () => undefined,
       uniqueId: () => String(++this.#idCount),
       append: (record) => this.#queue.push(record),
     })

@@ -64,6 +64,7 @@ export { GROWTH_KINDS, type TopicGrowth } from './entities/topic-growth.js'
 export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   APPEND_TIMES_LEVEL,
+  GROUP_EVICTION_LEVEL,
   KAFKA_LEVEL,
   TOMBSTONE_EXPIRY_LEVEL,
   LEADER_ACKS_LEVEL,

@@ -19,6 +19,7 @@ import { ServedPartitions } from './consume/served-partitions.js'
 import { SuspectPartitions } from './consume/suspect-partitions.js'
 import { ConsumerGroups } from './consumer-groups.js'
 import { ConsumerOffsets } from './consumer-offsets.js'
+import { KafkaGroupChanges } from './kafka-group-changes.js'
 import { KafkaGroups } from './kafka-groups.js'
 import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
@@ -177,6 +178,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         consumeService,
         offsets,
         groups,
+        kafkaChanges: new KafkaGroupChanges({ metadata, directory, partitions, timeoutMs }),
         kafkaGroups: new KafkaGroups({ metadata, partitions }),
         stats,
         streams,

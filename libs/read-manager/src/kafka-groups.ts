@@ -1,5 +1,12 @@
 import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import { groupLogPartitionOf, type KafkaGroupDetail, kafkaLagOf, type ResponseOf } from '@sluice/contracts'
+import {
+  groupLogPartitionOf,
+  type KafkaGroupDetail,
+  type KafkaGroupPage,
+  type KafkaGroupsQuery,
+  kafkaLagOf,
+  type ResponseOf,
+} from '@sluice/contracts'
 import { BrokerError, GROUP_LOG } from '@sluice/domain'
 import type { TopicInfo } from '@sluice/metadata'
 
@@ -13,6 +20,15 @@ interface Parts {
 /** The timeout is short, so that an unavailable group log does not hold up requests about Sluice's own groups. */
 const TIME = { timeoutMs: 2000 }
 
+/** The approximate maximum size of the Kafka groups in an HTTP response. A load balancer accepts twice as much. */
+const PAGE_BYTES = 32 * 1024 * 1024
+/** The approximate size of a group's statistics in one topic, without the names. */
+const ROW_BYTES = 300
+
+interface Page extends Pick<ResponseOf<'listGroups'>, 'kafka_next' | 'kafka_unavailable'> {
+  readonly groups: KafkaGroupPage['groups']
+}
+
 /** Reads Kafka's consumer groups from their coordinators. The caller refreshes the metadata first. */
 export class KafkaGroups {
   readonly #parts: Parts
@@ -22,24 +38,44 @@ export class KafkaGroups {
   }
 
   /** Returns the response fields that list Kafka groups. There are none if the cluster has no group log. */
-  async list(): Promise<Pick<ResponseOf<'listGroups'>, 'kafka_groups' | 'kafka_unavailable'>> {
-    const { metadata, partitions } = this.#parts
-    const log = metadata.state.topic(GROUP_LOG)
-    if (log === undefined) return {}
-    const lists = await Promise.all(
-      log.partitions.map(({ groupId }) => partitions.kafkaGroups(groupId, TIME).catch(ignoreUnavailable)),
-    )
-    const groups = lists.flatMap((list) => list ?? []).sort((a, b) => a.group.localeCompare(b.group))
+  async list(
+    after = '',
+  ): Promise<Pick<ResponseOf<'listGroups'>, 'kafka_groups' | 'kafka_next' | 'kafka_unavailable'>> {
+    if (this.#parts.metadata.state.topic(GROUP_LOG) === undefined) return {}
+    const { groups, ...marks } = await this.page({ after, withOffsets: false })
+    const sorted = groups.toSorted((a, b) => a.group.localeCompare(b.group))
     return {
-      kafka_groups: groups.map(({ group, state, memberCount, topics }) => ({
+      kafka_groups: sorted.map(({ group, state, memberCount, topics }) => ({
         group,
         protocol: 'kafka',
         state,
         member_count: memberCount,
         topics: [...topics],
       })),
-      ...(lists.includes(undefined) ? { kafka_unavailable: true } : {}),
+      ...marks,
     }
+  }
+
+  /** Merges one page of each coordinator. The result ends where the first of them may have a gap. */
+  async page(query: NonNullable<KafkaGroupsQuery['page']>): Promise<Page> {
+    const { metadata, partitions } = this.#parts
+    const pages = await Promise.all(
+      metadata.state
+        .partitionsOf(GROUP_LOG)
+        .map(({ groupId }) => partitions.kafkaGroups(groupId, query, TIME).catch(ignoreUnavailable)),
+    )
+    const marks = pages.includes(undefined) && ({ kafka_unavailable: true } as const)
+    const ends = new Set(pages.map((page) => (page?.hasMore === true ? page.groups.at(-1) : undefined)))
+    const groups = pages.flatMap((page) => page?.groups ?? []).sort((a, b) => (a.group < b.group ? -1 : 1))
+    let sizeBytes = 0
+    for (const [i, one] of groups.entries()) {
+      const rowCount = query.withOffsets ? Math.max(one.topics.length, 1) : 1
+      sizeBytes +=
+        rowCount * (ROW_BYTES + Buffer.byteLength(JSON.stringify(one.group))) + one.topics.join().length
+      if (ends.has(one) || sizeBytes >= PAGE_BYTES)
+        return { groups: groups.slice(0, i + 1), kafka_next: one.group, ...marks }
+    }
+    return { groups, ...marks }
   }
 
   /** Returns the response fields that describe a Kafka group. @throws BrokerError unless `mayBeUnavailable` is set */

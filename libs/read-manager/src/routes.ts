@@ -16,6 +16,7 @@ import type { ConsumeService } from './consume-service.js'
 import { type ConsumerGroups, groupNotFound } from './consumer-groups.js'
 import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
+import type { KafkaGroupChanges } from './kafka-group-changes.js'
 import type { KafkaGroups } from './kafka-groups.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
@@ -30,6 +31,7 @@ export interface RouteParts {
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
   readonly kafkaGroups: KafkaGroups
+  readonly kafkaChanges: KafkaGroupChanges
   readonly stats: ClusterStats
   readonly streams: MessageStreams
   readonly guarded: GuardedStreams
@@ -47,6 +49,7 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addLeaseRoutes(app, parts)
   addDeadLetterRoutes(app, parts)
   addGroupRoutes(app, parts)
+  addKafkaGroupRoutes(app, parts)
   addStreamRoute(app, parts)
   addBrowseRoutes(app, parts)
   addStatsRoutes(app, parts)
@@ -160,9 +163,9 @@ function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts):
 }
 
 function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RouteParts): void {
-  serve(app, API.listGroups, async () => {
-    const consumers = await groups.all()
-    const kafka = await kafkaGroups.list()
+  serve(app, API.listGroups, async ({ kafkaAfter }) => {
+    const consumers = kafkaAfter === undefined ? await groups.all() : []
+    const kafka = await kafkaGroups.list(kafkaAfter)
     return {
       groups: consumers.map((consumer) => ({
         group: consumer.groupName!,
@@ -198,6 +201,29 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
     const group = change.groupName
     const where = topics.length === 1 ? '1 topic' : `${topics.length} topics`
     return { group, topics, message: `Changed group ${group} in ${where}` }
+  })
+}
+
+function addKafkaGroupRoutes(app: FastifyInstance, { kafkaChanges }: RouteParts): void {
+  serve(app, API.seekKafkaGroup, async (request) => ({
+    partitions: await kafkaChanges.seek(request),
+    message: `Moved Kafka group ${request.group} in ${request.topic}`,
+  }))
+
+  serve(app, API.deleteKafkaGroup, async ({ group, topic }, http) => {
+    const caller = keyHolderOf(http)
+    if (topic === undefined && caller?.grants.allow('admin:*', []) === false)
+      throw new BrokerError(
+        'FORBIDDEN',
+        `${caller.name} needs the scope admin:* to delete a group in all topics`,
+        { outcome: 'no' },
+      )
+    const topics = await kafkaChanges.delete(group, topic)
+    return {
+      group,
+      topics,
+      message: `Deleted Kafka group ${group}${topic === undefined ? '' : ` in ${topic}`}`,
+    }
   })
 }
 

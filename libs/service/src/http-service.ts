@@ -36,7 +36,7 @@ export interface HttpServiceOptions {
 const REQUEST_TIMEOUT_MS = 300_000
 
 /** The maximum length of a URL path parameter. It fits any valid name, even if every character is percent-encoded. */
-const PATH_PARAMETER_CHARACTERS_MAX = 1000
+const PATH_PARAMETER_CHARACTERS_MAX = 1024
 
 /**
  * Routes have no Fastify schemas, because the operations in `libs/contracts` validate requests. Without these no-op

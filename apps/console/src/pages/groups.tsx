@@ -101,7 +101,7 @@ export function GroupPage({ name }: { readonly name: string }) {
           <GroupControls group={name} topic={topic} onDone={reload} />
         </section>
       ))}
-      {data?.kafka_group && <KafkaGroupSection group={data.kafka_group} />}
+      {data?.kafka_group && <KafkaGroupSection group={data.kafka_group} onDone={reload} />}
     </>
   )
 }

@@ -1,6 +1,9 @@
-import { at } from '../api.js'
+import { at, request } from '../api.js'
 import type { KafkaGroup } from '../responses.js'
+import { MoveGroup } from '../settings/move-group.js'
 import { count } from '../text.js'
+import { Action } from './action.js'
+import { Fold } from './fold.js'
 import { type Column, Table } from './table.js'
 
 const MEMBERS: readonly Column<KafkaGroup['members'][number]>[] = [
@@ -18,8 +21,15 @@ const POSITIONS: readonly Column<KafkaGroup['topics'][number]['partitions'][numb
   { name: 'Lag', isNumber: true, cell: ({ lag }) => count(lag) },
 ]
 
-/** Shows the members, offsets and lag of a Kafka group. */
-export function KafkaGroupSection({ group }: { readonly group: KafkaGroup }) {
+/** Shows the members, offsets and lag of a Kafka group, and moves or deletes one that has no members. */
+export function KafkaGroupSection({
+  group,
+  onDone,
+}: {
+  readonly group: KafkaGroup
+  readonly onDone: () => void
+}) {
+  const isEmpty = group.members.length === 0
   return (
     <section>
       <h2>Kafka group: {group.state}</h2>
@@ -42,8 +52,39 @@ export function KafkaGroupSection({ group }: { readonly group: KafkaGroup }) {
             keyOf={({ partition }) => partition}
             nothing="No partitions."
           />
+          {isEmpty && (
+            <div class="panels">
+              <Fold kind="panel" summary="Move the Kafka group to an offset or time">
+                <MoveGroup group={group.group} topic={{ topic, partitions }} onDone={onDone} />
+              </Fold>
+            </div>
+          )}
         </section>
       ))}
+      {isEmpty ? (
+        <Delete name={group.group} />
+      ) : (
+        <p>To move or delete this group, stop its consumers first.</p>
+      )}
     </section>
+  )
+}
+
+function Delete({ name }: { readonly name: string }) {
+  return (
+    <Action
+      label="Delete Kafka group"
+      isDangerous
+      question={
+        <p>
+          Delete the Kafka group <strong>{name}</strong> and its offsets in all topics? This cannot be undone.
+        </p>
+      }
+      run={async () => {
+        const { message } = await request<{ readonly message: string }>('DELETE', at('kafka-groups', name))
+        location.hash = '#/groups'
+        return message
+      }}
+    />
   )
 }

@@ -1,6 +1,6 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { useState } from 'preact/hooks'
-import { ApiFailure, request } from '../api.js'
+import { ApiFailure, at, request } from '../api.js'
 import { browse } from '../messages/browse.js'
 import { Confirmation } from '../parts/confirmation.js'
 import { Failure } from '../parts/failure.js'
@@ -8,7 +8,18 @@ import { PartitionSelect } from '../parts/partition-select.js'
 import { type Column, Table } from '../parts/table.js'
 import { count, moment } from '../text.js'
 import { useAttempt } from '../use-attempt.js'
-import type { GroupParts } from './group-settings.js'
+
+interface MoveParts {
+  readonly group: string
+  readonly topic: {
+    readonly topic: string
+    readonly partitions: readonly { readonly partition: string; readonly cursor: number | null }[]
+    /** A Kafka group has neither this field nor the next. */
+    readonly consumer_id?: number
+    readonly ack?: string
+  }
+  readonly onDone: () => void
+}
 
 const KINDS = { time: 'a time', offset: 'an offset', earliest: 'the oldest message', latest: 'the end' }
 type Kind = keyof typeof KINDS
@@ -44,7 +55,7 @@ const STEPS: readonly Column<Step>[] = [
 ]
 
 /** Moves a group's position in one topic, after showing what the move replays or skips. */
-export function MoveGroup({ group, topic, onDone }: GroupParts) {
+export function MoveGroup({ group, topic, onDone }: MoveParts) {
   const [kind, setKind] = useState<Kind>('time')
   const [plan, setPlan] = useState<Plan>()
   const { isBusy, failure, attempt } = useAttempt()
@@ -99,7 +110,7 @@ export function MoveGroup({ group, topic, onDone }: GroupParts) {
           label="Move group"
           isDangerous
           question={<Question group={group} isLeased={topic.ack === 'each'} plan={plan} />}
-          run={() => seek(topic, plan.target).finally(onDone)}
+          run={() => seek(group, topic, plan.target).finally(onDone)}
           onClose={() => setPlan(undefined)}
         />
       )}
@@ -139,7 +150,7 @@ function Question({ group, isLeased, plan: { description, steps } }: QuestionPar
 
 /** Finds the offsets that a move would lead to, without changing the group. @throws ApiFailure */
 async function planOf(
-  { topic, partitions }: GroupParts['topic'],
+  { topic, partitions }: MoveParts['topic'],
   kind: Kind,
   fields: FormData,
 ): Promise<Plan> {
@@ -167,14 +178,25 @@ async function planOf(
   }
 }
 
-async function seek({ topic, consumer_id }: GroupParts['topic'], target: Target): Promise<string> {
+async function seek(
+  group: string,
+  { topic, consumer_id }: MoveParts['topic'],
+  target: Target,
+): Promise<string> {
+  const isKafka = consumer_id === undefined
+  const path = isKafka ? at('kafka-groups', group, 'seek') : 'consumer/seek'
   try {
     const body = { topic_name: topic, consumer_id, ...target }
-    const { partitions } = await request<ResponseOf<'seek'>>('POST', 'consumer/seek', body)
+    const { partitions } = await request<ResponseOf<'seek'>>('POST', path, body)
     const positions = partitions.map(({ partition, cursor }) => `offset ${count(cursor)} in ${partition}`)
     return `Moved the group to ${positions.join(', ')}.`
   } catch (error) {
-    if (!(error instanceof ApiFailure) || target.partition !== undefined || error.code === 'FORBIDDEN')
+    if (
+      !(error instanceof ApiFailure) ||
+      isKafka ||
+      target.partition !== undefined ||
+      error.code === 'FORBIDDEN'
+    )
       throw error
     throw new ApiFailure(error.code, `The move failed, but some partitions may have moved: ${error.message}`)
   }

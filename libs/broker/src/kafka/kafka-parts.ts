@@ -17,7 +17,7 @@ export interface KafkaParts {
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly reader: PartitionReader
   /** Reads offsets from partitions that other brokers lead. */
-  readonly client: Pick<PartitionClient, 'offsets'>
+  readonly client: Pick<PartitionClient, 'offsets' | 'kafkaLowestOffsets'>
   readonly topics: KafkaTopics
   readonly leaders: KafkaLeaders
   readonly clock: Clock

@@ -73,6 +73,8 @@ const HANDLERS: Readonly<Partial<Record<number, Handler>>> = {
   [RpcMethod.MEMBERS]: groups.members,
   [RpcMethod.TAKE_PERMITS]: groups.takePermits,
   [RpcMethod.KAFKA_GROUPS]: groups.kafkaGroups,
+  [RpcMethod.CHANGE_KAFKA_GROUP]: groups.changeKafkaGroup,
+  [RpcMethod.KAFKA_LOWEST_OFFSETS]: groups.kafkaLowestOffsets,
 
   [RpcMethod.META_PROPOSE]: metadata.propose,
   [RpcMethod.META_FOLLOW]: metadata.follow,

@@ -1,4 +1,4 @@
-import type { BrokerStatus, KafkaGroupSummary } from '@sluice/contracts'
+import type { BrokerStatus } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { BackupReads } from '../backup/backup-reads.js'
@@ -6,6 +6,7 @@ import type { DatabaseCopies } from '../copying/database-copies.js'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import type { Subscriptions } from '../delivery/subscriptions.js'
+import type { CoordinatorCalls } from '../kafka/groups/coordinator-calls.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { RateShares } from '../metadata/rate-shares.js'
@@ -36,7 +37,7 @@ export interface CallParts {
   readonly ranges: RangeCalls
   readonly sql: SqlCalls
   readonly stats: StatsCalls
-  readonly kafkaGroups: (groupId: number, group: string | undefined) => Promise<readonly KafkaGroupSummary[]>
+  readonly kafkaGroups: CoordinatorCalls
 }
 
 /** Returns this broker's replica of a partition. @throws BrokerError TOPIC_NOT_FOUND, NOT_LEADER */

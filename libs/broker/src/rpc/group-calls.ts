@@ -3,6 +3,9 @@ import {
   decodeOffsetsCall,
   decodePartitionJson,
   encodeJson,
+  type KafkaGroupChange,
+  type KafkaGroupsQuery,
+  type KafkaPartitionKey,
   type PermitsCall,
 } from '@sluice/contracts'
 import { type CallParts, replicaOf } from './call-parts.js'
@@ -48,5 +51,18 @@ export function takePermits(parts: CallParts, payload: Uint8Array): Uint8Array {
 export async function kafkaGroups(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
   const { groupId, json } = decodePartitionJson(payload)
   replicaOf(parts, groupId).projection()
-  return encodeJson(await parts.kafkaGroups(groupId, (json as { readonly group?: string }).group))
+  return encodeJson(await parts.kafkaGroups.groups(groupId, json as KafkaGroupsQuery))
+}
+
+export async function changeKafkaGroup(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, json } = decodePartitionJson(payload)
+  replicaOf(parts, groupId).projection()
+  await parts.kafkaGroups.change(groupId, json as KafkaGroupChange)
+  return encodeJson({})
+}
+
+export async function kafkaLowestOffsets(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {
+  const { groupId, json } = decodePartitionJson(payload)
+  replicaOf(parts, groupId).projection()
+  return encodeJson(await parts.kafkaGroups.lowestOffsets(groupId, json as readonly KafkaPartitionKey[]))
 }

@@ -1,12 +1,9 @@
 import { BrokerError, type TopicName } from '@sluice/domain'
-import type { Field } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
-import { TOPIC_SPELLINGS } from '../request-fields.js'
 import { consumerSettingFields, type NamedSettings, namedSettingsOf } from './shared/consumer-settings.js'
-import { groupInTopic, GroupName, groupParams } from './shared/group.js'
-import { topicNameField, type TopicRequest } from './shared/topic.js'
+import { groupInTopic, GroupName, groupParams, optionalTopicName } from './shared/group.js'
 
 export interface AlterGroupRequest {
   readonly groupName: string
@@ -16,15 +13,6 @@ export interface AlterGroupRequest {
    */
   readonly topic: TopicName | undefined
   readonly settings: NamedSettings
-}
-
-const topicName = topicNameField()
-const optionalTopicName: Field<TopicRequest | undefined> = {
-  ...topicName,
-  description: 'The topic in which to change the group. The default is every topic that the group consumes.',
-  isRequired: false,
-  read: (input, name) =>
-    input.pick(TOPIC_SPELLINGS).value === undefined ? undefined : topicName.read(input, name),
 }
 
 export const alterGroup = defineOperation({

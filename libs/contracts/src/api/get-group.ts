@@ -3,14 +3,13 @@ import { required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, PartitionName, Strict, Success, Text } from '../definition/response.js'
-import { nonEmptyString } from '../definition/value-types.js'
 import { consumerLag } from './shared/consumer-lag.js'
 import { groupInTopic, GroupName } from './shared/group.js'
-import { KafkaGroup, KafkaUnavailable, SluiceProtocol } from './shared/kafka-group.js'
+import { ANY_GROUP_NAME, KafkaGroup, KafkaUnavailable, SluiceProtocol } from './shared/kafka-group.js'
 
 const params = {
   group: required(
-    nonEmptyString(1024),
+    ANY_GROUP_NAME,
     "Name of the consumer group. A Kafka group's name may have any characters.",
   ),
 }

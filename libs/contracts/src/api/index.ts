@@ -14,6 +14,7 @@ import { createAccessKey } from './create-access-key.js'
 import { createTopic } from './create-topic.js'
 import { deleteSchedule } from './delete-schedule.js'
 import { deleteSource } from './delete-source.js'
+import { deleteKafkaGroup } from './delete-kafka-group.js'
 import { deleteTopic } from './delete-topic.js'
 import { deregisterConsumer } from './deregister-consumer.js'
 import { deregisterProducer } from './deregister-producer.js'
@@ -55,6 +56,7 @@ import { removeBroker } from './remove-broker.js'
 import { removeBrokerByBody } from './remove-broker-by-body.js'
 import { resumeConsumer } from './resume-consumer.js'
 import { revokeAccessKey } from './revoke-access-key.js'
+import { seekKafkaGroup } from './seek-kafka-group.js'
 import { seek } from './seek.js'
 import { setMaintenance } from './set-maintenance.js'
 import { setSchedule } from './set-schedule.js'
@@ -104,6 +106,8 @@ export const API = {
   listGroupStats,
   getGroup,
   alterGroup,
+  seekKafkaGroup,
+  deleteKafkaGroup,
   leave,
   redrive,
   discard,

@@ -1,9 +1,15 @@
 import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
-import { NO_FIELDS } from '../definition/request.js'
+import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
 import { groupInTopic, GroupName } from './shared/group.js'
-import { KafkaGroupEntry, KafkaUnavailable, SluiceProtocol } from './shared/kafka-group.js'
+import {
+  kafkaAfter,
+  KafkaGroupEntry,
+  KafkaNext,
+  KafkaUnavailable,
+  SluiceProtocol,
+} from './shared/kafka-group.js'
 
 export const listGroups = defineOperation({
   method: 'GET',
@@ -15,7 +21,16 @@ export const listGroups = defineOperation({
   summary: 'List consumer groups',
   description:
     'Returns the consumer groups of all topics, with their settings, and the groups of Kafka clients.',
-  request: NO_FIELDS,
+  request: validated(
+    {
+      query: { kafka_after: kafkaAfter },
+      // Released programs may send other query fields, which are ignored.
+      input: ({ query }) => ({
+        kafka_after: (query as Record<string, unknown> | undefined)?.['kafka_after'],
+      }),
+    },
+    ({ kafka_after }): { readonly kafkaAfter: string | undefined } => ({ kafkaAfter: kafka_after }),
+  ),
   response: Success({
     groups: List(
       Strict({ group: GroupName, protocol: SluiceProtocol, ...groupInTopic }),
@@ -24,6 +39,7 @@ export const listGroups = defineOperation({
     kafka_groups: Type.Optional(
       List(KafkaGroupEntry, 'The groups of Kafka clients. Absent until the first one is used.'),
     ),
+    kafka_next: KafkaNext,
     kafka_unavailable: KafkaUnavailable,
   }),
 })

@@ -23,6 +23,41 @@ export interface KafkaGroupDetail extends KafkaGroupSummary {
   readonly offsets: readonly (readonly [partition: number, offset: number])[]
 }
 
+/** The request of KAFKA_GROUPS: one group, or a page. With neither, and before version 0.5.0, all summaries are returned. */
+export interface KafkaGroupsQuery {
+  readonly group?: string
+  readonly page?: { readonly after: string; readonly withOffsets: boolean }
+}
+
+/** Some groups of one partition of the group log, ordered by the UTF-16 code units of their names. */
+export interface KafkaGroupPage {
+  readonly groups: readonly (KafkaGroupSummary & Partial<Pick<KafkaGroupDetail, 'offsets'>>)[]
+  readonly hasMore: boolean
+}
+
+/** The request of CHANGE_KAFKA_GROUP. Both changes are idempotent. */
+export type KafkaGroupChange =
+  | { readonly kind: 'delete'; readonly group: string; readonly topic: string | undefined }
+  | {
+      readonly kind: 'seek'
+      readonly group: string
+      readonly topic: string
+      readonly offsets: KafkaGroupDetail['offsets']
+    }
+
+/** One partition in a KAFKA_LOWEST_OFFSETS request, with Kafka's topic id and partition index. */
+export interface KafkaPartitionKey {
+  readonly topicId: string
+  readonly topic: string
+  readonly partition: number
+}
+
+/** The lowest committed offset of Kafka groups in a partition, and a group that has it. */
+export interface KafkaLowestOffset {
+  readonly group: string
+  readonly offset: number
+}
+
 /** Returns the lag of a committed offset, which a Kafka client may have set outside the partition's offset range. */
 export function kafkaLagOf(offset: number, { logStart, end }: Omit<OffsetsResponse, 'cursor'>): number {
   return Math.max(end - Math.max(offset, logStart), 0)

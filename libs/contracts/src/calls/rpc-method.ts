@@ -106,6 +106,10 @@ export const RpcMethod = {
   LEADERS: 57,
   /** Lists the Kafka groups in a partition of the group log, or describes one of them. */
   KAFKA_GROUPS: 58,
+  /** Deletes a Kafka group that has no members, or moves its offsets. */
+  CHANGE_KAFKA_GROUP: 110,
+  /** Returns the lowest offsets in some partitions, of the Kafka groups in one partition of the group log. */
+  KAFKA_LOWEST_OFFSETS: 111,
   /** Reports a manager's requests by rate-limited access key to the metadata leader, and returns its share of each rate. */
   RATE_SHARES: 59,
   /** Returns the offsets, replica health and consumer group positions of all partitions that a broker leads. */

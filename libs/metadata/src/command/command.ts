@@ -128,6 +128,13 @@ type CommandFields =
     }
   /** Creates the internal topic in which Kafka's consumer groups keep their members and offsets. Idempotent. */
   | { readonly kind: 'create-group-log'; readonly at: number }
+  /** Records in the audit trail that a coordinator has removed idle Kafka groups. */
+  | {
+      readonly kind: 'note-removed-groups'
+      readonly at: number
+      readonly cause: 'evicted' | 'expired'
+      readonly reason: string
+    }
   /** Hides one message of a partition from all consumers. Idempotent. */
   | {
       readonly kind: 'erase-message'

@@ -250,6 +250,13 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         planId: text(fields['planId'], 'planId'),
         summary: text(fields['summary'], 'summary'),
       }
+    case 'note-removed-groups':
+      return {
+        kind,
+        at,
+        cause: oneOf(fields['cause'], 'cause', ['evicted', 'expired']),
+        reason: text(fields['reason'], 'reason'),
+      }
     case 'note-clock':
       return {
         kind,

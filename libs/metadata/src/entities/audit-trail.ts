@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 
 /**
- * The kinds of audit events. The names are public API, and are never renamed or reused. Events about clients and about
+ * The kinds of audit events. The names are public API, and are never renamed or reused. Events about clients, Kafka groups and
  * replica moves are retained in separate buffers, so that a flood of them cannot evict cluster events.
  */
 export const AUDIT_KINDS = {
@@ -38,12 +38,14 @@ export const AUDIT_KINDS = {
   'partition-removed': { of: 'cluster' },
   'access-key-created': { of: 'cluster' },
   'access-key-revoked': { of: 'cluster' },
+  'kafka-groups-evicted': { of: 'groups' },
+  'kafka-groups-expired': { of: 'groups' },
   'producer-dead': { of: 'clients' },
   'producer-alive': { of: 'clients' },
   'consumer-dead': { of: 'clients' },
   'consumer-alive': { of: 'clients' },
   'consumer-changed': { of: 'clients' },
-} as const satisfies Record<string, { of: 'cluster' | 'moves' | 'clients' }>
+} as const satisfies Record<string, { of: 'cluster' | 'moves' | 'clients' | 'groups' }>
 
 export type AuditKind = keyof typeof AUDIT_KINDS
 
@@ -63,7 +65,7 @@ export interface AuditEvent {
   readonly by?: string
 }
 
-/** Number of audit events retained per category (cluster, replica moves, clients). The oldest are evicted first. */
+/** Number of audit events retained per category (cluster, replica moves, clients, Kafka groups). The oldest are evicted first. */
 export const AUDIT_EVENTS_PER_CATEGORY_MAX = 2000
 
 export interface AuditSnapshot {
@@ -78,6 +80,7 @@ export class AuditTrail {
     cluster: new Map<number, AuditEvent>(),
     moves: new Map<number, AuditEvent>(),
     clients: new Map<number, AuditEvent>(),
+    groups: new Map<number, AuditEvent>(),
   }
 
   record(event: Omit<AuditEvent, 'id'>): AuditEvent {
@@ -88,8 +91,9 @@ export class AuditTrail {
 
   /** Returns all retained events in id order. */
   all(): readonly AuditEvent[] {
-    const { cluster, moves, clients } = this.#events
-    return [...cluster.values(), ...moves.values(), ...clients.values()].sort((a, b) => a.id - b.id)
+    return Object.values(this.#events)
+      .flatMap((events) => [...events.values()])
+      .sort((a, b) => a.id - b.id)
   }
 
   toJSON(): AuditSnapshot {

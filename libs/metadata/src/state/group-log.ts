@@ -13,3 +13,8 @@ export function createGroupLog(tables: ClusterTables, { at }: CommandOf<'create-
   if (log === undefined) return noBrokerTakesReplicas(tables)
   return { result: {}, changes: { topics: [log], partitions: [...log.partitions] } }
 }
+
+export function noteRemovedGroups(tables: ClusterTables, command: CommandOf<'note-removed-groups'>): Outcome {
+  const event = tables.record(command, `kafka-groups-${command.cause}`, 'cluster', command.reason)
+  return { result: {}, changes: { auditEvents: [event] } }
+}

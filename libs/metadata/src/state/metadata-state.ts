@@ -38,7 +38,7 @@ import { type MetadataResult, type Outcome, rejected } from './outcome.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
 import { createScheduleLog } from './schedule-log.js'
-import { createGroupLog } from './group-log.js'
+import { createGroupLog, noteRemovedGroups } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type MetadataSnapshot, restored, restoreInSteps, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
@@ -348,6 +348,8 @@ export class MetadataState {
         return createScheduleLog(this.#tables, command)
       case 'create-group-log':
         return createGroupLog(this.#tables, command)
+      case 'note-removed-groups':
+        return noteRemovedGroups(this.#tables, command)
       case 'erase-message':
         return eraseMessage(this.#tables, command)
       case 'register-producer':

@@ -1,7 +1,9 @@
 import type { Sluice } from '@sluice/client'
 import type { Command } from 'commander'
 import { counted } from '../../terminal/amount-text.js'
+import { allGroupPages } from './group-pages.js'
 import { type GroupSettingsFlags, settingsFields, withGroupSettings } from './group-settings.js'
+import { groupTarget, type TargetFlags, withProtocol } from './group-target.js'
 import { type KafkaGroup, type KafkaGroupEntry, kafkaOffsetRows } from './kafka-group-rows.js'
 import { GROUP_STATS_HEADING, type GroupStats, groupStats, groupStatsCells } from './list-stats.js'
 import type { MessageContext } from './message-context.js'
@@ -38,14 +40,12 @@ interface GroupTopic extends GroupConsumer {
 /** The cells of `sluice group list` that do not come from a group's statistics. */
 type ListedGroup = Readonly<Record<'group' | 'topic' | 'ack' | 'state' | 'protocol', string>>
 
-interface TopicFlags extends RemoteFlags {
-  readonly topic?: string
-}
+type TopicFlags = RemoteFlags & TargetFlags
 
+const KAFKA_UNCHANGED = 'A Kafka group has the same name, and is unchanged. Select it with --protocol kafka.'
 const KAFKA_UNAVAILABLE = 'Kafka groups may be missing, because a coordinator did not respond.'
 
 export function addGroupCommands(program: Command, context: MessageContext): void {
-  const { clock } = context
   const group = program
     .command('group')
     .description('manage consumer groups, whose members share the messages of a topic')
@@ -77,19 +77,28 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
     })
   })
 
-  const move = withPlace(
-    withTopic(group.command('seek').description('move a group to another offset or time')),
-    clock,
-  )
-  remoteCommand<SeekFlags & TopicFlags, [string]>(move, context, async (sluice, flags, name) => {
-    const [consumer, ...others] = await consumersOf(sluice, name, flags)
-    if (others.length > 0)
-      throw new Error(
-        `group ${name} consumes several topics: add --topic ${[consumer!, ...others].map((one) => one.topic).join(' or ')}`,
-      )
-    await seek(sluice, identityOf(consumer!), flags, context)
-  })
+  addSeekCommand(group, context)
+  addStateCommands(group, context)
+}
 
+function addSeekCommand(group: Command, context: MessageContext): void {
+  const command = withPlace(
+    withProtocol(withTopic(group.command('seek').description('move a group to another offset or time'))),
+    context.clock,
+  )
+  remoteCommand<SeekFlags & TopicFlags, [string]>(command, context, async (sluice, flags, name) => {
+    const { isKafka, subscriptions, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
+    if (subscriptions.length === 0) throw new Error(`group ${name} has no offsets to move`)
+    if (subscriptions.length > 1)
+      throw new Error(
+        `group ${name} consumes several topics: add --topic ${subscriptions.map((one) => one.topic_name).join(' or ')}`,
+      )
+    await seek(sluice, subscriptions[0]!, flags, context, isKafka ? `${kafkaPathOf(name)}/seek` : undefined)
+    if (hidesKafkaGroup && flags.json !== true) context.say(KAFKA_UNCHANGED)
+  })
+}
+
+function addStateCommands(group: Command, context: MessageContext): void {
   const actions = {
     pause: {
       what: 'pause a group: its members receive no messages until it is resumed',
@@ -101,22 +110,31 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   }
   for (const [verb, { what, path, done }] of Object.entries(actions)) {
     const command = withTopic(group.command(verb).description(what))
+    if (verb === 'delete') withProtocol(command)
     remoteCommand<TopicFlags, [string]>(command, context, async (sluice, flags, name) => {
-      const consumers = await consumersOf(sluice, name, flags)
-      for (const consumer of consumers)
-        await sluice.request('POST', `/consumer/${path}`, identityOf(consumer))
-      const topics = consumers.map(({ topic }) => topic)
+      const { isKafka, subscriptions, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
+      if (isKafka && verb !== 'delete')
+        throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
+      const query = flags.topic === undefined ? '' : `?topic_name=${encodeURIComponent(flags.topic)}`
+      if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
+      else for (const identity of subscriptions) await sluice.request('POST', `/consumer/${path}`, identity)
+      const topics = subscriptions.map((one) => one.topic_name)
+      const where = topics.length === 0 ? '' : ` in ${topics.join(', ')}`
       context.say(
         flags.json === true
           ? JSON.stringify({ status: 'success', group: name, topics }, null, 2)
-          : `Group ${name} is ${done} in ${topics.join(', ')}.`,
+          : `${isKafka ? 'Kafka group' : 'Group'} ${name} is ${done}${where}.`,
       )
+      if (verb === 'delete' && hidesKafkaGroup && flags.json !== true) context.say(KAFKA_UNCHANGED)
     })
   }
 }
 
 async function listGroups(sluice: Sluice, flags: RemoteFlags, context: MessageContext): Promise<void> {
-  const [response, stats] = await Promise.all([sluice.request('GET', '/groups'), groupStats(sluice)])
+  const [response, stats] = await Promise.all([
+    allGroupPages(sluice, '/groups', 'kafka_groups'),
+    groupStats(sluice),
+  ])
   const byKey = new Map(stats.map((one) => [`${one.protocol}/${one.topic ?? '-'}/${one.group}`, one]))
   const rowOf = ({ group, topic, ack, state, protocol }: ListedGroup): string[] => {
     const found = byKey.get(`${protocol}/${topic}/${group}`)
@@ -219,24 +237,8 @@ function pathOf(group: string): string {
   return `/groups/${encodeURIComponent(group)}`
 }
 
-/** Returns a consumer group's subscriptions: one per topic, or only the one for `--topic`. Throws if there is none. */
-async function consumersOf(
-  sluice: Sluice,
-  group: string,
-  { topic }: TopicFlags,
-): Promise<readonly GroupConsumer[]> {
-  const { groups, kafka_groups: kafkaGroups = [] } = await sluice.request('GET', '/groups')
-  const all = (groups as readonly GroupConsumer[]).filter((one) => one.group === group)
-  const consumers = all.filter((one) => topic === undefined || one.topic === topic)
-  if (consumers.length > 0) return consumers
-  if (all.length === 0 && (kafkaGroups as readonly KafkaGroupEntry[]).some((one) => one.group === group))
-    throw new Error(`${group} is a Kafka group; change it with a Kafka admin client`)
-  const where = all.length === 0 ? '' : `; it consumes ${all.map((one) => one.topic).join(', ')}`
-  throw new Error(`there is no group ${group}${topic === undefined ? '' : ` in topic ${topic}`}${where}`)
-}
-
-function identityOf({ consumer_id, topic }: GroupConsumer): object {
-  return { consumer_id, topic_name: topic }
+function kafkaPathOf(group: string): string {
+  return `/kafka-groups/${encodeURIComponent(group)}`
 }
 
 /** Returns the time of a consumer's last request, according to `GET /health-checks`. */

@@ -1,6 +1,7 @@
 import { type Sluice, SluiceError } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { bytesText, durationText } from '../../terminal/amount-text.js'
+import { allGroupPages } from './group-pages.js'
 
 type TopicStats = ResponseOf<'listTopicStats'>['topics'][number]
 export type GroupStats = ResponseOf<'listGroupStats'>['groups'][number]
@@ -10,13 +11,14 @@ export const GROUP_STATS_HEADING = ['members', 'lag', 'oldest', 'msg/s', 'in-fli
 
 /** Returns the statistics of all topics, or none if the cluster runs a version without them. */
 export async function topicStats(sluice: Sluice): Promise<readonly TopicStats[]> {
-  return ((await statsAt(sluice, '/topic-stats'))['topics'] ?? []) as readonly TopicStats[]
+  return ((await orNone(sluice.request('GET', '/topic-stats')))['topics'] ?? []) as readonly TopicStats[]
 }
 
 /** Returns the statistics of all groups or of those with one name, or none if the cluster runs a version without them. */
 export async function groupStats(sluice: Sluice, name?: string): Promise<readonly GroupStats[]> {
   const query = name === undefined ? '' : `?group=${encodeURIComponent(name)}`
-  return ((await statsAt(sluice, `/group-stats${query}`))['groups'] ?? []) as readonly GroupStats[]
+  return ((await orNone(allGroupPages(sluice, `/group-stats${query}`, 'groups')))['groups'] ??
+    []) as readonly GroupStats[]
 }
 
 export function topicStatsCells(stats: TopicStats | undefined): string[] {
@@ -45,9 +47,9 @@ function cell(value: number | null | undefined, format: (value: number) => strin
   return value === null || value === undefined ? '-' : format(value)
 }
 
-async function statsAt(sluice: Sluice, path: string): Promise<Record<string, unknown>> {
+async function orNone(response: Promise<Record<string, unknown>>): Promise<Record<string, unknown>> {
   try {
-    return await sluice.request('GET', path)
+    return await response
   } catch (error) {
     if (error instanceof SluiceError && error.code === 'ROUTE_NOT_FOUND') return {}
     throw error

@@ -28,12 +28,13 @@ export async function seek(
   identity: object,
   flags: SeekFlags,
   context: RemoteContext,
+  path = '/consumer/seek',
 ): Promise<void> {
   const { to, partition } = flags
   if (to.kind === 'offset' && partition === undefined)
     throw new Error('an offset refers to one partition: add --partition')
   const target = to.kind === 'offset' ? { offset: to.offset } : { to: to.kind === 'time' ? to.ms : to.kind }
-  const response = await sluice.request('POST', '/consumer/seek', { ...identity, partition, ...target })
+  const response = await sluice.request('POST', path, { ...identity, partition, ...target })
   const moved = response['partitions'] as readonly { readonly partition: string; readonly cursor: number }[]
   const rows = moved.map((one) => [one.partition, String(one.cursor)])
   printRows(context, flags, { rows: [['partition', 'next'], ...rows], response })

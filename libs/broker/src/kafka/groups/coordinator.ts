@@ -1,11 +1,18 @@
 import { randomUUID } from 'node:crypto'
-import { GROUP_LIMITS, GroupTable, type StoredGroups } from '@sluice/kafka-groups'
+import { type GroupLimits, GroupTable, type StoredGroups } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
+import { GROUP_EVICTION_LEVEL } from '@sluice/metadata'
 import { KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import type { GroupLog } from './group-log.js'
+import type { RemovalAudit } from './removal-audit.js'
+import type { StandaloneClients } from './standalone-clients.js'
 
-export type CoordinatorParts = Pick<KafkaParts, 'source' | 'reader' | 'clock' | 'logger'>
+export type CoordinatorParts = Pick<KafkaParts, 'source' | 'reader' | 'clock' | 'logger'> & {
+  readonly limits: GroupLimits
+  readonly standalone: Pick<StandaloneClients, 'groups'>
+  readonly audit: Pick<RemovalAudit, 'add'>
+}
 
 /** The pause after a failed rewrite of the log, in milliseconds. */
 const REWRITE_RETRY_MS = 5000
@@ -25,10 +32,19 @@ export class Coordinator {
     this.#log = log
     this.#parts = parts
     this.#table = new GroupTable(stored, {
-      limits: GROUP_LIMITS,
+      limits: parts.limits,
       now: () => parts.clock.monotonic(),
       uniqueId: randomUUID,
-      append: (record) => log.append(record),
+      date: () => parts.clock.now(),
+      append: (record, at) => log.append(record, at),
+      connected: parts.standalone.groups,
+      mayEvict: () => parts.source.state.settings.featureLevel >= GROUP_EVICTION_LEVEL,
+      onRemoved: (cause, groups) =>
+        void log.committed().then(
+          () => parts.audit.add(cause, groups),
+          (err: unknown) =>
+            parts.logger.warn({ err, cause, groups }, 'idle Kafka groups may have been removed'),
+        ),
     })
   }
 

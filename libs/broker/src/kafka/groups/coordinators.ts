@@ -45,6 +45,14 @@ export class Coordinators {
     return this.partitions.filter(({ groupId }) => this.#ledReplica(groupId) !== undefined)
   }
 
+  /** The coordinators that have loaded their log, each with its partition. */
+  get loaded(): readonly (readonly [PartitionInfo, Coordinator])[] {
+    return this.partitions.flatMap((info) => {
+      const coordinator = this.#current(info.groupId)?.coordinator
+      return coordinator === undefined ? [] : [[info, coordinator] as const]
+    })
+  }
+
   partitionOf(group: string): PartitionInfo | undefined {
     return groupLogPartitionOf(group, this.partitions)
   }
@@ -79,7 +87,7 @@ export class Coordinators {
   }
 
   #tick(): void {
-    for (const { groupId } of this.partitions) this.#current(groupId)?.coordinator?.tick()
+    for (const [, coordinator] of this.loaded) coordinator.tick()
   }
 
   /** Returns the current leadership of a partition. It ends one that is over, and starts loading for a new one. */

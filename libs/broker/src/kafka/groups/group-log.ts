@@ -5,7 +5,7 @@ import type { LeaderProjection } from '@sluice/partition'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import type { KafkaParts } from '../kafka-parts.js'
 
-type Parts = Pick<KafkaParts, 'reader' | 'clock'>
+type Parts = Pick<KafkaParts, 'reader'>
 
 const PAGE = { bytesMax: 1024 * 1024, messagesMax: 4000 }
 /** A batch takes no more records once it has this size. */
@@ -33,6 +33,11 @@ export class GroupLog {
   #hasFailed = false
   /** The size of the records since the log's start, including uncommitted ones. */
   #sizeBytes = 0
+  /**
+   * How much larger the last copy was than the state's estimate, which omits group names and JSON escapes. Without it, a
+   * fresh copy could need a rewrite again, forever.
+   */
+  #inflation = 1
 
   /** @throws BrokerError NOT_LEADER */
   constructor(replica: PartitionReplica, parts: Parts) {
@@ -54,8 +59,8 @@ export class GroupLog {
       const batches = await this.#parts.reader.batchesAt(replica, offset, PAGE)
       if (batches === undefined || !this.isWritable) throw replica.notLeader()
       for (const { bytes, lastOffset } of batches) {
-        for (const { value } of decodeRecords(bytes)) {
-          stored.apply(JSON.parse(asBuffer(value!).toString()) as GroupRecord)
+        for (const { value, timestamp } of decodeRecords(bytes)) {
+          stored.apply(JSON.parse(asBuffer(value!).toString()) as GroupRecord, timestamp)
           this.#sizeBytes += value!.length
         }
         offset = lastOffset + 1
@@ -64,10 +69,10 @@ export class GroupLog {
     return stored
   }
 
-  append(record: GroupRecord): void {
+  /** @param timestamp when the group was used, from which a later coordinator knows its idle time */
+  append(record: GroupRecord, timestamp: number): void {
     if (this.#open === undefined || this.#open.sizeBytes >= BATCH_BYTES) this.#open = this.#openBatch()
     const value = Buffer.from(JSON.stringify(record))
-    const timestamp = this.#parts.clock.now()
     this.#open.records.push({ timestamp, key: Buffer.from(record.group), value, headers: [] })
     this.#open.sizeBytes += value.length
     this.#sizeBytes += value.length
@@ -79,7 +84,7 @@ export class GroupLog {
   }
 
   needsRewrite(stateBytes: number): boolean {
-    return this.#sizeBytes > Math.max(REWRITE_FACTOR * stateBytes, REWRITE_BYTES_MIN)
+    return this.#sizeBytes > Math.max(REWRITE_FACTOR * this.#inflation * stateBytes, REWRITE_BYTES_MIN)
   }
 
   /**
@@ -87,18 +92,24 @@ export class GroupLog {
    * state at its place in the log, so other appends may come in between, and a crash at any point loses nothing.
    * @param stored the state of all appended records, which the caller keeps current
    */
-  async rewrite(stored: Pick<StoredGroups, 'names' | 'recordsOf'>): Promise<void> {
+  async rewrite(stored: Pick<StoredGroups, 'names' | 'recordsOf' | 'usedAt' | 'sizeBytesOf'>): Promise<void> {
     const start = this.replica.nextOffset
     const supersededBytes = this.#sizeBytes
+    let copiedBytes = 0
+    let estimatedBytes = 0
     for (const name of stored.names()) {
       const pageEnd = this.#sizeBytes - (this.#sizeBytes % BATCH_BYTES) + BATCH_BYTES
-      for (const record of stored.recordsOf(name)) this.append(record)
+      const bytesBefore = this.#sizeBytes
+      for (const record of stored.recordsOf(name)) this.append(record, stored.usedAt(name)!)
+      copiedBytes += this.#sizeBytes - bytesBefore
+      estimatedBytes += stored.sizeBytesOf(name)
       // Waiting once per batch keeps commits from queueing behind the whole copy.
       if (this.#sizeBytes >= pageEnd) await this.#committed
     }
     await this.#committed
     await this.replica.trim(start)
     this.#sizeBytes -= supersededBytes
+    this.#inflation = copiedBytes > estimatedBytes ? copiedBytes / estimatedBytes : 1
   }
 
   #openBatch(): Batch {

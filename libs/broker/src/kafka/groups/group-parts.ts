@@ -1,11 +1,13 @@
 import type { KafkaParts } from '../kafka-parts.js'
 import type { Coordinators } from './coordinators.js'
 import type { SluiceGroups } from './sluice-groups.js'
+import type { StandaloneClients } from './standalone-clients.js'
 
 /** The components that the handlers of group requests use. */
 export interface GroupParts extends KafkaParts {
   readonly coordinators: Coordinators
   readonly sluiceGroups: SluiceGroups
+  readonly standalone: StandaloneClients
   /** Creates the group log unless it exists. @throws KafkaError, BrokerError */
   readonly createLog: () => Promise<void>
 }

@@ -1,159 +1,144 @@
-import {
-  type BrokerStats,
-  type KafkaGroupDetail,
-  type KafkaGroupSummary,
-  kafkaLagOf,
-} from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
-import type { GroupTable } from '@sluice/kafka-groups'
-import { assignedPartitions } from '@sluice/kafka-protocol'
-import type { PartitionInfo } from '@sluice/metadata'
-import { KafkaError } from '../kafka-errors.js'
+import { type BrokerStats, type KafkaGroupStats, kafkaLagOf, type LimitUsage } from '@sluice/contracts'
+import type { GroupId } from '@sluice/domain'
+import { GROUP_LIMITS, type GroupTable } from '@sluice/kafka-groups'
 import type { GroupParts } from './group-parts.js'
+import { GroupViews, viewsUpTo } from './group-views.js'
 
-type Parts = Pick<GroupParts, 'coordinators' | 'topics' | 'replicas' | 'client'>
+type Parts = Pick<GroupParts, 'coordinators' | 'topics' | 'replicas' | 'client' | 'source'>
 
 /** How long a metrics scrape waits for a partition's leader. */
 const SCRAPE_TIME = { timeoutMs: 1000 }
+/** The bounds of one coordinator's report on groups that are not in use. */
+const UNUSED_MAX = 100
+const UNUSED_BYTES_MAX = 128 * 1024
+/** The maximum size of a broker's report on groups that are in use. */
+const IN_USE_BYTES_MAX = 4 * 1024 * 1024
 
-interface PartitionOffset {
-  readonly partition: PartitionInfo
-  readonly offset: number
+interface Selection {
+  readonly logId: number
+  readonly inUse: readonly KafkaGroupStats[]
+  readonly unused: readonly KafkaGroupStats[]
+  readonly omitted: NonNullable<BrokerStats['kafkaGroupsOmitted']>
 }
 
-/** Reports the Kafka groups that this broker coordinates to the HTTP API and to the metrics. */
+interface Lag {
+  readonly group: string
+  readonly topic: string
+  readonly lag: number
+}
+
+/**
+ * Reports this broker's Kafka groups to the statistics and the metrics. Both poll, so the reports cover only the groups in
+ * use and the most recently used of the others.
+ */
 export class GroupReports {
   readonly #parts: Parts
+  readonly #views: GroupViews
 
   constructor(parts: Parts) {
     this.#parts = parts
+    this.#views = new GroupViews(parts.topics)
   }
 
-  /**
-   * Returns the summaries of all groups in a partition of the group log, or the detail of one.
-   * @throws BrokerError NOT_LEADER, also while the log is loading
-   */
-  groups(groupId: number, group: string | undefined): Promise<readonly KafkaGroupSummary[]> {
-    return this.#read(groupId, (table) => {
-      if (group === undefined) return table.names().map((name) => this.#summary(table, name))
-      return table.describe(group) === undefined ? [] : [this.#detail(table, group)]
-    })
-  }
-
-  /** Returns the groups of all loaded partitions of the group log, without waking an idle one to confirm its leader. */
-  async stats(): Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>> {
-    const { coordinators } = this.#parts
-    const logs = await Promise.allSettled(
-      coordinators.ledPartitions.map(async ({ groupId }) => {
-        const { table } = await coordinators.ofPartition(groupId)
-        const groups = table.names().map((group) => ({
-          ...this.#summary(table, group),
-          offsets: this.#offsets(table, group).map(
-            ({ partition, offset }) => [partition.groupId, offset] as const,
-          ),
-        }))
-        return { groupId, groups }
-      }),
-    )
-    const loaded = logs.flatMap((log) => (log.status === 'fulfilled' ? [log.value] : []))
+  /** Reports all loaded partitions of the group log, without waking an idle one to confirm its leader. */
+  async stats(): Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs' | 'kafkaGroupsOmitted'>> {
+    const selections = await this.#selections({ confirmsLeader: false })
+    const idle = selections.reduce((sum, { omitted }) => sum + omitted.idle, 0)
+    const live = selections.reduce((sum, { omitted }) => sum + omitted.live, 0)
     return {
-      kafkaGroups: loaded.flatMap(({ groups }) => groups),
-      groupLogs: loaded.map(({ groupId }) => groupId),
+      kafkaGroups: selections.flatMap(({ inUse, unused }) => [...inUse, ...unused]),
+      groupLogs: selections.map(({ logId }) => logId),
+      ...(idle + live > 0 && { kafkaGroupsOmitted: { idle, live } }),
     }
   }
 
-  /** Returns each group's lag in each topic. It leaves out whatever cannot be read at the moment. */
-  async lags(): Promise<readonly { readonly group: string; readonly topic: string; readonly lag: number }[]> {
-    const lists = await Promise.allSettled(
-      this.#parts.coordinators.ledPartitions.map(({ groupId }) =>
-        this.#read(groupId, (table) =>
-          table.names().map((group) => [group, this.#offsets(table, group)] as const),
-        ),
-      ),
+  /**
+   * Returns each group's lag in each topic: first the groups in use, by lag, and then the others, most recently used
+   * first. It leaves out whatever cannot be read at the moment.
+   */
+  async lags(): Promise<readonly Lag[]> {
+    const selections = await this.#selections({ confirmsLeader: true })
+    const inUse = selections.flatMap((one) => one.inUse)
+    const unused = selections.flatMap((one) => one.unused).sort((a, b) => a.idleMs! - b.idleMs!)
+    const ranges = await this.#ranges(
+      [...inUse, ...unused].flatMap(({ offsets }) => offsets.map(([groupId]) => groupId)),
     )
-    const groups = lists.flatMap((list) => (list.status === 'fulfilled' ? list.value : []))
-    const ranges = await this.#ranges(groups.flatMap(([, offsets]) => offsets))
-    return groups.flatMap(([group, offsets]) => {
+    const lagsOf = ({ group, offsets }: KafkaGroupStats): Lag[] => {
       const lags = new Map<string, number>()
-      for (const { partition, offset } of offsets) {
-        const range = ranges.get(partition.groupId)
-        if (range !== undefined)
-          lags.set(partition.topic, (lags.get(partition.topic) ?? 0) + kafkaLagOf(offset, range))
+      for (const [groupId, offset] of offsets) {
+        const range = ranges.get(groupId)
+        const topic = this.#parts.source.state.partitionByGroup(groupId)?.topic
+        if (range !== undefined && topic !== undefined)
+          lags.set(topic, (lags.get(topic) ?? 0) + kafkaLagOf(offset, range))
       }
       return Array.from(lags, ([topic, lag]) => ({ group, topic, lag }))
-    })
+    }
+    return [...inUse.flatMap(lagsOf).sort((a, b) => b.lag - a.lag), ...unused.flatMap(lagsOf)]
+  }
+
+  /** Returns the highest use of each limit. */
+  limits(): LimitUsage[] {
+    const highest = new Map<string, LimitUsage>()
+    const note = (name: string, used: number, max: number, subject: string): void => {
+      if (used > (highest.get(name)?.used ?? -1)) highest.set(name, { name, used, max, subject })
+    }
+    for (const [{ name }, { table }] of this.#parts.coordinators.loaded) {
+      note('kafka_groups_per_coordinator', table.groupCount, GROUP_LIMITS.groupsMax, name)
+      note('kafka_group_bytes_per_coordinator', table.sizeBytes, GROUP_LIMITS.stateBytesMax, name)
+      for (const [group, { memberCount, sizeBytes }] of table.active) {
+        note('kafka_members_per_group', memberCount, GROUP_LIMITS.membersMax, group)
+        note('kafka_member_bytes_per_group', sizeBytes, GROUP_LIMITS.groupBytesMax, group)
+      }
+    }
+    return [...highest.values()]
+  }
+
+  async #selections({ confirmsLeader }: { readonly confirmsLeader: boolean }): Promise<Selection[]> {
+    const { coordinators } = this.#parts
+    const logs = coordinators.ledPartitions
+    const results = await Promise.allSettled(
+      logs.map(async ({ groupId: logId }) => {
+        const coordinator = await coordinators.ofPartition(logId)
+        const select = (table: GroupTable): Selection => ({
+          logId,
+          ...this.#select(table, IN_USE_BYTES_MAX / logs.length),
+        })
+        return confirmsLeader ? coordinator.read(select) : select(coordinator.table)
+      }),
+    )
+    return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+  }
+
+  #select(table: GroupTable, inUseBytesMax: number): Omit<Selection, 'logId'> {
+    const names = table.recent(UNUSED_MAX)
+    const statsOf = (group: string): KafkaGroupStats => this.#views.stats(table, group)
+    const inUse = viewsUpTo(inUseBytesMax, names.inUse, statsOf)
+    const unused = viewsUpTo(UNUSED_BYTES_MAX, names.unused, statsOf)
+    const omitted = {
+      live: names.inUse.length - inUse.length,
+      idle: table.groupCount - names.inUse.length - unused.length,
+    }
+    return { inUse, unused, omitted }
   }
 
   /** Returns the partitions' offset ranges by Raft group id. A local replica that follows a leader is current enough. */
   async #ranges(
-    offsets: readonly PartitionOffset[],
+    groupIds: readonly number[],
   ): Promise<ReadonlyMap<number, { readonly logStart: number; readonly end: number }>> {
     const { replicas, client } = this.#parts
     const ranges = new Map<number, { readonly logStart: number; readonly end: number }>()
     await Promise.allSettled(
-      Array.from(new Set(offsets.map(({ partition }) => partition.groupId)), async (groupId) => {
+      Array.from(new Set(groupIds), async (groupId) => {
         const replica = replicas.get(groupId)
         const isCurrent = replica !== undefined && replica.group.state.leader !== 0
         ranges.set(
           groupId,
           isCurrent
             ? { logStart: replica.logStart, end: replica.nextOffset }
-            : await client.offsets(groupId, 0, SCRAPE_TIME),
+            : await client.offsets(groupId as GroupId, 0, SCRAPE_TIME),
         )
       }),
     )
     return ranges
-  }
-
-  async #read<Result>(groupId: number, look: (table: GroupTable) => Result): Promise<Result> {
-    try {
-      const coordinator = await this.#parts.coordinators.ofPartition(groupId)
-      return await coordinator.read(look)
-    } catch (error) {
-      if (!(error instanceof KafkaError)) throw error
-      throw new BrokerError('NOT_LEADER', error.message, { component: 'broker', outcome: 'no' })
-    }
-  }
-
-  #summary(table: GroupTable, group: string): KafkaGroupSummary {
-    const { state, members } = table.describe(group)!
-    const names = new Set([
-      ...table.subscriptions(group),
-      ...table.stored.topics(group).map(({ topic }) => topic),
-    ])
-    const topics = [...names].flatMap((name) =>
-      name === null ? [] : (this.#parts.topics.named(name)?.name ?? []),
-    )
-    return { group, state, memberCount: members.length, topics: topics.sort() }
-  }
-
-  #detail(table: GroupTable, group: string): KafkaGroupDetail {
-    const { state, generation, protocol, members } = table.describe(group)!
-    return {
-      ...this.#summary(table, group),
-      generation,
-      assignor: protocol,
-      members: members.map(({ memberId, instanceId, clientId, clientHost, topics, assignment }) => ({
-        memberId,
-        instanceId,
-        clientId,
-        clientHost,
-        partitions: state === 'Stable' && topics !== null ? this.#assigned(assignment) : [],
-      })),
-      offsets: this.#offsets(table, group).map(({ partition, offset }) => [partition.groupId, offset]),
-    }
-  }
-
-  #assigned(assignment: string): number[] {
-    return (assignedPartitions(Buffer.from(assignment, 'base64')) ?? []).flatMap(({ topic, partitions }) =>
-      partitions.flatMap((index) => this.#parts.topics.named(topic)?.partitions[index]?.groupId ?? []),
-    )
-  }
-
-  #offsets(table: GroupTable, group: string): PartitionOffset[] {
-    return table.stored.offsets(group).flatMap(({ topicId, partition: index, offset }) => {
-      const partition = this.#parts.topics.withId(topicId)?.partitions[index]
-      return partition === undefined ? [] : [{ partition, offset }]
-    })
   }
 }

@@ -43,7 +43,7 @@ interface Commit {
 /** Returns the handlers of OffsetCommit and OffsetDelete. */
 export function offsetChangeHandlers(parts: GroupParts): Handler[] {
   return [
-    handle(OFFSET_COMMIT, (request, { access }) => {
+    handle(OFFSET_COMMIT, (request, { access, signal }) => {
       const { groupId, memberId, groupInstanceId, generationIdOrMemberEpoch } = request
       const claim = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch }
       return changeOffsets(parts, access, request, {
@@ -56,6 +56,8 @@ export function offsetChangeHandlers(parts: GroupParts): Handler[] {
             metadata: requested.committedMetadata ?? '',
           }))
           const errorCodes = await commit(parts, { coordinator, access, groupId, claim, offsets })
+          if (claim.generation < 0 && errorCodes.includes(ErrorCode.NONE))
+            parts.standalone.noteCommit(signal, groupId)
           return { errorCode: ErrorCode.NONE, errorCodes }
         },
       })

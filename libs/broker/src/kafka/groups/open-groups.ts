@@ -1,22 +1,36 @@
+import type { KafkaLowestOffset } from '@sluice/contracts'
+import { GROUP_LIMITS } from '@sluice/kafka-groups'
+import type { PartitionInfo } from '@sluice/metadata'
 import type { Handler } from '../handler.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import { Coordinators } from './coordinators.js'
+import { CoordinatorCalls } from './coordinator-calls.js'
 import { findCoordinator } from './find-coordinator.js'
 import { groupAdminHandlers } from './group-admin.js'
 import type { GroupParts } from './group-parts.js'
 import { GroupReports } from './group-reports.js'
+import { lowestOffsets } from './lowest-offsets.js'
 import { membershipHandlers } from './membership.js'
 import { offsetChangeHandlers } from './offset-changes.js'
 import { offsetFetch } from './offset-fetch.js'
+import { RemovalAudit } from './removal-audit.js'
 import { SluiceGroups } from './sluice-groups.js'
+import { StandaloneClients } from './standalone-clients.js'
 
 /** Starts a broker's group coordinators, and returns the handlers of the requests that they serve. */
 export function openGroups(kafka: KafkaParts): {
   readonly handlers: readonly Handler[]
   readonly reports: GroupReports
+  readonly calls: CoordinatorCalls
+  readonly lowestOffsets: (
+    partitions: readonly PartitionInfo[],
+  ) => Promise<ReadonlyMap<number, KafkaLowestOffset>>
   close(): void
 } {
-  const coordinators = new Coordinators(kafka)
+  const limits = { ...GROUP_LIMITS, offsetsRetentionMs: kafka.config.offsetsRetentionMs }
+  const standalone = new StandaloneClients()
+  const audit = new RemovalAudit(kafka)
+  const coordinators = new Coordinators({ ...kafka, limits, standalone, audit })
   let creating: Promise<void> | undefined
   const createLog = async (): Promise<void> => {
     if (coordinators.partitions.length > 0) return
@@ -25,7 +39,13 @@ export function openGroups(kafka: KafkaParts): {
       .finally(() => (creating = undefined))
     await creating
   }
-  const parts: GroupParts = { ...kafka, coordinators, sluiceGroups: new SluiceGroups(kafka), createLog }
+  const parts: GroupParts = {
+    ...kafka,
+    coordinators,
+    sluiceGroups: new SluiceGroups(kafka),
+    standalone,
+    createLog,
+  }
   return {
     handlers: [
       findCoordinator(parts),
@@ -35,6 +55,11 @@ export function openGroups(kafka: KafkaParts): {
       ...groupAdminHandlers(parts),
     ],
     reports: new GroupReports(parts),
-    close: () => coordinators.close(),
+    calls: new CoordinatorCalls(parts),
+    lowestOffsets: (partitions) => lowestOffsets(parts, partitions),
+    close: () => {
+      coordinators.close()
+      audit.close()
+    },
   }
 }

@@ -1,7 +1,9 @@
-import { required } from '../../definition/fields.js'
+import { type Field, required } from '../../definition/fields.js'
 import { Flag, Positive, Text, TopicName } from '../../definition/response.js'
 import { NAME } from '../../definition/value-types.js'
+import { TOPIC_SPELLINGS } from '../../request-fields.js'
 import { EffectiveSettings } from './consumer-settings.js'
+import { topicNameField, type TopicRequest } from './topic.js'
 
 export const groupParams = { group: required(NAME, 'Name of the consumer group.') }
 export const GroupName = Text('Name of the consumer group.')
@@ -13,4 +15,13 @@ export const groupInTopic = {
   ack: Text('The acknowledgement mode: `auto`, `manual` or `each`.'),
   paused: Flag('Whether the consumer is paused.'),
   settings: EffectiveSettings,
+}
+
+const topicName = topicNameField()
+export const optionalTopicName: Field<TopicRequest | undefined> = {
+  ...topicName,
+  description: 'The topic in which to change the group. The default is every topic that the group consumes.',
+  isRequired: false,
+  read: (input, name) =>
+    input.pick(TOPIC_SPELLINGS).value === undefined ? undefined : topicName.read(input, name),
 }

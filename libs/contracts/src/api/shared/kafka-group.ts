@@ -1,4 +1,5 @@
 import Type from 'typebox'
+import { optional, required } from '../../definition/fields.js'
 import {
   Count,
   List,
@@ -9,7 +10,23 @@ import {
   Text,
   TopicName,
 } from '../../definition/response.js'
+import { nonEmptyString } from '../../definition/value-types.js'
 import { GroupName } from './group.js'
+
+export const ANY_GROUP_NAME = nonEmptyString(1024)
+
+export const kafkaGroupParams = { group: required(ANY_GROUP_NAME, 'Name of the Kafka group.') }
+
+export const kafkaAfter = optional(
+  ANY_GROUP_NAME,
+  'The `kafka_next` of the previous response. Returns only the Kafka groups that follow it.',
+)
+
+export const KafkaNext = Type.Optional(
+  Text(
+    'Present if the Kafka groups do not fit in one response. Pass it as `kafka_after` to get the next page.',
+  ),
+)
 
 /*
  * Kafka groups have response fields of their own, because they lack the consumer id and the settings that clients expect

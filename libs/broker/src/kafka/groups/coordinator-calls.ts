@@ -1,0 +1,130 @@
+import type {
+  KafkaGroupChange,
+  KafkaGroupPage,
+  KafkaGroupsQuery,
+  KafkaGroupSummary,
+  KafkaLowestOffset,
+  KafkaPartitionKey,
+} from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { GroupTable } from '@sluice/kafka-groups'
+import { ErrorCode } from '@sluice/kafka-protocol'
+import { KafkaError } from '../kafka-errors.js'
+import type { Coordinator } from './coordinator.js'
+import type { GroupParts } from './group-parts.js'
+import { GroupViews, viewsUpTo } from './group-views.js'
+
+type Parts = Pick<GroupParts, 'coordinators' | 'topics'>
+
+const PAGE_BYTES = 4 * 1024 * 1024
+
+/**
+ * Serves the RPCs about the Kafka groups in one partition of the group log. Each throws BrokerError NOT_LEADER, also
+ * while the log is loading.
+ */
+export class CoordinatorCalls {
+  readonly #parts: Parts
+  readonly #views: GroupViews
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#views = new GroupViews(parts.topics)
+  }
+
+  groups(
+    logId: number,
+    { group, page }: KafkaGroupsQuery,
+  ): Promise<KafkaGroupPage | readonly KafkaGroupSummary[]> {
+    const views = this.#views
+    return this.#with(logId, (coordinator) =>
+      coordinator.read((table) => {
+        if (group !== undefined)
+          return table.describe(group) === undefined ? [] : [views.detail(table, group)]
+        if (page === undefined) return table.names().map((name) => views.summary(table, name))
+        const names = table.names().filter((name) => name > page.after)
+        const groups = viewsUpTo(PAGE_BYTES, names.sort(), (name) =>
+          page.withOffsets ? views.stats(table, name) : views.summary(table, name),
+        )
+        return { groups, hasMore: groups.length < names.length }
+      }),
+    )
+  }
+
+  lowestOffsets(
+    logId: number,
+    keys: readonly KafkaPartitionKey[],
+  ): Promise<readonly (KafkaLowestOffset | undefined)[]> {
+    return this.#with(logId, (coordinator) => coordinator.read((table) => table.lowestOffsets(keys)))
+  }
+
+  /** @throws BrokerError GROUP_NOT_EMPTY, GROUP_NOT_FOUND, PARTITION_NOT_FOUND, OVERLOADED */
+  async change(logId: number, change: KafkaGroupChange): Promise<void> {
+    const errorCode = await this.#with(logId, async (coordinator) => {
+      if (change.kind === 'seek') await this.#parts.topics.refresh()
+      // A deletion that finds nothing appends nothing, so only this read would detect a deposed leader.
+      await coordinator.read(() => undefined)
+      return coordinator.change((table) =>
+        change.kind === 'seek' ? this.#seek(table, change) : remove(table, change),
+      )
+    })
+    if (errorCode !== ErrorCode.NONE) throw rejection(errorCode, change.group)
+  }
+
+  #seek(
+    table: GroupTable,
+    { group, topic: name, offsets }: KafkaGroupChange & { readonly kind: 'seek' },
+  ): number {
+    const { topics } = this.#parts
+    const topic = topics.named(name)
+    const moved = offsets.map(([groupId, offset]) => {
+      const partition = topic?.partitions.findIndex((one) => one.groupId === groupId) ?? -1
+      if (topic === undefined || partition < 0)
+        throw new BrokerError('PARTITION_NOT_FOUND', `A partition of ${name} was just removed.`, {
+          outcome: 'no',
+        })
+      return { topicId: topics.idOf(topic), topic: name, partition, offset, leaderEpoch: -1, metadata: '' }
+    })
+    return table.moveOffsets(group, moved)
+  }
+
+  async #with<Result>(logId: number, run: (coordinator: Coordinator) => Promise<Result>): Promise<Result> {
+    try {
+      return await run(await this.#parts.coordinators.ofPartition(logId))
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error
+      throw new BrokerError('NOT_LEADER', error.message, { component: 'broker', outcome: 'no' })
+    }
+  }
+}
+
+/** Deletes a group's offsets in one topic or in all, and the group with its last offset. */
+function remove(table: GroupTable, { group, topic }: KafkaGroupChange): number {
+  const errorCode = table.checkEmpty(group)
+  if (errorCode !== ErrorCode.NONE)
+    return errorCode === ErrorCode.GROUP_ID_NOT_FOUND ? ErrorCode.NONE : errorCode
+  const all = table.stored.offsets(group)
+  const deleted = all.filter((offset) => topic === undefined || offset.topic === topic)
+  return deleted.length === all.length
+    ? table.deleteGroup(group)
+    : table.deleteOffsets(group, deleted).errorCode
+}
+
+function rejection(errorCode: number, group: string): BrokerError {
+  const options = { field: 'group', outcome: 'no' } as const
+  switch (errorCode) {
+    case ErrorCode.NON_EMPTY_GROUP:
+      return new BrokerError(
+        'GROUP_NOT_EMPTY',
+        `Kafka group ${group} has members. Stop its consumers first.`,
+        options,
+      )
+    case ErrorCode.INVALID_COMMIT_OFFSET_SIZE:
+      return new BrokerError(
+        'OVERLOADED',
+        `The coordinator of ${group} has no room for more offsets. Delete unused Kafka groups.`,
+        options,
+      )
+    default:
+      return new BrokerError('GROUP_NOT_FOUND', `Kafka group ${group} was just removed.`, options)
+  }
+}

@@ -1,0 +1,79 @@
+import type { KafkaGroupDetail, KafkaGroupStats, KafkaGroupSummary } from '@sluice/contracts'
+import type { GroupTable } from '@sluice/kafka-groups'
+import { assignedPartitions } from '@sluice/kafka-protocol'
+import type { KafkaTopics } from '../kafka-topics.js'
+
+/** Describes Kafka groups in the terms of Sluice's RPCs. */
+export class GroupViews {
+  readonly #topics: KafkaTopics
+
+  constructor(topics: KafkaTopics) {
+    this.#topics = topics
+  }
+
+  stats(table: GroupTable, group: string): KafkaGroupStats {
+    const idleMs = table.idleMs(group)
+    return {
+      ...this.summary(table, group),
+      offsets: this.#offsets(table, group),
+      ...(idleMs !== undefined && { idleMs }),
+    }
+  }
+
+  summary(table: GroupTable, group: string): KafkaGroupSummary {
+    const { state, members } = table.describe(group)!
+    const names = new Set([
+      ...table.subscriptions(group),
+      ...table.stored.topics(group).map(({ topic }) => topic),
+    ])
+    const topics = [...names].flatMap((name) => (name === null ? [] : (this.#topics.named(name)?.name ?? [])))
+    return { group, state, memberCount: members.length, topics: topics.sort() }
+  }
+
+  detail(table: GroupTable, group: string): KafkaGroupDetail {
+    const { state, generation, protocol, members } = table.describe(group)!
+    return {
+      ...this.summary(table, group),
+      generation,
+      assignor: protocol,
+      members: members.map(({ memberId, instanceId, clientId, clientHost, topics, assignment }) => ({
+        memberId,
+        instanceId,
+        clientId,
+        clientHost,
+        partitions: state === 'Stable' && topics !== null ? this.#assigned(assignment) : [],
+      })),
+      offsets: this.#offsets(table, group),
+    }
+  }
+
+  #assigned(assignment: string): number[] {
+    return (assignedPartitions(Buffer.from(assignment, 'base64')) ?? []).flatMap(({ topic, partitions }) =>
+      partitions.flatMap((index) => this.#topics.named(topic)?.partitions[index]?.groupId ?? []),
+    )
+  }
+
+  #offsets(table: GroupTable, group: string): KafkaGroupDetail['offsets'] {
+    return table.stored.offsets(group).flatMap(({ topicId, partition: index, offset }) => {
+      const partition = this.#topics.withId(topicId)?.partitions[index]
+      return partition === undefined ? [] : [[partition.groupId, offset] as const]
+    })
+  }
+}
+
+/** Returns the views of the first groups, up to and including the one with which their JSON reaches `bytesMax`. */
+export function viewsUpTo<View>(
+  bytesMax: number,
+  groups: readonly string[],
+  viewOf: (group: string) => View,
+): View[] {
+  const views: View[] = []
+  let sizeBytes = 0
+  for (const group of groups) {
+    if (sizeBytes >= bytesMax) break
+    const view = viewOf(group)
+    sizeBytes += Buffer.byteLength(JSON.stringify(view))
+    views.push(view)
+  }
+  return views
+}

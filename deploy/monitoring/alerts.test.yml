@@ -5,6 +5,60 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  - name: a kind of problem alerts once, however many read managers report it
+    interval: 1m
+    input_series:
+      - series: 'sluice_problems{job="sluice",instance="r1",kind="disk_space",severity="error"}'
+        values: '0 3+0x6'
+      - series: 'sluice_problems{job="sluice",instance="r2",kind="disk_space",severity="error"}'
+        values: '0 3+0x6'
+      - series: 'sluice_problems{job="sluice",instance="r1",kind="limit_usage",severity="warning"}'
+        values: '0 1+0x6'
+      - series: 'sluice_problems{job="sluice",instance="r1",kind="limit_usage",severity="error"}'
+        values: '0+0x7'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceHealthError
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, kind: disk_space }
+            exp_annotations:
+              summary: 'Errors of kind disk_space: 3. Run "sluice health" for details'
+      - eval_time: 2m
+        alertname: SluiceHealthWarning
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: SluiceHealthWarning
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sluice, kind: limit_usage }
+            exp_annotations:
+              summary: 'Warnings of kind limit_usage: 1. Run "sluice health" for details'
+
+  - name: an unknown or absent verdict alerts
+    interval: 1m
+    input_series:
+      - series: 'sluice_broker_info{job="sluice"}'
+        values: '1+0x6'
+      - series: 'sluice_health{job="sluice",verdict="healthy"}'
+        values: '1+0x6'
+      - series: 'sluice_broker_info{job="sluice-unknown"}'
+        values: '1+0x6'
+      - series: 'sluice_health{job="sluice-unknown",verdict="healthy"}'
+        values: '0+0x6'
+      - series: 'sluice_health{job="sluice-unknown",verdict="unknown"}'
+        values: '1+0x6'
+      - series: 'sluice_broker_info{job="sluice-absent"}'
+        values: '1+0x6'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: SluiceHealthUnknown
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sluice-unknown }
+            exp_annotations:
+              summary: 'No read manager can determine the health of the cluster'
+          - exp_labels: { severity: warning, job: sluice-absent }
+            exp_annotations:
+              summary: 'No read manager can determine the health of the cluster'
+
   - name: an unreachable process
     interval: 1m
     input_series:

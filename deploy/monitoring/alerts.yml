@@ -2,6 +2,28 @@
 groups:
   - name: sluice
     rules:
+      - alert: SluiceHealthError
+        expr: max by (job, kind) (sluice_problems{severity="error"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Errors of kind {{ $labels.kind }}: {{ $value }}. Run "sluice health" for details'
+
+      - alert: SluiceHealthWarning
+        expr: max by (job, kind) (sluice_problems{severity="warning"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Warnings of kind {{ $labels.kind }}: {{ $value }}. Run "sluice health" for details'
+
+      - alert: SluiceHealthUnknown
+        expr: count by (job) (sluice_broker_info) unless on (job) sluice_health{verdict!="unknown"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'No read manager can determine the health of the cluster'
+
+      # The following rules use each process's own metrics, so they also work while no read manager runs.
       - alert: SluiceProcessDown
         expr: up{job=~"sluice.*"} == 0
         for: 1m

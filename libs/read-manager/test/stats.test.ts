@@ -127,6 +127,7 @@ describe('the problem of a group', () => {
     ['a partition that has no leader', { state: 'inactive', lag: null }, undefined, undefined],
     ['a blocking dead letter', { state: 'blocked' }, flat, 'error group_blocked'],
     ['no progress', {}, flat, 'error group_stalled'],
+    ['no progress and an unknown age', { oldest_age_ms: null }, flat, 'error group_stalled'],
     ['no progress while paused', { state: 'paused' }, flat, undefined],
     ['a slow handler', { in_flight: 1 }, flat, undefined],
     ['only messages that back off', { backing_off: 70 }, flat, undefined],
@@ -189,6 +190,15 @@ describe('the history', () => {
     const trends = history.trends(snapshot([leading({ end: 5000 }, { lag: 500 })], NOW + 500 * SAMPLE_MS))
     expect(trends.publishRate('jobs')).toBe(1)
     expect(trends.lastMinute('1')).toEqual({ consumed: 63, lags: [494, 495, 496, 497, 498, 499, 500] })
+  })
+
+  test('forgets a deleted topic and its groups within a minute', () => {
+    const history = recorded([[leading()], [leading({ end: 100 }, { lag: 50 })]])
+    const deleted = (i: number) => snapshotOf(new MetadataState(), new Map(), NOW + i * SAMPLE_MS)
+    for (let i = 2; i < 8; i++) history.record(deleted(i))
+    const trends = history.trends(deleted(8))
+    expect(trends.publishRate('jobs')).toBe(0)
+    expect(trends.lastMinute('1')).toEqual({ consumed: 0, lags: [0, 0, 0, 0, 0, 0, 0] })
   })
 
   test('stays in order when the clock is set back', () => {

@@ -50,6 +50,8 @@ type TimeOf = (message: MessagePosition) => number | undefined
 
 /** Statistics are needed most when the metadata has no leader, so they wait only this long for a fresh copy. */
 const REFRESH_MS = 1000
+/** The age of a backlog costs a database read, so the verdict looks it up only for recently active groups. */
+const TIMED = { groupsMin: 20, silentMsMax: 60_000 }
 
 /** Takes brief or full snapshots of the cluster, and applies the rules to them. Concurrent requests share the work. */
 export class Examiner {
@@ -87,10 +89,13 @@ export class Examiner {
     const snapshot = { ...taken, groups: this.#byActivity(taken) }
     const letterTopics = deadLetterTopics(snapshot)
     const letterPartitions = [...letterTopics.values()].flat()
+    const timed = snapshot.groups.filter(
+      (group, i) => this.#request.isBrief !== true || i < TIMED.groupsMin || this.#silentMs(group, snapshot.at) < TIMED.silentMsMax,
+    )
     const [timeOf] = await Promise.all([
       this.brokers.times(snapshot, [
         ...letterPartitions.flatMap(newestMessage),
-        ...snapshot.groups.flatMap(oldestMessages),
+        ...timed.flatMap(oldestMessages),
         ...heldMessages(snapshot),
       ]),
       this.#owners.update(letterPartitions),
@@ -147,12 +152,14 @@ export class Examiner {
 
   /** Puts the most recently active groups first, so that abandoned ones neither delay nor hide their problems. */
   #byActivity({ groups, at }: Snapshot): readonly GroupSnapshot[] {
-    const silentMsOf = ({ consumer, kafka }: GroupSnapshot): number =>
-      consumer === undefined ? (kafka?.idleMs ?? 0) : at - (this.#lastSeenAt(consumer.id) ?? 0)
     return groups
-      .map((group) => ({ group, silentMs: silentMsOf(group) }))
+      .map((group) => ({ group, silentMs: this.#silentMs(group, at) }))
       .sort((a, b) => a.silentMs - b.silentMs)
       .map(({ group }) => group)
+  }
+
+  #silentMs({ consumer, kafka }: GroupSnapshot, now: number): number {
+    return consumer === undefined ? (kafka?.idleMs ?? 0) : now - (this.#lastSeenAt(consumer.id) ?? 0)
   }
 
   /** Includes this process's own record, because the metadata is not updated while it has no leader. */

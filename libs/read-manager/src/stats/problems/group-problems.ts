@@ -136,7 +136,7 @@ function hung({ consumer, positions }: GroupSnapshot, stats: GroupStats): Findin
 }
 
 function hasUnattendedBacklog(stats: GroupStats): boolean {
-  if (stats.state === 'paused' || (stats.oldest_age_ms ?? 0) < STALLED_AGE_MS) return false
+  if (stats.state === 'paused' || (stats.oldest_age_ms ?? Infinity) < STALLED_AGE_MS) return false
   // A slow handler or a long backoff is not a stall.
   return (stats.in_flight ?? 0) === 0 && (stats.lag ?? 0) > (stats.backing_off ?? 0)
 }

@@ -1,0 +1,184 @@
+import { beforeEach, describe, expect, test } from '@jest/globals'
+import { type AttemptStats, type BrokerStats, decodeJson, encodeJson, type PositionStats, RpcMethod } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
+import { Metrics } from '@sluice/service'
+import { pino } from 'pino'
+import { ClusterStats } from '../src/stats/cluster-stats.js'
+import { describeHealth } from '../src/stats/describe-health.js'
+import type { Health } from '../src/stats/problems/verdict.js'
+
+const NOW = 1_800_000_000_000
+const HOUR_MS = 3_600_000
+const GIB = 2 ** 30
+const DISK = { user: 'database', freeBytes: 50 * GIB, totalBytes: 100 * GIB, freeBytesMin: GIB / 4 }
+const IDLE: BrokerStats = { partitions: [], kafkaGroups: [], groupLogs: [], disk: DISK, limits: [] }
+const logger = pino({ level: 'silent' })
+
+let state: MetadataState
+let groupId: number
+let positions: PositionStats[]
+
+const apply = (command: MetadataCommand) => state.apply(state.version + 1, command)
+
+function createCluster(brokerIds: readonly number[]): void {
+  state = new MetadataState()
+  const brokers = brokerIds.map((id) => ({ id, host: '127.0.0.1', port: 7000 + id, uuid: '' }))
+  apply({ kind: 'bootstrap', at: 1, clusterId: 'c', brokers, settings: DEFAULT_SETTINGS })
+  apply({ kind: 'create-topic', at: 1, topic: 'jobs', partitions: 1 })
+  groupId = state.partition('jobs', 1)!.groupId
+  positions = []
+}
+
+function addGroup(groupName: string, position: Partial<PositionStats>, { silentMs = 0, leaseMs = 30_000 } = {}): void {
+  const id = positions.length + 1
+  const consumer = { at: NOW - silentMs, topic: 'jobs' }
+  const leases = { leaseMs, deadLetterTopic: 'jobs.dead' } as never
+  apply({ kind: 'register-consumer', ...consumer, start: 'earliest', ack: 'each', autoOffsetReset: 'earliest', leases })
+  apply({ kind: 'name-consumer', ...consumer, id, groupName })
+  positions.push({ consumerId: id, lag: 0, first: 0, ...position })
+}
+
+interface Conditions {
+  /** The statistics of the brokers that do not lead the partition. */
+  readonly others?: BrokerStats | BrokerError
+  readonly messageAgeMs?: number
+  readonly refresh?: () => Promise<void>
+}
+
+function health(leader: Partial<BrokerStats> = {}, conditions: Conditions = {}): Promise<Health> {
+  const { others = IDLE, messageAgeMs = 0, refresh = () => Promise.resolve() } = conditions
+  const led = { ...IDLE, partitions: [{ groupId, start: 0, end: 9000, positions }], ...leader }
+  const callBroker = (id: number, method: number, payload: Uint8Array): Promise<Uint8Array> => {
+    if (method === RpcMethod.MESSAGE_TIMES)
+      return Promise.resolve(encodeJson((decodeJson(payload) as unknown[]).map(() => NOW - messageAgeMs)))
+    const report = id === 1 ? led : others
+    return report instanceof BrokerError ? Promise.reject(report) : Promise.resolve(encodeJson(report))
+  }
+  return new ClusterStats({
+    metadata: { state, refresh, callBroker },
+    partitions: { read: () => Promise.reject(new Error('there are no dead letters')) },
+    activity: { lastSeen: () => undefined },
+    clock: { now: () => NOW, monotonic: () => 0 },
+    logger,
+  }).health()
+}
+
+/** Returns the verdict, followed by the kind of each row. */
+async function judged(...args: Parameters<typeof health>): Promise<string> {
+  const { verdict, problems } = await health(...args)
+  return [verdict, ...problems.map(({ kind }) => kind)].join(' ')
+}
+
+const limit = (used: number) => ({ limits: [{ name: 'partitions', used, max: 100 }] })
+
+beforeEach(() => createCluster([1, 2, 3]))
+
+test.each<[string, Partial<BrokerStats>, string]>([
+  ['no fault', {}, 'healthy'],
+  ['9% of its disk free', { disk: { ...DISK, freeBytes: 9 * GIB } }, 'warning disk_space'],
+  ['40% of a small disk free', { disk: { ...DISK, freeBytes: 0.4 * GIB, totalBytes: GIB } }, 'warning disk_space'],
+  ['a full disk', { disk: { ...DISK, shortage: 'full' }, rejection: 'full' }, 'error disk_space'],
+  ['a full backlog', { rejection: 'backlog' }, 'error publishing_rejected'],
+  ['no database', { databaseFailure: 'ECONNREFUSED' }, 'error database_failing'],
+  ['a limit at 80%', limit(80), 'healthy'],
+  ['a limit at 81%', limit(81), 'warning limit_usage'],
+  ['a limit at 100%', limit(100), 'error limit_usage'],
+  ['omitted idle groups', { kafkaGroupsOmitted: { idle: 80_000, live: 0 } }, 'warning idle_groups'],
+  ['omitted live groups', { groupsOmitted: { idle: 0, live: 1 } }, 'unknown'],
+])('the verdict on a broker with %s', async (_name, report, expected) => {
+  expect(await judged(report)).toBe(expected)
+})
+
+test('a limit that several brokers report is one problem, with the highest usage', async () => {
+  const { problems } = await health(limit(85), { others: { ...IDLE, ...limit(90) } })
+  expect(problems).toMatchObject([{ summary: 'The limit partitions is 90% used' }])
+})
+
+test('two brokers lack a third replica, but a single broker is healthy', async () => {
+  createCluster([1, 2])
+  expect(await judged()).toBe('warning missing_replicas')
+  createCluster([1])
+  expect(await judged()).toBe('healthy')
+})
+
+describe('the verdict is unknown', () => {
+  test.each<[string, Conditions]>([
+    ['a broker responds with an error', { others: new BrokerError('OVERLOADED', 'busy') }],
+    ['a broker runs version 0.4.0', { others: { partitions: [], kafkaGroups: [], groupLogs: [] } }],
+    ['the metadata has no leader', { refresh: () => Promise.reject(new Error('no leader')) }],
+  ])('if %s, unless there is an error', async (_name, conditions) => {
+    expect(await judged({}, conditions)).toBe('unknown')
+    expect(await judged(limit(90), conditions)).toBe('unknown limit_usage')
+    expect(await judged(limit(100), conditions)).toBe('error limit_usage')
+  })
+
+  test('while the history is too short to judge an old backlog', async () => {
+    addGroup('billing', { lag: 5 })
+    expect(await judged()).toBe('healthy')
+    expect(await judged({}, { messageAgeMs: HOUR_MS })).toBe('unknown')
+  })
+
+  test('in the metrics if the evaluation fails', async () => {
+    const metrics = new Metrics({ component: 'read-manager', logger })
+    describeHealth(metrics, () => Promise.reject(new Error('failed')))
+    expect(await metrics.text()).toMatch(/^sluice_health\{.*verdict="unknown".*\} 1$/m)
+  })
+})
+
+const FAILURES = { firstAgeMs: 20_000, lastAgeMs: 1000, deliveryAgesMs: [21_000, 22_000, 23_000] }
+
+test.each<[string, Partial<typeof FAILURES>, Partial<AttemptStats>, string]>([
+  ['only failures', {}, {}, 'error group_failing'],
+  ['an earlier success at another broker', {}, { successAgeMs: 30_000 }, 'error group_failing'],
+  ['a later success at another broker', {}, { successAgeMs: 15_000 }, 'healthy'],
+  ['one poison message', { deliveryAgesMs: [21_000] }, {}, 'healthy'],
+  ['failures that have just begun', { firstAgeMs: 2000 }, {}, 'healthy'],
+  ['failures that ended long ago', { lastAgeMs: HOUR_MS }, {}, 'healthy'],
+])('the verdict on a group with %s', async (_name, failures, elsewhere, expected) => {
+  addGroup('billing', {})
+  const attempts = [{ consumerId: 1, failures: { ...FAILURES, ...failures } }]
+  const others = { ...IDLE, attempts: [{ consumerId: 1, ...elsewhere }] }
+  expect(await judged({ attempts }, { others })).toBe(expected)
+})
+
+test.each([
+  [59_000, 1000, 'healthy'],
+  [60_000, 30_000, 'warning handler_hung'],
+  [HOUR_MS, HOUR_MS, 'healthy'],
+])('a message in flight for %i ms with a lease of %i ms is %s', async (inFlightMs, leaseMs, expected) => {
+  addGroup('billing', { lag: 1, inFlight: 1, inFlightMs }, { leaseMs })
+  expect(await judged()).toBe(expected)
+})
+
+test('what holds back deletion is named after an hour', async () => {
+  const deletionHolds = [{ groupId, offset: 7, holder: 'group billing' }]
+  expect(await judged({ deletionHolds }, { messageAgeMs: HOUR_MS - 1 })).toBe('healthy')
+  expect((await health({ deletionHolds }, { messageAgeMs: HOUR_MS })).problems).toMatchObject([
+    { kind: 'deletion_held', topic: 'jobs', summary: expect.stringContaining('group billing') },
+  ])
+})
+
+test('a dead consumer that blocks shrinking is named', async () => {
+  expect((await health({ shrinkBlocks: [{ groupId, count: 3000, consumerId: 7 }] })).problems).toMatchObject([
+    { kind: 'shrink_blocked', topic: 'jobs', detail: expect.stringContaining('consumer 7') },
+  ])
+})
+
+test('abandoned groups are combined, and come after live groups and a group that has just stopped', async () => {
+  addGroup('billing', { lag: 3 })
+  for (let i = 0; i < 1000; i++) {
+    addGroup(`yesterday-${i}`, { lag: 9000 }, { silentMs: 24 * HOUR_MS })
+    addGroup(`last-month-${i}`, { lag: 9000 }, { silentMs: 720 * HOUR_MS })
+  }
+  addGroup('stopped', { lag: 1 }, { silentMs: 60_000 })
+  const found = await health({ attempts: [{ consumerId: 1, failures: FAILURES }] })
+  expect(found).toMatchObject({
+    problem_count: 2002,
+    problems: [
+      { kind: 'group_failing', group: 'billing' },
+      { severity: 'error', summary: '1,001 groups have no live member', detail: expect.stringContaining('Group stopped') },
+      { severity: 'warning', count: 1000 },
+    ],
+  })
+})

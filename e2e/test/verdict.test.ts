@@ -19,7 +19,10 @@ async function untilProblems(...expected: readonly string[]): Promise<void> {
     async () => {
       overview = await cluster.api.must('GET', '/overview')
       const kinds = (overview['problems'] as { kind: string }[]).map(({ kind }) => kind)
-      return overview['incomplete'] !== true && kinds.filter((kind) => kind !== 'disk_space').join() === expected.join()
+      return (
+        overview['incomplete'] !== true &&
+        kinds.filter((kind) => kind !== 'disk_space').join() === expected.join()
+      )
     },
     30_000,
     () => JSON.stringify(overview),
@@ -33,7 +36,12 @@ test('the overview, health, doctor and the metrics agree on a group that dead-le
   await untilProblems()
 
   await api.must('POST', '/topics', { topic: 'wide', partitions: 7 })
-  const { consumer_id } = await api.must('POST', '/consumer/register', { topic, group: 'billing', ack: 'each', deliveries_max: 1 })
+  const { consumer_id } = await api.must('POST', '/consumer/register', {
+    topic,
+    group: 'billing',
+    ack: 'each',
+    deliveries_max: 1,
+  })
   const work = async (outcome: 'ack' | 'nack'): Promise<void> => {
     await api.must('POST', '/producer/produce', { producer_id, topic, message: 'job' })
     const { ack_id } = await api.must('POST', '/consumer/consume', { consumer_id, topic })
@@ -42,8 +50,15 @@ test('the overview, health, doctor and the metrics agree on a group that dead-le
   for (let i = 0; i < 3; i++) await work('nack')
   await untilProblems('group_failing', 'limit_usage', 'dead_letters')
 
-  const [health, doctor, samples] = await Promise.all([run('health'), run('doctor'), scrape(cluster, 'read-manager')])
-  const failed = { code: 1, output: expect.stringMatching(/\[group_failing\].*\[limit_usage\].*\[dead_letters\]/s) }
+  const [health, doctor, samples] = await Promise.all([
+    run('health'),
+    run('doctor'),
+    scrape(cluster, 'read-manager'),
+  ])
+  const failed = {
+    code: 1,
+    output: expect.stringMatching(/\[group_failing\].*\[limit_usage\].*\[dead_letters\]/s),
+  }
   expect([health, doctor]).toMatchObject([failed, failed])
   expect(total(samples, 'sluice_health', { verdict: 'error' })).toBe(1)
   expect(total(samples, 'sluice_problems', { kind: 'group_failing', severity: 'error' })).toBe(1)

@@ -159,6 +159,7 @@ export class ClusterMember {
         kafkaGroups: () => this.#kafka.groups.reports.stats(),
         flushStall: () => this.flushStall,
         disk: parts.diskStats,
+        databaseFailure: () => this.upkeep.databaseWatch.failure,
         limits: () => this.#limits.read(),
         retainedBytes: () => retainedBytes(parts.database),
         clock: parts.clock,

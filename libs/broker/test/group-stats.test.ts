@@ -14,8 +14,19 @@ describe('the outcomes of attempts', () => {
     const outcomes = new AttemptOutcomes()
     for (const [i, [settlement, from, more]] of steps.entries()) {
       const range = { requestId: 'a', from, to: from + 1 }
-      const lease = { ...range, state: 'leased', until: 0, deliveries: 1, deliveredAt: [i + 1], ...more } as const
-      outcomes.record({ groupId: 1, consumerId: 1, settlement, messages: [range] }, { find: () => lease }, i + 1)
+      const lease = {
+        ...range,
+        state: 'leased',
+        until: 0,
+        deliveries: 1,
+        deliveredAt: [i + 1],
+        ...more,
+      } as const
+      outcomes.record(
+        { groupId: 1, consumerId: 1, settlement, messages: [range] },
+        { find: () => lease },
+        i + 1,
+      )
     }
     return outcomes
   }
@@ -27,14 +38,23 @@ describe('the outcomes of attempts', () => {
     ['the ack of a dead letter is a failure', [NACK, 0], [ACK, 1, { isDead: true }], 2],
     ['an ack without the lease is no success', [NACK, 0], [ACK, 1, { requestId: 'b' }], 1],
     ['a release is no failure', [NACK, 0], [{ kind: 'release' }, 1], 1],
-    ['a message from before the last success does not count', [ACK, 1], [NACK, 0, { deliveredAt: [1, 2] }], 0],
+    [
+      'a message from before the last success does not count',
+      [ACK, 1],
+      [NACK, 0, { deliveredAt: [1, 2] }],
+      0,
+    ],
   ])('%s', (_name, first, second, count) => {
     expect(recorded([first, second]).stats(1, 9)!.failures?.deliveryAgesMs ?? []).toHaveLength(count)
   })
 
   test('are bounded, and are dropped with their consumer', () => {
     const outcomes = recorded(Array.from({ length: 100 }, (_, i) => [NACK, i]))
-    expect(outcomes.stats(1, 100)!.failures).toEqual({ firstAgeMs: 99, lastAgeMs: 0, deliveryAgesMs: [0, 1, 2] })
+    expect(outcomes.stats(1, 100)!.failures).toEqual({
+      firstAgeMs: 99,
+      lastAgeMs: 0,
+      deliveryAgesMs: [0, 1, 2],
+    })
     outcomes.retain(() => false)
     expect(outcomes.stats(1, 100)).toBeUndefined()
   })
@@ -56,10 +76,21 @@ test.each([
   apply({ kind: 'create-topic', at: 1, topic, partitions })
   for (let id = 1; id <= 3001; id++) {
     const at = id === liveId ? now : id
-    apply({ kind: 'register-consumer', at, topic, start: 'earliest', ack: 'auto', autoOffsetReset: 'earliest' })
+    apply({
+      kind: 'register-consumer',
+      at,
+      topic,
+      start: 'earliest',
+      ack: 'auto',
+      autoOffsetReset: 'earliest',
+    })
     apply({ kind: 'name-consumer', at, id, topic, groupName: `g${id}` })
   }
-  const { byTopic, omitted } = reportedGroups(state, { isBrief, now, ledCounts: new Map([[topic, partitions]]) })
+  const { byTopic, omitted } = reportedGroups(state, {
+    isBrief,
+    now,
+    ledCounts: new Map([[topic, partitions]]),
+  })
   expect(byTopic.get(topic)!.slice(0, 2)).toEqual([liveId, 3001])
   expect(byTopic.get(topic)).toHaveLength(1 + idleCount)
   expect(omitted).toEqual({ idle: 3000 - idleCount, live: 0 })

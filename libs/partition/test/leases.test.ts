@@ -148,6 +148,14 @@ describe.each([4, 5])('leased messages at feature level %i', (level) => {
     expect(partition.take(2, { now: 1000 })).toEqual([3, 4])
   })
 
+  test('count as in flight from their delivery until their extended lease expires', () => {
+    const partition = new Partition(level)
+    partition.take(1, { now: 10 })
+    partition.settle([[1, 0]], { kind: 'extend', until: 5000 })
+    expect(partition.leases(4010).longestInFlightMs()).toBe(4000)
+    expect(partition.leases(5000).longestInFlightMs()).toBe(0)
+  })
+
   test('that were nacked are redelivered after their backoff, which a late extension does not change', () => {
     const partition = new Partition(level)
     partition.take(1, { count: 3 })

@@ -1,5 +1,12 @@
 import { beforeEach, describe, expect, test } from '@jest/globals'
-import { type AttemptStats, type BrokerStats, decodeJson, encodeJson, type PositionStats, RpcMethod } from '@sluice/contracts'
+import {
+  type AttemptStats,
+  type BrokerStats,
+  decodeJson,
+  encodeJson,
+  type PositionStats,
+  RpcMethod,
+} from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
 import { Metrics } from '@sluice/service'
@@ -30,11 +37,22 @@ function createCluster(brokerIds: readonly number[]): void {
   positions = []
 }
 
-function addGroup(groupName: string, position: Partial<PositionStats>, { silentMs = 0, leaseMs = 30_000 } = {}): void {
+function addGroup(
+  groupName: string,
+  position: Partial<PositionStats>,
+  { silentMs = 0, leaseMs = 30_000 } = {},
+): void {
   const id = positions.length + 1
   const consumer = { at: NOW - silentMs, topic: 'jobs' }
   const leases = { leaseMs, deadLetterTopic: 'jobs.dead' } as never
-  apply({ kind: 'register-consumer', ...consumer, start: 'earliest', ack: 'each', autoOffsetReset: 'earliest', leases })
+  apply({
+    kind: 'register-consumer',
+    ...consumer,
+    start: 'earliest',
+    ack: 'each',
+    autoOffsetReset: 'earliest',
+    leases,
+  })
   apply({ kind: 'name-consumer', ...consumer, id, groupName })
   positions.push({ consumerId: id, lag: 0, first: 0, ...position })
 }
@@ -77,7 +95,11 @@ beforeEach(() => createCluster([1, 2, 3]))
 test.each<[string, Partial<BrokerStats>, string]>([
   ['no fault', {}, 'healthy'],
   ['9% of its disk free', { disk: { ...DISK, freeBytes: 9 * GIB } }, 'warning disk_space'],
-  ['40% of a small disk free', { disk: { ...DISK, freeBytes: 0.4 * GIB, totalBytes: GIB } }, 'warning disk_space'],
+  [
+    '40% of a small disk free',
+    { disk: { ...DISK, freeBytes: 0.4 * GIB, totalBytes: GIB } },
+    'warning disk_space',
+  ],
   ['a full disk', { disk: { ...DISK, shortage: 'full' }, rejection: 'full' }, 'error disk_space'],
   ['a full backlog', { rejection: 'backlog' }, 'error publishing_rejected'],
   ['no database', { databaseFailure: 'ECONNREFUSED' }, 'error database_failing'],
@@ -177,7 +199,11 @@ test('abandoned groups are combined, and come after live groups and a group that
     problem_count: 2002,
     problems: [
       { kind: 'group_failing', group: 'billing' },
-      { severity: 'error', summary: '1,001 groups have no live member', detail: expect.stringContaining('Group stopped') },
+      {
+        severity: 'error',
+        summary: '1,001 groups have no live member',
+        detail: expect.stringContaining('Group stopped'),
+      },
       { severity: 'warning', count: 1000 },
     ],
   })

@@ -24,6 +24,7 @@ interface StatsParts {
   readonly fetches: Pick<ConsumerFetches, 'memberships' | 'outcomes' | 'reader'>
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
+  readonly databaseFailure: () => string | undefined
   readonly disk: () => BrokerStats['disk']
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
@@ -55,8 +56,16 @@ export class StatsCalls {
     ])
     const limits = await this.#parts.limits()
     const flushStall = this.#parts.flushStall()
+    const databaseFailure = this.#parts.databaseFailure()
     const disk = this.#parts.disk()
-    return { ...scanned, ...kafka, limits, ...(disk && { disk }), ...(flushStall && { flushStall }) }
+    return {
+      ...scanned,
+      ...kafka,
+      limits,
+      ...(databaseFailure !== undefined && { databaseFailure }),
+      ...(disk && { disk }),
+      ...(flushStall && { flushStall }),
+    }
   }
 
   /** @throws BrokerError STORAGE_FAILED */

@@ -90,7 +90,10 @@ export class Examiner {
     const letterTopics = deadLetterTopics(snapshot)
     const letterPartitions = [...letterTopics.values()].flat()
     const timed = snapshot.groups.filter(
-      (group, i) => this.#request.isBrief !== true || i < TIMED.groupsMin || this.#silentMs(group, snapshot.at) < TIMED.silentMsMax,
+      (group, i) =>
+        this.#request.isBrief !== true ||
+        i < TIMED.groupsMin ||
+        this.#silentMs(group, snapshot.at) < TIMED.silentMsMax,
     )
     const [timeOf] = await Promise.all([
       this.brokers.times(snapshot, [

@@ -14,6 +14,7 @@ import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './upkeep/background-tasks.js'
 import { truncateLogs } from './upkeep/log-truncation.js'
 import type { Upkeep } from './upkeep/open-upkeep.js'
+import type { AckedRetention } from './work-queues/acked-retention.js'
 
 export interface BackgroundWorkParts extends Pick<
   MemberParts,
@@ -27,6 +28,7 @@ export interface BackgroundWorkParts extends Pick<
     'replica' | 'source' | 'firstRefresh' | 'activity' | 'balancer' | 'flusher'
   >
   readonly upkeep: Upkeep
+  readonly ackedRetention: AckedRetention
   readonly schedulers: Schedulers
   readonly forced: Pick<ForcedRecovery, 'observe'>
   readonly kafka: Pick<KafkaServer, 'addresses'>
@@ -107,6 +109,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'retention',
       everyMs: config.retentionCheckMs,
       run: (signal) => upkeep.retention.enforce(signal),
+    },
+    {
+      name: 'retention of finished messages',
+      everyMs: config.retentionCheckMs,
+      run: (signal) => parts.ackedRetention.enforce(signal),
     },
     {
       name: 'topic compaction',

@@ -32,6 +32,7 @@ import { StatsCalls } from './rpc/stats-calls.js'
 import { openScheduling } from './scheduling/open-scheduling.js'
 import { BackgroundTasks } from './upkeep/background-tasks.js'
 import { openUpkeep, type Upkeep } from './upkeep/open-upkeep.js'
+import { AckedRetention } from './work-queues/acked-retention.js'
 
 /**
  * The components of a broker that exist only while it is a cluster member, such as its Raft groups and background
@@ -120,6 +121,14 @@ export class ClusterMember {
       peers,
       client,
     })
+    const ackedRetention = new AckedRetention({
+      ...parts,
+      replicas: partitions.replicas,
+      source,
+      client,
+      kafkaOffsets: (some) => this.#kafka.groups.lowestOffsets(some),
+      periodMsMin: parts.config.retentionAckedMsMin,
+    })
     this.#tasks = new BackgroundTasks(
       backgroundWork({
         ...parts,
@@ -128,6 +137,7 @@ export class ClusterMember {
         placement,
         metadata,
         upkeep: this.upkeep,
+        ackedRetention,
         schedulers,
         forced: this.forced,
         kafka: this.#kafka.server,
@@ -161,6 +171,7 @@ export class ClusterMember {
         disk: parts.diskStats,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         limits: () => this.#limits.read(),
+        deletionHolds: () => ackedRetention.holds,
         retainedBytes: () => retainedBytes(parts.database),
         clock: parts.clock,
       }),

@@ -70,6 +70,11 @@ export interface BrokerConfig {
   /** Interval between retention checks. */
   readonly retentionCheckMs: number
   /**
+   * The shortest time for which `retention_acked_ms` keeps a finished message. Replicas reload idempotency keys from
+   * stored batches, and an automatically acknowledged delivery can still be requeued.
+   */
+  readonly retentionAckedMsMin: number
+  /**
    * Inactivity timeout after which a broker, producer or consumer is marked dead. This is the initial value for a new
    * cluster; `PATCH /settings` changes it afterwards.
    */
@@ -171,6 +176,11 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
       min: 100,
       max: 3_600_000,
       fallback: 10_000,
+    }),
+    retentionAckedMsMin: reader.integer('BROKER_RETENTION_ACKED_MS_MIN', {
+      min: 0,
+      max: 86_400_000,
+      fallback: 600_000,
     }),
     deadAfterMs: readThresholds(reader),
     closedPartitionGraceMs: reader.integer('SLUICE_CLOSED_PARTITION_GRACE_MS', {

@@ -50,6 +50,28 @@ async function rounds(): Promise<void> {
   await closer.round()
 }
 
+test('a closing partition of a work queue stays until it is empty', async () => {
+  const command = { at: clock.now(), topic: 'orders' }
+  propose({ kind: 'alter-topic', ...command, settings: { retentionAckedMs: 1 } })
+  const consumerId = Number(
+    propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })['consumerId'],
+  )
+  await one.replica.appends.produce(batchOf(['a']))
+  await one.replica.moveCursor({
+    kind: 'set',
+    consumerId,
+    requestId: requestId(1),
+    offset: 1,
+    forwardOnly: true,
+  })
+  propose({ kind: 'close-partition', ...command })
+  await rounds()
+  expect(isThere()).toBe(true)
+  await one.replica.trim(1)
+  await rounds()
+  expect(isThere()).toBe(false)
+})
+
 test('a closing partition takes no messages, and goes a while after its consumers have read it', async () => {
   const consumerId = Number(
     propose({ kind: 'register-consumer', at: clock.now(), topic: 'orders', start: 'earliest', ack: 'auto' })[

@@ -78,6 +78,7 @@ export class LeaderProjection {
   readonly #sources = new Map<string, Ahead<SourceRow | undefined>>()
   /** The unapplied batches that may be leased, in offset order. */
   #batches: ProposedBatch[] = []
+  #onReopen: ((consumerId: number, offset: number) => void) | undefined
   // The entries in flight, in log order. Applied entries are removed from the front.
   #pending: {
     readonly index: number
@@ -242,6 +243,16 @@ export class LeaderProjection {
     return unreadOf(this.#consumer(consumerId)?.row, this.#logStart)
   }
 
+  /** Returns the offset of the oldest retained message that a consumer has not received, or has not acknowledged. */
+  firstUnfinished(consumerId: number): number {
+    return this.#consumer(consumerId)?.unread(this.#logStart).from ?? this.#logStart
+  }
+
+  /** Sets the listener that is called when a redrive or a seek is proposed, which can make finished messages unfinished. */
+  onReopen(listener: (consumerId: number, offset: number) => void): void {
+    this.#onReopen = listener
+  }
+
   /**
    * Returns a consumer's leases, as they will be once all proposed Raft log entries are applied.
    * @param now the leader's time, in milliseconds since the epoch
@@ -276,8 +287,11 @@ export class LeaderProjection {
   }
 
   moved(index: number, operations: readonly CursorOperation[]): void {
-    for (const operation of operations)
+    for (const operation of operations) {
       this.#ahead(operation.consumerId, index).apply(operation, this.#logStart)
+      if (operation.kind === 'redrive' || (operation.kind === 'set' && !operation.forwardOnly))
+        this.#onReopen?.(operation.consumerId, operation.offset)
+    }
     this.#pending.push({ index, consumerIds: operations.map((o) => o.consumerId), producerId: -1n })
   }
 

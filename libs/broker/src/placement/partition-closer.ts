@@ -54,7 +54,9 @@ export class PartitionCloser {
     // Inactive consumers count too, because they may return. `newestConsumer` guards against one that registers later.
     const isRead =
       consumers.length > 0 && consumers.every((id) => led.consumers.unread(id).from >= led.nextOffset)
-    if (!isExpired && !isRead) {
+    // A work queue also keeps the originals of dead letters, and its retention empties the partition.
+    const isQueue = this.#parts.state().topic(led.info.topic)?.settings.retentionAckedMs !== undefined
+    if (!isExpired && (isQueue || !isRead)) {
       this.#readSince.delete(groupId)
       return
     }

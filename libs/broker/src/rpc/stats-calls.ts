@@ -26,6 +26,7 @@ interface StatsParts {
   readonly flushStall: () => FlushStall | undefined
   readonly databaseFailure: () => string | undefined
   readonly disk: () => BrokerStats['disk']
+  readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
   readonly retainedBytes: () => Promise<ReadonlyMap<number, number>>
@@ -57,10 +58,12 @@ export class StatsCalls {
     const limits = await this.#parts.limits()
     const flushStall = this.#parts.flushStall()
     const databaseFailure = this.#parts.databaseFailure()
+    const deletionHolds = this.#parts.deletionHolds()
     const disk = this.#parts.disk()
     return {
       ...scanned,
       ...kafka,
+      deletionHolds,
       limits,
       ...(databaseFailure !== undefined && { databaseFailure }),
       ...(disk && { disk }),

@@ -155,8 +155,8 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/persistence/dist/partition-store.js',
-        find: 'cursors: (cursors.get(state.group_id) ?? []).map(',
-        replace: 'cursors: [].map(',
+        find: 'cursors: cursors.get(state.group_id) ?? [],',
+        replace: 'cursors: [],',
       },
     ],
     faults: ['kill-all', 'rolling-restart'],

@@ -22,7 +22,7 @@ export interface BackgroundWorkParts extends Pick<
 > {
   readonly host: RaftHost
   readonly copying: Pick<Copying, 'recovery' | 'logRecovery'>
-  readonly placement: Pick<Placement, 'replicas' | 'mover' | 'closer' | 'reportDropped'>
+  readonly placement: Pick<Placement, 'replicas' | 'removal' | 'mover' | 'closer' | 'reportDropped'>
   readonly metadata: Pick<
     Metadata,
     'replica' | 'source' | 'firstRefresh' | 'activity' | 'balancer' | 'flusher'
@@ -126,6 +126,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       run: (signal) => upkeep.reclamation.deleteLeftovers(signal),
     },
     { name: 'slice rollover', everyMs: 500, run: () => upkeep.reclamation.rollOver() },
+    {
+      name: 'expiry of partition tombstones',
+      everyMs: 10_000,
+      run: () => placement.removal.expireTombstones(replica.state, metadata.flusher.snapshotIndex),
+    },
     {
       name: 'cleanup of obsolete schedule indexes',
       everyMs: 10_000,

@@ -147,7 +147,7 @@ async function restoreReplicas(
     for (const { groupId, number, name, replicas } of topic.partitions) {
       if (!(replicas as readonly number[]).includes(brokerId)) continue
       const partition = await backup.partition(groupId)
-      const state = restoredState(partition, isClosing(topic, number))
+      const state = await restoredState(partition, isClosing(topic, number))
       await restorePartition(
         database,
         { groupId, topic: topic.name, number, state, configuration: firstConfiguration(replicas) },

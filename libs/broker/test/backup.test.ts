@@ -68,7 +68,7 @@ describe('reading a partition for a backup', () => {
       })
       bytes = Buffer.concat([bytes, next.bytes])
     }
-    expect(decodePartitionState(bytes)).toMatchObject({ nextOffset: 3, fenced: [{ id }] })
+    expect(await decodePartitionState(bytes)).toMatchObject({ nextOffset: 3, fenced: [{ id }] })
   })
 
   test('only a few unfinished snapshots are kept in memory', async () => {
@@ -122,18 +122,16 @@ describe('restoring a broker', () => {
     const brokers = [{ id: 7, host: '127.0.0.1', port: 1, uuid: '' }]
     state.apply(1, { kind: 'bootstrap', at: 1, clusterId: 'old', brokers, settings: DEFAULT_SETTINGS })
     state.apply(2, { kind: 'create-topic', at: 1, topic: 'orders', partitions: 1 })
-    const producers = encodePartitionState(STATE)
     return {
       id,
       at: 1,
       metadata: state.toJSON(),
-      partition: () =>
-        Promise.resolve({
-          start: 1,
-          consumers: undefined,
-          producers,
-          batches: Readable.from(offsets.map(batchAt)),
-        }),
+      partition: async () => ({
+        start: 1,
+        consumers: undefined,
+        producers: await encodePartitionState(STATE),
+        batches: Readable.from(offsets.map(batchAt)),
+      }),
     }
   }
 
@@ -187,12 +185,10 @@ describe('restoring a broker', () => {
     expect(await Promise.race(outcomes)).toContain('were not restored alike')
   })
 
-  test('a partition that was closed after the metadata was read is restored open', () => {
-    const producers = encodePartitionState({ ...STATE, isClosed: true })
+  test('a partition that was closed after the metadata was read is restored open', async () => {
+    const producers = await encodePartitionState({ ...STATE, isClosed: true })
     const partition = { start: 0, consumers: undefined, producers, batches: Readable.from([]) }
-    expect([true, false].map((isClosing) => restoredState(partition, isClosing).isClosed)).toEqual([
-      true,
-      false,
-    ])
+    const states = await Promise.all([true, false].map((isClosing) => restoredState(partition, isClosing)))
+    expect(states.map(({ isClosed }) => isClosed)).toEqual([true, false])
   })
 })

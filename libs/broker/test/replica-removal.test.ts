@@ -9,6 +9,7 @@ class Stored {
   readonly database = new Set<number>()
   readonly log = new Set<number>()
   readonly notes = new Set<number>()
+  readonly dropped = new Map<number, number>()
   readonly deleted: string[] = []
   databaseFault: Error | undefined
 
@@ -39,6 +40,7 @@ class Stored {
         },
         stored: () => Promise.resolve([...this.database]),
       },
+      dropped: this.dropped,
       logged: () => [...this.log],
       removeReceived: () => Promise.resolve(),
       logger: pino({ level: 'silent' }),
@@ -96,4 +98,21 @@ test('a database that fails is asked again', async () => {
   stored.databaseFault = undefined
   await eventually(() => expect(stored.database.size).toBe(0))
   await removal.close()
+})
+
+test('a running broker expires tombstones once its stored metadata has the deletion', async () => {
+  const stored = new Stored()
+  stored.notes.add(2)
+  stored.dropped.set(2, 1).set(3, 1)
+  const removal = stored.removal()
+  await removal.open()
+  const state = metadata()
+  await removal.expireTombstones(state, 3)
+  expect([removal.has(2), stored.notes.size, stored.dropped.size]).toEqual([true, 1, 2])
+  state.apply(5, { kind: 'delete-topic', at: 1, topic: 'kept' })
+  await removal.expireTombstones(state, 4)
+  await removal.expireTombstones(state, 4)
+  expect([removal.has(2), stored.notes.size, [...stored.dropped.keys()]]).toEqual([false, 0, [3]])
+  await removal.expireTombstones(state, 5)
+  expect(stored.dropped.size).toBe(0)
 })

@@ -1,4 +1,4 @@
-import { expect, test } from '@jest/globals'
+import { expect, jest, test } from '@jest/globals'
 import fc from 'fast-check'
 import { jsonPieces, LargeJsonParser } from '../src/transfer/large-json.js'
 
@@ -35,6 +35,18 @@ test('bytes that are split anywhere parse as JSON.parse parses them', () => {
     }),
     SEED,
   )
+})
+
+test('an element with a long array is written and parsed in pieces too', () => {
+  const large = { id: 1, rows: Array(2000).fill({ text: '12345' }), last: true }
+  const given = { elements: [large, large, null, { id: 2 }, large] }
+  const pieces = [...jsonPieces(given, 100)]
+  expect(pieces.join('')).toBe(JSON.stringify(given))
+  expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(130)
+  const parses = jest.spyOn(JSON, 'parse')
+  expect(parse(Buffer.from(pieces.join('')), 100)).toEqual(given)
+  expect(Math.max(...parses.mock.calls.map(([json]) => json.length))).toBeLessThan(300)
+  parses.mockRestore()
 })
 
 test('truncated text is rejected', () => {

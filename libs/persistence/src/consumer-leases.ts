@@ -1,7 +1,7 @@
 import { type CursorRow, isBlank, type Lease } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from './binary-array.js'
-import type { Database } from './database.js'
+import { forEachRow } from './paged-rows.js'
 import { toAsciiJson } from './storable-text.js'
 import type { Tables } from './tables.js'
 
@@ -64,19 +64,17 @@ export async function writeLeases(
  * partition, or `undefined` if the consumer has none.
  */
 export async function readLeases(
-  db: Database,
+  transaction: Transaction<Tables>,
   groupIds: readonly number[],
 ): Promise<(groupId: number, consumerId: number) => readonly Lease[] | undefined> {
-  const { rows } = await sql<Pick<Tables['consumer_leases'], 'group_id' | 'consumer_id' | 'lease'>>`
+  const query = sql<Pick<Tables['consumer_leases'], 'group_id' | 'consumer_id' | 'lease'>>`
     SELECT group_id, consumer_id, lease FROM consumer_leases
-    WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id, first_offset`.execute(
-    db,
-  )
+    WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id, first_offset`
   const leases = new Map<string, Lease[]>()
-  for (const row of rows) {
+  await forEachRow(transaction, query, (row) => {
     const key = `${row.group_id}/${row.consumer_id}`
     if (!leases.has(key)) leases.set(key, [])
     leases.get(key)!.push(JSON.parse(row.lease) as Lease)
-  }
+  })
   return (groupId, consumerId) => leases.get(`${groupId}/${consumerId}`)
 }

@@ -1,16 +1,15 @@
 import { CLOCK_AHEAD_MAX_MS } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import { type AppliedBatch, isBlank, type PartitionDelta, type StoredBatch } from '@sluice/partition'
+import { type AppliedBatch, type PartitionDelta, type StoredBatch } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { BatchRows, type RunningTotals } from './batch-rows.js'
-import { int4Array, int8Array, textArray } from './binary-array.js'
+import { textArray } from './binary-array.js'
 import { newestSlice } from './batch-slices.js'
 import { markCompacted, replaceBatches } from './compacted-batches.js'
-import { writeLeases } from './consumer-leases.js'
+import { writeCursors } from './consumer-cursors.js'
 import { writeFencedKeys } from './fenced-keys.js'
 import { writeSources } from './source-positions.js'
 import { writeDedupKeys } from './stored-dedup-keys.js'
-import { encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from './tables.js'
 
 /**
@@ -269,37 +268,6 @@ async function writeStates(
   const written = new Set(rows.map((row) => row.group_id))
   for (const delta of deltas)
     if (!written.has(delta.groupId)) throw new StaleDeltaError(delta, 'up to the index of another writer')
-}
-
-async function writeCursors(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-): Promise<void> {
-  const moved = deltas.flatMap(({ groupId, cursors }) => cursors.map((cursor) => ({ groupId, ...cursor })))
-  await writeLeases(transaction, moved)
-  const blank = moved.filter(isBlank)
-  if (blank.length > 0)
-    await sql`
-      DELETE FROM consumer_cursors AS stored
-      USING unnest(
-        ${int4Array(blank.map((row) => row.groupId))}::integer[],
-        ${int8Array(blank.map((row) => row.consumerId))}::bigint[]
-      ) AS row (group_id, consumer_id)
-      WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
-  const rows = moved.filter((row) => !isBlank(row))
-  if (rows.length === 0) return
-  await sql`
-    INSERT INTO consumer_cursors (group_id, consumer_id, cursor, grants)
-    SELECT group_id, consumer_id, cursor, grants::jsonb
-    FROM unnest(
-      ${int4Array(rows.map((row) => row.groupId))}::integer[],
-      ${int8Array(rows.map((row) => row.consumerId))}::bigint[],
-      ${int8Array(rows.map((row) => row.cursor))}::bigint[],
-      ${textArray(await encodeDeliveries(transaction, rows))}::text[]
-    ) AS row (group_id, consumer_id, cursor, grants)
-    ON CONFLICT (group_id, consumer_id) DO UPDATE SET cursor = excluded.cursor, grants = excluded.grants`.execute(
-    transaction,
-  )
 }
 
 async function writeSequences(

@@ -27,11 +27,12 @@ export class PartitionRemovals {
   }
 
   /**
-   * Deletes the tombstones of deleted partitions. Call it once this broker's stored metadata no longer lists those
-   * partitions.
+   * Deletes the tombstones of deleted partitions, including those of their replicas that had moved away. Call it once
+   * this broker's stored metadata no longer lists those partitions.
    */
   async forget(db: Database, groupIds: readonly number[]): Promise<void> {
     if (groupIds.length === 0) return
+    await sql`DELETE FROM dropped_replicas WHERE group_id = ANY(${groupIds}::integer[])`.execute(db)
     await sql`DELETE FROM removed_groups WHERE group_id = ANY(${groupIds}::integer[])`.execute(db)
   }
 

@@ -1,7 +1,7 @@
 import type { PartitionDelta, PartitionSnapshot, SequenceRow, StoredDedupEntries } from '@sluice/partition'
 import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import { CopiedBatches } from './copied-batches.js'
-import { readLeases } from './consumer-leases.js'
+import { readCursors } from './consumer-cursors.js'
 import type { Database } from './database.js'
 import { inMemory, type LoadBatches, writeDeltas } from './delta-writer.js'
 import { readFencedKeys } from './fenced-keys.js'
@@ -11,7 +11,6 @@ import { isRestoring } from './partition-restore.js'
 import { readSources } from './source-positions.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
 import { readDedupKeys } from './stored-dedup-keys.js'
-import { decodeDeliveries } from './stored-deliveries.js'
 
 const copied = new CopiedBatches()
 
@@ -60,8 +59,7 @@ export class PartitionStore {
         const states = await readStates(transaction, groupIds)
         if (states.length === 0) return found
         const ids = states.map((state) => state.group_id)
-        const cursors = byGroup(await readCursors(transaction, ids))
-        const leasesOf = await readLeases(transaction, ids)
+        const cursors = await readCursors(transaction, ids)
         const sequences = byGroup(await readSequences(transaction, ids))
         const fenced = await readFencedKeys(transaction, ids)
         const dedupKeys = await readDedupKeys(transaction, ids)
@@ -81,17 +79,7 @@ export class PartitionStore {
             ...(state.closed ? { isClosed: true } : {}),
             ...(state.configuration === null ? {} : { configuration: state.configuration }),
             ...(state.log_configuration === null ? {} : { logConfiguration: state.log_configuration }),
-            cursors: (cursors.get(state.group_id) ?? []).map(
-              ({ consumer_id: consumerId, cursor, grants: deliveries }) => {
-                const leases = leasesOf(state.group_id, consumerId)
-                return {
-                  consumerId,
-                  cursor,
-                  grants: decodeDeliveries(deliveries),
-                  ...(leases === undefined ? {} : { leases }),
-                }
-              },
-            ),
+            cursors: cursors.get(state.group_id) ?? [],
             sequences: (sequences.get(state.group_id) ?? []).map((row) => ({
               producerId: BigInt(row.producer_id),
               epoch: row.epoch,
@@ -174,15 +162,6 @@ function readStates(db: Database, groupIds: readonly number[]) {
       'log_configuration',
     ])
     .where(isOneOf(groupIds))
-    .execute()
-}
-
-function readCursors(db: Database, groupIds: readonly number[]) {
-  return db
-    .selectFrom('consumer_cursors')
-    .select(['group_id', 'consumer_id', 'cursor', 'grants'])
-    .where(isOneOf(groupIds))
-    .orderBy('consumer_id')
     .execute()
 }
 

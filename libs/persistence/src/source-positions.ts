@@ -14,7 +14,7 @@ export async function writeSources(
       await transaction
         .deleteFrom('source_positions')
         .where('group_id', '=', groupId)
-        .where('source_id', 'in', sources.removed)
+        .where('source_id', '=', sql<string>`ANY(${textArray(sources.removed)}::text[])`)
         .execute()
   const rows = deltas.flatMap(
     ({ groupId, sources }) => sources?.changed.map((row) => ({ groupId, ...row })) ?? [],

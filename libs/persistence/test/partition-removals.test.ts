@@ -54,6 +54,8 @@ test('removed partitions leave no row, others all of theirs, and the note stays 
     expect(rows).toEqual([{ group_id: 3 }])
   }
   expect([...(await store.loadAll(db, [2, 3, 4])).keys()]).toEqual([3])
+  for (const groupId of [8, 9]) await store.drop(db, groupId, 1)
   await removals.forget(db, [2, 9])
+  expect([...(await store.dropped(db)).keys()]).toEqual([8])
   expect([...(await removals.removed(db))]).toEqual([4])
 })

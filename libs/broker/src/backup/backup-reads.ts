@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { BackupBatchesHead, BackupChunk, BackupStateCall, BackupStateHead } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { endedWithin } from '@sluice/foundation'
 import { encodePartitionState } from '../copying/partition-snapshot.js'
 import type { PartitionReader } from '../delivery/partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -10,20 +11,30 @@ const CHUNK_BYTES = 4 * 1024 * 1024
 /** Maximum number of snapshots that wait in memory for the request for their next chunk. */
 const OPEN_SNAPSHOTS_MAX = 4
 const IDLE_MS_MAX = 30_000
+/** How long a request waits for a snapshot to be encoded. It is well below the timeout of a manager's attempt. */
+const ENCODING_WAIT_MS = 1000
 
-interface Snapshot extends BackupChunk<BackupStateHead> {
+interface Snapshot {
   readonly groupId: number
+  readonly head: Omit<BackupStateHead, 'sizeBytes'>
+  readonly encoded: Promise<Uint8Array>
 }
 
 /** Reads the partitions that this broker leads for an online backup. Every read confirms the leadership first. */
 export class BackupReads {
   readonly #reader: Pick<PartitionReader, 'storedBatchesAt'>
   readonly #chunkBytes: number
+  readonly #encodingWaitMs: number
   readonly #open = new Map<string, Snapshot & { readonly expiry: NodeJS.Timeout }>()
 
-  constructor(reader: Pick<PartitionReader, 'storedBatchesAt'>, chunkBytes = CHUNK_BYTES) {
+  constructor(
+    reader: Pick<PartitionReader, 'storedBatchesAt'>,
+    chunkBytes = CHUNK_BYTES,
+    encodingWaitMs = ENCODING_WAIT_MS,
+  ) {
     this.#reader = reader
     this.#chunkBytes = chunkBytes
+    this.#encodingWaitMs = encodingWaitMs
   }
 
   /**
@@ -45,14 +56,23 @@ export class BackupReads {
     }
   }
 
-  /** Returns the next chunk of a snapshot of the partition's state. @throws BrokerError NOT_LEADER, OVERLOADED */
+  /**
+   * Returns the next chunk of a snapshot of the partition's state. While a large state is being encoded, the chunk is
+   * empty and the size is 1, which makes clients of every version request the next chunk.
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
   async state(replica: PartitionReplica, call: BackupStateCall): Promise<BackupChunk<BackupStateHead>> {
     const known = this.#take(call.snapshot ?? '', replica.info.groupId)
     const snapshot = known ?? (await snapshotOf(replica, call))
     const from = known === undefined ? 0 : call.position
     const to = from + this.#chunkBytes
-    if (to < snapshot.bytes.length) this.#keep(snapshot)
-    return { head: snapshot.head, bytes: snapshot.bytes.subarray(from, to) }
+    await endedWithin([snapshot.encoded], this.#encodingWaitMs)
+    const bytes = await Promise.race([snapshot.encoded, Promise.resolve(undefined)])
+    if (bytes === undefined || to < bytes.length) this.#keep(snapshot)
+    return {
+      head: { ...snapshot.head, sizeBytes: bytes?.length ?? 1 },
+      bytes: bytes?.subarray(from, to) ?? new Uint8Array(0),
+    }
   }
 
   #take(id: string, groupId: number): Snapshot | undefined {
@@ -80,12 +100,10 @@ async function snapshotOf(replica: PartitionReplica, { part }: BackupStateCall):
   replica.projection()
   const state =
     part === 'consumers' ? replica.committed.consumerSnapshot() : replica.committed.producerSnapshot()
-  const bytes = encodePartitionState(state)
   const head = {
     snapshot: randomBytes(8).toString('hex'),
-    sizeBytes: bytes.length,
     start: state.logStart,
     end: state.nextOffset,
   }
-  return { groupId: replica.info.groupId, head, bytes }
+  return { groupId: replica.info.groupId, head, encoded: encodePartitionState(state) }
 }

@@ -21,13 +21,16 @@ const CHUNK_BYTES = 4 * 1024 * 1024
  * Combines the parts of a partition's state that a backup captured at different times.
  * @param isClosing whether the backup's metadata, which is older than the state, lists the partition as closed
  */
-export function restoredState(backup: BackedUpPartition, isClosing: boolean): PartitionSnapshot {
-  const state = decodePartitionState(backup.producers)
+export async function restoredState(
+  backup: BackedUpPartition,
+  isClosing: boolean,
+): Promise<PartitionSnapshot> {
+  const state = await decodePartitionState(backup.producers)
   return {
     ...state,
     logStart: backup.start,
     isClosed: isClosing && state.isClosed === true,
-    cursors: backup.consumers === undefined ? [] : decodePartitionState(backup.consumers).cursors,
+    cursors: backup.consumers === undefined ? [] : (await decodePartitionState(backup.consumers)).cursors,
   }
 }
 

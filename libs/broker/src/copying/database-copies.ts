@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { decodeJson, encodeJson } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
 import type { SnapshotSource } from '@sluice/raft'
 import type { RpcLink } from '@sluice/rpc'
 import { RpcMethod } from '@sluice/contracts'
@@ -14,22 +13,23 @@ const COPIES_MAX = 16
 const IDLE_MS_MAX = 60_000
 const READ_BYTES_MAX = 1024 * 1024
 const CALL_TIMEOUT_MS = 30_000
+/** Opening loads the partition's whole state. The connection's pings detect a dead broker much sooner. */
+const OPEN_TIMEOUT_MS = 300_000
 
 interface OpenCopy {
   readonly source: SnapshotSource
-  usedAt: number
+  readonly expiry: NodeJS.Timeout
 }
 
 /** Serves partition snapshots from this broker's database to brokers whose databases have lost the partition. */
 export class DatabaseCopies {
   readonly #open: (groupId: number) => Promise<SnapshotSource>
-  readonly #clock: Clock
+  /** The least recently read copy is first. */
   readonly #copies = new Map<string, OpenCopy>()
 
   /** @param open opens a snapshot of the stored partition, and throws if this broker has no replica of it */
-  constructor(open: (groupId: number) => Promise<SnapshotSource>, clock: Clock) {
+  constructor(open: (groupId: number) => Promise<SnapshotSource>) {
     this.#open = open
-    this.#clock = clock
   }
 
   /**
@@ -41,9 +41,9 @@ export class DatabaseCopies {
     if (typeof groupId !== 'number')
       throw new BrokerError('INVALID_REQUEST', 'a request to copy a partition needs a Raft group id')
     const source = await this.#open(groupId)
-    await this.#makeRoom()
+    if (this.#copies.size >= COPIES_MAX) void this.#close(this.#copies.keys().next().value!)
     const id = randomBytes(8).toString('hex')
-    this.#copies.set(id, { source, usedAt: this.#clock.monotonic() })
+    this.#copies.set(id, { source, expiry: setTimeout(() => void this.#close(id), IDLE_MS_MAX).unref() })
     const { index, term, configuration } = source.meta
     return encodeJson({
       id,
@@ -66,23 +66,21 @@ export class DatabaseCopies {
           outcome: 'no',
         },
       )
-    copy.usedAt = this.#clock.monotonic()
+    copy.expiry.refresh()
+    this.#copies.delete(id as string)
+    this.#copies.set(id as string, copy)
     return copy.source.read(offset, Math.min(length, READ_BYTES_MAX))
   }
 
   async close(): Promise<void> {
-    for (const { source } of this.#copies.values()) await source.close()
-    this.#copies.clear()
+    for (const id of this.#copies.keys()) await this.#close(id)
   }
 
-  async #makeRoom(): Promise<void> {
-    const now = this.#clock.monotonic()
-    const oldestFirst = [...this.#copies].sort(([, a], [, b]) => a.usedAt - b.usedAt)
-    for (const [id, { source, usedAt }] of oldestFirst) {
-      if (this.#copies.size < COPIES_MAX && now - usedAt < IDLE_MS_MAX) return
-      this.#copies.delete(id)
-      await source.close()
-    }
+  #close(id: string): Promise<void> {
+    const { source, expiry } = this.#copies.get(id)!
+    clearTimeout(expiry)
+    this.#copies.delete(id)
+    return source.close()
   }
 }
 
@@ -93,7 +91,9 @@ export async function openRemoteCopy(
   signal: AbortSignal,
 ): Promise<SnapshotSource> {
   const call = { timeoutMs: CALL_TIMEOUT_MS, signal }
-  const opened = decodeJson(await link.request(RpcMethod.COPY_OPEN, encodeJson({ groupId }), call)) as {
+  const opened = decodeJson(
+    await link.request(RpcMethod.COPY_OPEN, encodeJson({ groupId }), { timeoutMs: OPEN_TIMEOUT_MS, signal }),
+  ) as {
     readonly id: string
     readonly index: number
     readonly term: number

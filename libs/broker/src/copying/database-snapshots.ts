@@ -11,7 +11,12 @@ import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import { BrokerError } from '@sluice/domain'
 import type { ReplicaSnapshots } from '../replica/partition-replica.js'
 import { PreparedSnapshot } from './partition-catch-up.js'
-import { PartitionHeadSource, PartitionSnapshotSource, readPartitionSnapshot } from './partition-snapshot.js'
+import {
+  encodePartitionState,
+  PartitionHeadSource,
+  PartitionSnapshotSource,
+  readPartitionSnapshot,
+} from './partition-snapshot.js'
 
 /**
  * Creates partition snapshots from the database, and restores them into it. A snapshot omits the entries that are not
@@ -35,20 +40,11 @@ export class DatabaseSnapshots implements ReplicaSnapshots {
   }
 
   async open(info: PartitionInfo, configurationAt: (index: number) => Uint8Array): Promise<SnapshotSource> {
-    if (!this.#mayOmitBatches()) return this.openWhole(info, configurationAt)
-    const { state, meta } = await this.#load(info, configurationAt)
-    return new PartitionHeadSource(meta, state)
-  }
-
-  /** Opens a snapshot that includes all of the partition's batches. */
-  async openWhole(
-    info: PartitionInfo,
-    configurationAt: (index: number) => Uint8Array,
-  ): Promise<SnapshotSource> {
     const { groupId } = info
     const { state, meta } = await this.#load(info, configurationAt)
+    if (this.#mayOmitBatches()) return new PartitionHeadSource(meta, await encodePartitionState(state))
     const { nextOffset } = state
-    return new PartitionSnapshotSource({
+    return PartitionSnapshotSource.open({
       meta,
       state,
       content: await this.#snapshots.measure(this.#database, groupId, state),

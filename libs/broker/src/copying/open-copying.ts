@@ -57,8 +57,8 @@ export function openCopying(needs: Needs): Copying {
       throw new BrokerError('NOT_LEADER', `this broker has no replica of Raft group ${groupId}`, {
         outcome: 'no',
       })
-    return snapshots.openWhole(replica.info, (index) => replica.group.configurationAt(index))
-  }, clock)
+    return snapshots.open(replica.info, (index) => replica.group.configurationAt(index))
+  })
   const recovery = new DatabaseRecovery({
     brokerId,
     linkTo: (id) => peers.link(id),

@@ -1,5 +1,7 @@
+import { setImmediate } from 'node:timers/promises'
 import { BrokerError, readBatchHeader, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
-import { asBuffer, BUILD_VERSION, invariant } from '@sluice/foundation'
+import { asBuffer, BUILD_VERSION } from '@sluice/foundation'
+import { jsonPieces, LargeJsonParser } from '@sluice/metadata'
 import {
   type CursorRow,
   type FencedKey,
@@ -19,16 +21,12 @@ import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
  *     bytes u32 | term f64 | index f64 | the record batch
  *
  * Version 2 ends after the state. The receiver fetches its missing batches separately.
+ * Brokers before version 0.5.0 reject a state of more than 256 MiB.
  */
 const WHOLE = 1
 const HEAD_ONLY = 2
 const HEAD_BYTES = 5
 const BATCH_HEAD_BYTES = 20
-/**
- * Maximum size of the JSON-encoded partition state in a snapshot. The numbers of consumer cursors and producer
- * sequences are limited, so a valid state is smaller.
- */
-const STATE_BYTES_MAX = 256 * 1024 * 1024
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const READ_BYTES = 256 * 1024
 /** A snapshot's record batches are read in chunks of about this many bytes. */
@@ -44,6 +42,13 @@ interface SnapshotRow {
 /** Reads the next batches of a snapshot, starting at `fromOffset`. Returns an empty array at the end. */
 export type ReadBatches = (fromOffset: number) => Promise<readonly SnapshotRow[]>
 
+interface SnapshotParts {
+  readonly meta: SnapshotMeta
+  readonly state: PartitionSnapshot
+  readonly content: { readonly batchCount: number; readonly batchBytes: number }
+  readonly readBatches: ReadBatches
+}
+
 function corrupt(what: string): BrokerError {
   return new BrokerError('CORRUPT_BATCH', `the partition snapshot ${what}`, { component: 'broker' })
 }
@@ -55,7 +60,7 @@ function corrupt(what: string): BrokerError {
 export class PartitionSnapshotSource implements SnapshotSource {
   readonly meta: SnapshotMeta
   readonly sizeBytes: number
-  readonly #head: Uint8Array
+  readonly #head: Buffer
   readonly #readBatches: ReadBatches
   readonly #logStart: number
   /** The buffered bytes of the snapshot, starting at byte offset `#position`. */
@@ -63,19 +68,18 @@ export class PartitionSnapshotSource implements SnapshotSource {
   #position = 0
   #nextOffset: number
 
-  constructor(parts: {
-    readonly meta: SnapshotMeta
-    readonly state: PartitionSnapshot
-    readonly content: { readonly batchCount: number; readonly batchBytes: number }
-    readonly readBatches: ReadBatches
-  }) {
+  static async open(parts: SnapshotParts): Promise<PartitionSnapshotSource> {
+    return new PartitionSnapshotSource(parts, await encodeHead(WHOLE, parts.state))
+  }
+
+  private constructor(parts: SnapshotParts, head: Buffer) {
     this.meta = parts.meta
     this.#readBatches = parts.readBatches
-    this.#head = encodeHead(WHOLE, parts.state)
+    this.#head = head
     this.#logStart = parts.state.logStart
     this.sizeBytes =
       this.#head.length + parts.content.batchCount * BATCH_HEAD_BYTES + parts.content.batchBytes
-    this.#ready = Buffer.from(this.#head)
+    this.#ready = this.#head
     this.#nextOffset = this.#logStart
   }
 
@@ -102,7 +106,7 @@ export class PartitionSnapshotSource implements SnapshotSource {
   }
 
   #rewind(): void {
-    this.#ready = Buffer.from(this.#head)
+    this.#ready = this.#head
     this.#position = 0
     this.#nextOffset = this.#logStart
   }
@@ -129,9 +133,10 @@ export class PartitionHeadSource implements SnapshotSource {
   readonly meta: SnapshotMeta
   readonly #bytes: Uint8Array
 
-  constructor(meta: SnapshotMeta, state: PartitionSnapshot) {
+  /** @param bytes the result of `encodePartitionState` */
+  constructor(meta: SnapshotMeta, bytes: Uint8Array) {
     this.meta = meta
-    this.#bytes = encodePartitionState(state)
+    this.#bytes = bytes
   }
 
   get sizeBytes(): number {
@@ -148,14 +153,15 @@ export class PartitionHeadSource implements SnapshotSource {
 }
 
 /** Encodes a snapshot that contains a partition's state but not its batches. */
-export function encodePartitionState(state: PartitionSnapshot): Uint8Array {
+export function encodePartitionState(state: PartitionSnapshot): Promise<Uint8Array> {
   return encodeHead(HEAD_ONLY, state)
 }
 
 /** @throws BrokerError CORRUPT_BATCH, UNSUPPORTED_VERSION */
-export function decodePartitionState(bytes: Uint8Array): PartitionSnapshot {
+export async function decodePartitionState(bytes: Uint8Array): Promise<PartitionSnapshot> {
   if (bytes[0] !== HEAD_ONLY) throw unsupported(bytes[0] ?? 0)
-  return parseState(asBuffer(bytes).subarray(HEAD_BYTES), undefined)
+  const read = (offset: number, length: number) => Promise.resolve(bytes.subarray(offset, offset + length))
+  return (await readHead(new SourceReader({ sizeBytes: bytes.length, read }), undefined)).state
 }
 
 function unsupported(version: number): BrokerError {
@@ -166,17 +172,30 @@ function unsupported(version: number): BrokerError {
   )
 }
 
+interface Head {
+  readonly state: PartitionSnapshot
+  readonly isWhole: boolean
+}
+
 /** Reads the partition state from a snapshot, without reading its batches. */
-export async function readPartitionHead(
-  source: SnapshotSource,
-): Promise<{ readonly state: PartitionSnapshot; readonly isWhole: boolean }> {
-  const head = Buffer.from(await readExactly(source, 0, HEAD_BYTES))
+export function readPartitionHead(source: SnapshotSource): Promise<Head> {
+  return readHead(new SourceReader(source), source.meta)
+}
+
+async function readHead(reader: SourceReader, meta: SnapshotMeta | undefined): Promise<Head> {
+  const head = await reader.take(HEAD_BYTES, 0)
   const version = head.readUInt8(0)
   if (version !== WHOLE && version !== HEAD_ONLY) throw unsupported(version)
-  const stateBytes = head.readUInt32LE(1)
-  if (stateBytes > STATE_BYTES_MAX) throw corrupt('has a state that exceeds the size limit')
-  const state = parseState(Buffer.from(await readExactly(source, HEAD_BYTES, stateBytes)), source.meta)
-  return { state, isWhole: version === WHOLE }
+  const parser = new LargeJsonParser()
+  try {
+    for (let left = head.readUInt32LE(1); left > 0; left -= READ_BYTES) {
+      parser.write(await reader.take(Math.min(left, READ_BYTES), 0))
+      if (left > READ_BYTES) await setImmediate()
+    }
+    return { state: toState(parser.end(), meta), isWhole: version === WHOLE }
+  } catch (error) {
+    throw error instanceof SyntaxError ? corrupt('has a state that is not valid JSON') : error
+  }
 }
 
 /** Reads a partition snapshot that contains both the state and the record batches. The batches are read lazily. */
@@ -184,11 +203,8 @@ export async function readPartitionSnapshot(
   source: SnapshotSource,
 ): Promise<{ readonly state: PartitionSnapshot; readonly batches: AsyncIterable<readonly StoredBatch[]> }> {
   const reader = new SourceReader(source)
-  const head = await reader.take(HEAD_BYTES)
-  if (head.readUInt8(0) !== WHOLE) throw unsupported(head.readUInt8(0))
-  const stateBytes = head.readUInt32LE(1)
-  if (stateBytes > STATE_BYTES_MAX) throw corrupt('has a state that exceeds the size limit')
-  const state = parseState(await reader.take(stateBytes), source.meta)
+  const { state, isWhole } = await readHead(reader, source.meta)
+  if (!isWhole) throw unsupported(HEAD_ONLY)
   return { state, batches: readBatches(reader, state) }
 }
 
@@ -238,38 +254,35 @@ function encodeBatchHead(row: SnapshotRow): Buffer {
   return head
 }
 
-function encodeHead(version: number, state: PartitionSnapshot): Uint8Array {
+/** Yields to the event loop between pieces, so that a large state does not cost the broker its leaderships. */
+async function encodeHead(version: number, state: PartitionSnapshot): Promise<Buffer> {
   const { appliedIndex, appliedTerm, nextOffset, logStart, appendedAt, isClosed, cursors, fenced } = state
   const sequences = state.sequences.map((row) => ({ ...row, producerId: String(row.producerId) }))
-  const json = Buffer.from(
-    JSON.stringify({
-      appliedIndex,
-      appliedTerm,
-      nextOffset,
-      logStart,
-      appendedAt,
-      isClosed,
-      cursors,
-      sequences,
-      fenced,
-      sources: state.sources,
-      dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
-    }),
-  )
-  invariant(json.length <= STATE_BYTES_MAX, "a partition's state fits the size limit of a snapshot")
-  const head = Buffer.alloc(HEAD_BYTES)
-  head.writeUInt8(version, 0)
-  head.writeUInt32LE(json.length, 1)
-  return Buffer.concat([head, json])
+  const pieces = jsonPieces({
+    appliedIndex,
+    appliedTerm,
+    nextOffset,
+    logStart,
+    appendedAt,
+    isClosed,
+    cursors,
+    sequences,
+    fenced,
+    sources: state.sources,
+    dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
+  })
+  const parts = [Buffer.alloc(HEAD_BYTES)]
+  for (const piece of pieces) {
+    if (parts.length > 1) await setImmediate()
+    parts.push(Buffer.from(piece))
+  }
+  const bytes = Buffer.concat(parts)
+  bytes.writeUInt8(version, 0)
+  bytes.writeUInt32LE(bytes.length - HEAD_BYTES, 1)
+  return bytes
 }
 
-function parseState(bytes: Buffer, meta: SnapshotMeta | undefined): PartitionSnapshot {
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(bytes.toString('utf8'))
-  } catch {
-    throw corrupt('has a state that is not valid JSON')
-  }
+function toState(parsed: unknown, meta: SnapshotMeta | undefined): PartitionSnapshot {
   const state = parsed as Omit<PartitionSnapshot, 'sequences'> & { readonly sequences: unknown }
   const numbers = [state.appliedIndex, state.appliedTerm, state.nextOffset, state.logStart]
   if (!numbers.every(isNatural) || !Array.isArray(state.cursors) || !Array.isArray(state.sequences))
@@ -314,24 +327,15 @@ function isNatural(value: unknown): boolean {
   return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
-async function readExactly(source: SnapshotSource, offset: number, count: number): Promise<Uint8Array> {
-  const parts: Uint8Array[] = []
-  for (let have = 0; have < count;) {
-    const bytes = await source.read(offset + have, count - have)
-    if (bytes.length === 0) throw corrupt('is truncated')
-    have += bytes.length
-    parts.push(bytes)
-  }
-  return Buffer.concat(parts)
-}
+type ByteSource = Pick<SnapshotSource, 'sizeBytes' | 'read'>
 
 /** Reads a snapshot source sequentially, through a buffer. */
 class SourceReader {
-  readonly #source: SnapshotSource
+  readonly #source: ByteSource
   #buffer: Buffer = Buffer.alloc(0)
   #offset = 0
 
-  constructor(source: SnapshotSource) {
+  constructor(source: ByteSource) {
     this.#source = source
   }
 
@@ -339,11 +343,11 @@ class SourceReader {
     return this.#buffer.length === 0 && this.#offset >= this.#source.sizeBytes
   }
 
-  async take(count: number): Promise<Buffer> {
+  async take(count: number, readAheadBytes = READ_BYTES): Promise<Buffer> {
     const parts = [this.#buffer]
     let have = this.#buffer.length
     while (have < count) {
-      const bytes = await this.#source.read(this.#offset, Math.max(READ_BYTES, count - have))
+      const bytes = await this.#source.read(this.#offset, Math.max(readAheadBytes, count - have))
       if (bytes.length === 0) throw corrupt('is truncated')
       this.#offset += bytes.length
       have += bytes.length

@@ -78,7 +78,15 @@ export function openPlacement(needs: Needs): Placement {
   return { replicas, removal, mover, closer, reopen, reportDropped }
 }
 
-function openRemoval({ host, partitions, database, wal, removeReceived, logger }: Needs): ReplicaRemoval {
+function openRemoval({
+  host,
+  partitions,
+  database,
+  wal,
+  removeReceived,
+  dropped,
+  logger,
+}: Needs): ReplicaRemoval {
   const removals = new PartitionRemovals()
   return new ReplicaRemoval({
     host,
@@ -89,6 +97,7 @@ function openRemoval({ host, partitions, database, wal, removeReceived, logger }
       forget: (groupIds) => removals.forget(database, groupIds),
       stored: () => removals.stored(database),
     },
+    dropped,
     logged: () => wal.groups(),
     removeReceived,
     logger,

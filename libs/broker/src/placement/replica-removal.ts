@@ -16,6 +16,8 @@ interface RemovalParts {
   readonly host: Pick<RaftHost, 'closeGroup' | 'removeGroup'>
   readonly owner: ReplicaOwner
   readonly store: RemovalStore
+  /** The tombstones of the replicas that were moved to other brokers, by Raft group id. */
+  readonly dropped: Map<number, number>
   /** Returns the ids of the Raft groups in the write-ahead log. */
   readonly logged: () => readonly number[]
   /** Deletes the snapshots that were received for a Raft group. */
@@ -34,6 +36,8 @@ export class ReplicaRemoval {
   readonly #parts: RemovalParts
   readonly #waiting = new Map<number, PartitionReplica | undefined>()
   #removed = new Set<number>()
+  /** Tombstones that are not needed once the stored metadata has reached `version`. */
+  #obsolete = { version: 0, groupIds: [] as readonly number[] }
   readonly #closed = new AbortController()
   #working: Promise<void> | undefined
 
@@ -69,10 +73,29 @@ export class ReplicaRemoval {
   async sweep(state: MetadataState, isOwn: boolean): Promise<void> {
     const found = new Set([...(await this.#parts.store.stored()), ...this.#parts.logged()])
     for (const groupId of found) if (state.wasRemoved(groupId)) this.add(groupId, undefined)
-    if (!isOwn) return
-    const outlived = [...this.#removed].filter((groupId) => state.wasRemoved(groupId) && !found.has(groupId))
-    await this.#parts.store.forget(outlived)
-    for (const groupId of outlived) this.#removed.delete(groupId)
+    if (isOwn) await this.expireTombstones(state, state.version)
+  }
+
+  /**
+   * Deletes the tombstones of partitions that a restart can no longer find in the metadata. Call it periodically.
+   * @param storedVersion the metadata version that this broker would load after a restart
+   */
+  async expireTombstones(state: MetadataState, storedVersion: number): Promise<void> {
+    const { store, dropped } = this.#parts
+    if (this.#obsolete.groupIds.length === 0) {
+      const groupIds = [...this.#removed, ...dropped.keys()].filter(
+        (groupId) => state.wasRemoved(groupId) && !this.#waiting.has(groupId),
+      )
+      this.#obsolete = { version: state.version, groupIds }
+    }
+    const { version, groupIds } = this.#obsolete
+    if (version > storedVersion) return
+    await store.forget(groupIds)
+    for (const groupId of groupIds) {
+      this.#removed.delete(groupId)
+      dropped.delete(groupId)
+    }
+    this.#obsolete = { version, groupIds: [] }
   }
 
   async close(): Promise<void> {

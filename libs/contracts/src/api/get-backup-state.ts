@@ -36,7 +36,9 @@ export const getBackupState = defineOperation({
   response: BareSuccess({
     ...PARTITION_OFFSETS,
     snapshot: Text('The id of the snapshot.'),
-    size_bytes: Count('The size of the whole snapshot.'),
+    size_bytes: Count(
+      'The size of the whole snapshot. While a large snapshot is being prepared, it is 1 and `data` is empty.',
+    ),
     data: Text('The next chunk of the snapshot in base64. Its format is internal.'),
   }),
   example: { params: { partition_id: 2 }, query: { part: 'consumers' } },

@@ -1,9 +1,11 @@
 /*
- * Writes and reads a JSON object whose top-level arrays can have millions of elements. As one string, such an object would
- * block the event loop for seconds, and could exceed V8's limit of 512 MiB.
+ * Writes and reads a JSON object whose top-level arrays can have millions of elements, which can be such objects too. As one
+ * string, it would block the event loop for seconds, and could exceed V8's limit of 512 MiB.
  */
 
 const PIECE_LENGTH = 512 * 1024
+/** An element that has an array of more than this length is itself written in pieces. */
+const LONG_ARRAY_LENGTH = 1000
 
 const QUOTE = 0x22
 const COMMA = 0x2c
@@ -25,7 +27,13 @@ export function* jsonPieces(object: object, pieceLength = PIECE_LENGTH): Generat
     }
     piece += '['
     for (let index = 0; index < value.length; index++) {
-      piece += `${index === 0 ? '' : ','}${JSON.stringify(value[index])}`
+      const element: unknown = value[index]
+      if (index > 0) piece += ','
+      if (hasLongArray(element)) {
+        if (piece !== '') yield piece
+        yield* jsonPieces(element, pieceLength)
+        piece = ''
+      } else piece += JSON.stringify(element)
       if (piece.length < pieceLength) continue
       yield piece
       piece = ''
@@ -33,6 +41,15 @@ export function* jsonPieces(object: object, pieceLength = PIECE_LENGTH): Generat
     piece += ']'
   }
   yield `${piece}}`
+}
+
+function hasLongArray(value: unknown): value is object {
+  if (typeof value !== 'object' || Array.isArray(value)) return false
+  for (const name in value) {
+    const field = (value as Record<string, unknown>)[name]
+    if (Array.isArray(field) && field.length > LONG_ARRAY_LENGTH) return true
+  }
+  return false
 }
 
 /**
@@ -45,6 +62,11 @@ export class LargeJsonParser {
   readonly #arrays: unknown[][] = []
   /** The unparsed bytes of the top-level array that is open, if there is one. */
   #elements: Uint8Array[] | undefined
+  /** Parses the open element if it is an object that spans several writes. */
+  #nested: LargeJsonParser | undefined
+  #isElementAnObject = false
+  /** True if the unparsed bytes begin right after an element that `#nested` has parsed. */
+  #followsNested = false
   #depth = 0
   #isInString = false
   #isEscaped = false
@@ -66,12 +88,17 @@ export class LargeJsonParser {
       else if (byte === COMMA) {
         if (this.#depth === 2) lastComma = at
       } else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) {
+        if (this.#depth === 2) this.#isElementAnObject = byte === OPEN_OBJECT
         if (++this.#depth !== 2 || byte !== OPEN_ARRAY) continue
         this.#outline.push(bytes.subarray(start, at + 1), Buffer.from(String(this.#arrays.length)))
         this.#arrays.push([])
         this.#elements = []
         start = at + 1
       } else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) {
+        if (this.#depth === 3 && this.#nested !== undefined) {
+          start = at + 1
+          this.#endNested(this.#nested, bytes.subarray(0, start))
+        }
         if (--this.#depth !== 1 || this.#elements === undefined) continue
         this.#parseElements([...this.#elements, bytes.subarray(start, at)])
         this.#elements = undefined
@@ -79,7 +106,7 @@ export class LargeJsonParser {
       }
     }
     if (this.#elements === undefined) this.#outline.push(bytes.subarray(start))
-    else if (lastComma < start) this.#elements.push(bytes.subarray(start))
+    else if (lastComma < start) this.#continueElement(this.#elements, bytes.subarray(start))
     else {
       this.#parseElements([...this.#elements, bytes.subarray(start, lastComma)])
       this.#elements = [bytes.subarray(lastComma + 1)]
@@ -97,8 +124,27 @@ export class LargeJsonParser {
     )
   }
 
+  #continueElement(parts: Uint8Array[], bytes: Uint8Array): void {
+    parts.push(bytes)
+    if (this.#depth < 3 || !this.#isElementAnObject || this.#followsNested) return
+    this.#nested ??= new LargeJsonParser()
+    for (const part of parts.splice(0)) this.#nested.write(part)
+  }
+
+  #endNested(nested: LargeJsonParser, bytes: Uint8Array): void {
+    nested.write(bytes)
+    this.#arrays.at(-1)!.push(nested.end())
+    this.#nested = undefined
+    this.#followsNested = true
+  }
+
   #parseElements(parts: readonly Uint8Array[]): void {
     const array = this.#arrays.at(-1)!
-    for (const element of JSON.parse(`[${Buffer.concat(parts).toString()}]`) as unknown[]) array.push(element)
+    // A placeholder for the parsed element makes the comma after it valid.
+    const placeholder = this.#followsNested ? 'null' : ''
+    const elements = JSON.parse(`[${placeholder}${Buffer.concat(parts).toString()}]`) as unknown[]
+    for (let index = this.#followsNested ? 1 : 0; index < elements.length; index++)
+      array.push(elements[index])
+    this.#followsNested = false
   }
 }

@@ -16,7 +16,14 @@ export class SuspectPartitions {
   }
 
   failed(groupId: number): void {
-    this.#until.set(groupId, this.#clock.monotonic() + SUSPECT_MS)
+    const now = this.#clock.monotonic()
+    // A deleted partition is never cleared. The entries are in order of expiry.
+    for (const [id, until] of this.#until) {
+      if (until > now) break
+      this.#until.delete(id)
+    }
+    this.#until.delete(groupId)
+    this.#until.set(groupId, now + SUSPECT_MS)
   }
 
   cleared(groupId: number): void {

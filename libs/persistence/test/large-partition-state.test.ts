@@ -1,0 +1,37 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import type { CursorRow } from '@sluice/partition'
+import { PartitionStore } from '@sluice/persistence'
+import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
+import { delta } from './delta.js'
+
+const store = new PartitionStore()
+let database: TestDatabase
+
+beforeAll(async () => {
+  database = await createTestDatabase()
+})
+
+afterAll(() => database.drop())
+
+test('cursors and leases that need several statements are flushed and loaded completely', async () => {
+  const cursors = Array.from({ length: 2500 }, (_, at): CursorRow => ({
+    consumerId: at + 1,
+    cursor: at + 1,
+    grants: [],
+    leases: [{ state: 'blocked', from: at, key: 7, offsets: [at] }],
+  }))
+  await store.flush(
+    database.db,
+    [2, 3].map((groupId) => delta({ groupId, number: groupId, cursors })),
+  )
+  const loaded = await store.loadAll(database.db, [2, 3])
+  expect(Array.from(loaded.values(), (partition) => partition.cursors)).toEqual([cursors, cursors])
+})
+
+test('a flush removes more sources than a statement can have parameters', async () => {
+  const removed = Array.from({ length: 70_000 }, (_, at) => `source-${at}`)
+  const changed = ['kept', 'source-69999'].map((id) => ({ id, position: 1, token: 't', baseOffset: 0 }))
+  await store.flush(database.db, [delta({ groupId: 4, sources: { changed, removed: [] } })])
+  await store.flush(database.db, [delta({ groupId: 4, previousIndex: 1, sources: { changed: [], removed } })])
+  expect((await store.load(database.db, 4))?.sources).toEqual([changed[0]])
+})

@@ -1,6 +1,6 @@
 import { type AccessControl, askerOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
-import { API, clientHostOf, encodeJson, OPERATIONS } from '@sluice/contracts'
+import { API, clientHostOf, creationCursor, encodeJson, OPERATIONS, pageOf } from '@sluice/contracts'
 import { partitionName, isInternalTopic } from '@sluice/domain'
 import { isReplicationSettled, replicatedPartitions } from '@sluice/metadata'
 import { serve } from '@sluice/service'
@@ -100,15 +100,15 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     }
   })
 
-  serve(app, API.listTopics, () => {
-    const details = cluster.metadata.state
-      .topics()
-      .filter(({ name }) => !isInternalTopic(name))
-      .map(topicView)
+  serve(app, API.listTopics, (page) => {
+    const topics = cluster.metadata.state.topics().filter(({ name }) => !isInternalTopic(name))
+    const { rows, ...next } = pageOf(topics, page, ({ createdAt, name }) => creationCursor(createdAt, name))
+    const details = rows.map(topicView)
     return {
       topics: details.map(({ name }) => name),
       details,
-      message: `${details.length} topics`,
+      ...next,
+      message: `${topics.length} topics`,
     }
   })
 

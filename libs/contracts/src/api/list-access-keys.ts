@@ -1,6 +1,7 @@
 import { defineOperation } from '../definition/operation.js'
-import { NO_FIELDS } from '../definition/request.js'
+import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
+import { lenientQuery, NextAfter, pageFields, type PageRequest } from './shared/optional-pages.js'
 import { accessKeyDetails } from './shared/access-key.js'
 
 export const listAccessKeys = defineOperation({
@@ -12,6 +13,9 @@ export const listAccessKeys = defineOperation({
   tag: 'Access keys',
   summary: 'List access keys',
   description: 'Returns all access keys without their secrets.',
-  request: NO_FIELDS,
-  response: Success({ access_keys: List(Strict(accessKeyDetails), 'The keys, oldest first.') }),
+  request: validated(lenientQuery(pageFields), (page): PageRequest => page),
+  response: Success({
+    access_keys: List(Strict(accessKeyDetails), 'The keys, oldest first.'),
+    next_after: NextAfter,
+  }),
 })

@@ -1,6 +1,8 @@
 import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
 import { BareSuccess, Count, List, Strict, Text } from '../definition/response.js'
-import { topicInPath } from './shared/topic.js'
+import { lenientQuery, NextAfter, pageFields } from './shared/optional-pages.js'
+import { topicParams } from './shared/topic.js'
 
 export const listSources = defineOperation({
   method: 'GET',
@@ -12,7 +14,11 @@ export const listSources = defineOperation({
   summary: 'List sources',
   description:
     'Returns the sources, such as outbox tables, that have published to a topic with a `source` position.',
-  request: topicInPath,
+  request: validated({ params: topicParams, ...lenientQuery(pageFields) }, ({ topic, limit, after }) => ({
+    topic,
+    limit,
+    after,
+  })),
   response: BareSuccess({
     sources: List(
       Strict({
@@ -21,6 +27,7 @@ export const listSources = defineOperation({
       }),
       'The sources, ordered by id.',
     ),
+    next_after: NextAfter,
   }),
   example: { params: { topic: 'orders' } },
   errors: ['TOPIC_NOT_FOUND'],

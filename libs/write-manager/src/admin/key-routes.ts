@@ -1,5 +1,5 @@
 import { askerOf } from '@sluice/access'
-import { API, type ResponseOf } from '@sluice/contracts'
+import { API, creationCursor, pageOf, type ResponseOf } from '@sluice/contracts'
 import type { AccessKey } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
@@ -12,9 +12,10 @@ export function addKeyRoutes(app: FastifyInstance, keys: KeyAdministration): voi
     return { ...keyView(stored), key, message }
   })
 
-  serve(app, API.listAccessKeys, async () => {
-    const views = (await keys.all()).map(keyView)
-    return { access_keys: views, message: `${views.length} access keys` }
+  serve(app, API.listAccessKeys, async (page) => {
+    const all = await keys.all()
+    const { rows, ...next } = pageOf(all, page, ({ createdAt, id }) => creationCursor(createdAt, id))
+    return { access_keys: rows.map(keyView), ...next, message: `${all.length} access keys` }
   })
 
   serve(app, API.revokeAccessKey, async (id, http) => {

@@ -1,5 +1,5 @@
 import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
-import { API } from '@sluice/contracts'
+import { API, pageOf } from '@sluice/contracts'
 import { SCHEDULER_SOURCE } from '@sluice/domain'
 import { type PartitionInfo, SOURCES_LEVEL } from '@sluice/metadata'
 import { serve } from '@sluice/service'
@@ -22,14 +22,15 @@ export function addSourceRoutes(
     return topic.partitions.slice(0, topic.keyPartitions).concat(state.scheduleLog(name) ?? [])
   }
 
-  serve(app, API.listSources, async ({ topic }) => {
+  serve(app, API.listSources, async ({ topic, ...page }) => {
     const stored = await Promise.all(
       (await partitionsOf(topic)).map(({ groupId }) => schedules.sources(groupId, TIME)),
     )
     const positions = new Map<string, number>()
     for (const { id, position } of stored.flat())
       if (!id.startsWith(SCHEDULER_SOURCE)) positions.set(id, Math.max(position, positions.get(id) ?? 0))
-    return { sources: [...positions.keys()].sort().map((id) => ({ id, position: positions.get(id)! })) }
+    const { rows, ...next } = pageOf([...positions.keys()].sort(), page, (id) => id)
+    return { sources: rows.map((id) => ({ id, position: positions.get(id)! })), ...next }
   })
 
   serve(app, API.deleteSource, async ({ topic, sourceId }) => {

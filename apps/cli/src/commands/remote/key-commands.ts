@@ -1,3 +1,4 @@
+import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { Command } from 'commander'
@@ -49,7 +50,7 @@ export function addKeyCommands(
 
   const list = key.command('list').description('list all access keys, without their secrets')
   remoteCommand(list, context, async (sluice, flags) => {
-    const response = await sluice.request('GET', '/access-keys')
+    const response = await listKeys(sluice)
     const rows = (response['access_keys'] as readonly AccessKey[]).map((one) => [
       one.key_id,
       one.name ?? '',
@@ -69,4 +70,15 @@ export function addKeyCommands(
     const response = await sluice.request('DELETE', `/access-keys/${encodeURIComponent(id)}`)
     say(flags.json === true ? JSON.stringify(response, null, 2) : `Access key ${id} is revoked.`)
   })
+}
+
+/** Joins the pages of the key list, which can exceed one response. A cluster before version 0.5.0 sends only one. */
+async function listKeys(sluice: Sluice): Promise<Record<string, unknown>> {
+  const pages: unknown[] = []
+  for (let after = ''; ;) {
+    const { next_after: next, ...page } = await sluice.request('GET', `/access-keys?limit=1000${after}`)
+    pages.push(page['access_keys'])
+    if (typeof next !== 'string') return { ...page, access_keys: pages.flat() }
+    after = `&after=${encodeURIComponent(next)}`
+  }
 }

@@ -15,6 +15,8 @@ const REPORTED_MAX = 10_000
  * recently seen are evicted; their activity has already been reported to the brokers.
  */
 const REMEMBERED_MAX = 200_000
+/** How long reported activity is remembered. By then, it has long reached this process's copy of the metadata. */
+const REMEMBERED_MS = 60_000
 
 /**
  * Tracks which producers and consumers were active, and reports them to the metadata leader in one message per second.
@@ -58,7 +60,7 @@ export class ActivityReporter {
     }
   }
 
-  /** Returns when this process last had a request from the producer or consumer, in milliseconds since the epoch. */
+  /** Returns the time of a client's last request to this process, if it was recent, in milliseconds since the epoch. */
   lastSeen(kind: ActorKind, id: number): number | undefined {
     return this.#seen[kind].get(id)
   }
@@ -88,6 +90,11 @@ export class ActivityReporter {
 
   #take(kind: ActorKind): (readonly [number, number])[] {
     const unreported = this.#unreported[kind]
+    const recentSince = this.#clock.now() - REMEMBERED_MS
+    for (const [id, at] of this.#seen[kind]) {
+      if (at >= recentSince || unreported.has(id)) break
+      this.#seen[kind].delete(id)
+    }
     const taken: (readonly [number, number])[] = []
     for (const id of unreported) {
       if (taken.length === REPORTED_MAX) break

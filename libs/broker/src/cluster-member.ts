@@ -169,6 +169,7 @@ export class ClusterMember {
         kafkaGroups: () => this.#kafka.groups.reports.stats(),
         flushStall: () => this.flushStall,
         disk: parts.diskStats,
+        shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         limits: () => this.#limits.read(),
         deletionHolds: () => ackedRetention.holds,

@@ -31,9 +31,14 @@ const lease = (consumerId: number, n: number): Promise<LeaseResponse> =>
     order: 'any',
   })
 
+const departed = new DepartedConsumers({
+  metadata: () => ({
+    wasDeregistered: (id) => one.deregistered.has(id),
+    departedConsumerCount: one.deregistered.size,
+  }),
+})
+
 function forget(): Promise<void> {
-  const metadata = { wasDeregistered: (id: number) => one.deregistered.has(id) }
-  const departed = new DepartedConsumers({ metadata: () => metadata })
   return departed.forget([one.replica], new AbortController().signal)
 }
 

@@ -5,7 +5,7 @@ import { EntryKind, type RaftGroup, Role } from '@sluice/raft'
 import { MetadataReplica } from '../src/metadata/metadata-replica.js'
 import type { MetadataCopy } from '../src/metadata/metadata-snapshot.js'
 
-const LIMITS = { partitions: 100, groups: 100, accessKeys: 100 }
+const LIMITS = { partitions: 100, groups: 100, accessKeys: 100, registrations: 1_000_000 }
 
 const CONFIGURATION = Uint8Array.of(1, 2, 3)
 const AT_ONCE = { waitMs: 0, gatherMs: 0 }

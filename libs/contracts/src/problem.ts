@@ -29,6 +29,7 @@ export const PROBLEMS = {
   PRODUCER_TOPIC_MISMATCH: { status: 403, title: 'The producer belongs to another topic' },
   CONSUMER_NOT_FOUND: { status: 404, title: 'The consumer does not exist' },
   CONSUMER_TOPIC_MISMATCH: { status: 403, title: 'The consumer belongs to another topic' },
+  REGISTRATION_LIMIT: { status: 409, title: 'The cluster has too many producers and consumers' },
   GROUP_LIMIT: { status: 409, title: 'The cluster has too many consumer groups' },
   GROUP_NOT_FOUND: { status: 404, title: 'The consumer group does not exist' },
   GROUP_NOT_EMPTY: { status: 409, title: 'The Kafka group has members' },

@@ -66,6 +66,10 @@ export const ERROR_CODES = {
   PRODUCER_TOPIC_MISMATCH: { retriable: false, summary: 'the producer is registered for another topic' },
   CONSUMER_NOT_FOUND: { retriable: false, summary: 'no consumer has this id' },
   CONSUMER_TOPIC_MISMATCH: { retriable: false, summary: 'the consumer is registered for another topic' },
+  REGISTRATION_LIMIT: {
+    retriable: false,
+    summary: 'the cluster has reached its maximum number of producers and consumers',
+  },
   GROUP_LIMIT: { retriable: false, summary: 'the cluster has reached its maximum number of consumer groups' },
   GROUP_NOT_FOUND: { retriable: false, summary: 'no consumer group has this name' },
   GROUP_NOT_EMPTY: {

@@ -34,6 +34,13 @@ export type {
   TopicInfo,
   TopicSettings,
 } from './entities/entities.js'
+export {
+  CLIENT_TYPES,
+  type ClientType,
+  type ExpiryKind,
+  expiryMsOf,
+  REMOVED_CLIENTS_MAX,
+} from './entities/client-expiry.js'
 export { parseMetadataCommand } from './command/parse-command.js'
 export { type BrokerLoad, placeReplicas } from './state/placement.js'
 export { betterSpread, type FailureDomain, leastCrowded } from './entities/failure-domain.js'
@@ -69,6 +76,7 @@ export {
   TOMBSTONE_EXPIRY_LEVEL,
   LEADER_ACKS_LEVEL,
   CHUNKED_METADATA_LEVEL,
+  CLIENT_EXPIRY_LEVEL,
   CLIENT_HOSTS_LEVEL,
   CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,

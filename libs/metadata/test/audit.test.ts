@@ -109,19 +109,16 @@ test('a snapshot without a trail, and with one threshold for all, is read', () =
   expect(state.settings.deadAfterMs).toEqual({ broker: 7, producer: 7, consumer: 7 })
 })
 
-test('health rows come in the order of their ids, from any row on, and all are looked at in turn', () => {
+test('health rows come in the order of their ids, and all are looked at in turn', () => {
   const state = founded()
   for (let i = 0; i < 12_000; i++) next(state, { kind: 'register-producer', at: AT, topic: 'a' })
-  const first = [...state.healthChecks()].slice(0, 4)
+  const first = state.toJSON().healthChecks.slice(0, 4)
   expect(first.map(({ type, id }) => `${type} ${id}`)).toEqual([
     'broker 1',
     'broker 2',
     'broker 3',
     'producer 1',
   ])
-  const rest = [...state.healthChecks('producer', { type: 'producer', id: 11_998 })]
-  expect(rest.map(({ id }) => id)).toEqual([11_999, 12_000])
-  expect([...state.healthChecks('consumer', { type: 'broker', id: 1 })]).toEqual([])
   const silent = new Set<number>()
   for (let round = 0; round < 2; round++)
     for (const { type, id } of state.silentActors(AT + 300_001, AT)) if (type === 'producer') silent.add(id)

@@ -45,7 +45,12 @@ test('a topic goes with its partitions, producers, consumers and their health, a
   ])
   expect(state.producer(1)).toBeUndefined()
   expect(state.producer(2)).toBeDefined()
-  expect([...state.healthChecks('consumer')].map(({ id }) => id)).toEqual([2])
+  expect(
+    state
+      .toJSON()
+      .healthChecks.filter(({ type }) => type === 'consumer')
+      .map(({ id }) => id),
+  ).toEqual([2])
   expect(next(state, remove('a')).result).toMatchObject({
     error: { code: 'TOPIC_NOT_FOUND', field: 'topic_name' },
   })
@@ -170,7 +175,12 @@ test('a producer and a consumer may go before their topic, and may be told so ag
     { id: 2 },
   ])
   expect([1, 2, 3].map((id) => state.wasDeregistered(id))).toEqual([true, false, false])
-  expect([...state.healthChecks('consumer')].map(({ id }) => id)).toEqual([2])
+  expect(
+    state
+      .toJSON()
+      .healthChecks.filter(({ type }) => type === 'consumer')
+      .map(({ id }) => id),
+  ).toEqual([2])
   // Nothing is left that the topic's deletion would stumble over.
   expect(next(state, remove('a')).changes.removed.filter(({ kind }) => kind !== 'partition')).toEqual([
     { kind: 'topic', name: 'a' },

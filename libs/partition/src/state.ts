@@ -171,6 +171,10 @@ export class PartitionState {
     return this.#consumers.keys()
   }
 
+  get consumerCount(): number {
+    return this.#consumers.size
+  }
+
   /** The consumers with per-message acknowledgement that have unacknowledged messages in this partition, by id. */
   get leasingConsumers(): ReadonlyMap<number, Consumer> {
     return this.#leasing

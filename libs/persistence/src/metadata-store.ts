@@ -25,6 +25,15 @@ export class MetadataLostError extends Error {
 
 /** Number of audit events kept in the database. The oldest are deleted. */
 export const AUDIT_EVENTS_MAX = 100_000
+/** Number of older events that are kept as well, unless they are routine, so that a flood of clients cannot evict them. */
+const OLDER_AUDIT_EVENTS_MAX = 10_000
+const ROUTINE_AUDIT_KINDS = [
+  'producer-dead',
+  'producer-alive',
+  'consumer-dead',
+  'consumer-alive',
+  'clients-expired',
+]
 
 /** Keeps each statement far below the statement timeout and the size limit of `jsonb`. */
 const ROWS_PER_STATEMENT = 5000
@@ -227,10 +236,17 @@ async function writeAuditEvents(
       asked_by: by ?? null,
     })),
   })
-  await transaction
-    .deleteFrom('audit_events')
+  if (newest.id <= AUDIT_EVENTS_MAX) return
+  const older = transaction.deleteFrom('audit_events').where('id', '<=', newest.id - AUDIT_EVENTS_MAX)
+  await older.where('kind', 'in', ROUTINE_AUDIT_KINDS).execute()
+  const newestSurplus = transaction
+    .selectFrom('audit_events')
+    .select('id')
     .where('id', '<=', newest.id - AUDIT_EVENTS_MAX)
-    .execute()
+    .orderBy('id', 'desc')
+    .offset(OLDER_AUDIT_EVENTS_MAX)
+    .limit(1)
+  await older.where('id', '<=', newestSurplus).execute()
 }
 
 function consumerRow({

@@ -10,6 +10,7 @@ import { BrokerError, type ConsumerId, type TopicName } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
   changedSettings,
+  CLIENT_EXPIRY_LEVEL,
   CLIENT_HOSTS_LEVEL,
   CONSUMER_CHANGES_LEVEL,
   CONSUMER_GROUPS_LEVEL,
@@ -167,7 +168,12 @@ export class ConsumerGroups {
         `consumer groups require feature level ${CONSUMER_GROUPS_LEVEL}, but the cluster is at ${featureLevel}: raise the level once every broker supports it`,
         { outcome: 'no' },
       )
-    const id = await this.#offsets.register(registration, registration.host)
+    // The consumer is ephemeral until it is named, so that it expires if this process crashes in between.
+    const isEphemeral = featureLevel >= CLIENT_EXPIRY_LEVEL
+    const { consumerId: id } = await this.#offsets.register(
+      { ...registration, isEphemeral },
+      registration.host,
+    )
     try {
       await this.#metadata.propose(
         { kind: 'name-consumer', at: this.#clock.now(), id, topic, groupName },

@@ -6,7 +6,12 @@ import {
   type PartitionClient,
   topicNotFound,
 } from '@sluice/broker-client'
-import { newLeaseTerms, type RegisterConsumerRequest, type SeekTarget } from '@sluice/contracts'
+import {
+  newLeaseTerms,
+  type RegisterConsumerRequest,
+  type ResponseOf,
+  type SeekTarget,
+} from '@sluice/contracts'
 import {
   BrokerError,
   type ConsumerId,
@@ -16,8 +21,9 @@ import {
   type TopicName,
 } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
-import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import { type ConsumerInfo, expiryMsOf, type PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
+import { topicEpoch } from './topic-epoch.js'
 
 /**
  * How long a pause request waits for the other read managers to learn of it, in milliseconds. Until they do, they keep
@@ -58,6 +64,8 @@ export function totalsOf(
   return { lag: sum('lag'), ...Object.fromEntries(known.map((field) => [field, sum(field)])) }
 }
 
+type Registered = Pick<ResponseOf<'registerConsumer'>, 'ephemeral'> & { readonly consumerId: ConsumerId }
+
 /** Registers consumers, and reads and moves their offsets (cursors). */
 export class ConsumerOffsets {
   readonly #directory: ConsumerDirectory
@@ -92,8 +100,8 @@ export class ConsumerOffsets {
    * gets the error and never learns the consumer's id, so it cannot consume from a wrong position.
    * @throws BrokerError TOPIC_NOT_FOUND
    */
-  async register(registration: RegisterConsumerRequest, host: string | undefined): Promise<ConsumerId> {
-    const { topic, topicField, start, ack, settings } = registration
+  async register(registration: RegisterConsumerRequest, host: string | undefined): Promise<Registered> {
+    const { topic, topicField, start, ack, settings, isEphemeral } = registration
     const leases = ack === 'each' ? newLeaseTerms(topic, settings) : undefined
     if (this.#metadata.state.topic(topic) === undefined) {
       await this.#metadata.refresh()
@@ -109,20 +117,32 @@ export class ConsumerOffsets {
         ...(leases === undefined ? {} : { leases }),
         autoOffsetReset: settings.autoOffsetReset ?? 'earliest',
         host,
+        ...(isEphemeral && { isEphemeral }),
       },
       // At worst, a retry leaves an unused consumer id.
       { timeoutMs: this.#timeoutMs, repeatable: true },
     )
     const consumerId = toConsumerId(result['consumerId'])
-    // The local metadata has applied the registration, so it has every partition that existed before it. A consumer
-    // without a stored position is at offset 0, which is not the start of a partition whose oldest messages were
-    // deleted by retention, or removed by a redrive.
-    const mayBeTrimmed = this.#metadata.state.topic(topic)?.trimmed === true || hasDeadLetterName(topic)
-    if (start.kind !== 'earliest' || mayBeTrimmed)
-      await Promise.all(
-        this.#directory.partitions(topic).map((partition) => this.#seek(partition, consumerId, start)),
-      )
-    return consumerId
+    // The local metadata has applied the registration, so it has every partition that existed before it.
+    const { state } = this.#metadata
+    const info = state.topic(topic)
+    if (info === undefined) throw topicNotFound(topic, topicField)
+    // A consumer without a stored position is at offset 0, which is not the start of a partition whose oldest messages
+    // were deleted by retention, or removed by a redrive.
+    const mustSeek = start.kind !== 'earliest' || info.trimmed || hasDeadLetterName(topic)
+    const cursors = await this.#seekAll(mustSeek ? info.partitions : [], consumerId, start).catch(
+      (error: unknown) => {
+        // The response does not wait for this, because the failed seek may have used up the request's time.
+        void this.deregister({ consumerId, topic }).catch(() => undefined)
+        throw error
+      },
+    )
+    if (!isEphemeral) return { consumerId }
+    const expiryMs = expiryMsOf(state.settings, 'ephemeral')
+    return {
+      consumerId,
+      ephemeral: { expire_after_ms: expiryMs, topic_epoch: topicEpoch(state, info), cursors },
+    }
   }
 
   /**
@@ -188,12 +208,7 @@ export class ConsumerOffsets {
       request.partition === undefined
         ? await this.#directory.partitionsOfNow(consumer.topic)
         : [await this.#directory.partition(consumer.topic, request.partition)]
-    return Promise.all(
-      partitions.map(async (partition) => ({
-        partition: partition.name,
-        cursor: await this.#seek(partition, consumer.id, request.target),
-      })),
-    )
+    return this.#seekAll(partitions, consumer.id, request.target)
   }
 
   /**
@@ -234,6 +249,19 @@ export class ConsumerOffsets {
     const consumer = await this.#directory.consumer(request)
     this.#activity.seen('consumer', consumer.id)
     return consumer
+  }
+
+  #seekAll(
+    partitions: readonly PartitionInfo[],
+    consumerId: ConsumerId,
+    target: SeekTarget,
+  ): Promise<readonly { readonly partition: string; readonly cursor: number }[]> {
+    return Promise.all(
+      partitions.map(async (partition) => ({
+        partition: partition.name,
+        cursor: await this.#seek(partition, consumerId, target),
+      })),
+    )
   }
 
   async #seek(partition: PartitionInfo, consumerId: ConsumerId, target: SeekTarget): Promise<number> {

@@ -80,15 +80,16 @@ function addConsumeRoutes(
     const { topic, topicField, groupName, ack, settings } = registration
     checkDeadLetterTopic(topic, settings, keyHolderOf(http))
     const host = clientHostOf(http.headers)
-    const consumerId =
+    const { consumerId, ...details } =
       groupName === undefined
         ? await offsets.register(registration, host)
-        : await groups.join({ ...registration, groupName, host }, askerOf(http))
+        : { consumerId: await groups.join({ ...registration, groupName, host }, askerOf(http)) }
     const consumer = await directory.consumer({ consumerId, topic, topicField })
     return {
       consumer_id: consumerId,
       cluster_id: clusterId(),
       topic,
+      ...details,
       ...(groupName === undefined ? {} : { group: groupName }),
       ...(ack === 'each' ? { settings: consumerView(consumer).settings } : {}),
       // Older clients match on this wording.

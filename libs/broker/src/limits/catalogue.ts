@@ -49,6 +49,15 @@ const CLUSTER: readonly Limit[] = [
     meter: { name: 'groups', kind: 'cluster', read: ({ counts }) => counts.groups },
   },
   {
+    what: 'Registered producers and consumers',
+    max: ({ config }) => config.clusterLimits.registrations,
+    setting: CLUSTER_LIMITS.registrations.setting,
+    removedBy: 'Deregistration, expiry, `sluice client prune`, or deleting the topic',
+    atLimit:
+      'Registration fails with `REGISTRATION_LIMIT`. Ephemeral clients can still use a tenth of the limit.',
+    meter: { name: 'registrations', kind: 'cluster', read: ({ counts }) => counts.registrations },
+  },
+  {
     what: 'Access keys, including expired ones',
     max: ({ config }) => config.clusterLimits.accessKeys,
     setting: CLUSTER_LIMITS.accessKeys.setting,

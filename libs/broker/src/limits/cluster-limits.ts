@@ -27,6 +27,12 @@ export const CLUSTER_LIMITS = {
     noun: 'access keys',
     remedy: 'revoke unused keys',
   },
+  registrations: {
+    setting: 'SLUICE_CLUSTER_REGISTRATIONS_MAX',
+    code: 'REGISTRATION_LIMIT',
+    noun: 'registered producers and consumers',
+    remedy: 'delete dead ones with `sluice client prune`',
+  },
 } as const satisfies Record<string, { setting: string; code: ErrorCode; noun: string; remedy: string }>
 
 type Resource = keyof typeof CLUSTER_LIMITS
@@ -38,6 +44,11 @@ export function readClusterLimits(reader: EnvReader): ClusterLimits {
     // A rebalance plan that moves every partition must fit into one log entry.
     partitions: reader.integer('SLUICE_CLUSTER_PARTITIONS_MAX', { min: 1, max: 100_000, fallback: 50_000 }),
     groups: reader.integer('SLUICE_CLUSTER_GROUPS_MAX', { min: 1, max: 1_000_000, fallback: 50_000 }),
+    registrations: reader.integer('SLUICE_CLUSTER_REGISTRATIONS_MAX', {
+      min: 1,
+      max: 5_000_000,
+      fallback: 1_100_000,
+    }),
     accessKeys: reader.integer('SLUICE_CLUSTER_ACCESS_KEYS_MAX', {
       min: 1,
       max: 1_000_000,
@@ -64,6 +75,14 @@ export function growthOf(state: MetadataState, command: MetadataCommand): Growth
     return ['groups', 1]
   if (command.kind === 'create-access-key' && !state.accessKey(command.id)) return ['accessKeys', 1]
   return undefined
+}
+
+/** The share of the registration limit that ephemeral clients can always use, even if permanent ones have filled it. */
+const EPHEMERAL_SHARE = 0.1
+
+export function registrationRoom({ counts }: MetadataState, max: number, isEphemeral: boolean): number {
+  const headroom = isEphemeral ? Math.ceil(max * EPHEMERAL_SHARE) - counts.ephemeral : 0
+  return Math.max(max - counts.registrations, headroom)
 }
 
 export function limitRejection(state: MetadataState, resource: Resource, max: number): MetadataResult {

@@ -1,5 +1,11 @@
 import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
-import { type ClusterLimits, type Growth, growthOf, limitRejection } from './cluster-limits.js'
+import {
+  type ClusterLimits,
+  type Growth,
+  growthOf,
+  limitRejection,
+  registrationRoom,
+} from './cluster-limits.js'
 
 export interface Decision {
   readonly version: number
@@ -20,9 +26,11 @@ export class MetadataAdmission {
   readonly #limits: ClusterLimits
   readonly #log: MetadataLog
   /** What the commands in flight may add. */
-  readonly #reserved = { partitions: 0, groups: 0, accessKeys: 0 }
+  readonly #reserved = { partitions: 0, groups: 0, accessKeys: 0, registrations: 0 }
   /** Resolves when all current reservations have ended. */
   #settled: Promise<unknown> = Promise.resolve()
+  /** Like `#settled`, for registrations, which may themselves wait for a reservation when they create a topic. */
+  #registered: Promise<unknown> = Promise.resolve()
 
   constructor(limits: ClusterLimits, log: MetadataLog) {
     this.#limits = limits
@@ -30,6 +38,18 @@ export class MetadataAdmission {
   }
 
   propose(command: MetadataCommand): Promise<Decision> {
+    if (command.kind !== 'register-producer' && command.kind !== 'register-consumer')
+      return this.#admit(command)
+    const room = registrationRoom(this.#log.state(), this.#limits.registrations, command.isEphemeral === true)
+    if (room <= 0) return this.#reject('registrations')
+    if (room <= this.#reserved.registrations) return this.#registered.then(() => this.propose(command))
+    this.#reserved.registrations++
+    const decision = this.#admit(command).finally(() => this.#reserved.registrations--)
+    this.#registered = Promise.allSettled([this.#registered, decision]).then(() => undefined)
+    return decision
+  }
+
+  #admit(command: MetadataCommand): Promise<Decision> {
     const state = this.#log.state()
     const growth = growthOf(state, command)
     if (growth === undefined) return this.#log.append(command)
@@ -37,9 +57,14 @@ export class MetadataAdmission {
     const room = this.#limits[resource] - state.counts[resource]
     if (count + this.#reserved[resource] <= room) return this.#appendReserving(command, growth)
     // The commands in flight may add less than they reserved, or the very topic that this one needs.
-    if (this.#reserved[resource] > 0) return this.#settled.then(() => this.propose(command))
+    if (this.#reserved[resource] > 0) return this.#settled.then(() => this.#admit(command))
     const eviction = resource === 'accessKeys' ? evictionOf(state, command.at) : undefined
     if (eviction !== undefined) return this.#replaceKey(eviction, command)
+    return this.#reject(resource)
+  }
+
+  #reject(resource: keyof ClusterLimits): Promise<Decision> {
+    const state = this.#log.state()
     return Promise.resolve({
       version: state.version,
       result: limitRejection(state, resource, this.#limits[resource]),

@@ -2,6 +2,7 @@ import { parseActivityReport } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { MetadataCommand, Seen } from '@sluice/metadata'
+import { ClientExpiry } from './client-expiry.js'
 import type { MetadataReplica } from './metadata-replica.js'
 
 const ACTORS_MAX = 500_000
@@ -29,6 +30,7 @@ export class ActivityGatherer {
    * clock.
    */
   #heardSince = 0
+  #expiry: ClientExpiry | undefined
   readonly #seen = {
     producers: new Map<number, number>(),
     consumers: new Map<number, number>(),
@@ -55,13 +57,14 @@ export class ActivityGatherer {
   }
 
   /**
-   * On the metadata leader, commits the collected activity reports, and marks inactive producers, consumers and brokers
-   * as dead.
+   * On the metadata leader, commits the collected activity reports, marks inactive producers, consumers and brokers as
+   * dead, and removes expired clients.
    */
   async decide(replica: Pick<MetadataReplica, 'serving' | 'state' | 'propose'>): Promise<void> {
     if (!replica.serving) {
       for (const type of TYPES) this.#seen[type].clear()
       this.#looked = undefined
+      this.#expiry = undefined
       return
     }
     const at = this.#clock.now()
@@ -77,6 +80,8 @@ export class ActivityGatherer {
       await replica.propose(command)
     const marks = replica.state.silentActors(at, this.#heardSince)
     if (marks.length > 0) await replica.propose({ kind: 'mark', at, marks: marks.slice(0, SEEN_PER_COMMAND) })
+    this.#expiry ??= new ClientExpiry(this.#heardSince)
+    for (const removal of this.#expiry.round(replica.state, at)) await replica.propose(removal)
   }
 
   /**
@@ -87,7 +92,10 @@ export class ActivityGatherer {
     const monotonic = this.#clock.monotonic()
     const before = this.#looked
     const gainedMs = before === undefined ? Infinity : now - before.now - (monotonic - before.monotonic)
-    if (Math.abs(gainedMs) > CLOCK_SET_MS) this.#heardSince = now
+    if (Math.abs(gainedMs) > CLOCK_SET_MS) {
+      this.#heardSince = now
+      this.#expiry = undefined
+    }
     this.#looked = { now, monotonic }
   }
 

@@ -6,6 +6,7 @@ import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { Upkeep } from '../upkeep/open-upkeep.js'
 import { type ConsumerLag, PartitionSurveys } from './partition-survey.js'
+import { seriesRank } from './surveyed-consumers.js'
 
 interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'diskShortage'> {
   readonly partitions: Partitions
@@ -23,7 +24,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
 }
 
 /**
- * Maximum number of consumers that have their own time series in the metrics. Those with the highest lag are chosen.
+ * Maximum number of consumers that have their own time series in the metrics. They are chosen by rank, then by lag.
  */
 const CONSUMERS_MAX = 1000
 /**
@@ -128,7 +129,10 @@ function describeConsumers(
 ): void {
   const read = (value: keyof ConsumerLag) => async (): Promise<[Labels, number][]> => {
     const [{ consumers }, lags] = await Promise.all([surveys.read(), value === 'unread' ? kafkaLags() : []])
-    const sorted = [...consumers].sort(([, a], [, b]) => b.unread - a.unread)
+    const sorted = Array.from(
+      consumers,
+      ([id, lag]) => [id, lag, seriesRank(metadata.source.state, id)] as const,
+    ).sort(([, a, rankA], [, b, rankB]) => rankA - rankB || b.unread - a.unread)
     const own = sorted.slice(0, CONSUMERS_MAX).flatMap(([id, lag]): [Labels, number][] => {
       const consumer = metadata.source.state.consumer(id)
       if (consumer === undefined) return []
@@ -136,12 +140,10 @@ function describeConsumers(
       const group = groupName === undefined ? {} : { group: groupName }
       return [[{ topic, consumer: String(id), ...group }, lag[value]]]
     })
-    const kafka = lags
-      .toSorted((a, b) => b.lag - a.lag)
-      .map(({ topic, group, lag }): [Labels, number] => [
-        { topic, consumer: `kafka:${group}`, group, protocol: 'kafka' },
-        lag,
-      ])
+    const kafka = lags.map(({ topic, group, lag }): [Labels, number] => [
+      { topic, consumer: `kafka:${group}`, group, protocol: 'kafka' },
+      lag,
+    ])
     const others =
       sorted.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag[value], 0) +
       kafka.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag, 0)

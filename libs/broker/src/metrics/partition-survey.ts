@@ -3,6 +3,7 @@ import type { MetadataState } from '@sluice/metadata'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { surveyedConsumers } from './surveyed-consumers.js'
 
 /** A consumer's lag, summed over the partitions that this broker leads. */
 export interface ConsumerLag {
@@ -46,9 +47,10 @@ function* scan({ replicas, state }: SurveysParts): Generator<undefined, Survey> 
     behind: new Map(),
     consumers: new Map(),
   }
+  const consumers = surveyedConsumers(state())
   for (const replica of [...replicas()]) {
     addReplica(survey, replica)
-    for (const id of replica.group.isLeader ? state().consumersOf(replica.info.topic) : []) {
+    for (const id of replica.group.isLeader ? (consumers.get(replica.info.topic) ?? []) : []) {
       addLag(survey.consumers, id, replica)
       yield
     }

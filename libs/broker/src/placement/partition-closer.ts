@@ -1,7 +1,12 @@
+import type { BrokerStats } from '@sluice/contracts'
 import { messageOf } from '@sluice/foundation'
 import { isClosing, type MetadataCommand, type MetadataState } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { closingReaders, type ClosingReaders } from './closing-readers.js'
+
+/** The pause between two checks of a partition, for every thousand consumers of its topic. */
+const PAUSE_MS_PER_THOUSAND = 50
 
 interface CloserParts {
   readonly state: () => MetadataState
@@ -22,14 +27,25 @@ export class PartitionCloser {
   readonly #parts: CloserParts
   /** When all consumers were first found to have read each partition that is being removed, by Raft group id. */
   readonly #readSince = new Map<number, number>()
+  readonly #checks = new WeakMap<
+    PartitionReplica,
+    { readonly at: number; readonly dead: ClosingReaders['dead'] }
+  >()
+  #blocks: NonNullable<BrokerStats['shrinkBlocks']> = []
 
   constructor(parts: CloserParts) {
     this.#parts = parts
   }
 
+  /** The partitions whose removal was waiting for dead consumers in the last round. */
+  get blocks(): NonNullable<BrokerStats['shrinkBlocks']> {
+    return this.#blocks
+  }
+
   /** Advances the removal of every closing partition that this broker leads by one step. Call it periodically. */
   async round(): Promise<void> {
     const { state, replica, logger } = this.#parts
+    const blocks = []
     for (const topic of state().closingTopics())
       for (const { groupId, number, name } of topic.partitions) {
         const led = isClosing(topic, number) ? replica(groupId) : undefined
@@ -42,7 +58,10 @@ export class PartitionCloser {
         } catch (error) {
           logger.debug({ partition: name, reason: messageOf(error) }, 'could not close a partition yet')
         }
+        const dead = this.#checks.get(led)?.dead
+        if (dead !== undefined) blocks.push({ groupId, ...dead })
       }
+    this.#blocks = blocks
   }
 
   async #step(led: PartitionReplica): Promise<void> {
@@ -50,13 +69,14 @@ export class PartitionCloser {
     const { groupId } = led.info
     const { propose, now, graceMs } = this.#parts
     const isExpired = led.logStart === led.nextOffset
-    const consumers = [...this.#parts.state().consumersOf(led.info.topic)]
-    // Inactive consumers count too, because they may return. `newestConsumer` guards against one that registers later.
-    const isRead =
-      consumers.length > 0 && consumers.every((id) => led.consumers.unread(id).from >= led.nextOffset)
+    const state = this.#parts.state()
+    const pauseMs = Math.floor(state.consumersOf(led.info.topic).size / 1000) * PAUSE_MS_PER_THOUSAND
+    if (Math.abs(now() - (this.#checks.get(led)?.at ?? -Infinity)) < pauseMs) return
+    const readers = closingReaders(state, led)
+    this.#checks.set(led, { at: now(), dead: isExpired ? undefined : readers.dead })
     // A work queue also keeps the originals of dead letters, and its retention empties the partition.
-    const isQueue = this.#parts.state().topic(led.info.topic)?.settings.retentionAckedMs !== undefined
-    if (!isExpired && (isQueue || !isRead)) {
+    const isQueue = state.topic(led.info.topic)?.settings.retentionAckedMs !== undefined
+    if (!isExpired && (isQueue || !readers.haveRead)) {
       this.#readSince.delete(groupId)
       return
     }
@@ -68,8 +88,9 @@ export class PartitionCloser {
       kind: 'remove-partition',
       at: now(),
       groupId,
-      reason: isExpired ? 'it holds no messages' : `${consumers.length} consumers have read it`,
-      ...(isExpired ? {} : { newestConsumer: Math.max(...consumers) }),
+      reason: isExpired ? 'it holds no messages' : `${readers.count} consumers have read it`,
+      // This guards against a consumer that registers after the check.
+      ...(isExpired ? {} : { newestConsumer: readers.newestId }),
     })
   }
 }

@@ -23,6 +23,10 @@ export class CommittedConsumers {
     return this.#source.state().consumerIds()
   }
 
+  get count(): number {
+    return this.#source.state().consumerCount
+  }
+
   /** Returns the ids of the consumers that have leases. */
   leasingIds(): Iterable<number> {
     return this.#source.state().leasingConsumers.keys()

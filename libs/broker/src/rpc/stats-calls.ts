@@ -27,6 +27,7 @@ interface StatsParts {
   readonly databaseFailure: () => string | undefined
   readonly disk: () => BrokerStats['disk']
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
+  readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
   readonly retainedBytes: () => Promise<ReadonlyMap<number, number>>
@@ -64,6 +65,7 @@ export class StatsCalls {
       ...scanned,
       ...kafka,
       deletionHolds,
+      shrinkBlocks: this.#parts.shrinkBlocks(),
       limits,
       ...(databaseFailure !== undefined && { databaseFailure }),
       ...(disk && { disk }),

@@ -3,11 +3,20 @@ import type { MetadataState } from '@sluice/metadata'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 interface DepartedConsumersParts {
-  readonly metadata: () => Pick<MetadataState, 'wasDeregistered'>
+  readonly metadata: () => Pick<MetadataState, 'wasDeregistered' | 'departedConsumerCount'>
 }
 
 /** Maximum number of cursors of deregistered consumers that one cleanup run deletes in one partition. */
 const FORGOTTEN_AT_ONCE = 1000
+const CHECKED_AT_ONCE = 50_000
+
+/** A scan of a partition's cursors, which may take several runs. */
+interface Scan {
+  /** The numbers of departed consumers and of cursors when the scan began. */
+  readonly counts: string
+  remaining: Iterator<number> | undefined
+  isClean: boolean
+}
 
 /**
  * Deletes the cursors of deregistered consumers. A request that was in flight, such as an acknowledgement, can recreate
@@ -15,6 +24,7 @@ const FORGOTTEN_AT_ONCE = 1000
  */
 export class DepartedConsumers {
   readonly #parts: DepartedConsumersParts
+  readonly #scans = new WeakMap<PartitionReplica, Scan>()
 
   constructor(parts: DepartedConsumersParts) {
     this.#parts = parts
@@ -27,7 +37,10 @@ export class DepartedConsumers {
   async forget(replicas: readonly PartitionReplica[], signal: AbortSignal): Promise<void> {
     for (const replica of replicas) {
       if (signal.aborted) return
-      if (!replica.isLeading) continue
+      if (!replica.isLeading) {
+        this.#scans.delete(replica)
+        continue
+      }
       const departed = this.#departedFrom(replica)
       try {
         await Promise.all(departed.map((consumerId) => replica.moveCursor({ kind: 'forget', consumerId })))
@@ -41,10 +54,27 @@ export class DepartedConsumers {
   #departedFrom(replica: PartitionReplica): readonly number[] {
     const metadata = this.#parts.metadata()
     const departed: number[] = []
-    for (const consumerId of replica.consumers.ids()) {
-      if (metadata.wasDeregistered(consumerId)) departed.push(consumerId)
-      if (departed.length >= FORGOTTEN_AT_ONCE) break
+    const scan = this.#scanOf(replica)
+    for (
+      let count = 0;
+      scan.remaining && count < CHECKED_AT_ONCE && departed.length < FORGOTTEN_AT_ONCE;
+      count++
+    ) {
+      const next = scan.remaining.next()
+      if (next.done === true) scan.remaining = undefined
+      else if (metadata.wasDeregistered(next.value)) departed.push(next.value)
     }
+    scan.isClean &&= departed.length === 0
     return departed
+  }
+
+  /** After a scan that found nothing, the next one starts only when a consumer has departed or a cursor was added. */
+  #scanOf(replica: PartitionReplica): Scan {
+    const counts = `${this.#parts.metadata().departedConsumerCount}/${replica.consumers.count}`
+    const known = this.#scans.get(replica)
+    if (known && (known.remaining !== undefined || (known.isClean && known.counts === counts))) return known
+    const scan = { counts, remaining: replica.consumers.ids()[Symbol.iterator](), isClean: true }
+    this.#scans.set(replica, scan)
+    return scan
   }
 }

@@ -1,20 +1,22 @@
 import { BrokerError } from '@sluice/domain'
-import { object, optional } from '../definition/fields.js'
+import { object, optional, resettable } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { integer } from '../definition/value-types.js'
 import { SettingsResponse } from './shared/cluster-settings.js'
-import { ACTOR_TYPES, type ActorType } from './shared/health.js'
+import { ACTOR_TYPES, type ActorType, INACTIVE_MS_MAX } from './shared/health.js'
 import { type RetentionChange, retentionChangeOf, retentionFields } from './shared/topic-settings.js'
 
 export interface SettingsChange {
   readonly featureLevel: number | undefined
   readonly deadAfterMs: Partial<Record<ActorType, number>>
+  readonly expireAfterMs: Partial<Record<'ephemeral' | 'producer' | 'consumer', number | null>> | undefined
   readonly rebuildAfterMs: number | undefined
   readonly defaultRetention: RetentionChange | undefined
 }
 
 const TIMEOUT = integer({ min: 1000, max: 86_400_000 })
+const EXPIRY = integer({ min: 1000, max: INACTIVE_MS_MAX })
 
 const body = {
   dead_after_ms: optional(
@@ -28,6 +30,20 @@ const body = {
   default_retention: optional(
     object(retentionFields),
     'The retention settings of topics that are created from now on, except compacted topics, dead-letter topics, and topics that are created with a retention field. Requires feature level 6.',
+  ),
+  expire_after_ms: optional(
+    object({
+      ephemeral: resettable(
+        EXPIRY,
+        'The period for ephemeral producers and consumers. The default is one hour.',
+      ),
+      producer: resettable(EXPIRY, 'The period for other producers. By default, they never expire.'),
+      consumer: resettable(
+        EXPIRY,
+        'The period for other standalone consumers. By default, they never expire.',
+      ),
+    }),
+    'How long a dead client can be inactive before it is deleted, in milliseconds. Consumer groups never expire. Requires feature level 6.',
   ),
   feature_level: optional(
     integer({ min: 1, max: 1_000_000 }),
@@ -57,7 +73,10 @@ export const changeSettings = defineOperation({
     }
     const retention = default_retention === undefined ? {} : retentionChangeOf(default_retention)
     const defaultRetention = Object.keys(retention).length === 0 ? undefined : retention
+    const expiry = Object.entries(values.expire_after_ms ?? {}).filter(([, ms]) => ms !== undefined)
+    const expireAfterMs = expiry.length === 0 ? undefined : Object.fromEntries(expiry)
     if (
+      expireAfterMs === undefined &&
       defaultRetention === undefined &&
       Object.keys(deadAfterMs).length === 0 &&
       rebuild_after_ms === undefined &&
@@ -68,7 +87,13 @@ export const changeSettings = defineOperation({
         `the request changes nothing; set one of ${Object.keys(body).join(', ')}`,
         { field: 'dead_after_ms' },
       )
-    return { deadAfterMs, defaultRetention, rebuildAfterMs: rebuild_after_ms, featureLevel: feature_level }
+    return {
+      deadAfterMs,
+      expireAfterMs,
+      defaultRetention,
+      rebuildAfterMs: rebuild_after_ms,
+      featureLevel: feature_level,
+    }
   }),
   response: SettingsResponse,
   example: { body: { dead_after_ms: { consumer: 120_000 } } },

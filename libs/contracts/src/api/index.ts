@@ -12,6 +12,7 @@ import { consumeByBody } from './consume-by-body.js'
 import { consumeByQuery } from './consume-by-query.js'
 import { createAccessKey } from './create-access-key.js'
 import { createTopic } from './create-topic.js'
+import { deleteClients } from './delete-clients.js'
 import { deleteSchedule } from './delete-schedule.js'
 import { deleteSource } from './delete-source.js'
 import { deleteKafkaGroup } from './delete-kafka-group.js'
@@ -122,6 +123,7 @@ export const API = {
   cancelRebalance,
   getOverview,
   listHealthChecks,
+  deleteClients,
   listAuditEvents,
   time,
   getSettings,

@@ -3,8 +3,10 @@ import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import {
+  Count,
   DateTime,
   List,
+  Marker,
   Nullable,
   Positive,
   Strict,
@@ -14,9 +16,16 @@ import {
 } from '../definition/response.js'
 import { choice, converted, matching } from '../definition/value-types.js'
 import { FlushStall } from './shared/broker.js'
-import { ACTOR_STATUSES, ACTOR_TYPES, type ActorType, pageLimitField } from './shared/health.js'
+import {
+  ACTOR_STATUSES,
+  ACTOR_TYPES,
+  type ActorType,
+  type ClientFilter,
+  clientFilterFields,
+  pageLimitField,
+} from './shared/health.js'
 
-export interface HealthQuery {
+export interface HealthQuery extends ClientFilter {
   readonly type: ActorType | undefined
   readonly status: (typeof ACTOR_STATUSES)[number] | undefined
   readonly limit: number
@@ -31,6 +40,12 @@ const ROW = converted(
     return { type: type as ActorType, id: Number(number) }
   },
 )
+
+const Counts = (description: string) =>
+  Strict(
+    { alive: Count('The number that are alive.'), dead: Count('The number that are dead.') },
+    { description },
+  )
 
 export const listHealthChecks = defineOperation({
   method: 'GET',
@@ -47,11 +62,12 @@ export const listHealthChecks = defineOperation({
       query: {
         type: optional(choice(ACTOR_TYPES), 'Returns only rows of this type.'),
         status: optional(choice(ACTOR_STATUSES), 'Returns only rows with this status.'),
+        ...clientFilterFields,
         limit: pageLimitField,
         after: optional(ROW, 'The `next_after` of the previous page, such as `producer/7`.'),
       },
     },
-    (query): HealthQuery => query,
+    ({ inactive_ms, ...query }): HealthQuery => ({ ...query, inactiveMs: inactive_ms }),
   ),
   response: Success({
     health_checks: List(
@@ -69,6 +85,7 @@ export const listHealthChecks = defineOperation({
         flush_stall: FlushStall,
         topic: Type.Optional(Text('The topic of the producer or consumer.')),
         group: Type.Optional(Text('The consumer group, if the consumer is the one that its members share.')),
+        ephemeral: Marker('Set if the registration is ephemeral.'),
         hosts: Type.Optional(
           List(
             Type.String(),
@@ -77,6 +94,10 @@ export const listHealthChecks = defineOperation({
         ),
       }),
       'One page of health checks.',
+    ),
+    counts: Strict(
+      { producer: Counts('Producers.'), consumer: Counts('Consumers, including groups.') },
+      { description: 'The number of clients in the cluster, regardless of the filters.' },
     ),
     topic_warnings: Type.Optional(
       List(
@@ -88,7 +109,7 @@ export const listHealthChecks = defineOperation({
           }),
           reason: Text('A description of the problem.'),
         }),
-        'Problems of topics with Kafka clients, up to `limit`. Absent if there are none, or if the request has `type`, `status` or `after`.',
+        'Problems of topics with Kafka clients, up to `limit`. Absent if there are none, or if the request has a filter or `after`.',
       ),
     ),
     next_after: Nullable(Text('Pass this as `after` to get the next page. It is `null` on the last page.')),

@@ -1,8 +1,18 @@
+import { BrokerError } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { Positive, Success, Text, TopicName } from '../definition/response.js'
+import {
+  Count,
+  List,
+  PartitionName,
+  Positive,
+  Strict,
+  Success,
+  Text,
+  TopicName,
+} from '../definition/response.js'
 import { choice, NAME } from '../definition/value-types.js'
 import {
   checkSettings,
@@ -13,11 +23,13 @@ import {
 } from './shared/consumer-settings.js'
 import { type ConsumerStart, START } from './shared/consumer.js'
 import { GroupName } from './shared/group.js'
+import { ephemeralField } from './shared/health.js'
 import { topicNameField, type TopicRequest } from './shared/topic.js'
 
 export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart
   readonly ack: 'auto' | 'manual' | 'each'
+  readonly isEphemeral: boolean
   readonly settings: NamedSettings
   /**
    * The consumer group to join, whose members share one consumer id. If absent, the client gets a consumer id of its
@@ -54,14 +66,21 @@ export const registerConsumer = defineOperation({
           'auto',
           'The acknowledgement mode. `auto`: delivering a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
         ),
+        ephemeral: ephemeralField,
         ...consumerSettingFields,
       },
     },
     (values): RegisterConsumerRequest => {
-      const { topic_name, group, start, ack } = values
+      const { topic_name, group, start, ack, ephemeral } = values
+      if (ephemeral && group !== undefined)
+        throw new BrokerError(
+          'INVALID_REQUEST',
+          'a consumer group cannot be ephemeral: omit group or ephemeral',
+          { field: 'ephemeral' },
+        )
       const settings = namedSettingsOf(values)
       if (ack !== 'each') checkSettings(settings, { topic: topic_name.topic })
-      return { ...topic_name, start, ack, settings, groupName: group }
+      return { ...topic_name, start, ack, settings, groupName: group, isEphemeral: ephemeral }
     },
   ),
   response: Success({
@@ -72,7 +91,27 @@ export const registerConsumer = defineOperation({
     topic: TopicName,
     group: Type.Optional(GroupName),
     settings: Type.Optional(EffectiveSettings),
+    ephemeral: Type.Optional(
+      Strict(
+        {
+          expire_after_ms: Positive(
+            'How long the consumer can be inactive without expiring, in milliseconds.',
+          ),
+          topic_epoch: Text(
+            'An opaque value that changes when the topic is recreated, loses a partition, or is restored or recovered. A new consumer can continue at the offsets of an expired one only if their values are equal.',
+          ),
+          cursors: List(
+            Strict({
+              partition: PartitionName,
+              cursor: Count('The offset of the first message to deliver.'),
+            }),
+            'The start positions. In other partitions, the consumer starts at offset 0.',
+          ),
+        },
+        { description: 'Present for an ephemeral consumer.' },
+      ),
+    ),
   }),
   example: { body: { topic_name: 'orders', group: 'billing', ack: 'each' } },
-  errors: ['TOPIC_NOT_FOUND', 'GROUP_MISMATCH', 'GROUP_LIMIT'],
+  errors: ['TOPIC_NOT_FOUND', 'GROUP_MISMATCH', 'GROUP_LIMIT', 'REGISTRATION_LIMIT'],
 })

@@ -1,6 +1,16 @@
+import { type ProducerId, toProducerId } from '@sluice/domain'
+import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
 import { Positive, Success, TopicName } from '../definition/response.js'
-import { topicInBody } from './shared/topic.js'
+import { id } from '../definition/value-types.js'
+import { ephemeralField } from './shared/health.js'
+import { topicNameField, type TopicRequest } from './shared/topic.js'
+
+export interface RegisterProducerRequest extends TopicRequest {
+  readonly isEphemeral: boolean
+  readonly originalId: ProducerId | undefined
+}
 
 export const registerProducer = defineOperation({
   method: 'POST',
@@ -11,8 +21,24 @@ export const registerProducer = defineOperation({
   tag: 'Producers',
   summary: 'Register a producer',
   description: 'Returns a new producer id for a topic, and creates the topic if it does not exist.',
-  request: topicInBody,
+  request: validated(
+    {
+      body: {
+        topic_name: topicNameField(),
+        ephemeral: ephemeralField,
+        original_id: optional(
+          id(toProducerId),
+          'The first id of a producer that registers again. Each `message_id` is then deduplicated as if that producer had sent it. Requires feature level 6.',
+        ),
+      },
+    },
+    ({ topic_name, ephemeral, original_id }): RegisterProducerRequest => ({
+      ...topic_name,
+      isEphemeral: ephemeral,
+      originalId: original_id,
+    }),
+  ),
   response: Success({ producer_id: Positive('The id to send with publish requests.'), topic: TopicName }),
   example: { body: { topic_name: 'orders' } },
-  errors: ['PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'],
+  errors: ['REGISTRATION_LIMIT', 'PARTITION_LIMIT', 'NOT_ENOUGH_BROKERS'],
 })

@@ -1,6 +1,7 @@
 import {
   ACCESS_KEYS_LEVEL,
   ACKED_RETENTION_LEVEL,
+  CLIENT_EXPIRY_LEVEL,
   CLIENT_HOSTS_LEVEL,
   CLOCK_EVENTS_LEVEL,
   COMPACTED_TOPICS_LEVEL,
@@ -47,6 +48,7 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
   'close-partition': 2,
   'remove-partition': 2,
   deregister: DEREGISTRATION_LEVEL,
+  'remove-clients': CLIENT_EXPIRY_LEVEL,
   'pause-consumer': PAUSED_CONSUMERS_LEVEL,
   'name-consumer': CONSUMER_GROUPS_LEVEL,
   'alter-consumer': CONSUMER_CHANGES_LEVEL,
@@ -62,6 +64,8 @@ const LEVELS: Readonly<Partial<Record<MetadataCommand['kind'], number>>> = {
 
 /** Returns the cluster feature level that a metadata command requires, because of its kind or one of its fields. */
 export function levelOf(command: MetadataCommand): number {
+  if ('isEphemeral' in command || 'originalId' in command || 'expireAfterMs' in command)
+    return CLIENT_EXPIRY_LEVEL
   if (command.kind === 'change-settings' && isGiven(command.defaultRetention)) return ACKED_RETENTION_LEVEL
   // An older broker would ignore the field, and rebuild replicas immediately.
   if (command.kind === 'change-settings' && isGiven(command.rebuildAfterMs)) return 3

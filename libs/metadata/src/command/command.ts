@@ -1,5 +1,6 @@
 import type { LeaseTerms } from '@sluice/domain'
 import type { AccessKey } from '../entities/access-key.js'
+import type { ClientType, ExpirySettings } from '../entities/client-expiry.js'
 import type { ConsumerChange } from '../entities/consumer-settings.js'
 import type {
   AckMode,
@@ -148,6 +149,8 @@ type CommandFields =
       readonly kind: 'register-producer'
       readonly at: number
       readonly topic: string
+      readonly isEphemeral?: true
+      readonly originalId?: number
       /** The client's IP address. It is ignored below `CLIENT_HOSTS_LEVEL`, as older brokers ignore it. */
       readonly host?: string | undefined
     }
@@ -157,6 +160,7 @@ type CommandFields =
       readonly topic: string
       readonly start: ConsumerStart
       readonly ack: AckMode
+      readonly isEphemeral?: true
       /** The consumer's lease, retry and dead-letter settings. Present if and only if `ack` is `each` (per message). */
       readonly leases?: LeaseTerms
       /**
@@ -168,6 +172,16 @@ type CommandFields =
     }
   /** Records the IP address from which a member joined a consumer group. Idempotent. */
   | { readonly kind: 'note-member-host'; readonly at: number; readonly id: number; readonly host: string }
+  /** Removes those of the listed clients that are dead and were last active no later than `lastSeenAtMax`. Idempotent. */
+  | {
+      readonly kind: 'remove-clients'
+      readonly at: number
+      readonly type: ClientType
+      readonly ids: readonly number[]
+      readonly lastSeenAtMax: number
+      readonly includesGroups: boolean
+      readonly cause: 'expired' | 'deleted'
+    }
   /** Deregisters a producer or consumer. Idempotent. */
   | {
       readonly kind: 'deregister'
@@ -226,6 +240,7 @@ type CommandFields =
       readonly at: number
       readonly deadAfterMs: Partial<ClusterSettings['deadAfterMs']>
       readonly rebuildAfterMs?: number
+      readonly expireAfterMs?: ExpirySettings
       readonly defaultRetention?: RetentionChange
     }
   /** Creates an access key. Idempotent. */

@@ -1,11 +1,13 @@
 import { BrokerError, toBrokerId, toConsumerGroupName, toTopicName } from '@sluice/domain'
 import type { RequestLimit } from '../entities/access-key.js'
+import { CLIENT_TYPES } from '../entities/client-expiry.js'
 import type { ActorType, ClusterSettings, ConsumerStart } from '../entities/entities.js'
 import { type FeatureRange, toFeatureRange } from '../entities/feature-level.js'
 import { parseTopicGrowth } from '../entities/topic-growth.js'
 import { parseRetentionChange, parseSettingsChange } from '../entities/topic-settings.js'
 import { PLAN_REASONS } from '../plan/plan.js'
 import { invalid, list, natural, oneOf, optional, positive, record, text } from './command-fields.js'
+import { ephemeralField, parseExpirySettings } from './parse-client-fields.js'
 import { parseKafkaAddresses, parseKafkaSettings } from './parse-kafka-fields.js'
 import { parseConsumerChange, parseLeaseTerms } from './parse-lease-terms.js'
 import {
@@ -109,7 +111,14 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         logStart: natural(fields['logStart'], 'logStart'),
       }
     case 'register-producer':
-      return { kind, at, topic: toTopicName(fields['topic']), ...optional(fields, 'host', text) }
+      return {
+        kind,
+        at,
+        topic: toTopicName(fields['topic']),
+        ...optional(fields, 'host', text),
+        ...ephemeralField(fields),
+        ...optional(fields, 'originalId', positive),
+      }
     case 'register-consumer':
       return {
         kind,
@@ -123,6 +132,17 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
           'none',
         ]),
         ...optional(fields, 'host', text),
+        ...ephemeralField(fields),
+      }
+    case 'remove-clients':
+      return {
+        kind,
+        at,
+        type: oneOf(fields['type'], 'type', CLIENT_TYPES),
+        ids: list(fields['ids'], 'ids').map((id) => positive(id, 'ids')),
+        lastSeenAtMax: natural(fields['lastSeenAtMax'], 'lastSeenAtMax'),
+        includesGroups: fields['includesGroups'] === true,
+        cause: oneOf(fields['cause'], 'cause', ['expired', 'deleted']),
       }
     case 'note-member-host':
       return { kind, at, id: positive(fields['id'], 'id'), host: text(fields['host'], 'host') }
@@ -286,6 +306,7 @@ function kindFields(fields: Record<string, unknown>): MetadataCommand {
         at,
         deadAfterMs: someThresholds(fields['deadAfterMs']),
         ...optional(fields, 'rebuildAfterMs', positive),
+        ...optional(fields, 'expireAfterMs', parseExpirySettings),
         ...optional(fields, 'defaultRetention', parseRetentionChange),
       }
     default:

@@ -45,6 +45,9 @@ export const AUDIT_KINDS = {
   'consumer-dead': { of: 'clients' },
   'consumer-alive': { of: 'clients' },
   'consumer-changed': { of: 'clients' },
+  'group-deleted': { of: 'clients' },
+  'clients-expired': { of: 'clients' },
+  'clients-deleted': { of: 'cluster' },
 } as const satisfies Record<string, { of: 'cluster' | 'moves' | 'clients' | 'groups' }>
 
 export type AuditKind = keyof typeof AUDIT_KINDS
@@ -63,6 +66,8 @@ export interface AuditEvent {
   readonly reason: string
   /** The API request or broker that requested the change. Absent if the command names no requester. */
   readonly by?: string
+  /** Set on an event about a consumer group, which is retained apart from the events of short-lived clients. */
+  readonly isOfGroup?: true
 }
 
 /** Number of audit events retained per category (cluster, replica moves, clients, Kafka groups). The oldest are evicted first. */
@@ -79,6 +84,7 @@ export class AuditTrail {
   readonly #events = {
     cluster: new Map<number, AuditEvent>(),
     moves: new Map<number, AuditEvent>(),
+    sluiceGroups: new Map<number, AuditEvent>(),
     clients: new Map<number, AuditEvent>(),
     groups: new Map<number, AuditEvent>(),
   }
@@ -120,7 +126,7 @@ export class AuditTrail {
   }
 
   #keep(event: AuditEvent): void {
-    const events = this.#events[AUDIT_KINDS[event.kind].of]
+    const events = this.#events[event.isOfGroup ? 'sluiceGroups' : AUDIT_KINDS[event.kind].of]
     events.set(event.id, event)
     // A Map iterates in insertion order, so the first key is the oldest.
     if (events.size > AUDIT_EVENTS_PER_CATEGORY_MAX) events.delete(events.keys().next().value!)

@@ -8,6 +8,7 @@ import type {
   TopicName,
 } from '@sluice/domain'
 import type { AuditEvent } from './audit-trail.js'
+import type { ExpirySettings } from './client-expiry.js'
 import type { FeatureRange } from './feature-level.js'
 import type { TopicGrowth } from './topic-growth.js'
 
@@ -173,6 +174,9 @@ export interface TopicInfo {
 export interface ProducerInfo {
   readonly id: ProducerId
   readonly topic: TopicName
+  readonly isEphemeral?: true
+  /** The earlier producer whose message ids this one shares, so that a retry is deduplicated after an expiry. */
+  readonly originalId?: ProducerId
   /** The IP address from which the producer registered, as a list of one. Absent if it is unknown. */
   readonly hosts?: readonly string[]
   readonly createdAt: number
@@ -189,6 +193,8 @@ export interface ConsumerInfo {
   readonly autoOffsetReset: AutoOffsetReset
   /** The consumer group's name, which is unique within the topic. */
   readonly groupName?: string
+  /** Never set for a group. */
+  readonly isEphemeral?: true
   /** A paused consumer receives no messages. Absent if the consumer has never been paused. */
   readonly isPaused?: boolean
   /** The latest IP addresses from which the consumer registered or members joined its group, oldest first. */
@@ -213,6 +219,7 @@ export interface ClusterSettings {
   readonly replicationFactor: number
   /** The inactivity timeouts after which a broker, a producer and a consumer are marked as dead. */
   readonly deadAfterMs: Readonly<Record<ActorType, number>>
+  readonly expireAfterMs?: ExpirySettings
   readonly partitionsPerTopicMax: number
   /** The retention settings that are copied to new topics. */
   readonly defaultRetention?: RetentionSettings

@@ -129,6 +129,12 @@ export const CHUNKED_METADATA_LEVEL = 6
 /** From this feature level on, a topic can delete finished messages, and the cluster can have a default retention. */
 export const ACKED_RETENTION_LEVEL = 6
 
+/**
+ * From this feature level on, registrations can be ephemeral and can expire, one command deletes many of them, and the
+ * audit trail retains the events of consumer groups separately.
+ */
+export const CLIENT_EXPIRY_LEVEL = 6
+
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }
 

@@ -13,6 +13,7 @@ import { noBrokerTakesReplicas } from './too-few-brokers.js'
 const HOSTS_MAX = 20
 
 export function registerProducer(tables: ClusterTables, command: CommandOf<'register-producer'>): Outcome {
+  const { originalId, isEphemeral } = command
   const known = tables.topics.get(command.topic)
   const topic =
     known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command.at)
@@ -20,6 +21,8 @@ export function registerProducer(tables: ClusterTables, command: CommandOf<'regi
   const producer = {
     id: tables.nextIds.producer++ as ProducerId,
     topic: topic.name,
+    ...(isEphemeral && { isEphemeral }),
+    ...(originalId !== undefined && { originalId: originalId as ProducerId }),
     ...firstHost(tables, command.host),
     createdAt: command.at,
   }
@@ -45,6 +48,7 @@ export function registerConsumer(tables: ClusterTables, command: CommandOf<'regi
     topic: topic.name,
     start: command.start,
     ack: command.ack,
+    ...(command.isEphemeral && { isEphemeral: command.isEphemeral }),
     autoOffsetReset: command.autoOffsetReset ?? 'earliest',
     ...(command.leases === undefined ? {} : { leases: command.leases }),
     ...firstHost(tables, command.host),
@@ -78,7 +82,7 @@ export function noteMemberHost(tables: ClusterTables, { id, host }: CommandOf<'n
  */
 export function deregister(tables: ClusterTables, command: CommandOf<'deregister'>): Outcome {
   const { actor: kind, id, topic } = command
-  const actors = kind === 'producer' ? tables.producers : tables.consumers
+  const actors = tables.clients(kind)
   const actor = actors.get(id)
   if (actor === undefined && id < tables.nextIds[kind]) return { result: { removed: false }, changes: {} }
   if (actor?.topic !== topic) return notRegistered(kind, command, actor)
@@ -98,6 +102,7 @@ export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-con
   if (known === undefined) {
     if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
     const named = { ...consumer, groupName }
+    delete named.isEphemeral
     tables.consumers.put(named)
     return { result: { consumerId: id }, changes: { consumers: [named] } }
   }
@@ -119,7 +124,7 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
   const changed = withConsumerChange(consumer, change)
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
-  const event = tables.record(command, 'consumer-changed', `consumer/${id}`, reason)
+  const event = tables.recordOfGroup(command, 'consumer-changed', id, reason)
   const topics = recordFormerDeadLetterTopic(tables, consumer, changed)
   return { result: {}, changes: { consumers: [changed], topics, auditEvents: [event] } }
 }
@@ -189,5 +194,7 @@ function statusChanged(
   command: MetadataCommand,
   { type, id, status, reason }: HealthCheck,
 ): AuditEvent {
+  if (type === 'consumer' && tables.consumers.get(id)?.groupName !== undefined)
+    return tables.recordOfGroup(command, `consumer-${status}`, id, reason)
   return tables.record(command, `${type}-${status}`, `${type}/${id}`, reason)
 }

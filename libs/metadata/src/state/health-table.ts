@@ -4,6 +4,8 @@ import type { ActorType, ClusterSettings, HealthCheck } from '../entities/entiti
 /** Maximum number of producers, and of consumers, that one scan checks for inactivity. Brokers are all checked. */
 const CHECKED_PER_ROUND = 10_000
 
+const RECENTLY_DEAD_MAX = 20
+
 const TYPES = ['broker', 'producer', 'consumer'] as const
 
 /** Tracks the last activity of every broker, producer and consumer, and whether it counts as dead. */
@@ -14,34 +16,48 @@ export class HealthTable {
     consumer: new Map<number, HealthCheck>(),
   }
 
+  readonly #alive = { broker: new Set<number>(), producer: new Set<number>(), consumer: new Set<number>() }
   /** The iterators from which the next scan for inactive producers and consumers resumes. */
-  readonly #turn = { producer: this.#checks.producer.values(), consumer: this.#checks.consumer.values() }
+  readonly #turn = { producer: this.#alive.producer.values(), consumer: this.#alive.consumer.values() }
+  readonly #recentlyDead = new Set<number>()
+  readonly #isWatched: (consumerId: number) => boolean
+
+  /** @param isWatched selects the consumers that can appear in `recentlyDead` */
+  constructor(isWatched: (consumerId: number) => boolean) {
+    this.#isWatched = isWatched
+  }
+
+  /** The watched consumers that died last. After a snapshot is loaded, these are the dead ones that registered last. */
+  get recentlyDead(): ReadonlySet<number> {
+    return this.#recentlyDead
+  }
+
+  aliveIds(type: ActorType): ReadonlySet<number> {
+    return this.#alive[type]
+  }
 
   get(type: ActorType, id: number): HealthCheck | undefined {
     return this.#checks[type].get(id)
   }
 
-  /**
-   * Yields the health records of brokers, then producers, then consumers, each in id order.
-   * @param only restricts the result to brokers, producers or consumers
-   * @param after starts after this record, which need not exist any more
-   */
-  *all(only?: ActorType, after?: { readonly type: ActorType; readonly id: number }): Generator<HealthCheck> {
-    const from = after === undefined ? 0 : TYPES.indexOf(after.type)
-    for (const [position, type] of TYPES.entries()) {
-      if ((only !== undefined && type !== only) || position < from) continue
-      if (type !== after?.type) yield* this.#checks[type].values()
-      else for (const check of this.#checks[type].values()) if (check.id > after.id) yield check
-    }
+  /** Yields the health records of brokers, then producers, then consumers, each in id order. */
+  *all(): Generator<HealthCheck> {
+    for (const type of TYPES) yield* this.#checks[type].values()
   }
 
   put(check: HealthCheck): HealthCheck {
-    this.#checks[check.type].set(check.id, check)
+    const { type, id, status } = check
+    this.#checks[type].set(id, check)
+    if (status === 'alive') this.#alive[type].add(id)
+    else this.#alive[type].delete(id)
+    if (type === 'consumer') this.#noteConsumer(check)
     return check
   }
 
   remove(type: ActorType, id: number): void {
     this.#checks[type].delete(id)
+    this.#alive[type].delete(id)
+    if (type === 'consumer') this.#recentlyDead.delete(id)
   }
 
   registered(type: ActorType, id: number, at: number): HealthCheck {
@@ -92,7 +108,7 @@ export class HealthTable {
 
   /**
    * Returns the brokers, producers and consumers that count as alive but have exceeded their inactivity timeout. Each
-   * call checks all brokers, and up to `CHECKED_PER_ROUND` producers and as many consumers, in round-robin order.
+   * call checks all brokers, and up to `CHECKED_PER_ROUND` live producers and as many consumers, round-robin.
    * @param heardSince when the leader started tracking activity; inactivity is counted from this time at the earliest
    * @param goesBack how to treat a last-seen time in the future: if true, inactivity is counted from `heardSince`; if
    *   false, from that future time
@@ -117,17 +133,24 @@ export class HealthTable {
     }
     for (const check of this.#checks.broker.values()) look(check)
     for (const type of ['producer', 'consumer'] as const) {
-      const count = Math.min(CHECKED_PER_ROUND, this.#checks[type].size)
-      for (let i = 0; i < count; i++) look(this.#nextInTurn(type))
+      const count = Math.min(CHECKED_PER_ROUND, this.#alive[type].size)
+      for (let i = 0; i < count; i++) look(this.get(type, this.#nextInTurn(type))!)
     }
     return marks
   }
 
-  /** Returns the next producer's or consumer's health record in round-robin order. There must be at least one. */
-  #nextInTurn(type: 'producer' | 'consumer'): HealthCheck {
+  #noteConsumer({ id, status }: HealthCheck): void {
+    const ids = this.#recentlyDead
+    if (status === 'alive') ids.delete(id)
+    else if (this.#isWatched(id)) ids.add(id)
+    if (ids.size > RECENTLY_DEAD_MAX) ids.delete(ids.values().next().value!)
+  }
+
+  /** Returns the id of the next live producer or consumer in round-robin order. There must be at least one. */
+  #nextInTurn(type: 'producer' | 'consumer'): number {
     const next = this.#turn[type].next()
     if (next.done !== true) return next.value
-    this.#turn[type] = this.#checks[type].values()
+    this.#turn[type] = this.#alive[type].values()
     return this.#turn[type].next().value!
   }
 }

@@ -4,6 +4,7 @@ import { levelOf } from '../command/command-level.js'
 import type { Mark, MetadataCommand } from '../command/command.js'
 import type { AccessKey } from '../entities/access-key.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
+import type { ClientType } from '../entities/client-expiry.js'
 import type {
   ActorType,
   BrokerInfo,
@@ -33,15 +34,16 @@ import {
 } from './actor-commands.js'
 import { eraseMessage } from './erase-message.js'
 import { addBroker, bootstrap, changeBroker, updateBroker } from './broker-commands.js'
-import type { HealthTable } from './health-table.js'
 import { type MetadataResult, type Outcome, rejected } from './outcome.js'
 import { beginRecovery, endRecovery, recoverPartitions } from './recovery-commands.js'
+import { removeClients } from './remove-clients.js'
 import { changePlan, changeReplicas } from './replica-commands.js'
 import { createScheduleLog } from './schedule-log.js'
 import { createGroupLog, noteRemovedGroups } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type MetadataSnapshot, restored, restoreInSteps, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
+import type { ClientIndex } from './topic-actors.js'
 import {
   addPartition,
   alterTopic,
@@ -117,9 +119,17 @@ export class MetadataState {
     )
   }
 
-  get counts(): Readonly<Record<'partitions' | 'groups' | 'accessKeys', number>> {
-    const { partitions, consumers, accessKeys } = this.#tables
-    return { partitions: partitions.size, groups: consumers.groupCount, accessKeys: accessKeys.size }
+  get counts(): Readonly<
+    Record<'partitions' | 'groups' | 'accessKeys' | 'registrations' | 'ephemeral', number>
+  > {
+    const { partitions, producers, consumers, accessKeys } = this.#tables
+    return {
+      partitions: partitions.size,
+      groups: consumers.groupCount,
+      accessKeys: accessKeys.size,
+      registrations: producers.size + consumers.size,
+      ephemeral: producers.ephemeral.size + consumers.ephemeral.size,
+    }
   }
 
   topic(name: string): TopicInfo | undefined {
@@ -167,6 +177,11 @@ export class MetadataState {
     )
   }
 
+  /** The number of consumer ids that are no longer registered. It never decreases. */
+  get departedConsumerCount(): number {
+    return this.#tables.nextIds.consumer - 1 - this.#tables.consumers.size
+  }
+
   /** The lowest id that any future Raft group can have. */
   get nextGroupId(): number {
     return this.#tables.nextIds.group
@@ -174,6 +189,10 @@ export class MetadataState {
 
   partitions(): IterableIterator<PartitionInfo> {
     return this.#tables.partitions.values()
+  }
+
+  clients(type: ClientType): ClientIndex {
+    return this.#tables.clients(type)
   }
 
   producer(id: number): ProducerInfo | undefined {
@@ -202,7 +221,7 @@ export class MetadataState {
 
   /** Yields the consumer registration of every consumer group, in registration order. */
   *groupConsumers(): Generator<ConsumerInfo> {
-    for (const consumer of this.#tables.consumers.all()) if (consumer.groupName !== undefined) yield consumer
+    yield* this.#tables.consumers.groups()
   }
 
   consumer(id: number): ConsumerInfo | undefined {
@@ -254,9 +273,13 @@ export class MetadataState {
     return this.#tables.health.get(type, id)
   }
 
-  /** Yields the health records of brokers, producers and consumers, optionally of one type or after a given record. */
-  healthChecks(...page: Parameters<HealthTable['all']>): IterableIterator<HealthCheck> {
-    return this.#tables.health.all(...page)
+  aliveIds(type: ActorType): ReadonlySet<number> {
+    return this.#tables.health.aliveIds(type)
+  }
+
+  /** The ids of the last few permanent standalone consumers that were marked as dead. */
+  get recentlyDeadConsumers(): ReadonlySet<number> {
+    return this.#tables.health.recentlyDead
   }
 
   /** Returns the retained audit events, oldest first. */
@@ -358,6 +381,8 @@ export class MetadataState {
         return registerConsumer(this.#tables, command)
       case 'deregister':
         return deregister(this.#tables, command)
+      case 'remove-clients':
+        return removeClients(this.#tables, command)
       case 'name-consumer':
         return nameConsumer(this.#tables, command)
       case 'alter-consumer':

@@ -39,6 +39,11 @@ export function changeSettings(tables: ClusterTables, command: CommandOf<'change
     tables.settings = { ...tables.settings, defaultRetention }
     given.push(`default retention ${JSON.stringify(command.defaultRetention)}`)
   }
+  if (command.expireAfterMs !== undefined) {
+    const expireAfterMs = { ...tables.settings.expireAfterMs, ...command.expireAfterMs }
+    tables.settings = { ...tables.settings, expireAfterMs }
+    given.push(`client expiry in ms ${JSON.stringify(command.expireAfterMs)}`)
+  }
   const changed = tables.record(command, 'settings-changed', 'cluster', given.join(', '))
   return { result: {}, changes: { auditEvents: [changed] } }
 }

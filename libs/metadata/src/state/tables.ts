@@ -3,6 +3,7 @@ import type { MetadataCommand, TopicChange } from '../command/command.js'
 import type { AccessKey } from '../entities/access-key.js'
 import { type AuditEvent, type AuditKind, AuditTrail } from '../entities/audit-trail.js'
 import { inheritedRetention } from '../entities/default-retention.js'
+import type { ClientType } from '../entities/client-expiry.js'
 import type {
   BrokerInfo,
   ClusterSettings,
@@ -12,12 +13,17 @@ import type {
   RecoveryInfo,
   TopicInfo,
 } from '../entities/entities.js'
-import { DETAILED_AUDIT_LEVEL, FEATURES, RACK_PLACEMENT_LEVEL } from '../entities/feature-level.js'
+import {
+  CLIENT_EXPIRY_LEVEL,
+  DETAILED_AUDIT_LEVEL,
+  FEATURES,
+  RACK_PLACEMENT_LEVEL,
+} from '../entities/feature-level.js'
 import { wantedReplicas } from '../entities/replica-move.js'
 import { HealthTable } from './health-table.js'
 import { type BrokerLoad, placeReplicas } from './placement.js'
 import { PlanRecord } from './plan-record.js'
-import { TopicActors } from './topic-actors.js'
+import { type TopicActor, TopicActors } from './topic-actors.js'
 import { withTopicChange } from './topic-change.js'
 
 export const DEFAULT_SETTINGS: ClusterSettings = {
@@ -42,7 +48,10 @@ export class ClusterTables {
   readonly consumers = new TopicActors<ConsumerInfo>()
   /** The names of the topics with partitions that no longer accept messages and are waiting to be removed. */
   readonly closing = new Set<string>()
-  readonly health = new HealthTable()
+  readonly health = new HealthTable((id) => {
+    const consumer = this.consumers.get(id)
+    return consumer !== undefined && consumer.groupName === undefined && consumer.isEphemeral !== true
+  })
   readonly audit = new AuditTrail()
   /** The forced recoveries from quorum loss, by recovery plan id, in the order in which they started. */
   readonly recoveries = new Map<string, RecoveryInfo>()
@@ -67,6 +76,17 @@ export class ClusterTables {
   ): AuditEvent {
     const isNamed = by !== undefined && this.settings.featureLevel >= DETAILED_AUDIT_LEVEL
     return this.audit.record({ at, kind, subject, reason, ...(isNamed ? { by } : {}) })
+  }
+
+  recordOfGroup(command: MetadataCommand, kind: AuditKind, consumerId: number, reason: string): AuditEvent {
+    const subject = `consumer/${consumerId}`
+    if (this.settings.featureLevel < CLIENT_EXPIRY_LEVEL) return this.record(command, kind, subject, reason)
+    const { at, by } = command
+    return this.audit.record({ at, kind, subject, reason, ...(by !== undefined && { by }), isOfGroup: true })
+  }
+
+  clients(type: ClientType): Omit<TopicActors<TopicActor>, 'put'> {
+    return type === 'producer' ? this.producers : this.consumers
   }
 
   topicCreated(command: MetadataCommand, topic: TopicInfo, why: string): AuditEvent {

@@ -1,9 +1,12 @@
-interface TopicActor {
+export interface TopicActor {
   readonly id: number
   readonly topic: string
   /** The consumer group's name. It is unique within the topic, and never changes once it is set. */
   readonly groupName?: string
+  readonly isEphemeral?: true
 }
+
+export type ClientIndex = Pick<TopicActors<TopicActor>, 'size' | 'get' | 'ids' | 'of' | 'ephemeral'>
 
 /** A set of producers or consumers, indexed by id, topic and consumer group. Every lookup is O(1). */
 export class TopicActors<T extends TopicActor> {
@@ -11,6 +14,11 @@ export class TopicActors<T extends TopicActor> {
   readonly #byTopic = new Map<string, Set<number>>()
   /** Consumer ids by topic and consumer group name. */
   readonly #byGroup = new Map<string, number>()
+  readonly #ephemeral = new Set<number>()
+
+  get ephemeral(): ReadonlySet<number> {
+    return this.#ephemeral
+  }
 
   get size(): number {
     return this.#byId.size
@@ -34,12 +42,24 @@ export class TopicActors<T extends TopicActor> {
     return this.#byId.values()
   }
 
+  /** Returns all ids in ascending order. */
+  ids(): IterableIterator<number> {
+    return this.#byId.keys()
+  }
+
+  /** Returns the consumers of all groups, in registration order. */
+  groups(): readonly T[] {
+    return Array.from(this.#byGroup.values(), (id) => this.#byId.get(id)!).sort((a, b) => a.id - b.id)
+  }
+
   of(topic: string): ReadonlySet<number> {
     return this.#byTopic.get(topic) ?? NOBODY
   }
 
   put(actor: T): void {
     this.#byId.set(actor.id, actor)
+    if (actor.isEphemeral) this.#ephemeral.add(actor.id)
+    else this.#ephemeral.delete(actor.id)
     const ids = this.#byTopic.get(actor.topic)
     if (ids === undefined) this.#byTopic.set(actor.topic, new Set([actor.id]))
     else ids.add(actor.id)
@@ -65,6 +85,7 @@ export class TopicActors<T extends TopicActor> {
 
   #forget({ id, topic, groupName }: T): void {
     this.#byId.delete(id)
+    this.#ephemeral.delete(id)
     if (groupName !== undefined) this.#byGroup.delete(groupKey(topic, groupName))
   }
 }

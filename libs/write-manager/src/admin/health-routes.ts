@@ -1,12 +1,13 @@
 import { askerOf } from '@sluice/access'
 import { API, type ResponseOf } from '@sluice/contracts'
 import type { ClusterClient } from '@sluice/broker-client'
-import type { ClusterSettings } from '@sluice/metadata'
+import type { Clock } from '@sluice/foundation'
+import { type ClusterSettings, expiryMsOf } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 import { brokerStatuses } from './broker-statuses.js'
 import { retentionView } from './cluster-view.js'
-import { auditPage, healthPage, withFlushStalls } from './health-view.js'
+import { auditPage, clientCounts, healthPage, withFlushStalls } from './health-view.js'
 import type { Administration } from './topic-admin.js'
 import { topicWarnings } from './topic-warnings.js'
 
@@ -16,22 +17,35 @@ export function addHealthRoutes(
   {
     administration,
     cluster,
+    clock,
     topicPartitionsMax,
   }: {
     readonly administration: Administration
     readonly cluster: Pick<ClusterClient, 'metadata'>
+    readonly clock: Clock
     readonly topicPartitionsMax: number
   },
 ): void {
   serve(app, API.listHealthChecks, async (query) => {
-    const { rows, next } = healthPage(cluster.metadata.state, query)
+    const { state } = cluster.metadata
+    const { rows, next } = await healthPage(state, query, clock.now())
     const checks = await withFlushStalls(rows, () => brokerStatuses(cluster.metadata))
-    const warnings = topicWarnings(cluster.metadata.state, query)
+    const warnings = topicWarnings(state, query)
     return {
       health_checks: checks,
+      counts: { producer: clientCounts(state, 'producer'), consumer: clientCounts(state, 'consumer') },
       ...(warnings.length > 0 && { topic_warnings: warnings }),
       next_after: next,
       message: `${rows.length} health checks`,
+    }
+  })
+
+  serve(app, API.deleteClients, async (request, http) => {
+    const { count, hasMore } = await administration.deleteDeadClients(request, askerOf(http))
+    return {
+      count,
+      has_more: hasMore,
+      message: `${count} dead ${request.type}s ${request.isDryRun ? 'match' : 'deleted'}`,
     }
   })
 
@@ -57,6 +71,11 @@ function settingsView(
 ): Omit<ResponseOf<'getSettings'>, 'status' | 'message'> {
   return {
     dead_after_ms: settings.deadAfterMs,
+    expire_after_ms: {
+      ephemeral: expiryMsOf(settings, 'ephemeral'),
+      producer: settings.expireAfterMs?.producer ?? null,
+      consumer: settings.expireAfterMs?.consumer ?? null,
+    },
     rebuild_after_ms: Math.max(settings.rebuildAfterMs ?? 0, settings.deadAfterMs.broker),
     replication_factor: settings.replicationFactor,
     default_retention: retentionView(settings.defaultRetention ?? {}),

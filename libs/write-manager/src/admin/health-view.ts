@@ -1,6 +1,7 @@
 import type { AuditQuery, BrokerStatus, HealthQuery } from '@sluice/contracts'
-import type { ActorType, AuditEvent, HealthCheck, MetadataState } from '@sluice/metadata'
+import type { ActorType, AuditEvent, ClientType, HealthCheck, MetadataState } from '@sluice/metadata'
 import { type FlushStallView, flushStallView } from './flush-stall-view.js'
+import { searchHealth } from './health-search.js'
 
 /**
  * The liveness of a broker, producer or consumer in API responses. It matches a row of the `health_checks` table in
@@ -17,6 +18,7 @@ export interface HealthCheckView extends FlushStallView {
   readonly reason: string
   readonly topic?: string
   readonly group?: string
+  readonly ephemeral?: true
   readonly hosts?: readonly string[]
 }
 
@@ -36,16 +38,24 @@ export interface Page<T, Next> {
   readonly next: Next | null
 }
 
-export function healthPage(state: MetadataState, query: HealthQuery): Page<HealthCheckView, string> {
+export async function healthPage(
+  state: MetadataState,
+  query: HealthQuery,
+  now: number,
+): Promise<Page<HealthCheckView, string>> {
   const rows: HealthCheckView[] = []
-  let last = ''
-  for (const check of state.healthChecks(query.type, query.after)) {
-    if (query.status !== undefined && check.status !== query.status) continue
-    if (rows.length === query.limit) return { rows, next: last }
+  await searchHealth(state, { ...query, includesGroups: true, now }, (check) => {
     rows.push({ ...healthView(check), ...clientView(state, check) })
-    last = `${check.type}/${check.id}`
-  }
-  return { rows, next: null }
+    return rows.length <= query.limit
+  })
+  if (rows.length <= query.limit) return { rows, next: null }
+  const { type, id } = rows[query.limit - 1]!
+  return { rows: rows.slice(0, query.limit), next: `${type}/${id}` }
+}
+
+export function clientCounts(state: MetadataState, type: ClientType): Record<HealthCheck['status'], number> {
+  const alive = state.aliveIds(type).size
+  return { alive, dead: state.clients(type).size - alive }
 }
 
 /**
@@ -96,13 +106,14 @@ function healthView({ type, id, lastSeenAt, status, since, reason }: HealthCheck
 function clientView(
   state: MetadataState,
   { type, id }: HealthCheck,
-): Pick<HealthCheckView, 'topic' | 'group' | 'hosts'> {
+): Pick<HealthCheckView, 'topic' | 'group' | 'ephemeral' | 'hosts'> {
   const consumer = type === 'consumer' ? state.consumer(id) : undefined
   const client = type === 'producer' ? state.producer(id) : consumer
   if (client === undefined) return {}
   return {
     topic: client.topic,
     ...(consumer?.groupName === undefined ? {} : { group: consumer.groupName }),
+    ...(client.isEphemeral && { ephemeral: true }),
     ...(client.hosts === undefined ? {} : { hosts: client.hosts }),
   }
 }

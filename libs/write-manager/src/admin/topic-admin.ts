@@ -2,6 +2,8 @@ import { type ClusterClient, topicNotFound } from '@sluice/broker-client'
 import type {
   AlterTopicRequest,
   CreateTopicRequest,
+  ClientDeletion,
+  RegisterProducerRequest,
   SettingsChange,
   TopicChangeRequest,
   TopicRequest,
@@ -15,6 +17,7 @@ import {
   REPEATED_DELETION_LEVEL,
   type TopicInfo,
 } from '@sluice/metadata'
+import { type DeletedClients, deleteDeadClients } from './client-deletion.js'
 
 /** Manages topics, partitions, producers and cluster settings in the metadata. */
 export class Administration {
@@ -199,7 +202,7 @@ export class Administration {
    * @throws BrokerError UNSUPPORTED_VERSION if a broker does not support the requested feature level
    */
   async changeSettings(
-    { deadAfterMs, rebuildAfterMs, defaultRetention, featureLevel }: SettingsChange,
+    { deadAfterMs, expireAfterMs, rebuildAfterMs, defaultRetention, featureLevel }: SettingsChange,
     by: string,
   ): Promise<ClusterSettings> {
     if (featureLevel !== undefined)
@@ -209,6 +212,7 @@ export class Administration {
       )
     if (
       Object.keys(deadAfterMs).length === 0 &&
+      expireAfterMs === undefined &&
       rebuildAfterMs === undefined &&
       defaultRetention === undefined
     )
@@ -220,6 +224,7 @@ export class Administration {
         at: this.#clock.now(),
         deadAfterMs,
         ...rebuild,
+        ...(expireAfterMs && { expireAfterMs }),
         ...(defaultRetention && { defaultRetention }),
         by,
       },
@@ -255,15 +260,32 @@ export class Administration {
   }
 
   /** Registers a producer, and creates its topic if it does not exist. */
-  async registerProducer(request: TopicRequest, by: string, host?: string): Promise<ProducerId> {
+  async registerProducer(request: RegisterProducerRequest, by: string, host?: string): Promise<ProducerId> {
+    const { topic, isEphemeral, originalId } = request
     const result = await spelt(request.topicField, () =>
       this.#metadata.propose(
-        { kind: 'register-producer', at: this.#clock.now(), topic: request.topic, by, host },
+        {
+          kind: 'register-producer',
+          at: this.#clock.now(),
+          topic,
+          by,
+          host,
+          ...(isEphemeral && { isEphemeral }),
+          ...(originalId !== undefined && { originalId }),
+        },
         // At worst, a retry leaves an unused producer id.
         { timeoutMs: this.#timeoutMs, repeatable: true },
       ),
     )
     return toProducerId(result['producerId'])
+  }
+
+  deleteDeadClients(request: ClientDeletion, by: string): Promise<DeletedClients> {
+    return deleteDeadClients(
+      { metadata: this.#metadata, clock: this.#clock, timeoutMs: this.#timeoutMs },
+      request,
+      by,
+    )
   }
 
   /** Removes a producer. @throws BrokerError PRODUCER_NOT_FOUND, PRODUCER_TOPIC_MISMATCH */

@@ -6,7 +6,8 @@ type TopicWarning = NonNullable<ResponseOf<'listHealthChecks'>['topic_warnings']
 
 /** Returns the problems that Kafka clients have with topics. Only the first page of an unfiltered query has them. */
 export function topicWarnings(state: MetadataState, query: HealthQuery): readonly TopicWarning[] {
-  if (query.type !== undefined || query.status !== undefined || query.after !== undefined) return []
+  const { type, status, topic, inactiveMs, after } = query
+  if ((type ?? status ?? topic ?? inactiveMs ?? after) !== undefined) return []
   if (state.settings.featureLevel < KAFKA_LEVEL) return []
   return state
     .topics()

@@ -167,7 +167,7 @@ export class MessagePartitioner {
     const id =
       message.messageId === undefined
         ? messageIdempotencyKey(requestIdentity.requestId, place, message)
-        : ownIdempotencyKey(request.producerId, message.messageId)
+        : ownIdempotencyKey(requestIdentity.originalId ?? request.producerId, message.messageId)
     const record = storedRecordOf(message, placing)
     const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
     if (message.dedupKey !== undefined) {

@@ -15,6 +15,7 @@ import {
   type PartitionInfo,
   SHARED_DEDUP_IDS_LEVEL,
   SOURCES_LEVEL,
+  type ProducerInfo,
   type TopicInfo,
 } from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
@@ -129,8 +130,9 @@ export class Publishing {
     return published
   }
 
-  async #publish(request: ProduceRequest, identity: RequestIdentity, turn: Turn): Promise<PublishResult> {
-    await this.#checkProducer(request)
+  async #publish(request: ProduceRequest, sent: RequestIdentity, turn: Turn): Promise<PublishResult> {
+    const { originalId } = await this.#checkProducer(request)
+    const identity = originalId === undefined ? sent : { ...sent, originalId }
     if (request.clockOffsetMs !== undefined)
       await checkLevel(this.#metadata, 'clock_offset_ms', APPEND_TIMES_LEVEL)
     if (hasDedupKey(request)) await checkLevel(this.#metadata, 'dedup_key', DEDUP_KEYS_LEVEL)
@@ -315,9 +317,9 @@ export class Publishing {
     this.#refreshedAt = Math.max(this.#refreshedAt, asked)
   }
 
-  async #checkProducer(request: ProduceRequest): Promise<void> {
-    if (this.#metadata.state.producer(request.producerId)?.topic !== request.topic)
-      await this.#findProducer(request)
+  async #checkProducer(request: ProduceRequest): Promise<ProducerInfo> {
+    const known = this.#metadata.state.producer(request.producerId)
+    return known?.topic === request.topic ? known : this.#findProducer(request)
   }
 
   /**
@@ -332,7 +334,7 @@ export class Publishing {
     return this.#scheduleLogs.open(topic)
   }
 
-  async #findProducer({ producerId, topic, topicField }: ProduceRequest): Promise<void> {
+  async #findProducer({ producerId, topic, topicField }: ProduceRequest): Promise<ProducerInfo> {
     await this.#metadata.refresh()
     const { state } = this.#metadata
     if (state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
@@ -347,6 +349,7 @@ export class Publishing {
         `producer ${producerId} is registered for topic ${producer.topic}, not ${topic}`,
         { field: 'producer_id' },
       )
+    return producer
   }
 }
 

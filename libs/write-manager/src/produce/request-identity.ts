@@ -21,6 +21,8 @@ export interface RequestIdentity {
   readonly isClients: boolean
   /** True if the load balancer has already sent this request to another write manager. */
   readonly isRetry: boolean
+  /** The scope of the request's message ids, if its producer has replaced an expired one. */
+  readonly originalId?: ProducerId
 }
 
 export function requestIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): RequestIdentity {

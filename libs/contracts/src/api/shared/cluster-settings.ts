@@ -1,4 +1,4 @@
-import { Count, Positive, Strict, Success } from '../../definition/response.js'
+import { Count, Nullable, Positive, Strict, Success } from '../../definition/response.js'
 import { retentionDetails } from './topic.js'
 
 export const SettingsResponse = Success({
@@ -12,6 +12,16 @@ export const SettingsResponse = Success({
       description:
         'How long a broker, producer or consumer can be inactive before it is marked dead, in milliseconds.',
     },
+  ),
+  expire_after_ms: Strict(
+    {
+      ephemeral: Positive('The period for ephemeral producers and consumers.'),
+      producer: Nullable(Positive('The period for other producers, or `null` if they never expire.')),
+      consumer: Nullable(
+        Positive('The period for other standalone consumers, or `null` if they never expire.'),
+      ),
+    },
+    { description: 'How long a dead client can be inactive before it is deleted, in milliseconds.' },
   ),
   rebuild_after_ms: Count(
     'How long a dead broker can be inactive before its replicas are rebuilt on other brokers, in milliseconds.',

@@ -1,0 +1,32 @@
+import type { AuditEvent } from '../entities/audit-trail.js'
+import type { Removal } from '../entities/entities.js'
+import type { CommandOf, Outcome } from './outcome.js'
+import type { ClusterTables } from './tables.js'
+
+/** Removes dead clients, except those that have been active, or have become a group, since the proposer chose them. */
+export function removeClients(tables: ClusterTables, command: CommandOf<'remove-clients'>): Outcome {
+  const { type, cause } = command
+  const clients = tables.clients(type)
+  const removed: Removal[] = []
+  const auditEvents: AuditEvent[] = []
+  let permanentCount = 0
+  for (const id of command.ids) {
+    const check = tables.health.get(type, id)
+    if (check?.status !== 'dead' || check.lastSeenAt > command.lastSeenAtMax) continue
+    const { topic, groupName, isEphemeral } = clients.get(id)!
+    if (groupName !== undefined) {
+      if (!command.includesGroups) continue
+      const reason = `group ${groupName} of topic ${topic} was dead`
+      auditEvents.push(tables.recordOfGroup(command, 'group-deleted', id, reason))
+    }
+    if (isEphemeral !== true) permanentCount++
+    clients.remove(id)
+    tables.health.remove(type, id)
+    removed.push({ kind: type, id })
+  }
+  // The expiry of an ephemeral client is as routine as its deregistration, which is not recorded either.
+  const count = cause === 'expired' ? permanentCount : removed.length
+  if (count > 0)
+    auditEvents.push(tables.record(command, `clients-${cause}`, 'cluster', `dead ${type}s: ${count}`))
+  return { result: { count: removed.length }, changes: { removed, auditEvents } }
+}

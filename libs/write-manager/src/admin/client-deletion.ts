@@ -1,0 +1,75 @@
+import type { MetadataFollower } from '@sluice/broker-client'
+import type { ClientDeletion } from '@sluice/contracts'
+import type { Clock } from '@sluice/foundation'
+import { CLIENT_EXPIRY_LEVEL, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
+import { type HealthSearch, matches, searchHealth } from './health-search.js'
+
+/** Below `CLIENT_EXPIRY_LEVEL`, each client needs its own command. */
+const DEREGISTERED_MAX = 1000
+const DEREGISTERED_AT_ONCE = 200
+
+interface DeletionParts {
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh' | 'propose'>
+  readonly clock: Clock
+  readonly timeoutMs: number
+}
+
+export interface DeletedClients {
+  readonly count: number
+  readonly hasMore: boolean
+}
+
+/** Deletes one batch of dead clients, or counts all of them. @throws BrokerError UNSUPPORTED_VERSION */
+export async function deleteDeadClients(
+  parts: DeletionParts,
+  request: ClientDeletion,
+  by: string,
+): Promise<DeletedClients> {
+  const { metadata, clock, timeoutMs } = parts
+  const { type, includesGroups, inactiveMs, isDryRun } = request
+  await metadata.refresh()
+  const now = clock.now()
+  const search = { ...request, status: 'dead', after: undefined, now } as const
+  const isBatched = metadata.state.settings.featureLevel >= CLIENT_EXPIRY_LEVEL
+  const countMax = isBatched ? REMOVED_CLIENTS_MAX : DEREGISTERED_MAX
+  const ids: number[] = []
+  let count = 0
+  await searchHealth(metadata.state, search, ({ id }) => {
+    if (++count > countMax) return isDryRun
+    ids.push(id)
+    return true
+  })
+  if (isDryRun || count === 0) return { count, hasMore: false }
+  const hasMore = count > countMax
+  if (!isBatched) return { count: await deregisterEach(parts, search, ids), hasMore }
+  const lastSeenAtMax = inactiveMs === undefined ? Number.MAX_SAFE_INTEGER : now - inactiveMs
+  const result = await metadata.propose(
+    { kind: 'remove-clients', at: now, type, ids, lastSeenAtMax, includesGroups, cause: 'deleted', by },
+    { timeoutMs, repeatable: true },
+  )
+  return { count: Number(result['count']), hasMore }
+}
+
+async function deregisterEach(
+  { metadata, timeoutMs }: DeletionParts,
+  search: HealthSearch & ClientDeletion,
+  ids: readonly number[],
+): Promise<number> {
+  const { type, now } = search
+  let count = 0
+  const deregister = async (id: number): Promise<void> => {
+    const { state } = metadata
+    const check = state.healthCheck(type, id)
+    // The command is unconditional, and the client may have returned during the earlier deletions.
+    if (check === undefined || !matches(state, check, search)) return
+    const { topic } = state.clients(type).get(id)!
+    const { removed } = await metadata.propose(
+      { kind: 'deregister', at: now, actor: type, id, topic },
+      { timeoutMs, repeatable: true },
+    )
+    if (removed === true) count++
+  }
+  for (let from = 0; from < ids.length; from += DEREGISTERED_AT_ONCE)
+    await Promise.all(ids.slice(from, from + DEREGISTERED_AT_ONCE).map(deregister))
+  return count
+}

@@ -1,0 +1,52 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { HealthQuery } from '@sluice/contracts'
+import type { ActorType, HealthCheck, MetadataState } from '@sluice/metadata'
+
+const TYPES = ['broker', 'producer', 'consumer'] as const
+/** How many rows are checked before other requests get a turn of the event loop. */
+const ROWS_PER_TURN = 20_000
+
+export interface HealthSearch extends Omit<HealthQuery, 'limit'> {
+  readonly includesGroups: boolean
+  readonly now: number
+}
+
+/** Passes the matching health checks to `visit`, by type and then by id, until it returns false. */
+export async function searchHealth(
+  state: MetadataState,
+  search: HealthSearch,
+  visit: (check: HealthCheck) => boolean,
+): Promise<void> {
+  const { after } = search
+  let count = 0
+  for (const type of TYPES.slice(after === undefined ? 0 : TYPES.indexOf(after.type))) {
+    if (type !== (search.type ?? type)) continue
+    const afterId = type === after?.type ? after.id : 0
+    for (const id of candidates(state, type, search)) {
+      if (++count % ROWS_PER_TURN === 0) await nextTurn()
+      const check = id > afterId ? state.healthCheck(type, id) : undefined
+      if (check !== undefined && matches(state, check, search) && !visit(check)) return
+    }
+  }
+}
+
+/** Applies the filters that depend on what a client does. Its type and topic never change. */
+export function matches(state: MetadataState, check: HealthCheck, search: HealthSearch): boolean {
+  const { status = check.status, inactiveMs = -Infinity, includesGroups, now } = search
+  if (check.status !== status || now - check.lastSeenAt < inactiveMs) return false
+  return includesGroups || check.type !== 'consumer' || state.consumer(check.id)?.groupName === undefined
+}
+
+/** Returns the ids to check in ascending order, from the narrowest index. */
+function candidates(
+  state: MetadataState,
+  type: ActorType,
+  { topic, status }: HealthSearch,
+): Iterable<number> {
+  if (type === 'broker') return topic === undefined ? state.brokers().map(({ id }) => id) : []
+  const clients = state.clients(type)
+  const alive = state.aliveIds(type)
+  if (topic !== undefined) return clients.of(topic)
+  if (status === 'alive' && alive.size <= ROWS_PER_TURN) return Float64Array.from(alive).sort()
+  return status === 'dead' && alive.size === clients.size ? [] : clients.ids()
+}

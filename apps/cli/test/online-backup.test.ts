@@ -75,6 +75,24 @@ function before(read: string, change: () => void): void {
 
 const valuesOf = (copy: Copy | undefined): string[] => copy?.messages.map(([, value]) => value) ?? []
 
+test('a backup has every Kafka group if a rewrite of the group log ends while it is copied', async () => {
+  cluster.apply({ kind: 'create-group-log' })
+  const log = filled('kafka:groups', 'a', 'b')
+  before('producers kafka:groups', () => {
+    filled('kafka:groups', 'commit of a', 'copy of a')
+    before('batches kafka:groups 2', () => {
+      log.append('copy of b')
+      log.start = 3
+    })
+  })
+  await backUp()
+  const copied = expect.objectContaining({ name: 'kafka:groups.1', start: 3, end: 5 })
+  expect(readManifest(path.join(folder, 'backup'))).toHaveProperty(
+    'partitions',
+    expect.arrayContaining([copied]),
+  )
+})
+
 describe('messages that move during a backup', () => {
   test.each(Array.from({ length: 30 }, (_, seed) => seed))(
     'a message that is released, dead-lettered and redriven at random times is still pending (seed %i)',

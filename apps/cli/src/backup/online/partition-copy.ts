@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { isDeadLetterBatch, isSparse, sliceBatch, verifyRecordBatch } from '@sluice/domain'
+import { GROUP_LOG, isDeadLetterBatch, isSparse, sliceBatch, verifyRecordBatch } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { BackupError, type PartitionEntry } from '../manifest.js'
@@ -93,8 +93,11 @@ export class PartitionCopy {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const { end, bytes } = await this.#parts.reader.state(this.#info.groupId, 'producers')
       if (this.#end > end) continue
+      const start = this.#start
       let hasGaps = false
       while (this.#end < end) hasGaps = (await this.#copyPage(end)).hasGaps || hasGaps
+      // The rewrite that replaces the trimmed records of the group log may end after `end`.
+      if (this.#info.topic === GROUP_LOG && this.#start !== start) continue
       // Compaction may have removed a message in favour of one after `end`, which the copy must then include.
       if (this.#end === end && !hasGaps) return this.#files.writeState('producers', bytes)
     }

@@ -6,6 +6,7 @@ import { eventually } from '@sluice/foundation/testing'
 import type { Browser, Locator, Page } from 'playwright-core'
 import { openBrowser } from '../src/browser.js'
 import { LocalCluster } from '../src/local-cluster.js'
+import { committed, GroupClients } from './kafka-group-clients.js'
 
 const ADMIN_KEY = 'k'.repeat(40)
 const ADMIN = { authorization: `Bearer ${ADMIN_KEY}` }
@@ -284,6 +285,29 @@ test('a group is edited, and moves to a time or an offset only after a confirmat
   await click(page, 'Review move')
   expect(await confirm(page, 'Move group')).toBe('status: Moved the group to offset 1 in jobs.1.')
   expect((await take()).map(({ message }) => message)).toEqual(['m1', 'm2'])
+})
+
+test('a Kafka group is moved and deleted', async () => {
+  const groupId = 'team/report 1'
+  await call('POST', '/topics', { topic: 'clicks', partitions: 1 })
+  await publish('clicks', ['a', 'b'])
+  const clients = new GroupClients(cluster, ADMIN_KEY)
+  try {
+    const admin = await clients.admin()
+    await admin.setOffsets({ groupId, topic: 'clicks', partitions: [{ partition: 0, offset: '1' }] })
+    const page = await open('groups')
+    await page.getByRole('link', { name: groupId }).click()
+    await page.getByText('Move the Kafka group to an offset or time').click()
+    await page.getByLabel('Move to').selectOption('latest')
+    await click(page, 'Review move')
+    expect(await confirm(page, 'Move group')).toBe('status: Moved the group to offset 2 in clicks.1.')
+    await click(page, 'Delete Kafka group')
+    await click(page.getByRole('dialog'), 'Delete Kafka group')
+    await page.getByRole('heading', { name: 'Consumer groups' }).waitFor()
+    expect(await committed(admin, groupId, 'clicks')).toEqual([-1])
+  } finally {
+    await clients.close()
+  }
 })
 
 test('a cancelled delivery leaves the list, and its outcome stays visible', async () => {

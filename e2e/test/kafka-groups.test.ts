@@ -4,7 +4,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/gl
 import { groupLogPartitionOf } from '@sluice/contracts'
 import { GROUP_LOG } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
-import { ErrorCode, METADATA, SASL_AUTHENTICATE, SASL_HANDSHAKE } from '@sluice/kafka-protocol'
+import { ErrorCode, METADATA, OFFSET_COMMIT, SASL_AUTHENTICATE, SASL_HANDSHAKE } from '@sluice/kafka-protocol'
 import { sluice } from '../src/command.js'
 import { LocalCluster } from '../src/local-cluster.js'
 import { scrape, total } from '../src/scrape.js'
@@ -14,7 +14,7 @@ import { WireClient } from './kafka-wire-client.js'
 const LIMIT_MS = 60_000
 
 let cluster: LocalCluster
-const opened: GroupClients[] = []
+const opened: Pick<GroupClients, 'close'>[] = []
 afterEach(() => Promise.all(opened.splice(0).map((clients) => clients.close())))
 
 function open(key?: string): GroupClients {
@@ -149,6 +149,39 @@ describe('a cluster of three brokers', () => {
     })
   })
 
+  test('a Kafka group is moved and deleted once it is empty, apart from the Sluice group with its name', async () => {
+    const { api } = cluster
+    const topic = 'twin'
+    const publish = await createTopic(topic)
+    await publish(0, 'a', 'b', 'c')
+    await api.must('POST', '/consumer/register', { topic, group: topic })
+    const clients = open()
+    const { consumer } = await clients.join(topic, topic)
+    const admin = await clients.admin()
+    await soon(async () => expect(await committed(admin, topic, topic)).toEqual([3, 0]))
+    const seek = async (place: object) =>
+      (await api.raw('POST', '/kafka-groups/twin/seek', JSON.stringify({ topic, ...place }))).body
+    expect(await seek({ to: 'earliest' })).toMatchObject({ code: 'GROUP_NOT_EMPTY' })
+    expect(await run('group', 'delete', topic, '--protocol', 'kafka')).toContain('has members')
+
+    await consumer.disconnect()
+    expect(await seek({ partition: 1, offset: 4 })).toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
+    for (const [to, offset] of [
+      ['earliest', 0],
+      ['latest', 3],
+      ['2001-01-01T00:00:00Z', 0],
+    ]) {
+      await seek({ to })
+      expect(await committed(admin, topic, topic)).toEqual([offset, 0])
+    }
+    await run('group', 'seek', topic, '--protocol', 'kafka', '--partition', '1', '--to', '2')
+    expect(await api.must('GET', '/groups/twin')).toMatchObject({ topics: [{ lag: 3 }] })
+    expect(await run('group', 'delete', topic)).toContain('--protocol kafka')
+    expect(await committed(admin, topic, topic)).toEqual([2, 0])
+    expect(await run('group', 'delete', topic)).toContain('Kafka group twin is deleted')
+    expect(await committed(admin, topic, topic)).toEqual([-1, -1])
+  })
+
   test('members and offsets survive a rewrite of the log and the loss of the coordinator', async () => {
     const group = 'survivor'
     const log = `${GROUP_LOG}.${groupLogPartitionOf(group, [1, 2, 3, 4, 5, 6, 7, 8])!}`
@@ -191,10 +224,33 @@ describe('a cluster with access control', () => {
   })
   afterAll(() => cluster.destroy())
 
-  async function post(url: string, body: object): Promise<Record<string, unknown>> {
-    const headers = { authorization: `Bearer ${adminKey}` }
-    return (await cluster.api.raw('POST', url, JSON.stringify(body), headers)).body
+  const post = (url: string, body: object) => send('POST', url, body)
+
+  async function send(
+    method: string,
+    url: string,
+    body?: object,
+    key = adminKey,
+  ): Promise<Record<string, unknown>> {
+    const headers = { authorization: `Bearer ${key}` }
+    return (await cluster.api.raw(method, url, body && JSON.stringify(body), headers)).body
   }
+
+  async function connect(): Promise<WireClient> {
+    const client = await WireClient.open(cluster.kafkaBrokers[0]!)
+    opened.push({ close: () => Promise.resolve(void client.socket.destroy()) })
+    await client.send(SASL_HANDSHAKE, 1, { mechanism: 'PLAIN' })
+    await client.send(SASL_AUTHENTICATE, 2, { authBytes: Buffer.from(`\0user\0${adminKey}`) })
+    return client
+  }
+
+  /** Commits the offset 4 in a topic's first partition, without joining the group. */
+  const commit = (client: WireClient, groupId: string, name: string) =>
+    client.send(OFFSET_COMMIT, 2, {
+      groupId,
+      generationIdOrMemberEpoch: -1,
+      topics: [{ name, partitions: [{ partitionIndex: 0, committedOffset: 4 }] }],
+    })
 
   const openWith = async (...scopes: string[]): Promise<GroupClients> =>
     open(String((await post('/access-keys', { scopes }))['key']))
@@ -219,17 +275,75 @@ describe('a cluster with access control', () => {
     expect(await committed(viewer, 'pay', 'payroll')).toEqual([4])
   })
 
-  test('a missing topic is not created if automatic creation is off', async () => {
-    const client = await WireClient.open(cluster.kafkaBrokers[0]!)
-    try {
-      await client.send(SASL_HANDSHAKE, 1, { mechanism: 'PLAIN' })
-      await client.send(SASL_AUTHENTICATE, 2, { authBytes: Buffer.from(`\0user\0${adminKey}`) })
-      const request = { topics: [{ name: 'missing' }], allowAutoTopicCreation: true }
-      expect((await client.send(METADATA, 12, request)).topics).toMatchObject([
-        { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION },
-      ])
-    } finally {
-      client.socket.destroy()
+  test('over HTTP, a key changes a Kafka group only in the topics that it may consume', async () => {
+    const admin = await open(adminKey).admin()
+    for (const topic of ['mine', 'theirs']) {
+      await post('/topics', { topic, partitions: 1 })
+      await committed(admin, 'both', topic)
+      await commit(await connect(), 'both', topic)
     }
+    const key = String((await post('/access-keys', { scopes: ['consume:mine'] }))['key'])
+    const url = '/kafka-groups/both'
+    expect([
+      await send('POST', `${url}/seek`, { topic: 'theirs', to: 'earliest' }, key),
+      await send('DELETE', `${url}?topic_name=theirs`, undefined, key),
+      await send('DELETE', url, undefined, key),
+      await send('DELETE', url, { topic_name: 'mine' }, key),
+    ]).toMatchObject([
+      { code: 'FORBIDDEN' },
+      { code: 'FORBIDDEN' },
+      { code: 'INVALID_REQUEST' },
+      { topics: ['mine'] },
+    ])
+    expect([await committed(admin, 'both', 'mine'), await committed(admin, 'both', 'theirs')]).toEqual([
+      [-1],
+      [4],
+    ])
+  })
+
+  test('a full coordinator evicts its longest-idle group, spares a connected one, and is listed in pages', async () => {
+    await post('/topics', { topic: 'crowded', partitions: 1 })
+    const names: string[] = []
+    for (let i = 0; names.length < 10_001; i++) {
+      const name = String(i).padEnd(400, '-')
+      if (groupLogPartitionOf(name, [1, 2, 3, 4, 5, 6, 7, 8]) === 1) names.push(name)
+    }
+    const [quiet, oldest, ...others] = names as [string, string, ...string[]]
+    const kept = [quiet, ...others].sort()
+    await committed(await open(adminKey).admin(), quiet, 'crowded')
+    const [own, ...pool] = await Promise.all(Array.from({ length: 50 }, connect))
+    await commit(own!, quiet, 'crowded')
+    await commit(pool[0]!, oldest, 'crowded')
+    await Promise.all(
+      pool.map(async (client) => {
+        while (others.length > 0) await commit(client, others.pop()!, 'crowded')
+      }),
+    )
+
+    for (const [url, field] of [
+      ['/groups', 'kafka_groups'],
+      ['/group-stats', 'groups'],
+    ] as const) {
+      const first = await send('GET', url)
+      const second = await send('GET', `${url}?kafka_after=${String(first['kafka_next'])}`)
+      const listed = [first, second].flatMap((page) => page[field] as { group: string }[])
+      expect([typeof first['kafka_next'], second['kafka_next']]).toEqual(['string', undefined])
+      expect(listed.flatMap(({ group }) => (group.endsWith('-') ? [group] : [])).sort()).toEqual(kept)
+    }
+    const recent = await send('GET', '/group-stats?kafka_groups=recent')
+    expect(recent['kafka_omitted']).toBe(10_000 - 100 - 50)
+    expect(recent['groups']).toContainEqual(expect.objectContaining({ group: quiet }))
+    expect(await send('GET', `/group-stats?group=${names[5000]!}`)).toMatchObject({ groups: [{ lag: 0 }] })
+    await soon(async () =>
+      expect(JSON.stringify(await send('GET', '/audit-events'))).toContain('kafka-groups-evicted'),
+    )
+  })
+
+  test('a missing topic is not created if automatic creation is off', async () => {
+    const client = await connect()
+    const request = { topics: [{ name: 'missing' }], allowAutoTopicCreation: true }
+    expect((await client.send(METADATA, 12, request)).topics).toMatchObject([
+      { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION },
+    ])
   })
 })

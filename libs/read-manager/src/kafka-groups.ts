@@ -78,6 +78,15 @@ export class KafkaGroups {
     return { groups, ...marks }
   }
 
+  /** Returns a page that has only the group with this name, if there is one. */
+  async named(group: string): Promise<Page> {
+    const groups = await this.#detail(group).then(
+      (found) => (found === undefined ? [] : [found]),
+      ignoreUnavailable,
+    )
+    return groups === undefined ? { groups: [], kafka_unavailable: true } : { groups }
+  }
+
   /** Returns the response fields that describe a Kafka group. @throws BrokerError unless `mayBeUnavailable` is set */
   async find(
     group: string,
@@ -92,10 +101,15 @@ export class KafkaGroups {
     }
   }
 
-  async #describe(group: string): Promise<KafkaGroup | undefined> {
+  async #detail(group: string): Promise<KafkaGroupDetail | undefined> {
     const { metadata, partitions } = this.#parts
     const home = groupLogPartitionOf(group, metadata.state.topic(GROUP_LOG)?.partitions ?? [])
-    const detail = home && (await partitions.kafkaGroup(home.groupId, group, TIME))
+    return home && partitions.kafkaGroup(home.groupId, group, TIME)
+  }
+
+  async #describe(group: string): Promise<KafkaGroup | undefined> {
+    const { metadata } = this.#parts
+    const detail = await this.#detail(group)
     if (detail === undefined) return undefined
     const topics = detail.topics.flatMap((name) => metadata.state.topic(name) ?? [])
     return {

@@ -55,7 +55,7 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addStatsRoutes(app, parts)
 }
 
-function addStatsRoutes(app: FastifyInstance, { stats }: RouteParts): void {
+function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts): void {
   serve(app, API.getOverview, async () => {
     const overview = await stats.overview()
     return { ...overview, message: `${overview.problem_count} problems` }
@@ -66,8 +66,8 @@ function addStatsRoutes(app: FastifyInstance, { stats }: RouteParts): void {
     return { topics, message: `${topics.length} topics` }
   })
 
-  serve(app, API.listGroupStats, async ({ group }) => {
-    const found = await stats.groups(group)
+  serve(app, API.listGroupStats, async (request) => {
+    const found = await stats.groups(request, kafkaGroups)
     return { ...found, message: `${found.groups.length} groups` }
   })
 }

@@ -11,6 +11,9 @@ import { GroupControls } from '../settings/group-controls.js'
 import { count } from '../text.js'
 import { useResponse } from '../use-response.js'
 
+/** Only this selection is polled, because the full list can have tens of thousands of Kafka groups. */
+const RECENT = 'kafka_groups=recent'
+
 const COLUMNS: readonly Column<GroupStats>[] = [
   {
     name: 'Group',
@@ -34,8 +37,32 @@ function KafkaWarning({ data }: { readonly data: GroupStatsList | GroupDetail | 
   return <p role="status">Kafka groups may be missing, because a coordinator did not respond.</p>
 }
 
+/** Offers the Kafka groups that a response has left out. */
+function MoreKafkaGroups({
+  data,
+  onSelect,
+}: {
+  readonly data: GroupStatsList
+  readonly onSelect: (query: string) => void
+}) {
+  const { kafka_omitted: omitted, kafka_next: next } = data
+  if (omitted === undefined && next === undefined) return null
+  const query = next === undefined ? 'kafka_groups=all' : `kafka_after=${encodeURIComponent(next)}`
+  return (
+    <p>
+      <button type="button" onClick={() => onSelect(query)}>
+        {omitted === undefined ? 'Show the next Kafka groups' : `Load ${count(omitted)} more Kafka groups`}
+      </button>
+    </p>
+  )
+}
+
 export function Groups() {
-  const { data, failure } = useResponse<GroupStatsList>('group-stats', 5000)
+  const [selection, setSelection] = useState(RECENT)
+  const { data, failure } = useResponse<GroupStatsList>(
+    `group-stats?${selection}`,
+    selection === RECENT ? 5000 : undefined,
+  )
   const [search, setSearch] = useState('')
   const all = data?.groups ?? []
   return (
@@ -43,9 +70,10 @@ export function Groups() {
       <h1>Consumer groups</h1>
       <Failure failure={failure} />
       <KafkaWarning data={data} />
+      <Search placeholder="Group or topic name" onSearch={setSearch} />
       {data === undefined ? null : (
         <>
-          <Search placeholder="Group or topic name" onSearch={setSearch} />
+          <MoreKafkaGroups data={data} onSelect={setSelection} />
           <Table
             caption="Consumer groups"
             columns={COLUMNS}

@@ -3,9 +3,9 @@ import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Count, DateTime, List, Nullable, Strict, Success, Text, TopicName } from '../definition/response.js'
-import { nonEmptyString } from '../definition/value-types.js'
+import { choice } from '../definition/value-types.js'
 import { GroupName } from './shared/group.js'
-import { KafkaUnavailable } from './shared/kafka-group.js'
+import { ANY_GROUP_NAME, kafkaAfter, KafkaNext, KafkaUnavailable } from './shared/kafka-group.js'
 import { Problem } from './shared/problem.js'
 
 const GroupStats = Strict({
@@ -48,14 +48,31 @@ export const listGroupStats = defineOperation({
   description:
     'Returns the state, lag and problems of every consumer group, including those of Kafka clients. A value is `null` if it does not apply or is unknown, for example while a partition has no leader.',
   request: validated(
-    { query: { group: optional(nonEmptyString(1024), 'Returns only the groups with this name.') } },
-    ({ group }): { readonly group: string | undefined } => ({ group }),
+    {
+      query: {
+        group: optional(ANY_GROUP_NAME, 'Returns only the groups with this name.'),
+        kafka_groups: optional(
+          choice(['all', 'recent']),
+          'With `recent`, each coordinator reports only its Kafka groups in use and up to 100 others, which suits polling. The default is `all`.',
+        ),
+        kafka_after: kafkaAfter,
+      },
+    },
+    ({ group, kafka_groups, kafka_after }) => ({
+      group,
+      isRecentOnly: kafka_groups === 'recent',
+      kafkaAfter: kafka_after,
+    }),
   ),
   response: Success({
     groups: List(
       GroupStats,
       'One entry for each topic that a group consumes, ordered by name. A Kafka group without a topic has one entry.',
     ),
+    kafka_omitted: Type.Optional(
+      Count('With `kafka_groups=recent`: the number of Kafka groups that were left out.'),
+    ),
+    kafka_next: KafkaNext,
     kafka_unavailable: KafkaUnavailable,
   }),
 })

@@ -1,11 +1,13 @@
 import { SharedRun } from '@sluice/broker-client'
 import type { ResponseOf } from '@sluice/contracts'
 import type { Logger } from 'pino'
+import type { KafkaGroups } from '../kafka-groups.js'
 import { Examiner, type ExaminerParts } from './examiner.js'
 import type { GroupStats } from './group-stats.js'
 import { History, SAMPLE_MS } from './history.js'
+import { type GroupStatsRequest, omittedKafkaGroups, withOmittedKafkaGroups } from './omitted-kafka-groups.js'
 import type { Health } from './problems/verdict.js'
-import { reportsOf, type Snapshot } from './snapshot.js'
+import type { Snapshot } from './snapshot.js'
 import { partitionsByTopic, type TopicStats, topicStats } from './topic-stats.js'
 
 interface StatsParts extends ExaminerParts {
@@ -48,18 +50,22 @@ export class ClusterStats {
     return this.#topics.ask()
   }
 
-  /** @param name selects the groups with this name */
-  async groups(name: string | undefined): Promise<Omit<ResponseOf<'listGroupStats'>, 'status' | 'message'>> {
+  async groups(
+    request: GroupStatsRequest,
+    kafkaGroups: KafkaGroups,
+  ): Promise<Omit<ResponseOf<'listGroupStats'>, 'status' | 'message'>> {
     const { snapshot, groups, deadLetters } = await this.#full.examined.ask()
+    const rows = groups
+      .filter(({ stats }) => request.group === undefined || stats.group === request.group)
+      .map(({ stats, problem }) => {
+        const letters = stats.dead_letters === 0 ? undefined : deadLetters.get(stats.dead_letter_topic)
+        return { ...stats, problems: [problem, letters].filter((one) => one !== undefined) }
+      })
+    const listed = await withOmittedKafkaGroups(rows, request, { snapshot, kafkaGroups })
     return {
-      groups: groups
-        .filter(({ stats }) => name === undefined || stats.group === name)
-        .sort((a, b) => byName(a.stats, b.stats))
-        .map(({ stats, problem }) => {
-          const letters = stats.dead_letters === 0 ? undefined : deadLetters.get(stats.dead_letter_topic)
-          return { ...stats, problems: [problem, letters].filter((one) => one !== undefined) }
-        }),
-      ...((snapshot.lacksKafkaGroups || omittedKafkaGroups(snapshot) > 0) && { kafka_unavailable: true }),
+      ...listed,
+      groups: listed.groups.toSorted(byName),
+      ...(snapshot.lacksKafkaGroups && { kafka_unavailable: true }),
     }
   }
 
@@ -116,12 +122,6 @@ export class ClusterStats {
     const kafka = new Set(snapshot.groups.flatMap((group) => group.kafka?.group ?? []))
     return own.size + kafka.size + omittedKafkaGroups(snapshot)
   }
-}
-
-function omittedKafkaGroups(snapshot: Snapshot): number {
-  return reportsOf(snapshot)
-    .flatMap(({ stats }) => stats.kafkaGroupsOmitted ?? [])
-    .reduce((sum, { idle, live }) => sum + idle + live, 0)
 }
 
 function byName(a: GroupStats, b: GroupStats): number {

@@ -171,7 +171,10 @@ function sluiceGroups(
   return groups
 }
 
-function kafkaGroupOf(kafka: KafkaGroupStats, partitions: Snapshot['partitions']): readonly GroupSnapshot[] {
+export function kafkaGroupOf(
+  kafka: KafkaGroupStats,
+  partitions: Snapshot['partitions'],
+): readonly GroupSnapshot[] {
   const byTopic = new Map<string | undefined, Map<number, Position | undefined>>(
     (kafka.topics.length > 0 ? kafka.topics : [undefined]).map((topic) => [topic, new Map()]),
   )

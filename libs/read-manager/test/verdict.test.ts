@@ -101,6 +101,7 @@ test.each<[string, Partial<BrokerStats>, string]>([
     'warning disk_space',
   ],
   ['a full disk', { disk: { ...DISK, shortage: 'full' }, rejection: 'full' }, 'error disk_space'],
+  ['the only nearly full disk', { disk: { ...DISK, freeBytes: GIB / 8 } }, 'error disk_space'],
   ['a full backlog', { rejection: 'backlog' }, 'error publishing_rejected'],
   ['no database', { databaseFailure: 'ECONNREFUSED' }, 'error database_failing'],
   ['a limit at 80%', limit(80), 'healthy'],

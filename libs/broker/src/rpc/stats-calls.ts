@@ -34,7 +34,7 @@ interface StatsParts {
   readonly clock: Clock
 }
 
-type Scanned = Pick<BrokerStats, 'partitions' | 'attempts' | 'groupsOmitted' | 'rejection'>
+type Scanned = Pick<BrokerStats, 'partitions' | 'attempts' | 'groupsOmitted'>
 
 /**
  * Reports statistics of the partitions that this broker leads. Leadership is not confirmed with the other replicas,
@@ -60,6 +60,7 @@ export class StatsCalls {
     const flushStall = this.#parts.flushStall()
     const databaseFailure = this.#parts.databaseFailure()
     const deletionHolds = this.#parts.deletionHolds()
+    const rejection = this.#rejection()
     const disk = this.#parts.disk()
     return {
       ...scanned,
@@ -68,6 +69,7 @@ export class StatsCalls {
       shrinkBlocks: this.#parts.shrinkBlocks(),
       limits,
       ...(databaseFailure !== undefined && { databaseFailure }),
+      ...(rejection !== undefined && { rejection }),
       ...(disk && { disk }),
       ...(flushStall && { flushStall }),
     }
@@ -106,6 +108,12 @@ export class StatsCalls {
     return time > 0 ? time : null
   }
 
+  #rejection(): string | undefined {
+    for (const replica of this.#parts.replicas.values())
+      if (replica.isLeading && replica.shortage !== undefined) return replica.shortage
+    return undefined
+  }
+
   *#scan(isBrief: boolean): Generator<undefined, Scanned> {
     const { replicas, fetches, clock } = this.#parts
     const state = this.#parts.state()
@@ -118,12 +126,10 @@ export class StatsCalls {
       .flat()
       .flatMap((id) => fetches.outcomes.stats(id, clock.now()) ?? [])
     const partitions: PartitionStats[] = []
-    let rejection: string | undefined
     for (const replica of led) {
       if (!replica.isLeading) continue
       const { groupId, topic } = replica.info
       const positions = (byTopic.get(topic) ?? []).map((id) => this.#position(replica, id))
-      rejection ??= replica.shortage
       const missing = missingReplicas(replica)
       partitions.push({
         groupId,
@@ -138,7 +144,6 @@ export class StatsCalls {
       partitions,
       attempts,
       ...(omitted.idle + omitted.live > 0 && { groupsOmitted: omitted }),
-      ...(rejection !== undefined && { rejection }),
     }
   }
 

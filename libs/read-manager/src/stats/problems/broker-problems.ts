@@ -52,13 +52,21 @@ function rejected(id: number, { rejection, disk }: BrokerStats): Problem | undef
 function diskSpace(id: number, { disk }: BrokerStats): Problem | undefined {
   if (disk === undefined) return undefined
   const { user, freeBytes, totalBytes, freeBytesMin, shortage } = disk
-  const free = `The disk of its ${user} has ${bytesText(freeBytes)} of ${bytesText(totalBytes)} free.`
+  const free = `The ${user}'s disk has ${bytesText(freeBytes)} of ${bytesText(totalBytes)} free.`
   if (shortage !== undefined)
     return {
       kind: 'disk_space',
       severity: 'error',
       summary: `Broker ${id} rejects new messages, because its disk is full`,
       detail: `${free} ${DISK_ADVICE} Publishing then resumes automatically.`,
+      broker_id: id,
+    }
+  if (freeBytes < freeBytesMin)
+    return {
+      kind: 'disk_space',
+      severity: 'error',
+      summary: `Broker ${id} is about to run out of disk space`,
+      detail: `${free} While most brokers have space, it accepts messages until it fails. ${DISK_ADVICE}`,
       broker_id: id,
     }
   // On a small disk, publishing stops before the share is reached.

@@ -49,7 +49,8 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
             code: 'cluster-not-ready' as const,
             subject: 'cluster',
             problem: `The cluster cannot store messages: ${notReady}.`,
-            remedy: 'Start the missing brokers. Each partition needs a quorum of its replicas.',
+            remedy:
+              'Start any missing brokers, because each partition needs a quorum. The health check names other causes.',
           },
         ]),
   ]

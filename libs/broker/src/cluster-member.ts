@@ -335,7 +335,6 @@ export class ClusterMember {
     closers.add('partition deletion', () => removal.close())
     // After the replicas, whose closing ends the proposals that schedulers wait for.
     closers.add('schedulers', this.#scheduling.close)
-    closers.add('Kafka groups', () => this.#kafka.groups.close())
     closers.add('replicas', () => replicas.close())
     closers.add('recovery', () => this.copying.recovery.stop())
     closers.add('received snapshots', () => arrivals.stop())
@@ -344,6 +343,7 @@ export class ClusterMember {
     closers.add('metadata flusher', () => this.#metadata.flusher.stop())
     closers.add('metadata', () => this.#metadata.replica.close())
     closers.add('copies', () => this.copying.copies.close())
+    closers.add('Kafka groups', () => this.#kafka.groups.close())
     closers.add('Kafka listeners', () => this.#kafka.server.close())
   }
 }

@@ -4,7 +4,7 @@ import { RemovalAudit } from '../src/kafka/groups/removal-audit.js'
 
 afterEach(() => void jest.useRealTimers())
 
-test('many evictions become one audit event a minute, and a failed event is retried', async () => {
+test('many evictions become one audit event a minute, which neither a failure nor a shutdown loses', async () => {
   jest.useFakeTimers()
   const propose = jest.fn<(command: { reason: string }) => Promise<void>>().mockResolvedValue()
   const audit = new RemovalAudit({
@@ -25,5 +25,9 @@ test('many evictions become one audit event a minute, and a failed event is retr
     summary,
     summary,
   ])
+  audit.add('expired', ['first'])
+  audit.add('expired', ['last'])
+  await audit.close()
+  expect(propose.mock.lastCall).toMatchObject([{ cause: 'expired', reason: 'deleted the offsets of "last"' }])
   expect(jest.getTimerCount()).toBe(0)
 })

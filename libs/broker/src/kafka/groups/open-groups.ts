@@ -25,7 +25,7 @@ export function openGroups(kafka: KafkaParts): {
   readonly lowestOffsets: (
     partitions: readonly PartitionInfo[],
   ) => Promise<ReadonlyMap<number, KafkaLowestOffset>>
-  close(): void
+  close(): Promise<void>
 } {
   const limits = { ...GROUP_LIMITS, offsetsRetentionMs: kafka.config.offsetsRetentionMs }
   const standalone = new StandaloneClients()
@@ -59,7 +59,7 @@ export function openGroups(kafka: KafkaParts): {
     lowestOffsets: (partitions) => lowestOffsets(parts, partitions),
     close: () => {
       coordinators.close()
-      audit.close()
+      return audit.close()
     },
   }
 }

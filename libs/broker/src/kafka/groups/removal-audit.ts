@@ -1,3 +1,4 @@
+import { endedWithin } from '@sluice/foundation'
 import type { RemovalCause } from '@sluice/kafka-groups'
 import { GROUP_EVICTION_LEVEL } from '@sluice/metadata'
 import type { KafkaParts } from '../kafka-parts.js'
@@ -6,6 +7,7 @@ type Parts = Pick<KafkaParts, 'brokerId' | 'source' | 'topics' | 'clock' | 'logg
 
 /** The minimum time between two audit events of a broker with the same cause. */
 const INTERVAL_MS = 60_000
+const CLOSE_MS = 1000
 const NAMES_MAX = 5
 const NAME_LENGTH_MAX = 80
 
@@ -32,7 +34,10 @@ export class RemovalAudit {
     if (!this.#pauses.has(cause)) void this.#record(cause)
   }
 
-  close(): void {
+  /** Records the pending summaries, unless the metadata has no leader any more. */
+  async close(): Promise<void> {
+    const recordings = [...this.#pending.keys()].map((cause) => this.#record(cause))
+    await endedWithin(recordings, CLOSE_MS)
     for (const timer of this.#pauses.values()) clearTimeout(timer)
   }
 
@@ -48,6 +53,7 @@ export class RemovalAudit {
     const { brokerId, topics, clock, logger } = this.#parts
     const removals = this.#pending.get(cause)
     this.#pending.delete(cause)
+    clearTimeout(this.#pauses.get(cause))
     this.#pauses.delete(cause)
     if (removals === undefined) return
     this.#pauses.set(cause, setTimeout(() => void this.#record(cause), INTERVAL_MS).unref())
@@ -60,7 +66,7 @@ export class RemovalAudit {
         by: `broker ${brokerId}`,
       })
     } catch (err) {
-      logger.warn({ err }, 'could not record removed Kafka groups in the audit trail; retrying')
+      logger.warn({ err }, 'could not record removed Kafka groups in the audit trail')
       this.#keep(cause, removals)
     }
   }

@@ -38,7 +38,10 @@ function snapshot(reports: readonly BrokerReport[], at = NOW): Snapshot {
 }
 
 describe('brokers and partitions', () => {
-  const clusterProblems = (taken: Snapshot) => [...brokerProblems(taken), ...replicaProblems(taken, state)]
+  const clusterProblems = (taken: Snapshot) => [
+    ...brokerProblems(taken, state.settings.featureLevel),
+    ...replicaProblems(taken, state),
+  ]
   const flushStall = { durationMs: 45_000, reason: 'disk full' }
 
   test.each<[string, readonly BrokerReport[], readonly string[]]>([

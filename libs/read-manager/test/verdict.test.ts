@@ -88,7 +88,7 @@ async function judged(...args: Parameters<typeof health>): Promise<string> {
   return [verdict, ...problems.map(({ kind }) => kind)].join(' ')
 }
 
-const limit = (used: number) => ({ limits: [{ name: 'partitions', used, max: 100 }] })
+const limit = (used: number, name = 'partitions') => ({ limits: [{ name, used, max: 100 }] })
 
 beforeEach(() => createCluster([1, 2, 3]))
 
@@ -107,6 +107,7 @@ test.each<[string, Partial<BrokerStats>, string]>([
   ['a limit at 80%', limit(80), 'healthy'],
   ['a limit at 81%', limit(81), 'warning limit_usage'],
   ['a limit at 100%', limit(100), 'error limit_usage'],
+  ['an evicting limit at 100%', limit(100, 'kafka_groups_per_coordinator'), 'warning limit_usage'],
   ['omitted idle groups', { kafkaGroupsOmitted: { idle: 80_000, live: 0 } }, 'warning idle_groups'],
   ['omitted live groups', { groupsOmitted: { idle: 0, live: 1 } }, 'unknown'],
 ])('the verdict on a broker with %s', async (_name, report, expected) => {

@@ -108,7 +108,7 @@ export class Examiner {
     const deadLetters = deadLetterProblems(letterTopics, failing, timeOf, snapshot.at)
     const { state } = this.#parts.metadata
     const problems = [
-      ...brokerProblems(snapshot),
+      ...brokerProblems(snapshot, state.settings.featureLevel),
       ...replicaProblems(snapshot, state),
       ...heldDeletions(snapshot, timeOf),
       ...blockedShrinks(snapshot),

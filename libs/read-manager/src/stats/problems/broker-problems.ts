@@ -1,17 +1,23 @@
 import type { BrokerStats, LimitUsage } from '@sluice/contracts'
 import { bytesText } from '@sluice/foundation'
+import { GROUP_EVICTION_LEVEL } from '@sluice/metadata'
 import { type PartitionSnapshot, reportsOf, type Snapshot } from '../snapshot.js'
 import { counted, durationText, numberText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
 /** A limit is reported when more than this share of it is used. */
 const USED_SHARE_MAX = 0.8
+/** Reaching these limits evicts idle groups instead of rejecting new ones, if the feature level allows it. */
+const EVICTING: ReadonlySet<string> = new Set([
+  'kafka_groups_per_coordinator',
+  'kafka_group_bytes_per_coordinator',
+])
 /** The threshold of the alert SluiceDiskNearlyFull. */
 const FREE_SHARE_MIN = 0.1
 const DISK_ADVICE = 'Lower the retention of topics, delete topics, or enlarge the disk.'
 
 /** Finds the problems of the brokers, and of their disks, databases and limits. */
-export function brokerProblems(snapshot: Snapshot): readonly Problem[] {
+export function brokerProblems(snapshot: Snapshot, featureLevel: number): readonly Problem[] {
   const problems = [...snapshot.brokers].flatMap(([id, report]) => {
     if (report === 'down') return [brokerDown(id, [...snapshot.partitions.values()])]
     if (report === 'unreported') return []
@@ -24,7 +30,7 @@ export function brokerProblems(snapshot: Snapshot): readonly Problem[] {
     .filter(({ share }) => share > USED_SHARE_MAX)
     .sort((a, b) => b.share - a.share)
     .filter(({ usage }, i, all) => i === all.findIndex((other) => other.usage.name === usage.name))
-  return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage))]
+  return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage, featureLevel))]
 }
 
 function brokerDown(id: number, partitions: readonly PartitionSnapshot[]): Problem {
@@ -99,11 +105,12 @@ function database(id: number, { flushStall, databaseFailure }: BrokerStats): Pro
   }
 }
 
-function limitUsage(id: number, { name, used, max, subject }: LimitUsage): Problem {
+function limitUsage(id: number, { name, used, max, subject }: LimitUsage, featureLevel: number): Problem {
+  const evicts = EVICTING.has(name) && featureLevel >= GROUP_EVICTION_LEVEL
   const amountText = name.includes('bytes') ? bytesText : numberText
   return {
     kind: 'limit_usage',
-    severity: used >= max ? 'error' : 'warning',
+    severity: used >= max && !evicts ? 'error' : 'warning',
     summary: `The limit ${name} is ${Math.floor((100 * used) / max)}% used`,
     detail: `Broker ${id} reports ${amountText(used)} of ${amountText(max)}${subject === undefined ? '' : ` for ${subject}`}. The limits reference says what happens at the limit, and how to lower the usage.`,
     broker_id: id,

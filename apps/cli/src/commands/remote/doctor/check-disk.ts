@@ -4,7 +4,7 @@ import type { BrokerReport } from './broker-report.js'
 import type { DiskProbe } from './disk-probe.js'
 import type { CheckResult, Finding } from './finding.js'
 
-/** Below this much free disk space, a broker rejects new messages until twice as much is free. */
+/** Below this much free disk space, a broker rejects new messages, unless its disk is very small. */
 const NEARLY_FULL_BYTES = 256 * 1024 * 1024
 /**
  * Largest acceptable fsync latency. Every publish waits for an fsync on a quorum of brokers. A hard disk takes about 10
@@ -55,7 +55,7 @@ function fullDisk(subject: string, name: string, freeBytes: number): Finding {
   return {
     code: 'disk-full',
     subject,
-    problem: `${name} has ${bytesText(freeBytes)} left. Brokers reject new messages below 256 MiB, and accept them again at 512 MiB.`,
+    problem: `${name} has ${bytesText(freeBytes)} left. Brokers reject new messages below 256 MiB, or below a quarter of a small disk.`,
     remedy: 'Free up space, enlarge the disk, or shorten the retention of topics ("sluice topic alter").',
   }
 }

@@ -1,5 +1,4 @@
 import { setMaxListeners } from 'node:events'
-import { setImmediate } from 'node:timers/promises'
 import { decodeJson, decodeMetadataChunk, encodeJson, RpcMethod, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, delay, messageOf, type Random, toError, TurnoverList } from '@sluice/foundation'
@@ -320,12 +319,8 @@ export class MetadataFollower {
     const response = parseFollowResponse(decodeJson(bytes))
     const { snapshot, version } = response.needsSnapshot ? await this.#download(source) : response
     const before = this.#state.version
-    let replaced = false
-    if (snapshot !== undefined) {
-      const state = await MetadataState.load(snapshot, setImmediate)
-      replaced = state.version > before
-      if (replaced) this.#state = state
-    }
+    const replaced = snapshot !== undefined && snapshot.version > before
+    if (replaced) this.#state = snapshot
     const changes: MetadataChanges[] = []
     for (const [index, command] of response.entries)
       if (index > this.#state.version) changes.push(this.#state.apply(index, command).changes)
@@ -335,7 +330,9 @@ export class MetadataFollower {
   }
 
   /** A caller that waits for a version does not interrupt the download, which would then never finish. */
-  async #download(source: BrokerAddress): Promise<{ readonly snapshot: unknown; readonly version: number }> {
+  async #download(
+    source: BrokerAddress,
+  ): Promise<{ readonly snapshot: MetadataState; readonly version: number }> {
     const { head, state } = await downloadSnapshot(async (next) => {
       const call = encodeJson({ ...next, indexMin: this.#version })
       const limits = { timeoutMs: CHUNK_TIMEOUT_MS, signal: this.#closing.signal }

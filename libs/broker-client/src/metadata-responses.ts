@@ -1,13 +1,13 @@
 import { toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type MetadataCommand, parseMetadataCommand } from '@sluice/metadata'
+import { type MetadataCommand, MetadataState, parseMetadataCommand } from '@sluice/metadata'
 
 /** A broker's response to a request for metadata updates. */
 export interface FollowResponse {
   /** True if the broker no longer has the log entries, so that a snapshot must be downloaded. */
   readonly needsSnapshot: boolean
   /** The snapshot that a broker before version 0.5.0 sends in that case. */
-  readonly snapshot: unknown
+  readonly snapshot: MetadataState | undefined
   readonly entries: readonly (readonly [index: number, command: MetadataCommand])[]
   /** The index in the metadata log up to which this response and the earlier ones contain every update. */
   readonly version: number
@@ -22,7 +22,7 @@ export function parseFollowResponse(json: unknown): FollowResponse {
   if (!Array.isArray(entries)) throw broken('entries')
   return {
     needsSnapshot: needsSnapshot === true,
-    snapshot: snapshot ?? undefined,
+    snapshot: snapshot === undefined || snapshot === null ? undefined : MetadataState.fromJSON(snapshot),
     entries: entries.map((entry: unknown) => {
       if (!Array.isArray(entry) || entry.length !== 2) throw broken('entries')
       return [position(entry[0], 'entries'), parseMetadataCommand(entry[1])]

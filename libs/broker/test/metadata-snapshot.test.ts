@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { decodeJson, encodeJson } from '@sluice/contracts'
-import { DEFAULT_SETTINGS, downloadSnapshot, type MetadataCommand } from '@sluice/metadata'
+import { DEFAULT_SETTINGS, downloadSnapshot, jsonPieces, type MetadataCommand } from '@sluice/metadata'
 import { EntryKind, type RaftGroup, Role } from '@sluice/raft'
 import { MetadataReplica } from '../src/metadata/metadata-replica.js'
 import type { MetadataCopy } from '../src/metadata/metadata-snapshot.js'
@@ -72,8 +72,9 @@ test('a broker that comes late takes the metadata as a whole, durably first, and
   const told: number[] = []
   receiver.onChange(() => told.push(receiver.state.version))
   await receiver.restore(await sender.openSnapshot())
-  expect(persisted).toEqual([sender.copy()])
-  expect(receiver.copy()).toEqual(sender.copy())
+  const encoded = (copy: MetadataCopy) => ({ ...copy, state: [...jsonPieces(copy.state)] })
+  expect(persisted.map(encoded)).toEqual([encoded(sender.copy())])
+  expect(encoded(receiver.copy())).toEqual(encoded(sender.copy()))
   expect(told).toEqual([3])
   apply(sender, topic('c'))
   apply(receiver, topic('c'))

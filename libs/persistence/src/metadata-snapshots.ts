@@ -3,8 +3,9 @@ import { setImmediate } from 'node:timers/promises'
 import {
   CHUNKED_METADATA_LEVEL,
   jsonPieces,
-  LargeJsonParser,
-  type MetadataSnapshot,
+  type LazySnapshot,
+  type MetadataState,
+  SnapshotParser,
   snapshotChunks,
   unpackChunk,
 } from '@sluice/metadata'
@@ -18,10 +19,11 @@ export interface StoredMetadata {
   /** The Raft index of the last entry in the snapshot. The log is replayed from the next entry. */
   readonly appliedIndex: number
   readonly appliedTerm: number
-  readonly snapshot: Partial<MetadataSnapshot>
+  readonly state: MetadataState
 }
 
 const CHUNKS_PER_QUERY = 8
+const PARSED_BYTES = 256 * 1024
 
 /** Returns the stored snapshot, or `undefined` if there is none. No snapshot may be written in the meantime. */
 export async function loadSnapshot(db: Database): Promise<StoredMetadata | undefined> {
@@ -30,21 +32,17 @@ export async function loadSnapshot(db: Database): Promise<StoredMetadata | undef
     .select(['snapshot', 'snapshot_index', 'snapshot_term'])
     .executeTakeFirst()
   if (row === undefined || row.snapshot_index === null) return undefined
-  const snapshot: unknown = row.snapshot === null ? await loadChunks(db) : JSON.parse(row.snapshot)
-  if (snapshot === undefined) return undefined
-  return {
-    appliedIndex: row.snapshot_index,
-    appliedTerm: row.snapshot_term!,
-    snapshot: snapshot as MetadataSnapshot,
-  }
+  const state = row.snapshot === null ? await loadChunks(db) : await parseText(row.snapshot)
+  return state && { appliedIndex: row.snapshot_index, appliedTerm: row.snapshot_term!, state }
 }
 
 /** Replaces an older stored snapshot. A new row of `metadata_state` has applied index 0 until the tables are written. */
 export async function writeSnapshot(
   transaction: Transaction<Tables>,
-  { appliedIndex, appliedTerm, snapshot }: StoredMetadata,
+  snapshot: LazySnapshot,
+  { appliedIndex, appliedTerm }: Omit<StoredMetadata, 'state'>,
 ): Promise<void> {
-  const isChunked = (snapshot.settings?.featureLevel ?? 1) >= CHUNKED_METADATA_LEVEL
+  const isChunked = snapshot.settings.featureLevel >= CHUNKED_METADATA_LEVEL
   const text = isChunked ? null : await asOneText(snapshot)
   const { rows } = await sql`
     INSERT INTO metadata_state AS state (applied_index, applied_term, snapshot, snapshot_index, snapshot_term)
@@ -63,8 +61,18 @@ export async function writeSnapshot(
     await transaction.insertInto('metadata_snapshot_chunks').values({ number: number++, bytes }).execute()
 }
 
-async function loadChunks(db: Database): Promise<unknown> {
-  const parser = new LargeJsonParser()
+async function parseText(text: string): Promise<MetadataState> {
+  const parser = new SnapshotParser()
+  const bytes = Buffer.from(text)
+  for (let at = 0; at < bytes.length; at += PARSED_BYTES) {
+    parser.write(bytes.subarray(at, at + PARSED_BYTES))
+    await setImmediate()
+  }
+  return parser.end()
+}
+
+async function loadChunks(db: Database): Promise<MetadataState | undefined> {
+  const parser = new SnapshotParser()
   for (let count = 0; ;) {
     const rows = await db
       .selectFrom('metadata_snapshot_chunks')

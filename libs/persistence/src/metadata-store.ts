@@ -1,4 +1,4 @@
-import { type ConsumerInfo, isClosing, type MetadataChanges } from '@sluice/metadata'
+import { type ConsumerInfo, isClosing, type LazySnapshot, type MetadataChanges } from '@sluice/metadata'
 import { type RawBuilder, sql, type Transaction } from 'kysely'
 import type { Database } from './database.js'
 import { loadSnapshot, type StoredMetadata, writeSnapshot } from './metadata-snapshots.js'
@@ -9,7 +9,7 @@ export interface MetadataDelta {
   readonly appliedIndex: number
   readonly appliedTerm: number
   /** The complete cluster metadata at the applied Raft index, as JSON. If absent, the stored snapshot is kept. */
-  readonly snapshot?: StoredMetadata['snapshot']
+  readonly snapshot?: LazySnapshot
   /** The changed rows. If a row occurs several times, the last version wins. */
   readonly changes: MetadataChanges
   /** The applied Raft index of the previous metadata flush, which the database must have reached. Defaults to 0. */
@@ -60,8 +60,7 @@ export class MetadataStore {
     return db.transaction().execute(async (transaction) => {
       if (delta.whole === true) for (const table of TABLES) await transaction.deleteFrom(table).execute()
       else await checkNothingLost(transaction, delta.previousIndex ?? 0)
-      if (delta.snapshot !== undefined)
-        await writeSnapshot(transaction, { ...delta, snapshot: delta.snapshot })
+      if (delta.snapshot !== undefined) await writeSnapshot(transaction, delta.snapshot, delta)
       if (!(await advance(transaction, delta))) return false
       await writeChanges(transaction, delta.changes)
       return true

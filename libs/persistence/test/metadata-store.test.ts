@@ -59,7 +59,7 @@ test('a large snapshot is one text that 0.4.0 reads until the level is raised, a
     await store.flush(database.db, { appliedIndex, appliedTerm: 1, snapshot, changes })
     return JSON.stringify(snapshot)
   }
-  const loaded = async () => JSON.stringify((await store.load(database.db))!.snapshot)
+  const loaded = async () => JSON.stringify((await store.load(database.db))!.state)
   const text = async () =>
     (await database.db.selectFrom('metadata_state').select('snapshot').executeTakeFirstOrThrow()).snapshot
 
@@ -82,7 +82,7 @@ test('the tables show what the commands led to, and the snapshot gives the state
   }
   const loaded = (await store.load(database.db))!
   expect(loaded).toMatchObject({ appliedIndex: 6, appliedTerm: 1 })
-  expect(MetadataState.fromJSON(loaded.snapshot).toJSON()).toEqual(state.toJSON())
+  expect(loaded.state.toJSON()).toEqual(state.toJSON())
 
   expect(await countOf('brokers')).toBe(3)
   expect(await database.db.selectFrom('topics').selectAll().execute()).toEqual([
@@ -270,7 +270,8 @@ test('the tables never go back, and a snapshot keeps the index it was taken at',
   const second = state.apply(2, commands[1]!)
   await store.flush(database.db, { appliedIndex: 1, appliedTerm: 1, snapshot, changes: first.changes })
   await store.flush(database.db, { appliedIndex: 2, appliedTerm: 1, changes: second.changes })
-  expect(await store.load(database.db)).toEqual({ appliedIndex: 1, appliedTerm: 1, snapshot })
+  const loaded = (await store.load(database.db))!
+  expect([loaded.appliedIndex, loaded.appliedTerm, loaded.state.toJSON()]).toEqual([1, 1, snapshot])
 
   const stale = {
     ...first.changes,
@@ -305,7 +306,7 @@ test('tables that are behind what was written before are found out, and written 
     createdAt: 1,
   } as const
   const first = { appliedIndex: 100_000, appliedTerm: 1, changes: { ...changes, brokers: [broker] } }
-  await store.flush(database.db, { ...first, whole: true, snapshot: { version: 100_000 } })
+  await store.flush(database.db, { ...first, whole: true, snapshot: new MetadataState(100_000).snapshot() })
   expect(await countOf('brokers')).toBe(1)
   expect(await store.appliedIndex(database.db)).toBe(100_000)
   const next = { appliedIndex: 100_005, appliedTerm: 1, changes, previousIndex: 100_001 }
@@ -313,12 +314,12 @@ test('tables that are behind what was written before are found out, and written 
   expect(await store.appliedIndex(database.db)).toBe(100_000)
   const other = { ...broker, id: 8 as BrokerId }
   const whole = { ...first, appliedIndex: 50, changes: { ...changes, brokers: [other] }, whole: true }
-  await store.flush(database.db, { ...whole, snapshot: { version: 50 } })
+  await store.flush(database.db, { ...whole, snapshot: new MetadataState(50).snapshot() })
   const ids = await database.db.selectFrom('brokers').select('id').execute()
   expect(ids).toEqual([{ id: 8 }])
   expect(await store.load(database.db)).toEqual({
     appliedIndex: 50,
     appliedTerm: 1,
-    snapshot: { version: 50 },
+    state: expect.objectContaining({ version: 50 }),
   })
 })

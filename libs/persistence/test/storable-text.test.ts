@@ -99,7 +99,7 @@ describe.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('in a database with the encoding 
         const { changes } = state.apply(index, command)
         expect(changes.auditEvents).toContainEqual(expect.objectContaining({ by }))
         await metadata.flush(db, { appliedIndex: index, appliedTerm: 1, snapshot: state.toJSON(), changes })
-        expect((await metadata.load(db))!.snapshot).toEqual(JSON.parse(JSON.stringify(state)))
+        expect((await metadata.load(db))!.state.toJSON()).toEqual(JSON.parse(JSON.stringify(state)))
       }),
       RUNS,
     )

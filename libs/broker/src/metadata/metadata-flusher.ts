@@ -23,7 +23,9 @@ const SNAPSHOT_ENTRIES_PER_ROW = 0.25
 const CHANGES_PER_ENTRY = 10
 const RETRY_MS_MAX = 2000
 
-type Gathered = { -readonly [K in keyof MetadataChanges]: Map<string, MetadataChanges[K][number]> }
+type Gathered = {
+  readonly [K in Exclude<keyof MetadataChanges, 'removed'>]: Map<string, MetadataChanges[K][number]>
+} & { readonly removed: Removal[] }
 
 /** Writes the metadata to PostgreSQL, as rows for SQL queries and as snapshots for restarts. */
 export class MetadataFlusher {
@@ -141,7 +143,7 @@ export class MetadataFlusher {
       this.#changes[`${removal.kind}s`].delete(id)
       healthChecks.delete(`${removal.kind} ${id}`)
     }
-    removed.set(`${removal.kind} ${id}`, removal)
+    removed.push(removal)
   }
 
   async #run(): Promise<void> {
@@ -157,7 +159,7 @@ export class MetadataFlusher {
       const entryCount = Math.max(appliedIndex - this.#snapshotIndex, this.#changeCount / CHANGES_PER_ENTRY)
       const withSnapshot = whole || this.#isSnapshotRequested || entryCount >= entriesMin
       if (withSnapshot) this.#changeCount = 0
-      const snapshot = withSnapshot ? this.#replica.state.toJSON() : undefined
+      const snapshot = withSnapshot ? this.#replica.state.snapshot() : undefined
       this.#progress = new FlushProgress(this.#clock)
       const written = await this.#write({
         appliedIndex,
@@ -216,7 +218,7 @@ function empty(): Gathered {
     healthChecks: new Map(),
     removedBrokers: new Map(),
     auditEvents: new Map(),
-    removed: new Map(),
+    removed: [],
   }
 }
 
@@ -230,6 +232,6 @@ function rowsOf(gathered: Gathered): MetadataChanges {
     healthChecks: [...gathered.healthChecks.values()],
     removedBrokers: [...gathered.removedBrokers.values()],
     auditEvents: [...gathered.auditEvents.values()],
-    removed: [...gathered.removed.values()],
+    removed: gathered.removed,
   }
 }

@@ -1,6 +1,6 @@
 import { decodeJson, decodeMetadataChunk, encodeJson, RpcMethod, toBrokerError } from '@sluice/contracts'
 import { delay, messageOf } from '@sluice/foundation'
-import { downloadSnapshot } from '@sluice/metadata'
+import { downloadSnapshot, MetadataState } from '@sluice/metadata'
 import type { MetadataDelta, StoredMetadata } from '@sluice/persistence'
 import { RpcError, type RpcLink } from '@sluice/rpc'
 import type { SnapshotMeta } from '@sluice/raft'
@@ -75,21 +75,26 @@ async function copyFrom(
     throw new Error(
       `the other broker has the metadata only up to index ${index}, but the local log starts after index ${needed}`,
     )
+  const snapshot = state.snapshot()
   await flush({
     appliedIndex: index,
     appliedTerm: term,
-    snapshot: state,
-    changes: allOf(state),
+    snapshot,
+    changes: allOf(snapshot),
     whole: true,
   })
   logger.info({ index }, 'restored the metadata in the database')
   return {
-    stored: { appliedIndex: index, appliedTerm: term, snapshot: state },
+    stored: { appliedIndex: index, appliedTerm: term, state },
     snapshot: { index, term, configuration: Uint8Array.from(Buffer.from(configuration, 'base64')) },
   }
 }
 
-async function download(link: RpcLink, indexMin: number, signal: AbortSignal): Promise<MetadataCopy> {
+async function download(
+  link: RpcLink,
+  indexMin: number,
+  signal: AbortSignal,
+): Promise<Omit<MetadataCopy, 'state'> & { readonly state: MetadataState }> {
   const request = (method: number, call: object): Promise<Uint8Array> =>
     link.request(method, encodeJson(call), { timeoutMs: CALL_TIMEOUT_MS, signal })
   try {
@@ -103,6 +108,7 @@ async function download(link: RpcLink, indexMin: number, signal: AbortSignal): P
       error.code === 'REMOTE' &&
       toBrokerError(error.remote).code === 'UNSUPPORTED_VERSION'
     if (!isOlderBroker) throw error
-    return decodeJson(await request(RpcMethod.META_COPY, {})) as MetadataCopy
+    const copy = decodeJson(await request(RpcMethod.META_COPY, {})) as MetadataCopy
+    return { ...copy, state: MetadataState.fromJSON(copy.state) }
   }
 }

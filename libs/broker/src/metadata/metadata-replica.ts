@@ -8,6 +8,7 @@ import {
   MetadataState,
   parseMetadataCommand,
 } from '@sluice/metadata'
+import type { StoredMetadata } from '@sluice/persistence'
 import {
   type Entry,
   EntryKind,
@@ -58,8 +59,7 @@ export class MetadataReplica implements StateMachine {
 
   /** @param persist replaces the metadata in the database with a copy from another broker */
   constructor(
-    stored:
-      { readonly appliedIndex: number; readonly appliedTerm: number; readonly snapshot: unknown } | undefined,
+    stored: StoredMetadata | undefined,
     persist: (copy: MetadataCopy) => Promise<unknown>,
     limits: ClusterLimits,
   ) {
@@ -68,7 +68,7 @@ export class MetadataReplica implements StateMachine {
       state: () => this.#state,
       append: (command) => this.#append(command),
     })
-    this.#state = stored === undefined ? new MetadataState() : MetadataState.fromJSON(stored.snapshot)
+    this.#state = stored?.state ?? new MetadataState()
     this.#appliedIndex = stored?.appliedIndex ?? 0
     this.#appliedTerm = stored?.appliedTerm ?? 0
     this.#recent = new RecentCommands(this.#appliedIndex)
@@ -185,14 +185,14 @@ export class MetadataReplica implements StateMachine {
       index: this.#appliedIndex,
       term: this.#appliedTerm,
       configuration: Buffer.from(this.group.configurationAt(this.#appliedIndex)).toString('base64'),
-      state: this.state.toJSON(),
+      state: this.state.snapshot(),
     }
   }
 
   openSnapshot(): Promise<SnapshotSource> {
     const index = this.#appliedIndex
     const meta = { index, term: this.#appliedTerm, configuration: this.group.configurationAt(index) }
-    return openMetadataSnapshot(meta, this.state.toJSON())
+    return openMetadataSnapshot(meta, this.state.snapshot())
   }
 
   /** Installs a peer's snapshot. The database is written first, so that after a restart it matches the Raft log. */
@@ -200,7 +200,7 @@ export class MetadataReplica implements StateMachine {
     const { index, term, configuration } = source.meta
     const state = await readMetadataSnapshot(source)
     const encoded = Buffer.from(configuration).toString('base64')
-    await this.#persist({ index, term, configuration: encoded, state: state.toJSON() })
+    await this.#persist({ index, term, configuration: encoded, state: state.snapshot() })
     this.#state = state
     this.#appliedIndex = index
     this.#appliedTerm = term

@@ -2,10 +2,10 @@ import { setImmediate } from 'node:timers/promises'
 import { invariant } from '@sluice/foundation'
 import {
   jsonPieces,
-  LargeJsonParser,
+  type LazySnapshot,
   type MetadataChanges,
-  type MetadataSnapshot,
-  MetadataState,
+  type MetadataState,
+  SnapshotParser,
 } from '@sluice/metadata'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
@@ -17,14 +17,11 @@ export interface MetadataCopy {
   readonly term: number
   /** The Raft configuration at `index`, in base64. */
   readonly configuration: string
-  readonly state: MetadataSnapshot
+  readonly state: LazySnapshot
 }
 
 /** Encodes the metadata as the JSON of a Raft snapshot, which is held in memory. */
-export async function openMetadataSnapshot(
-  meta: SnapshotMeta,
-  state: MetadataSnapshot,
-): Promise<SnapshotSource> {
+export async function openMetadataSnapshot(meta: SnapshotMeta, state: LazySnapshot): Promise<SnapshotSource> {
   const pieces: { readonly start: number; readonly bytes: Uint8Array }[] = []
   let sizeBytes = 0
   for (const piece of jsonPieces(state)) {
@@ -50,29 +47,29 @@ export async function openMetadataSnapshot(
 /** Reads a snapshot that another broker sent, and closes it. */
 export async function readMetadataSnapshot(source: SnapshotSource): Promise<MetadataState> {
   try {
-    const parser = new LargeJsonParser()
+    const parser = new SnapshotParser()
     for (let offset = 0; offset < source.sizeBytes;) {
       const bytes = await source.read(offset, READ_BYTES)
       invariant(bytes.length > 0, 'a snapshot is as long as its declared size')
       parser.write(bytes)
       offset += bytes.length
     }
-    return await MetadataState.load(parser.end(), setImmediate)
+    return parser.end()
   } finally {
     await source.close()
   }
 }
 
 /** Converts a metadata snapshot into a set of changes that writes every row of the metadata tables. */
-export function allOf(snapshot: MetadataSnapshot): MetadataChanges {
+export function allOf(snapshot: LazySnapshot): MetadataChanges {
   const { brokers, topics, producers, consumers, healthChecks, audit } = snapshot
   return {
     brokers,
     topics,
     partitions: [],
-    producers,
-    consumers,
-    healthChecks,
+    producers: [...producers],
+    consumers: [...consumers],
+    healthChecks: [...healthChecks],
     removedBrokers: [],
     auditEvents: audit.events,
     removed: [],

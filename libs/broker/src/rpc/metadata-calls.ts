@@ -59,7 +59,7 @@ export function shareRates({ metadata, rateShares, clock }: CallParts, payload: 
 
 /** Serves a process before version 0.5.0, whose retries would stall the broker if it encoded what it cannot send. */
 function copyForOneFrame(metadata: CallParts['metadata']): MetadataCopy {
-  if (metadata.state.size <= ONE_FRAME_ROWS_MAX) return metadata.copy()
+  if (metadata.state.size <= ONE_FRAME_ROWS_MAX) return { ...metadata.copy(), state: metadata.state.toJSON() }
   throw new BrokerError(
     'UNSUPPORTED_VERSION',
     'the metadata is too large for a process before version 0.5.0: upgrade that process',

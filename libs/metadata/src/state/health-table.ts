@@ -1,5 +1,7 @@
 import type { Mark, Seen } from '../command/command.js'
 import type { ActorType, ClusterSettings, HealthCheck } from '../entities/entities.js'
+import { PackedRows } from './packed-rows.js'
+import { healthPacking } from './row-packings.js'
 
 /** Maximum number of producers, and of consumers, that one scan checks for inactivity. Brokers are all checked. */
 const CHECKED_PER_ROUND = 10_000
@@ -11,14 +13,14 @@ const TYPES = ['broker', 'producer', 'consumer'] as const
 /** Tracks the last activity of every broker, producer and consumer, and whether it counts as dead. */
 export class HealthTable {
   readonly #checks = {
-    broker: new Map<number, HealthCheck>(),
-    producer: new Map<number, HealthCheck>(),
-    consumer: new Map<number, HealthCheck>(),
+    broker: new PackedRows(healthPacking('broker')),
+    producer: new PackedRows(healthPacking('producer')),
+    consumer: new PackedRows(healthPacking('consumer')),
   }
 
   readonly #alive = { broker: new Set<number>(), producer: new Set<number>(), consumer: new Set<number>() }
-  /** The iterators from which the next scan for inactive producers and consumers resumes. */
-  readonly #turn = { producer: this.#alive.producer.values(), consumer: this.#alive.consumer.values() }
+  /** The ids that the next scans check. An idle iterator would instead retain every earlier hash table of its set. */
+  readonly #turn = { producer: [] as number[], consumer: [] as number[] }
   readonly #recentlyDead = new Set<number>()
   readonly #isWatched: (consumerId: number) => boolean
 
@@ -45,9 +47,18 @@ export class HealthTable {
     for (const type of TYPES) yield* this.#checks[type].values()
   }
 
+  snapshot(): Iterable<HealthCheck> {
+    const tables = TYPES.map((type) => this.#checks[type].snapshot())
+    return {
+      *[Symbol.iterator]() {
+        for (const rows of tables) yield* rows
+      },
+    }
+  }
+
   put(check: HealthCheck): HealthCheck {
     const { type, id, status } = check
-    this.#checks[type].set(id, check)
+    this.#checks[type].put(check)
     if (status === 'alive') this.#alive[type].add(id)
     else this.#alive[type].delete(id)
     if (type === 'consumer') this.#noteConsumer(check)
@@ -133,8 +144,10 @@ export class HealthTable {
     }
     for (const check of this.#checks.broker.values()) look(check)
     for (const type of ['producer', 'consumer'] as const) {
-      const count = Math.min(CHECKED_PER_ROUND, this.#alive[type].size)
-      for (let i = 0; i < count; i++) look(this.get(type, this.#nextInTurn(type))!)
+      const alive = this.#alive[type]
+      if (this.#turn[type].length === 0 || alive.size <= CHECKED_PER_ROUND) this.#turn[type] = [...alive]
+      for (const id of this.#turn[type].splice(0, CHECKED_PER_ROUND))
+        if (alive.has(id)) look(this.get(type, id)!)
     }
     return marks
   }
@@ -144,13 +157,5 @@ export class HealthTable {
     if (status === 'alive') ids.delete(id)
     else if (this.#isWatched(id)) ids.add(id)
     if (ids.size > RECENTLY_DEAD_MAX) ids.delete(ids.values().next().value!)
-  }
-
-  /** Returns the id of the next live producer or consumer in round-robin order. There must be at least one. */
-  #nextInTurn(type: 'producer' | 'consumer'): number {
-    const next = this.#turn[type].next()
-    if (next.done !== true) return next.value
-    this.#turn[type] = this.#alive[type].values()
-    return this.#turn[type].next().value!
   }
 }

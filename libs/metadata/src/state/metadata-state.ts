@@ -41,7 +41,7 @@ import { changePlan, changeReplicas } from './replica-commands.js'
 import { createScheduleLog } from './schedule-log.js'
 import { createGroupLog, noteRemovedGroups } from './group-log.js'
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
-import { type MetadataSnapshot, restored, restoreInSteps, snapshotOf } from './snapshot.js'
+import { type LazySnapshot, lazySnapshotOf, type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
 import type { ClientIndex } from './topic-actors.js'
 import {
@@ -327,6 +327,10 @@ export class MetadataState {
     ).result
   }
 
+  snapshot(): LazySnapshot {
+    return lazySnapshotOf(this.#version, this.#tables)
+  }
+
   toJSON(): MetadataSnapshot {
     return snapshotOf(this.#version, this.#tables)
   }
@@ -335,14 +339,6 @@ export class MetadataState {
   static fromJSON(value: unknown): MetadataState {
     const { version, tables } = restored(value)
     return new MetadataState(version, tables)
-  }
-
-  /** Like `fromJSON`, for a process that must stay responsive: it awaits `pause` every few milliseconds. */
-  static async load(value: unknown, pause: () => Promise<void>): Promise<MetadataState> {
-    for (const steps = restoreInSteps(value); ; await pause()) {
-      const step = steps.next()
-      if (step.done === true) return new MetadataState(step.value.version, step.value.tables)
-    }
   }
 
   #carryOut(command: MetadataCommand): Outcome {

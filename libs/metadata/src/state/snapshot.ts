@@ -19,7 +19,6 @@ import { ClusterTables } from './tables.js'
 
 /** Version of the metadata snapshot format. Adding an optional field does not require a new version. */
 const SNAPSHOT_FORMAT = 1
-const ROWS_PER_STEP = 10_000
 
 export interface MetadataSnapshot {
   readonly format?: number
@@ -47,7 +46,20 @@ export interface MetadataSnapshot {
   readonly accessKeys?: readonly AccessKey[]
 }
 
+/** A snapshot that is cheap to take, because the rows of its clients are created only while they are iterated. */
+export interface LazySnapshot extends Omit<MetadataSnapshot, 'producers' | 'consumers' | 'healthChecks'> {
+  readonly producers: Iterable<ProducerInfo>
+  readonly consumers: Iterable<ConsumerInfo>
+  readonly healthChecks: Iterable<HealthCheck>
+}
+
 export function snapshotOf(version: number, tables: ClusterTables): MetadataSnapshot {
+  const lazy = lazySnapshotOf(version, tables)
+  const { producers, consumers, healthChecks } = lazy
+  return { ...lazy, producers: [...producers], consumers: [...consumers], healthChecks: [...healthChecks] }
+}
+
+export function lazySnapshotOf(version: number, tables: ClusterTables): LazySnapshot {
   return {
     format: SNAPSHOT_FORMAT,
     version,
@@ -57,9 +69,9 @@ export function snapshotOf(version: number, tables: ClusterTables): MetadataSnap
     nextIds: { ...tables.nextIds },
     brokers: [...tables.brokers.values()],
     topics: [...tables.topics.values()],
-    producers: [...tables.producers.all()],
-    consumers: [...tables.consumers.all()],
-    healthChecks: [...tables.health.all()],
+    producers: tables.producers.snapshot(),
+    consumers: tables.consumers.snapshot(),
+    healthChecks: tables.health.snapshot(),
     plans: tables.plans.toJSON(),
     audit: tables.audit.toJSON(),
     ...(tables.recoveries.size === 0 ? {} : { recoveries: [...tables.recoveries.values()] }),
@@ -67,24 +79,14 @@ export function snapshotOf(version: number, tables: ClusterTables): MetadataSnap
   }
 }
 
-interface Restored {
-  readonly version: number
-  readonly tables: ClusterTables
-}
-
 /**
  * Rebuilds the in-memory metadata tables from a snapshot.
  * @throws BrokerError UNSUPPORTED_VERSION if a newer version wrote the snapshot
  */
-export function restored(value: unknown): Restored {
-  for (const steps = restoreInSteps(value); ;) {
-    const step = steps.next()
-    if (step.done === true) return step.value
-  }
-}
-
-/** Does the work of `restored`, and yields every few milliseconds. */
-export function* restoreInSteps(value: unknown): Generator<void, Restored> {
+export function restored(
+  value: unknown,
+  tables = new ClusterTables(),
+): { readonly version: number; readonly tables: ClusterTables } {
   const snapshot = value as MetadataSnapshot
   invariant(
     typeof value === 'object' && value !== null && 'version' in value && 'topics' in value,
@@ -96,7 +98,6 @@ export function* restoreInSteps(value: unknown): Generator<void, Restored> {
       'UNSUPPORTED_VERSION',
       `the metadata snapshot has format ${format}, but this version reads only format ${SNAPSHOT_FORMAT}`,
     )
-  const tables = new ClusterTables()
   tables.clusterId = snapshot.clusterId
   tables.originId = snapshot.originId
   tables.settings = {
@@ -118,21 +119,13 @@ export function* restoreInSteps(value: unknown): Generator<void, Restored> {
     if (topic.closing.length > 0) tables.closing.add(topic.name)
     for (const partition of topic.partitions) tables.countPartition(partition)
   }
-  yield* putAll(tables.producers, snapshot.producers)
-  yield* putAll(tables.consumers, snapshot.consumers)
-  yield* putAll(tables.health, snapshot.healthChecks)
+  for (const producer of snapshot.producers) tables.producers.put(producer)
+  for (const consumer of snapshot.consumers) tables.consumers.put(consumer)
+  for (const check of snapshot.healthChecks) tables.health.put(check)
   // Absent in snapshots of the first version.
   const { audit } = snapshot as Partial<MetadataSnapshot>
   if (audit !== undefined) tables.audit.load(audit)
   for (const recovery of snapshot.recoveries ?? []) tables.putRecovery(recovery)
   for (const key of snapshot.accessKeys ?? []) tables.accessKeys.set(key.id, key)
   return { version: snapshot.version, tables }
-}
-
-function* putAll<Row>(table: { put(row: Row): unknown }, rows: readonly Row[]): Generator<void> {
-  let count = 0
-  for (const row of rows) {
-    table.put(row)
-    if (++count % ROWS_PER_STEP === 0) yield
-  }
 }

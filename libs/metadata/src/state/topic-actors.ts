@@ -1,6 +1,10 @@
+import { PackedRows } from './packed-rows.js'
+import { registrationPacking } from './row-packings.js'
+
 export interface TopicActor {
   readonly id: number
   readonly topic: string
+  readonly createdAt: number
   /** The consumer group's name. It is unique within the topic, and never changes once it is set. */
   readonly groupName?: string
   readonly isEphemeral?: true
@@ -8,9 +12,9 @@ export interface TopicActor {
 
 export type ClientIndex = Pick<TopicActors<TopicActor>, 'size' | 'get' | 'ids' | 'of' | 'ephemeral'>
 
-/** A set of producers or consumers, indexed by id, topic and consumer group. Every lookup is O(1). */
+/** A set of producers or consumers, indexed by id, topic and consumer group. */
 export class TopicActors<T extends TopicActor> {
-  readonly #byId = new Map<number, T>()
+  readonly #byId = new PackedRows(registrationPacking<T>())
   readonly #byTopic = new Map<string, Set<number>>()
   /** Consumer ids by topic and consumer group name. */
   readonly #byGroup = new Map<string, number>()
@@ -37,14 +41,18 @@ export class TopicActors<T extends TopicActor> {
     return id === undefined ? undefined : this.#byId.get(id)
   }
 
-  /** Returns all producers or consumers of this set, in registration order. */
+  /** Returns all rows in registration order. */
   all(): IterableIterator<T> {
     return this.#byId.values()
   }
 
+  snapshot(): Iterable<T> {
+    return this.#byId.snapshot()
+  }
+
   /** Returns all ids in ascending order. */
   ids(): IterableIterator<number> {
-    return this.#byId.keys()
+    return this.#byId.ids()
   }
 
   /** Returns the consumers of all groups, in registration order. */
@@ -57,7 +65,7 @@ export class TopicActors<T extends TopicActor> {
   }
 
   put(actor: T): void {
-    this.#byId.set(actor.id, actor)
+    this.#byId.put(actor)
     if (actor.isEphemeral) this.#ephemeral.add(actor.id)
     else this.#ephemeral.delete(actor.id)
     const ids = this.#byTopic.get(actor.topic)

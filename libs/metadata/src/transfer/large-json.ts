@@ -15,20 +15,23 @@ const CLOSE_ARRAY = 0x5d
 const OPEN_OBJECT = 0x7b
 const CLOSE_OBJECT = 0x7d
 
-/** Yields the text of `JSON.stringify(object)` in pieces. The object must not change in the meantime. */
+/**
+ * Yields the text of `JSON.stringify(object)` in pieces. A field can be any iterable, and is then written as an array. The
+ * object must not change in the meantime.
+ */
 export function* jsonPieces(object: object, pieceLength = PIECE_LENGTH): Generator<string, void> {
   let piece = '{'
   const fields = Object.entries(object).filter(([, value]) => value !== undefined)
   for (const [position, [name, value]] of fields.entries()) {
     piece += `${position === 0 ? '' : ','}${JSON.stringify(name)}:`
-    if (!Array.isArray(value)) {
+    if (!isIterable(value)) {
       piece += JSON.stringify(value)
       continue
     }
     piece += '['
-    for (let index = 0; index < value.length; index++) {
-      const element: unknown = value[index]
-      if (index > 0) piece += ','
+    let index = 0
+    for (const element of value) {
+      if (index++ > 0) piece += ','
       if (hasLongArray(element)) {
         if (piece !== '') yield piece
         yield* jsonPieces(element, pieceLength)
@@ -43,6 +46,10 @@ export function* jsonPieces(object: object, pieceLength = PIECE_LENGTH): Generat
   yield `${piece}}`
 }
 
+function isIterable(value: unknown): value is Iterable<unknown> {
+  return typeof value === 'object' && value !== null && Symbol.iterator in value
+}
+
 function hasLongArray(value: unknown): value is object {
   if (typeof value !== 'object' || Array.isArray(value)) return false
   for (const name in value) {
@@ -51,6 +58,8 @@ function hasLongArray(value: unknown): value is object {
   }
   return false
 }
+
+type Sink = (element: unknown) => unknown
 
 /**
  * Parses a JSON object from UTF-8 bytes that are split anywhere. It only finds the boundaries of the elements of top-level
@@ -70,6 +79,14 @@ export class LargeJsonParser {
   #depth = 0
   #isInString = false
   #isEscaped = false
+  readonly #sinks: Readonly<Record<string, Sink>> | undefined
+  /** Receives the elements of the open array. */
+  #sink: Sink | undefined
+
+  /** @param sinks receive the elements of the arrays with these names, which are then empty in the result */
+  constructor(sinks?: Readonly<Record<string, Sink>>) {
+    this.#sinks = sinks
+  }
 
   /**
    * @param bytes must not change afterwards
@@ -91,8 +108,7 @@ export class LargeJsonParser {
         if (this.#depth === 2) this.#isElementAnObject = byte === OPEN_OBJECT
         if (++this.#depth !== 2 || byte !== OPEN_ARRAY) continue
         this.#outline.push(bytes.subarray(start, at + 1), Buffer.from(String(this.#arrays.length)))
-        this.#arrays.push([])
-        this.#elements = []
+        this.#openArray()
         start = at + 1
       } else if (byte === CLOSE_ARRAY || byte === CLOSE_OBJECT) {
         if (this.#depth === 3 && this.#nested !== undefined) {
@@ -124,6 +140,20 @@ export class LargeJsonParser {
     )
   }
 
+  #openArray(): void {
+    const array: unknown[] = []
+    const position = this.#arrays.push(array) - 1
+    this.#elements = []
+    this.#sink = (element) => array.push(element)
+    if (this.#sinks === undefined) return
+    const fields = JSON.parse(`${Buffer.concat(this.#outline).toString()}]}`) as Record<
+      string,
+      unknown[] | null
+    >
+    for (const [name, sink] of Object.entries(this.#sinks))
+      if (fields[name]?.[0] === position) this.#sink = sink
+  }
+
   #continueElement(parts: Uint8Array[], bytes: Uint8Array): void {
     parts.push(bytes)
     if (this.#depth < 3 || !this.#isElementAnObject || this.#followsNested) return
@@ -133,18 +163,17 @@ export class LargeJsonParser {
 
   #endNested(nested: LargeJsonParser, bytes: Uint8Array): void {
     nested.write(bytes)
-    this.#arrays.at(-1)!.push(nested.end())
+    this.#sink!(nested.end())
     this.#nested = undefined
     this.#followsNested = true
   }
 
   #parseElements(parts: readonly Uint8Array[]): void {
-    const array = this.#arrays.at(-1)!
     // A placeholder for the parsed element makes the comma after it valid.
     const placeholder = this.#followsNested ? 'null' : ''
     const elements = JSON.parse(`[${placeholder}${Buffer.concat(parts).toString()}]`) as unknown[]
     for (let index = this.#followsNested ? 1 : 0; index < elements.length; index++)
-      array.push(elements[index])
+      this.#sink!(elements[index])
     this.#followsNested = false
   }
 }

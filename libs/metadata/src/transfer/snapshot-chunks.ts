@@ -1,7 +1,8 @@
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { BrokerError } from '@sluice/domain'
-import type { MetadataSnapshot } from '../state/snapshot.js'
-import { jsonPieces, LargeJsonParser } from './large-json.js'
+import type { MetadataState } from '../state/metadata-state.js'
+import { jsonPieces } from './large-json.js'
+import { SnapshotParser } from './snapshot-parser.js'
 
 /** Maximum uncompressed size of a chunk. It is part of the stored format. */
 const CHUNK_BYTES_MAX = 1024 * 1024
@@ -31,14 +32,14 @@ export async function downloadSnapshot<Head extends { readonly snapshot: string;
     readonly snapshot: string | undefined
     readonly chunk: number
   }) => Promise<{ readonly head: Head; readonly bytes: Uint8Array }>,
-): Promise<{ readonly head: Head; readonly state: MetadataSnapshot }> {
+): Promise<{ readonly head: Head; readonly state: MetadataState }> {
   let { head, bytes } = await request({ snapshot: undefined, chunk: 0 })
   for (let begun = 0; begun < SNAPSHOTS_MAX; begun++) {
     const { snapshot } = head
-    const parser = new LargeJsonParser()
+    const parser = new SnapshotParser()
     for (let chunk = 1; head.snapshot === snapshot; chunk++) {
       parser.write(unpackChunk(bytes))
-      if (head.isLast) return { head, state: parser.end() as MetadataSnapshot }
+      if (head.isLast) return { head, state: parser.end() }
       ;({ head, bytes } = await request({ snapshot, chunk }))
     }
   }

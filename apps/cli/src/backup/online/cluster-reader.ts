@@ -60,7 +60,7 @@ export class HttpClusterReader implements ClusterReader {
         const { snapshot, last, data } = await this.#metadataChunk(query)
         return { head: { snapshot, isLast: last }, bytes: Buffer.from(data, 'base64') }
       })
-      return state
+      return state.toJSON()
     } catch (error) {
       return (await this.#wholeMetadata(error)).metadata as MetadataSnapshot
     }

@@ -49,6 +49,18 @@ export class Api {
     await this.#post('/topics', { topic_name: topic, partitions })
   }
 
+  async listTopics(): Promise<readonly string[]> {
+    const { topics } = await this.#call('GET', '/topics')
+    if (!Array.isArray(topics)) throw new Error('the response has no list of topics')
+    return topics.map(text)
+  }
+
+  async deleteTopic(topic: string): Promise<void> {
+    await this.#call('DELETE', `/topics/${topic}`).catch((error: unknown) => {
+      if (!(error instanceof ApiError) || error.code !== 'TOPIC_NOT_FOUND') throw error
+    })
+  }
+
   async registerProducer(topic: string): Promise<number> {
     return integer(await this.#post('/producer/register', { topic_name: topic }), 'producer_id')
   }
@@ -139,6 +151,7 @@ interface Reply {
   readonly size?: unknown
   readonly producer_id?: unknown
   readonly consumer_id?: unknown
+  readonly topics?: unknown
   readonly brokers?: unknown
   readonly version?: unknown
   readonly replication_factor?: unknown

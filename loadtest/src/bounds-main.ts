@@ -3,6 +3,7 @@ import { messageOf, systemClock } from '@sluice/foundation'
 import { Command } from 'commander'
 import { type BoundsRow, runBounds } from './bounds-run.js'
 import { parseConnections, parseCount, parseLoopbackUrl, parseSeconds } from './options.js'
+import { interruptionOfRun } from './run-cleanup.js'
 
 interface Flags {
   readonly url: string
@@ -45,6 +46,8 @@ const program = new Command('bounds')
   .option('--rounds <number>', 'with --beside: number of rounds; the median is reported', parseCount, 3)
   .option('--json <file>', 'also write the results to this JSON file')
 
+const say = (text: string): void => void process.stderr.write(`${text}\n`)
+
 try {
   const { url, pid, beside, besidePid, connections, partitions, json, ...flags } = program
     .parse()
@@ -56,7 +59,8 @@ try {
     connections: connections[0]!,
     partitionsPerTopic: partitions,
     runId: systemClock.now().toString(36),
-    say: (text) => process.stderr.write(`${text}\n`),
+    say,
+    signal: interruptionOfRun(say),
   })
   for (const row of rows) process.stdout.write(`${describe(row)}\n`)
   if (json !== undefined) writeFileSync(json, `${JSON.stringify(rows, null, 2)}\n`)

@@ -1,6 +1,8 @@
 import { median } from '@sluice/foundation'
 import { addTopicScenario, registerConsumerScenario, registerProducerScenario } from './admin-scenarios.js'
 import { Api } from './api.js'
+import { inParallel } from './in-parallel.js'
+import { deleteRunTopics } from './run-cleanup.js'
 import { processorMs } from './cpu-meter.js'
 
 interface MeasuredCluster {
@@ -25,6 +27,7 @@ export interface BoundsOptions {
   readonly topics: number
   readonly partitionsPerTopic: number
   readonly actors: number
+  readonly signal: AbortSignal
   readonly runId: string
   readonly say: (text: string) => void
 }
@@ -67,7 +70,18 @@ const SCENARIOS = [registerProducerScenario, registerConsumerScenario, addTopicS
 /** Measures administrative requests in a small and in a full cluster. */
 export async function runBounds(options: BoundsOptions): Promise<readonly BoundsRow[]> {
   const { cluster, beside } = options
-  for (const one of [cluster, ...(beside === undefined ? [] : [beside])]) await new Api(one.url).checkReady()
+  const apis = [cluster, ...(beside === undefined ? [] : [beside])].map(({ url }) => new Api(url))
+  for (const api of apis) await api.checkReady()
+  try {
+    return await compare(options)
+  } finally {
+    options.say('deleting the topics of this run')
+    for (const api of apis) await deleteRunTopics(api, options.runId)
+  }
+}
+
+async function compare(options: BoundsOptions): Promise<readonly BoundsRow[]> {
+  const { cluster, beside } = options
   await warmUp(cluster, options)
   if (beside === undefined) {
     const small = await measureAll(cluster, options, 'small')
@@ -101,12 +115,13 @@ async function warmUp({ url }: MeasuredCluster, options: BoundsOptions): Promise
 
 async function measureAll(
   { url, pid }: MeasuredCluster,
-  { connections, seconds, runId, say }: BoundsOptions,
+  { connections, seconds, runId, say, signal }: BoundsOptions,
   what: string,
 ): Promise<readonly Measured[]> {
   const measured: Measured[] = []
   const context = { api: new Api(url), connections, seconds, warmUpSeconds: WARM_UP_SECONDS, say }
   for (const scenario of SCENARIOS) {
+    signal.throwIfAborted()
     say(`${what}: ${scenario.name}, ${connections} connections, ${seconds} s`)
     const before = pid === undefined ? 0 : processorMs(pid)
     const { load, faults } = await scenario.run({ ...context, runId: `${runId}-${what}` })
@@ -161,14 +176,5 @@ async function fill({ url }: MeasuredCluster, options: BoundsOptions): Promise<v
   say(`registering ${actors} producers and consumers`)
   await inParallel(actors, connections, (i) =>
     i % 2 === 0 ? api.registerProducer(name(i)) : api.registerConsumer(name(i)),
-  )
-}
-
-async function inParallel(count: number, width: number, run: (i: number) => Promise<unknown>): Promise<void> {
-  let next = 0
-  await Promise.all(
-    Array.from({ length: width }, async () => {
-      while (next < count) await run(next++)
-    }),
   )
 }

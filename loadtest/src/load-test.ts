@@ -5,6 +5,7 @@ import { consumeScenario } from './consume-scenario.js'
 import { SCENARIO_NAMES, type ScenarioName } from './original.js'
 import { produceBody, produceScenario } from './produce-scenario.js'
 import { type ReportRow, toRow } from './report.js'
+import { deleteRunTopics } from './run-cleanup.js'
 import type { Scenario } from './scenario.js'
 
 export interface LoadTestOptions {
@@ -14,6 +15,7 @@ export interface LoadTestOptions {
   readonly scenarios: readonly ScenarioName[]
   /** Absolute path of the compiled bare server. */
   readonly bareScript: string
+  readonly signal?: AbortSignal
   readonly runId: string
   readonly say: (text: string) => void
 }
@@ -36,24 +38,19 @@ export async function runLoadTest(options: LoadTestOptions): Promise<ReportRow[]
   try {
     const bareRates = new Map<number, number>()
     for (const count of connections) {
+      options.signal?.throwIfAborted()
       say(`bare Fastify, ${count} connections`)
       const body = produceBody('bare', 1)
       await bare.measure(count, warmUpSeconds, body)
       bareRates.set(count, (await bare.measure(count, Math.min(seconds, 5), body)).requestsPerSecond)
     }
     const rows: ReportRow[] = []
-    // Topic creation runs last, because its topics remain and would enlarge the cluster for later scenarios.
     for (const name of SCENARIO_NAMES.filter((known) => options.scenarios.includes(known))) {
       for (const count of connections) {
+        options.signal?.throwIfAborted()
         say(`${name}, ${count} connections, ${seconds} s`)
-        const outcome = await scenarios[name].run({
-          api,
-          connections: count,
-          seconds,
-          warmUpSeconds,
-          runId,
-          say,
-        })
+        const context = { api, connections: count, seconds, warmUpSeconds, runId, say }
+        const outcome = await scenarios[name].run(context).finally(() => deleteRunTopics(api, runId))
         rows.push(toRow({ scenario: name, connections: count }, outcome, bareRates.get(count) ?? 0))
       }
     }

@@ -19,6 +19,7 @@ import { runPeers } from './peers/run.js'
 import { PEER_NAMES, type PeerName } from './peers/system.js'
 import { allWorkloads, type Workload } from './peers/workloads.js'
 import { describeReport } from './report.js'
+import { interruptionOfRun } from './run-cleanup.js'
 
 interface Flags {
   readonly url: string
@@ -115,6 +116,7 @@ async function loadCluster({ json, report, ...flags }: Flags): Promise<void> {
     ...flags,
     bareScript: fileURLToPath(new URL('./bare-server.js', import.meta.url)),
     runId: startedAt.toString(36),
+    signal: interruptionOfRun(say),
     say,
   })
   process.stdout.write(`\n${describeReport(rows).join('\n')}\n`)

@@ -113,3 +113,17 @@ test('a closing partition that holds messages stays while nobody has registered 
   await rounds()
   expect(isThere()).toBe(false)
 })
+
+test('dead consumers that keep a closing partition are reported until they are deleted', async () => {
+  const command = { at: clock.now(), topic: 'orders' }
+  for (let i = 0; i < 2; i++)
+    propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })
+  await one.replica.appends.produce(batchOf(['a']))
+  propose({ kind: 'close-partition', ...command })
+  propose({ kind: 'mark', at: clock.now(), marks: [{ type: 'consumer', id: 2, status: 'dead', reason: '' }] })
+  await rounds()
+  expect(closer.blocks).toEqual([{ groupId: one.replica.info.groupId, count: 1, consumerId: 2 }])
+  propose({ kind: 'deregister', ...command, actor: 'consumer', id: 2 })
+  await rounds()
+  expect(closer.blocks).toEqual([])
+})

@@ -1,6 +1,8 @@
 import { useState } from 'preact/hooks'
 import type { HealthCheck } from '../responses.js'
 import { at, query } from '../api.js'
+import { type ClientFilter, ClientFilters } from '../parts/client-filters.js'
+import { DeleteClients } from '../parts/delete-clients.js'
 import { Failure } from '../parts/failure.js'
 import { type Column, Table } from '../parts/table.js'
 import { moment } from '../text.js'
@@ -17,15 +19,25 @@ const COLUMNS: readonly Column<HealthCheck>[] = [
   { name: 'Host', cell: ({ hosts = ['–'] }) => hosts.map((host) => <div key={host}>{host}</div>) },
   { name: 'Last seen', cell: ({ last_seen_at }) => moment(last_seen_at) },
   { name: 'Reason', cell: ({ reason }) => reason },
+  { name: 'Ephemeral', cell: ({ ephemeral }) => (ephemeral ? 'yes' : 'no') },
 ]
+
+interface ListParts {
+  readonly type: 'consumer' | 'producer'
+  readonly title: string
+  readonly filter: ClientFilter
+}
 
 interface Page {
   readonly health_checks: readonly HealthCheck[]
+  /** Absent in the responses of managers before 0.5.0. */
+  readonly counts?: Readonly<Record<ListParts['type'], Readonly<Record<HealthCheck['status'], number>>>>
   readonly next_after: string | null
 }
 
 /** Lists all registered consumers and producers with their health status. */
 export function Clients() {
+  const [filter, setFilter] = useState<ClientFilter>({})
   return (
     <>
       <h1>Clients</h1>
@@ -33,18 +45,30 @@ export function Clients() {
         The members of a group share one consumer, whose hosts are the addresses from which members have
         joined. Kafka consumers are listed on the page of their group.
       </p>
-      <ClientList type="consumer" title="Consumers" />
-      <ClientList type="producer" title="Producers" />
+      <ClientFilters onFilter={setFilter} />
+      <div key={JSON.stringify(filter)}>
+        <ClientList type="consumer" title="Consumers" filter={filter} />
+        <ClientList type="producer" title="Producers" filter={filter} />
+      </div>
     </>
   )
 }
 
-function ClientList({ type, title }: { readonly type: 'consumer' | 'producer'; readonly title: string }) {
+function ClientList({ type, title, filter }: ListParts) {
   const [start, setStart] = useState<{ readonly after?: string }>({})
-  const { data, failure } = useResponse<Page>(`health-checks${query({ type, limit: 20, ...start })}`, 5000)
+  const { data, failure, reload } = useResponse<Page>(
+    `health-checks${query({ type, limit: 20, ...filter, ...start })}`,
+    5000,
+  )
+  const counts = data?.counts?.[type]
   return (
     <section aria-label={title}>
       <h2>{title}</h2>
+      {counts && (
+        <p class="nothing">
+          In the cluster: {counts.alive.toLocaleString('en')} alive, {counts.dead.toLocaleString('en')} dead.
+        </p>
+      )}
       <Failure failure={failure} />
       {data === undefined ? null : (
         <>
@@ -54,7 +78,7 @@ function ClientList({ type, title }: { readonly type: 'consumer' | 'producer'; r
             rows={data.health_checks}
             keyOf={({ id }) => id}
             isAlarm={({ status }) => status === 'dead'}
-            nothing={`No ${type}s are registered.`}
+            nothing={`No ${type}s ${Object.keys(filter).length > 0 ? 'match' : 'are registered'}.`}
           />
           <div class="buttons">
             <button type="button" disabled={start.after === undefined} onClick={() => setStart({})}>
@@ -67,6 +91,7 @@ function ClientList({ type, title }: { readonly type: 'consumer' | 'producer'; r
             >
               Next
             </button>
+            {filter.status !== 'alive' && <DeleteClients type={type} filter={filter} onDeleted={reload} />}
           </div>
         </>
       )}

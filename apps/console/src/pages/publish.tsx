@@ -97,11 +97,18 @@ function headersOf(fields: FormData): Readonly<Record<string, unknown>> {
 
 async function publishOne(topic: string, message: object): Promise<Stored> {
   const of = { topic_name: topic }
-  const { producer_id } = await request<{ readonly producer_id: number }>('POST', 'producer/register', of)
+  const register = (body: object) =>
+    request<{ readonly producer_id: number }>('POST', 'producer/register', body)
+  const { producer_id } = await register({ ...of, ephemeral: true }).catch((error: unknown) => {
+    // Ephemeral registrations require feature level 6.
+    if (error instanceof ApiFailure && ['UNSUPPORTED_VERSION', 'INVALID_REQUEST'].includes(error.code))
+      return register(of)
+    throw error
+  })
   try {
     return await request<Stored>('POST', 'producer/produce', { ...of, producer_id, ...message })
   } finally {
-    // If deregistration fails, the only cost is one more dead producer in the health table.
+    // If deregistration fails, the producer expires.
     await request('POST', 'producer/deregister', { ...of, producer_id }).catch(() => undefined)
   }
 }

@@ -1,5 +1,5 @@
 import { type RequestOptions, newKey } from '../requests/cluster-requests.js'
-import { SluiceError } from '../sluice-error.js'
+import { isCode, SluiceError } from '../sluice-error.js'
 import { lagOf } from './consumer-identity.js'
 import { postWithNewerFields } from './newer-fields.js'
 import type { MessageFields } from './received-message.js'
@@ -40,6 +40,7 @@ export class Fetcher {
   readonly #registration: Registration
   readonly #stopping = new AbortController()
   readonly #onFailure: (error: SluiceError) => void
+  readonly #onSkipped: (skipped: Skipped | undefined) => void
   #previousLag: number | undefined
   /** The monotonic time before which the latest attempt of a fetch was not sent, in milliseconds. */
   #sentAt = 0
@@ -50,9 +51,13 @@ export class Fetcher {
    */
   constructor(registration: Registration, onSkipped: (skipped: Skipped | undefined) => void) {
     this.#registration = registration
+    this.#onSkipped = (skipped) => {
+      registration.ephemeral?.skipped(skipped)
+      onSkipped(skipped)
+    }
     this.#onFailure = ({ response }) => {
       this.#sentAt = performance.now()
-      onSkipped(response['skipped'] as Skipped | undefined)
+      this.#onSkipped(response['skipped'] as Skipped | undefined)
     }
   }
 
@@ -78,17 +83,23 @@ export class Fetcher {
    * @throws SluiceError
    */
   async fetch(countMax: number, waitMs: number, holding: object): Promise<Fetched> {
-    const { member, leases } = this.#registration
+    const { member, leases, ephemeral } = this.#registration
     const { signal } = this.#stopping
     const fields = { member, max_messages: countMax, wait_ms: waitMs }
-    const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
-    const idempotencyKey = newKey()
-    this.#sentAt = performance.now()
-    try {
-      return await this.#consume(fields, holding, { deadline, waitMs, signal, idempotencyKey })
-    } catch (error) {
-      if (signal.aborted) return this.#recall(idempotencyKey)
-      throw error
+    for (;;) {
+      const deadline = leases === undefined ? performance.now() + RETRY_MS : Number.POSITIVE_INFINITY
+      const idempotencyKey = newKey()
+      this.#sentAt = performance.now()
+      try {
+        const fetched = await this.#consume(fields, holding, { deadline, waitMs, signal, idempotencyKey })
+        ephemeral?.skipped(fetched.skipped)
+        ephemeral?.received(fetched.messages)
+        return fetched
+      } catch (error) {
+        if (signal.aborted) return this.#recall(idempotencyKey)
+        if (ephemeral === undefined || !isCode(error, 'CONSUMER_NOT_FOUND')) throw error
+        this.#onSkipped(await ephemeral.resume({ deadline: performance.now() + RETRY_MS, signal }))
+      }
     }
   }
 

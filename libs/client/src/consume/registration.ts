@@ -4,10 +4,12 @@ import type { Reply } from '../requests/request.js'
 import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
 import { createTopic } from '../requests/create-topic.js'
 import { withLateAbort } from '../requests/late-abort.js'
+import { registerEphemeral } from '../requests/register-ephemeral.js'
 import { millisecondsOf } from '../publish/outgoing-message.js'
 import { isCode } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
+import { type AbortableOptions, EphemeralConsumer, type EphemeralTerms } from './ephemeral-consumer.js'
 import type { ConsumerOptions } from './options.js'
 import { startAtOffset } from './start-at-offset.js'
 
@@ -28,7 +30,9 @@ export interface Registration {
   readonly requests: ClusterRequests
   /** How long a request is retried, in milliseconds. */
   readonly timeoutMs: number
+  /** Changes when an ephemeral consumer registers again. */
   readonly identity: ConsumerIdentity
+  readonly ephemeral: EphemeralConsumer | undefined
   /** Clusters before 0.4.0 do not report their id. */
   readonly clusterId: string | undefined
   readonly isGroup: boolean
@@ -73,12 +77,9 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     ...(hasLeases ? groupFields(options) : {}),
   }
   const requestOptions = { deadline: performance.now() + timeoutMs, signal }
-  // Without the response, a consumer that has no group could never be deregistered.
   const post = (): Promise<Reply> =>
     group === undefined
-      ? withLateAbort(signal, CLEANUP_MS, (late) =>
-          requests.post('consumer/register', body, { ...requestOptions, signal: late }),
-        )
+      ? registerStandalone(requests, { fields: body, hasLeases }, requestOptions)
       : requests.post('consumer/register', body, requestOptions)
   const response = await post().catch(async (error: unknown) => {
     // A group may start before the first publish. Without a group, the name is more likely misspelt.
@@ -88,10 +89,25 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   })
   const settings = response['settings'] as ReportedSettings | undefined
   const isPartitionOrdered = (settings?.order ?? options.order) === 'partition'
+  const identity = { consumer_id: Number(response['consumer_id']), topic_name: topic }
+  const terms = response['ephemeral'] as EphemeralTerms | undefined
+  const ephemeral =
+    terms &&
+    new EphemeralConsumer({
+      requests,
+      identity,
+      terms,
+      skipsDeleted: body.auto_offset_reset !== 'none',
+      register: (again) =>
+        registerStandalone(requests, { fields: { ...body, start: 'earliest' }, hasLeases }, again),
+    })
   const registration = {
     requests,
     timeoutMs,
-    identity: { consumer_id: Number(response['consumer_id']), topic_name: topic },
+    get identity(): ConsumerIdentity {
+      return ephemeral?.identity ?? identity
+    },
+    ephemeral,
     clusterId: response['cluster_id'] as string | undefined,
     isGroup: group !== undefined,
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
@@ -99,7 +115,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     leases: hasLeases ? leaseSettingsOf(settings, options) : undefined,
   }
   if (isOffset(from))
-    await startAtOffset(requests, registration.identity, from.offset, requestOptions).catch(
+    await startAtOffset(requests, identity, from.offset, requestOptions).then(
+      (cursors) => ephemeral?.moved(cursors),
       async (error: unknown) => {
         await leave(registration)
         throw error
@@ -108,11 +125,26 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   return registration
 }
 
+function registerStandalone(
+  requests: ClusterRequests,
+  { fields, hasLeases }: { readonly fields: object; readonly hasLeases: boolean },
+  { deadline, signal }: AbortableOptions,
+): Promise<Reply> {
+  // Without the response, the consumer could not be deregistered.
+  return withLateAbort(signal, CLEANUP_MS, async (late) => {
+    const options = { deadline, signal: late }
+    // A new registration could not restore acknowledgements, delivery counts or the owner of dead letters.
+    if (hasLeases) return requests.post('consumer/register', fields, options)
+    return (await registerEphemeral(requests, 'consumer/register', { fields }, options)).response
+  })
+}
+
 /**
  * Leaves the consumer group, or deregisters a consumer that has no group. Failures are ignored: the cluster removes a
- * member that has been inactive for the group's `leaseMs`, and an unused consumer costs only a database row.
+ * member that has been inactive for the group's `leaseMs`, and an ephemeral consumer expires.
  */
-export async function leave({ requests, identity, isGroup, member }: Registration): Promise<void> {
+export async function leave({ requests, identity, isGroup, member, ephemeral }: Registration): Promise<void> {
+  ephemeral?.close()
   if (isGroup && member === undefined) return
   const path = isGroup ? 'consumer/leave' : 'consumer/deregister'
   await requests.post(path, { ...identity, member }, cleanupOptions()).catch(() => undefined)

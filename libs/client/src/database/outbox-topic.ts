@@ -1,4 +1,4 @@
-import { registerProducer } from '../publish/batch-sender.js'
+import { ImplicitProducer } from '../publish/implicit-producer.js'
 import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { type SqlSession, sqlText } from './sql-session.js'
@@ -40,12 +40,13 @@ export class OutboxTopic {
   publishedCount = 0
   readonly #topic: string
   readonly #parts: OutboxTopicParts
-  #producerId: number | undefined
+  readonly #producer: ImplicitProducer
   /** The token of the last round that the cluster has stored. */
   #published: string | undefined
 
   constructor(topic: string, parts: OutboxTopicParts) {
     this.#topic = topic
+    this.#producer = new ImplicitProducer(parts.requests, topic)
     this.#parts = parts
   }
 
@@ -72,20 +73,15 @@ export class OutboxTopic {
     }
   }
 
-  /** Deregisters the producer. A failure is ignored, because an unused producer costs only a row. */
-  async close(): Promise<void> {
-    if (this.#producerId === undefined) return
-    const body = { producer_id: this.#producerId, topic_name: this.#topic }
-    const options = { deadline: 0, signal: AbortSignal.timeout(SEND_MS) }
-    await this.#parts.requests.post('producer/deregister', body, options).catch(() => undefined)
+  close(): Promise<void> {
+    return this.#producer.deregister({ deadline: 0, signal: AbortSignal.timeout(SEND_MS) })
   }
 
   async #send({ source, number, token, messages }: Round, signal: AbortSignal): Promise<void> {
     const { requests } = this.#parts
     const deadline = performance.now() + SEND_MS
-    this.#producerId ??= await registerProducer(requests, this.#topic, { deadline, signal })
     const body = {
-      producer_id: this.#producerId,
+      producer_id: this.#producer.id ?? (await this.#producer.register({ deadline, signal })),
       topic_name: this.#topic,
       source: { id: `outbox-${source}`, position: number, token },
       // PostgreSQL breaks base64 into lines.
@@ -108,8 +104,11 @@ export class OutboxTopic {
   /** Changes the round so that sending it can succeed, or rethrows the error if only a retry can help. */
   async #recover(round: Round, error: unknown): Promise<void> {
     const { report } = this.#parts
-    // The topic was deleted. The next attempt registers a new producer, which creates the topic again.
-    if (isCode(error, 'PRODUCER_NOT_FOUND') || isCode(error, 'TOPIC_NOT_FOUND')) this.#producerId = undefined
+    // The next attempt registers a new producer, which creates the topic again if it was deleted.
+    if (isCode(error, 'PRODUCER_NOT_FOUND') || isCode(error, 'TOPIC_NOT_FOUND'))
+      this.#producer.invalidate(this.#producer.id)
+    // The producer of an idle relay expires, which is not a failure.
+    if (isCode(error, 'PRODUCER_NOT_FOUND')) return
     if (isCode(error, 'SOURCE_BEHIND')) {
       // If the round is no longer open, another relay has simply gone ahead.
       if ((await this.#call('outbox_restart', uuid(round.token))) !== 'true') return

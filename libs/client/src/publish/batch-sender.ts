@@ -1,7 +1,8 @@
 import { type ClusterRequests, newKey, type RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { inDoubt } from '../requests/response.js'
-import { SluiceError } from '../sluice-error.js'
+import { isCode, SluiceError } from '../sluice-error.js'
+import { ImplicitProducer } from './implicit-producer.js'
 import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
@@ -36,11 +37,10 @@ export interface Flight<Message = QueuedMessage> {
 }
 
 interface SendOptions {
-  readonly idempotencyKey?: string
+  readonly idempotencyKey: string
   /** The previous batch, if it is still in flight. */
   readonly after?: Flight | undefined
-  /** False if the producer was just registered again, so that it is not registered in a loop. */
-  readonly mayRegister?: boolean
+  readonly isRetry?: boolean
 }
 
 /**
@@ -65,18 +65,18 @@ const PIPELINE_PAUSE_MS = 5000
 /** Sends the batches of one topic as produce requests, and retries them. It also registers the topic's producer. */
 export class BatchSender {
   readonly #parts: BatchSenderParts
-  #producerId: number | undefined
+  readonly #implicit: ImplicitProducer
   /** The monotonic time before which no batch is pipelined, in milliseconds. */
   #pipelineAt = 0
 
   constructor(parts: BatchSenderParts) {
     this.#parts = parts
-    this.#producerId = parts.producerId
+    this.#implicit = new ImplicitProducer(parts.requests, parts.topic)
   }
 
   /** True if a batch may be sent while the previous one is in flight. */
   get mayPipeline(): boolean {
-    if (this.#producerId === undefined) return false
+    if ((this.#parts.producerId ?? this.#implicit.id) === undefined) return false
     return this.#parts.requests.isConnected && performance.now() >= this.#pipelineAt
   }
 
@@ -92,29 +92,23 @@ export class BatchSender {
   }
 
   /** Deregisters the producer if this object registered it. */
-  async close(): Promise<void> {
-    if (this.#producerId === undefined || this.#parts.producerId !== undefined) return
-    const { requests, topic } = this.#parts
-    const body = { producer_id: this.#producerId, topic_name: topic }
-    const deadline = performance.now() + END_MS
-    // A failure is ignored, because an unused producer costs only a row.
-    await requests.post('producer/deregister', body, { deadline }).catch(() => undefined)
+  close(): Promise<void> {
+    return this.#implicit.deregister({ deadline: performance.now() + END_MS })
   }
 
   /** Sends a batch, and returns the result of each message in it. Never throws. */
-  async #send(batch: readonly QueuedMessage[], options: SendOptions = {}): Promise<Sent['results']> {
+  async #send(
+    batch: readonly QueuedMessage[],
+    options: SendOptions = { idempotencyKey: newKey() },
+  ): Promise<Sent['results']> {
     try {
-      return await this.#sendBatch(batch, options)
+      const { producerId } = this.#parts
+      return await (producerId === undefined
+        ? this.#sendAsImplicit(batch, options)
+        : this.#sendBatch(batch, producerId, options))
     } catch (error) {
       const { code, outcome } =
         error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
-      const isOwn = this.#parts.producerId === undefined
-      if (isOwn && (code === 'PRODUCER_NOT_FOUND' || code === 'TOPIC_NOT_FOUND')) {
-        this.#producerId = undefined
-        // The topic was deleted and created again, so it needs a new producer.
-        if (code === 'PRODUCER_NOT_FOUND' && options.mayRegister !== false)
-          return this.#send(batch, { mayRegister: false })
-      }
       if (batch.length > 1 && outcome === 'no' && PERHAPS_ONE.has(code)) {
         const middle = batch.length >> 1
         return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]
@@ -123,17 +117,45 @@ export class BatchSender {
     }
   }
 
+  /** Sends a batch, and resends it once as a new producer if the producer has expired or its topic was recreated. */
+  async #sendAsImplicit(
+    batch: readonly QueuedMessage[],
+    options: SendOptions,
+  ): Promise<readonly PublishResult[]> {
+    const producer = this.#implicit
+    const { deadline } = batch.at(-1)!
+    const id = producer.id ?? (await producer.register({ deadline }))
+    const { originalId } = producer
+    try {
+      return await this.#sendBatch(batch, id, options)
+    } catch (failure) {
+      if (isCode(failure, 'TOPIC_NOT_FOUND')) producer.invalidate(id)
+      if (!(failure instanceof SluiceError) || failure.code !== 'PRODUCER_NOT_FOUND') throw failure
+      producer.invalidate(id)
+      const isInDoubt = failure.outcome === 'unknown'
+      try {
+        const newId = producer.id ?? (await producer.register({ deadline }))
+        // The batch may be stored, and the cluster might not recognise it again.
+        if (isInDoubt && (producer.originalId !== originalId || performance.now() > deadline)) throw failure
+        return await this.#sendBatch(batch, newId, { idempotencyKey: options.idempotencyKey, isRetry: true })
+      } catch (error) {
+        throw isInDoubt && error instanceof SluiceError ? inDoubt(error) : error
+      }
+    }
+  }
+
   async #sendBatch(
     batch: readonly QueuedMessage[],
-    { idempotencyKey = newKey(), after }: SendOptions,
+    producerId: number,
+    { idempotencyKey, after, isRetry = false }: SendOptions,
   ): Promise<readonly PublishResult[]> {
     const { requests } = this.#parts
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
-    const head = await this.#headOf(batch)
+    const head = this.#headOf(batch, producerId)
     if (after === undefined)
       return positionsOf(
-        await requests.postBody(PRODUCE, produceBody(head, batch), { deadline, idempotencyKey }),
+        await requests.postBody(PRODUCE, produceBody(head, batch), { deadline, idempotencyKey, isRetry }),
         batch,
       )
     try {
@@ -154,14 +176,13 @@ export class BatchSender {
     }
   }
 
-  /** Returns the JSON of a batch's produce request up to its `messages` field. Registers the producer if necessary. */
-  async #headOf(batch: readonly QueuedMessage[]): Promise<string> {
-    const { topic, requests, clockOffsetMs = 0 } = this.#parts
-    this.#producerId ??= await registerProducer(requests, topic, { deadline: batch.at(-1)!.deadline })
+  /** Returns the JSON of a batch's produce request up to its `messages` field. */
+  #headOf(batch: readonly QueuedMessage[], producerId: number): string {
+    const { topic, clockOffsetMs = 0 } = this.#parts
     const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
-    return `{"producer_id":${this.#producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
+    return `{"producer_id":${producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
   }
 }
 
@@ -180,7 +201,7 @@ function acksOf(batch: readonly QueuedMessage[]): PublishOptions['acks'] {
   return batch.every(({ acks }) => acks === 'leader') ? 'leader' : undefined
 }
 
-/** Registers a producer, and creates the topic if it does not exist. */
+/** Registers a permanent producer, and creates the topic if it does not exist. */
 export async function registerProducer(
   requests: ClusterRequests,
   topic: string,

@@ -9,6 +9,9 @@ type TopicWarning = NonNullable<ResponseOf<'listHealthChecks'>['topic_warnings']
 export interface HealthQuery {
   readonly type?: HealthCheck['type']
   readonly status?: HealthCheck['status']
+  readonly topic?: string
+  /** Minimum inactivity, in milliseconds. */
+  readonly inactive?: number
 }
 
 /**
@@ -59,15 +62,17 @@ export async function checkOf(
   return rows.find((row) => row.id === id)
 }
 
-async function checksAfter(
+export async function checksAfter(
   sluice: Sluice,
-  { type, status }: HealthQuery,
+  { type, status, topic, inactive }: HealthQuery,
   { after, limit }: { readonly after: string | null; readonly limit: number },
 ): Promise<{ readonly rows: readonly HealthCheck[]; readonly next: string | null }> {
   const fields = new URLSearchParams({
     limit: String(limit),
     ...(type && { type }),
     ...(status && { status }),
+    ...(topic !== undefined && { topic }),
+    ...(inactive !== undefined && { inactive_ms: String(inactive) }),
     ...(after !== null && { after }),
   })
   const response = await sluice.request('GET', `/health-checks?${fields.toString()}`)

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { addBrokerCommands } from './broker-commands.js'
+import { addClientCommands } from './client-commands.js'
 import { addDoctorCommand } from './doctor-command.js'
 import { addEventsCommand } from './events-command.js'
 import { addHealthCommand } from './health-command.js'
@@ -17,6 +18,7 @@ export function addOperatorCommands(program: Command, broker: Command, context: 
   addRebalanceCommand(program, context)
   addEventsCommand(program, context)
   addHealthCommand(program, context)
+  addClientCommands(program, context)
   addWatchCommand(program, context)
   addWhyCommand(program, context)
   addDoctorCommand(program, context)

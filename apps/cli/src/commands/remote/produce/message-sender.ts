@@ -1,6 +1,7 @@
-import { type Sluice, SluiceError } from '@sluice/client'
+import { SluiceError } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import type { MessageFields } from './message-fields.js'
+import { type ProducerRequests, RunProducer } from './run-producer.js'
 
 /** The partition and offset at which a message is stored. */
 export interface Place {
@@ -28,7 +29,7 @@ export interface Target {
 }
 
 export interface MessageSenderParts {
-  readonly sluice: Pick<Sluice, 'request' | 'createProducer'>
+  readonly sluice: ProducerRequests
   readonly topic: string
   /** The producer id that an interrupted `sluice produce` command used, if its messages are being resent. */
   readonly producerId?: number | undefined
@@ -57,14 +58,14 @@ const PARTITIONS_MS = 5000
  */
 export class MessageSender {
   readonly #parts: MessageSenderParts
-  #producerId: number | undefined
+  readonly #producer: RunProducer
   #partitions: readonly number[] = []
   #partitionsUntil = Number.NEGATIVE_INFINITY
   #batchCount = 0
 
   constructor(parts: MessageSenderParts) {
     this.#parts = parts
-    this.#producerId = parts.producerId
+    this.#producer = new RunProducer(parts.sluice, parts.topic, parts.producerId)
   }
 
   /**
@@ -75,8 +76,7 @@ export class MessageSender {
    */
   async target(): Promise<Target> {
     const { sluice, topic } = this.#parts
-    // Creates the topic if it does not exist.
-    this.#producerId ??= await sluice.createProducer(topic)
+    const producerId = await this.#producer.originalId()
     if (performance.now() > this.#partitionsUntil) {
       const { partitions, closing } = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}`)
       const closed = new Set(closing as readonly string[])
@@ -84,8 +84,8 @@ export class MessageSender {
       this.#partitionsUntil = performance.now() + PARTITIONS_MS
     }
     // Starting from the producer id spreads many short runs over different partitions.
-    const turn = this.#producerId + this.#batchCount++
-    return { producerId: this.#producerId, partition: this.#partitions[turn % this.#partitions.length]! }
+    const turn = producerId + this.#batchCount++
+    return { producerId, partition: this.#partitions[turn % this.#partitions.length]! }
   }
 
   /**
@@ -97,26 +97,22 @@ export class MessageSender {
   async send(
     messages: readonly NumberedMessage[],
     firstNumber: number,
-    { producerId, partition }: Target,
+    { partition }: Target,
   ): Promise<readonly Place[]> {
-    const { sluice, topic, signal, onRetry } = this.#parts
-    const body = {
-      producer_id: producerId,
-      topic_name: topic,
-      messages: messages.map(({ fields }, i) => ({
-        ...fields,
-        ...((fields.key ?? fields.key_base64 ?? fields.dedup_key ?? fields.delay_ms ?? fields.deliver_at) ===
-        undefined
-          ? { partition }
-          : {}),
-        message_id: String(firstNumber + i),
-      })),
-    }
+    const { signal, onRetry } = this.#parts
+    const numbered = messages.map(({ fields }, i) => ({
+      ...fields,
+      ...((fields.key ?? fields.key_base64 ?? fields.dedup_key ?? fields.delay_ms ?? fields.deliver_at) ===
+      undefined
+        ? { partition }
+        : {}),
+      message_id: String(firstNumber + i),
+    }))
     const giveUpAt = performance.now() + TRY_MS
     let isInDoubt = false
     for (;;) {
       try {
-        const response = await sluice.request('POST', '/producer/produce', body)
+        const response = await this.#producer.produce(numbered)
         return response['messages'] as readonly Place[]
       } catch (error) {
         if (!(error instanceof SluiceError)) throw error
@@ -130,11 +126,8 @@ export class MessageSender {
   }
 
   /** Deregisters the producer. */
-  async close(): Promise<void> {
-    if (this.#producerId === undefined) return
-    const body = { producer_id: this.#producerId, topic_name: this.#parts.topic }
-    // A failure is harmless: the producer only remains as a dead entry in the health table.
-    await this.#parts.sluice.request('POST', '/producer/deregister', body).catch(() => undefined)
+  close(): Promise<void> {
+    return this.#producer.deregister()
   }
 }
 

@@ -1,0 +1,50 @@
+import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
+import { registerEphemeral } from '../requests/register-ephemeral.js'
+
+/** A producer that the library registers on demand, and registers again when the cluster has deleted it. */
+export class ImplicitProducer {
+  readonly #requests: ClusterRequests
+  readonly #topic: string
+  #id: number | undefined
+  /** The producer id under which the cluster deduplicates message ids. */
+  #originalId: number | undefined
+
+  constructor(requests: ClusterRequests, topic: string) {
+    this.#requests = requests
+    this.#topic = topic
+  }
+
+  get id(): number | undefined {
+    return this.#id
+  }
+
+  get originalId(): number | undefined {
+    return this.#originalId
+  }
+
+  /** Registers the producer, and creates the topic if it does not exist. */
+  async register(options: RequestOptions): Promise<number> {
+    const body = { fields: { topic_name: this.#topic }, newer: { original_id: this.#originalId } }
+    const { response, isEphemeral } = await registerEphemeral(
+      this.#requests,
+      'producer/register',
+      body,
+      options,
+    )
+    this.#id = Number(response['producer_id'])
+    if (!isEphemeral || this.#originalId === undefined) this.#originalId = this.#id
+    return this.#id
+  }
+
+  /** Drops an id that the cluster has rejected, unless another request has already replaced it. */
+  invalidate(id: number | undefined): void {
+    if (this.#id === id) this.#id = undefined
+  }
+
+  /** Ignores a failure, because the registration then expires. */
+  async deregister(options: RequestOptions): Promise<void> {
+    if (this.#id === undefined) return
+    const body = { producer_id: this.#id, topic_name: this.#topic }
+    await this.#requests.post('producer/deregister', body, options).catch(() => undefined)
+  }
+}

@@ -1,0 +1,41 @@
+import { afterEach, expect, test } from '@jest/globals'
+import { Sluice } from '../src/index.js'
+import { failure, placesOf, StubCluster } from './stub-cluster.js'
+
+let stub: StubCluster
+let sluice: Sluice
+afterEach(async () => {
+  await sluice.close()
+  await stub.stop()
+})
+
+/** Publishes to a cluster that loses the first response and then deletes the producer. */
+async function publishInDoubt(rejection?: ReturnType<typeof failure>): Promise<unknown> {
+  stub = await StubCluster.start((request, nth) => {
+    if (request.path !== '/producer/produce')
+      return rejection && request.body['ephemeral'] === true ? rejection : { producer_id: nth }
+    return nth === 1 ? 'hang up' : nth === 2 ? failure('PRODUCER_NOT_FOUND') : placesOf(request)
+  })
+  sluice = new Sluice(stub.url)
+  return sluice.publish('t', 'one', { id: 'a' })
+}
+
+test('a batch in doubt keeps its idempotency key and its message ids when the producer registers again', async () => {
+  await publishInDoubt()
+  const sent = stub.of('/producer/produce')
+  expect(sent.map(({ body, key }) => [body['producer_id'], key])).toEqual(
+    [1, 1, 2].map((id) => [id, sent[0]!.key]),
+  )
+  expect(stub.of('/producer/register')[1]!.body).toMatchObject({ original_id: 1 })
+})
+
+test.each([failure('UNSUPPORTED_VERSION'), failure('INVALID_REQUEST', { field: 'ephemeral' })])(
+  'an older cluster gets a permanent producer, and no batch that it could store twice (%#)',
+  async (rejection) => {
+    await expect(publishInDoubt(rejection)).rejects.toMatchObject({
+      code: 'PRODUCER_NOT_FOUND',
+      outcome: 'unknown',
+    })
+    expect(stub.of('/producer/produce')).toHaveLength(2)
+  },
+)

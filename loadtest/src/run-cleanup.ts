@@ -1,0 +1,23 @@
+import { stopSignal } from '@sluice/foundation'
+import type { Api } from './api.js'
+import { inParallel } from './in-parallel.js'
+
+const DELETED_AT_ONCE = 32
+
+/** Deletes the topics that a run has created, and with them its producers and consumers. */
+export async function deleteRunTopics(api: Api, runId: string): Promise<void> {
+  const pattern = new RegExp(`^(?:loadtest-[a-z]+|bounds)-${runId}-`)
+  // A request that was in flight when the load ended can still create a topic.
+  for (;;) {
+    const topics = (await api.listTopics()).filter((topic) => pattern.test(topic))
+    if (topics.length === 0) return
+    await inParallel(topics.length, DELETED_AT_ONCE, (i) => api.deleteTopic(topics[i]!))
+  }
+}
+
+/** Returns a signal that aborts at Ctrl-C, so that the run can clean up. A second Ctrl-C kills the process. */
+export function interruptionOfRun(say: (text: string) => void): AbortSignal {
+  const { signal } = stopSignal(process, { onHangUp: 'stop' })
+  signal.addEventListener('abort', () => say('Stopping after this measurement, to delete its topics.'))
+  return signal
+}

@@ -162,6 +162,25 @@ test('consumers without a group are listed with their health, page by page', asy
   expect(await isWiderThanWindow(page)).toBe(false)
 })
 
+test('the dead clients of one topic can be filtered and deleted', async () => {
+  const { api } = cluster
+  const kept = await api.registerProducer('unpruned')
+  const id = await api.registerProducer('pruned')
+  await api.must('PATCH', '/settings', { dead_after_ms: { producer: 1000 } })
+  const page = await open('console/#/clients')
+  await page.getByLabel('Status').selectOption('dead')
+  await page.getByRole('searchbox', { name: 'Topic' }).fill('pruned')
+  await page.getByRole('row', { name: `${id} dead pruned` }).waitFor()
+  await api.must('PATCH', '/settings', { dead_after_ms: { producer: 300_000 } })
+  await page.getByRole('button', { name: 'Delete dead producers' }).click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Delete dead producers' }).click()
+  await page.getByText('Dead producers deleted: 1.').waitFor()
+  await page.getByText('No producers match.').waitFor()
+  expect(await api.must('GET', '/health-checks?topic=unpruned')).toMatchObject({
+    health_checks: [{ id: kept }],
+  })
+})
+
 test('SQL reads the tables of a broker, shows what comes as text, and says why it refuses the rest', async () => {
   const producer_id = await cluster.api.registerProducer('looked-at')
   const message = '<b>bold</b>'

@@ -5,7 +5,10 @@ import { inParallel } from './in-parallel.js'
 const DELETED_AT_ONCE = 32
 
 /** Deletes the topics that a run has created, and with them its producers and consumers. */
-export async function deleteRunTopics(api: Api, runId: string): Promise<void> {
+export async function deleteRunTopics(
+  api: Pick<Api, 'listTopics' | 'deleteTopic'>,
+  runId: string,
+): Promise<void> {
   const pattern = new RegExp(`^(?:loadtest-[a-z]+|bounds)-${runId}-`)
   // A request that was in flight when the load ended can still create a topic.
   for (;;) {

@@ -254,13 +254,22 @@ test('the audit trail in SQL is that of the state, and keeps the newest 100,000 
   )
   expect(await rows.execute()).toHaveLength(3)
 
-  const late = { ...auditEvents[0]!, id: 100_002 }
+  const routine = { ...auditEvents[0]!, id: 4, kind: 'producer-dead' } as const
+  const late = { ...routine, id: 120_000 }
   await store.flush(database.db, {
     appliedIndex: 8,
     appliedTerm: 1,
-    changes: { ...changes, auditEvents: [late] },
+    changes: { ...changes, auditEvents: [routine, late] },
   })
-  expect((await rows.execute()).map(({ id }) => id)).toEqual([3, 100_002])
+  expect((await rows.execute()).map(({ id }) => id)).toEqual([1, 2, 3, 120_000])
+
+  const many = Array.from({ length: 9999 }, (_, i) => ({ ...auditEvents[0]!, id: 5 + i }))
+  await store.flush(database.db, {
+    appliedIndex: 9,
+    appliedTerm: 1,
+    changes: { ...changes, auditEvents: [...many, late] },
+  })
+  expect((await rows.limit(2).execute()).map(({ id }) => id)).toEqual([3, 5])
 })
 
 test('the tables never go back, and a snapshot keeps the index it was taken at', async () => {

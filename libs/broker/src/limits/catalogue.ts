@@ -88,7 +88,8 @@ const CLUSTER: readonly Limit[] = [
     what: 'Rows of the table `audit_events`',
     max: AUDIT_EVENTS_MAX,
     removedBy: 'Newer events',
-    atLimit: 'The oldest row is deleted.',
+    atLimit:
+      'The oldest row is deleted. Up to 10,000 older rows remain if they are not about the liveness or expiry of clients.',
   },
 ]
 

@@ -113,7 +113,7 @@ export class EphemeralConsumer {
       return offset
     } catch (error) {
       if (!isCode(error, 'OFFSET_OUT_OF_RANGE')) throw error
-      const [{ cursor }] = (await seek({ to: 'earliest' }))['cursors'] as readonly [Cursor]
+      const [{ cursor }] = (await seek({ to: 'earliest' }))['partitions'] as readonly [Cursor]
       if (cursor < offset) throw error
       return cursor
     }

@@ -70,7 +70,7 @@ export interface AuditEvent {
   readonly isOfGroup?: true
 }
 
-/** Number of audit events retained per category (cluster, replica moves, clients, Kafka groups). The oldest are evicted first. */
+/** Number of audit events retained per category. The oldest are evicted first. */
 export const AUDIT_EVENTS_PER_CATEGORY_MAX = 2000
 
 export interface AuditSnapshot {

@@ -60,6 +60,13 @@ test('at the partition limit, a new topic is rejected until another is deleted',
     })
   await eventually(async () => expect(await metricsOf('sluice_limit_used')).toMatchObject({ partitions: 5 }))
   expect(await metricsOf('sluice_limit_max')).toMatchObject({ partitions: 5 })
+  await eventually(
+    async () =>
+      expect((await send('GET', '/overview'))['problems']).toContainEqual(
+        expect.objectContaining({ kind: 'limit_usage' }),
+      ),
+    30_000,
+  )
   await send('DELETE', '/topics/p')
   expect(await send('POST', '/topics', { topic: 'r' })).toMatchObject(SUCCESS)
   expect(await pagesOf('/topics', 'topics')).toEqual([['orders', 'q'], ['r']])
@@ -71,6 +78,10 @@ test('at the group limit, members still join, and a rejected group leaves no reg
   const join = (group: string) => send('POST', '/consumer/register', { topic: 'orders', group })
   for (const group of ['a', 'b', 'c', 'a']) expect(await join(group)).toMatchObject(SUCCESS)
   expect(await join('d')).toMatchObject({ code: 'GROUP_LIMIT' })
+  expect(await pagesOf('/groups', 'groups')).toMatchObject([
+    [{ group: 'a' }, { group: 'b' }],
+    [{ group: 'c' }],
+  ])
   await eventually(async () =>
     expect((await send('GET', '/health-checks?type=consumer'))['health_checks']).toHaveLength(3),
   )

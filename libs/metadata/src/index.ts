@@ -48,6 +48,7 @@ export { dedupWindowMsOf, hasRetention, tombstoneRetentionMsOf } from './entitie
 export { isHolder, mayHold, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'
+export { GROUP_LOG_PARTITION_COUNT } from './state/group-log.js'
 export { RECOVERIES_MAX } from './state/recovery-commands.js'
 export { restoredCluster } from './state/restored-cluster.js'
 export type { LazySnapshot, MetadataSnapshot } from './state/snapshot.js'

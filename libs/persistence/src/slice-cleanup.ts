@@ -15,7 +15,7 @@ const SPARSE_SHARE = 0.25
  * A slice whose retained share is below this is rewritten once nothing has been deleted from it for `STABLE_ROUNDS`.
  * Waiting avoids copying batches that retention is about to delete.
  */
-const STABLE_SHARE = 0.7
+export const STABLE_SHARE = 0.7
 const STABLE_ROUNDS = 6
 /** When disk space is low, a slice is rewritten as soon as its retained share has fallen by this much. */
 const LOW_SPACE_LOSS = 0.1

@@ -1,8 +1,7 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { copyFile, stat, truncate } from 'node:fs/promises'
+import { LOG_FILE_BYTES_MAX } from '@sluice/foundation'
 
-/** A log file that exceeds this size is rotated to `<name>.1`. */
-const LOG_BYTES_MAX = 16 * 1024 * 1024
 const TAIL_BYTES = 4000
 const ROTATION_CHECK_MS = 2000
 
@@ -23,7 +22,7 @@ export function keepRotating(path: string, exited: Promise<unknown>): void {
  * two steps is lost.
  */
 async function rotate(path: string): Promise<void> {
-  if ((await stat(path)).size <= LOG_BYTES_MAX) return
+  if ((await stat(path)).size <= LOG_FILE_BYTES_MAX.postgres) return
   try {
     await copyFile(path, `${path}.1`)
   } finally {

@@ -1,6 +1,8 @@
 import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
 import {
   API,
+  creationCursor,
+  pageOf,
   clientHostOf,
   type MembersResponse,
   type NamedSettings,
@@ -164,15 +166,20 @@ function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts):
 }
 
 function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RouteParts): void {
-  serve(app, API.listGroups, async ({ kafkaAfter }) => {
-    const consumers = kafkaAfter === undefined ? await groups.all() : []
-    const kafka = await kafkaGroups.list(kafkaAfter)
+  serve(app, API.listGroups, async ({ kafkaAfter, ...page }) => {
+    const isKafkaPage = kafkaAfter !== undefined
+    const all = isKafkaPage && page.after === undefined ? [] : await groups.all()
+    const { rows: consumers, ...next } = pageOf(all, page, ({ createdAt, id }) =>
+      creationCursor(createdAt, id),
+    )
+    const kafka = isKafkaPage || page.after === undefined ? await kafkaGroups.list(kafkaAfter) : {}
     return {
       groups: consumers.map((consumer) => ({
         group: consumer.groupName!,
         protocol: 'sluice' as const,
         ...consumerView(consumer),
       })),
+      ...next,
       ...kafka,
       message: `${consumers.length + (kafka.kafka_groups?.length ?? 0)} groups`,
     }

@@ -1,5 +1,6 @@
 import { closeSync, fstatSync, mkdirSync, openSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { LOG_FILE_BYTES_MAX } from '@sluice/foundation'
 
 /** A log file. At its size limit it is rotated to `<path>.1`, replacing the previous rotated file. */
 export class LogFile {
@@ -10,7 +11,7 @@ export class LogFile {
   /** Whether the last line may have been written only in part, for example on a full disk. */
   #isTorn = false
 
-  constructor(path: string, sizeBytesMax = 64 * 1024 * 1024) {
+  constructor(path: string, sizeBytesMax = LOG_FILE_BYTES_MAX.service) {
     this.path = path
     this.#sizeBytesMax = sizeBytesMax
   }

@@ -1,8 +1,10 @@
+import { LOG_FILE_BYTES_MAX } from '@sluice/foundation'
 import { GROUP_LIMITS } from '@sluice/kafka-groups'
 import {
   AUDIT_EVENTS_PER_CATEGORY_MAX,
   ERASED_MESSAGES_MAX,
   erasedFrom,
+  GROUP_LOG_PARTITION_COUNT,
   RECOVERIES_MAX,
 } from '@sluice/metadata'
 import {
@@ -17,10 +19,12 @@ import {
   REMEMBERED_PRODUCERS_MAX,
   SOURCES_MAX,
 } from '@sluice/partition'
-import { AUDIT_EVENTS_MAX } from '@sluice/persistence'
+import { AUDIT_EVENTS_MAX, STABLE_SHARE } from '@sluice/persistence'
+import { CONSUMER_SERIES_MAX } from '../metrics/describe-member.js'
 import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
 import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { INDEXED_LETTERS_MAX } from '../work-queues/dead-letter-index.js'
 import { CLUSTER_LIMITS } from './cluster-limits.js'
 import type { Limit } from './limit.js'
 
@@ -58,12 +62,16 @@ const CLUSTER: readonly Limit[] = [
     meter: { name: 'registrations', kind: 'cluster', read: ({ counts }) => counts.registrations },
   },
   {
-    what: 'Access keys, including expired ones',
+    what: 'Access keys',
     max: ({ config }) => config.clusterLimits.accessKeys,
     setting: CLUSTER_LIMITS.accessKeys.setting,
     removedBy: 'Revoking the key',
     atLimit: 'A new key replaces the oldest expired key, or fails with `ACCESS_KEY_LIMIT` if there is none.',
-    meter: { name: 'access_keys', kind: 'cluster', read: ({ counts }) => counts.accessKeys },
+    meter: {
+      name: 'access_keys',
+      kind: 'cluster',
+      read: (state, now) => state.accessKeys().filter(({ expiresAt = Infinity }) => expiresAt > now).length,
+    },
   },
   {
     what: 'Records of forced recoveries',
@@ -99,6 +107,14 @@ const DEDUP_KEYS = {
 }
 
 const PUBLISHING: readonly Limit[] = [
+  {
+    what: 'Messages and dead letters',
+    max: "The topic's retention settings, or else the disk",
+    removedBy: '[Retention](../concepts/topics.md#retention), compaction, or deleting the topic',
+    atLimit:
+      'Retention deletes the oldest messages. On a [full disk](../operating/disk-space.md), publishing fails with `OVERLOADED`.',
+    metric: 'sluice_disk_free_bytes',
+  },
   {
     what: 'Delayed messages and schedules per topic',
     max: ({ config }) => config.scheduledMessagesMax,
@@ -141,7 +157,7 @@ const PUBLISHING: readonly Limit[] = [
   {
     what: 'Idempotency keys per partition',
     max: DUPLICATE_WINDOW_CALLS,
-    removedBy: '[Expiry](../guides/idempotent-publishing.md)',
+    removedBy: '[Expiry](../guides/idempotent-publishing.md#the-deduplication-window)',
     atLimit: 'The oldest key is evicted, so a late retry of its request is stored again.',
   },
   {
@@ -219,14 +235,48 @@ const CONSUMING: readonly Limit[] = [
       read: ({ info, logStart }) => erasedFrom(info, logStart).length,
     },
   },
+  {
+    what: "Dead letters per partition of a work queue's dead-letter topic",
+    max: INDEXED_LETTERS_MAX,
+    removedBy: 'A redrive, a discard or retention',
+    atLimit: '`retention_acked_ms` deletes nothing, and the problem `deletion_held` is reported.',
+    metric: 'sluice_problems',
+  },
 ]
 
+const KAFKA_GROUP_REMOVAL = 'Deleting the group or its topics, or `SLUICE_KAFKA_OFFSETS_RETENTION_MS`'
+
 const KAFKA: readonly Limit[] = [
+  {
+    what: `Kafka groups in each of the ${GROUP_LOG_PARTITION_COUNT} coordinators`,
+    max: GROUP_LIMITS.groupsMax,
+    removedBy: KAFKA_GROUP_REMOVAL,
+    atLimit:
+      'From feature level 6, the longest-idle empty group is evicted. Otherwise, joins fail with `GROUP_MAX_SIZE_REACHED` and commits with `INVALID_COMMIT_OFFSET_SIZE`.',
+    meter: { name: 'kafka_groups_per_coordinator', kind: 'kafka' },
+  },
+  {
+    what: 'Members and committed offsets per coordinator',
+    max: GROUP_LIMITS.stateBytesMax,
+    unit: 'bytes',
+    removedBy: KAFKA_GROUP_REMOVAL,
+    atLimit: 'The same as for the number of groups.',
+    meter: { name: 'kafka_group_bytes_per_coordinator', kind: 'kafka' },
+  },
   {
     what: 'Members per Kafka group',
     max: GROUP_LIMITS.membersMax,
     removedBy: 'Leaving, or the session timeout',
     atLimit: 'A new member fails with `GROUP_MAX_SIZE_REACHED`.',
+    meter: { name: 'kafka_members_per_group', kind: 'kafka' },
+  },
+  {
+    what: 'Member metadata per Kafka group',
+    max: GROUP_LIMITS.groupBytesMax,
+    unit: 'bytes',
+    removedBy: 'Leaving, or the session timeout',
+    atLimit: 'A new member fails with `GROUP_MAX_SIZE_REACHED`.',
+    meter: { name: 'kafka_member_bytes_per_group', kind: 'kafka' },
   },
 ]
 
@@ -246,8 +296,35 @@ const BROKER: readonly Limit[] = [
     unit: 'bytes',
     setting: 'BROKER_LOG_BYTES',
     removedBy: 'Log truncation after a flush',
-    atLimit: 'The lagging replicas catch up from a snapshot.',
+    atLimit: 'The lagging replicas catch up from a snapshot. A filling disk lowers this limit.',
+    metric: 'sluice_log_segments',
   },
+  {
+    what: "The embedded PostgreSQL server's write-ahead log",
+    max: '`SLUICE_POSTGRES_WAL_BYTES`',
+    removedBy: 'Checkpoints',
+    atLimit: 'PostgreSQL starts a checkpoint.',
+  },
+  {
+    what: 'Disk space of deleted messages',
+    max: `About ${Math.round(100 * (1 - STABLE_SHARE))}% of a slice that retention has stopped deleting from`,
+    removedBy: '[Space reclamation](../operating/disk-space.md)',
+    atLimit: 'The slice is rewritten or dropped.',
+  },
+  {
+    what: 'Received snapshots',
+    max: 'One per Raft group',
+    removedBy: 'Installing the snapshot',
+    atLimit: 'A newer snapshot replaces it.',
+  },
+  {
+    what: 'Tombstones of deleted partitions and moved replicas',
+    max: 'One per partition',
+    removedBy: "The broker's next metadata snapshots after the partition is deleted",
+    atLimit: 'A later move reuses the tombstone.',
+  },
+  logFile('Log file of each process of `sluice start`', LOG_FILE_BYTES_MAX.service),
+  logFile('Log file of the embedded PostgreSQL server', LOG_FILE_BYTES_MAX.postgres),
   cache('Cache of log entries', 'BROKER_LOG_CACHE_BYTES', 'logCacheBytesMax'),
   cache('Cache of recent messages', 'BROKER_RECENT_BYTES', 'recentBytesMax'),
   cache('Cache of older messages', 'BROKER_READ_CACHE_BYTES', 'readCacheBytesMax'),
@@ -256,6 +333,12 @@ const BROKER: readonly Limit[] = [
     max: TOPIC_SERIES_MAX,
     removedBy: 'Deleting the topic',
     atLimit: 'Further topics are summed as `(others)`.',
+  },
+  {
+    what: 'Consumers with their own lag metrics, per protocol',
+    max: CONSUMER_SERIES_MAX,
+    removedBy: 'Removing the consumer',
+    atLimit: 'Live groups come first, and further consumers are summed as `(others)`.',
   },
 ]
 
@@ -281,6 +364,10 @@ function cache(
     removedBy: 'Eviction',
     atLimit: 'Evicted data is read from disk.',
   }
+}
+
+function logFile(what: string, max: number): Limit {
+  return { what, max, unit: 'bytes', removedBy: 'Rotation', atLimit: 'The file replaces `<name>.1`.' }
 }
 
 /** Returns the size of each consumer's leases in a partition. */

@@ -10,6 +10,7 @@ import { maximumOf, type MeasuredBroker, type Meter } from './limit.js'
 interface UsageParts extends MeasuredBroker {
   readonly config: BrokerConfig
   readonly metadata: Pick<MetadataReplica, 'state' | 'serving'>
+  readonly kafkaUsages: () => readonly LimitUsage[]
   readonly clock: Clock
 }
 
@@ -38,20 +39,26 @@ export class LimitUsages extends PacedScan<readonly LimitUsage[]> {
 
 function* scan(parts: UsageParts): Generator<undefined, readonly LimitUsage[]> {
   const settings = { config: parts.config, cluster: parts.metadata.state.settings }
+  const kafka = parts.kafkaUsages()
   const usages: LimitUsage[] = []
   for (const limit of Object.values(LIMITS).flat()) {
     if (limit.meter === undefined) continue
-    const reading = yield* measure(limit.meter, parts)
+    const reading = yield* measure(limit.meter, parts, kafka)
     if (reading !== undefined)
       usages.push({ name: limit.meter.name, ...reading, max: maximumOf(limit.max, settings) })
   }
   return usages
 }
 
-function* measure(meter: Meter, parts: UsageParts): Generator<undefined, Reading | undefined> {
+function* measure(
+  meter: Meter,
+  parts: UsageParts,
+  kafka: readonly LimitUsage[],
+): Generator<undefined, Reading | undefined> {
+  if (meter.kind === 'kafka') return kafka.find(({ name }) => name === meter.name) ?? { used: 0 }
   if (meter.kind === 'broker') return { used: meter.read(parts) }
   if (meter.kind === 'cluster')
-    return parts.metadata.serving ? { used: meter.read(parts.metadata.state) } : undefined
+    return parts.metadata.serving ? { used: meter.read(parts.metadata.state, parts.clock.now()) } : undefined
   let highest: Reading = { used: 0 }
   let count = 0
   for (const replica of parts.replicas.values()) {

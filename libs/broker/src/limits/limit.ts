@@ -18,7 +18,9 @@ export interface MeasuredBroker {
 
 /** Reads the usage of a limit. The metadata leader measures the cluster, and each leader its partitions. */
 export type Meter = { readonly name: string } & (
-  | { readonly kind: 'cluster'; readonly read: (state: MetadataState) => number }
+  | { readonly kind: 'cluster'; readonly read: (state: MetadataState, now: number) => number }
+  // The group coordinators report these by name.
+  | { readonly kind: 'kafka' }
   | { readonly kind: 'broker'; readonly read: (broker: MeasuredBroker) => number }
   | {
       readonly kind: 'partition'

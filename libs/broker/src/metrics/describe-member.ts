@@ -26,7 +26,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
 /**
  * Maximum number of consumers that have their own time series in the metrics. They are chosen by rank, then by lag.
  */
-const CONSUMERS_MAX = 1000
+export const CONSUMER_SERIES_MAX = 1000
 /**
  * The metric label value for the sum of all topics or consumers without their own time series. It cannot clash with a
  * topic, because it is not a valid topic name.
@@ -133,7 +133,7 @@ function describeConsumers(
       consumers,
       ([id, lag]) => [id, lag, seriesRank(metadata.source.state, id)] as const,
     ).sort(([, a, rankA], [, b, rankB]) => rankA - rankB || b.unread - a.unread)
-    const own = sorted.slice(0, CONSUMERS_MAX).flatMap(([id, lag]): [Labels, number][] => {
+    const own = sorted.slice(0, CONSUMER_SERIES_MAX).flatMap(([id, lag]): [Labels, number][] => {
       const consumer = metadata.source.state.consumer(id)
       if (consumer === undefined) return []
       const { topic, groupName } = consumer
@@ -145,9 +145,9 @@ function describeConsumers(
       lag,
     ])
     const others =
-      sorted.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag[value], 0) +
-      kafka.slice(CONSUMERS_MAX).reduce((sum, [, lag]) => sum + lag, 0)
-    return [...own, ...kafka.slice(0, CONSUMERS_MAX), [{ topic: OTHERS, consumer: OTHERS }, others]]
+      sorted.slice(CONSUMER_SERIES_MAX).reduce((sum, [, lag]) => sum + lag[value], 0) +
+      kafka.slice(CONSUMER_SERIES_MAX).reduce((sum, [, lag]) => sum + lag, 0)
+    return [...own, ...kafka.slice(0, CONSUMER_SERIES_MAX), [{ topic: OTHERS, consumer: OTHERS }, others]]
   }
   metrics.gauge(
     'sluice_consumer_lag_messages',

@@ -27,7 +27,7 @@ export interface DeadLetterIndexParts {
 }
 
 /** Maximum number of messages in a dead-letter partition that is indexed. At this limit, its index takes 70 MB. */
-const INDEXED_LETTERS_MAX = 1_000_000
+export const INDEXED_LETTERS_MAX = 1_000_000
 /** An unused scan is dropped after this time. So is any scan of a compacted topic, which may have lost dead letters. */
 const SCAN_MS = 10 * 60_000
 /** Maximum number of reads from one partition in one update. */

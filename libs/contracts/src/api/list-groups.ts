@@ -10,6 +10,7 @@ import {
   KafkaUnavailable,
   SluiceProtocol,
 } from './shared/kafka-group.js'
+import { lenientQuery, NextAfter, pageFields } from './shared/optional-pages.js'
 
 export const listGroups = defineOperation({
   method: 'GET',
@@ -20,22 +21,17 @@ export const listGroups = defineOperation({
   tag: 'Consumer groups',
   summary: 'List consumer groups',
   description:
-    'Returns the consumer groups of all topics, with their settings, and the groups of Kafka clients.',
+    'Returns the consumer groups of all topics, with their settings, and the groups of Kafka clients. `limit` and `after` apply to `groups`, and only the first of those pages has `kafka_groups`.',
   request: validated(
-    {
-      query: { kafka_after: kafkaAfter },
-      // Released programs may send other query fields, which are ignored.
-      input: ({ query }) => ({
-        kafka_after: (query as Record<string, unknown> | undefined)?.['kafka_after'],
-      }),
-    },
-    ({ kafka_after }): { readonly kafkaAfter: string | undefined } => ({ kafkaAfter: kafka_after }),
+    lenientQuery({ ...pageFields, kafka_after: kafkaAfter }),
+    ({ limit, after, kafka_after }) => ({ limit, after, kafkaAfter: kafka_after }),
   ),
   response: Success({
     groups: List(
       Strict({ group: GroupName, protocol: SluiceProtocol, ...groupInTopic }),
       'One entry for each topic that a group consumes.',
     ),
+    next_after: NextAfter,
     kafka_groups: Type.Optional(
       List(KafkaGroupEntry, 'The groups of Kafka clients. Absent until the first one is used.'),
     ),

@@ -4,12 +4,12 @@ import type { ClusterTables } from './tables.js'
 import { noBrokerTakesReplicas } from './too-few-brokers.js'
 
 /** Group names are hashed to these partitions, so their number must never change. */
-const PARTITION_COUNT = 8
+export const GROUP_LOG_PARTITION_COUNT = 8
 
 /** Creates the internal topic in which Kafka's consumer groups keep their members and offsets, unless it exists. */
 export function createGroupLog(tables: ClusterTables, { at }: CommandOf<'create-group-log'>): Outcome {
   if (tables.topics.has(GROUP_LOG)) return { result: {}, changes: {} }
-  const log = tables.newTopic(GROUP_LOG, PARTITION_COUNT, tables.settings.replicationFactor, at)
+  const log = tables.newTopic(GROUP_LOG, GROUP_LOG_PARTITION_COUNT, tables.settings.replicationFactor, at)
   if (log === undefined) return noBrokerTakesReplicas(tables)
   return { result: {}, changes: { topics: [log], partitions: [...log.partitions] } }
 }

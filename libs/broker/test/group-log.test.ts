@@ -126,3 +126,13 @@ test('a rewrite keeps idle times, and is not due again if long names make up mos
   expect(log.needsRewrite(0)).toBe(true)
   expect(table.idleMs(names[0]!)).toBeGreaterThanOrEqual(3_600_000)
 })
+
+test('a rewrite also trims the deletions that are still uncommitted when it starts', async () => {
+  const { coordinator, log } = await load()
+  await commit(coordinator, 'a', 1)
+  coordinator.table.dropTopics(() => true)
+  await log.rewrite(coordinator.table.stored)
+  expect(single.replica.logStart).toBe(single.replica.nextOffset)
+  await commit(await restart(), 'b', 2)
+  expect(await offsetsOf(await restart())).toEqual({ b: [2] })
+})

@@ -93,8 +93,9 @@ export class GroupLog {
    * @param stored the state of all appended records, which the caller keeps current
    */
   async rewrite(stored: Pick<StoredGroups, 'names' | 'recordsOf' | 'usedAt' | 'sizeBytesOf'>): Promise<void> {
-    const start = this.replica.nextOffset
     const supersededBytes = this.#sizeBytes
+    await this.#committed
+    const start = this.replica.nextOffset
     let copiedBytes = 0
     let estimatedBytes = 0
     for (const name of stored.names()) {

@@ -1,7 +1,7 @@
 import { sql } from 'kysely'
 import { makeSlice, newestSlice, tableOf } from './batch-slices.js'
 import type { Database } from './database.js'
-import { moveChunk } from './slice-moves.js'
+import { moveChunk, PIECE_BYTES } from './slice-moves.js'
 import { shareOf, type SliceShare } from './slice-shares.js'
 import { ChangedSlices, type SliceUsage, usageOf } from './slice-usage.js'
 
@@ -25,8 +25,10 @@ const NEWEST_STABLE_WASTE_BYTES = MIB
 /** A round starts no further scan or rewrite after this much work. */
 const ROUND_SCANNED_ROWS = 500_000
 const ROUND_MOVED_BYTES = 512 * MIB
-/** Limits how long dropping a slice blocks reads and flushes. A longer query postpones the drop. */
+/** Limits how long dropping a slice blocks reads. A longer query postpones the drop. */
 const LOCK_TIMEOUT_MS = 250
+/** How long a drop first waits for the flush in flight, which blocks no read. */
+const FLUSH_TIMEOUT_MS = 2000
 const LOCK_NOT_AVAILABLE = '55P03'
 
 /** The state of the database's disk. */
@@ -143,7 +145,7 @@ export class BatchSlices {
   async #rewrite(db: Database, slice: number): Promise<boolean> {
     await this.#close(db, slice)
     // Other brokers may be writing to the same disk.
-    while (await moveChunk(db, slice)) if ((await this.#space()).spareBytes === 0) break
+    while (await moveChunk(db, slice)) if ((await this.#space()).spareBytes < PIECE_BYTES) break
     return this.#drop(db, slice)
   }
 
@@ -167,9 +169,9 @@ export class BatchSlices {
   async #drop(db: Database, slice: number): Promise<boolean> {
     try {
       return await db.transaction().execute(async (transaction) => {
-        await sql`SET LOCAL lock_timeout = ${sql.lit(LOCK_TIMEOUT_MS)}`.execute(transaction)
         // A flush that has chosen its slice holds a lock on the first table, and every reader on the second.
-        await sql`LOCK TABLE batch_slices, ONLY record_batches IN ACCESS EXCLUSIVE MODE`.execute(transaction)
+        await lock(transaction, 'batch_slices', FLUSH_TIMEOUT_MS)
+        await lock(transaction, 'record_batches', LOCK_TIMEOUT_MS)
         // A flush that began while this slice was the newest may have written to it.
         if ((await usageOf(transaction, [slice])).some(({ kept }) => kept > 0)) return false
         await sql`DROP TABLE ${sql.table(tableOf(slice))}`.execute(transaction)
@@ -183,6 +185,11 @@ export class BatchSlices {
       throw error
     }
   }
+}
+
+async function lock(transaction: Database, table: string, timeoutMs: number): Promise<void> {
+  await sql`SET LOCAL lock_timeout = ${sql.lit(timeoutMs)}`.execute(transaction)
+  await sql`LOCK TABLE ONLY ${sql.table(table)} IN ACCESS EXCLUSIVE MODE`.execute(transaction)
 }
 
 /** Decides whether to rewrite a slice whose retained share is below `STABLE_SHARE`. */

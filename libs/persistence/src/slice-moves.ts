@@ -6,7 +6,7 @@ import type { Tables } from './tables.js'
 
 /** Maximum number of batches, and of bytes, that one transaction moves. It always moves at least one batch. */
 const PIECE_BATCHES = 5_000
-const PIECE_BYTES = 8 * 1024 * 1024
+export const PIECE_BYTES = 8 * 1024 * 1024
 
 /**
  * Moves one chunk of retained batches from an old slice to the newest in one transaction, and returns false if none were

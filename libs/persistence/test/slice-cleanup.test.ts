@@ -132,6 +132,25 @@ test('a slice that has lost a fifth is rewritten only when space is low, and onl
   expect(await readable(KEPT)).toBe(32)
 })
 
+test('a rewrite whose database session is killed in its second chunk loses nothing, and is completed later', async () => {
+  await write(KEPT, 12, MIB)
+  await write(BULK, 12, MIB)
+  await expire(BULK)
+  await sql`
+    CREATE FUNCTION crash() RETURNS trigger LANGUAGE plpgsql
+      AS 'BEGIN PERFORM pg_terminate_backend(pg_backend_pid()), pg_sleep(60); END';
+    CREATE TRIGGER crash BEFORE UPDATE ON batch_ranges FOR EACH ROW WHEN (OLD.first_offset > 0)
+      EXECUTE FUNCTION crash()`.execute(database.db)
+  await expect(tidy()).rejects.toThrow(/connection/i)
+  await write(KEPT, 1, 20)
+  expect(await readable(KEPT)).toBe(13)
+  await sql`DROP FUNCTION crash CASCADE`.execute(database.db)
+  slices = new BatchSlices()
+  expect(await tidy()).toBeGreaterThan(0)
+  expect(await store.batchBytes(database.db)).toBeLessThan(18 * MIB)
+  expect(await readable(KEPT)).toBe(13)
+})
+
 test('a reader that blocks drops stops the copying after one slice', async () => {
   for (let i = 0; i < 3; i++) {
     await write(BULK, 10, 100_000)

@@ -39,7 +39,8 @@ export async function sliceSpace(
   const budget = diskBudget(disk, config.segmentBytes)
   return {
     totalBytes: disk.totalBytes,
-    spareBytes: Math.max(0, disk.freeBytes - floorBytes(budget, 'reclamation')),
+    // Even below the floor, a few retained messages must not pin a whole slice.
+    spareBytes: Math.max(disk.freeBytes / 8, disk.freeBytes - floorBytes(budget, 'reclamation')),
     isLow: disk.freeBytes < budget.resumeBytes,
   }
 }

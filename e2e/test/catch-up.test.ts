@@ -91,6 +91,12 @@ test('a broker that was away for longer than the log is kept gets a snapshot, an
   expect((await readFile(logFile, 'utf8')).slice(loggedBefore)).toContain(
     'received a snapshot of a partition',
   )
+  await until(
+    async () =>
+      (await readdir(path.join(cluster.dataDirectory, `broker-${absent.id}`, 'snapshots'))).length === 0,
+    60_000,
+    () => 'the installed snapshot is still on disk',
+  )
   await produce('and on')
   await acknowledgedInEachDatabase(cluster, ['paused'], expected + MESSAGES_PER_REQUEST)
 })

@@ -120,6 +120,15 @@ test('the sources of a partition are measured and listed in pages', async () => 
   ])
 })
 
+test('the members of the largest group are measured', async () => {
+  const topic = 'orders'
+  const { consumer_id } = await send('POST', '/consumer/register', { topic, ack: 'each', order: 'partition' })
+  for (const member of ['a', 'b']) await send('POST', '/consumer/consume', { topic, consumer_id, member })
+  await eventually(async () =>
+    expect(await metricsOf('sluice_limit_used')).toMatchObject({ members_per_group: 2 }),
+  )
+})
+
 test('the broker exports exactly the limits that the reference names', async () => {
   const page = await readFile(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8')
   const names = new Set(Array.from(page.matchAll(/limit="(\w+)"/g), ([, name]) => name))

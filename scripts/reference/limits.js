@@ -12,7 +12,8 @@ const HEADER = ['| what | limit | removed by | at the limit | metric |', '| --- 
 const INTRODUCTION = `# Limits
 
 This page lists everything that accumulates in a cluster. Where a limit names a [setting](settings.md), the number is its default.
-The sizes of messages and requests are under [Request limits](settings.md#request-limits).
+The sizes of messages and requests are under [Request limits](settings.md#request-limits). The [outbox](../guides/outbox.md)
+and [inbox](../guides/inbox.md) guides describe the tables in your application's database.
 
 A metric such as \`limit="partitions"\` is a label of the brokers' [metrics](metrics.md) \`sluice_limit_used\` and
 \`sluice_limit_max\`. The console, \`sluice health\` and the alerts warn when one of these limits is more than 80% used. Windows and

@@ -149,6 +149,7 @@ export class ClusterMember {
       metadata: metadata.replica,
       replicas: partitions.replicas,
       unflushedBytes: () => partitions.flusher.unflushedBytes,
+      largestMemberCount: () => fetches.memberships.largestCount(parts.clock.monotonic()),
       kafkaUsages: () => this.#kafka.groups.reports.limits(),
       scheduledCount: (replica) => schedulers.waitingCount(replica),
     })

@@ -20,7 +20,7 @@ beforeEach(() => {
     return metadata.propose(command)
   }
   admission = new MetadataAdmission(
-    { partitions: 4, groups: 1, accessKeys: 3 },
+    { partitions: 4, groups: 1, accessKeys: 3, registrations: 100 },
     { state: () => metadata.state, append },
   )
 })

@@ -13,7 +13,13 @@ export {
 export { type DatabaseShape, DatabaseView, fillDatabase, type TableCopy } from './database-copy.js'
 export { type LoadBatches, StaleDeltaError } from './delta-writer.js'
 export { LeftoverBatches } from './leftover-batches.js'
-export { AUDIT_EVENTS_MAX, type MetadataDelta, MetadataLostError, MetadataStore } from './metadata-store.js'
+export {
+  AUDIT_EVENTS_MAX,
+  OLDER_AUDIT_EVENTS_MAX,
+  type MetadataDelta,
+  MetadataLostError,
+  MetadataStore,
+} from './metadata-store.js'
 export type { StoredMetadata } from './metadata-snapshots.js'
 export { migrate, migrateDatabase, migrationsDigest } from './migrations.js'
 export { PartitionRemovals } from './partition-removals.js'

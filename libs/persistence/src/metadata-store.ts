@@ -26,7 +26,7 @@ export class MetadataLostError extends Error {
 /** Number of audit events kept in the database. The oldest are deleted. */
 export const AUDIT_EVENTS_MAX = 100_000
 /** Number of older events that are kept as well, unless they are routine, so that a flood of clients cannot evict them. */
-const OLDER_AUDIT_EVENTS_MAX = 10_000
+export const OLDER_AUDIT_EVENTS_MAX = 10_000
 const ROUTINE_AUDIT_KINDS = [
   'producer-dead',
   'producer-alive',

@@ -28,7 +28,14 @@ export class GroupMemberships {
     { groupId, consumerId }: { readonly groupId: number; readonly consumerId: number },
     now: number,
   ): number {
-    return this.#groups.get(consumerKey(groupId, consumerId))?.view(now).members.length ?? 0
+    return this.#groups.get(consumerKey(groupId, consumerId))?.count(now) ?? 0
+  }
+
+  /** Counts the live members of the largest group. */
+  largestCount(now: number): number {
+    let largest = 0
+    for (const members of this.#groups.values()) largest = Math.max(largest, members.count(now))
+    return largest
   }
 
   #makeRoom(now: number): void {

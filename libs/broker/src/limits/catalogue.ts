@@ -19,7 +19,7 @@ import {
   REMEMBERED_PRODUCERS_MAX,
   SOURCES_MAX,
 } from '@sluice/partition'
-import { AUDIT_EVENTS_MAX, STABLE_SHARE } from '@sluice/persistence'
+import { AUDIT_EVENTS_MAX, OLDER_AUDIT_EVENTS_MAX, STABLE_SHARE } from '@sluice/persistence'
 import { CONSUMER_SERIES_MAX } from '../metrics/describe-member.js'
 import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
 import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
@@ -96,8 +96,7 @@ const CLUSTER: readonly Limit[] = [
     what: 'Rows of the table `audit_events`',
     max: AUDIT_EVENTS_MAX,
     removedBy: 'Newer events',
-    atLimit:
-      'The oldest row is deleted. Up to 10,000 older rows remain if they are not about the liveness or expiry of clients.',
+    atLimit: `The oldest row is deleted. Up to ${OLDER_AUDIT_EVENTS_MAX} older rows remain if they are not about the liveness or expiry of clients.`,
   },
 ]
 
@@ -223,6 +222,7 @@ const CONSUMING: readonly Limit[] = [
     max: GROUP_MEMBERS_MAX,
     removedBy: 'Leaving, or missed heartbeats',
     atLimit: 'A new member fails with `OVERLOADED`.',
+    meter: { name: 'members_per_group', kind: 'broker', read: (broker) => broker.largestMemberCount() },
   },
   {
     what: 'Individually removed dead letters per partition',

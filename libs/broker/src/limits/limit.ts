@@ -11,6 +11,7 @@ export interface LimitSettings {
 /** The parts of a broker whose size is limited. */
 export interface MeasuredBroker {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
+  readonly largestMemberCount: () => number
   readonly unflushedBytes: () => number
   /** Counts the waiting messages of a schedule log. Returns 0 for any other partition. */
   readonly scheduledCount: (replica: PartitionReplica) => number

@@ -63,8 +63,12 @@ export class GroupMembers {
 
   /** Removes the consumer group's members whose sessions have timed out, and returns true if no member is left. */
   isAbandoned(now: number): boolean {
+    return this.count(now) === 0
+  }
+
+  count(now: number): number {
     this.#forgetSilent(now)
-    return this.#members.size === 0
+    return this.#members.size
   }
 
   /**

@@ -32,6 +32,7 @@ beforeAll(async () => {
     env: {
       SLUICE_PARTITION_MESSAGES_MAX: String(GROWS_AT),
       BROKER_RETENTION_CHECK_MS: '200',
+      BROKER_RETENTION_ACKED_MS_MIN: '0',
       // Consumers must read the compacted batches, not the original ones in memory.
       BROKER_RECENT_BYTES: '0',
       BROKER_READ_CACHE_BYTES: '0',
@@ -324,4 +325,22 @@ test('batches in each codec are read over HTTP, by SQL, by a worker in key order
     topics: [{ topic: 'codecs', partitions: [{ fetchOffset: 300, partitionMaxBytes: 1 }] }],
   })
   expect(Buffer.concat(responses[0]!.partitions[0]!.records).toString('latin1')).toContain(kept[0]!.slice(3))
+})
+
+test('a work queue deletes only what its Kafka groups have committed', async () => {
+  const topic = 'work-queue'
+  await sluice.createTopic(topic, { partitions: 2 })
+  for (const partition of [0, 1]) await kcat(`-P -t ${topic} -p ${partition}`, numbers(0, 5))
+  const commit = (groupId: string, offsets: readonly string[]) =>
+    admin.setOffsets({
+      groupId,
+      topic,
+      partitions: offsets.map((offset, partition) => ({ partition, offset })),
+    })
+  await Promise.all([commit('queue-fast', ['5', '4']), commit('queue-slow', ['2', '5'])])
+  await sluice.alterTopic(topic, { retentionAckedMs: 1 })
+  await eventually(
+    async () => expect(await sluice.listOffsets(topic)).toMatchObject([{ start: 2 }, { start: 4 }]),
+    WAIT_MS,
+  )
 })

@@ -23,7 +23,7 @@ export function addDefaultsCommand(topic: Command, context: RemoteContext): void
   const command = withRetention(
     topic.command('defaults').description('show or change the default retention of new topics'),
   )
-  remoteCommand<RetentionFlags, []>(command, context, async (sluice, flags) => {
+  remoteCommand<RetentionFlags>(command, context, async (sluice, flags) => {
     const change = retentionFieldsOf(flags)
     const response = Object.values(change).some((limit) => limit !== undefined)
       ? await sluice.request('PATCH', '/settings', { default_retention: change })

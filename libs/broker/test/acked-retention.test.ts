@@ -156,6 +156,10 @@ test('a consumer without a group holds messages while it is registered, but caus
   await finish(register('mail'), 0, 8)
   const audit = await finish(register('audit'), 0, 6)
   expect([await period(), holders()]).toEqual([3, [`consumer ${id}`]])
+  // While that consumer holds the oldest message, a round sends no request.
+  hooks.set('kafka', unavailable)
+  expect(await round()).toBe(3)
+  hooks.clear()
   for (const one of [id, audit]) propose({ kind: 'deregister', at, actor: 'consumer', id: one, topic })
   expect([await round(), await round(PERIOD_MS)]).toEqual([6, 8])
 })

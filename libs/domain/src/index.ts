@@ -80,7 +80,6 @@ export {
   readDedupEntries,
   withArrivalTime,
   withDedupEntries,
-  NO_IDEMPOTENCY_KEY,
 } from './dedup-entries.js'
 export { checkRecurrence, MISSED_TICKS, nextTick, type Recurrence } from './recurrence.js'
 export {

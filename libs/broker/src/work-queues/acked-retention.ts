@@ -171,7 +171,9 @@ export class AckedRetention {
   /** Returns true if the same consumer still holds the oldest message, so that the others need not be sampled. */
   #isStillHeld({ replica: { logStart }, projection, progress }: Queue): boolean {
     const { consumer, offset } = progress.hold
-    if (consumer === undefined || this.#parts.source.state.consumer(consumer.id) !== consumer) return false
+    if (consumer === undefined) return false
+    const current = this.#parts.source.state.consumer(consumer.id)
+    if (current === undefined || current.groupName !== consumer.groupName) return false
     return Math.max(offset, projection.firstUnfinished(consumer.id)) <= logStart
   }
 

@@ -1,7 +1,9 @@
 import { describe, expect, test } from '@jest/globals'
 import type { Settlement } from '@sluice/contracts'
+import { systemClock } from '@sluice/foundation'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
 import { AttemptOutcomes } from '../src/delivery/attempt-outcomes.js'
+import { PacedScan } from '../src/replica/paced-scan.js'
 import { reportedGroups } from '../src/rpc/reported-groups.js'
 
 describe('the outcomes of attempts', () => {
@@ -65,7 +67,7 @@ test.each([
   { isBrief: true, partitions: 100, idleCount: 100 },
   { isBrief: false, partitions: 1, idleCount: 3000 },
   { isBrief: false, partitions: 100, idleCount: 999 },
-])('3000 abandoned groups leave room for a live one: %j', ({ isBrief, partitions, idleCount }) => {
+])('3000 abandoned groups leave room for a live one: %j', async ({ isBrief, partitions, idleCount }) => {
   const now = 1_800_000_000_000
   const liveId = 1500
   const topic = 'jobs'
@@ -86,11 +88,10 @@ test.each([
     })
     apply({ kind: 'name-consumer', at, id, topic, groupName: `g${id}` })
   }
-  const { byTopic, omitted } = reportedGroups(state, {
-    isBrief,
-    now,
-    ledCounts: new Map([[topic, partitions]]),
-  })
+  const ledCounts = new Map([[topic, partitions]])
+  const { byTopic, omitted } = await new PacedScan(systemClock, () =>
+    reportedGroups(state, { isBrief, now, ledCounts }),
+  ).read()
   expect(byTopic.get(topic)!.slice(0, 2)).toEqual([liveId, 3001])
   expect(byTopic.get(topic)).toHaveLength(1 + idleCount)
   expect(omitted).toEqual({ idle: 3000 - idleCount, live: 0 })

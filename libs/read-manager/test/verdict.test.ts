@@ -197,6 +197,8 @@ test('abandoned groups are combined, and come after live groups and a group that
   }
   addGroup('stopped', { lag: 1 }, { silentMs: 60_000 })
   const found = await health({ attempts: [{ consumerId: 1, failures: FAILURES }] })
+  expect(found.problems[1]!.instances).toHaveLength(20)
+  expect(found.problems[1]!.instances![0]).toMatchObject({ group: 'stopped', topic: 'jobs' })
   expect(found).toMatchObject({
     problem_count: 2002,
     problems: [

@@ -53,7 +53,7 @@ function Health({
   const [isExpanded, setExpanded] = useState(false)
   const { problems, problem_count: total, incomplete } = overview
   // A read manager of version 0.4.0 returns neither field.
-  const { verdict, unchecked }: Partial<ClusterOverview> = overview
+  const { verdict, unchecked } = overview as Partial<ClusterOverview>
   const shown = isExpanded ? problems : problems.slice(0, PROBLEMS_SHOWN)
   return (
     <section class="health">

@@ -7,6 +7,8 @@ const POSITIONS_MAX = 100_000
 const IDLE_MS = 300_000
 /** Maximum number of idle groups in brief statistics, and of their positions in the whole cluster. */
 const BRIEF_MAX = { groups: 1000, positions: 10_000 }
+/** Number of groups that are read between two checks of the scan's time slice. */
+const GROUPS_PER_STEP = 1024
 
 interface Selection {
   readonly isBrief: boolean
@@ -22,12 +24,16 @@ interface ReportedGroups {
 }
 
 /** Selects the groups for a response of STATS. The most recently active come first, so idle ones never displace them. */
-export function reportedGroups(state: MetadataState, { isBrief, now, ledCounts }: Selection): ReportedGroups {
-  const groups = Array.from(state.groupConsumers(), ({ id, topic }) => ({
-    id,
-    topic,
-    silentMs: now - (state.healthCheck('consumer', id)?.lastSeenAt ?? 0),
-  })).sort((a, b) => a.silentMs - b.silentMs || b.id - a.id)
+export function* reportedGroups(
+  state: MetadataState,
+  { isBrief, now, ledCounts }: Selection,
+): Generator<undefined, ReportedGroups> {
+  const groups: { readonly id: number; readonly topic: string; readonly silentMs: number }[] = []
+  for (const { id, topic } of [...state.groupConsumers()]) {
+    groups.push({ id, topic, silentMs: now - (state.healthCheck('consumer', id)?.lastSeenAt ?? 0) })
+    if (groups.length % GROUPS_PER_STEP === 0) yield
+  }
+  groups.sort((a, b) => a.silentMs - b.silentMs || b.id - a.id)
   const byTopic = new Map<string, number[]>()
   const omitted = { idle: 0, live: 0 }
   // These counts do not depend on leadership, so that all brokers select the same idle groups.

@@ -120,7 +120,7 @@ export class StatsCalls {
     const led = [...replicas.values()].filter(({ isLeading }) => isLeading)
     const ledCounts = new Map<string, number>()
     for (const { info } of led) ledCounts.set(info.topic, (ledCounts.get(info.topic) ?? 0) + 1)
-    const { byTopic, omitted } = reportedGroups(state, { isBrief, now: clock.now(), ledCounts })
+    const { byTopic, omitted } = yield* reportedGroups(state, { isBrief, now: clock.now(), ledCounts })
     fetches.outcomes.retain((id) => state.consumer(id)?.groupName !== undefined)
     const attempts = [...byTopic.values()]
       .flat()

@@ -76,7 +76,13 @@ function rowsOf(alike: readonly Problem[]): Health['problems'] {
       count: alike.length,
       instances: alike
         .slice(0, INSTANCES_MAX)
-        .map(({ kind: _kind, severity: _severity, ...instance }) => instance),
+        .map(({ summary, detail, broker_id, group, topic }) => ({
+          summary,
+          detail,
+          ...(broker_id !== undefined && { broker_id }),
+          ...(group !== undefined && { group }),
+          ...(topic !== undefined && { topic }),
+        })),
     },
   ]
 }

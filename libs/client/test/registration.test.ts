@@ -1,10 +1,11 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { afterEach, expect, jest, test } from '@jest/globals'
 import { Sluice } from '../src/index.js'
 import { failure, placesOf, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
 afterEach(async () => {
+  jest.restoreAllMocks()
   await sluice.close()
   await stub.stop()
 })
@@ -39,3 +40,18 @@ test.each([failure('UNSUPPORTED_VERSION'), failure('INVALID_REQUEST', { field: '
     expect(stub.of('/producer/produce')).toHaveLength(2)
   },
 )
+
+test('a consumer that was suspended during its first fetch continues at its start position', async () => {
+  const now = performance.now.bind(performance)
+  stub = await StubCluster.start(({ path }, nth) => {
+    const cursors = [{ partition: 't.1', cursor: nth === 1 ? 7 : 0 }]
+    if (path === '/consumer/register')
+      return { consumer_id: nth, ephemeral: { expire_after_ms: 3_600_000, topic_epoch: 'e', cursors } }
+    if (path !== '/consumer/consume' || nth > 1) return { messages: [] }
+    jest.spyOn(performance, 'now').mockImplementation(() => now() + 7_200_000)
+    return 'hang up'
+  })
+  sluice = new Sluice(stub.url)
+  expect(await sluice.subscribe('t', { from: 'latest', follow: false }).next()).toMatchObject({ done: true })
+  expect(stub.of('/consumer/seek')).toMatchObject([{ body: { consumer_id: 2, partition: 't.1', offset: 7 } }])
+})

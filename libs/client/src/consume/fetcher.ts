@@ -33,6 +33,8 @@ export interface Fetched {
  * never receive the messages of a lost response.
  */
 const RETRY_MS = 300_000
+/** A fetch that ends this long after its deadline, which is longer than any attempt, was in a suspended process. */
+const SUSPENDED_MS = 120_000
 const NOTHING: Fetched = { messages: [] }
 
 /** Sends a consumer's fetch requests, one at a time. */
@@ -97,7 +99,7 @@ export class Fetcher {
         return fetched
       } catch (error) {
         if (signal.aborted) return this.#recall(idempotencyKey)
-        if (ephemeral === undefined || !isCode(error, 'CONSUMER_NOT_FOUND')) throw error
+        if (ephemeral === undefined || !needsNewRegistration(error, deadline)) throw error
         this.#onSkipped(await ephemeral.resume({ deadline: performance.now() + RETRY_MS, signal }))
       }
     }
@@ -160,4 +162,10 @@ export class Fetcher {
     })
     return response as unknown as Fetched
   }
+}
+
+/** A suspended process has had no chance to retry its fetch, and it is too late for the cluster to recognise a retry. */
+function needsNewRegistration(error: unknown, deadline: number): boolean {
+  if (isCode(error, 'CONSUMER_NOT_FOUND')) return true
+  return error instanceof SluiceError && error.retriable && performance.now() > deadline + SUSPENDED_MS
 }

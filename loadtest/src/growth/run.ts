@@ -88,19 +88,24 @@ async function describeIdle({ running }: MeasuredCluster, signal: AbortSignal): 
   return `the brokers use ${shares.join(', ')} % of a core, and at most ${Math.max(...pids.map(residentMb))} MB`
 }
 
-/** Describes the second workload's throughput as a percentage of the first's, after one warm-up round. */
-async function compare(
-  [reference, work]: readonly [Work, Work],
-  { rounds, seconds, signal }: GrowthOptions,
-): Promise<string> {
+function compare(works: readonly [Work, Work], options: GrowthOptions): Promise<string> {
   const rateOf = async (one: Work): Promise<number> => {
-    signal.throwIfAborted()
-    const { callsPerSecond, faults } = await one.run(seconds, (load) => load())
+    const { callsPerSecond, faults } = await one.run(options.seconds, (load) => load())
     if (faults.length > 0) throw new Error(`${one.title}: ${faults.join('; ')}`)
     return callsPerSecond
   }
+  return compareRates(works, rateOf, options)
+}
+
+/** Describes the second workload's throughput as a percentage of the first's, after one warm-up round. */
+export async function compareRates<Workload>(
+  [reference, work]: readonly [Workload, Workload],
+  rateOf: (workload: Workload) => Promise<number>,
+  { rounds, signal }: GrowthOptions,
+): Promise<string> {
   const percents: number[] = []
   for (let round = 0; round <= rounds; round++) {
+    signal.throwIfAborted()
     const ratio = (await rateOf(work)) / (await rateOf(reference))
     if (round > 0) percents.push(Math.round(ratio * 100))
   }

@@ -1,4 +1,5 @@
 import { deepStrictEqual } from 'node:assert'
+import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { Sluice } from '@sluice/client'
 import type { Closers } from '@sluice/foundation'
@@ -58,9 +59,15 @@ export class AgeingCluster {
   }
 
   static async start(closers: Closers): Promise<AgeingCluster> {
-    const local = await LocalCluster.start({ env: SETTINGS })
+    const local = await LocalCluster.start({ env: SETTINGS, args: ['--access-control'] })
     closers.add('the cluster', () => local.destroy())
-    const { key } = await local.api.must('POST', '/access-keys', { scopes: ['admin:*'] })
+    const admin = new Sluice(`http://127.0.0.1:${local.port}`, {
+      key: (await readFile(path.join(local.dataDirectory, 'admin.key'), 'utf8')).trim(),
+    })
+    // Unlike the directory's own key, this one is part of a backup.
+    const { key } = await admin
+      .request('POST', '/access-keys', { scopes: ['admin:*'] })
+      .finally(() => admin.close())
     const cluster = new AgeingCluster(local, String(key), closers)
     await cluster.#createLiveData()
     return cluster

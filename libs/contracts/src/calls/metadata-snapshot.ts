@@ -9,7 +9,7 @@ export interface MetadataChunkCall {
   readonly indexMin: number
 }
 
-export interface MetadataChunkHead {
+interface MetadataChunkHead {
   readonly snapshot: string
   readonly isLast: boolean
   readonly index: number

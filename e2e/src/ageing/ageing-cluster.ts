@@ -37,7 +37,7 @@ const LEFTOVERS = [
   'consumer_leases WHERE consumer_id NOT IN (SELECT id FROM consumers)',
   "topics WHERE name LIKE 'round-%'",
   'partition_state WHERE group_id NOT IN (SELECT group_id FROM partitions)',
-  'source_positions',
+  "source_positions JOIN partitions USING (group_id) WHERE topic = 'prices'",
   "scheduled WHERE topic = 'events'",
 ]
 

@@ -58,9 +58,9 @@ afterAll(() => closers.closeAll())
 
 test('on a nearly full disk, a new group acknowledges and dead-letters messages', async () => {
   for await (const message of sluice.subscribe('jobs', { group: 'workers', maxDeliveries: 1 })) {
-    if (message.offset === 0) await message.ack()
+    if (message.offset === 0) message.ack()
     else {
-      await message.nack()
+      message.nack()
       break
     }
   }
@@ -91,7 +91,7 @@ test('on a nearly full disk, the first Kafka group joins and commits', async () 
 test('on a nearly full disk, a deleted topic leaves the database and the log', async () => {
   const databaseBytes = (): Promise<number> => select('SELECT pg_database_size(current_database())')
   expect(await databaseBytes()).toBeGreaterThan(30 * MIB)
-  await cluster.api.must('DELETE', '/topics/bulk')
+  await sluice.request('DELETE', '/topics/bulk')
   await eventually('the database shrinks', async () => (await databaseBytes()) < 15 * MIB)
   await eventually('one log segment is left', async () => {
     const names = await readdir(path.join(cluster.dataDirectory, 'broker-1', 'log'))

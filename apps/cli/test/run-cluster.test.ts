@@ -51,6 +51,7 @@ async function parts(databases: DatabaseServer = world.databaseServer): Promise<
       loadBalancerCount: 1,
       databaseUrls: [],
       databasePrefix: 'sluice_broker_',
+      postgresWalBytes: 2 ** 30,
       ...shortTimes,
     },
     scripts: fixtureScripts,

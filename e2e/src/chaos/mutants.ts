@@ -82,7 +82,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'libs/broker/dist/upkeep/log-truncation.js',
-        find: 'truncate(metadata.group, metadata.snapshotIndex);',
+        find: 'truncate(group, flusher.snapshotIndex);',
         replace: 'truncate(metadata.group, metadata.group.commit);',
       },
     ],

@@ -39,7 +39,16 @@ const below = {
 /** The folders of a package, lowest first: each imports only from those before it, and from the files named `base`. */
 const floors = {
   'libs/broker/src': {
-    base: ['config', 'kafka-config', 'broker-address', 'broker-peers', 'flush-progress', 'member-parts'],
+    base: [
+      'config',
+      'kafka-config',
+      'broker-address',
+      'broker-peers',
+      'cluster-limits',
+      'disk-budget',
+      'flush-progress',
+      'member-parts',
+    ],
     folders: [
       'replica',
       'delivery',
@@ -49,6 +58,7 @@ const floors = {
       'metadata',
       'scheduling',
       'upkeep',
+      'work-queues',
       'joining',
       'forced-recovery',
       'rpc',

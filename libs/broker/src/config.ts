@@ -15,7 +15,7 @@ import {
 } from '@sluice/service'
 import type { BrokerAddress } from './broker-address.js'
 import { type KafkaConfig, readKafkaConfig } from './kafka-config.js'
-import { type ClusterLimits, readClusterLimits } from './limits/cluster-limits.js'
+import { type ClusterLimits, readClusterLimits } from './cluster-limits.js'
 
 /** A broker's startup configuration. */
 export interface BrokerConfig {

@@ -6,7 +6,7 @@ import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
 import type { LogRecoveryParts } from './copying/log-recovery.js'
-import type { EssentialWrite } from './upkeep/disk-budget.js'
+import type { EssentialWrite } from './disk-budget.js'
 
 export interface MemberParts {
   readonly config: BrokerConfig

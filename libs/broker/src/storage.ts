@@ -23,7 +23,7 @@ import type { BrokerConfig } from './config.js'
 import type { NodeIdentity } from './joining/node-identity.js'
 import { describeStorage } from './metrics/describe-storage.js'
 import { BackgroundTasks } from './upkeep/background-tasks.js'
-import { segmentBytesOn } from './upkeep/disk-budget.js'
+import { segmentBytesOn } from './disk-budget.js'
 import { fullestDisk, measureDisk } from './upkeep/disk-space.js'
 import { DiskWatch, type DiskWatchParts } from './upkeep/disk-watch.js'
 

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState, parseMetadataCommand } from '@sluice/metadata'
-import { MetadataAdmission } from '../src/limits/metadata-admission.js'
+import { MetadataAdmission } from '../src/metadata/metadata-admission.js'
 import { ClientExpiry } from '../src/metadata/client-expiry.js'
 import { seriesRank, surveyedConsumers } from '../src/metrics/surveyed-consumers.js'
 

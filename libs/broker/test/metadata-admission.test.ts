@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { beforeEach, expect, test } from '@jest/globals'
 import { DEFAULT_SETTINGS, type MetadataCommand } from '@sluice/metadata'
-import { MetadataAdmission } from '../src/limits/metadata-admission.js'
+import { MetadataAdmission } from '../src/metadata/metadata-admission.js'
 import { MemoryMetadata } from '../src/testing/memory-metadata.js'
 
 const at = 1000

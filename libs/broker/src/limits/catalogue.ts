@@ -25,7 +25,7 @@ import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
 import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { INDEXED_LETTERS_MAX } from '../work-queues/dead-letter-index.js'
-import { CLUSTER_LIMITS } from './cluster-limits.js'
+import { CLUSTER_LIMITS } from '../cluster-limits.js'
 import type { Limit } from './limit.js'
 
 const CLUSTER: readonly Limit[] = [

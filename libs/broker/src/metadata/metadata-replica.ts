@@ -18,8 +18,8 @@ import {
   type SnapshotSource,
   type StateMachine,
 } from '@sluice/raft'
-import type { ClusterLimits } from '../limits/cluster-limits.js'
-import { type Decision, MetadataAdmission } from '../limits/metadata-admission.js'
+import type { ClusterLimits } from '../cluster-limits.js'
+import { type Decision, MetadataAdmission } from './metadata-admission.js'
 import { EndWaiters } from '../replica/end-waiters.js'
 import { PendingProposals } from '../replica/pending-proposals.js'
 import { type MetadataCopy, openMetadataSnapshot, readMetadataSnapshot } from './metadata-snapshot.js'

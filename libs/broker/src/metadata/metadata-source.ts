@@ -4,7 +4,7 @@ import type { Clock } from '@sluice/foundation'
 import type { MetadataFollower, MetadataListener } from '@sluice/broker-client'
 import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
-import type { Decision } from '../limits/metadata-admission.js'
+import type { Decision } from './metadata-admission.js'
 import type { ActivityGatherer } from './activity-gatherer.js'
 import type { MetadataReplica } from './metadata-replica.js'
 

@@ -26,7 +26,7 @@ import {
   type StrictSequence,
 } from '@sluice/partition'
 import type { RaftGroup } from '@sluice/raft'
-import type { EssentialWrite } from '../upkeep/disk-budget.js'
+import type { EssentialWrite } from '../disk-budget.js'
 import { DelayedReplication } from './delayed-replication.js'
 import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'

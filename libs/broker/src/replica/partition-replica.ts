@@ -30,7 +30,7 @@ import {
   type StateMachine,
   WalCorruptError,
 } from '@sluice/raft'
-import type { EssentialWrite } from '../upkeep/disk-budget.js'
+import type { EssentialWrite } from '../disk-budget.js'
 import { AppendClock } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
 import { EndWaiters } from './end-waiters.js'

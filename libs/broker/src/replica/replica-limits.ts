@@ -1,6 +1,6 @@
 import type { Clock } from '@sluice/foundation'
 import type { DuplicateBudget, RecentBudget } from '@sluice/partition'
-import type { EssentialWrite } from '../upkeep/disk-budget.js'
+import type { EssentialWrite } from '../disk-budget.js'
 import type { DedupKeyPolicy } from './dedup-key-policy.js'
 import type { EarlyResponses } from './early-responses.js'
 import type { LeaderCounts } from './leader-counts.js'

@@ -1,4 +1,4 @@
-import type { BrokerStatus } from '@sluice/contracts'
+import type { BrokerStatus, KafkaGroupChange, KafkaGroupsQuery, KafkaPartitionKey } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { BackupReads } from '../backup/backup-reads.js'
@@ -6,7 +6,6 @@ import type { DatabaseCopies } from '../copying/database-copies.js'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import type { Subscriptions } from '../delivery/subscriptions.js'
-import type { CoordinatorCalls } from '../kafka/groups/coordinator-calls.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { RateShares } from '../metadata/rate-shares.js'
@@ -37,7 +36,11 @@ export interface CallParts {
   readonly ranges: RangeCalls
   readonly sql: SqlCalls
   readonly stats: StatsCalls
-  readonly kafkaGroups: CoordinatorCalls
+  readonly kafkaGroups: {
+    groups(logId: number, query: KafkaGroupsQuery): Promise<unknown>
+    change(logId: number, change: KafkaGroupChange): Promise<void>
+    lowestOffsets(logId: number, keys: readonly KafkaPartitionKey[]): Promise<unknown>
+  }
 }
 
 /** Returns this broker's replica of a partition. @throws BrokerError TOPIC_NOT_FOUND, NOT_LEADER */

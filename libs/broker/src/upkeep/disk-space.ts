@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises'
 import type { SliceSpace } from '@sluice/persistence'
-import { diskBudget, floorBytes } from './disk-budget.js'
+import { diskBudget, floorBytes } from '../disk-budget.js'
 
 export interface DiskDirectories {
   readonly dataDirectory: string

@@ -1,7 +1,7 @@
 import type { BrokerStats } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { Logger } from 'pino'
-import { diskBudget, type EssentialWrite, floorBytes } from './disk-budget.js'
+import { diskBudget, type EssentialWrite, floorBytes } from '../disk-budget.js'
 import { type DiskSpace, usableBytes } from './disk-space.js'
 
 export interface DiskWatchParts {

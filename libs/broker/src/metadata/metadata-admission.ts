@@ -5,7 +5,7 @@ import {
   growthOf,
   limitRejection,
   registrationRoom,
-} from './cluster-limits.js'
+} from '../cluster-limits.js'
 
 export interface Decision {
   readonly version: number

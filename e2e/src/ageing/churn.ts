@@ -116,7 +116,7 @@ async function jobs({ sluice, name, size }: Round): Promise<void> {
     onError: () => undefined,
   }
   const working = sluice.work('jobs', options, (message) => {
-    const job = message.json() as { readonly name: string; readonly index: number }
+    const job = message.json<{ readonly name: string; readonly index: number }>()
     if (job.index % 10 === 1 && message.deliveryCount === 1) throw new Error('the mail server is busy')
     if (job.name === name) finished.add(job.index)
     if (job.index % 50 === 0) throw new UnrecoverableError('the address does not exist')

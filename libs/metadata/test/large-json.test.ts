@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { jsonPieces, LargeJsonParser } from '../src/transfer/large-json.js'
 
 const SEED = { seed: 44, numRuns: 500 }
-const text = fc.string({ unit: fc.constantFrom(...'"\\,[]{}: aé\0', '😀', '\ud800') })
+const text = fc.string({ unit: fc.constantFrom(...Array.from('"\\,[]{}: aé\0'), '😀', '\ud800') })
 const value = fc.oneof(text, fc.jsonValue({ maxDepth: 3 }), fc.dictionary(text, fc.array(text)))
 const object = fc.dictionary(text, fc.oneof(value, fc.array(value), fc.constant(undefined)))
 

@@ -182,6 +182,30 @@ describe('a cluster of three brokers', () => {
     expect(await committed(admin, topic, topic)).toEqual([-1, -1])
   })
 
+  test('a group without a commit has lag in a work queue until that topic is deleted from it', async () => {
+    const { api } = cluster
+    const publish = await createTopic('jobs')
+    await createTopic('next')
+    const clients = open()
+    const { consumer } = await clients.join('early', 'jobs')
+    await api.must('PATCH', '/topics/jobs', { retention_acked_ms: 1000 })
+    const expectTopics = (topics: object[]) =>
+      soon(async () =>
+        expect(await api.must('GET', '/groups/early')).toMatchObject({ kafka_group: { topics } }),
+      )
+    await expectTopics([{ partitions: [{ lag: 0 }, { lag: 0 }] }])
+    await consumer.disconnect()
+    await publish(1, 'a', 'b')
+    await expectTopics([{ lag: 2, partitions: [{ cursor: null }, { cursor: null }] }])
+    await soon(async () => expect(await run('health')).toContain('early'))
+    expect(await (await clients.admin()).fetchOffsets({ groupId: 'early' })).toEqual([])
+
+    await clients.join('early', 'next')
+    expect(await run('group', 'delete', 'early', '--topic', 'next')).toContain('subscribe to this topic')
+    await run('group', 'delete', 'early', '--topic', 'jobs')
+    await expectTopics([{ topic: 'next' }])
+  })
+
   test('members and offsets survive a rewrite of the log and the loss of the coordinator', async () => {
     const group = 'survivor'
     const log = `${GROUP_LOG}.${groupLogPartitionOf(group, [1, 2, 3, 4, 5, 6, 7, 8])!}`
@@ -292,7 +316,7 @@ describe('a cluster with access control', () => {
     ]).toMatchObject([
       { code: 'FORBIDDEN' },
       { code: 'FORBIDDEN' },
-      { code: 'INVALID_REQUEST' },
+      { code: 'FORBIDDEN' },
       { topics: ['mine'] },
     ])
     expect([await committed(admin, 'both', 'mine'), await committed(admin, 'both', 'theirs')]).toEqual([

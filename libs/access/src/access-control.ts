@@ -95,9 +95,13 @@ export class AccessControl {
   check({ name, grants }: Caller, needs: readonly Need[], fields: readonly unknown[]): void {
     const topics = needs.some(isForTopic) ? topicsIn(fields) : []
     if (needs.length === 0 || needs.some((need) => grants.allow(need, topics))) return
+    const isForAllTopics = topics.length === 0 && needs.includes('admin:*')
     // Throws the same error for a missing topic as without access control.
-    if (topics.length === 0 && needs.some(isForTopic)) toTopicName(undefined)
-    const wanted = needs.map((need) => need.replace('{topic}', topics.join(' and '))).join(' or ')
+    if (topics.length === 0 && needs.some(isForTopic) && !isForAllTopics) toTopicName(undefined)
+    const wanted = needs
+      .filter((need) => !isForAllTopics || !isForTopic(need))
+      .map((need) => need.replace('{topic}', topics.join(' and ')))
+      .join(' or ')
     throw new BrokerError(
       'FORBIDDEN',
       `${name} does not allow this request, which needs the scope ${wanted}`,

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import type { TopicInfo, TopicSettings } from '@sluice/metadata'
-import { changeOf, configsOf } from '../src/kafka/apis/topic-configs.js'
+import { alterationOf, changeOf, configsOf } from '../src/kafka/apis/topic-configs.js'
 
 const NAME = 'delete.retention.ms'
 const limits = { messageBytesMax: 1000 }
@@ -35,4 +35,20 @@ test('cleanup.policy changes only the retention limits that a topic has, so a ne
     new Map([['retention.ms', '5']]),
   )
   expect(compacted.settings).toEqual({ retentionByKey: true, retentionMs: null })
+})
+
+test.each([
+  ['retention.ms', '-1', null],
+  ['cleanup.policy', 'compact', null],
+  ['retention.ms', '5', undefined],
+  ['retention.ms', null, undefined],
+  ['cleanup.policy', 'compact,delete', undefined],
+])('retention_acked_ms is reported, and the change for %s=%s has it as %s', (name, value, expected) => {
+  const queue = { settings: { retentionAckedMs: 9 } } as TopicInfo
+  const entries = new Map([[name, value]])
+  expect(configsOf(queue, limits).at(-1)).toMatchObject({ name: 'sluice.retention.acked.ms', value: '9' })
+  expect(alterationOf(queue, entries, limits).settings?.retentionAckedMs).toBe(expected)
+  expect(alterationOf({ ...queue, settings: {} }, entries, limits).settings).not.toHaveProperty(
+    'retentionAckedMs',
+  )
 })

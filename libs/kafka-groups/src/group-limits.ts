@@ -15,7 +15,7 @@ export interface GroupLimits {
   readonly initialRebalanceDelayMs: number
   /** How long a group with neither members nor offsets stays listed. */
   readonly emptyRetentionMs: number
-  /** How long an empty group keeps its offsets after its last member or commit. */
+  /** How long a group keeps its offsets in a topic after its last subscriber or commit. */
   readonly offsetsRetentionMs: number
   /** How long a group counts as in use after a repeated commit of a client that is not a member. */
   readonly inUseMs: number

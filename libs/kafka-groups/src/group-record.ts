@@ -55,6 +55,16 @@ export interface CommittedOffset extends PartitionKey {
   readonly offset: number
   readonly leaderEpoch: number
   readonly metadata: string
+  /** Present if no client committed this offset. It makes a subscription to a work queue outlast the group's members. */
+  readonly isPlaceholder?: true
+  /** Since when the group's members have not subscribed to the topic, in milliseconds since the epoch. */
+  readonly unsubscribedAt?: number | undefined
+}
+
+export const NO_OFFSET = -1
+
+export function isCommitted(offset: CommittedOffset | undefined): boolean {
+  return offset !== undefined && offset.isPlaceholder !== true
 }
 
 /** The approximate size of the field names and numbers of one member or offset in JSON. */

@@ -1,6 +1,12 @@
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { GroupLimits } from './group-limits.js'
-import { type CommittedOffset, type GroupRecord, offsetBytes, type PartitionKey } from './group-record.js'
+import {
+  type CommittedOffset,
+  type GroupRecord,
+  isCommitted,
+  offsetBytes,
+  type PartitionKey,
+} from './group-record.js'
 import {
   failedJoin,
   failedSync,
@@ -15,12 +21,15 @@ import {
 import { Group, type GroupHost } from './group.js'
 import { IdleGroups } from './idle-groups.js'
 import { deletionRecords, offsetRecords, type StoredGroups } from './stored-groups.js'
+import { missingPlaceholders, resubscribedOffsets } from './subscription-offsets.js'
 import type { LowestOffset } from './topic-readers.js'
 
 export type RemovalCause = 'evicted' | 'expired'
 
 /** Bounds the work of one tick. */
 const EXPIRIES_PER_TICK = 500
+/** The minimum number of checks for unsubscribed topics within `offsetsRetentionMs`. */
+const SWEEPS_PER_RETENTION = 10
 
 interface Environment {
   readonly limits: GroupLimits
@@ -34,7 +43,10 @@ interface Environment {
   readonly append: (record: GroupRecord, at: number) => void
   /** Has a key for each group whose client commits without membership and is still connected. */
   readonly connected: ReadonlyMap<string, unknown>
+  /** Returns true if the feature level allows eviction, and the expiry of unsubscribed topics. */
   readonly mayEvict: () => boolean
+  /** Returns a topic's id if it is a work queue. */
+  readonly queueIdOf: (topic: string) => string | undefined
   /** Reports groups that have lost their offsets, after the records of that were appended. */
   readonly onRemoved: (cause: RemovalCause, groups: readonly string[]) => void
 }
@@ -58,12 +70,15 @@ export class GroupTable {
   readonly #environment: Environment
   /** The size of all members. Joins add to it, and each tick measures it again. */
   #memberBytes = 0
+  #sweptAt = -Infinity
 
   /** @param stored the state of the log, which the table takes over */
   constructor(stored: StoredGroups, environment: Environment) {
-    const { limits, now, date, uniqueId, append, connected } = environment
+    const { limits, now, date, uniqueId, append, connected, queueIdOf } = environment
     this.#environment = environment
-    this.#idle = new IdleGroups({ stored, limits, now, connected })
+    const holdsQueue = (name: string): boolean =>
+      stored.topics(name).some(({ topic }) => queueIdOf(topic) !== undefined)
+    this.#idle = new IdleGroups({ stored, limits, now, connected, holdsQueue })
     this.stored = stored
     this.#limits = limits
     this.#write = (record) => {
@@ -75,7 +90,13 @@ export class GroupTable {
       limits,
       now,
       uniqueId,
-      makeRoom: (name, growthBytes) => this.#makeRoom(name, growthBytes),
+      makeRoom: (name, growthBytes, topics) => {
+        const placeholders = missingPlaceholders(stored.topics(name), topics ?? [], queueIdOf)
+        return this.#makeRoom(
+          name,
+          placeholders.reduce((sum, offset) => sum + offsetBytes(offset), growthBytes),
+        )
+      },
       storedGeneration: (name) => stored.generation(name),
       store: this.#write,
     }
@@ -100,6 +121,11 @@ export class GroupTable {
   /** Returns how long a group has had no member and no commit, or `undefined` if it has members. */
   idleMs(name: string): number | undefined {
     return this.#idle.idleMs(name)
+  }
+
+  /** Returns how long this table has had a group. */
+  ageMs(name: string): number {
+    return this.#environment.now() - this.#groups.get(name)!.knownSince
   }
 
   /** Returns the groups that are in use, and the most recently used of the others. */
@@ -148,14 +174,21 @@ export class GroupTable {
     const bytesBefore = group.sizeBytes
     group.join(request, respond)
     this.#memberBytes += group.sizeBytes - bytesBefore
-    if (!group.isIdle) this.#track(name, group)
+    if (group.isIdle) return
+    this.#track(name, group)
+    this.#holdQueuesOf(name)
+    this.#writeOffsets(name, resubscribedOffsets(this.stored.topics(name), group.topics), false)
   }
 
   /** Calls `respond` exactly once: at once, or when the group's leader has sent the assignments. */
   sync(name: string, request: SyncRequest, respond: (result: SyncResult) => void): void {
     const group = this.#groups.get(name)
     if (group === undefined) respond(failedSync(ErrorCode.UNKNOWN_MEMBER_ID))
-    else group.sync(request, respond)
+    else {
+      group.sync(request, respond)
+      // A short-lived member may leave before the next sweep.
+      this.#expireUnsubscribed(name, group)
+    }
   }
 
   heartbeat(name: string, claim: MemberClaim): number {
@@ -163,6 +196,8 @@ export class GroupTable {
   }
 
   leave(name: string, member: MemberName): number {
+    // A topic may have just become a work queue.
+    this.#holdQueuesOf(name)
     return this.#groups.get(name)?.leave(member) ?? ErrorCode.UNKNOWN_MEMBER_ID
   }
 
@@ -197,7 +232,7 @@ export class GroupTable {
   /** Gives an existing group its starting offsets. A partition with a committed offset keeps it. */
   seedOffsets(name: string, offsets: readonly CommittedOffset[]): void {
     if (!this.#groups.has(name)) return
-    const missing = offsets.filter((offset) => this.stored.offset(name, offset) === undefined)
+    const missing = offsets.filter((offset) => !isCommitted(this.stored.offset(name, offset)))
     this.#storeOffsets(name, missing, this.stored.isStandalone(name))
   }
 
@@ -205,6 +240,17 @@ export class GroupTable {
     const errorCode = this.checkEmpty(name)
     if (errorCode === ErrorCode.NONE) this.#drop(name)
     return errorCode
+  }
+
+  /** Deletes a group's offsets in a topic that no member subscribes to, and an empty group with its last offset. */
+  deleteTopic(name: string, topic: string): number {
+    const isEmpty = this.checkEmpty(name) === ErrorCode.NONE
+    if (this.subscriptions(name).has(topic)) return ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC
+    const all = this.stored.offsets(name)
+    const deleted = all.filter((offset) => offset.topic === topic)
+    return isEmpty && deleted.length === all.length
+      ? this.deleteGroup(name)
+      : this.deleteOffsets(name, deleted).errorCode
   }
 
   /** Deletes the offsets of topics that no member subscribes to. Returns an error code for the group, and one for each. */
@@ -237,6 +283,11 @@ export class GroupTable {
         }
   }
 
+  /** Stores the subscriptions to topics that have become work queues. Call it when topics change. */
+  holdQueues(): void {
+    for (const name of this.#active.keys()) this.#holdQueuesOf(name)
+  }
+
   /** Applies timeouts, and drops groups that have expired or have neither members nor offsets. Call it several times per second. */
   tick(): void {
     this.#memberBytes = 0
@@ -250,6 +301,7 @@ export class GroupTable {
       this.#drop(name)
     }
     this.#remove('expired', this.#idle.expired(EXPIRIES_PER_TICK))
+    this.#sweepIfDue()
   }
 
   /** Ends all parked joins and syncs with NOT_COORDINATOR. The table must not be used afterwards. */
@@ -263,6 +315,42 @@ export class GroupTable {
     if (protocolType.length > nameLengthMax) return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
     const isInRange = sessionTimeoutMs >= sessionTimeoutMsMin && sessionTimeoutMs <= sessionTimeoutMsMax
     return isInRange ? ErrorCode.NONE : ErrorCode.INVALID_SESSION_TIMEOUT
+  }
+
+  #holdQueuesOf(name: string): void {
+    const stored = this.stored.topics(name)
+    const topics = this.subscriptions(name)
+    const placeholders = missingPlaceholders(stored, topics, this.#environment.queueIdOf)
+    this.#writeOffsets(name, placeholders, false)
+  }
+
+  #sweepIfDue(): void {
+    const { offsetsRetentionMs, inUseMs } = this.#limits
+    const now = this.#environment.now()
+    if (now - this.#sweptAt < Math.min(offsetsRetentionMs / SWEEPS_PER_RETENTION, inUseMs)) return
+    this.#sweptAt = now
+    for (const [name, group] of this.#active) this.#expireUnsubscribed(name, group)
+  }
+
+  /** Starts or completes the expiry of each topic that the members of a group no longer subscribe to. */
+  #expireUnsubscribed(name: string, { isStable, topics }: Group): void {
+    const { offsetsRetentionMs } = this.#limits
+    const { date, mayEvict, onRemoved } = this.#environment
+    if (offsetsRetentionMs === Infinity || !isStable || topics.has(null) || !mayEvict()) return
+    const at = date()
+    for (const { topic, partitions } of this.stored.topics(name)) {
+      if (topics.has(topic)) continue
+      const offsets = [...partitions.values()]
+      if (offsets.every(({ unsubscribedAt = at }) => at - unsubscribedAt >= offsetsRetentionMs)) {
+        this.#deleteOffsets(name, offsets)
+        onRemoved('expired', [`${name} in ${topic}`])
+      } else {
+        const marked = offsets.flatMap((offset) =>
+          offset.unsubscribedAt === undefined ? { ...offset, unsubscribedAt: at } : [],
+        )
+        this.#writeOffsets(name, marked, false)
+      }
+    }
   }
 
   #storeOffsets(name: string, offsets: readonly CommittedOffset[], isStandalone: boolean): number[] {

@@ -21,8 +21,8 @@ export interface GroupHost {
   readonly limits: GroupLimits
   readonly now: () => number
   readonly uniqueId: () => string
-  /** Makes room for a group to exist and to grow, by evicting others if necessary. Returns false if it cannot. */
-  readonly makeRoom: (group: string, growthBytes: number) => boolean
+  /** Makes room for a group to exist, grow and subscribe, by evicting others if necessary. Returns false if it cannot. */
+  readonly makeRoom: (group: string, growthBytes: number, topics?: MemberRecord['topics']) => boolean
   readonly storedGeneration: (group: string) => GenerationRecord | undefined
   readonly store: (record: GenerationRecord) => void
 }
@@ -32,6 +32,8 @@ const ID_PREFIX_LENGTH_MAX = 128
 
 /** The membership of one group under Kafka's classic protocol. `GroupState` shows its transitions. */
 export class Group {
+  /** The monotonic time at which the group was created or loaded. */
+  readonly knownSince: number
   readonly #name: string
   readonly #host: GroupHost
   readonly #members = new Map<string, Member>()
@@ -50,6 +52,7 @@ export class Group {
   /** Restores the stored generation, if there is one. Its members start new sessions and need not rejoin. */
   constructor(name: string, host: GroupHost) {
     const stored = host.storedGeneration(name)
+    this.knownSince = host.now()
     this.#name = name
     this.#host = host
     for (const record of stored?.members ?? [])
@@ -64,6 +67,10 @@ export class Group {
 
   get isEmpty(): boolean {
     return this.#state === 'Empty'
+  }
+
+  get isStable(): boolean {
+    return this.#state === 'Stable'
   }
 
   /** True if the group is empty and expects no member, so that it has no timeouts. */
@@ -190,7 +197,7 @@ export class Group {
     const isFull =
       (isNew && this.memberCount >= limits.membersMax) ||
       growthBytes > Math.max(limits.groupBytesMax - this.sizeBytes, 0) ||
-      !makeRoom(this.#name, growthBytes)
+      !makeRoom(this.#name, growthBytes, member.topics)
     return isFull ? ErrorCode.GROUP_MAX_SIZE_REACHED : ErrorCode.NONE
   }
 

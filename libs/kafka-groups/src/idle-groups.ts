@@ -6,6 +6,7 @@ interface Parts {
   readonly limits: GroupLimits
   readonly now: () => number
   readonly connected: ReadonlyMap<string, unknown>
+  readonly holdsQueue: (group: string) => boolean
 }
 
 /** The groups without members in order of their last use. It decides which of them expire or are evicted. */
@@ -69,22 +70,28 @@ export class IdleGroups {
     return names
   }
 
-  /**
-   * Returns at least one group to evict, and enough to free `neededBytes`, or none if that is impossible. Groups
-   * without offsets go first, because they lose nothing.
-   */
+  /** Returns at least one group to evict, and enough to free `neededBytes`, or none if that is impossible. */
   toEvict(neededBytes: number, spared: string): string[] {
     const { stored } = this.#parts
     const names = new Set<string>()
     let freedBytes = 0
-    for (const candidates of [this.#withoutOffsets, this.#since.keys()])
-      for (const name of candidates) {
-        if (name === spared || names.has(name) || this.#isInUse(name)) continue
-        names.add(name)
-        freedBytes += stored.sizeBytesOf(name)
-        if (freedBytes >= neededBytes) return [...names]
-      }
+    for (const name of this.#evictionOrder()) {
+      if (name === spared || names.has(name) || this.#isInUse(name)) continue
+      names.add(name)
+      freedBytes += stored.sizeBytesOf(name)
+      if (freedBytes >= neededBytes) return [...names]
+    }
     return []
+  }
+
+  /** A group without offsets loses nothing, whereas one that holds a work queue may lose its unfinished messages. */
+  *#evictionOrder(): Generator<string> {
+    yield* this.#withoutOffsets
+    const holders: string[] = []
+    for (const name of this.#since.keys())
+      if (this.#parts.holdsQueue(name)) holders.push(name)
+      else yield name
+    yield* holders
   }
 
   #isInUse(name: string): boolean {

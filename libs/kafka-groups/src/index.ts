@@ -1,5 +1,11 @@
 export { GROUP_LIMITS, type GroupLimits } from './group-limits.js'
-export type { CommittedOffset, GroupRecord, MemberRecord } from './group-record.js'
+export {
+  type CommittedOffset,
+  type GroupRecord,
+  isCommitted,
+  type MemberRecord,
+  NO_OFFSET,
+} from './group-record.js'
 export type {
   GroupDescription,
   JoinRequest,

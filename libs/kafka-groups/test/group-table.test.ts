@@ -21,6 +21,7 @@ let now: number
 let log: [GroupRecord, number][]
 let removed: string[]
 let connected: Map<string, number>
+let queueIds: Map<string, string>
 let table: GroupTable
 let idCount = 0
 
@@ -29,6 +30,7 @@ beforeEach(() => {
   log = []
   removed = []
   connected = new Map()
+  queueIds = new Map()
   load()
 })
 
@@ -43,6 +45,7 @@ function load(limits: Partial<GroupLimits> = {}): void {
     date: () => 1_700_000_000_000 + now,
     connected,
     mayEvict: () => true,
+    queueIdOf: (topic) => queueIds.get(topic),
     onRemoved: (cause, groups) => removed.push(...groups.map((group) => `${cause} ${group}`)),
   })
 }
@@ -444,4 +447,89 @@ test('the lowest offset follows every change, and is 0 where a consuming group h
   expect(lowest()).toEqual({ group: 'a', offset: 7 })
   join()
   expect(lowest()).toEqual({ group: GROUP, offset: 0 })
+})
+
+describe('a work queue', () => {
+  const held = () => table.lowestOffsets([offset()])[0]?.offset
+  beforeEach(() => void queueIds.set('orders', 'id'))
+
+  test.each<[string, () => unknown, number | undefined]>([
+    ['commits', () => table.commit(GROUP, NO_MEMBER, [offset()]), 7],
+    ['inherits offsets', () => table.seedOffsets(GROUP, [offset()]), 7],
+    ['is deleted', () => table.deleteTopic(GROUP, 'orders'), undefined],
+    ['expires', () => advance(GROUP_LIMITS.emptyRetentionMs), undefined],
+  ])('is held by a group that left before its first commit, until it %s', (_, release, expected) => {
+    formGroup()
+    advance(10_000)
+    log = table.stored.recordsOf(GROUP).map((record) => [record, table.stored.usedAt(GROUP)!])
+    load({ offsetsRetentionMs: 2 * GROUP_LIMITS.emptyRetentionMs })
+    advance(GROUP_LIMITS.emptyRetentionMs)
+    expect(held()).toBe(0)
+    release()
+    expect(held()).toBe(expected)
+  })
+
+  test('is held by a group that subscribed while it was an ordinary topic', () => {
+    queueIds.clear()
+    formGroup()
+    expect(table.stored.hasOffsets(GROUP)).toBe(false)
+    queueIds.set('orders', 'id')
+    table.holdQueues()
+    advance(10_000)
+    expect(held()).toBe(0)
+  })
+
+  test('cannot be joined without room to store the subscription', () => {
+    join()
+    log = []
+    load({ stateBytesMax: table.sizeBytes - 1 })
+    expect(join()).toMatchObject([{ errorCode: ErrorCode.GROUP_MAX_SIZE_REACHED }])
+    expect(log).toEqual([])
+  })
+
+  test('has its groups evicted last', () => {
+    load({ groupsMax: 2 })
+    table.commit('worker', NO_MEMBER, [offset()])
+    table.commit('tail', NO_MEMBER, [offset({ topicId: 'other', topic: 'logs' })])
+    for (const group of ['a', 'b']) table.commit(group, NO_MEMBER, [offset()])
+    expect(removed).toEqual(['evicted tail', 'evicted worker'])
+  })
+})
+
+describe('a topic that a live group no longer subscribes to', () => {
+  const limits = { offsetsRetentionMs: 5000 }
+  const old = offset({ topicId: 'other', topic: 'refunds' })
+  let members: MemberClaim[]
+  beforeEach(() => {
+    load(limits)
+    table.commit(GROUP, NO_MEMBER, [offset(), old])
+    members = formGroup()
+    advance(4000)
+  })
+
+  test('can be deleted from the group', () => {
+    expect(table.deleteTopic(GROUP, 'orders')).toBe(ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
+    expect(table.deleteTopic(GROUP, 'refunds')).toBe(ErrorCode.NONE)
+    expect(table.stored.offsets(GROUP)).toEqual([offset()])
+  })
+
+  test('expires, and a failover does not restart that time', () => {
+    expect(removed).toEqual([])
+    load(limits)
+    advance(1000)
+    expect(removed).toEqual(['expired billing in refunds'])
+    expect(table.stored.offsets(GROUP)).toEqual([offset()])
+  })
+
+  test.each<[string, () => unknown]>([
+    ['commit', () => table.commit(GROUP, members[0]!, [old])],
+    ['subscriber', () => join({ topics: ['refunds'] })],
+  ])('is renewed by a %s', (_, renew) => {
+    renew()
+    load(limits)
+    advance(1000)
+    expect(removed).toEqual([])
+    advance(5000)
+    expect(removed).toHaveLength(1)
+  })
 })

@@ -54,6 +54,7 @@ export class SimulatedCoordinator {
       date: () => this.now,
       connected: new Map(),
       mayEvict: () => true,
+      queueIdOf: () => undefined,
       onRemoved: () => undefined,
       uniqueId: () => String(++this.#idCount),
       append: (record) => this.#queue.push(record),

@@ -134,9 +134,12 @@ export class KafkaGroups {
     const partitions = await Promise.all(
       topic.partitions.map(async ({ groupId, name }, index) => {
         const range = await this.#parts.partitions.offsets(groupId, 0, TIME)
-        const cursor = cursors.get(groupId) ?? null
-        const lag = cursor === null ? null : kafkaLagOf(cursor, range)
-        return { partition: name, index, cursor, end: range.end, lag }
+        const offset = cursors.get(groupId) ?? -1
+        const lag = kafkaLagOf(offset, range)
+        const position = { partition: name, index, cursor: offset === -1 ? null : offset, end: range.end }
+        return cursors.has(groupId)
+          ? { ...position, lag }
+          : { ...position, lag: null, ...(lag > 0 && { lag_max: lag }) }
       }),
     )
     return { topic: topic.name, lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0), partitions }

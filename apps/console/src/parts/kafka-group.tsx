@@ -18,7 +18,11 @@ const POSITIONS: readonly Column<KafkaGroup['topics'][number]['partitions'][numb
   { name: 'Kafka index', isNumber: true, cell: ({ index }) => index },
   { name: 'Committed offset', isNumber: true, cell: ({ cursor }) => count(cursor) },
   { name: 'End offset', isNumber: true, cell: ({ end }) => count(end) },
-  { name: 'Lag', isNumber: true, cell: ({ lag }) => count(lag) },
+  {
+    name: 'Lag',
+    isNumber: true,
+    cell: ({ lag, lag_max: max }) => (max === undefined ? count(lag) : `up to ${count(max)}`),
+  },
 ]
 
 /** Shows the members, offsets and lag of a Kafka group, and moves or deletes one that has no members. */

@@ -53,6 +53,12 @@ export class KafkaTopics {
     return this.#prefix() + topic.partitions[0]!.groupId.toString(16).padStart(8, '0')
   }
 
+  /** Returns a topic's id if it is a work queue. */
+  queueIdOf(name: string): string | undefined {
+    const topic = this.named(name)
+    return topic?.settings.retentionAckedMs === undefined ? undefined : this.idOf(topic)
+  }
+
   withId(id: string): TopicInfo | undefined {
     const partition = this.#parts.source.state.partitionByGroup(Number.parseInt(id.slice(-8), 16))
     const topic = partition && this.named(partition.topic)

@@ -13,7 +13,7 @@ export const deleteKafkaGroup = defineOperation({
   tag: 'Consumer groups',
   summary: 'Delete a Kafka group',
   description:
-    'Deletes a Kafka group that has no members, or only its offsets in one topic. A Sluice group with the same name is not affected.',
+    'Deletes a Kafka group that has no members, or only its offsets in one topic that no member subscribes to. A Sluice group with the same name is not affected.',
   request: validated(
     {
       params: kafkaGroupParams,

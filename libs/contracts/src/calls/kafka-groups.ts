@@ -20,6 +20,7 @@ export interface KafkaGroupDetail extends KafkaGroupSummary {
     readonly clientHost: string
     readonly partitions: readonly number[]
   }[]
+  /** In a work queue, a partition without a committed offset has -1, so that all its messages count as lag. */
   readonly offsets: readonly (readonly [partition: number, offset: number])[]
 }
 

@@ -36,6 +36,8 @@ export interface KafkaGroupStats extends KafkaGroupSummary {
   readonly offsets: readonly (readonly [partition: number, offset: number])[]
   /** How long the group has had no member and no commit. Absent if it has members, and before version 0.5.0. */
   readonly idleMs?: number
+  /** How long the coordinator has had the group. Absent if it is idle, and before version 0.5.0. */
+  readonly ageMs?: number
 }
 
 /** The latest outcomes of a group's delivery attempts at one broker. Ages are in milliseconds. */

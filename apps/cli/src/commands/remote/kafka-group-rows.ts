@@ -9,9 +9,10 @@ export function kafkaOffsetRows({ topics, members }: KafkaGroup): string[][] {
     members.flatMap(({ member, partitions }) => partitions.map((name) => [name, member])),
   )
   const rows = topics.flatMap(({ partitions }) =>
-    partitions.map(({ partition, index, cursor, end, lag }) => [
+    partitions.map(({ partition, index, cursor, end, lag, lag_max: lagMax }) => [
       partition,
-      ...[index, cursor, end, lag].map((value) => String(value ?? '-')),
+      ...[index, cursor, end].map((value) => String(value ?? '-')),
+      lagMax === undefined ? String(lag ?? '-') : `up to ${lagMax}`,
       owners.get(partition) ?? '-',
     ]),
   )

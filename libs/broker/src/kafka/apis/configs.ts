@@ -9,7 +9,14 @@ import { handle, type Handler } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
 import { attempt, type Failure, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
-import { changeOf, type ConfigEntry, ConfigSource, configsOf, isList, overridesOf } from './topic-configs.js'
+import {
+  alterationOf,
+  type ConfigEntry,
+  ConfigSource,
+  configsOf,
+  isList,
+  overridesOf,
+} from './topic-configs.js'
 
 interface Resource {
   readonly resourceType: number
@@ -138,8 +145,8 @@ async function alter(
     )
   access.check('admin', name)
   await topics.refresh()
-  const overrides = overridesOf(await topics.find(name))
-  const change = changeOf(edits(overrides), config, overrides)
+  const topic = await topics.find(name)
+  const change = alterationOf(topic, edits(overridesOf(topic)), config)
   if (!validateOnly)
     await topics.propose({ kind: 'alter-topic', at: clock.now(), topic: name, ...change, by: access.name })
   return undefined

@@ -34,6 +34,7 @@ const TYPES = {
 const BATCH_PREFIX_BYTES = 12
 const FOREVER = '9223372036854775807'
 const TOMBSTONE_RETENTION = 'delete.retention.ms'
+const ACKED_RETENTION = 'sluice.retention.acked.ms'
 
 /**
  * Kafka's topic configuration, with types and defaults. Entries that `changeOf` does not map to a setting have no effect.
@@ -103,7 +104,7 @@ export function configsOf(topic: TopicInfo, { messageBytesMax }: Limits): readon
     'max.message.bytes': messageBytesMax,
     'min.insync.replicas': Math.floor(topic.replicationFactor / 2) + 1,
   }
-  return Array.from(ENTRIES, ([name, [type, fallback]]) => ({
+  const entries = Array.from(ENTRIES, ([name, [type, fallback]]) => ({
     name,
     value: overrides.get(name) ?? String(defaults[name] ?? fallback),
     readOnly: false,
@@ -111,6 +112,37 @@ export function configsOf(topic: TopicInfo, { messageBytesMax }: Limits): readon
     configSource: overrides.has(name) ? ConfigSource.TOPIC : ConfigSource.DEFAULT,
     configType: TYPES[type][0],
   }))
+  const { retentionAckedMs } = topic.settings
+  if (retentionAckedMs === undefined) return entries
+  return [
+    ...entries,
+    {
+      name: ACKED_RETENTION,
+      value: String(retentionAckedMs),
+      readOnly: true,
+      isDefault: false,
+      configSource: ConfigSource.TOPIC,
+      configType: TYPES.long[0],
+    },
+  ]
+}
+
+/**
+ * Converts configuration entries to a change of an existing topic. A client that asks for unlimited retention or for
+ * compaction alone expects consumed messages to stay, so both remove `retention_acked_ms`.
+ * @throws KafkaError INVALID_CONFIG
+ */
+export function alterationOf(
+  topic: TopicInfo,
+  entries: ReadonlyMap<string, string | null>,
+  limits: Limits,
+): TopicChange {
+  const change = changeOf(entries, limits, overridesOf(topic))
+  const isUnlimited = typeof entries.get('retention.ms') === 'string' && change.settings?.retentionMs === null
+  const isOnlyCompacted = entries.get('cleanup.policy')?.includes('delete') === false
+  return topic.settings.retentionAckedMs !== undefined && (isUnlimited || isOnlyCompacted)
+    ? { ...change, settings: { ...change.settings, retentionAckedMs: null } }
+    : change
 }
 
 export function isList(name: string): boolean {
@@ -159,6 +191,8 @@ function toTombstoneRetention(value: string | null): number | null {
 }
 
 function checked(name: string, given: string | null, { messageBytesMax }: Limits): string | null {
+  if (name === ACKED_RETENTION)
+    throw invalid(`${name} is read-only. Change the topic's retention_acked_ms over HTTP.`)
   const [type] = ENTRIES.get(name) ?? []
   if (type === undefined) throw invalid(`Unknown topic config name: ${name.slice(0, 100)}`)
   if (given === null) return null

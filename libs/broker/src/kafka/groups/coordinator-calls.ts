@@ -97,16 +97,9 @@ export class CoordinatorCalls {
   }
 }
 
-/** Deletes a group's offsets in one topic or in all, and the group with its last offset. */
 function remove(table: GroupTable, { group, topic }: KafkaGroupChange): number {
-  const errorCode = table.checkEmpty(group)
-  if (errorCode !== ErrorCode.NONE)
-    return errorCode === ErrorCode.GROUP_ID_NOT_FOUND ? ErrorCode.NONE : errorCode
-  const all = table.stored.offsets(group)
-  const deleted = all.filter((offset) => topic === undefined || offset.topic === topic)
-  return deleted.length === all.length
-    ? table.deleteGroup(group)
-    : table.deleteOffsets(group, deleted).errorCode
+  const errorCode = topic === undefined ? table.deleteGroup(group) : table.deleteTopic(group, topic)
+  return errorCode === ErrorCode.GROUP_ID_NOT_FOUND ? ErrorCode.NONE : errorCode
 }
 
 function rejection(errorCode: number, group: string): BrokerError {
@@ -116,6 +109,12 @@ function rejection(errorCode: number, group: string): BrokerError {
       return new BrokerError(
         'GROUP_NOT_EMPTY',
         `Kafka group ${group} has members. Stop its consumers first.`,
+        options,
+      )
+    case ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC:
+      return new BrokerError(
+        'GROUP_NOT_EMPTY',
+        `Kafka group ${group} has members that subscribe to this topic. Stop or unsubscribe them first.`,
         options,
       )
     case ErrorCode.INVALID_COMMIT_OFFSET_SIZE:

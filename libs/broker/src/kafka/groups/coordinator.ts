@@ -9,6 +9,7 @@ import type { RemovalAudit } from './removal-audit.js'
 import type { StandaloneClients } from './standalone-clients.js'
 
 export type CoordinatorParts = Pick<KafkaParts, 'source' | 'reader' | 'clock' | 'logger'> & {
+  readonly topics: Pick<KafkaParts['topics'], 'queueIdOf'>
   readonly limits: GroupLimits
   readonly standalone: Pick<StandaloneClients, 'groups'>
   readonly audit: Pick<RemovalAudit, 'add'>
@@ -24,7 +25,7 @@ export class Coordinator {
   readonly #table: GroupTable
   /** The monotonic time before which no rewrite starts. It is infinite while one is running. */
   #rewriteAt = 0
-  /** The version of the topics for which the offsets of deleted topics were last dropped. */
+  /** The version of the topics that the groups were last adjusted to. */
   #topicsVersion = -1
   #isClosed = false
 
@@ -39,6 +40,7 @@ export class Coordinator {
       append: (record, at) => log.append(record, at),
       connected: parts.standalone.groups,
       mayEvict: () => parts.source.state.settings.featureLevel >= GROUP_EVICTION_LEVEL,
+      queueIdOf: (topic) => parts.topics.queueIdOf(topic),
       onRemoved: (cause, groups) =>
         void log.committed().then(
           () => parts.audit.add(cause, groups),
@@ -76,15 +78,16 @@ export class Coordinator {
     return result
   }
 
-  /** Applies timeouts, drops the offsets of deleted topics, and starts a rewrite of the log if one is due. */
+  /** Follows changes of topics, applies timeouts, and starts a rewrite of the log if one is due. */
   tick(): void {
     const { source, clock } = this.#parts
     if (this.#log.replica.shortage !== undefined) return
-    this.#table.tick()
     if (this.#topicsVersion !== source.state.topicsVersion) {
       this.#topicsVersion = source.state.topicsVersion
       this.#table.dropTopics((topicId) => source.state.wasRemoved(Number.parseInt(topicId.slice(-8), 16)))
+      this.#table.holdQueues()
     }
+    this.#table.tick()
     if (clock.monotonic() >= this.#rewriteAt && this.#log.needsRewrite(this.#table.stored.sizeBytes))
       void this.#rewrite()
   }

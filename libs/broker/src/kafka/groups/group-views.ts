@@ -1,5 +1,5 @@
 import type { KafkaGroupDetail, KafkaGroupStats, KafkaGroupSummary } from '@sluice/contracts'
-import type { GroupTable } from '@sluice/kafka-groups'
+import { type GroupTable, isCommitted, NO_OFFSET } from '@sluice/kafka-groups'
 import { assignedPartitions } from '@sluice/kafka-protocol'
 import type { KafkaTopics } from '../kafka-topics.js'
 
@@ -13,10 +13,11 @@ export class GroupViews {
 
   stats(table: GroupTable, group: string): KafkaGroupStats {
     const idleMs = table.idleMs(group)
+    const summary = this.summary(table, group)
     return {
-      ...this.summary(table, group),
-      offsets: this.#offsets(table, group),
-      ...(idleMs !== undefined && { idleMs }),
+      ...summary,
+      offsets: this.#offsets(table, summary),
+      ...(idleMs === undefined ? { ageMs: Math.round(table.ageMs(group)) } : { idleMs }),
     }
   }
 
@@ -32,8 +33,9 @@ export class GroupViews {
 
   detail(table: GroupTable, group: string): KafkaGroupDetail {
     const { state, generation, protocol, members } = table.describe(group)!
+    const summary = this.summary(table, group)
     return {
-      ...this.summary(table, group),
+      ...summary,
       generation,
       assignor: protocol,
       members: members.map(({ memberId, instanceId, clientId, clientHost, topics, assignment }) => ({
@@ -43,7 +45,7 @@ export class GroupViews {
         clientHost,
         partitions: state === 'Stable' && topics !== null ? this.#assigned(assignment) : [],
       })),
-      offsets: this.#offsets(table, group),
+      offsets: this.#offsets(table, summary),
     }
   }
 
@@ -53,11 +55,20 @@ export class GroupViews {
     )
   }
 
-  #offsets(table: GroupTable, group: string): KafkaGroupDetail['offsets'] {
-    return table.stored.offsets(group).flatMap(({ topicId, partition: index, offset }) => {
-      const partition = this.#topics.withId(topicId)?.partitions[index]
-      return partition === undefined ? [] : [[partition.groupId, offset] as const]
-    })
+  #offsets(table: GroupTable, { group, topics }: KafkaGroupSummary): KafkaGroupDetail['offsets'] {
+    const held = topics
+      .filter((name) => this.#topics.queueIdOf(name) !== undefined)
+      .flatMap((name) =>
+        this.#topics.named(name)!.partitions.map(({ groupId }) => [groupId, NO_OFFSET] as const),
+      )
+    const committed = table.stored
+      .offsets(group)
+      .filter(isCommitted)
+      .flatMap(({ topicId, partition: index, offset }) => {
+        const partition = this.#topics.withId(topicId)?.partitions[index]
+        return partition === undefined ? [] : [[partition.groupId, offset] as const]
+      })
+    return [...new Map<number, number>([...held, ...committed])]
   }
 }
 

@@ -1,4 +1,4 @@
-import type { CommittedOffset } from '@sluice/kafka-groups'
+import { type CommittedOffset, isCommitted, NO_OFFSET } from '@sluice/kafka-groups'
 import { ErrorCode, OFFSET_FETCH, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
 import { handle, type Handler } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
@@ -10,7 +10,6 @@ type Query = RequestOf<typeof OFFSET_FETCH>['groups'][number]
 type Topics = NonNullable<ResponseOf<typeof OFFSET_FETCH>['topics']>
 
 const BATCHED_VERSION = 8
-const NO_OFFSET = -1
 
 /** Handles OffsetFetch. */
 export function offsetFetch(parts: GroupParts): Handler {
@@ -62,8 +61,10 @@ async function readOffsets(
   }
   return coordinator.read((table) => {
     checkRead(access, table, groupId)
-    const stored = table.stored.offsets(groupId).filter(({ topicId }) => topics.withId(topicId) !== undefined)
-    return [...inherited.filter((offset) => table.stored.offset(groupId, offset) === undefined), ...stored]
+    const stored = table.stored
+      .offsets(groupId)
+      .filter((offset) => isCommitted(offset) && topics.withId(offset.topicId) !== undefined)
+    return [...inherited.filter((offset) => !isCommitted(table.stored.offset(groupId, offset))), ...stored]
   })
 }
 

@@ -1,4 +1,4 @@
-import type { CommittedOffset, GroupTable } from '@sluice/kafka-groups'
+import { type CommittedOffset, type GroupTable, isCommitted } from '@sluice/kafka-groups'
 import type { TopicInfo } from '@sluice/metadata'
 import type { KafkaAccess } from '../kafka-access.js'
 import type { KafkaParts } from '../kafka-parts.js'
@@ -39,7 +39,12 @@ export class SluiceGroups {
       const consumer = source.state.consumerOfGroup(name, group)
       const topic = consumer && topics.named(name)
       if (consumer === undefined || topic === undefined || !mayReadTopic(access, name)) return []
-      const hasOffsets = table.stored.topics(group).some(({ topicId }) => topicId === topics.idOf(topic))
+      const hasOffsets = table.stored
+        .topics(group)
+        .some(
+          ({ topicId, partitions }) =>
+            topicId === topics.idOf(topic) && [...partitions.values()].some(isCommitted),
+        )
       return hasOffsets ? [] : this.#positions(topic, consumer.id)
     })
     return Promise.all(positions)

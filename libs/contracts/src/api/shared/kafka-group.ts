@@ -66,7 +66,14 @@ const Position = Strict({
   index: Count('The number by which Kafka clients know the partition.'),
   cursor: Nullable(Type.Integer({ description: 'The committed offset, or `null` if there is none.' })),
   end: Count('The offset that the next message published to the partition will have.'),
-  lag: Nullable(Count('The consumer lag in messages, or `null` if there is no committed offset.')),
+  lag: Nullable(
+    Count(
+      'The consumer lag in messages. Without a committed offset it is `null`, unless the topic has `retention_acked_ms`.',
+    ),
+  ),
+  lag_max: Type.Optional(
+    Count('The number of messages in the partition, if it has any and `lag` is `null`.'),
+  ),
 })
 
 export const KafkaGroup = Strict(
@@ -78,7 +85,7 @@ export const KafkaGroup = Strict(
     topics: List(
       Strict({
         topic: TopicName,
-        lag: Count('The consumer lag in messages, summed over the partitions that have a committed offset.'),
+        lag: Count('The consumer lag in messages, summed over the partitions whose lag is known.'),
         partitions: List(Position, 'The committed offset and the lag in each partition.'),
       }),
       'The topics that the group subscribes to or has offsets for.',

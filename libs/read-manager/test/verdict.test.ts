@@ -119,6 +119,20 @@ test('a limit that several brokers report is one problem, with the highest usage
   expect(problems).toMatchObject([{ summary: 'The limit partitions is 90% used' }])
 })
 
+test.each([
+  [60_000, 60_000, [], 'warning group_uncommitted'],
+  [59_000, 60_000, [], 'healthy'],
+  [60_000, 59_000, [], 'healthy'],
+  [60_000, 60_000, [9000], 'healthy'],
+])(
+  'a Kafka group of age %d, with a message of age %d and the offsets %j, is %s',
+  async (ageMs, messageAgeMs, committed, expected) => {
+    const offsets = committed.map((offset) => [groupId, offset] as const)
+    const group = { group: 'g', state: 'Stable', memberCount: 1, topics: ['jobs'], offsets, ageMs }
+    expect(await judged({ kafkaGroups: [group] }, { messageAgeMs })).toBe(expected)
+  },
+)
+
 test('two brokers lack a third replica, but a single broker is healthy', async () => {
   createCluster([1, 2])
   expect(await judged()).toBe('warning missing_replicas')

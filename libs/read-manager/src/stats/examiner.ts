@@ -21,6 +21,7 @@ import {
   replicaProblems,
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
+import { UncommittedGroups } from './problems/uncommitted-groups.js'
 import { gapsOf, type Health, healthOf } from './problems/verdict.js'
 import { type GroupSnapshot, type PartitionSnapshot, type Snapshot, snapshotOf } from './snapshot.js'
 import { messageCount, partitionsByTopic } from './topic-stats.js'
@@ -95,15 +96,17 @@ export class Examiner {
         i < TIMED.groupsMin ||
         this.#silentMs(group, snapshot.at) < TIMED.silentMsMax,
     )
+    const uncommitted = new UncommittedGroups(snapshot)
     const [timeOf] = await Promise.all([
       this.brokers.times(snapshot, [
         ...letterPartitions.flatMap(newestMessage),
         ...timed.flatMap(oldestMessages),
         ...heldMessages(snapshot),
+        ...uncommitted.messages,
       ]),
       this.#owners.update(letterPartitions),
     ])
-    const groups = this.#examineGroups(snapshot, letterTopics, timeOf)
+    const groups = this.#examineGroups(snapshot, letterTopics, uncommitted, timeOf)
     const failing = groups.flatMap(({ stats }) => ((stats.dead_letters ?? 0) > 0 ? [stats] : []))
     const deadLetters = deadLetterProblems(letterTopics, failing, timeOf, snapshot.at)
     const { state } = this.#parts.metadata
@@ -129,6 +132,7 @@ export class Examiner {
   #examineGroups(
     snapshot: Snapshot,
     letterTopics: ReadonlyMap<string, readonly PartitionSnapshot[]>,
+    uncommitted: UncommittedGroups,
     timeOf: TimeOf,
   ): readonly ExaminedGroup[] {
     const { at: now } = snapshot
@@ -149,7 +153,11 @@ export class Examiner {
       })
       const lastMinute = trends.lastMinute(key)
       const problem = groupProblem(group, stats, lastMinute, now)
-      return { stats, problem, isUndecided: problem === undefined && mayBeStalled(stats, lastMinute) }
+      return {
+        stats,
+        problem: problem ?? uncommitted.problemOf(group, timeOf),
+        isUndecided: problem === undefined && mayBeStalled(stats, lastMinute),
+      }
     })
   }
 

@@ -17,6 +17,7 @@ export const PROBLEM_KINDS = [
   'group_blocked',
   'group_stalled',
   'handler_hung',
+  'group_uncommitted',
   'lag_growing',
   'dead_letters',
   'deletion_held',

@@ -25,6 +25,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   group_failing: 'groups fail all their messages',
   group_blocked: 'groups are blocked by dead letters',
   group_stalled: 'groups have finished no message for a minute',
+  group_uncommitted: 'Kafka groups have partitions without a committed offset',
   handler_hung: 'groups have a handler that may be hung',
   lag_growing: 'groups have a growing lag',
   dead_letters: 'topics have new dead letters',
@@ -74,15 +75,13 @@ function rowsOf(alike: readonly Problem[]): Health['problems'] {
       summary: `${numberText(alike.length)} ${PLURALS[kind]!}`,
       detail: `${summary}. ${detail}`,
       count: alike.length,
-      instances: alike
-        .slice(0, INSTANCES_MAX)
-        .map(({ summary, detail, broker_id, group, topic }) => ({
-          summary,
-          detail,
-          ...(broker_id !== undefined && { broker_id }),
-          ...(group !== undefined && { group }),
-          ...(topic !== undefined && { topic }),
-        })),
+      instances: alike.slice(0, INSTANCES_MAX).map(({ summary, detail, broker_id, group, topic }) => ({
+        summary,
+        detail,
+        ...(broker_id !== undefined && { broker_id }),
+        ...(group !== undefined && { group }),
+        ...(topic !== undefined && { topic }),
+      })),
     },
   ]
 }

@@ -50,16 +50,22 @@ test('the overview, health, doctor and the metrics agree on a group that dead-le
   for (let i = 0; i < 3; i++) await work('nack')
   await untilProblems('group_failing', 'limit_usage', 'dead_letters')
 
-  const [health, doctor, samples] = await Promise.all([
+  const [health, doctor, strictHealth, strictDoctor, samples] = await Promise.all([
     run('health'),
     run('doctor'),
+    run('health', '--strict'),
+    run('doctor', '--strict'),
     scrape(cluster, 'read-manager'),
   ])
   const failed = {
     code: 1,
     output: expect.stringMatching(/\[group_failing\].*\[limit_usage\].*\[dead_letters\]/s),
   }
-  expect([health, doctor]).toMatchObject([failed, failed])
+  const passed = { ...failed, code: 0 }
+  expect([health, doctor, strictHealth, strictDoctor]).toMatchObject([passed, passed, failed, failed])
+  expect(health.output).toContain(
+    'deleting or shrinking a topic. To raise the limit, set SLUICE_CLUSTER_PARTITIONS_MAX.',
+  )
   expect(total(samples, 'sluice_health', { verdict: 'error' })).toBe(1)
   expect(total(samples, 'sluice_problems', { kind: 'group_failing', severity: 'error' })).toBe(1)
   expect(total(samples, 'sluice_problems', { kind: 'limit_usage', severity: 'warning' })).toBe(1)
@@ -69,4 +75,11 @@ test('the overview, health, doctor and the metrics agree on a group that dead-le
   const { code, output } = await run('health', '--json')
   expect(code).toBe(0)
   expect(JSON.parse(output)).toMatchObject({ verdict: 'warning', health_checks: expect.any(Array) })
+
+  await api.must('POST', '/topics', { topic: 'last', partitions: 1 })
+  await until(
+    async () => (await run('health')).code === 1,
+    30_000,
+    () => 'a reached limit does not fail the command',
+  )
 })

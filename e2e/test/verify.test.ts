@@ -108,5 +108,8 @@ test('what differs is found and repaired without being asked', async () => {
     () => 'the batch does not come back',
   )
   expect((await verify(running)).code).toBe(0)
+  expect((await running.api.must('GET', '/overview'))['problems']).toContainEqual(
+    expect.objectContaining({ kind: 'replicas_differ', severity: 'warning', topic: 'checked' }),
+  )
   await wholeTopic(running)
 })

@@ -173,6 +173,8 @@ export class ClusterMember {
         disk: parts.diskStats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
+        differences: () => this.upkeep.check.differences,
+        lateSchedules: () => schedulers.late,
         limits: () => this.#limits.read(),
         deletionHolds: () => ackedRetention.holds,
         retainedBytes: () => retainedBytes(parts.database),

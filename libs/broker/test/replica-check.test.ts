@@ -128,3 +128,19 @@ test('replicas that are behind or do not answer are named, and waited for where 
   databases.ends.delete(2)
   expect(await waited).toMatchObject({ same: [1, 2] })
 })
+
+test('a difference is unrepaired until all replicas match in its whole range', async () => {
+  const databases = new Databases('a', 'a', 'b')
+  databases.stuck.add(3)
+  const check = databases.check()
+  const isRepairedAfterCheck = async (from: number): Promise<boolean> => {
+    await check.check(replica, from, { awaitReplicas: false })
+    return check.differences[0]!.isRepaired
+  }
+  expect(await isRepairedAfterCheck(0)).toBe(false)
+  databases.contents.delete(3)
+  expect(await isRepairedAfterCheck(0)).toBe(false)
+  databases.contents.set(3, 'a')
+  expect(await isRepairedAfterCheck(1)).toBe(false)
+  expect(await isRepairedAfterCheck(0)).toBe(true)
+})

@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals'
 import {
   type AttemptStats,
   type BrokerStats,
+  type ClockReport,
   decodeJson,
   encodeJson,
   type PositionStats,
@@ -60,6 +61,7 @@ function addGroup(
 interface Conditions {
   /** The statistics of the brokers that do not lead the partition. */
   readonly others?: BrokerStats | BrokerError
+  readonly leaderClock?: Partial<ClockReport> | BrokerError
   readonly messageAgeMs?: number
   readonly refresh?: () => Promise<void>
 }
@@ -70,7 +72,9 @@ function health(leader: Partial<BrokerStats> = {}, conditions: Conditions = {}):
   const callBroker = (id: number, method: number, payload: Uint8Array): Promise<Uint8Array> => {
     if (method === RpcMethod.MESSAGE_TIMES)
       return Promise.resolve(encodeJson((decodeJson(payload) as unknown[]).map(() => NOW - messageAgeMs)))
-    const report = id === 1 ? led : others
+    const clock = (id === 1 ? conditions.leaderClock : undefined) ?? { now: NOW }
+    const stats = id === 1 ? led : others
+    const report = method === RpcMethod.CLOCK ? clock : stats
     return report instanceof BrokerError ? Promise.reject(report) : Promise.resolve(encodeJson(report))
   }
   return new ClusterStats({
@@ -108,6 +112,14 @@ test.each<[string, Partial<BrokerStats>, string]>([
   ['a limit at 81%', limit(81), 'warning limit_usage'],
   ['a limit at 100%', limit(100), 'error limit_usage'],
   ['an evicting limit at 100%', limit(100, 'kafka_groups_per_coordinator'), 'warning limit_usage'],
+  ['a flush backlog at 51%', limit(51, 'unflushed_bytes'), 'warning limit_usage'],
+  ['a schedule 10 s late', { lateSchedules: [{ topic: 'jobs', latenessMs: 10_000 }] }, 'healthy'],
+  [
+    'a schedule 11 s late',
+    { lateSchedules: [{ topic: 'jobs', latenessMs: 11_000 }] },
+    'warning schedules_late',
+  ],
+  ['another version', { version: '9.0.0' }, 'warning versions_differ'],
   ['omitted idle groups', { kafkaGroupsOmitted: { idle: 80_000, live: 0 } }, 'warning idle_groups'],
   ['omitted live groups', { groupsOmitted: { idle: 0, live: 1 } }, 'unknown'],
 ])('the verdict on a broker with %s', async (_name, report, expected) => {
@@ -132,6 +144,51 @@ test.each([
     expect(await judged({ kafkaGroups: [group] }, { messageAgeMs })).toBe(expected)
   },
 )
+
+test.each<[string, NonNullable<Conditions['leaderClock']>, string]>([
+  ['is within the thresholds', { now: NOW + 1000, offsetMs: 500 }, 'healthy'],
+  ['is fast', { now: NOW + 1001 }, 'warning clock_skew'],
+  ['is slow', { now: NOW - 1001 }, 'warning clock_skew'],
+  ['differs from NTP', { now: NOW, offsetMs: -501 }, 'warning clock_skew'],
+  ['is not reported', new BrokerError('BROKER_UNREACHABLE', 'timed out'), 'unknown'],
+])('the verdict on a clock that %s', async (_name, leaderClock, expected) => {
+  expect(await judged({}, { leaderClock })).toBe(expected)
+})
+
+test('differing replicas are an error until they are repaired or deleted, and a warning for an hour', async () => {
+  const old = { groupId, from: 0, to: 50, brokers: [2], isRepaired: false, ageMs: HOUR_MS }
+  const repaired = { ...old, isRepaired: true, ageMs: 0 }
+  expect(await judged({ differences: [old, repaired] })).toBe('error replicas_differ')
+  expect(await judged({ differences: [repaired] })).toBe('warning replicas_differ')
+  expect(await judged({ differences: [{ ...old, isRepaired: true }] })).toBe('healthy')
+  expect(await judged({ differences: [old], partitions: [{ groupId, start: 50, end: 60 }] })).toBe('healthy')
+})
+
+test('the replication lag of a broker is summed over the leaders', async () => {
+  const report: BrokerStats = { ...IDLE, replicationLags: [[3, 1]] }
+  const leader: Partial<BrokerStats> = { replicationLags: [[3, 10_000]] }
+  expect(await judged(leader)).toBe('healthy')
+  expect(await judged(leader, { others: report })).toBe('warning replica_lagging')
+})
+
+test('a broker needs a Kafka listener if other brokers have one', async () => {
+  const kafka = [{ name: 'default', host: '127.0.0.1', port: 9092 }]
+  const listen = (id: number) =>
+    apply({
+      kind: 'update-broker',
+      at: 1,
+      id,
+      host: '127.0.0.1',
+      port: 7000 + id,
+      uuid: String(id).repeat(32),
+      kafka,
+    })
+  listen(1)
+  listen(2)
+  expect((await health()).problems).toMatchObject([{ kind: 'kafka_listener_missing', broker_id: 3 }])
+  listen(3)
+  expect(await judged()).toBe('healthy')
+})
 
 test('two brokers lack a third replica, but a single broker is healthy', async () => {
   createCluster([1, 2])

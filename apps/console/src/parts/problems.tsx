@@ -12,7 +12,7 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
         const cause = `#/${causeOf(problem)}`
         return (
           <li
-            key={`${kind} ${severity} ${cause} ${kind === 'limit_usage' ? summary : topic}`}
+            key={`${kind} ${severity} ${cause} ${kind === 'limit_usage' || kind === 'replicas_differ' ? summary : topic}`}
             class={severity}
           >
             <span class="severity">{severity}</span>
@@ -51,6 +51,7 @@ export function problemsOf(overview: ClusterOverview | undefined): readonly Prob
 
 function causeOf({ kind, broker_id: broker, group, topic }: Problem): string {
   if (kind === 'idle_groups') return 'groups'
+  if (kind === 'versions_differ') return 'brokers'
   if (broker !== undefined) return `brokers/${broker}`
   if (group !== undefined) return at('groups', group)
   return topic === undefined ? 'partitions' : at('topics', topic)

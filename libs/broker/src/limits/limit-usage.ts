@@ -5,7 +5,7 @@ import type { BrokerConfig } from '../config.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import { LIMITS } from './catalogue.js'
-import { maximumOf, type MeasuredBroker, type Meter } from './limit.js'
+import { type Limit, maximumOf, type MeasuredBroker, type Meter } from './limit.js'
 
 interface UsageParts extends MeasuredBroker {
   readonly config: BrokerConfig
@@ -45,9 +45,22 @@ function* scan(parts: UsageParts): Generator<undefined, readonly LimitUsage[]> {
     if (limit.meter === undefined) continue
     const reading = yield* measure(limit.meter, parts, kafka)
     if (reading !== undefined)
-      usages.push({ name: limit.meter.name, ...reading, max: maximumOf(limit.max, settings) })
+      usages.push({
+        name: limit.meter.name,
+        ...reading,
+        max: maximumOf(limit.max, settings),
+        remedy: remedyOf(limit),
+      })
   }
   return usages
+}
+
+function remedyOf({ removedBy, setting }: Limit): string {
+  const raise = setting === undefined ? '' : ` To raise the limit, set ${setting}.`
+  return `Usage is lowered by ${removedBy.charAt(0).toLowerCase()}${removedBy.slice(1)}.${raise}`.replaceAll(
+    '`',
+    '"',
+  )
 }
 
 function* measure(

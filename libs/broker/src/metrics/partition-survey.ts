@@ -3,6 +3,7 @@ import type { MetadataState } from '@sluice/metadata'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { addReplicationLags } from '../replica/replication-lag.js'
 import { surveyedConsumers } from './surveyed-consumers.js'
 
 /** A consumer's lag, summed over the partitions that this broker leads. */
@@ -60,20 +61,14 @@ function* scan({ replicas, state }: SurveysParts): Generator<undefined, Survey> 
 }
 
 function addReplica(survey: Survey, replica: PartitionReplica): void {
-  const { group, info } = replica
+  const { group } = replica
   if (!group.isLeader) {
     if (group.state.leader === 0) survey.leaderless++
     else survey.following++
     return
   }
   survey.leading++
-  for (const id of info.replicas as readonly number[]) {
-    if (id === group.state.leader) continue
-    const progress = group.progress(id as never)
-    // The lag of a replica is unknown until it has responded to this leader.
-    const missing = progress === undefined || progress.match === 0 ? 0 : group.commit - progress.match
-    survey.behind.set(id, (survey.behind.get(id) ?? 0) + Math.max(missing, 0))
-  }
+  addReplicationLags(survey.behind, replica)
   if (missingReplicas(replica).length > 0) survey.underReplicated++
 }
 

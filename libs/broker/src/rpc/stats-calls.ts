@@ -10,12 +10,13 @@ import {
   type StatsRequest,
 } from '@sluice/contracts'
 import { appendTimeOf, BrokerError, readBatchHeader } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { BUILD_VERSION, type Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { addReplicationLags } from '../replica/replication-lag.js'
 import { reportedGroups } from './reported-groups.js'
 
 interface StatsParts {
@@ -28,13 +29,15 @@ interface StatsParts {
   readonly disk: () => BrokerStats['disk']
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
+  readonly differences: () => NonNullable<BrokerStats['differences']>
+  readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
   readonly retainedBytes: () => Promise<ReadonlyMap<number, number>>
   readonly clock: Clock
 }
 
-type Scanned = Pick<BrokerStats, 'partitions' | 'attempts' | 'groupsOmitted'>
+type Scanned = Pick<BrokerStats, 'partitions' | 'attempts' | 'replicationLags' | 'groupsOmitted'>
 
 /**
  * Reports statistics of the partitions that this broker leads. Leadership is not confirmed with the other replicas,
@@ -67,6 +70,9 @@ export class StatsCalls {
       ...kafka,
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
+      differences: this.#parts.differences(),
+      lateSchedules: this.#parts.lateSchedules(),
+      version: BUILD_VERSION,
       limits,
       ...(databaseFailure !== undefined && { databaseFailure }),
       ...(rejection !== undefined && { rejection }),
@@ -126,11 +132,13 @@ export class StatsCalls {
       .flat()
       .flatMap((id) => fetches.outcomes.stats(id, clock.now()) ?? [])
     const partitions: PartitionStats[] = []
+    const lags = new Map<number, number>()
     for (const replica of led) {
       if (!replica.isLeading) continue
       const { groupId, topic } = replica.info
       const positions = (byTopic.get(topic) ?? []).map((id) => this.#position(replica, id))
       const missing = missingReplicas(replica)
+      addReplicationLags(lags, replica)
       partitions.push({
         groupId,
         start: replica.logStart,
@@ -143,6 +151,7 @@ export class StatsCalls {
     return {
       partitions,
       attempts,
+      replicationLags: [...lags],
       ...(omitted.idle + omitted.live > 0 && { groupsOmitted: omitted }),
     }
   }

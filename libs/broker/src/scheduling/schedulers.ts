@@ -1,3 +1,4 @@
+import type { BrokerStats } from '@sluice/contracts'
 import { topicOfScheduleLog } from '@sluice/domain'
 import type { Labels, Metrics } from '@sluice/service'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -55,6 +56,15 @@ export class Schedulers {
       if (isGone && !this.#replicas.has(groupId)) await indexes.abandon(groupId)
     }
     await indexes.deleteObsolete(signal)
+  }
+
+  /** The topics whose due messages are waiting for this broker to release them. */
+  get late(): NonNullable<BrokerStats['lateSchedules']> {
+    return [...this.#schedulers.values()].flatMap(({ replica, latenessMs }) =>
+      replica.isLeading && latenessMs > 0
+        ? [{ topic: topicOfScheduleLog(replica.info.topic)!, latenessMs }]
+        : [],
+    )
   }
 
   describe(metrics: Metrics): void {

@@ -1,3 +1,4 @@
+import type { BrokerStats } from '@sluice/contracts'
 import { delay, messageOf } from '@sluice/foundation'
 import { type BatchRange, isComparable, type RangeDigest } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -45,6 +46,13 @@ const ALARMS_MAX = 100
 const BEHIND_TRIES = 20
 const RETRY_DELAY_MS = 250
 
+interface TrackedAlarm {
+  readonly groupId: number
+  readonly alarm: CheckAlarm
+  /** The offset up to which all replicas have since matched in the alarm's range. */
+  matchedTo: number
+}
+
 interface Reply {
   readonly broker: number
   readonly digest?: RangeDigest
@@ -64,7 +72,7 @@ export class ReplicaCheck {
   #rangesChecked = 0
   #differences = 0
   #repairs = 0
-  #alarms: CheckAlarm[] = []
+  #alarms: TrackedAlarm[] = []
 
   constructor(parts: {
     readonly brokerId: number
@@ -83,8 +91,19 @@ export class ReplicaCheck {
       rangesChecked: this.#rangesChecked,
       differences: this.#differences,
       repairs: this.#repairs,
-      alarms: this.#alarms,
+      alarms: this.#alarms.map(({ alarm }) => alarm),
     }
+  }
+
+  get differences(): NonNullable<BrokerStats['differences']> {
+    return this.#alarms.map(({ groupId, matchedTo, alarm: { from, to, brokers, repaired, at } }) => ({
+      groupId,
+      from,
+      to,
+      brokers,
+      isRepaired: repaired || matchedTo >= to,
+      ageMs: this.#now() - at,
+    }))
   }
 
   /**
@@ -116,7 +135,10 @@ export class ReplicaCheck {
     if (compared.length < 2) return found
     this.#rangesChecked++
     const digests = compared.map(({ digest }) => digest!.digest)
-    if (new Set(digests).size === 1) return { ...found, same: compared.map(({ broker }) => broker) }
+    if (new Set(digests).size === 1) {
+      if (compared.length === replicas.length) this.#noteMatch(range, replica.logStart)
+      return { ...found, same: compared.map(({ broker }) => broker) }
+    }
     const wanted = digests.find(
       (one) => digests.filter((other) => other === one).length > replicas.length / 2,
     )
@@ -126,7 +148,8 @@ export class ReplicaCheck {
       wanted === undefined
         ? []
         : await this.#repair(different, { ...range, digest: wanted, source: same[0]! })
-    this.#alarm({ ...found, same, different, repaired })
+    if (same.length + repaired.length === replicas.length) this.#noteMatch(range, replica.logStart)
+    this.#alarm(groupId, { ...found, same, different, repaired })
     return { ...found, same, different, repaired }
   }
 
@@ -203,12 +226,18 @@ export class ReplicaCheck {
     return repaired
   }
 
-  #alarm({ partition, from, to, same, different, repaired }: RangeCheck): void {
+  #noteMatch({ groupId, from, to }: BatchRange, logStart: number): void {
+    for (const tracked of this.#alarms)
+      if (tracked.groupId === groupId && from <= Math.max(tracked.matchedTo, logStart))
+        tracked.matchedTo = Math.max(tracked.matchedTo, to)
+  }
+
+  #alarm(groupId: number, { partition, from, to, same, different, repaired }: RangeCheck): void {
     const isRepaired = different.length > 0 && repaired.length === different.length
     this.#differences++
     this.#repairs += repaired.length
     const alarm = { partition, from, to, brokers: different, repaired: isRepaired, at: this.#now() }
-    this.#alarms = [...this.#alarms.slice(1 - ALARMS_MAX), alarm]
+    this.#alarms = [...this.#alarms.slice(1 - ALARMS_MAX), { groupId, alarm, matchedTo: from }]
     this.#logger.error(
       { partition, from, to, same, different, repaired },
       isRepaired

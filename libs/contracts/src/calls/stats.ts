@@ -91,6 +91,18 @@ export interface LimitUsage {
   readonly max: number
   /** What has this use, such as a partition's name. Absent for a limit of the cluster or the broker. */
   readonly subject?: string
+  /** Sentences that say how to lower the usage or raise the limit. */
+  readonly remedy?: string
+}
+
+/** An offset range in which the replicas of a partition stored different messages. */
+interface ReplicaDifference {
+  readonly groupId: number
+  readonly from: number
+  readonly to: number
+  readonly brokers: readonly number[]
+  readonly isRepaired: boolean
+  readonly ageMs: number
 }
 
 /** The response of STATS: the partitions that a broker leads, and the Kafka groups that it coordinates. */
@@ -109,6 +121,11 @@ export interface BrokerStats {
   readonly attempts?: readonly AttemptStats[]
   readonly deletionHolds?: readonly DeletionHold[]
   readonly shrinkBlocks?: readonly ShrinkBlock[]
+  readonly differences?: readonly ReplicaDifference[]
+  /** Summed over the partitions that this broker leads. */
+  readonly replicationLags?: readonly (readonly [follower: number, entries: number])[]
+  readonly lateSchedules?: readonly { readonly topic: string; readonly latenessMs: number }[]
+  readonly version?: string
   /** The number of the cluster's Sluice groups whose positions were left out. */
   readonly groupsOmitted?: { readonly idle: number; readonly live: number }
   /** The number of this broker's Kafka groups that were left out. */

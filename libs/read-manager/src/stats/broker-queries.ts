@@ -1,6 +1,7 @@
 import type { MetadataFollower } from '@sluice/broker-client'
 import {
   type BrokerStats,
+  type ClockReport,
   decodeJson,
   encodeJson,
   MESSAGE_TIMES_MAX,
@@ -10,7 +11,15 @@ import {
   type StatsRequest,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { BrokerReport, Snapshot } from './snapshot.js'
+import type { Clock } from '@sluice/foundation'
+import { type BrokerReport, reportsOf, type Snapshot } from './snapshot.js'
+
+export interface BrokerClock {
+  /** The absolute difference from this process's clock, as far as the round-trip time cannot explain it. */
+  readonly skewMs: number
+  /** The absolute difference between the machine's clock and NTP, or 0 if it was not measured. */
+  readonly offsetMs: number
+}
 
 /** A broker that takes longer than this many milliseconds to respond counts as down. */
 const TIMEOUT_MS = 3000
@@ -30,6 +39,18 @@ export class BrokerQueries {
     const ask = async (id: number) =>
       [id, await this.#ask<BrokerStats>(id, RpcMethod.STATS, request)] as const
     return new Map(await Promise.all(brokers.map(({ id }) => ask(id))))
+  }
+
+  /** Compares the clocks of the brokers that reported statistics. A clock is `undefined` if the request failed. */
+  async clocks(snapshot: Snapshot, clock: Clock): Promise<ReadonlyMap<number, BrokerClock | undefined>> {
+    const compare = async (id: number): Promise<[number, BrokerClock | undefined]> => {
+      const sentAt = clock.now()
+      const report = await this.#ask<ClockReport>(id, RpcMethod.CLOCK)
+      if (typeof report === 'string') return [id, undefined]
+      const skewMs = Math.max(sentAt - report.now, report.now - clock.now(), 0)
+      return [id, { skewMs, offsetMs: Math.abs(report.offsetMs ?? 0) }]
+    }
+    return new Map(await Promise.all(reportsOf(snapshot).map(({ id }) => compare(id))))
   }
 
   /** Returns the size in bytes of each partition whose leader reports it, by Raft group id. */

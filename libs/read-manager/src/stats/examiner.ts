@@ -13,6 +13,7 @@ import { DeadLetterOwners } from './dead-letter-owners.js'
 import { type GroupStats, groupStats } from './group-stats.js'
 import type { History } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
+import { differingVersions, missingListeners } from './problems/deployment-problems.js'
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import {
   blockedShrinks,
@@ -21,6 +22,8 @@ import {
   replicaProblems,
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
+import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
+import { lateSchedules, skewedClocks } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
 import { gapsOf, type Health, healthOf } from './problems/verdict.js'
 import { type GroupSnapshot, type PartitionSnapshot, type Snapshot, snapshotOf } from './snapshot.js'
@@ -97,13 +100,14 @@ export class Examiner {
         this.#silentMs(group, snapshot.at) < TIMED.silentMsMax,
     )
     const uncommitted = new UncommittedGroups(snapshot)
-    const [timeOf] = await Promise.all([
+    const [timeOf, clocks] = await Promise.all([
       this.brokers.times(snapshot, [
         ...letterPartitions.flatMap(newestMessage),
         ...timed.flatMap(oldestMessages),
         ...heldMessages(snapshot),
         ...uncommitted.messages,
       ]),
+      this.brokers.clocks(snapshot, this.#parts.clock),
       this.#owners.update(letterPartitions),
     ])
     const groups = this.#examineGroups(snapshot, letterTopics, uncommitted, timeOf)
@@ -113,6 +117,12 @@ export class Examiner {
     const problems = [
       ...brokerProblems(snapshot, state.settings.featureLevel),
       ...replicaProblems(snapshot, state),
+      ...differingReplicas(snapshot),
+      ...laggingReplicas(snapshot),
+      ...skewedClocks(clocks),
+      ...lateSchedules(snapshot),
+      ...missingListeners(snapshot, state),
+      ...differingVersions(snapshot),
       ...heldDeletions(snapshot, timeOf),
       ...blockedShrinks(snapshot),
       ...idleGroups(snapshot),
@@ -120,6 +130,8 @@ export class Examiner {
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
     const unchecked = [...gapsOf(snapshot)]
+    for (const [id, clock] of clocks)
+      if (clock === undefined) unchecked.push(`Broker ${id} did not report its clock.`)
     if (!isRefreshed) unchecked.push('The metadata leader did not respond.')
     const undecided = groups.find(({ isUndecided }) => isUndecided)
     if (undecided !== undefined)

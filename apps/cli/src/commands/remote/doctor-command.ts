@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { readSettings } from '../../settings/settings.js'
 import { counted } from '../../terminal/amount-text.js'
+import { STRICT_HELP, type StrictFlag } from './cluster-health.js'
 import { examine } from './doctor/examine.js'
 import { type CheckName, type CheckResult, CHECKS } from './doctor/finding.js'
 import type { OperatorContext } from './operator-context.js'
@@ -17,10 +18,11 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
       'diagnose problems with a cluster and its machine, and suggest fixes; changes nothing; ' +
         'exits with 1 if it finds a fault, or with 2 if it finds none but could not check everything',
     )
-  remoteCommand(doctor, context, async (sluice, flags) => {
+    .option('--strict', STRICT_HELP)
+  remoteCommand<StrictFlag>(doctor, context, async (sluice, flags) => {
     const dataDir = localDirectory(flags, env)
     const settings = dataDir === undefined ? undefined : readSettings(env, { dataDir })
-    const results = await examine(sluice, settings, context)
+    const results = await examine(sluice, settings, context, flags)
     const faultCount = CHECKS.reduce((sum, name) => sum + results[name].findings.length, 0)
     const uncheckedCount = CHECKS.reduce((sum, name) => sum + (results[name].unchecked?.length ?? 0), 0)
     if (flags.json === true) say(jsonText(reportOf(results)))

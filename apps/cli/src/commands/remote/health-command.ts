@@ -1,12 +1,19 @@
 import type { Sluice } from '@sluice/client'
 import { type Command, Option } from 'commander'
 import { printable } from '../../terminal/printable.js'
-import { type ClusterHealth, clusterHealth } from './cluster-health.js'
+import {
+  type ClusterHealth,
+  clusterHealth,
+  isFault,
+  otherInstances,
+  STRICT_HELP,
+  type StrictFlag,
+} from './cluster-health.js'
 import { allChecks, firstChecks, type HealthCheck, type HealthQuery, topicWarnings } from './health-checks.js'
 import type { OperatorContext } from './operator-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 
-const EXIT_CODES = { healthy: 0, warning: 0, error: 1, unknown: 2 } as const
+const EXIT_CODES = { fault: 1, unchecked: 2 } as const
 const HEADING = ['subject', 'status', 'since', 'last active', 'reason']
 /** Maximum number of producers, and of consumers, in the unfiltered table. */
 const CLIENTS_SHOWN = 100
@@ -17,7 +24,7 @@ export function addHealthCommand(program: Command, context: OperatorContext): vo
     .command('health')
     .description(
       'show the health verdict, the problems, and which brokers, producers and consumers are alive or dead; ' +
-        'exits with 1 if there is an error, or with 2 if it could not check everything',
+        'exits with 1 if the cluster has an error, or with 2 if it could not check everything',
     )
     .addOption(
       new Option('--type <type>', 'show only this type, without the verdict').choices([
@@ -32,14 +39,19 @@ export function addHealthCommand(program: Command, context: OperatorContext): vo
         'dead',
       ]),
     )
-  remoteCommand<HealthQuery>(health, context, async (sluice, flags) => {
+    .addOption(new Option('--strict', STRICT_HELP).conflicts(['type', 'status']))
+  remoteCommand<HealthQuery & StrictFlag>(health, context, async (sluice, flags) => {
     if (flags.type === undefined && flags.status === undefined) return printHealth(sluice, flags, context)
     const checks = await allChecks(sluice, flags)
     printRows(context, flags, { rows: [HEADING, ...checks.map(rowOf)], response: { health_checks: checks } })
   })
 }
 
-async function printHealth(sluice: Sluice, flags: RemoteFlags, context: OperatorContext): Promise<void> {
+async function printHealth(
+  sluice: Sluice,
+  flags: RemoteFlags & StrictFlag,
+  context: OperatorContext,
+): Promise<void> {
   const isJson = flags.json === true
   const [health, warnings] = await Promise.all([clusterHealth(sluice), topicWarnings(sluice)])
   const { checks, truncated } = isJson
@@ -56,7 +68,8 @@ async function printHealth(sluice: Sluice, flags: RemoteFlags, context: Operator
   for (const type of truncated)
     context.say(`Only ${CLIENTS_SHOWN} ${type}s are shown. To list all, add --type ${type}.`)
   if (!isJson) printVerdict(health, context)
-  context.setExitCode(EXIT_CODES[health.verdict])
+  if (health.problems.some((problem) => isFault(problem, flags))) context.setExitCode(EXIT_CODES.fault)
+  else if (health.unchecked.length > 0) context.setExitCode(EXIT_CODES.unchecked)
 }
 
 function printVerdict(
@@ -65,10 +78,11 @@ function printVerdict(
 ): void {
   say('')
   say(`Verdict: ${verdict}`)
-  for (const { kind, severity, summary, detail } of problems) {
+  for (const problem of problems) {
+    const { kind, severity, summary, detail } = problem
     const print = severity === 'error' ? alarm : say
     print(`${severity.padEnd(INDENT)}${printable(summary)} [${kind}]`)
-    say(' '.repeat(INDENT) + printable(detail))
+    for (const line of [detail, ...otherInstances(problem)]) say(' '.repeat(INDENT) + printable(line))
   }
   for (const line of unchecked) say('unknown'.padEnd(INDENT) + printable(line))
 }

@@ -8,11 +8,17 @@ export const PROBLEM_KINDS = [
   'disk_space',
   'broker_down',
   'no_leader',
+  'replicas_differ',
   'flush_stalled',
   'database_failing',
   'limit_usage',
   'under_replicated',
   'missing_replicas',
+  'replica_lagging',
+  'clock_skew',
+  'schedules_late',
+  'kafka_listener_missing',
+  'versions_differ',
   'group_failing',
   'group_blocked',
   'group_stalled',
@@ -39,7 +45,8 @@ export const Problem = Strict({
     description: 'The rule that found the problem. Later versions may add kinds.',
   }),
   severity: Type.Enum(['error', 'warning'], {
-    description: 'With `error`, a broker has failed, or messages are not being accepted or processed.',
+    description:
+      'With `error`, a broker has failed, replicas differ, or messages are not being accepted or processed.',
   }),
   ...DESCRIPTION,
 })

@@ -7,6 +7,8 @@ import type { Problem } from './problem.js'
 
 /** A limit is reported when more than this share of it is used. */
 const USED_SHARE_MAX = 0.8
+/** The threshold of the alert SluiceDatabaseBehind. */
+const UNFLUSHED_SHARE_MAX = 0.5
 /** Reaching these limits evicts idle groups instead of rejecting new ones, if the feature level allows it. */
 const EVICTING: ReadonlySet<string> = new Set([
   'kafka_groups_per_coordinator',
@@ -27,7 +29,9 @@ export function brokerProblems(snapshot: Snapshot, featureLevel: number): readon
     .flatMap(({ id, stats }) =>
       (stats.limits ?? []).map((usage) => ({ id, usage, share: usage.used / usage.max })),
     )
-    .filter(({ share }) => share > USED_SHARE_MAX)
+    .filter(
+      ({ usage, share }) => share > (usage.name === 'unflushed_bytes' ? UNFLUSHED_SHARE_MAX : USED_SHARE_MAX),
+    )
     .sort((a, b) => b.share - a.share)
     .filter(({ usage }, i, all) => i === all.findIndex((other) => other.usage.name === usage.name))
   return [...problems, ...limits.map(({ id, usage }) => limitUsage(id, usage, featureLevel))]
@@ -105,14 +109,18 @@ function database(id: number, { flushStall, databaseFailure }: BrokerStats): Pro
   }
 }
 
-function limitUsage(id: number, { name, used, max, subject }: LimitUsage, featureLevel: number): Problem {
+function limitUsage(
+  id: number,
+  { name, used, max, subject, remedy }: LimitUsage,
+  featureLevel: number,
+): Problem {
   const evicts = EVICTING.has(name) && featureLevel >= GROUP_EVICTION_LEVEL
   const amountText = name.includes('bytes') ? bytesText : numberText
   return {
     kind: 'limit_usage',
     severity: used >= max && !evicts ? 'error' : 'warning',
     summary: `The limit ${name} is ${Math.floor((100 * used) / max)}% used`,
-    detail: `Broker ${id} reports ${amountText(used)} of ${amountText(max)}${subject === undefined ? '' : ` for ${subject}`}. The limits reference says what happens at the limit, and how to lower the usage.`,
+    detail: `Broker ${id} reports ${amountText(used)} of ${amountText(max)}${subject === undefined ? '' : ` for ${subject}`}. ${remedy ?? 'See the limits reference.'}`,
     broker_id: id,
   }
 }

@@ -1,14 +1,20 @@
-import type { ClusterHealth, Problem } from '../cluster-health.js'
+import {
+  type ClusterHealth,
+  isFault,
+  otherInstances,
+  type Problem,
+  type StrictFlag,
+} from '../cluster-health.js'
 import type { CheckResult, Finding } from './finding.js'
 
-/** Reports the problems that the cluster finds itself. Only its errors are faults. */
-export function checkHealth(health: ClusterHealth | undefined): CheckResult {
+/** Reports the problems that the cluster finds itself. */
+export function checkHealth(health: ClusterHealth | undefined, flags: StrictFlag): CheckResult {
   if (health === undefined) return { findings: [], isSkipped: true, summary: 'the cluster is not running' }
   const { verdict, problems, unchecked } = health
   return {
-    findings: problems.filter(({ severity }) => severity === 'error').map(findingOf),
-    warnings: problems.filter(({ severity }) => severity === 'warning').map(findingOf),
-    isSkipped: verdict === 'unknown',
+    findings: problems.filter((problem) => isFault(problem, flags)).map(findingOf),
+    warnings: problems.filter((problem) => !isFault(problem, flags)).map(findingOf),
+    isSkipped: unchecked.length > 0,
     summary: `the verdict is ${verdict}`,
     unchecked,
   }
@@ -16,7 +22,12 @@ export function checkHealth(health: ClusterHealth | undefined): CheckResult {
 
 function findingOf(problem: Problem): Finding {
   const { kind, summary, detail } = problem
-  return { code: kind, subject: subjectOf(problem), problem: `${summary}.`, remedy: detail }
+  return {
+    code: kind,
+    subject: subjectOf(problem),
+    problem: `${summary}.`,
+    remedy: [detail, ...otherInstances(problem)].join(' '),
+  }
 }
 
 function subjectOf({ broker_id: broker, group, topic }: Problem): string {

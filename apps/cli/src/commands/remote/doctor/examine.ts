@@ -3,6 +3,7 @@ import { BUILD_VERSION } from '@sluice/foundation'
 import { brokerDatabases } from '../../../supervisor/broker-databases.js'
 import type { ClusterSettings } from '../../../settings/settings.js'
 import type { AskParts } from '../broker-status.js'
+import type { StrictFlag } from '../cluster-health.js'
 import { checkClock } from './check-clock.js'
 import { checkClusters } from './check-clusters.js'
 import { checkDatabases } from './check-database.js'
@@ -30,6 +31,7 @@ export async function examine(
   sluice: Sluice,
   local: ClusterSettings | undefined,
   parts: AskParts,
+  flags: StrictFlag,
 ): Promise<Readonly<Record<CheckName, CheckResult>>> {
   const site = local === undefined ? undefined : readLocalSite(local.dataDirectory)
   const { brokers, silence, notReady, health } = await askCluster(sluice, site, parts)
@@ -56,7 +58,7 @@ export async function examine(
     peers: checkPeers({ processes, brokers, silence, notReady }),
     clusters: checkClusters(site?.state?.clusterId, site?.brokerDirectories ?? [], brokers),
     kafka,
-    health: checkHealth(health),
+    health: checkHealth(health, flags),
   }
 }
 

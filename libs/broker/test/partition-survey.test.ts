@@ -35,7 +35,11 @@ function surveys(
   consumers: readonly number[] = [],
   clock = new ManualClock(),
 ): PartitionSurveys {
-  const state = { consumersOf: () => new Set(consumers) } as unknown as MetadataState
+  const state = {
+    groupConsumers: () => consumers.map((id) => ({ id, topic: 'orders' })),
+    recentlyDeadConsumers: [],
+    aliveIds: () => new Set(),
+  } as unknown as MetadataState
   return new PartitionSurveys({ replicas: () => replicas, state: () => state, clock })
 }
 

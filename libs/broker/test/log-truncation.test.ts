@@ -12,7 +12,7 @@ function truncate({ pinnedMib = 0, freeMib = 10_000, rowCount = 10, snapshotInde
     host: { compact: (_group: unknown, index: number) => result.truncatedTo.push(index) },
     wal: { stats: () => ({ diskBytes: 96 * MIB }), pinnedBytes: () => pinnedMib * MIB },
     limits: { logBytesMax: 32 * MIB },
-    disk: { freeBytes: freeMib * MIB, freeBytesMin: 256 * MIB },
+    disk: { freeBytes: freeMib * MIB, freeBytesMin: 256 * MIB, shortage: freeMib < 256 ? 'full' : undefined },
     replicas: [{ group, flushedIndex: FLUSHED }],
     metadata: { group, rowCount, flusher: { snapshotIndex, requestSnapshot: () => result.snapshots++ } },
   } as unknown as LogTruncationParts)
@@ -22,10 +22,11 @@ function truncate({ pinnedMib = 0, freeMib = 10_000, rowCount = 10, snapshotInde
 test.each([
   ['overtakes a lagging replica whose entries pin too much of the log', { pinnedMib: 32 }, FLUSHED],
   [
-    'overtakes a lagging replica earlier on a disk that is filling up',
+    'lets a replica catch up while a disk that is filling up still accepts messages',
     { pinnedMib: 31, freeMib: 300 },
-    FLUSHED,
+    HELD_BY_ALL,
   ],
+  ['overtakes a lagging replica earlier on a full disk', { pinnedMib: 31, freeMib: 250 }, FLUSHED],
   [
     'keeps what a lagging replica needs while only other Raft groups keep the log above its limit',
     { pinnedMib: 31 },

@@ -50,5 +50,7 @@ export function truncateLogs({ host, wal, limits, disk, replicas, metadata }: Lo
 /** Returns how much of the log a disk can keep for lagging replicas without that stopping publishing. */
 function affordableBytes(disk: BrokerStats['disk']): number {
   if (disk === undefined) return Number.POSITIVE_INFINITY
-  return Math.max((disk.freeBytes - disk.freeBytesMin) / 2, disk.freeBytesMin / 16)
+  // While messages arrive, a replica needs about two segments of them to outlast the installation of a snapshot.
+  const bytesMin = disk.freeBytesMin / (disk.shortage === undefined ? 2 : 16)
+  return Math.max((disk.freeBytes - disk.freeBytesMin) / 2, bytesMin)
 }

@@ -159,6 +159,7 @@ test('at the registration limit, the library and groups work, and pruning makes 
   const count = async (fields: object) =>
     (await api.must('POST', '/clients/delete', { type: 'consumer', topic, ...fields }))['count']
   expect([await count({ inactive_ms: 3_600_000 }), await count({ dry_run: true })]).toEqual([0, consumers])
+  await expect(count({ topic: 'misspelt' })).rejects.toThrow('TOPIC_NOT_FOUND')
   expect(await client('prune', '--topic', topic)).toEqual({ producers: 1, consumers, dry_run: false })
   expect(await client('list', '--topic', topic)).toMatchObject({ clients: [group] })
   expect(await count({ include_groups: true })).toBe(1)

@@ -43,5 +43,6 @@ export const deleteClients = defineOperation({
     count: Count('The number of clients that were deleted, or with `dry_run`, that match.'),
     has_more: Flag('Whether another request is needed to delete the remaining matches.'),
   }),
+  errors: ['TOPIC_NOT_FOUND'],
   example: { body: { type: 'producer', inactive_ms: 604_800_000 } },
 })

@@ -1,4 +1,4 @@
-import type { MetadataFollower } from '@sluice/broker-client'
+import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { ClientDeletion } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import { CLIENT_EXPIRY_LEVEL, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
@@ -26,8 +26,9 @@ export async function deleteDeadClients(
   by: string,
 ): Promise<DeletedClients> {
   const { metadata, clock, timeoutMs } = parts
-  const { type, includesGroups, inactiveMs, isDryRun } = request
+  const { type, topic, includesGroups, inactiveMs, isDryRun } = request
   await metadata.refresh()
+  if (topic !== undefined && metadata.state.topic(topic) === undefined) throw topicNotFound(topic, 'topic')
   const now = clock.now()
   const search = { ...request, status: 'dead', after: undefined, now } as const
   const isBatched = metadata.state.settings.featureLevel >= CLIENT_EXPIRY_LEVEL

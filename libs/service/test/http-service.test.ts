@@ -103,7 +103,7 @@ describe('failures', () => {
 
   test.each([
     { name: 'a path with a bad escape', url: '/things/%zz' },
-    { name: 'a part of a path that is too long', url: `/things/${'x'.repeat(1001)}` },
+    { name: 'a part of a path that is too long', url: `/things/${'x'.repeat(1025)}` },
   ])('$name is the envelope, too', async ({ url }) => {
     const response = await service().inject(url)
     expect(response.statusCode).toBe(400)

@@ -75,7 +75,7 @@ export class ScriptedBroker {
     this.#http = undefined
     await new Promise<void>((resolve) => {
       if (http === undefined) resolve()
-      else http.close(() => resolve())
+      else http.close(() => resolve()).closeAllConnections()
     })
   }
 }

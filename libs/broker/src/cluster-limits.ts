@@ -85,6 +85,11 @@ export function registrationRoom({ counts }: MetadataState, max: number, isEphem
   return Math.max(max - counts.registrations, headroom)
 }
 
+/** Dead-letter topics may exceed the partition limit by a tenth, because a failed message is unfinished until it has one. */
+export function deadLetterRoom(state: MetadataState, command: MetadataCommand, max: number): number {
+  return command.kind === 'create-topic' && state.isDeadLetterTopic(command.topic) ? Math.ceil(max / 10) : 0
+}
+
 export function limitRejection(state: MetadataState, resource: Resource, max: number): MetadataResult {
   const { code, noun, remedy, setting } = CLUSTER_LIMITS[resource]
   const message = `the cluster has ${state.counts[resource]} ${noun}, and the request would exceed the limit of ${max}: ${remedy}, or raise ${setting}`

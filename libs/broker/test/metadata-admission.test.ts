@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { beforeEach, expect, test } from '@jest/globals'
-import { DEFAULT_SETTINGS, type MetadataCommand } from '@sluice/metadata'
+import { DEFAULT_SETTINGS, type MetadataCommand, parseMetadataCommand } from '@sluice/metadata'
 import { MetadataAdmission } from '../src/metadata/metadata-admission.js'
 import { MemoryMetadata } from '../src/testing/memory-metadata.js'
 
@@ -51,6 +51,29 @@ test('concurrent commands fill a limit exactly, and the rejected ones stay out o
 test('concurrent producers of one new topic need room for only one partition', async () => {
   const commands = Array<MetadataCommand>(10).fill({ kind: 'register-producer', at, topic: 'a' })
   expect(await codesOf(...commands)).toEqual(Array(10).fill('ok'))
+})
+
+test('dead-letter topics can exceed the partition limit by a tenth', async () => {
+  metadata.propose(create('a', 4))
+  const retry = { delayMs: 0, growth: 'fixed', delayMsMax: 1, jitter: false }
+  for (const deadLetterTopic of ['failed', 'rejected']) {
+    const leases = { leaseMs: 1000, deliveriesMax: 1, deadLetterTopic, retry }
+    metadata.propose(
+      parseMetadataCommand({
+        kind: 'register-consumer',
+        at,
+        topic: 'a',
+        start: 'earliest',
+        ack: 'each',
+        leases,
+      }),
+    )
+  }
+  expect(await codesOf(create('b', 1), create('failed', 1), create('rejected', 1))).toEqual([
+    'PARTITION_LIMIT',
+    'ok',
+    'PARTITION_LIMIT',
+  ])
 })
 
 test('a failed command frees its reservation', async () => {

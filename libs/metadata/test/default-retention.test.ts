@@ -49,3 +49,19 @@ test('existing, dead-letter and internal topics keep everything', () => {
   apply('create-group-log')
   expect(state.toJSON().topics.map(({ settings }) => settings)).toEqual([{}, {}, {}, {}, {}])
 })
+
+test('a topic that becomes a dead-letter topic loses the defaults, but keeps its own retention', () => {
+  const retry = { delayMs: 0, growth: 'fixed', delayMsMax: 1, jitter: false }
+  create('inherited')
+  create('own')
+  apply('alter-topic', { topic: 'own', settings: { retentionMs: 9000 } })
+  for (const deadLetterTopic of ['inherited', 'own', 'unused']) {
+    const leases = { leaseMs: 1000, deliveriesMax: 1, deadLetterTopic, retry }
+    apply('register-consumer', { topic: 'existing', start: 'earliest', ack: 'each', leases })
+  }
+  expect(state.topic('inherited')?.settings).toEqual({})
+  expect(state.topic('own')?.settings).toEqual({ ...DEFAULTS, retentionMs: 9000 })
+  apply('pause-consumer', { topic: 'existing', id: 3, isPaused: true })
+  apply('deregister', { topic: 'existing', actor: 'consumer', id: 3 })
+  expect(create('unused')).toEqual(DEFAULTS)
+})

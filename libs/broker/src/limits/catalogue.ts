@@ -35,7 +35,7 @@ const CLUSTER: readonly Limit[] = [
     setting: CLUSTER_LIMITS.partitions.setting,
     removedBy: 'Deleting or shrinking a topic',
     atLimit:
-      "New topics, new partitions and a topic's first delayed message fail with `PARTITION_LIMIT`. Dead letters wait until their topic can be created.",
+      "New topics, new partitions and a topic's first delayed message fail with `PARTITION_LIMIT`. Dead-letter topics can exceed the limit by a tenth.",
     meter: { name: 'partitions', kind: 'cluster', read: ({ counts }) => counts.partitions },
   },
   {

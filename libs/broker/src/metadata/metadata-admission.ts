@@ -1,6 +1,7 @@
 import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
 import {
   type ClusterLimits,
+  deadLetterRoom,
   type Growth,
   growthOf,
   limitRejection,
@@ -54,7 +55,8 @@ export class MetadataAdmission {
     const growth = growthOf(state, command)
     if (growth === undefined) return this.#log.append(command)
     const [resource, count] = growth
-    const room = this.#limits[resource] - state.counts[resource]
+    const max = this.#limits[resource]
+    const room = max + deadLetterRoom(state, command, max) - state.counts[resource]
     if (count + this.#reserved[resource] <= room) return this.#appendReserving(command, growth)
     // The commands in flight may add less than they reserved, or the very topic that this one needs.
     if (this.#reserved[resource] > 0) return this.#settled.then(() => this.#admit(command))

@@ -1,10 +1,10 @@
 import { hasDeadLetterName, isInternalTopic } from '@sluice/domain'
-import type { ClusterSettings, ConsumerInfo, RetentionSettings } from './entities.js'
+import type { ClusterSettings, RetentionSettings } from './entities.js'
 import { RETENTION_FIELDS, type TopicSettingsChange } from './topic-settings.js'
 
 interface Cluster {
   readonly settings: ClusterSettings
-  readonly consumers: { all(): Iterable<ConsumerInfo> }
+  readonly consumers: { sendDeadLettersTo(topic: string): boolean }
 }
 
 /**
@@ -20,6 +20,5 @@ export function inheritedRetention(
   if (Object.keys(defaultRetention).length === 0) return {}
   if (own.retentionByKey === true || RETENTION_FIELDS.some((field) => own[field] !== undefined)) return {}
   if (isInternalTopic(topic) || hasDeadLetterName(topic)) return {}
-  for (const { leases } of cluster.consumers.all()) if (leases?.deadLetterTopic === topic) return {}
-  return defaultRetention
+  return cluster.consumers.sendDeadLettersTo(topic) ? {} : defaultRetention
 }

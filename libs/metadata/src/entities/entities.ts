@@ -163,6 +163,8 @@ export interface TopicInfo {
   readonly growth?: TopicGrowth
   /** The maximum partition count that automatic growth may reach. If absent, the cluster's limit applies. */
   readonly growthMax?: number
+  /** Set while the retention settings are those that the topic took from the cluster. */
+  readonly hasDefaultRetention?: true
   /** Set once Kafka clients use the topic. They address partitions by position, so none can be closed. */
   readonly fixedPartitions?: true
   /** The Kafka configuration entries that Sluice only stores and reports, by name. */

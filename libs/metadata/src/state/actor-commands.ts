@@ -4,6 +4,7 @@ import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, withConsumerChange } from '../entities/consumer-settings.js'
 import type { HealthCheck } from '../entities/entities.js'
 import { CLIENT_HOSTS_LEVEL, CLOCKS_SET_LEVEL } from '../entities/feature-level.js'
+import { keepDeadLetters } from './dead-letter-retention.js'
 import { recordFormerDeadLetterTopic } from './former-dead-letter-topics.js'
 import { type Change, type CommandOf, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
@@ -59,6 +60,7 @@ export function registerConsumer(tables: ClusterTables, command: CommandOf<'regi
     result: { consumerId: consumer.id },
     changes: {
       consumers: [consumer],
+      topics: keepDeadLetters(tables, consumer),
       healthChecks: [tables.health.registered('consumer', consumer.id, command.at)],
     },
   }
@@ -125,7 +127,10 @@ export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-c
   tables.consumers.put(changed)
   const reason = `group ${consumer.groupName ?? id} of topic ${topic}: ${settings.join(', ')}`
   const event = tables.recordOfGroup(command, 'consumer-changed', id, reason)
-  const topics = recordFormerDeadLetterTopic(tables, consumer, changed)
+  const topics = [
+    ...recordFormerDeadLetterTopic(tables, consumer, changed),
+    ...keepDeadLetters(tables, changed),
+  ]
   return { result: {}, changes: { consumers: [changed], topics, auditEvents: [event] } }
 }
 

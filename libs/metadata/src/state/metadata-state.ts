@@ -224,6 +224,10 @@ export class MetadataState {
     yield* this.#tables.consumers.groups()
   }
 
+  isDeadLetterTopic(name: string): boolean {
+    return this.#tables.consumers.sendDeadLettersTo(name)
+  }
+
   consumer(id: number): ConsumerInfo | undefined {
     return this.#tables.consumers.get(id)
   }

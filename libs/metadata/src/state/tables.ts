@@ -130,10 +130,12 @@ export class ClusterTables {
     for (let number = 1; number <= partitionCount; number++)
       partitions.push(this.newPartition(name, number, replicationFactor, at)!)
     const fields = { keyPartitions: partitionCount, nextNumber: partitionCount + 1, closing: [] }
-    const made = {
+    const settings = inheritedRetention(this, name, change.settings)
+    const made: TopicInfo = {
       name,
       replicationFactor,
-      settings: inheritedRetention(this, name, change.settings),
+      settings,
+      ...(Object.keys(settings).length > 0 && { hasDefaultRetention: true }),
       trimmed: false,
       createdAt: at,
       partitions,

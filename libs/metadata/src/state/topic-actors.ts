@@ -8,6 +8,7 @@ export interface TopicActor {
   /** The consumer group's name. It is unique within the topic, and never changes once it is set. */
   readonly groupName?: string
   readonly isEphemeral?: true
+  readonly leases?: { readonly deadLetterTopic: string }
 }
 
 export type ClientIndex = Pick<TopicActors<TopicActor>, 'size' | 'get' | 'ids' | 'of' | 'ephemeral'>
@@ -19,6 +20,8 @@ export class TopicActors<T extends TopicActor> {
   /** Consumer ids by topic and consumer group name. */
   readonly #byGroup = new Map<string, number>()
   readonly #ephemeral = new Set<number>()
+  /** The number of consumers that use each dead-letter topic. */
+  readonly #deadLetterUsers = new Map<string, number>()
 
   get ephemeral(): ReadonlySet<number> {
     return this.#ephemeral
@@ -41,9 +44,8 @@ export class TopicActors<T extends TopicActor> {
     return id === undefined ? undefined : this.#byId.get(id)
   }
 
-  /** Returns all rows in registration order. */
-  all(): IterableIterator<T> {
-    return this.#byId.values()
+  sendDeadLettersTo(topic: string): boolean {
+    return this.#deadLetterUsers.has(topic)
   }
 
   snapshot(): Iterable<T> {
@@ -65,6 +67,9 @@ export class TopicActors<T extends TopicActor> {
   }
 
   put(actor: T): void {
+    // A consumer never gains or loses its lease settings.
+    if (actor.leases !== undefined) this.#countUser(this.get(actor.id)?.leases, -1)
+    this.#countUser(actor.leases, 1)
     this.#byId.put(actor)
     if (actor.isEphemeral) this.#ephemeral.add(actor.id)
     else this.#ephemeral.delete(actor.id)
@@ -91,7 +96,15 @@ export class TopicActors<T extends TopicActor> {
     return ids
   }
 
-  #forget({ id, topic, groupName }: T): void {
+  #countUser(leases: TopicActor['leases'], change: 1 | -1): void {
+    if (leases === undefined) return
+    const count = (this.#deadLetterUsers.get(leases.deadLetterTopic) ?? 0) + change
+    if (count === 0) this.#deadLetterUsers.delete(leases.deadLetterTopic)
+    else this.#deadLetterUsers.set(leases.deadLetterTopic, count)
+  }
+
+  #forget({ id, topic, groupName, leases }: T): void {
+    this.#countUser(leases, -1)
     this.#byId.delete(id)
     this.#ephemeral.delete(id)
     if (groupName !== undefined) this.#byGroup.delete(groupKey(topic, groupName))

@@ -1,6 +1,6 @@
 import type { TopicChange } from '../command/command.js'
 import type { TopicInfo } from '../entities/entities.js'
-import { withoutNulls, withSettingsChange } from '../entities/topic-settings.js'
+import { RETENTION_FIELDS, withoutNulls, withSettingsChange } from '../entities/topic-settings.js'
 
 /** Returns the topic with the change applied. A null value removes a setting. */
 export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInfo {
@@ -8,12 +8,15 @@ export function withTopicChange(topic: TopicInfo, change: TopicChange): TopicInf
   const {
     growth: growthBefore,
     growthMax: growthMaxBefore,
+    hasDefaultRetention,
     ...rest
   } = withSettingsChange(topic, settings ?? {})
   const growthNow = growth === undefined ? growthBefore : growth
   const growthMaxNow = growthMax === undefined ? growthMaxBefore : growthMax
+  const keepsRetention = RETENTION_FIELDS.every((field) => settings?.[field] === undefined)
   return {
     ...rest,
+    ...(hasDefaultRetention && keepsRetention && { hasDefaultRetention }),
     ...(fixedPartitions && { fixedPartitions }),
     ...(trimmed && { trimmed }),
     ...(kafkaSettings && { kafkaSettings: withoutNulls({ ...topic.kafkaSettings, ...kafkaSettings }) }),

@@ -8,6 +8,7 @@ describe('the settings', () => {
       dataDirectory: resolve('./.sluice'),
       host: '127.0.0.1',
       port: 8080,
+      postgresWalBytes: 2 ** 30,
       access: { isOpen: false, hasClientKey: false, browsers: { allowedOrigins: [], allowedHosts: [] } },
       clusterUrl: '',
       accessKey: '',

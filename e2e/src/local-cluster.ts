@@ -33,7 +33,8 @@ interface ClusterFile {
   readonly postgresUrl: string
 }
 
-const READY_LIMIT_MS = 60_000
+/** A cluster with a million registrations needs almost a minute on two cores. */
+const READY_LIMIT_MS = 120_000
 /** An election takes a second or two, and longer on a busy machine. */
 const ELECTION_LIMIT_MS = 30_000
 /** The text that the supervisor prints once every process is ready. */

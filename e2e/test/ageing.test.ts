@@ -19,6 +19,8 @@ test('churn leaves nothing behind, and the live data survives a crash, a new bro
         "SELECT sum(pg_total_relation_size(relid)) AS bytes FROM pg_partition_tree('record_batches')",
       )
       expect(Number(rows[0]!.bytes)).toBeLessThan(8_000_000)
+      const expiries = await client.query("SELECT FROM audit_events WHERE kind = 'kafka-groups-expired'")
+      expect(expiries.rowCount).toBeGreaterThan(0)
     }, 60_000),
   )
 

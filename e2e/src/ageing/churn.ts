@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type Sluice, UnrecoverableError } from '@sluice/client'
-import { until } from '@sluice/foundation/testing'
+import { eventually, until } from '@sluice/foundation/testing'
 import type { Kafka } from 'kafkajs'
 import { repeat } from '../repeat.js'
 
@@ -62,18 +62,16 @@ async function clients({ sluice, env, name, size }: Round): Promise<void> {
 }
 
 async function kafkaGroups({ kafka, name, size }: Round): Promise<void> {
-  const admin = kafka.admin()
-  try {
-    await repeat(size, CONCURRENCY, (index) =>
-      admin.setOffsets({
-        groupId: `kafka-${name}-${index}`,
-        topic: 'audit',
-        partitions: [{ partition: 0, offset: '1' }],
-      }),
-    )
-  } finally {
-    await admin.disconnect()
+  const commit = async (groupId: string): Promise<void> => {
+    const admin = kafka.admin()
+    try {
+      await admin.setOffsets({ groupId, topic: 'audit', partitions: [{ partition: 0, offset: '1' }] })
+    } finally {
+      await admin.disconnect()
+    }
   }
+  // KafkaJS does not retry this call when the coordinator moves.
+  await repeat(size, CONCURRENCY, (index) => eventually(() => commit(`kafka-${name}-${index}`), LIMIT_MS))
 }
 
 async function deletedThings({ sluice, name, size }: Round): Promise<void> {

@@ -19,7 +19,7 @@ const { rounds } = new Command('loadtest:ageing')
   .description(
     `Churns a cluster's clients, groups, topics, keys, schedules and messages, measures it, and measures it again after ${CHURN_FACTOR} times the churn. Then it replaces a broker, backs up and restores. Exits with 1 if data is wrong, or if a cost grew more than ${GROWTH_MAX} times.`,
   )
-  .option('--rounds <number>', 'rounds of churn before the first measurement', parseWhole(1, 1000), 3)
+  .option('--rounds <number>', 'rounds of churn before the first measurement', parseWhole(1, 1000), 2)
   .parse()
   .opts<{ readonly rounds: number }>()
 const signal = interruptionSignal()
@@ -46,6 +46,8 @@ try {
 } finally {
   await closers.closeAll()
 }
+// After an abort, Kafka clients would keep reconnecting.
+process.exit()
 
 /** Churns the cluster, and returns what it costs afterwards. Memory and CPU time are measured before it restarts. */
 async function age(cluster: AgeingCluster, roundCount: number): Promise<Readonly<Record<string, number>>> {

@@ -97,4 +97,5 @@ export const changeSettings = defineOperation({
   }),
   response: SettingsResponse,
   example: { body: { dead_after_ms: { consumer: 120_000 } } },
+  errors: ['UNSUPPORTED_VERSION'],
 })

@@ -1,8 +1,8 @@
 import { expect, test } from '@jest/globals'
 import { runRequests } from '../src/requests/run-requests.js'
 
-/** These would change the cluster itself; the requests are about brokers that do not exist. */
-const NEVER_DONE = ['addBroker', 'removeBroker', 'removeBrokerByBody']
+/** The requests name brokers that do not exist, so that the cluster stays as it is, and HTTP cannot create a Kafka group. */
+const NEVER_DONE = ['addBroker', 'removeBroker', 'removeBrokerByBody', 'seekKafkaGroup', 'deleteKafkaGroup']
 
 test('every answer to generated requests is as the OpenAPI document says', async () => {
   const { sent, responses, neverDone, faults } = await runRequests({ requests: 500, seed: 7, single: true })
@@ -11,6 +11,6 @@ test('every answer to generated requests is as the OpenAPI document says', async
   expect(neverDone).toEqual(expect.arrayContaining(NEVER_DONE))
   // Most operations must have been carried out, or the requests were about nothing.
   // The others need a real ack id, group or dead letter, which is rarely generated.
-  expect(neverDone.length).toBeLessThan(18)
+  expect(neverDone.length - NEVER_DONE.length).toBeLessThan(15)
   expect(responses.get('produce 200')).toBeGreaterThan(3)
 }, 120_000)

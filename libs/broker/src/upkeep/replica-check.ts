@@ -24,7 +24,7 @@ export interface RangeCheck {
 }
 
 /** A difference between replicas, as reported in `/status`. */
-export interface CheckAlarm {
+interface CheckAlarm {
   readonly partition: string
   readonly from: number
   readonly to: number

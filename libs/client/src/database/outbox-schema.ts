@@ -1,0 +1,181 @@
+/** The outbox's part of `DATABASE_SCHEMA`. */
+export const OUTBOX_SCHEMA: string = `CREATE TABLE IF NOT EXISTS sluice.settings (
+  is_only_row boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
+  -- Keep it equal to the cluster's SLUICE_MESSAGE_BYTES_MAX.
+  message_bytes_max integer NOT NULL DEFAULT 1048576
+);
+INSERT INTO sluice.settings DEFAULT VALUES ON CONFLICT DO NOTHING;
+
+-- The committed messages that a relay has not published yet.
+CREATE TABLE IF NOT EXISTS sluice.outbox (
+  id bigint GENERATED ALWAYS AS IDENTITY,
+  -- A function's argument can have this collation or the default one, and only an index with this one serves both.
+  topic text COLLATE "C" NOT NULL,
+  key bytea,
+  value bytea NOT NULL,
+  headers jsonb,
+  deliver_at timestamptz,
+  schedule_id text,
+  created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+  PRIMARY KEY (topic, id)
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0);
+
+-- The rows that are being published. They are chosen before anything is sent, so every relay sends the same request.
+CREATE TABLE IF NOT EXISTS sluice.outbox_rounds (
+  topic text COLLATE "C" PRIMARY KEY,
+  source uuid NOT NULL DEFAULT gen_random_uuid(),
+  number bigint NOT NULL DEFAULT 0,
+  token uuid,
+  ids bigint[] NOT NULL DEFAULT '{}',
+  -- The lease only saves other relays from sending the round too.
+  relay uuid,
+  leased_until timestamptz
+) WITH (fillfactor = 20);
+
+-- The messages that the cluster has rejected permanently.
+CREATE TABLE IF NOT EXISTS sluice.outbox_failed (
+  LIKE sluice.outbox,
+  reason text NOT NULL,
+  failed_at timestamptz NOT NULL DEFAULT clock_timestamp(),
+  PRIMARY KEY (topic, id)
+);
+
+CREATE OR REPLACE FUNCTION sluice.publish_bytes(
+  topic text, value bytea, key bytea DEFAULT NULL, headers jsonb DEFAULT NULL,
+  deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL
+) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  size_bytes bigint := octet_length(value) + coalesce(octet_length(key), 0);
+  bytes_max integer := (SELECT message_bytes_max FROM sluice.settings);
+  problem text;
+  new_id bigint;
+BEGIN
+  headers := nullif(headers, 'null');
+  IF jsonb_typeof(headers) = 'object' THEN
+    headers := jsonb_strip_nulls(headers);
+    SELECT size_bytes + coalesce(sum(octet_length(name) + octet_length(content #>> '{}')), 0), CASE
+        WHEN count(*) > 100 THEN 'a message can have at most 100 headers'
+        WHEN bool_or(jsonb_typeof(content) <> 'string') THEN 'the value of a header must be a string'
+        WHEN bool_or(name LIKE 'sluice.%') THEN 'header names that begin with sluice. are reserved'
+      END
+    INTO size_bytes, problem FROM jsonb_each(headers) AS header (name, content);
+  END IF;
+  problem := CASE
+    WHEN topic IS NULL OR topic COLLATE "C" !~ '^[A-Za-z0-9._-]{1,200}$' OR topic IN ('.', '..')
+      THEN format('the topic must be 1 to 200 letters, digits, dots, underscores or hyphens, not %L', left(topic, 60))
+    WHEN value IS NULL THEN 'the value must not be null'
+    WHEN jsonb_typeof(headers) <> 'object' THEN 'the headers must be a JSON object'
+    WHEN size_bytes > bytes_max
+      THEN format('the message is %s bytes including its key and headers; the limit is %s', size_bytes, bytes_max)
+    WHEN deliver_at > clock_timestamp() + interval '8784 hours' THEN 'deliver_at must be at most 366 days from now'
+    WHEN schedule_id IS NOT NULL AND deliver_at IS NULL THEN 'schedule_id needs deliver_at'
+    WHEN octet_length(schedule_id) > 200 OR schedule_id IN ('', '.', '..') OR schedule_id ~ '[[:cntrl:]]'
+      THEN 'schedule_id must have 1 to 200 bytes without control characters, and must not be . or ..'
+    ELSE problem
+  END;
+  IF problem IS NOT NULL THEN
+    RAISE invalid_parameter_value USING MESSAGE = 'sluice.publish: ' || problem;
+  END IF;
+  INSERT INTO sluice.outbox AS added (topic, key, value, headers, deliver_at, schedule_id)
+  VALUES (topic, key, value, headers, deliver_at, schedule_id) RETURNING added.id INTO new_id;
+  RETURN new_id;
+END $$;
+
+${['text', 'json', 'jsonb']
+  .map(
+    (type) => `CREATE OR REPLACE FUNCTION sluice.publish(
+  topic text, value ${type}, key text DEFAULT NULL, headers jsonb DEFAULT NULL,
+  deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.publish_bytes(topic, convert_to(value::text, 'UTF8'), convert_to(key, 'UTF8'), headers, deliver_at, schedule_id)
+$$;`,
+  )
+  .join('\n\n')}
+
+-- The oldest unpublished message of each topic. It costs one index lookup per topic, however many messages wait.
+CREATE OR REPLACE VIEW sluice.outbox_backlog AS
+WITH RECURSIVE oldest AS (
+  (SELECT topic, created_at FROM sluice.outbox ORDER BY topic, id LIMIT 1)
+  UNION ALL
+  SELECT following.* FROM oldest, LATERAL (
+    SELECT topic, created_at FROM sluice.outbox WHERE topic > oldest.topic ORDER BY topic, id LIMIT 1
+  ) AS following
+)
+SELECT topic, extract(epoch FROM clock_timestamp() - created_at)::float8 AS oldest_age_seconds FROM oldest;
+
+-- Returns rows of the outbox by id. Unlike id = ANY (ids), it costs one index lookup per id, whatever the statistics say.
+CREATE OR REPLACE FUNCTION sluice.outbox_rows(for_topic text, ids bigint[])
+RETURNS TABLE (place tid, message sluice.outbox) LANGUAGE sql STABLE AS $$
+  SELECT found.* FROM unnest(ids) AS wanted (id), LATERAL (
+    SELECT ctid, outbox FROM sluice.outbox WHERE topic = for_topic AND id = wanted.id LIMIT 1
+  ) AS found
+$$;
+
+-- Deletes the rows of the round that the relay has published, and returns the next round as JSON, if there is one.
+CREATE OR REPLACE FUNCTION sluice.outbox_next(for_topic text, by_relay uuid, published uuid, opens boolean)
+RETURNS json LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
+DECLARE
+  round sluice.outbox_rounds;
+  messages json;
+BEGIN
+  PERFORM sluice.commit_durably();
+  INSERT INTO sluice.outbox_rounds (topic) VALUES (for_topic) ON CONFLICT DO NOTHING;
+  SELECT * INTO round FROM sluice.outbox_rounds WHERE topic = for_topic FOR UPDATE;
+  IF round.token = published THEN
+    DELETE FROM sluice.outbox WHERE ctid = ANY (ARRAY(SELECT place FROM sluice.outbox_rows(for_topic, round.ids)));
+    round.ids := '{}';
+  END IF;
+  IF round.ids <> '{}' AND (NOT opens OR (round.relay <> by_relay AND round.leased_until > clock_timestamp())) THEN
+    RETURN NULL;
+  END IF;
+  -- Rows of an open round are missing only if they were rejected, or deleted by hand.
+  round.ids := ARRAY(SELECT (message).id FROM sluice.outbox_rows(for_topic, round.ids) ORDER BY 1);
+  IF round.ids = '{}' THEN
+    round.number := round.number + 1;
+    round.token := gen_random_uuid();
+    round.ids := ARRAY(
+      SELECT id FROM (
+        SELECT id, sum(size_bytes) OVER (ORDER BY id) AS total_bytes, row_number() OVER (ORDER BY id) AS place
+        FROM (
+          SELECT id, octet_length(value) + coalesce(octet_length(key), 0) + coalesce(octet_length(headers::text), 0) AS size_bytes
+          FROM sluice.outbox WHERE topic = for_topic AND opens ORDER BY id LIMIT 1000
+        ) AS oldest
+      ) AS sized
+      WHERE place = 1 OR total_bytes <= 524288 ORDER BY id
+    );
+  END IF;
+  UPDATE sluice.outbox_rounds
+  SET number = round.number, token = round.token, ids = round.ids, relay = by_relay,
+    leased_until = clock_timestamp() + interval '3 seconds'
+  WHERE topic = for_topic;
+  IF round.ids = '{}' THEN
+    RETURN NULL;
+  END IF;
+  SELECT json_agg(json_build_array(
+    id::text, encode(value, 'base64'), encode(key, 'base64'), headers,
+    CASE WHEN deliver_at IS NOT NULL THEN ceil(extract(epoch FROM greatest(deliver_at, created_at)) * 1000) END, schedule_id
+  ) ORDER BY id) INTO messages FROM (SELECT (message).* FROM sluice.outbox_rows(for_topic, round.ids)) AS chosen;
+  RETURN json_build_object('source', round.source, 'number', round.number, 'token', round.token, 'messages', messages);
+END $$;
+
+-- Moves a row of the open round to sluice.outbox_failed. Returns false if that round is no longer open.
+CREATE OR REPLACE FUNCTION sluice.outbox_reject(for_topic text, of_round uuid, row_id bigint, why text)
+RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM FROM sluice.outbox_rounds WHERE topic = for_topic AND token = of_round FOR UPDATE;
+  IF NOT FOUND THEN
+    RETURN false;
+  END IF;
+  WITH rejected AS (DELETE FROM sluice.outbox WHERE topic = for_topic AND id = row_id RETURNING *)
+  INSERT INTO sluice.outbox_failed SELECT *, why FROM rejected;
+  RETURN FOUND;
+END $$;
+
+-- Gives the open round a new source id, after this database was restored or cloned. Returns false if it is not open.
+CREATE OR REPLACE FUNCTION sluice.outbox_restart(for_topic text, of_round uuid) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  UPDATE sluice.outbox_rounds SET source = gen_random_uuid(), token = gen_random_uuid()
+  WHERE topic = for_topic AND token = of_round;
+  RETURN FOUND;
+END $$;
+`

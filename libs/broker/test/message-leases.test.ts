@@ -90,6 +90,53 @@ describe('messages under lease', () => {
     expect(await take(7)).toEqual([])
   })
 
+  const restart = async (): Promise<void> => {
+    await partition.flushed()
+    await partition.close()
+    await partition.open()
+  }
+  const NACK = { kind: 'return', afterMs: 0, error: '' } as const
+
+  test('that are postponed keep their attempt and block their key, across a retry and a restart', async () => {
+    const terms = { order: 'key', messagesMax: 9, deliveriesMax: 1 } as const
+    await partition.replica.appends.produce(keyedBatch(['a1', 'a2']))
+    await take(1, terms)
+    for (let time = 0; time < 2; time++) await settle({ kind: 'postpone', afterMs: 60_000 }, [[1, 0]])
+    await restart()
+    partition.clock.advance(LEASE_MS)
+    expect(await take(2, terms)).toEqual([])
+    partition.clock.advance(60_000)
+    expect((await lease(3, terms)).parts).toMatchObject([{ from: 0, to: 1, deliveries: 1 }])
+  })
+
+  test('stay isolated after an expired last attempt, across releases and restarts', async () => {
+    const terms = { deliveriesMax: 2, sharesLast: true }
+    await produce('a')
+    await take(1, terms)
+    await settle(NACK, [[1, 0]])
+    expect((await lease(2, terms)).parts).toMatchObject([{ deliveries: 2, isShared: true }])
+    await restart()
+    partition.clock.advance(LEASE_MS)
+    expect((await lease(3, terms)).parts).toMatchObject([{ deliveries: 2 }])
+    await settle({ kind: 'release' }, [[3, 0]])
+    await restart()
+    expect(await lease(4, { ...terms, hasOthers: true })).toMatchObject({ parts: [], lastWaits: true })
+  })
+
+  test('need no isolation once a nack has followed their expired lease', async () => {
+    const terms = { deliveriesMax: 3, sharesLast: true, hasOthers: true, messagesMax: 9 }
+    await produce('nacked', 'poison')
+    await take(1, terms)
+    partition.clock.advance(LEASE_MS)
+    await take(2, terms)
+    await settle(NACK, [[2, 0]])
+    partition.clock.advance(LEASE_MS)
+    expect(await lease(3, terms)).toMatchObject({
+      parts: [{ from: 0, to: 1, isShared: true }],
+      lastWaits: true,
+    })
+  })
+
   test('are told of by call, until they are settled or others have them', async () => {
     await produce('a', 'b', 'c')
     await take(1, { messagesMax: 2 })

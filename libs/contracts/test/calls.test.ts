@@ -103,7 +103,7 @@ describe('calls survive the wire', () => {
       contracts.encodeArrivalsCall,
       contracts.decodeArrivalsCall,
     )
-    const arrival = { offset: natural, appendedAt: natural, time: natural, deliveries: u32, size: u32 }
+    const arrival = { offset: natural, appendedAt: natural, time: natural, deliveries: fc.nat(), size: u32 }
     roundTrip(
       fc.record({
         arrivals: fc.array(fc.record(arrival), { maxLength: 4 }),
@@ -148,7 +148,7 @@ describe('calls survive the wire', () => {
     const part = fc.record({
       from: natural,
       to: natural,
-      deliveries: u32,
+      deliveries: fc.nat(),
       deliveredAt: fc.array(natural, { maxLength: 4 }),
       error: fc.string({ unit: 'grapheme' }),
     })
@@ -162,6 +162,7 @@ describe('calls survive the wire', () => {
     const settlement: fc.Arbitrary<contracts.Settlement> = fc.oneof(
       fc.record({ kind: fc.constant('acknowledge' as const) }),
       fc.record({ kind: fc.constant('extend' as const), forMs: u32 }),
+      fc.record({ kind: fc.constant('postpone' as const), afterMs: u32 }),
       fc.record({
         kind: fc.constant('return' as const),
         afterMs: u32,

@@ -411,7 +411,7 @@ test.each([4, 5].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [level, see
         if (message.request > 0)
           assert.equal(
             rejected.some((one) => one.from <= from + i && from + i < one.to),
-            isOpen(message) && !isOwn,
+            isOpen(message) ? !isOwn : settlement.kind === 'extend',
           )
         if (!isOwn || !isOpen(message)) continue
         if (settlement.kind === 'acknowledge') message.state = 'finished'

@@ -83,6 +83,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     responseBytesMax,
   })
   const consumeService = new ConsumeService({
+    metadata,
     directory,
     partitions,
     leaseClient,

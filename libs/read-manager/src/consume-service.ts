@@ -1,8 +1,8 @@
-import type { ActivityReporter } from '@sluice/broker-client'
+import type { ActivityReporter, MetadataFollower } from '@sluice/broker-client'
 import type { DeliveryReceipt } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
-import type { ConsumerInfo } from '@sluice/metadata'
+import { type ConsumerInfo, SHARED_LAST_ATTEMPTS_LEVEL } from '@sluice/metadata'
 import { CallerWatch } from './consume/caller.js'
 import type { ConsumeInFlight, PassRequest, PushResult } from './consume/consume-request.js'
 import type { LongPoll } from './consume/long-poll.js'
@@ -36,6 +36,7 @@ interface Read extends Delivery {
 interface ConsumeParts extends ModeParts {
   readonly directory: ConsumerDirectory
   readonly activity: Pick<ActivityReporter, 'seen'>
+  readonly metadata: Pick<MetadataFollower, 'state'>
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
   readonly permits: RatePermits
@@ -92,11 +93,13 @@ export class ConsumeService {
       activity.seen('consumer', consumer.id)
       if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
       const isRetry = isFirst && request.isRetry
+      const { featureLevel } = this.#parts.metadata.state.settings
       const passRequest = {
         consumer,
         messagesMax,
         hasOthers,
         defersLast,
+        sharesLast: featureLevel >= SHARED_LAST_ATTEMPTS_LEVEL ? request.sharesLast : undefined,
         member,
         requestId,
         isRetry,

@@ -42,6 +42,7 @@ export function relayedConsume(
             member: request.member,
             hasOthers: request.hasOthers,
             defersLast: request.defersLast,
+            sharesLast: request.sharesLast,
             waitMs: request.waitMs,
             messagesMax: request.messagesMax ?? 1,
             requestId,

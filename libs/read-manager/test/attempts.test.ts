@@ -4,7 +4,7 @@ import { decodeLeaseCall, encodeLeaseResponse, RpcMethod } from '@sluice/contrac
 import { BrokerError } from '@sluice/domain'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { DELIVERY_STATES_LEVEL } from '@sluice/metadata'
+import { DELIVERY_STATES_LEVEL, FEATURES } from '@sluice/metadata'
 import { PARTITION_TIMEOUT_MS, publish, type Running, runReadManager } from './running-read-manager.js'
 
 interface Delivered {
@@ -93,6 +93,62 @@ describe('attempts', () => {
       expect(await take()).toMatchObject([{ delivery_count: 2, last_attempt: true }])
     },
   )
+
+  test.each([{}, { order: 'partition' }, { order: 'time', window_ms: 1 }])(
+    'last attempts that follow a nack are shared, and after a crash each is repeated alone: %j',
+    async (settings) => {
+      await start(settings, FEATURES.max)
+      const sharing = { share_last_attempts: true, wait_ms: 30_000 }
+      const busy = { ...sharing, has_others: true }
+      await publish(running.cluster, { topic: 'A' }, ['neighbour', 'poison'])
+      await settle('nack', await take(10, busy))
+      const shared = await take(10, busy)
+      expect(shared).toMatchObject([{ delivery_count: 2 }, { delivery_count: 2 }])
+      expect(shared[0]).not.toHaveProperty('last_attempt')
+      running.cluster.partition('A').aheadMs += 60_000
+      expect(await take(10, busy)).toEqual([])
+      const alone = await take(10, sharing)
+      expect(alone).toMatchObject([{ message: 'neighbour', delivery_count: 2, last_attempt: true }])
+      await settle('ack', alone)
+      const poison = await take(10, sharing)
+      expect(poison).toMatchObject([{ message: 'poison', delivery_count: 2, last_attempt: true }])
+      running.cluster.partition('A').aheadMs += 60_000
+      expect(await deadLetters(1)).toMatchObject([
+        { message: 'poison', headers: { 'dead-letter-deliveries': '2' } },
+      ])
+      expect((await settle('extend', [...shared, ...poison])).body).toMatchObject({
+        code: 'LEASE_EXPIRED',
+        ack_ids: [...shared, ...poison].map(({ ack_id }) => ack_id),
+      })
+    },
+  )
+
+  test('a release with a delay postpones even the only attempt', async () => {
+    await start({ deliveries_max: 1 }, FEATURES.max)
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    const held = await take()
+    for (const delay_ms of [-1, 0.5, 1e12, 'soon'])
+      expect((await settle('release', held, { delay_ms })).body).toMatchObject({
+        code: 'INVALID_REQUEST',
+        field: 'delay_ms',
+      })
+    await settle('release', held, { delay_ms: 3_600_000 })
+    expect(await take()).toEqual([])
+    expect(await lag()).toMatchObject({ lag: 1, undelivered: 0, backing_off: 1 })
+    running.cluster.partition('A').aheadMs += 3_600_000
+    expect(await take()).toMatchObject([{ delivery_count: 1 }])
+  })
+
+  test('at feature level 5, postponing is rejected and every last attempt runs alone', async () => {
+    await start()
+    await publish(running.cluster, { topic: 'A' }, ['a'])
+    const held = await take()
+    expect((await settle('release', held, { delay_ms: 1 })).body).toMatchObject({
+      code: 'UNSUPPORTED_VERSION',
+    })
+    await settle('nack', held)
+    expect(await take(10, { share_last_attempts: true })).toMatchObject([{ last_attempt: true }])
+  })
 
   test('a nack of the final attempt moves the message without its backoff', async () => {
     await start({ deliveries_max: 1, retry_delay_ms: 3_600_000 })

@@ -26,7 +26,8 @@ export class AttemptOutcomes {
   /** @param leases the consumer's leases before the settlement */
   record(call: SettleCall, leases: Pick<ConsumerLeases, 'find'>, now: number): void {
     const { groupId, consumerId, settlement, messages } = call
-    if (settlement.kind === 'extend' || settlement.kind === 'release') return
+    if (settlement.kind === 'extend' || settlement.kind === 'release' || settlement.kind === 'postpone')
+      return
     for (const { requestId, from, to } of messages) {
       const lease = leases.find(from, undefined)
       if (lease?.state !== 'leased' || lease.requestId !== requestId) continue

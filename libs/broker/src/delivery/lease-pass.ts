@@ -1,11 +1,12 @@
 import type { LeaseResponse, LeaseRequest } from '@sluice/contracts'
-import { BrokerError, isLastDelivery } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
 import { dropAbandoned } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
 import { KeyRuns } from './key-runs.js'
+import { lastAttemptOf } from './last-attempts.js'
 import { LeasedMessages } from './leased-messages.js'
 import { deletedUnleased } from './offset-errors.js'
 import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
@@ -31,11 +32,7 @@ const RECENT_MS = 100
 const KEY_WAITS = { countMax: 4, eachMs: 25 } as const
 /** Maximum number of messages for the dead-letter topic in one response. */
 const DEAD_MAX = 100
-/**
- * Maximum number of times that one lease request skips messages that have only one delivery attempt left. Such a
- * message is leased only to a worker that is processing nothing else, so that a crash caused by another message cannot
- * use up that attempt.
- */
+/** Maximum number of times that one lease request skips messages whose last attempt must run alone. */
 const DEFERRED_MAX = 1000
 
 /**
@@ -66,8 +63,7 @@ export class LeasePass {
   #deferred = 0
   /**
    * The offset from which this lease request continues its search. It has skipped the available messages before this
-   * offset: they have only one delivery attempt left, so they may be leased only to a worker that is processing nothing
-   * else.
+   * offset, because their last attempts must run alone.
    */
   #deferredTo = 0
   #keyWaits = 0
@@ -165,18 +161,18 @@ export class LeasePass {
     const { deliveriesMax, messagesMax, hasOthers } = this.#request
     const leased = this.#leased
     const dead = isDead(earlier, deliveriesMax)
-    const isLast = !dead && isLastDelivery((earlier?.deliveries ?? 0) + 1, deliveriesMax)
+    const isAlone = lastAttemptOf(this.#replica, this.#request, earlier) === 'alone'
     // Messages for the dead-letter topic are not sent to the client, so they do not count towards its limit.
     const room = dead ? DEAD_MAX - leased.deadCount : messagesMax - leased.liveCount
     if (room <= 0) return 'done'
-    if (isLast && (leased.liveCount > 0 || hasOthers)) {
+    if (isAlone && (leased.liveCount > 0 || hasOthers)) {
       leased.lastWaits = true
       this.#deferredTo = to
       const { defersLast = false, order } = this.#request
       return defersLast && order !== 'partition' && ++this.#deferred < DEFERRED_MAX ? 'continue' : 'done'
     }
     const bounds = {
-      messagesMax: Math.min(isLast ? 1 : room, to - from),
+      messagesMax: Math.min(isAlone ? 1 : room, to - from),
       bytesMax: this.#request.bytesMax - leased.bytes,
       // At the cursor, the limit counts messages rather than offsets, because compaction leaves gaps.
       end: earlier === undefined ? (run?.to ?? Infinity) : to,
@@ -191,7 +187,7 @@ export class LeasePass {
     leased.lease(range, { earlier, now, skipped: leases.skipped, keys: run?.keys })
     if (range.count === 0) return 'continue'
     const blocksPartition = dead && this.#request.order === 'partition' && this.#request.parksDead === true
-    return isLast || blocksPartition ? 'done' : 'continue'
+    return isAlone || blocksPartition ? 'done' : 'continue'
   }
 
   /** Moves the cursor past messages that must wait for an earlier message with the same key. */

@@ -8,6 +8,7 @@ import {
   LEASE_MS_MAX,
   type MoveOutcome,
 } from '@sluice/partition'
+import { lastAttemptOf } from './last-attempts.js'
 import { settleGaps } from './lease-cleanup.js'
 import { gapsIn, type MessageRange } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -15,7 +16,10 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 /** Maximum number of offset ranges in one lease response. The next request gets the remaining messages. */
 const PARTS_MAX = 256
 
-type Request = Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'deliveriesMax'>
+type Request = Pick<
+  LeaseRequest,
+  'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'deliveriesMax' | 'sharesLast'
+>
 
 interface Offsets {
   readonly from: number
@@ -39,10 +43,7 @@ export class LeasedMessages {
   liveCount = 0
   deadCount = 0
   bytes = 0
-  /**
-   * True if a message was withheld from this lease request because it has only one delivery attempt left. Such a
-   * message is leased only to a worker that is processing nothing else.
-   */
+  /** True if a message was withheld from this lease request because its last attempt must run alone. */
   lastWaits = false
   /**
    * True if the lease request stopped searching at its work limit before it found a message, so another request may
@@ -80,6 +81,8 @@ export class LeasedMessages {
     // A lease that only moves messages to the dead-letter topic does not count as a delivery.
     const isMove = dead && this.#replica.hasLeaseTable
     const until = now + Math.min(leaseMs, LEASE_MS_MAX)
+    const isShared = lastAttemptOf(this.#replica, this.#request, earlier) === 'shared'
+    const isolation = isShared ? 'waived' : earlier?.isolation
     this.propose({
       kind: 'lease',
       consumerId,
@@ -91,13 +94,21 @@ export class LeasedMessages {
       until,
       ...(keys === undefined ? {} : to - from === 1 ? { key: keys[0]! } : { keys: keys.slice(0, to - from) }),
       ...(isMove ? { isDead: true } : {}),
+      ...(isolation !== undefined && !isMove && this.#replica.refundsAttempts ? { isolation } : {}),
     })
     settleGaps(this.#replica, this.#request, gapsIn(range))
     if (!isMove) this.#skipped += skipped
     if (count === 0) return
     this.expiresAt = Math.min(this.expiresAt, until)
     const { deliveries = 0, deliveredAt = [], error = '', stack = '' } = earlier ?? {}
-    const part = { from, to, deliveries: deliveries + 1, deliveredAt: [...deliveredAt, now], error }
+    const part = {
+      from,
+      to,
+      deliveries: deliveries + 1,
+      deliveredAt: [...deliveredAt, now],
+      error,
+      ...(isShared && { isShared }),
+    }
     // Read managers recognise messages for the dead-letter topic by a delivery count above the limit.
     this.#parts.push({
       part: isMove

@@ -16,6 +16,7 @@ import type {
 import { BrokerError, type LeaseTerms } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
+  ATTEMPT_REFUNDS_LEVEL,
   CONSUMER_LEASE_BYTES_MAX,
   LEASE_MS_MAX,
   LEASE_TABLE_LEVEL,
@@ -95,7 +96,7 @@ export class MessageLeases {
 
   /**
    * Acknowledges, nacks, releases or extends leases.
-   * @returns the unfinished messages that are no longer leased to the given requests, and were left unchanged
+   * @returns the messages that are no longer leased to the given requests. Finished ones count only for an extension.
    */
   async settle({
     consumerId,
@@ -212,6 +213,13 @@ export class MessageLeases {
         return { kind: 'nack', until: after(settlement.afterMs), error: settlement.error }
       case 'release':
         return { kind: 'unlease' }
+      case 'postpone':
+        if (this.#replica.refundsAttempts) return { kind: 'postpone', until: after(settlement.afterMs) }
+        throw new BrokerError(
+          'UNSUPPORTED_VERSION',
+          `Cannot postpone messages: raise the cluster's feature level to ${ATTEMPT_REFUNDS_LEVEL} first.`,
+          { outcome: 'no' },
+        )
       case 'acknowledge':
       case 'reject':
       case 'park':

@@ -5,11 +5,11 @@ import type {
   LeaseResponse,
   LeaseChosenRequest,
 } from '@sluice/contracts'
-import { isLastDelivery } from '@sluice/domain'
 import type { Available, ConsumerLeases } from '@sluice/partition'
 import { proposedLeases } from './consumer-state.js'
 import { dropAbandoned, passGaps, takeBack } from './lease-cleanup.js'
 import type { DeliveredTimes } from './delivered-times.js'
+import { lastAttemptOf, mayShareLast } from './last-attempts.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { LeaseParts } from './message-leases.js'
 import { boundedTime, newestTime, timesOfBatch } from './message-times.js'
@@ -106,8 +106,7 @@ export class TimeOrderedLeases {
         if (from >= range.to) break
         const to = Math.min(end, range.to)
         // Another worker's attempt ended after this message was chosen. The next request sees its new delivery count.
-        if (!request.isAlone && isLastDelivery((earlier?.deliveries ?? 0) + 1, request.deliveriesMax))
-          continue
+        if (!request.isAlone && lastAttemptOf(this.#replica, request, earlier) === 'alone') continue
         const { cursor, skipped } = this.#leases(consumerId)
         if (from > cursor) leased.propose({ kind: 'set-aside', consumerId, from: cursor, to: from })
         leased.lease(partOf(range, from, to), { earlier, now, skipped })
@@ -180,7 +179,8 @@ export class TimeOrderedLeases {
             at = offset + 1
             if (offset >= end) break
             const time = boundedTime(times[place]!, one.appendedAt, windowMs)
-            const message = { time, size: sizes[place]! }
+            const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)
+            const message = { time, size: sizes[place]!, ...(isShared && { isShared }) }
             arrivals.push({ offset, appendedAt, deliveries: earlier?.deliveries ?? 0, ...message })
           }
           at = end

@@ -9,6 +9,7 @@ import {
   encodeCompacted,
   encodeTrim,
   LeaderProjection,
+  ATTEMPT_REFUNDS_LEVEL,
   LEASE_TABLE_LEVEL,
   type MoveOutcome,
   type PartitionDelta,
@@ -74,6 +75,7 @@ const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'extend',
   'nack',
   'unlease',
+  'postpone',
   'reject',
   'park',
   'redrive',
@@ -303,6 +305,10 @@ export class PartitionReplica implements StateMachine {
    */
   get hasLeaseTable(): boolean {
     return this.#limits.featureLevel() >= LEASE_TABLE_LEVEL
+  }
+
+  get refundsAttempts(): boolean {
+    return this.#limits.featureLevel() >= ATTEMPT_REFUNDS_LEVEL
   }
 
   /** Proposes a cursor or lease operation, and resolves with its outcome once it is committed. */

@@ -1,4 +1,5 @@
 import { BinaryReader, BinaryWriter } from './binary.js'
+import { type DeliveryCount, packCount, unpackCount } from './delivery-count.js'
 
 /**
  * Asks a partition's leader for the arrival times of a consumer's undelivered messages, so that they can be merged in
@@ -24,6 +25,8 @@ export interface ArrivalsRequest {
    * Skips messages that were deleted before the consumer received them, instead of failing with OFFSET_OUT_OF_RANGE.
    */
   readonly skipDeleted: boolean
+  /** As in `LeaseRequest`. */
+  readonly sharesLast?: boolean
 }
 
 export interface ArrivalsCall extends ArrivalsRequest {
@@ -31,7 +34,7 @@ export interface ArrivalsCall extends ArrivalsRequest {
 }
 
 /** A message that is available to the consumer. Times are in milliseconds since the epoch. */
-export interface Arrival {
+export interface Arrival extends DeliveryCount {
   readonly offset: number
   readonly appendedAt: number
   /** The message's timestamp, corrected by the clock offset that its producer reported. */
@@ -63,6 +66,7 @@ export interface ArrivalsResponse {
 
 const SKIP_DELETED = 1
 const IS_RETRY = 2
+const SHARES_LAST = 4
 const ARRIVAL_BYTES = 3 * 8 + 2 * 4
 
 export function encodeArrivalsCall(call: ArrivalsCall): Uint8Array {
@@ -73,7 +77,11 @@ export function encodeArrivalsCall(call: ArrivalsCall): Uint8Array {
     .natural(call.attempt)
     .u32(call.messagesMax)
     .u32(call.windowMs)
-    .u8((call.skipDeleted ? SKIP_DELETED : 0) | (call.isRetry ? IS_RETRY : 0)).bytes
+    .u8(
+      (call.skipDeleted ? SKIP_DELETED : 0) |
+        (call.isRetry ? IS_RETRY : 0) |
+        (call.sharesLast === true ? SHARES_LAST : 0),
+    ).bytes
 }
 
 export function decodeArrivalsCall(bytes: Uint8Array): ArrivalsCall {
@@ -92,6 +100,7 @@ export function decodeArrivalsCall(bytes: Uint8Array): ArrivalsCall {
     ...fields,
     skipDeleted: (flags & SKIP_DELETED) !== 0,
     isRetry: (flags & IS_RETRY) !== 0,
+    ...((flags & SHARES_LAST) === 0 ? {} : { sharesLast: true }),
   }
 }
 
@@ -102,8 +111,10 @@ export function encodeArrivalsResponse(response: ArrivalsResponse): Uint8Array {
     .natural(newest)
     .natural(now)
     .u32(arrivals.length)
-  for (const { offset, appendedAt, time, deliveries, size } of arrivals)
-    writer.natural(offset).natural(appendedAt).natural(time).u32(deliveries).u32(size)
+  for (const arrival of arrivals) {
+    const { offset, appendedAt, time, size } = arrival
+    writer.natural(offset).natural(appendedAt).natural(time).u32(packCount(arrival)).u32(size)
+  }
   if (hasSkipped) writer.u8(1)
   return writer.bytes
 }
@@ -117,7 +128,7 @@ export function decodeArrivalsResponse(bytes: Uint8Array): ArrivalsResponse {
       offset: reader.natural(),
       appendedAt: reader.natural(),
       time: reader.natural(),
-      deliveries: reader.u32(),
+      ...unpackCount(reader.u32()),
       size: reader.u32(),
     })
   const hasSkipped = reader.remaining > 0 && reader.u8() !== 0

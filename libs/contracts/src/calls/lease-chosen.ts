@@ -26,6 +26,8 @@ export interface LeaseChosenRequest {
    * is leased only in that case.
    */
   readonly isAlone: boolean
+  /** As in `LeaseRequest`. */
+  readonly sharesLast?: boolean
   /** The latest timestamp among the messages that this request delivers, in milliseconds since the epoch. */
   readonly newest: number
   /** The messages to lease, in offset order. */
@@ -36,6 +38,9 @@ export interface LeaseChosenCall extends LeaseChosenRequest {
   readonly groupId: number
 }
 
+const IS_ALONE = 1
+const SHARES_LAST = 2
+
 export function encodeLeaseChosenCall(call: LeaseChosenCall): Uint8Array {
   const writer = new BinaryWriter(4 + 4 + 16 + 8 + 4 + 4 + 1 + 8 + 4 + call.ranges.length * 16)
     .u32(call.groupId)
@@ -44,7 +49,7 @@ export function encodeLeaseChosenCall(call: LeaseChosenCall): Uint8Array {
     .natural(call.attempt)
     .u32(call.leaseMs)
     .u32(call.deliveriesMax)
-    .u8(call.isAlone ? 1 : 0)
+    .u8((call.isAlone ? IS_ALONE : 0) | (call.sharesLast === true ? SHARES_LAST : 0))
     .natural(call.newest)
     .u32(call.ranges.length)
   for (const { from, to } of call.ranges) writer.natural(from).natural(to)
@@ -60,12 +65,18 @@ export function decodeLeaseChosenCall(bytes: Uint8Array): LeaseChosenCall {
     attempt: reader.natural(),
     leaseMs: reader.u32(),
     deliveriesMax: reader.u32(),
-    isAlone: reader.u8() !== 0,
-    newest: reader.natural(),
   }
+  const flags = reader.u8()
+  const newest = reader.natural()
   const ranges: ChosenRange[] = []
   for (let count = reader.u32(); count > 0; count--)
     ranges.push({ from: reader.natural(), to: reader.natural() })
   reader.end()
-  return { ...fields, ranges }
+  return {
+    ...fields,
+    isAlone: (flags & IS_ALONE) !== 0,
+    ...((flags & SHARES_LAST) === 0 ? {} : { sharesLast: true }),
+    newest,
+    ranges,
+  }
 }

@@ -1,5 +1,6 @@
 import { BrokerError, type LeaseOrder } from '@sluice/domain'
 import { BinaryReader, BinaryWriter } from './binary.js'
+import { type DeliveryCount, packCount, unpackCount } from './delivery-count.js'
 
 /**
  * Asks a partition's leader to lease messages to one worker. No other worker receives them until they are nacked or
@@ -25,6 +26,8 @@ export interface LeaseRequest {
    * consumer's order allows that.
    */
   readonly defersLast?: boolean
+  /** A final attempt is delivered alone only after an expired lease. Needs the feature level `SHARED_LAST_ATTEMPTS_LEVEL`. */
+  readonly sharesLast?: boolean
   /** If true, no new messages are leased: the request only releases those that were leased to its earlier attempt. */
   readonly lookupOnly: boolean
   /**
@@ -50,8 +53,7 @@ export interface LeaseCall extends LeaseRequest {
 }
 
 /** The delivery history of messages, including the current delivery. */
-export interface DeliveryHistory {
-  readonly deliveries: number
+export interface DeliveryHistory extends DeliveryCount {
   /** The times of the most recent deliveries, oldest first, in milliseconds since the epoch. */
   readonly deliveredAt: readonly number[]
   /** The error that the last nack reported, or an empty string. */
@@ -93,9 +95,12 @@ const HAS_OTHERS = 16
 const READS_DETAILS = 32
 const PARKS_DEAD = 64
 const DEFERS_LAST = 128
+/** In an optional second byte of flags. */
+const SHARES_LAST = 1
 
 export function encodeLeaseCall(call: LeaseCall): Uint8Array {
-  return new BinaryWriter(49)
+  const { sharesLast = false } = call
+  const writer = new BinaryWriter(sharesLast ? 50 : 49)
     .u32(call.groupId)
     .u32(call.consumerId)
     .requestId(call.requestId)
@@ -104,7 +109,9 @@ export function encodeLeaseCall(call: LeaseCall): Uint8Array {
     .u32(call.bytesMax)
     .u32(call.leaseMs)
     .u32(call.deliveriesMax)
-    .u8(flagsOf(call)).bytes
+    .u8(flagsOf(call))
+  if (sharesLast) writer.u8(SHARES_LAST)
+  return writer.bytes
 }
 
 function flagsOf({ lookupOnly, skipDeleted, hasOthers, order, parksDead, defersLast }: LeaseCall): number {
@@ -133,9 +140,11 @@ export function decodeLeaseCall(bytes: Uint8Array): LeaseCall {
     deliveriesMax: reader.u32(),
   }
   const flags = reader.u8()
+  const sharesLast = reader.remaining > 0 && (reader.u8() & SHARES_LAST) !== 0
   reader.end()
   return {
     ...fields,
+    ...(sharesLast && { sharesLast }),
     lookupOnly: (flags & LOOKUP_ONLY) !== 0,
     skipDeleted: (flags & SKIP_DELETED) !== 0,
     hasOthers: (flags & HAS_OTHERS) !== 0,
@@ -165,8 +174,9 @@ export function encodeLeaseResponse(response: LeaseResponse, isLegacy = false): 
     .natural(skipped)
     .u8(lastWaits ? 1 : 0)
     .u32(parts.length)
-  for (const [i, { from, to, deliveries, deliveredAt }] of parts.entries()) {
-    writer.natural(from).natural(to).u32(deliveries).u32(deliveredAt.length)
+  for (const [i, part] of parts.entries()) {
+    const { from, to, deliveredAt } = part
+    writer.natural(from).natural(to).u32(packCount(part)).u32(deliveredAt.length)
     for (const at of deliveredAt) writer.natural(at)
     writer.u32(errors[i]!.length).raw(errors[i]!)
   }
@@ -184,7 +194,7 @@ export function decodeLeaseResponse(bytes: Uint8Array): LeaseResponse {
   const lastWaits = reader.u8() !== 0
   const parts: LeasedPart[] = []
   for (let count = reader.u32(); count > 0; count--) {
-    const range = { from: reader.natural(), to: reader.natural(), deliveries: reader.u32() }
+    const range = { from: reader.natural(), to: reader.natural(), ...unpackCount(reader.u32()) }
     const deliveredAt: number[] = []
     for (let times = reader.u32(); times > 0; times--) deliveredAt.push(reader.natural())
     const error = Buffer.from(reader.bytes(reader.u32())).toString('utf8')

@@ -22,6 +22,8 @@ export type Settlement =
    * not count as an attempt. Needs the feature level `DELIVERY_STATES_LEVEL`.
    */
   | { readonly kind: 'release' }
+  /** A release after which the messages wait for `afterMs` milliseconds. Needs the feature level `POSTPONING_LEVEL`. */
+  | { readonly kind: 'postpone'; readonly afterMs: number }
   /**
    * The messages failed and get no further attempt, so they can be moved to the dead-letter topic immediately. Needs
    * the feature level `DELIVERY_STATES_LEVEL`.
@@ -43,7 +45,7 @@ export interface SettleCall extends SettleRequest {
   readonly groupId: number
 }
 
-const SETTLEMENTS = ['acknowledge', 'extend', 'return', 'release', 'reject', 'park'] as const
+const SETTLEMENTS = ['acknowledge', 'extend', 'return', 'release', 'reject', 'park', 'postpone'] as const
 
 export function encodeSettleCall({ groupId, consumerId, settlement, messages }: SettleCall): Uint8Array {
   const error = Buffer.from('error' in settlement ? settlement.error : '')
@@ -62,7 +64,7 @@ export function encodeSettleCall({ groupId, consumerId, settlement, messages }: 
 
 function millisecondsOf(settlement: Settlement): number {
   if (settlement.kind === 'extend') return settlement.forMs
-  return settlement.kind === 'return' ? settlement.afterMs : 0
+  return 'afterMs' in settlement ? settlement.afterMs : 0
 }
 
 export function decodeSettleCall(bytes: Uint8Array): SettleCall {
@@ -79,6 +81,8 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
       return { ...ids, messages, settlement: { kind, forMs: ms } }
     case 'return':
       return { ...ids, messages, settlement: { kind, afterMs: ms, error } }
+    case 'postpone':
+      return { ...ids, messages, settlement: { kind, afterMs: ms } }
     case 'reject':
       return { ...ids, messages, settlement: { kind, error, stack } }
     case 'acknowledge':
@@ -91,7 +95,7 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
 }
 
 /**
- * Encodes the response to the SETTLE RPC (an ack, nack, release or extension): the unacknowledged messages for which it
+ * Encodes the response to the SETTLE RPC (an ack, nack, release or extension): the messages for which it
  * was rejected, because the consume request no longer holds their leases.
  */
 export function encodeRanges(messages: readonly LeasedRange[]): Uint8Array {

@@ -13,6 +13,8 @@ export interface ConsumeRequest extends ConsumerRequest {
    * passes over such a message and delivers later ones, if the consumer's order allows that. Implies `hasOthers`.
    */
   readonly defersLast?: true
+  /** A last attempt is delivered alone only after an expired lease. */
+  readonly sharesLast?: true
   /** The worker's name, in a consumer group that assigns each partition to one member. */
   readonly member: string | undefined
 }
@@ -26,6 +28,7 @@ const FIELDS: ReadonlySet<string> = new Set([
   'wait_ms',
   'has_others',
   'defer_last_attempts',
+  'share_last_attempts',
   'member',
 ])
 
@@ -42,6 +45,7 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
     waitMs: fields.integer('wait_ms', { min: 0, max: WAIT_MS_MAX }) ?? 0,
     ...(fields.boolean('has_others') ? { hasOthers: true } : {}),
     ...(fields.boolean('defer_last_attempts') ? { hasOthers: true, defersLast: true } : {}),
+    ...(fields.boolean('share_last_attempts') ? { sharesLast: true } : {}),
     member: member === undefined ? undefined : toConsumerGroupName(member, 'member'),
   }
 }

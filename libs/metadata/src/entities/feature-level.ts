@@ -93,6 +93,12 @@ export const RAISE_TIME_LEVEL = 5
  */
 export const DELIVERY_STATES_LEVEL = 5
 
+/** From this feature level on, a release can have a delay. */
+export const POSTPONING_LEVEL = 6
+
+/** From this feature level on, a worker can receive last attempts together with other messages. */
+export const SHARED_LAST_ATTEMPTS_LEVEL = 6
+
 /** From this feature level on, the settings of a consumer can change. */
 export const CONSUMER_CHANGES_LEVEL = 5
 

@@ -105,8 +105,9 @@ export class ConsumerLeases {
   /** Returns the next messages that are due for the dead-letter topic and are not being moved there yet. */
   nextDead(deliveriesMax: number): Available | undefined {
     for (const lease of this.#index.failed()) {
-      if (!isDead(lease, deliveriesMax)) break
-      if (lease.from >= this.#parts.logStart) return { from: lease.from, to: lease.to, earlier: lease }
+      const earlier = historyOf(lease)
+      if (!isDead(earlier, deliveriesMax)) break
+      if (lease.from >= this.#parts.logStart) return { from: lease.from, to: lease.to, earlier }
     }
     return undefined
   }

@@ -128,10 +128,12 @@ export class Consumer {
         if (operation.offset < logStart || operation.offset >= cursor) return this.#outcome(false)
         table.redrive(operation.offset, operation.key)
         return this.#outcome(true)
-      case 'acknowledge':
       case 'extend':
+        return { ...this.#outcome(true), rejected: table.settle(operation, operation.messages, logStart) }
+      case 'acknowledge':
       case 'nack':
       case 'unlease':
+      case 'postpone':
       case 'reject':
       case 'park': {
         const rejected = table.settle(operation, operation.messages, logStart)

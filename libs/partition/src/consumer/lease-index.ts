@@ -1,5 +1,5 @@
 import sortedBTree from 'sorted-btree'
-import { countOf, historyOf, isExpired, type Lease, type LeaseRange, NO_REQUEST, sizeOf } from './lease.js'
+import { afterExpiry, countOf, isExpired, type Lease, type LeaseRange, NO_REQUEST, sizeOf } from './lease.js'
 
 const BTree = sortedBTree.default
 type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
@@ -23,7 +23,7 @@ const rankInKey = ({ state }: Lease): number => (state === 'leased' ? 0 : 1)
 const byKey = (a: Lease, b: Lease): number =>
   a.key! - b.key! || rankInKey(a) - rankInKey(b) || a.from - b.from
 const attemptsOf = (lease: LeaseRange): number =>
-  lease.isDead === true ? Number.MAX_SAFE_INTEGER : lease.deliveries
+  lease.isDead === true ? Number.MAX_SAFE_INTEGER : afterExpiry(lease).deliveries
 const byAttempts = (a: LeaseRange, b: LeaseRange): number => attemptsOf(b) - attemptsOf(a) || a.from - b.from
 
 /** The `keys` of leases as sets. Only a partition's leader looks keys up, so they are built on first use. */
@@ -86,7 +86,7 @@ export class LeaseIndex {
   }
 
   /**
-   * The consumer's unacknowledged messages, counted by lease state; how many of them have had no delivery attempt; and
+   * The consumer's unacknowledged messages, counted by lease state; how many of them have had no delivery attempt and are not postponed; and
    * the estimated size in bytes of all its leases.
    */
   get counts(): Readonly<Record<Lease['state'] | 'untried' | 'bytes', number>> {
@@ -238,7 +238,8 @@ export class LeaseIndex {
   #count(lease: Lease, sign: 1 | -1): void {
     const count = sign * countOf(lease)
     this.#counts[lease.state] += count
-    if (historyOf(lease).deliveries === 0) this.#counts.untried += count
+    if (lease.state === 'blocked' || (lease.deliveries === 0 && lease.state !== 'backing-off'))
+      this.#counts.untried += count
     this.#counts.bytes += sign * sizeOf(lease)
   }
 }

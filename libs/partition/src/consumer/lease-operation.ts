@@ -1,3 +1,5 @@
+import type { Isolation } from './lease.js'
+
 /** The messages at offsets [from, to) that were leased to a consume request. */
 export interface LeasedMessages {
   /** The id of the consume request that received the messages, as 32 hex digits. */
@@ -19,6 +21,8 @@ export type Settlement =
   | { readonly kind: 'nack'; readonly until: number; readonly error: string }
   /** The messages never reached a handler, so the delivery does not count as an attempt. */
   | { readonly kind: 'unlease' }
+  /** The messages back off until `until`, and the delivery does not count as an attempt. */
+  | { readonly kind: 'postpone'; readonly until: number }
   /** The attempt failed, and the messages must not be retried. */
   | { readonly kind: 'reject'; readonly error: string; readonly stack: string }
   /** The messages have been moved to the dead-letter topic, but continue to block their key or partition. */
@@ -52,6 +56,8 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly keys?: readonly number[]
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
+      /** Only for a redelivery. */
+      readonly isolation?: Isolation
     })
   /**
    * Advances the consumer's cursor past messages without delivering them. If `key` is set, they wait for the earlier

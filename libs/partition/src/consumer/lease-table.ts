@@ -2,6 +2,7 @@ import { unreachable } from '@sluice/foundation'
 import { LeaseIndex } from './lease-index.js'
 import type { KeyBacklog, LeasedMessages, LeaseOperation, Settlement } from './lease-operation.js'
 import {
+  afterExpiry,
   countOf,
   type Lease,
   LEASE_ERROR_MAX,
@@ -9,6 +10,7 @@ import {
   type LeaseRange,
   NO_HISTORY,
   NO_REQUEST,
+  withoutLastDelivery,
 } from './lease.js'
 
 /** Maximum number of timestamps of delivery attempts that are kept for a message. */
@@ -125,7 +127,7 @@ export class LeaseTable {
     const ranges = found.filter((lease) => lease.state !== 'blocked')
     const count = ranges.reduce((sum, range) => sum + Math.min(range.to, to) - Math.max(range.from, from), 0)
     if (count !== to - from) return false
-    for (const range of ranges) this.add(leased(this.#cutOut(range, from, to), operation))
+    for (const range of ranges) this.add(leased(afterExpiry(this.#cutOut(range, from, to)), operation))
     return true
   }
 
@@ -170,19 +172,24 @@ export class LeaseTable {
 
   /**
    * Applies an ack, nack or other lease update to the messages that have not been leased to another request in the
-   * meantime. Acknowledged messages stay acknowledged.
+   * meantime. Finished messages stay finished, and only an extension is rejected for them.
    * @returns the messages to which the update could not be applied
    */
   settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
     const rejected: LeasedMessages[] = []
     if (settlement.kind !== 'acknowledge') this.#splitByKey()
     for (const { requestId, from, to } of messages) {
+      let next = from
       for (const lease of this.#index.within(from, to)) {
         const end = lease.state === 'blocked' ? lease.from + 1 : lease.to
+        if (settlement.kind === 'extend' && next < lease.from)
+          rejected.push({ requestId, from: next, to: lease.from })
+        next = end
         if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
           this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
         else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
       }
+      if (settlement.kind === 'extend' && next < to) rejected.push({ requestId, from: next, to })
       this.#splitByKey(MULTI_KEYED_MAX)
     }
     return rejected
@@ -306,7 +313,10 @@ function ready(from: number, to: number, key: number | undefined): LeaseRange {
   return key === undefined ? range : { ...range, key }
 }
 
-function leased(range: LeaseRange, { requestId, attempt, at, until, isDead }: LeaseOf): LeaseRange {
+function leased(
+  range: LeaseRange,
+  { requestId, attempt, at, until, isDead, isolation }: LeaseOf,
+): LeaseRange {
   if (isDead === true) return { ...range, state: 'leased', requestId, attempt, until, isDead }
   const deliveredAt = [...range.deliveredAt.slice(1 - TIMES_MAX), at]
   return {
@@ -317,6 +327,7 @@ function leased(range: LeaseRange, { requestId, attempt, at, until, isDead }: Le
     until,
     deliveries: range.deliveries + 1,
     deliveredAt,
+    ...(isolation && { isolation }),
   }
 }
 
@@ -335,7 +346,7 @@ function maySettle({ state }: LeaseRange, { kind }: Settlement): boolean {
 function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefined {
   if (settlement.kind === 'acknowledge') return undefined
   if (settlement.kind === 'extend') return { ...range, until: settlement.until }
-  const { attempt, ...unheld } = range
+  const { attempt, isolation, ...unheld } = range
   switch (settlement.kind) {
     case 'nack':
       return {
@@ -344,11 +355,15 @@ function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefi
         until: settlement.until,
         error: settlement.error.slice(0, LEASE_ERROR_MAX),
       }
-    case 'unlease': {
+    case 'unlease':
+    case 'postpone': {
       if (attempt === undefined) return range
       const free = { ...unheld, state: 'ready', until: 0 } as const
       if (range.isDead === true) return free
-      return { ...free, deliveries: range.deliveries - 1, deliveredAt: range.deliveredAt.slice(0, -1) }
+      const untried = withoutLastDelivery(isolation === 'required' ? { ...free, isolation } : free)
+      return settlement.kind === 'unlease'
+        ? untried
+        : { ...untried, state: 'backing-off', until: settlement.until }
     }
     case 'reject': {
       const failure = {

@@ -7,7 +7,7 @@
  *          │ lease                   ▼
  *          └───────────────────▶  leased ── acknowledge ──▶ finished
  *                                 │ ▲  │ ╰─ extend, or lease again after it expired
- *                release, reject  │ │  │ nack                                  park
+ *                release, reject  │ │  │ nack, postpone                        park
  *                                 ▼ │  ▼                              leased ────────▶ parked ── discard ──▶ finished
  *          redrive ──▶  ready ── lease ── backing-off                                    ╰─ redrive ──▶ ready
  *
@@ -26,6 +26,13 @@ export const LEASE_STACK_MAX = 4000
 /** The placeholder request id of messages that have never been delivered. */
 export const NO_REQUEST = '0'.repeat(32)
 
+/**
+ * How a crash of the worker affects a message's last attempt.
+ * - `required`: a lease expired and no nack has followed, so the message may have caused a crash. Its last attempt runs alone.
+ * - `waived`: the last attempt is running beside other messages. It does not count if its lease expires.
+ */
+export type Isolation = 'required' | 'waived'
+
 /** The earlier delivery attempts of a message. */
 export interface DeliveryHistory {
   /** Number of delivery attempts so far. A delivery that was released without reaching a handler does not count. */
@@ -37,6 +44,7 @@ export interface DeliveryHistory {
   readonly stack?: string
   /** The message gets no further attempt. It is leased only for the move to the dead-letter topic. */
   readonly isDead?: true
+  readonly isolation?: Isolation
 }
 
 export const NO_HISTORY: DeliveryHistory = { deliveries: 0, deliveredAt: [] }
@@ -81,8 +89,18 @@ export function countOf(lease: Lease): number {
   return lease.state === 'blocked' ? lease.offsets.length : lease.to - lease.from
 }
 
+/** Returns the attempts that count for the next delivery. A lease that a worker holds is assumed to have expired. */
 export function historyOf(lease: Lease): DeliveryHistory {
-  return lease.state === 'blocked' ? NO_HISTORY : lease
+  if (lease.state === 'blocked') return NO_HISTORY
+  return lease.state === 'leased' ? { ...afterExpiry(lease), isolation: 'required' } : lease
+}
+
+export function afterExpiry(range: LeaseRange): LeaseRange {
+  return range.isolation === 'waived' ? { ...withoutLastDelivery(range), isolation: 'required' } : range
+}
+
+export function withoutLastDelivery(range: LeaseRange): LeaseRange {
+  return { ...range, deliveries: range.deliveries - 1, deliveredAt: range.deliveredAt.slice(0, -1) }
 }
 
 export function isExpired(until: number, now: number): boolean {

@@ -16,6 +16,8 @@ export const COMPACTION_LEVEL = 4
  * own database row.
  */
 export const LEASE_TABLE_LEVEL = 5
+/** From this feature level on, messages can be postponed, and a lease records its `isolation`. */
+export const ATTEMPT_REFUNDS_LEVEL = 6
 
 /** The cluster feature level that each kind of partition log entry requires, by the entry's first byte. */
 const LEVELS: ReadonlyMap<number, number> = new Map([

@@ -8,7 +8,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  * The encoding of the Raft log entries that change consumers' leases:
  *
  *     lease     :  8 | operation                     feature level 4, ops 1 to 8
- *     leases    : 10 | operation | operation | …     feature level 5
+ *     leases    : 10 | operation | operation | …     feature level 5, and 6 from op 18 on
  *     operation : op u8 | consumer | fields of the op
  *
  *      1 lease               request | from | to | attempt | at | until
@@ -28,6 +28,9 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     15 redrive             offset
  *     16 redrive with a key  offset | key
  *     17 lease with keys     as 1 | one key for each offset
+ *     18 postpone            until | messages
+ *     19 isolation required  as 1
+ *     20 isolation waived    as 1
  *
  * Every number is a varint, a request id is 16 bytes, and a string is its length and UTF-8.
  * `messages` is count × (request | from | to).
@@ -53,6 +56,9 @@ const Op = {
   REDRIVE: 15,
   REDRIVE_KEY: 16,
   LEASE_KEYS: 17,
+  POSTPONE: 18,
+  LEASE_ISOLATION_REQUIRED: 19,
+  LEASE_ISOLATION_WAIVED: 20,
 } as const
 
 type Field = number | string | { readonly requestId: string }
@@ -103,9 +109,11 @@ function bytesMaxOf(field: Field): number {
 function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: Field[]] {
   switch (operation.kind) {
     case 'lease': {
-      const { from, to, attempt, at, until, key, keys, isDead } = operation
+      const { from, to, attempt, at, until, key, keys, isDead, isolation } = operation
       const fields = [operation, from, to, attempt, at, until]
       if (isDead === true) return [Op.LEASE_DEAD, ...fields]
+      if (isolation === 'required') return [Op.LEASE_ISOLATION_REQUIRED, ...fields]
+      if (isolation === 'waived') return [Op.LEASE_ISOLATION_WAIVED, ...fields]
       if (keys !== undefined) return [Op.LEASE_KEYS, ...fields, ...keys]
       return key === undefined ? [Op.LEASE, ...fields] : [Op.LEASE_KEY, ...fields, key]
     }
@@ -142,6 +150,8 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
       return [Op.NACK, operation.until, operation.error, ...messageFields(operation.messages)]
     case 'unlease':
       return [Op.UNLEASE, ...messageFields(operation.messages)]
+    case 'postpone':
+      return [Op.POSTPONE, operation.until, ...messageFields(operation.messages)]
     case 'reject':
       return [Op.REJECT, operation.error, operation.stack, ...messageFields(operation.messages)]
     case 'park':
@@ -182,6 +192,8 @@ function readOperation(reader: FieldReader): LeaseOperation {
     case Op.LEASE:
     case Op.LEASE_KEY:
     case Op.LEASE_KEYS:
+    case Op.LEASE_ISOLATION_REQUIRED:
+    case Op.LEASE_ISOLATION_WAIVED:
     case Op.LEASE_DEAD: {
       const requestId = reader.requestId()
       const [from, to, attempt, at, until] = [
@@ -193,6 +205,8 @@ function readOperation(reader: FieldReader): LeaseOperation {
       ]
       const lease = { kind: 'lease', consumerId, requestId, from, to, attempt, at, until } as const
       if (op === Op.LEASE) return lease
+      if (op === Op.LEASE_ISOLATION_REQUIRED) return { ...lease, isolation: 'required' }
+      if (op === Op.LEASE_ISOLATION_WAIVED) return { ...lease, isolation: 'waived' }
       if (op === Op.LEASE_KEYS) return { ...lease, keys: reader.list(() => reader.number(), to - from) }
       return op === Op.LEASE_KEY ? { ...lease, key: reader.number() } : { ...lease, isDead: true }
     }
@@ -232,6 +246,8 @@ function readOperation(reader: FieldReader): LeaseOperation {
       }
     case Op.UNLEASE:
       return { kind: 'unlease', consumerId, messages: reader.messages() }
+    case Op.POSTPONE:
+      return { kind: 'postpone', consumerId, until: reader.number(), messages: reader.messages() }
     case Op.REJECT:
       return {
         kind: 'reject',

@@ -18,6 +18,8 @@ export interface ConsumeInFlight extends ConsumerIdentity {
    * worker that is processing no other messages.
    */
   readonly defersLast?: true | undefined
+  /** A last attempt is delivered alone only after an expired lease. */
+  readonly sharesLast?: true | undefined
   /** The name of the consumer group member that sends the request. Only used with `order: partition`. */
   readonly member: string | undefined
   /** 32 hex digits that are the same for all attempts of a request. A broker uses them to recognise a retry. */
@@ -37,7 +39,7 @@ export interface ConsumeInFlight extends ConsumerIdentity {
 /** The parameters of a consume request for one round of reads (a pass) over the topic's partitions. */
 export interface PassRequest extends Pick<
   ConsumeInFlight,
-  'messagesMax' | 'hasOthers' | 'defersLast' | 'member' | 'requestId' | 'isRetry' | 'isBinary'
+  'messagesMax' | 'hasOthers' | 'defersLast' | 'sharesLast' | 'member' | 'requestId' | 'isRetry' | 'isBinary'
 > {
   readonly consumer: ConsumerInfo
   readonly tryNumber: number

@@ -15,6 +15,7 @@ export class DeliveryCounts {
     return: 0,
     extend: 0,
     release: 0,
+    postpone: 0,
     reject: 0,
     park: 0,
   }
@@ -43,7 +44,7 @@ export class DeliveryCounts {
     )
     metrics.counter(
       'sluice_settled_messages_total',
-      'Leased messages by settlement: acknowledge, return (nack), reject (final nack), release or extend',
+      'Leased messages by settlement: acknowledge, return (nack), reject (final nack), release, postpone or extend',
       () => Object.entries(this.settled).map(([settlement, count]) => [{ settlement }, count]),
     )
     metrics.counter(

@@ -6,12 +6,18 @@ import {
   type ExtendRequest,
   type LeasedRange,
   type NackRequest,
+  type ReleaseMessagesRequest,
   type SettleMessagesRequest,
   type Settlement,
 } from '@sluice/contracts'
 import { BrokerError, type LeaseTerms, retryDelayMs } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
-import { type ConsumerInfo, DELIVERY_STATES_LEVEL, type PartitionInfo } from '@sluice/metadata'
+import {
+  type ConsumerInfo,
+  DELIVERY_STATES_LEVEL,
+  type PartitionInfo,
+  POSTPONING_LEVEL,
+} from '@sluice/metadata'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import type { DeadLetterSweep } from './dead-letter-sweep.js'
@@ -57,7 +63,7 @@ export class MessageSettlement {
     const { consumer, terms } = await this.#leased(request)
     const { delayMs, stack, isDeadLetter } = request
     const error = request.error === '' ? NACKED : request.error
-    if (isDeadLetter) await this.#checkLevel('A nack with dead_letter')
+    if (isDeadLetter) await this.#checkLevel('A nack with dead_letter', DELIVERY_STATES_LEVEL)
     const canReject = this.#featureLevel >= DELIVERY_STATES_LEVEL
     await this.#settle(consumer, request.messages, (deliveries) =>
       canReject && (isDeadLetter || deliveries >= terms.deliveriesMax)
@@ -70,10 +76,14 @@ export class MessageSettlement {
     )
   }
 
-  async release(request: SettleMessagesRequest): Promise<void> {
+  async release(request: ReleaseMessagesRequest): Promise<void> {
     const { consumer } = await this.#leased(request)
-    await this.#checkLevel('A release')
-    await this.#settle(consumer, request.messages, () => ({ kind: 'release' }))
+    const { delayMs: afterMs } = request
+    if (afterMs > 0) await this.#checkLevel('A release with delay_ms', POSTPONING_LEVEL)
+    else await this.#checkLevel('A release', DELIVERY_STATES_LEVEL)
+    await this.#settle(consumer, request.messages, () =>
+      afterMs > 0 ? { kind: 'postpone', afterMs } : { kind: 'release' },
+    )
   }
 
   async extend(request: ExtendRequest): Promise<void> {
@@ -91,17 +101,16 @@ export class MessageSettlement {
   }
 
   /**
-   * Checks that the cluster's feature level supports releasing a message, and dead-lettering it with a nack.
    * @param subject the start of the error message, such as "A release"
    * @throws BrokerError UNSUPPORTED_VERSION
    */
-  async #checkLevel(subject: string): Promise<void> {
+  async #checkLevel(subject: string, level: number): Promise<void> {
     // The level may have been raised a moment ago.
-    if (this.#featureLevel < DELIVERY_STATES_LEVEL) await this.#parts.metadata.refresh()
-    if (this.#featureLevel < DELIVERY_STATES_LEVEL)
+    if (this.#featureLevel < level) await this.#parts.metadata.refresh()
+    if (this.#featureLevel < level)
       throw new BrokerError(
         'UNSUPPORTED_VERSION',
-        `${subject} requires feature level ${DELIVERY_STATES_LEVEL}, but the cluster is at ${this.#featureLevel}. Raise the level, or send a plain nack.`,
+        `${subject} requires feature level ${level}, but the cluster is at ${this.#featureLevel}. Raise the level, or send a plain nack.`,
         { outcome: 'no' },
       )
   }

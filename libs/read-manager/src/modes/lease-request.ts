@@ -18,6 +18,7 @@ export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
     bytesMax: room.bytesMax,
     hasOthers: request.hasOthers === true || room.hasOthers === true,
     defersLast: request.defersLast === true,
+    sharesLast: request.sharesLast === true,
     lookupOnly: room.lookupOnly === true,
     leaseMs,
     deliveriesMax,

@@ -1,4 +1,4 @@
-import { ackIdSuffix, type LeaseResponse } from '@sluice/contracts'
+import { ackIdSuffix, type LeasedPart, type LeaseResponse } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PushResult } from '../consume/consume-request.js'
@@ -13,7 +13,7 @@ export class LeasedMessages {
   /** The number of messages in the consume response, by their partition's Raft group id. */
   readonly counts = new Map<number, number>()
   /**
-   * True when a message in the response is on its last delivery attempt. The worker must then receive no other
+   * True when a message in the response is on an isolated last attempt. The worker must then receive no other
    * messages, so that a crash caused by another message cannot use up that attempt.
    */
   hasLast = false
@@ -60,9 +60,10 @@ export class LeasedMessages {
    * Adds a leased message to the consume response, with its ack id and delivery count.
    * @param fields further JSON fields, each with a comma before it
    */
-  add({ partition, part: { deliveries }, record }: LeasedMessage, fields = ''): void {
+  add({ partition, part, record }: LeasedMessage, fields = ''): void {
+    const { deliveries } = part
     const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}`
-    const isLast = isLastDelivery(deliveries, this.#deliveriesMax)
+    const isLast = this.#runsAlone(part)
     const last = isLast ? ',"last_attempt":true' : ''
     this.#pass.add(partition, record, `${fields},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`)
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
@@ -91,13 +92,17 @@ export class LeasedMessages {
     return leftOut
   }
 
+  #runsAlone({ deliveries, isShared }: LeasedPart): boolean {
+    return isShared !== true && isLastDelivery(deliveries, this.#deliveriesMax)
+  }
+
   #fits({ parts, batches }: LeaseResponse): boolean {
     const pass = this.#pass
     if (pass.messages.count === 0) return true
     const live = parts.filter(({ deliveries }) => deliveries <= this.#deliveriesMax)
     return (
       !this.hasLast &&
-      !live.some(({ deliveries }) => isLastDelivery(deliveries, this.#deliveriesMax)) &&
+      !live.some((part) => this.#runsAlone(part)) &&
       live.reduce((sum, { from, to }) => sum + to - from, 0) <= pass.room &&
       batches.reduce((sum, { length }) => sum + length, 0) <= pass.bytesLeft
     )

@@ -107,7 +107,7 @@ class Merge {
   async #arrivals({ groupId }: PartitionInfo): Promise<ArrivalsResponse> {
     const { leaseClient, suspects, limits, clock } = this.#parts
     const pass = this.#pass
-    const { messagesMax, isRetry } = pass.request
+    const { messagesMax, isRetry, sharesLast = false } = pass.request
     const { windowMs } = this.#terms
     // Waiting for up to one window costs nothing, because messages are held for that long anyway.
     const timeoutMs = suspects.has(groupId) ? SUSPECT_MS : Math.max(limits.partitionTimeoutMs, windowMs)
@@ -115,7 +115,7 @@ class Merge {
     const began = clock.monotonic()
     const response = await leaseClient.arrivals(
       groupId,
-      { ...pass.identity, messagesMax, isRetry, windowMs },
+      { ...pass.identity, messagesMax, isRetry, windowMs, sharesLast },
       pass.within(Math.min(timeoutMs, pass.timeLeftMs)),
     )
     const halfMs = (clock.monotonic() - began) / 2
@@ -135,7 +135,7 @@ class Merge {
       const next = window.next()
       if (next === undefined) break
       const { deliveries, size } = next
-      const isLast = isLastDelivery(deliveries + 1, deliveriesMax)
+      const isLast = next.isShared !== true && isLastDelivery(deliveries + 1, deliveriesMax)
       if (isLast && (liveCount > 0 || hasOthers)) {
         this.#messages.lastWaits = true
         break
@@ -167,6 +167,7 @@ class Merge {
     const asked = [...chosen.map(({ partition }) => partition), ...skipping]
     const offsets = new Map(asked.map((partition) => [partition, [] as number[]]))
     for (const { partition, offset } of chosen) offsets.get(partition)!.push(offset)
+    const { sharesLast = false } = pass.request
     const isAlone =
       pass.request.hasOthers !== true &&
       chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
@@ -175,7 +176,7 @@ class Merge {
     let count = 0
     const lease = async (partition: PartitionInfo): Promise<void> => {
       const ranges = rangesOf(offsets.get(partition)!)
-      const request = { ...pass.identity, ranges, newest, isAlone, leaseMs, deliveriesMax }
+      const request = { ...pass.identity, ranges, newest, isAlone, sharesLast, leaseMs, deliveriesMax }
       const response = await this.#parts.leaseClient.leaseChosen(
         partition.groupId,
         request,

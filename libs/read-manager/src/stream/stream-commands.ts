@@ -19,7 +19,7 @@ interface StreamCommandsParts {
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   ack: [],
   nack: ['delay_ms', 'error', 'stack', 'dead_letter'],
-  release: [],
+  release: ['delay_ms'],
   extend: ['lease_ms'],
 }
 
@@ -67,7 +67,9 @@ export class StreamCommands {
     else if (nack !== undefined)
       await settlement.nack(API.nack.request.parse({ body: { ...more, ...identity, ack_ids: nack } }))
     else if (release !== undefined)
-      await settlement.release(API.release.request.parse({ body: { ...identity, ack_ids: release } }))
+      await settlement.release(
+        API.release.request.parse({ body: { ...more, ...identity, ack_ids: release } }),
+      )
     else
       await settlement.extend(API.extend.request.parse({ body: { ...more, ...identity, ack_ids: extend } }))
   }

@@ -37,6 +37,11 @@ export const consumeFields = {
     false,
     "Implies `has_others`. While a message waits for its final delivery attempt, later messages are delivered before it, if the consumer's order allows that.",
   ),
+  share_last_attempts: withDefault(
+    BOOLEAN,
+    false,
+    'With `ack: each`: allows a final attempt that follows a nack to be delivered with other messages, without `last_attempt`. If its lease expires, the attempt is repeated alone. Below feature level 6, every final attempt is delivered alone.',
+  ),
   member: memberField,
 }
 

@@ -56,9 +56,10 @@ test('a typed topic publishes null as a tombstone, and its loops and workers rec
   const entryOf = ({ key, value }: { key?: string | Uint8Array; value: number | null }): string =>
     `${String(key)}=${String(value)}`
 
-  const stored: string[] = []
-  for await (const { text } of sluice.subscribe('prices', { follow: false })) stored.push(text)
-  expect(stored).toEqual(['7', '', '', ''])
+  const stored: (string | null)[] = []
+  for await (const { text, isTombstone } of sluice.subscribe('prices', { follow: false }))
+    stored.push(isTombstone ? null : text)
+  expect(stored).toEqual(['7', null, null, ''])
 
   const read: Record<'loop' | 'single' | 'batch', string[]> = { loop: [], single: [], batch: [] }
   for await (const message of prices.subscribe({ follow: false })) read.loop.push(entryOf(message))
@@ -67,6 +68,20 @@ test('a typed topic publishes null as a tombstone, and its loops and workers rec
   await broker.drained('prices', 'single')
   await broker.drained('prices', 'batch')
   expect(read).toEqual({ loop: expected, single: expected, batch: expected })
+})
+
+test('delayed and scheduled tombstones of a typed topic are null values', async () => {
+  const offers = sluice.topic('offers', NUMBER, { tombstones: true })
+  await offers.publish(null, { key: 'delayed', delayMs: 1 })
+  await offers.schedule('reset', { cron: '* * * * * *', key: 'scheduled' }, null)
+  const received = new Map<unknown, boolean>()
+  for await (const { key, isTombstone } of offers.subscribe())
+    if (received.set(key, isTombstone).size === 2) break
+  expect([...received.values()]).toEqual([true, true])
+  expect(await sluice.request('GET', '/topics/offers/schedules')).toMatchObject({
+    schedules: [{ tombstone: true }],
+  })
+  await sluice.unschedule('offers', 'reset')
 })
 
 test('a tombstone needs a key and the tombstones option, and other values are still validated', async () => {

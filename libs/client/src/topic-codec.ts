@@ -1,5 +1,6 @@
 import type { Message } from './consume/message.js'
 import type { PublishOptions } from './publish/publish-options.js'
+import { TOMBSTONE } from './publish/tombstone.js'
 import { jsonOf } from './publish/value-json.js'
 import { invalidMessage } from './sluice-error.js'
 import { type StandardSchema, validate, type Validated } from './standard-schema.js'
@@ -7,7 +8,7 @@ import { type StandardSchema, validate, type Validated } from './standard-schema
 /** Converts the values of a typed topic to message text and back. */
 export interface TopicCodec<Input, Output> {
   /** @throws SluiceError INVALID_MESSAGE */
-  readonly encode: (value: Input, key: PublishOptions['key']) => string
+  readonly encode: (value: Input, key: PublishOptions['key']) => string | typeof TOMBSTONE
   readonly decode: (message: Message) => Validated<Output>
 }
 
@@ -54,7 +55,7 @@ export function schemaCodec<Input, Output>(
   }
 }
 
-/** Extends a codec so that the value `null` stands for a tombstone: an empty message that deletes its key. */
+/** Extends a codec so that the value `null` stands for a tombstone. An empty value with a key is read as one too. */
 export function withTombstones<Input, Output>(
   topic: string,
   codec: TopicCodec<Input, Output>,
@@ -63,7 +64,7 @@ export function withTombstones<Input, Output>(
     encode(value, key) {
       if (value !== null) return codec.encode(value, key)
       // As in every publish, a `null` key counts as absent.
-      if ((key ?? undefined) !== undefined) return ''
+      if ((key ?? undefined) !== undefined) return TOMBSTONE
       throw invalidMessage(
         `a tombstone for topic ${topic} needs the key to delete, as in publish(null, { key })`,
       )

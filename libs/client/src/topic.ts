@@ -31,7 +31,7 @@ export interface TypedMessage<Value> extends Message {
 /** The options of `sluice.topic()`. */
 export interface TypedTopicOptions {
   /**
-   * Whether the value `null` stands for a tombstone: an empty message that deletes its key in a compacted topic.
+   * Whether the value `null` stands for a tombstone, which deletes its key in a compacted topic.
    * `publish(null, { key })` then publishes a tombstone, and consumers receive one as a message whose `value` is `null`.
    */
   readonly tombstones: boolean

@@ -31,15 +31,11 @@ const rejected = (code: string, field?: string): unknown =>
   expect.objectContaining({ code, ...(field === undefined ? {} : { field }) })
 
 describe('produce', () => {
-  test('takes a tombstone as a null value, unless it has a value or a delay', () => {
+  test('takes a tombstone as a null value, unless it has a value', () => {
     for (const message of [undefined, '', new Uint8Array()])
       expect(produce({ message, tombstone: true })).toMatchObject({ messages: [{ value: null }] })
     expect(produce({ message: '', tombstone: false })).toMatchObject({ messages: [{ value: '' }] })
-    for (const fields of [
-      { tombstone: true },
-      { tombstone: 1 },
-      { message: '', tombstone: true, delay_ms: 5 },
-    ])
+    for (const fields of [{ tombstone: true }, { tombstone: 1 }])
       expect(() => produce(fields)).toThrow(rejected('INVALID_REQUEST', 'tombstone'))
   })
 

@@ -28,6 +28,8 @@ export interface ScheduledDetails {
   /** The timestamp that the producer set. If absent, the message gets the time of its release. */
   readonly timestamp?: number | undefined
   readonly clockOffsetMs?: number | undefined
+  /** Set if the message is released with a null value. Its `value` is empty while it waits. */
+  readonly isTombstone?: true | undefined
   /** Set if the message is the next occurrence of a recurring schedule. */
   readonly recurrence?: Recurrence | undefined
 }

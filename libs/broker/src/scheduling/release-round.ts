@@ -112,7 +112,7 @@ function recordOf({ dueAt, key, value, details }: ScheduledMessage, now: number)
   return {
     timestamp,
     key,
-    value,
+    value: details.isTombstone ? null : value,
     headers: clockOffsetMs === undefined ? headers : [...headers, clockOffsetHeader(clockOffsetMs)],
   }
 }

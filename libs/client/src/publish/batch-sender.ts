@@ -6,6 +6,7 @@ import { ImplicitProducer } from './implicit-producer.js'
 import type { EncodedMessage, PublishResult } from './outgoing-message.js'
 import { produceBody, publishedOf } from './produce-body.js'
 import type { PublishOptions } from './publish-options.js'
+import { rejectsTombstone, withEmptyValues } from './tombstone.js'
 
 export interface BatchSenderParts {
   readonly topic: string
@@ -107,6 +108,9 @@ export class BatchSender {
         ? this.#sendAsImplicit(batch, options)
         : this.#sendBatch(batch, producerId, options))
     } catch (error) {
+      // The feature level never falls, so no earlier attempt can have stored the batch.
+      const fallback = rejectsTombstone(error) ? withEmptyValues(batch) : undefined
+      if (fallback !== undefined) return this.#send(fallback)
       const { code, outcome } =
         error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
       if (batch.length > 1 && outcome === 'no' && PERHAPS_ONE.has(code)) {

@@ -1,5 +1,6 @@
 import { invalidMessage } from '../sluice-error.js'
 import { bytesOf, type DelayOptions, PLAUSIBLE_TIME_MIN_MS, type PublishOptions } from './publish-options.js'
+import { TOMBSTONE } from './tombstone.js'
 import { jsonOf } from './value-json.js'
 
 /** A message for `publishAll`: its value, and the options of `publish`. */
@@ -45,6 +46,8 @@ export interface EncodedMessage {
   readonly valueBytes: number
   /** The message's other fields in a produce request, as JSON, each with a comma before it. */
   readonly fields: string
+  /** Set for a typed topic's tombstone: the `fields` that store an empty value where a null value is not supported. */
+  readonly fallbackFields?: string | undefined
   /** The approximate size of the message in a produce request. */
   readonly sizeBytes: number
   readonly acks: PublishOptions['acks']
@@ -64,6 +67,12 @@ export function encodeMessage(
   options: DelayOptions,
   commonHeaders: PublishOptions['headers'],
 ): EncodedMessage {
+  if (given === TOMBSTONE) {
+    // An explicit `tombstone` option allows no fallback.
+    if (typeof options.tombstone === 'boolean') return encodeMessage('', options, commonHeaders)
+    const message = encodeMessage('', { ...options, tombstone: true }, commonHeaders)
+    return { ...message, fallbackFields: fieldsOf(options, commonHeaders) }
+  }
   const bytes = typeof given === 'string' ? undefined : bytesOf(given)
   // The bytes are copied, because the caller may reuse its buffer.
   const value = bytes === undefined ? textOf(given, options) : Buffer.from(bytes)

@@ -1,10 +1,12 @@
 import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { segmentOf } from '../requests/path-segment.js'
+import type { Reply } from '../requests/request.js'
 import { isCode } from '../sluice-error.js'
 import { checker, oneOf, ofType } from '../value-checks.js'
-import { encodeMessage } from './outgoing-message.js'
+import { type EncodedMessage, encodeMessage } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.js'
+import { rejectsTombstone, withEmptyValues } from './tombstone.js'
 
 /** The options of `schedule()`. */
 export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'> {
@@ -62,9 +64,16 @@ export async function setSchedule(
   const misspelt = ['tz', 'timezone'].find((name) => name in options)
   if (misspelt !== undefined) throw new TypeError(`schedule() has no option "${misspelt}". Use "timeZone".`)
   checkPublishOptions({ key, headers }, PUBLISH_OPTIONS)
-  const message = JSON.parse(entryOf(encodeMessage(value, { key, headers }, undefined))) as object
-  const body = { ...message, cron, time_zone: timeZone, missed }
-  const response = await requests.send('PUT', pathOf('schedules', target), body, { deadline })
+  const message = encodeMessage(value, { key, headers }, undefined)
+  const put = (tick: EncodedMessage): Promise<Reply> => {
+    const body = { ...(JSON.parse(entryOf(tick)) as object), cron, time_zone: timeZone, missed }
+    return requests.send('PUT', pathOf('schedules', target), body, { deadline })
+  }
+  const response = await put(message).catch((error: unknown) => {
+    const fallback = rejectsTombstone(error) ? withEmptyValues([message]) : undefined
+    if (fallback === undefined) throw error
+    return put(fallback[0]!)
+  })
   return { deliverAt: Number(response['deliver_at']), changed: response['changed'] === true }
 }
 

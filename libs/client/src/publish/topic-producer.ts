@@ -53,13 +53,30 @@ export class TopicProducer {
    * Adds a message to the publish queue synchronously, and resolves when the cluster has stored it.
    * @throws SluiceError QUEUE_FULL
    */
-  publish({ value, valueBytes, fields, sizeBytes, acks }: EncodedMessage): Promise<PublishResult> {
+  publish({
+    value,
+    valueBytes,
+    fields,
+    fallbackFields,
+    sizeBytes,
+    acks,
+  }: EncodedMessage): Promise<PublishResult> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
     this.#queuedCount++
     return new Promise((resolve, reject) => {
       const deadline = performance.now() + limits.timeoutMs
-      this.#queue.push({ value, valueBytes, fields, acks, sizeBytes, deadline, resolve, reject })
+      this.#queue.push({
+        value,
+        valueBytes,
+        fields,
+        fallbackFields,
+        acks,
+        sizeBytes,
+        deadline,
+        resolve,
+        reject,
+      })
       if (!this.#isRunning) void this.#run()
       else if (this.#isBatchFull) this.#hurry?.()
     })

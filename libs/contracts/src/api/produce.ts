@@ -23,7 +23,7 @@ export const messageFields = {
   message_base64: optional(BASE64, 'A binary message value, instead of `message`.'),
   tombstone: optional(
     BOOLEAN,
-    'Publishes a null value, which Kafka consumers treat as the deletion of the key. `message` must be absent or empty, and the message cannot be delayed.',
+    'Publishes a null value, which Kafka consumers treat as the deletion of the key. `message` must be absent or empty.',
   ),
   key: optional(
     STRING,

@@ -13,7 +13,7 @@ export interface SetScheduleRequest extends ScheduledIdRequest {
   readonly message: MessageInput
 }
 
-const { message, message_base64, key, key_base64, headers } = messageFields
+const { message, message_base64, tombstone, key, key_base64, headers } = messageFields
 
 export const setSchedule = defineOperation({
   method: 'PUT',
@@ -45,6 +45,7 @@ export const setSchedule = defineOperation({
         ),
         message,
         message_base64,
+        tombstone,
         key,
         key_base64,
         headers,

@@ -25,7 +25,7 @@ import { type DelayInput, parseDelay } from './delay.js'
 
 /** A message as the client sent it, before it is encoded as a record. */
 export interface MessageInput {
-  /** Null for a tombstone, which is never delayed. */
+  /** Null for a tombstone. */
   readonly value: string | Uint8Array | null
   readonly key: string | Uint8Array | undefined
   readonly headers: Readonly<Record<string, string>> | undefined
@@ -236,8 +236,6 @@ export function parseMessage(
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
     delay: parseDelay(fields, path),
   }
-  if (value === null && message.delay !== undefined)
-    throw invalidField(`${path}tombstone`, 'cannot be combined with a delay')
   const rejection = rejectionOf(message, limits.messageBytesMax, path)
   if (rejection !== undefined) throw rejection
   return message

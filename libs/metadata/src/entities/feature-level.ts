@@ -123,6 +123,9 @@ export const GROUP_EVICTION_LEVEL = 6
 /** From this feature level on, compaction removes null values after a topic's tombstone retention time. */
 export const TOMBSTONE_EXPIRY_LEVEL = 5
 
+/** From this feature level on, a delayed message or a schedule can have a null value. */
+export const DELAYED_TOMBSTONES_LEVEL = 6
+
 /** From this feature level on, the metadata records the IP addresses from which producers and consumers register. */
 export const CLIENT_HOSTS_LEVEL = 5
 

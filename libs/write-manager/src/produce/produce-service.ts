@@ -10,6 +10,7 @@ import type { Clock } from '@sluice/foundation'
 import {
   APPEND_TIMES_LEVEL,
   DEDUP_KEYS_LEVEL,
+  DELAYED_TOMBSTONES_LEVEL,
   KAFKA_LEVEL,
   LEADER_ACKS_LEVEL,
   type PartitionInfo,
@@ -137,8 +138,10 @@ export class Publishing {
       await checkLevel(this.#metadata, 'clock_offset_ms', APPEND_TIMES_LEVEL)
     if (hasDedupKey(request)) await checkLevel(this.#metadata, 'dedup_key', DEDUP_KEYS_LEVEL)
     if (request.source !== undefined) await checkLevel(this.#metadata, 'source', SOURCES_LEVEL)
-    if (request.messages.some(({ value }) => value === null))
-      await checkLevel(this.#metadata, 'tombstone', KAFKA_LEVEL)
+    if (request.messages.some(({ value }) => value === null)) {
+      const isDelayed = request.messages.some(({ value, delay }) => value === null && delay !== undefined)
+      await checkLevel(this.#metadata, 'tombstone', isDelayed ? DELAYED_TOMBSTONES_LEVEL : KAFKA_LEVEL)
+    }
     this.#activity.seen('producer', request.producerId)
     try {
       return await this.#publishTo(await this.#topicFor(request, identity), request, identity, turn)

@@ -6,7 +6,6 @@ import {
   scheduledName,
   scheduleRecord,
 } from '@sluice/domain'
-import { invariant } from '@sluice/foundation'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
 import { bytesOf } from './message-record.js'
 import { partitionIndexOfKey } from './murmur2.js'
@@ -35,10 +34,16 @@ export function scheduledMessageOf(
   { dueAt, name }: Pick<ScheduledMessage, 'dueAt' | 'name'>,
 ): ScheduledMessage {
   const { value, headers, timestamp } = message
-  invariant(value !== null, 'a tombstone is never scheduled')
   const key = message.key === undefined ? null : bytesOf(message.key)
   const partition = permanentPartitionOf(topic, message.partition, key)?.number
-  return { dueAt, name, key, value: bytesOf(value), details: { partition, headers, timestamp } }
+  const isTombstone = value === null || undefined
+  return {
+    dueAt,
+    name,
+    key,
+    value: bytesOf(value ?? ''),
+    details: { partition, headers, timestamp, isTombstone },
+  }
 }
 
 /**

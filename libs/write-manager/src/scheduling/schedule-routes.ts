@@ -17,7 +17,7 @@ import {
   scheduleIdOf,
 } from '@sluice/domain'
 import { asBuffer, type Clock } from '@sluice/foundation'
-import { type PartitionInfo, SOURCES_LEVEL } from '@sluice/metadata'
+import { DELAYED_TOMBSTONES_LEVEL, type PartitionInfo, SOURCES_LEVEL } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { checkLevel } from '../produce/feature-check.js'
@@ -45,6 +45,7 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     // The local metadata may still show a topic that has since been deleted, or its previous size limit.
     await metadata.refresh()
     await checkLevel(metadata, 'cron', SOURCES_LEVEL)
+    if (message.value === null) await checkLevel(metadata, 'tombstone', DELAYED_TOMBSTONES_LEVEL)
     const bytesMax = metadata.state.topic(topic)?.settings.messageBytesMax ?? parts.messageBytesMax
     const tooLarge = sizeRejection({ messages: [message], single: true }, bytesMax)
     if (tooLarge !== undefined) throw tooLarge
@@ -154,12 +155,13 @@ function viewOf({
   value,
   details,
 }: ScheduledMessage): ResponseOf<'listScheduled'>['messages'][number] {
-  const { recurrence, headers } = details
+  const { recurrence, headers, isTombstone } = details
   return {
     deliver_at: dueAt,
     ...(name !== undefined && { schedule_id: scheduleIdOf(name) }),
     ...(recurrence && { cron: recurrence.cron, time_zone: recurrence.timeZone, missed: recurrence.missed }),
     ...textOrBase64('message', value),
+    ...(isTombstone && { tombstone: true }),
     ...(key && textOrBase64('key', key)),
     ...(headers && { headers }),
   }

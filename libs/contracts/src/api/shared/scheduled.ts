@@ -33,7 +33,7 @@ export const DeliverAt = Type.Integer({
   description: 'When the message is appended to the topic, in milliseconds since the epoch.',
 })
 
-const { message, message_base64, key, key_base64, headers } = deliveredMessage
+const { message, message_base64, tombstone, key, key_base64, headers } = deliveredMessage
 
 /** The response fields of a delayed message, or of the next tick of a schedule. */
 export const scheduledMessage = {
@@ -46,6 +46,7 @@ export const scheduledMessage = {
   ),
   message,
   message_base64,
+  tombstone,
   key,
   key_base64,
   headers,

@@ -21,6 +21,7 @@ export class People {
   readonly #parts: PeopleParts
   #found: readonly string[] = []
   #partner = ''
+  #isSearching = false
 
   constructor(parts: PeopleParts) {
     this.#parts = parts
@@ -39,10 +40,13 @@ export class People {
   async find(): Promise<void> {
     const { client, searchText } = this.#parts
     const text = searchText()
+    this.#isSearching = true
+    this.show()
     const found = await client.users(text).catch(() => undefined)
     // Ignore a late response to an earlier search.
-    if (found === undefined || text !== searchText()) return
-    this.#found = found
+    if (text !== searchText()) return
+    this.#isSearching = false
+    this.#found = found ?? this.#found
     this.show()
   }
 
@@ -69,7 +73,7 @@ export class People {
       create: ({ name }) => createPerson(name, onChoose),
       update: updatePerson,
     })
-    nobody.hidden = people.length > 0
+    nobody.hidden = people.length > 0 || this.#isSearching
   }
 }
 

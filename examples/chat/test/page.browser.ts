@@ -392,6 +392,25 @@ test('deleting asks first, and shows a failure', async () => {
   expect(await notice.isVisible()).toBe(true)
 })
 
+test('typing filters the list before the server has responded to the search', async () => {
+  await register(await openPage(1), 'paul')
+  const page = await openPage()
+  let dropsRequests = false
+  await page.routeWebSocket(/./, (socket) => {
+    const server = socket.connectToServer()
+    socket.onMessage((text) => {
+      if (!dropsRequests) server.send(text)
+    })
+  })
+  await page.reload()
+  await register(page, 'rita')
+  const names = page.locator('#names button')
+  await names.getByText('paul').waitFor()
+  dropsRequests = true
+  await page.getByRole('searchbox').fill('paul')
+  expect(await names.allTextContents()).toEqual(['paul'])
+})
+
 test('long input is not cut, errors are sentences, and Sinhala and right-to-left text work', async () => {
   const page = await openPage()
   const enter = async (name: string, button: string, problem: string): Promise<void> => {

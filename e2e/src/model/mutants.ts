@@ -73,9 +73,9 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
     bug: 'A loop with follow: false ends at the first empty response.',
     changes: [
       {
-        file: CONSUMER,
+        file: 'libs/client/dist/consume/fetch-loop.js',
         find: 'else if (!wasIdle)',
-        replace: 'else if (true) this.#end(); else if (!wasIdle)',
+        replace: 'else if (true) onEnd(); else if (!wasIdle)',
       },
     ],
     caughtBy: ['other-group'],

@@ -1,23 +1,43 @@
-import { afterEach, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
-import { Sluice } from '../src/index.js'
-import { StubCluster } from './stub-cluster.js'
+import { type Message, Sluice } from '../src/index.js'
+import { stopClock } from './stopped-clock.js'
+import { failure, type ReceivedRequest, StubCluster } from './stub-cluster.js'
 
 let stub: StubCluster
 let sluice: Sluice
+let clock: ReturnType<typeof stopClock>
+/** The messages that `slow` has received, and a function to finish each one that is running. */
+let started: Message[]
+let running: (() => void)[]
+beforeEach(() => {
+  clock = stopClock()
+  started = []
+  running = []
+})
 afterEach(async () => {
   await sluice.close({ timeoutMs: 0 })
   await stub.stop()
+  jest.restoreAllMocks()
 })
 
-/** Starts a cluster with an endless backlog, which fills every fetch. */
-async function start(settings: object = {}): Promise<void> {
-  let offset = 0
-  const next = (): object => ({ partition: 't.1', offset, timestamp: 0, message: '', ack_id: `${offset++}` })
-  stub = await StubCluster.start(({ path, body }) => {
-    if (path === '/consumer/consume')
-      return { messages: Array.from({ length: Number(body['max_messages']) }, next) }
-    return { consumer_id: 7, settings: { lease_ms: 60_000, deliveries_max: 5, order: 'any', ...settings } }
+type Respond = (request: ReceivedRequest, nth: number) => ReturnType<typeof failure> | undefined
+
+let offset = 0
+const next = (): object => ({ partition: 't.1', offset, timestamp: 0, message: '', ack_id: `${offset++}` })
+
+/** Starts a cluster with an endless backlog, which fills every fetch unless `respond` overrides the response. */
+async function start(settings: object = {}, respond?: Respond): Promise<void> {
+  offset = 0
+  stub = await StubCluster.start((request, nth) => {
+    const scripted = respond?.(request, nth)
+    if (scripted !== undefined) return scripted
+    if (request.path === '/consumer/consume')
+      return { messages: Array.from({ length: Number(request.body['max_messages']) }, next) }
+    return {
+      consumer_id: 7,
+      settings: { lease_ms: 86_400_000, deliveries_max: 5, order: 'any', ...settings },
+    }
   })
   sluice = new Sluice(stub.url)
 }
@@ -28,24 +48,42 @@ const fetchSizes = (): number[] =>
 const idsOf = (action: string): number[] =>
   stub.of(`/consumer/${action}`).flatMap(({ body }) => (body['ack_ids'] as string[]).map(Number))
 
-test('the prefetch grows to its limit while handlers wait, and the surplus is released when they stall', async () => {
-  await start()
-  const started: number[] = []
-  void sluice.work('t', { concurrency: 4, onError: () => undefined }, ({ offset }) => {
-    started.push(offset)
-    return Math.max(...fetchSizes()) >= 1000 && offset > 5000 ? new Promise(() => undefined) : undefined
-  })
-  await eventually(() => {
-    const fetched = fetchSizes().reduce((sum, size) => sum + size, 0)
-    expect(Math.max(...fetchSizes())).toBeGreaterThanOrEqual(1000)
-    // Four messages are running, and four stay prefetched.
-    expect(fetched - idsOf('ack').length - idsOf('release').length).toBe(8)
-    expect(idsOf('release').length).toBeGreaterThan(0)
+const heldCount = (): number => offset - idsOf('ack').length - idsOf('release').length
+
+function slow(message: Message): Promise<void> {
+  started.push(message)
+  return new Promise((resolve) => running.push(resolve))
+}
+
+const untilRunning = (count: number): Promise<void> =>
+  eventually(() => expect(running).toHaveLength(count), 30_000)
+
+/** Advances the clock until the assertions pass. */
+const afterTime = (check: () => void): Promise<void> =>
+  eventually(() => {
+    clock.advance(50)
+    check()
   }, 30_000)
+
+/** Finishes one handler at a time, each after it has run too long to count as fast. */
+async function finishSlowly(count: number, concurrency: number): Promise<void> {
+  for (let step = 0; step < count; step++) {
+    await untilRunning(concurrency)
+    clock.advance(150)
+    running.shift()!()
+  }
+  await untilRunning(concurrency)
+}
+
+test('the prefetch grows to its limit while handlers wait, and all of it is released when they stall', async () => {
+  await start()
+  void sluice.work('t', { concurrency: 4 }, (message) => (message.offset > 5000 ? slow(message) : undefined))
+  await untilRunning(4)
+  await afterTime(() => expect(heldCount()).toBe(4))
   expect(fetchSizes()[0]).toBe(4)
+  expect(Math.max(...fetchSizes())).toBeGreaterThanOrEqual(1000)
   expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(1004)
-  const released = new Set(idsOf('release'))
-  expect(started.filter((offset) => released.has(offset))).toEqual([])
+  expect(Math.min(...idsOf('release'))).toBe(5005)
   expect(idsOf('nack')).toEqual([])
 })
 
@@ -59,19 +97,90 @@ test.each([
   expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(8)
 })
 
-test('the prefetch does not grow while the handlers are slower than the fetches', async () => {
+test('a worker with slow handlers fetches only for its free handlers', async () => {
   await start()
-  const running: (() => void)[] = []
-  void sluice.work(
-    't',
-    { concurrency: 2, onError: () => undefined },
-    () => new Promise<void>((resolve) => running.push(resolve)),
+  void sluice.work('t', { concurrency: 3 }, slow)
+  await finishSlowly(4, 3)
+  expect(fetchSizes()).toEqual([3, 1, 1, 1, 1])
+})
+
+test.each([
+  [false, { a: 9, b: 3 }],
+  [true, { a: 12, b: 0 }],
+])('slow topics keep their shares without fetching a surplus (strict: %s)', async (strict, expected) => {
+  await start()
+  void sluice.work({ a: 3, b: 1 }, { concurrency: 4, strict }, slow)
+  await finishSlowly(8, 4)
+  const countOf = (name: string): number => started.filter(({ topic }) => topic === name).length
+  expect({ a: countOf('a'), b: countOf('b') }).toEqual(expected)
+  expect(offset).toBe(12)
+})
+
+test('prefetch: false fetches only for the free handlers, however fast they are', async () => {
+  await start()
+  void sluice.work('t', { concurrency: 3, prefetch: false }, (message) =>
+    message.offset < 30 ? undefined : slow(message),
   )
-  for (let step = 0; step < 10; step++) {
-    await eventually(() => expect(running).toHaveLength(2), 30_000)
-    running.shift()!()
-  }
-  expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(4)
+  await untilRunning(3)
+  expect(Math.max(...fetchSizes())).toBe(3)
+  expect(offset).toBe(33)
+})
+
+test('prefetch: false fetches one message per iteration of a loop', async () => {
+  await start()
+  for await (const message of sluice.subscribe('t', { group: 'g', prefetch: false }))
+    if (message.offset === 2) break
+  expect(fetchSizes()).toEqual([1, 1, 1])
+})
+
+test('prefetch rejects a contradiction, and warns of a count', async () => {
+  await start()
+  expect(() => sluice.work('t', { prefetch: false, aheadMax: 5 }, slow)).toThrow('Pass only one')
+  expect(() => sluice.work('t', { prefetch: 'no' as never }, slow)).toThrow('prefetch must be')
+  const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
+  sluice.subscribe('t', { prefetch: 16 as never })
+  expect(warn.mock.calls[0]![0]).toContain('"concurrency"')
+})
+
+test('a slow loop of a group releases its prefetch once', async () => {
+  await start()
+  const messages = sluice.subscribe('t', { group: 'g' })
+  await messages.next()
+  await afterTime(() => expect(heldCount()).toBe(1))
+  await messages.next()
+  await messages.return()
+  expect(fetchSizes()).toEqual([200, 1])
+})
+
+test('a cluster that cannot release gets no nack for a surplus, which is handled in order', async () => {
+  await start({}, ({ path }) => (path === '/consumer/release' ? failure('UNSUPPORTED_VERSION') : undefined))
+  const messages = sluice.subscribe('t', { group: 'g' })
+  await messages.next()
+  await afterTime(() => expect(idsOf('release')).toHaveLength(199))
+  expect(await messages.next()).toMatchObject({ value: { offset: 1 } })
+  expect(idsOf('nack')).toEqual([])
+})
+
+test('a surplus that cannot be released does not overtake a message of its partition that failed meanwhile', async () => {
+  await start({ order: 'partition' }, ({ path }) => {
+    if (path !== '/consumer/release') return undefined
+    started[0]!.nack()
+    return failure('UNSUPPORTED_VERSION')
+  })
+  started.push((await sluice.subscribe('t', { group: 'g' }).next()).value!)
+  await afterTime(() => expect(idsOf('nack')).toHaveLength(200))
+})
+
+test('a read manager of 0.4.0 is asked once to share last attempts, and is still told of held messages', async () => {
+  const field = 'share_last_attempts'
+  await start({}, ({ body }) => (field in body ? failure('INVALID_REQUEST', { field }) : undefined))
+  void sluice.work({ a: 2, b: 1 }, { strict: true }, slow)
+  await finishSlowly(1, 1)
+  expect(stub.of('/consumer/consume').map(({ body }) => [body[field], body['has_others']])).toEqual([
+    [true, true],
+    [undefined, true],
+    [undefined, true],
+  ])
 })
 
 test('aheadMax limits the prefetch of a worker', async () => {

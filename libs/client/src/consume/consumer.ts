@@ -1,18 +1,21 @@
 import { setMaxListeners } from 'node:events'
-import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { SluiceError } from '../sluice-error.js'
 import { Delivery, type DeliveryOwner } from './delivery.js'
 import { endsWithin } from './ends-within.js'
 import { type Failure, failureOf } from './failure.js'
-import { type Capacity, FetchPolicy, isIdle, type Load } from './fetch-policy.js'
-import { type Fetched, Fetcher, type Skipped } from './fetcher.js'
-import { LastAttemptWait } from './last-attempt-wait.js'
+import { FetchLoop } from './fetch-loop.js'
+import { type Capacity, FetchPolicy } from './fetch-policy.js'
+import type { Fetched, Skipped } from './fetcher.js'
+import { type Batch, HeldDeliveries } from './held-deliveries.js'
+import { Isolation, type Workload } from './isolation.js'
 import { finalLeaseExpired, leaseExpired, Leases } from './leases.js'
 import type { NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
 import type { MessageFields } from './received-message.js'
 import { CLEANUP_MS, leave, type Registration } from './registration.js'
-import { Settlements } from './settlements.js'
+import { Settlements, type SettlementsParts } from './settlements.js'
+import { Surplus } from './surplus.js'
 import { TimeSlice } from './time-slice.js'
 
 export interface ConsumerParts {
@@ -20,23 +23,17 @@ export interface ConsumerParts {
   readonly onSkipped: ConsumerOptions['onSkipped']
   /** Called when the cluster may redeliver messages that user code has finished with. */
   readonly onLost: ((error: SluiceError) => void) | undefined
-  /** Called whenever `poll` may have something new to do. */
-  readonly onChange?: (() => void) | undefined
+  /** Set if the consumer shares its handlers with the consumers of other topics. */
+  readonly pool?: { readonly isolation: Isolation; readonly onChange: () => void } | undefined
 }
 
-/** The deliveries of one handler call or loop iteration. */
-export type Batch = readonly Delivery[]
+export type { Batch }
 
 /**
  * The maximum time for which CPU-bound handlers are paused so that acks and lease extensions can complete, in
  * milliseconds.
  */
 const CATCH_UP_MS_MAX = 1000
-/**
- * The pause between fetches while a worker postpones a message's last delivery attempt, in milliseconds. Without the
- * pause it would spin, because long polls return immediately while such a message is waiting.
- */
-const DEFERRING_POLL_MS = 200
 
 /**
  * Fetches the messages of one worker or `subscribe()` loop, hands them to user code, and acks, nacks or releases them.
@@ -47,48 +44,50 @@ export class Consumer implements DeliveryOwner {
   readonly closed: Promise<void>
   readonly registration: Registration
   readonly #parts: ConsumerParts
-  readonly #fetcher: Fetcher
+  readonly #fetches: FetchLoop
   readonly #policy: FetchPolicy
   readonly #leases: Leases | undefined
   readonly #settlements: Settlements
   readonly #slice = new TimeSlice()
   /** Aborts the ack, nack, release and lease extension requests that are in flight. */
   readonly #cancelling = new AbortController()
-  #prefetched: Delivery[] = []
-  readonly #running = new Set<Batch>()
-  /** The batch that holds a message on its last delivery attempt. No other batch starts while it runs. */
-  #lastAttempt: Batch | undefined
-  readonly #lastAttemptWait = new LastAttemptWait(this.#running, () => {
-    this.#policy.reset()
-    this.#wake()
-  })
-  /** With `order: 'partition'`: the running batch of each partition. */
-  readonly #busyPartitions = new Map<string, Batch>()
+  readonly #held: HeldDeliveries
+  readonly #surplus: Surplus | undefined
+  readonly #isolation: Isolation
+  readonly #workload: Workload
+  /** The number of a pool's free handlers that are set aside for this consumer. */
+  #offeredCount = Infinity
   /**
    * The consumer's shutdown phase. `ending`: it no longer fetches. `stopped`: it has also released its prefetched
    * messages. `closing`: it hands no more messages to user code.
    */
   #phase: 'open' | 'ending' | 'stopped' | 'closing' = 'open'
   #failure: { readonly error: unknown } | undefined
-  /** The consumer group's `maxDeliveries`, from the latest fetch response that reported it, or else from the registration. */
-  #deliveriesMax: number
-  #isFetching = false
-  #fetchingSince = 0
   #caughtUpAt = 0
   #waiters: (() => void)[] = []
   #beginClosing!: () => void
 
   constructor(registration: Registration, parts: ConsumerParts) {
     const { signal } = this.#cancelling
+    const { capacity, pool } = parts
     setMaxListeners(0, signal)
     this.topic = registration.identity.topic_name
     this.registration = registration
     this.#parts = parts
-    this.#deliveriesMax = registration.leases?.deliveriesMax ?? Infinity
-    this.#fetcher = new Fetcher(registration, (skipped) => this.#reportSkipped(skipped))
-    this.#policy = new FetchPolicy(parts.capacity, registration, (keptCount) =>
-      this.#releasePrefetched((_delivery, place) => place >= keptCount),
-    )
+    this.#policy = new FetchPolicy(capacity, registration)
+    this.#held = new HeldDeliveries({
+      batchSize: capacity.batchSize,
+      isPartitionOrdered: registration.isPartitionOrdered,
+      canIsolate: () => this.#isolation.isQuiet,
+      onExpired: (deliveries) => this.#expire(deliveries),
+    })
+    this.#workload = {
+      held: this.#held,
+      isSettling: () => !this.#settlements.isIdle || this.#surplus?.isReleasing === true,
+    }
+    this.#isolation = pool?.isolation ?? new Isolation(() => this.#wake())
+    this.#isolation.add(this.#workload)
+    this.#fetches = this.#createFetchLoop()
     this.#leases =
       registration.leases &&
       new Leases({
@@ -97,13 +96,15 @@ export class Consumer implements DeliveryOwner {
         leaseMs: registration.leases.leaseMs,
         onExpired: (deliveries) => this.#expire(deliveries),
       })
-    this.#settlements = new Settlements({
+    const settling: SettlementsParts = {
       registration,
       signal,
       onLost: (error) => this.report(() => parts.onLost?.(error)),
       onUnreleased: (deliveries) => this.#keepOrNack(deliveries),
       onIdle: () => this.#wake(),
-    })
+    }
+    this.#settlements = new Settlements(settling)
+    this.#surplus = this.#createSurplus(settling)
     this.closed = new Promise<void>((resolve) => (this.#beginClosing = resolve)).then(() => this.#close())
   }
 
@@ -116,7 +117,8 @@ export class Consumer implements DeliveryOwner {
   async take(): Promise<Batch | undefined> {
     for (;;) {
       if (this.mustYield) await this.yield()
-      const batch = this.poll(true)
+      const batch = this.start()
+      this.refill(Infinity, batch === undefined)
       if (batch !== undefined) return batch
       if (this.hasEnded) {
         this.throwIfFailed()
@@ -126,33 +128,47 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
+  /** Returns the next batch if one can start now. */
+  start(): Batch | undefined {
+    return this.#freeCount(Infinity) > 0 ? this.#held.start(performance.now()) : undefined
+  }
+
   /**
-   * Returns the next batch if one can start now, and fetches more messages if there is room for them.
-   * @param mayStart false if the consumers of other topics use all handlers
+   * Fetches more messages if there is room for them.
+   * @param offeredCount the maximum number of free handlers to fetch for
+   * @param isDry `start` has just returned no batch
    */
-  poll(mayStart: boolean): Batch | undefined {
-    const hasRoom = mayStart && this.#running.size < this.#parts.capacity.concurrency
-    const batch = hasRoom ? this.#start(performance.now()) : undefined
-    this.#fetchIfWanted(hasRoom && batch === undefined)
-    return batch
+  refill(offeredCount: number, isDry: boolean): void {
+    this.#offeredCount = offeredCount
+    this.#fetches.fetchIfWanted(isDry && this.#freeCount() > 0)
+  }
+
+  /** Tells a pooled consumer that this many handlers are free, and that no topic has a backlog for them. */
+  offerSpare(count: number): void {
+    this.#policy.stopProbing()
+    this.refill(count, true)
   }
 
   get runningCount(): number {
-    return this.#running.size
+    return this.#held.running.size
   }
 
   /** True once the consumer will return no more batches. */
   get hasEnded(): boolean {
-    return this.#phase !== 'open' && this.#prefetched.length === 0 && this.#isQuiet()
+    return this.#phase !== 'open' && this.#held.prefetchedCount === 0 && this.#isQuiet()
   }
 
   get isStopped(): boolean {
     return this.#phase === 'stopped' || this.#phase === 'closing'
   }
 
-  /** The monotonic time since which a pooled consumer with a backlog has been waiting for its next messages, if it is. */
-  get refillingSince(): number | undefined {
-    return this.#isFetching && this.#policy.isAwaited ? this.#fetchingSince : undefined
+  /** Whether a pooled consumer holds prefetched messages, or its topic probably has more. */
+  get hasBacklog(): boolean {
+    return this.#held.prefetchedCount > 0 || this.#policy.isAwaited
+  }
+
+  get isRefilling(): boolean {
+    return this.#fetches.isRefilling
   }
 
   /** True if handlers have kept the event loop busy for so long that the caller must call `yield` first. */
@@ -162,9 +178,9 @@ export class Consumer implements DeliveryOwner {
 
   /** Frees the concurrency slot and the partitions of a batch whose user code has returned. */
   finish(batch: Batch): void {
-    if (!this.#running.delete(batch)) return
-    if (this.registration.isPartitionOrdered)
-      for (const { message } of batch) this.#busyPartitions.delete(message.partition)
+    const startedAt = this.#held.finish(batch)
+    if (startedAt === undefined) return
+    this.#policy.finished(batch.length, startedAt)
     this.#wake()
   }
 
@@ -176,7 +192,8 @@ export class Consumer implements DeliveryOwner {
     else if (this.#settle(delivery, 'acked')) {
       this.#settlements.ack(delivery)
       // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
-      if (this.#isFinal(delivery) && delivery.expiresAt <= performance.now())
+      const isFatal = delivery.isLastAttempt || this.#policy.deliveriesMax === 1
+      if (isFatal && delivery.expiresAt <= performance.now())
         this.report(() => this.#parts.onLost?.(finalLeaseExpired(delivery)))
     }
   }
@@ -225,7 +242,7 @@ export class Consumer implements DeliveryOwner {
   stop(): void {
     if (this.isStopped) return
     this.#phase = 'stopped'
-    this.#fetcher.stop()
+    this.#fetches.stop()
     this.#releasePrefetched(() => true)
   }
 
@@ -244,7 +261,7 @@ export class Consumer implements DeliveryOwner {
   /** Closes without waiting for user code: running messages are nacked, and their signals abort. */
   async abort(reason: Error): Promise<void> {
     const closed = this.close()
-    for (const batch of this.#running) this.abandon(batch, reason, 0)
+    for (const batch of this.#held.running.keys()) this.abandon(batch, reason, 0)
     if (!(await endsWithin(closed, CLEANUP_MS))) this.#cancelling.abort()
     await closed
   }
@@ -264,49 +281,9 @@ export class Consumer implements DeliveryOwner {
   }
 
   async #close(): Promise<void> {
-    while (this.#running.size > 0 || !this.#isQuiet()) await this.#change()
+    while (this.#held.running.size > 0 || !this.#isQuiet()) await this.#change()
     this.#leases?.close()
-    this.#policy.close()
-    this.#lastAttemptWait.end()
     await leave(this.registration)
-  }
-
-  /**
-   * Forms the next batch from the prefetched messages that may be handled now, and marks it as running. Returns
-   * undefined if there are none.
-   */
-  #start(now: number): Batch | undefined {
-    const { batchSize } = this.#parts.capacity
-    const batch: Delivery[] = []
-    if (this.#lastAttempt !== undefined && this.#running.has(this.#lastAttempt)) return undefined
-    this.#lastAttempt = undefined
-    for (let at = 0; at < this.#prefetched.length && batch.length < batchSize;) {
-      const delivery = this.#prefetched[at]!
-      if (delivery.expiresAt <= now) {
-        this.#expire(this.#prefetched.filter(({ expiresAt }) => expiresAt <= now))
-        at = 0
-      } else if (this.#busyPartitions.has(delivery.message.partition)) at++
-      else if (
-        delivery.isLastAttempt &&
-        (batch.length > 0 || this.#running.size > 0 || !this.#settlements.isIdle)
-      )
-        break
-      else {
-        if (at === 0) this.#prefetched.shift()
-        else this.#prefetched.splice(at, 1)
-        delivery.state = 'running'
-        delivery.wasStarted = true
-        batch.push(delivery)
-        if (!delivery.isLastAttempt) continue
-        this.#lastAttempt = batch
-        break
-      }
-    }
-    if (batch.length === 0) return undefined
-    this.#running.add(batch)
-    if (this.registration.isPartitionOrdered)
-      for (const { message } of batch) this.#busyPartitions.set(message.partition, batch)
-    return batch
   }
 
   /**
@@ -324,79 +301,55 @@ export class Consumer implements DeliveryOwner {
     this.#caughtUpAt = performance.now()
   }
 
-  #fetchIfWanted(isStarved: boolean): void {
-    if (this.#isFetching || this.#phase !== 'open') return
-    const load = this.#load()
-    const count = this.#policy.countFor(load, isStarved, this.#deliveriesMax)
-    if (count === 0) return
-    this.#fetchingSince = performance.now()
-    if (isStarved || !this.#policy.hasBacklog) void this.#fetch(count, isIdle(load))
-    else void this.#fetchAfterTurn()
+  #createFetchLoop(): FetchLoop {
+    return new FetchLoop({
+      registration: this.registration,
+      capacity: this.#parts.capacity,
+      policy: this.#policy,
+      isolation: this.#isolation,
+      workload: this.#workload,
+      // A fetch that overtook a release would receive later messages first.
+      mayFetch: () => this.#phase === 'open' && this.#surplus?.isReleasing !== true,
+      freeCount: () => this.#freeCount(),
+      onFetched: (fetched, leasedAt) => this.#receive(fetched, leasedAt),
+      onSkipped: (skipped) => this.#reportSkipped(skipped),
+      onEnd: (failure) => {
+        if (this.isStopped) return
+        this.#failure ??= failure
+        this.#phase = 'ending'
+      },
+      onChange: () => this.#wake(),
+    })
   }
 
-  /**
-   * Fetches at the end of this turn of the event loop. Fast handlers have finished by then, so one request asks for all
-   * the room that they freed, and is sent together with their acks.
-   */
-  async #fetchAfterTurn(): Promise<void> {
-    this.#isFetching = true
-    await nextTurn()
-    const load = this.#load()
-    const count = this.#phase === 'open' ? this.#policy.countFor(load, false, this.#deliveriesMax) : 0
-    if (count > 0) return this.#fetch(count, isIdle(load))
-    this.#isFetching = false
-    this.#wake()
+  #createSurplus(settling: SettlementsParts): Surplus | undefined {
+    const { isGroup, leases } = this.registration
+    if (!isGroup || leases?.isLegacy !== false || this.#parts.capacity.prefetch === 'fixed') return undefined
+    return new Surplus({
+      ...settling,
+      held: this.#held,
+      leases: this.#leases!,
+      neededCount: () => (this.#phase === 'open' ? this.#policy.roomOf(this.#freeCount()) : Infinity),
+      onRelease: () => this.#fetches.surplusReleased(),
+      onKept: (deliveries) => this.#keep(deliveries),
+    })
   }
 
-  async #fetch(countMax: number, wasIdle: boolean): Promise<void> {
-    this.#isFetching = true
-    try {
-      if (wasIdle) this.#lastAttemptWait.end()
-      const defers = this.#lastAttemptWait.isDeferring
-      const holding = defers ? { has_others: true, defer_last_attempts: true } : { has_others: true }
-      // Only a fetch that begins after the consumer has stopped following can show that no earlier message remains.
-      const { isFollowing } = this.#policy
-      const fetched = await this.#fetcher.fetch(countMax, this.#policy.waitMs, wasIdle ? {} : holding)
-      const count = fetched.messages.length
-      this.#policy.fetched({
-        count,
-        countMax,
-        load: this.#load(),
-        deliveriesMax: this.#deliveriesMax,
-        isRateLimited: fetched.rate_limit !== undefined,
-      })
-      this.#receive(fetched)
-      this.#reportSkipped(fetched.skipped)
-      if (fetched.last_attempt_waits === true) {
-        if (!defers) this.#makeRoomForLastAttempt()
-        else if (fetched.messages.length === 0) await delay(DEFERRING_POLL_MS)
-      }
-      if (!isFollowing && fetched.messages.length === 0 && fetched.skipped === undefined)
-        await this.#endIfDrained(fetched, wasIdle)
-    } catch (error) {
-      if (!this.isStopped) this.#failure ??= { error }
-      this.#end()
-    } finally {
-      this.#isFetching = false
-      this.#wake()
-    }
+  #freeCount(offeredCount = this.#offeredCount): number {
+    if (!this.#isolation.mayStart(this.#workload)) return 0
+    return Math.min(this.#parts.capacity.concurrency - this.runningCount, offeredCount)
   }
 
-  #receive(fetched: Fetched): void {
-    const { messages, lease_ms, max_deliveries } = fetched
-    this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
+  #receive({ messages, lease_ms }: Fetched, leasedAt: number): void {
     const deliveries = messages.map((fields) => new Delivery(this, fields, this.#isLastAttempt(fields)))
-    this.#leases?.track(deliveries, this.#fetcher.leasedAt(fetched), lease_ms)
-    this.#policy.reset()
-    // A last attempt runs alone, because a crash that another message causes would dead-letter it.
-    if (deliveries.some(({ isLastAttempt }) => isLastAttempt)) this.#policy.fetchWhenIdle()
+    this.#leases?.track(deliveries, leasedAt, lease_ms)
     if (this.isStopped) this.#releaseAll(deliveries)
-    else this.#prefetched = this.#prefetched.concat(deliveries)
-  }
-
-  #makeRoomForLastAttempt(): void {
-    this.#policy.fetchWhenIdle()
-    if (this.#parts.capacity.concurrency > 1) this.#lastAttemptWait.begin()
+    else if (this.#fetches.isOutOfOrder) this.#surplus!.release(deliveries)
+    else {
+      this.#held.add(deliveries)
+      this.#surplus?.watch(deliveries, this.#policy.holdMs)
+      if (deliveries.some(({ isLastAttempt }) => isLastAttempt)) this.#isolation.hold(this.#workload)
+    }
   }
 
   #reportSkipped(skipped: Skipped = {}): void {
@@ -407,20 +360,7 @@ export class Consumer implements DeliveryOwner {
 
   #isLastAttempt({ last_attempt, delivery_count = 1 }: MessageFields): boolean {
     if (this.registration.leases?.isLegacy !== true) return last_attempt === true
-    return delivery_count > 1 && delivery_count >= this.#deliveriesMax
-  }
-
-  /**
-   * After an empty fetch with `follow: false`, ends the consumer if no messages remain, and otherwise schedules the
-   * next fetch.
-   * @param wasIdle the consumer held no messages when the empty fetch began
-   */
-  async #endIfDrained(empty: Fetched, wasIdle: boolean): Promise<void> {
-    if (this.#leases === undefined) this.#end()
-    // The messages that the consumer holds may unblock other messages, or be redelivered.
-    else if (!wasIdle) this.#policy.fetchWhenIdle()
-    else if (await this.#fetcher.isDrained(empty)) this.#end()
-    else this.#policy.pollForRest()
+    return delivery_count > 1 && delivery_count >= this.#policy.deliveriesMax
   }
 
   /**
@@ -440,7 +380,7 @@ export class Consumer implements DeliveryOwner {
    */
   #holdBackPartition({ message: { partition, offset }, followsFailure }: Delivery): void {
     if (!this.registration.isPartitionOrdered || followsFailure) return
-    for (const other of this.#busyPartitions.get(partition) ?? [])
+    for (const other of this.#held.runningIn(partition))
       if (other.message.partition === partition && other.message.offset > offset) other.followsFailure = true
     this.#releasePrefetched(({ message }) => message.partition === partition)
   }
@@ -458,9 +398,9 @@ export class Consumer implements DeliveryOwner {
     }
   }
 
-  #releasePrefetched(isReleased: (delivery: Delivery, place: number) => boolean): void {
-    this.#releaseAll(this.#prefetched.filter(isReleased))
-    this.#prefetched = this.#prefetched.filter(({ state }) => state === 'prefetched')
+  #releasePrefetched(isReleased: (delivery: Delivery) => boolean): void {
+    this.#surplus?.abandon(isReleased)
+    this.#releaseAll(this.#held.remove(isReleased))
     this.#wake()
   }
 
@@ -479,34 +419,24 @@ export class Consumer implements DeliveryOwner {
   #keepOrNack(deliveries: readonly Delivery[]): void {
     const now = performance.now()
     for (const delivery of deliveries) {
-      const isFinal = this.#isFinal(delivery)
-      if (isFinal && !delivery.wasStarted && delivery.expiresAt > now && this.#phase !== 'closing') {
-        delivery.state = 'prefetched'
-        this.#leases!.add(delivery)
-        this.#prefetched.push(delivery)
-      } else this.#settlements.nack(delivery, undefined, 0)
+      const isFinal = delivery.message.deliveryCount >= this.#policy.deliveriesMax
+      if (isFinal && !delivery.wasStarted && delivery.expiresAt > now && this.#phase !== 'closing')
+        this.#keep([delivery])
+      else this.#settlements.nack(delivery, undefined, 0)
     }
   }
 
-  /** Whether the message is dead-lettered if this delivery fails. */
-  #isFinal({ message }: Delivery): boolean {
-    return message.deliveryCount >= this.#deliveriesMax
-  }
-
-  #end(): void {
-    if (this.#phase === 'open') this.#phase = 'ending'
+  /** Returns deliveries that could not be released to the prefetched ones. */
+  #keep(deliveries: readonly Delivery[]): void {
+    for (const delivery of deliveries) {
+      delivery.state = 'prefetched'
+      this.#leases!.add(delivery)
+    }
+    this.#held.add(deliveries)
   }
 
   #isQuiet(): boolean {
-    return !this.#isFetching && this.#settlements.isIdle
-  }
-
-  #load(): Load {
-    return {
-      prefetched: this.#prefetched.length,
-      running: this.#running.size,
-      isSettling: !this.#settlements.isIdle,
-    }
+    return !this.#fetches.isFetching && !this.#workload.isSettling()
   }
 
   #change(): Promise<void> {
@@ -514,7 +444,7 @@ export class Consumer implements DeliveryOwner {
   }
 
   #wake(): void {
-    this.#parts.onChange?.()
+    this.#parts.pool?.onChange()
     if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
   }
 }

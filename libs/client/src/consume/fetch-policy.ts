@@ -1,3 +1,4 @@
+import type { Fetched } from './fetcher.js'
 import { MESSAGES_MAX } from './options.js'
 import { PrefetchWindow } from './prefetch-window.js'
 import type { Registration } from './registration.js'
@@ -11,10 +12,10 @@ export interface Capacity {
   /** The number of messages to which the prefetch may grow while handlers would otherwise wait for the network. */
   readonly grownMax: number
   /**
-   * Whether the user set the prefetch limit `aheadMax` explicitly. If false, and the consumer's group has
-   * `maxDeliveries: 1`, the consumer prefetches nothing.
+   * `paced`: the prefetch follows the handlers' throughput. `eager`: it is `aheadMax` until a surplus is released, and
+   * paced from then on. `fixed`: it is always `aheadMax`, even with `maxDeliveries: 1`. `off`: there is none.
    */
-  readonly isAheadChosen: boolean
+  readonly prefetch: 'paced' | 'eager' | 'fixed' | 'off'
   /**
    * The time until which the consumer waits for new messages, in milliseconds since the epoch. After that time, it ends
    * when it has consumed all existing messages.
@@ -27,20 +28,11 @@ export interface Capacity {
 /** The work that a consumer currently holds. */
 export interface Load {
   readonly prefetched: number
-  /** The number of running batches. */
-  readonly running: number
+  /** The number of free handlers that the consumer may fetch for. */
+  readonly freeCount: number
+  readonly isIdle: boolean
   /** Whether an ack, nack or release request is queued or in flight. */
   readonly isSettling: boolean
-}
-
-interface FetchOutcome {
-  /** The number of messages that the fetch returned, of the `countMax` that it asked for. */
-  readonly count: number
-  readonly countMax: number
-  /** The consumer's work before those messages are added. */
-  readonly load: Load
-  readonly deliveriesMax: number
-  readonly isRateLimited: boolean
 }
 
 /**
@@ -51,6 +43,12 @@ const GROWING_DELIVERIES_MIN = 3
 const LONG_POLL_MS = 20_000
 /** How long a fetch waits for messages that exist but cannot be delivered yet, with `follow: false`. */
 const DRAIN_POLL_MS = 500
+/** How long a prefetched message may wait for a handler before it is released, in milliseconds. */
+const PREFETCHED_MS_MAX = 250
+/** How long a message may wait after another topic took the handler that it was fetched for, in milliseconds. */
+const DISPLACED_MS_MAX = 20
+/** The bounds of the pause after a busy pool's fetch from a rate-limited topic was not filled, in milliseconds. */
+const PROBE_MS = { min: 50, max: 1000 } as const
 
 /** Decides when a consumer fetches, how many messages, and how long the request waits. */
 export class FetchPolicy {
@@ -63,16 +61,21 @@ export class FetchPolicy {
   #isRateLimited: boolean
   /** The size of the prefetch window when the last fetch was sent. */
   #askedWith = 0
+  /** The time between two deliveries at the group's rate limit, in milliseconds. */
+  #permitMs = 0
+  /**
+   * Set while a rate-limited topic of a busy pool does not long-poll, because each message that it had to release would
+   * waste a permit. From this monotonic time on, it fetches when it is its turn.
+   */
+  #probeAt: number | undefined
+  #deliveriesMax: number
   #waitsForIdle = false
   #drainPollMs = 0
 
-  /** @param onSurplus called when the consumer should release all but this many prefetched messages */
-  constructor(
-    capacity: Capacity,
-    { isPartitionOrdered, isGroup, leases }: Registration,
-    onSurplus: (keptCount: number) => void,
-  ) {
-    this.#window = new PrefetchWindow({ min: capacity.aheadMax, max: capacity.grownMax }, onSurplus)
+  constructor(capacity: Capacity, { isPartitionOrdered, isGroup, leases }: Registration) {
+    const { aheadMax, grownMax, prefetch } = capacity
+    this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced: prefetch === 'paced' })
+    this.#deliveriesMax = leases?.deliveriesMax ?? Infinity
     // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
     this.#mayGrow = !isPartitionOrdered && leases?.isLegacy === false
     this.#capacity = capacity
@@ -83,6 +86,18 @@ export class FetchPolicy {
     this.#hasBacklog = capacity.isPooled === true
   }
 
+  /** The consumer group's `maxDeliveries`, from the latest fetch response that reported it, or else from the registration. */
+  get deliveriesMax(): number {
+    return this.#deliveriesMax
+  }
+
+  /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
+  get holdMs(): number {
+    // No other worker could receive them before the next permit.
+    if (this.#isRateLimited) return Math.max(this.#permitMs, PREFETCHED_MS_MAX)
+    return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
+  }
+
   /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
   get hasBacklog(): boolean {
     return this.#hasBacklog
@@ -90,6 +105,7 @@ export class FetchPolicy {
 
   /** Whether the other topics of a pool wait for this consumer's next fetch, which therefore must not long-poll. */
   get isAwaited(): boolean {
+    if (this.#probeAt !== undefined) return performance.now() >= this.#probeAt
     return this.#capacity.isPooled === true && this.#hasBacklog && !this.#isRateLimited
   }
 
@@ -106,47 +122,69 @@ export class FetchPolicy {
   /**
    * Returns how many messages to fetch now, or 0 to fetch none.
    * @param isStarved user code has free capacity, and none of the prefetched messages can run
-   * @param deliveriesMax the consumer group's current limit on delivery attempts
    */
-  countFor(load: Load, isStarved: boolean, deliveriesMax: number): number {
-    const { concurrency, batchSize, isAheadChosen } = this.#capacity
-    const aheadMax = (this.#askedWith = this.#window.size)
-    if (this.#waitsForIdle && !isIdle(load)) return 0
-    const room = (concurrency - load.running) * batchSize
+  countFor(load: Load, isStarved: boolean): number {
+    const { concurrency, prefetch } = this.#capacity
+    if (this.#waitsForIdle && !load.isIdle) return 0
+    if (this.#probeAt !== undefined && !this.isAwaited) return 0
     // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
-    if (this.#isGroup && deliveriesMax === 1 && !isAheadChosen) {
-      if (load.prefetched > 0 || load.isSettling) return 0
-      // The messages of one fetch may share a partition, and then only one batch of them can run.
-      return Math.min(room, this.#isPartitionOrdered ? batchSize : MESSAGES_MAX)
-    }
+    const isSingleAttempt = this.#isGroup && this.#deliveriesMax === 1 && prefetch !== 'fixed'
+    if (isSingleAttempt && load.isSettling) return 0
     // Prefetched messages could all start at once, and exceed the rate limit.
-    if (this.#isRateLimited) return load.prefetched > 0 ? 0 : Math.min(room, MESSAGES_MAX)
+    const isOff = prefetch === 'off' || isSingleAttempt || this.#isRateLimited
+    const aheadMax = (this.#askedWith = isOff ? 0 : this.#window.sizeAt(performance.now()))
+    if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
+    const { limit } = this.#window
+    if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved), limit)
+    const room = this.roomOf(load.freeCount)
     const surplus = Math.max(load.prefetched - room, 0)
+    if (surplus > aheadMax / 2)
+      return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0
+    const count = Math.max(room - load.prefetched, 0) + aheadMax - surplus
     // Without a backlog, a consumer asks for less, so that a burst of messages is spread over the group's workers.
-    const idle = this.#hasBacklog && concurrency > 1 ? Math.max(room - load.prefetched, 0) : 0
-    if (surplus <= aheadMax / 2) return Math.min(idle + aheadMax - surplus, MESSAGES_MAX)
-    return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0
+    return Math.min(count, this.#hasBacklog && concurrency > 1 ? MESSAGES_MAX : limit - surplus)
   }
 
-  /** Adapts the prefetch to a fetch response. */
-  fetched({ count, countMax, load, deliveriesMax, isRateLimited }: FetchOutcome): void {
-    this.#isRateLimited = isRateLimited
-    const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.running < this.#capacity.concurrency
-    this.#hasBacklog = count >= countMax
-    this.#window.received(this.#askedWith)
-    if (deliveriesMax < GROWING_DELIVERIES_MIN) this.#window.shrinkTo(0)
-    else if (!this.#hasBacklog) this.#window.shrinkTo(count / 2)
-    else if (wasStarved && this.#mayGrow) this.#window.grow()
+  /** Returns how many messages of one fetch this many free handlers are certain to start. */
+  roomOf(freeCount: number): number {
+    // The messages may share a partition, and then only one batch of them can run.
+    return (this.#isPartitionOrdered ? Math.min(freeCount, 1) : freeCount) * this.#capacity.batchSize
   }
 
-  close(): void {
-    this.#window.close()
-  }
-
-  /** Restores normal fetching after `fetchWhenIdle` or `pollForRest`. Call it for every fetch response. */
-  reset(): void {
+  /**
+   * Adapts to a fetch response, and undoes `fetchWhenIdle` and `pollForRest`.
+   * @param load the consumer's work before the response's messages are added
+   */
+  fetched({ messages, max_deliveries, rate_limit }: Fetched, countMax: number, load: Load): void {
+    const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.freeCount > 0
+    this.#hasBacklog = messages.length >= countMax
+    this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
+    this.#isRateLimited = rate_limit !== undefined
+    this.#permitMs = 1000 / (rate_limit ?? Infinity)
     this.#waitsForIdle = false
     this.#drainPollMs = 0
+    if (!this.#isRateLimited) this.#probeAt = undefined
+    else if (this.#probeAt !== undefined && !this.#hasBacklog)
+      this.#probeAt = performance.now() + Math.min(Math.max(this.#permitMs, PROBE_MS.min), PROBE_MS.max)
+    if (this.#deliveriesMax < GROWING_DELIVERIES_MIN) this.#window.shrinkTo(0)
+    else if (!this.#hasBacklog) this.#window.shrinkTo(messages.length / 2)
+    else if (wasStarved && this.#mayGrow && this.#askedWith >= this.#window.limit) this.#window.grow()
+  }
+
+  /** Records a handler call for `count` messages that has just returned. */
+  finished(count: number, startedAt: number): void {
+    this.#window.finished(count, startedAt)
+  }
+
+  surplusReleased(): void {
+    this.#window.stalled()
+    this.#hasBacklog = true
+    if (this.#isRateLimited && this.#capacity.isPooled === true) this.#probeAt = 0
+  }
+
+  /** Lets a rate-limited topic long-poll again, because its pool is no longer busy. */
+  stopProbing(): void {
+    this.#probeAt = undefined
   }
 
   /** Delays the next fetch until the consumer has no prefetched, running or unacknowledged messages. */
@@ -158,8 +196,12 @@ export class FetchPolicy {
   pollForRest(): void {
     this.#drainPollMs = DRAIN_POLL_MS
   }
-}
 
-export function isIdle({ prefetched, running, isSettling }: Load): boolean {
-  return prefetched === 0 && running === 0 && !isSettling
+  /** Returns how many messages to fetch without prefetching. */
+  #neededCount({ prefetched, freeCount }: Load, isStarved: boolean): number {
+    if (prefetched > 0 && !isStarved) return 0
+    // A busy pool has to learn that an empty topic has received a message, or that topic would miss its turn.
+    const isWatching = this.#capacity.isPooled === true && !this.isAwaited
+    return Math.max(this.roomOf(freeCount), isWatching ? 1 : 0)
+  }
 }

@@ -35,6 +35,8 @@ export interface Fetched {
 const RETRY_MS = 300_000
 /** A fetch that ends this long after its deadline, which is longer than any attempt, was in a suspended process. */
 const SUSPENDED_MS = 120_000
+/** How long `share_last_attempts` is omitted after a read manager older than 0.5.0 rejected it, in milliseconds. */
+const UNSHARED_MS = 60_000
 const NOTHING: Fetched = { messages: [] }
 
 /** Sends a consumer's fetch requests, one at a time. */
@@ -46,6 +48,7 @@ export class Fetcher {
   #previousLag: number | undefined
   /** The monotonic time before which the latest attempt of a fetch was not sent, in milliseconds. */
   #sentAt = 0
+  #unsharedUntil = 0
 
   /**
    * @param onSkipped called when a failed request reports deleted messages, because the retry will not report them
@@ -73,6 +76,10 @@ export class Fetcher {
     return max_deliveries === undefined ? now : Math.min(this.#sentAt + (waited_ms ?? 0), now)
   }
 
+  get isStopped(): boolean {
+    return this.#stopping.signal.aborted
+  }
+
   /** Aborts the fetch request in flight. `fetch` may still return messages, which the caller has to release. */
   stop(): void {
     this.#stopping.abort()
@@ -93,7 +100,12 @@ export class Fetcher {
       const idempotencyKey = newKey()
       this.#sentAt = performance.now()
       try {
-        const fetched = await this.#consume(fields, holding, { deadline, waitMs, signal, idempotencyKey })
+        const fetched = await this.#consumeSharing(fields, holding, {
+          deadline,
+          waitMs,
+          signal,
+          idempotencyKey,
+        })
         ephemeral?.skipped(fetched.skipped)
         ephemeral?.received(fetched.messages)
         return fetched
@@ -152,6 +164,20 @@ export class Fetcher {
       { has_others: true },
       { ...cleanupOptions(), idempotencyKey, isRetry: true },
     ).catch(() => NOTHING)
+  }
+
+  /** Asks the cluster to isolate only the last attempts of messages that may have crashed a process. */
+  async #consumeSharing(fields: object, holding: object, options: RequestOptions): Promise<Fetched> {
+    if (this.#registration.leases?.isLegacy !== false || performance.now() < this.#unsharedUntil)
+      return this.#consume(fields, holding, options)
+    try {
+      // It is not one of the newer fields, which are dropped together: 0.4.0 rejects it, but needs `holding`.
+      return await this.#consume({ ...fields, share_last_attempts: true }, holding, options)
+    } catch (error) {
+      if (!(error instanceof SluiceError) || error.response['field'] !== 'share_last_attempts') throw error
+      this.#unsharedUntil = performance.now() + UNSHARED_MS
+      return this.#consume(fields, holding, { ...options, isRetry: true })
+    }
   }
 
   async #consume(fields: object, newer: object, options: RequestOptions): Promise<Fetched> {

@@ -52,14 +52,7 @@ export class OpenConsumers {
    * @returns undefined if the client was closed, or the user's signal aborted, before the registration completed
    * @throws SluiceError
    */
-  async open({
-    kind,
-    topic,
-    options,
-    capacity,
-    onLost,
-    onChange,
-  }: OpenRequest): Promise<Consumer | undefined> {
+  async open({ kind, topic, options, capacity, onLost, pool }: OpenRequest): Promise<Consumer | undefined> {
     if (this.#isClosing) return undefined
     const stopping = new AbortController()
     const { signal } = stopping
@@ -68,8 +61,7 @@ export class OpenConsumers {
       { requests: this.#requests, timeoutMs: this.#timeoutMs, topic, options },
       signal,
     ).then(
-      (registration) =>
-        new Consumer(registration, { capacity, onLost, onChange, onSkipped: options.onSkipped }),
+      (registration) => new Consumer(registration, { capacity, onLost, pool, onSkipped: options.onSkipped }),
     )
     const entry = { kind, stopping, consumer: opening.catch(() => undefined) }
     const remove = (): void => {

@@ -1,4 +1,5 @@
 import { types } from 'node:util'
+import { warnOnce } from '../unknown-options.js'
 import { type Check, checker, hintsFor, integer, mustBe, number, ofType, oneOf } from '../value-checks.js'
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
 
@@ -25,6 +26,17 @@ const attempts = integerOrDigits(1, 1000)
 /** Ignoring the option would silently drop the guarantee that the user asked for. */
 const onlyInWork: Check = (_value, name) => {
   throw new TypeError(`Only work() supports the ${name} option.`)
+}
+
+/** RabbitMQ's prefetch count is ignored with a warning, because programs written for earlier releases may pass it. */
+const prefetch: Check = (value, name) => {
+  if (!/^\d+$/.test(String(value))) oneOf(true, false)(value, name)
+  else
+    warnOnce(
+      'A number in the prefetch option is ignored.',
+      () =>
+        'Use "concurrency" for the number of handlers, "aheadMax" to limit prefetching, or prefetch: false to turn it off.',
+    )
 }
 
 function isStart(value: unknown): boolean {
@@ -55,6 +67,7 @@ const CONSUMER = {
   retryJitter: mustBe('true or false', (value) => ['true', 'false'].includes(String(value))),
   rateLimit: number(0, 1_000_000),
   signal: mustBe('an AbortSignal', (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean'),
+  prefetch,
   onSkipped: callback,
 }
 const WORK = {
@@ -93,7 +106,7 @@ const CONSUMER_HINTS = hintsFor({
 const WORK_HINTS = {
   ...CONSUMER_HINTS,
   ...hintsFor({
-    '"concurrency"': ['localConcurrency', 'teamSize', 'prefetch'],
+    '"concurrency"': ['localConcurrency', 'teamSize'],
     '"handlerTimeoutMs"': ['timeout', 'timeoutMs', 'expireInSeconds', 'handleMessageTimeout'],
     '"onError"': ['onLost'],
     'subscribe() for a loop that ends': ['follow'],
@@ -110,6 +123,8 @@ function consumerChecker(
     checkOptions(options)
     if (options.backoffMs !== undefined && options.retryDelayMs !== undefined)
       throw new TypeError('backoffMs and retryDelayMs both set the first retry delay. Pass only one of them.')
+    if (options.prefetch === false && 'aheadMax' in options && options.aheadMax !== undefined)
+      throw new TypeError('aheadMax has no effect with prefetch: false. Pass only one of them.')
     const { maxDeliveries, deliveriesMax } = options
     if (new Set([maxDeliveries, deliveriesMax].filter(Boolean).map(String)).size > 1)
       throw new TypeError(
@@ -133,7 +148,6 @@ export const checkSubscribeOptions = consumerChecker(
   {
     ...CONSUMER_HINTS,
     ...hintsFor({
-      '"aheadMax"': ['prefetch'],
       '"onLost"': ['onError'],
       'work()': ['concurrency'],
       'workBatch()': ['batchSize'],

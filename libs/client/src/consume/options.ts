@@ -73,6 +73,11 @@ export interface ConsumerOptions extends GroupOptions {
    * Kafka, this does not set the start position; `from` does.
    */
   readonly autoOffsetReset?: 'earliest' | 'none' | undefined
+  /**
+   * `false` turns prefetching off, so that messages are fetched only for a free handler or for the next iteration of a
+   * loop. Default `true`.
+   */
+  readonly prefetch?: boolean | undefined
   /** Called when retention deleted messages before they were handled. Default in a group: logs to standard error. */
   readonly onSkipped?: ((partition: string, count: number) => void) | undefined
 }
@@ -86,7 +91,10 @@ export interface SubscribeOptions extends ConsumerOptions {
    * time, and then end in the same way. By default the loop waits for new messages forever.
    */
   readonly follow?: boolean | Date | undefined
-  /** The number of messages to prefetch, 1 to 10,000. Default 2000; in a group 200, or none with `maxDeliveries: 1`. */
+  /**
+   * A fixed number of messages to prefetch, 1 to 10,000. Default 2000. In a group, the default is up to 200, depending on
+   * the loop's speed, or none with `maxDeliveries: 1`.
+   */
   readonly aheadMax?: number | undefined
   /** Called when an acknowledgement or nack failed, so that messages may be redelivered. */
   readonly onLost?: ((error: SluiceError) => void) | undefined
@@ -99,8 +107,8 @@ export interface WorkOptions extends ConsumerOptions {
   /** The number of handler calls that may run concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /**
-   * The maximum number of messages to prefetch, 1 to 10,000. A worker starts with one message or batch per handler, and
-   * prefetches more while fast handlers wait for a backlog. By default, that growth ends at 1000.
+   * The maximum number of messages to prefetch, 1 to 10,000. A worker prefetches only while its handlers are fast:
+   * first one message or batch per handler, and more while they wait for a backlog. By default, that growth ends at 1000.
    */
   readonly aheadMax?: number | undefined
   /**

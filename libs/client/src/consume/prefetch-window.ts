@@ -1,53 +1,77 @@
-/** How long messages beyond a worker's minimum prefetch may wait for a handler before they are released, in milliseconds. */
-const SURPLUS_MS = 250
+/** The longest handler call that counts as fast, in milliseconds. A slower handler gains little from a prefetch. */
+const FAST_MS = 100
+/** The length of the periods in which finished messages are counted, in milliseconds. */
+const PERIOD_MS = 50
+
+export interface PrefetchLimits {
+  readonly min: number
+  readonly max: number
+  /** If false, the handlers' throughput limits the prefetch only after the first `stalled`. */
+  readonly isPaced: boolean
+}
 
 /**
- * The number of messages that a worker prefetches. It doubles while handlers wait for the network although the group has
- * a backlog, so it settles at about what they process during one fetch. It shrinks as soon as the backlog ends or the
- * handlers slow down, so that the worker does not hold messages that other workers could process.
+ * The number of messages that a consumer prefetches, which is the lower of two bounds:
+ *
+ * - The limit doubles while handlers wait for the network although the group has a backlog, so it settles at about what
+ *   they process during one fetch.
+ * - The pace is twice what fast handlers finished in the current and the previous period. A prefetched message therefore
+ *   waits at most about four periods, and a worker with slow handlers prefetches nothing.
  */
 export class PrefetchWindow {
   readonly #min: number
   readonly #max: number
-  readonly #onSurplus: (keptCount: number) => void
-  #size: number
-  #timer: NodeJS.Timeout | undefined
+  #limit: number
+  #isPaced: boolean
+  #period = 0
+  #currentCount = 0
+  #previousCount = 0
 
-  /** @param onSurplus called when the worker should release all but this many prefetched messages */
-  constructor(
-    { min, max }: { readonly min: number; readonly max: number },
-    onSurplus: (keptCount: number) => void,
-  ) {
+  constructor({ min, max, isPaced }: PrefetchLimits) {
     this.#min = min
     this.#max = max
-    this.#size = min
-    this.#onSurplus = onSurplus
+    this.#limit = min
+    this.#isPaced = isPaced
   }
 
-  get size(): number {
-    return this.#size
+  get limit(): number {
+    return this.#limit
+  }
+
+  sizeAt(now: number): number {
+    if (!this.#isPaced) return this.#limit
+    this.#advanceTo(now)
+    return Math.min(this.#limit, 2 * (this.#currentCount + this.#previousCount))
+  }
+
+  /** Records a handler call for `count` messages that has just returned. */
+  finished(count: number, startedAt: number): void {
+    if (!this.#isPaced) return
+    const now = performance.now()
+    this.#advanceTo(now)
+    if (now - startedAt <= FAST_MS) this.#currentCount += count
+  }
+
+  /** Records that prefetched messages waited too long for a handler. */
+  stalled(): void {
+    this.#isPaced = true
+    this.#limit = this.#min
   }
 
   grow(): void {
-    this.#size = Math.max(Math.min(this.#size * 2, this.#max), this.#min)
+    this.#limit = Math.max(Math.min(this.#limit * 2, this.#max), this.#min)
   }
 
-  /** Reduces the window to at most this many messages, but not below its minimum. */
+  /** Reduces the limit to at most this many messages, but not below its minimum. */
   shrinkTo(size: number): void {
-    this.#size = Math.max(Math.min(this.#size, Math.floor(size)), this.#min)
+    this.#limit = Math.max(Math.min(this.#limit, Math.floor(size)), this.#min)
   }
 
-  /** Starts timing the messages of a fetch response. @param size the window's size when the fetch was sent */
-  received(size: number): void {
-    if (size === this.#min) return
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => {
-      this.shrinkTo(0)
-      this.#onSurplus(this.#min)
-    }, SURPLUS_MS).unref()
-  }
-
-  close(): void {
-    clearTimeout(this.#timer)
+  #advanceTo(now: number): void {
+    const period = Math.floor(now / PERIOD_MS)
+    if (period === this.#period) return
+    this.#previousCount = period === this.#period + 1 ? this.#currentCount : 0
+    this.#currentCount = 0
+    this.#period = period
   }
 }

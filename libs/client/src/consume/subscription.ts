@@ -1,5 +1,6 @@
 import { types } from 'node:util'
-import type { Batch } from './consumer.js'
+import type { Capacity } from './fetch-policy.js'
+import type { Batch } from './held-deliveries.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
 import { checkSubscribeOptions } from './option-checks.js'
@@ -31,7 +32,7 @@ async function* messagesOf(
     concurrency: 1,
     batchSize: 1,
     aheadMax: options.aheadMax ?? (options.group === undefined ? AHEAD_MAX : AHEAD_MAX_GROUP),
-    isAheadChosen: options.aheadMax !== undefined,
+    prefetch: prefetchOf(options),
     followsUntil: endOfFollowing(options),
   }
   const consumer = await consumers.open({ kind: 'loop', topic, options, capacity, onLost: options.onLost })
@@ -51,6 +52,11 @@ async function* messagesOf(
     }
     await consumer.close()
   }
+}
+
+function prefetchOf({ prefetch, aheadMax }: SubscribeOptions): Capacity['prefetch'] {
+  if (prefetch === false) return 'off'
+  return aheadMax === undefined ? 'eager' : 'fixed'
 }
 
 function endOfFollowing({ follow }: SubscribeOptions): number {

@@ -1,4 +1,6 @@
-import type { Batch, Consumer } from './consumer.js'
+import type { Consumer } from './consumer.js'
+import type { Batch } from './held-deliveries.js'
+import { Isolation } from './isolation.js'
 
 /** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */
 export type WeightedTopics = Readonly<Record<string, number>>
@@ -14,6 +16,8 @@ interface Member {
   readonly weight: number
   /** The member's virtual time in stride scheduling. The member with the lowest one goes first. */
   time: number
+  /** The monotonic time since which free handlers have been set aside for the member's next messages. */
+  awaitedSince?: number | undefined
 }
 
 /**
@@ -36,6 +40,7 @@ export class WorkerPool {
 
   /** Every consumer of the pool must call this when its state changes. */
   readonly onChange = (): void => this.#wake?.()
+  readonly isolation = new Isolation(this.onChange)
 
   add(consumer: Consumer, weight: number): void {
     this.#members.push({ consumer, weight, time: 0 })
@@ -57,25 +62,49 @@ export class WorkerPool {
     }
   }
 
+  /**
+   * Starts a batch of the topic whose turn it is. Until one can start, divides the free handlers among the topics, so that
+   * together they fetch no more than the pool can start.
+   */
   #poll(): { readonly turn?: Turn; readonly waitMs?: number | undefined } {
     const members = this.#members.sort(
       (a, b) => (this.#isStrict ? 0 : a.time - b.time) || b.weight - a.weight,
     )
-    const runningCount = members.reduce((sum, { consumer }) => sum + consumer.runningCount, 0)
+    const freeCount = members.reduce((rest, { consumer }) => rest - consumer.runningCount, this.#concurrency)
+    const totalWeight = members.reduce(
+      (sum, { consumer, weight }) => sum + (consumer.hasBacklog ? weight : 0),
+      0,
+    )
+    let spareCount = freeCount
     let waitMs: number | undefined
     for (const member of members) {
-      const { consumer } = member
-      const mayStart = runningCount < this.#concurrency && waitMs === undefined
-      const batch = consumer.poll(mayStart)
+      const { consumer, weight } = member
+      const fraction = this.#isStrict || !consumer.hasBacklog ? 1 : weight / totalWeight
+      const share = Math.min(Math.ceil(freeCount * Math.min(fraction, 1)), spareCount)
+      const mayStart = freeCount > 0 && waitMs === undefined
+      const batch = mayStart ? consumer.start() : undefined
+      consumer.refill(batch === undefined ? share : share - 1, mayStart && batch === undefined)
       if (batch !== undefined) {
         // A topic that had no messages must not save up turns.
         for (const other of members) other.time = Math.max(other.time, member.time)
-        member.time += 1 / member.weight
+        member.time += 1 / weight
+        member.awaitedSince = undefined
         return { turn: { consumer, batch } }
       }
-      const leftMs = (consumer.refillingSince ?? -Infinity) + REFILL_MS_MAX - performance.now()
+      const leftMs = refillMsOf(member, share)
       if (mayStart && leftMs > 0) waitMs = leftMs
+      if (waitMs !== undefined && consumer.hasBacklog) spareCount -= share
     }
+    if (freeCount > 0 && waitMs === undefined)
+      for (const { consumer } of members) consumer.offerSpare(freeCount)
     return { waitMs }
   }
+}
+
+/** Returns how much longer a member's share of the free handlers waits for its next messages, in milliseconds. */
+function refillMsOf(member: Member, share: number): number {
+  const now = performance.now()
+  if (!member.consumer.isRefilling) member.awaitedSince = undefined
+  else if (share > 0) member.awaitedSince ??= now
+  return (member.awaitedSince ?? -Infinity) + REFILL_MS_MAX - now
 }

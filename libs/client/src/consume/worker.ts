@@ -177,10 +177,10 @@ async function open(
     batchSize,
     aheadMax,
     grownMax,
-    isAheadChosen: false,
+    prefetch: options.prefetch === false ? 'off' : 'paced',
     followsUntil: Number.POSITIVE_INFINITY,
     isPooled: pool !== undefined,
-  }
+  } as const
   const onLost = options.onError ?? printError
   const results = await Promise.allSettled(
     Array.from(weights, async ([topic, weight]) => {
@@ -190,7 +190,7 @@ async function open(
         options,
         capacity,
         onLost,
-        onChange: pool?.onChange,
+        pool,
       })
       if (consumer === undefined) return
       opened.push(consumer)

@@ -1,0 +1,86 @@
+import type { Delivery } from './delivery.js'
+
+/** The deliveries of one handler call or loop iteration. */
+export type Batch = readonly Delivery[]
+
+export interface HeldDeliveriesParts {
+  readonly batchSize: number
+  readonly isPartitionOrdered: boolean
+  /** Returns whether a last attempt that must run alone can start. */
+  readonly canIsolate: () => boolean
+  /** Called with prefetched deliveries whose leases may have expired. It must remove them. */
+  readonly onExpired: (deliveries: readonly Delivery[]) => void
+}
+
+/** The prefetched and running deliveries of one consumer. */
+export class HeldDeliveries {
+  readonly #parts: HeldDeliveriesParts
+  #prefetched: Delivery[] = []
+  readonly #running = new Map<Batch, number>()
+  /** With `order: 'partition'`: the running batch of each partition. */
+  readonly #busyPartitions = new Map<string, Batch>()
+
+  constructor(parts: HeldDeliveriesParts) {
+    this.#parts = parts
+  }
+
+  get prefetchedCount(): number {
+    return this.#prefetched.length
+  }
+
+  /** The running batches, each with the monotonic time at which it started. */
+  get running(): ReadonlyMap<Batch, number> {
+    return this.#running
+  }
+
+  /** With `order: 'partition'`: returns the running batch that has messages of a partition. */
+  runningIn(partition: string): Batch {
+    return this.#busyPartitions.get(partition) ?? []
+  }
+
+  add(deliveries: readonly Delivery[]): void {
+    for (const delivery of deliveries) this.#prefetched.push(delivery)
+  }
+
+  /** Removes and returns the matching prefetched deliveries. */
+  remove(isRemoved: (delivery: Delivery, index: number) => boolean): Delivery[] {
+    const removed = this.#prefetched.filter(isRemoved)
+    this.#prefetched = this.#prefetched.filter((delivery, index) => !isRemoved(delivery, index))
+    return removed
+  }
+
+  /** Forms a batch from the prefetched deliveries that may be handled now, if there are any, and marks it as running. */
+  start(now: number): Batch | undefined {
+    const { batchSize, isPartitionOrdered, canIsolate, onExpired } = this.#parts
+    const batch: Delivery[] = []
+    for (let at = 0; at < this.#prefetched.length && batch.length < batchSize;) {
+      const delivery = this.#prefetched[at]!
+      if (delivery.expiresAt <= now) {
+        onExpired(this.#prefetched.filter(({ expiresAt }) => expiresAt <= now))
+        at = 0
+      } else if (this.#busyPartitions.has(delivery.message.partition)) at++
+      else if (delivery.isLastAttempt && (batch.length > 0 || !canIsolate())) break
+      else {
+        if (at === 0) this.#prefetched.shift()
+        else this.#prefetched.splice(at, 1)
+        delivery.state = 'running'
+        delivery.wasStarted = true
+        batch.push(delivery)
+        if (delivery.isLastAttempt) break
+      }
+    }
+    if (batch.length === 0) return undefined
+    this.#running.set(batch, now)
+    if (isPartitionOrdered)
+      for (const { message } of batch) this.#busyPartitions.set(message.partition, batch)
+    return batch
+  }
+
+  /** Removes a running batch. Returns the time at which it started, or undefined if it was not running. */
+  finish(batch: Batch): number | undefined {
+    const startedAt = this.#running.get(batch)
+    if (this.#running.delete(batch) && this.#parts.isPartitionOrdered)
+      for (const { message } of batch) this.#busyPartitions.delete(message.partition)
+    return startedAt
+  }
+}

@@ -1,0 +1,120 @@
+import type { HeldDeliveries, Batch } from './held-deliveries.js'
+
+/** How long a worker initially stops fetching so that its running handlers can finish, in milliseconds. */
+const FIRST_DRAIN_MS = 2000
+const DRAIN_MS_MAX = 600_000
+/** How long a worker's other topics wait for the fetch of a last attempt, in milliseconds. Its topic may be unavailable. */
+const FETCH_MS_MAX = 1000
+
+/** The unfinished work of one consumer. */
+export interface Workload {
+  readonly held: HeldDeliveries
+  /** Returns whether an ack, nack or release request is queued or in flight. */
+  readonly isSettling: () => boolean
+}
+
+export function isIdle({ held, isSettling }: Workload): boolean {
+  return held.prefetchedCount === 0 && held.running.size === 0 && !isSettling()
+}
+
+/**
+ * Runs a message that the cluster marks with `last_attempt` alone among all topics of a worker, because a crash would
+ * dead-letter it. The worker first drains: it stops fetching until it holds nothing. If that times out, it resumes
+ * fetching, defers such messages until the slow handlers have finished, and doubles the next timeout.
+ */
+export class Isolation {
+  readonly #members: Workload[] = []
+  readonly #onTimeout: () => void
+  /** The member that fetches next, once the worker has drained. */
+  #next: Workload | undefined
+  #isNextFetching = false
+  /** The members that have received a last attempt, and have not been idle since. */
+  readonly #holders = new Set<Workload>()
+  #slow: readonly Batch[] = []
+  #drainMs = FIRST_DRAIN_MS
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(onTimeout: () => void) {
+    this.#onTimeout = onTimeout
+  }
+
+  add(member: Workload): void {
+    this.#members.push(member)
+  }
+
+  /** Whether a crash could not undo or interrupt the work of any handler. */
+  get isQuiet(): boolean {
+    return this.#members.every(({ held, isSettling }) => held.running.size === 0 && !isSettling())
+  }
+
+  get isDeferring(): boolean {
+    if (this.#slow.some((batch) => this.#members.some(({ held }) => held.running.has(batch)))) return true
+    this.#slow = []
+    return false
+  }
+
+  mayStart(member: Workload): boolean {
+    if (!this.#hasHolders()) return !this.#isNextFetching
+    return this.#holders.has(member) && !this.#running().some(([first]) => first!.isLastAttempt)
+  }
+
+  mayFetch(member: Workload): boolean {
+    if (this.#hasHolders()) return false
+    return this.#next === undefined || (this.#next === member && this.#members.every(isIdle))
+  }
+
+  /**
+   * Records the start of a fetch that `mayFetch` allowed, and returns whether it may receive a last attempt. With several
+   * topics, an idle worker's long poll may not: another topic could start a handler before the response arrives.
+   */
+  beginFetch(member: Workload): boolean {
+    if (this.#next !== member) return this.#members.length === 1 && isIdle(member)
+    this.#drainMs = FIRST_DRAIN_MS
+    this.#isNextFetching = true
+    this.#resumeAfter(FETCH_MS_MAX)
+    return true
+  }
+
+  /** Records that a member has received a last attempt. */
+  hold(member: Workload): void {
+    this.#holders.add(member)
+  }
+
+  /**
+   * Drains the worker for a last attempt that waits in a member's topic.
+   * @param hasTimeout false if the worker has no second handler that the wait could leave idle
+   */
+  drainFor(member: Workload, hasTimeout: boolean): void {
+    if (this.#next !== undefined) return
+    this.#next = member
+    if (hasTimeout) this.#resumeAfter(this.#drainMs)
+  }
+
+  /** Stops waiting for a member, because its fetch has ended or it has closed. */
+  endWaitFor(member: Workload): void {
+    if (this.#next !== member) return
+    clearTimeout(this.#timer)
+    this.#next = undefined
+    this.#isNextFetching = false
+  }
+
+  #resumeAfter(timeoutMs: number): void {
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => {
+      this.#slow = this.#running()
+      if (this.#slow.length > 0) this.#drainMs = Math.min(2 * this.#drainMs, DRAIN_MS_MAX)
+      this.endWaitFor(this.#next!)
+      this.#onTimeout()
+    }, timeoutMs)
+  }
+
+  #running(): Batch[] {
+    return this.#members.flatMap(({ held }) => [...held.running.keys()])
+  }
+
+  #hasHolders(): boolean {
+    if (this.#holders.size === 0) return false
+    for (const holder of this.#holders) if (isIdle(holder)) this.#holders.delete(holder)
+    return this.#holders.size > 0
+  }
+}

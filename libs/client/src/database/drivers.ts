@@ -10,7 +10,7 @@ interface Handle {
   readonly $connect?: unknown
   readonly selectFrom?: unknown
   $queryRawUnsafe?(sql: string): Promise<unknown>
-  $transaction?(body: Body): Promise<unknown>
+  $transaction?(body: Body, options: object): Promise<unknown>
   unsafe?(sql: string): Promise<unknown>
   begin?(body: Body): Promise<unknown>
   raw?(sql: string): Promise<unknown>
@@ -42,7 +42,7 @@ const DRIVERS: Readonly<Record<string, Driver>> = {
     matches: (handle) => typeof handle.$queryRawUnsafe === 'function',
     isPool: (handle) => handle.$connect !== undefined,
     run: (handle, sql) => handle.$queryRawUnsafe!(sql),
-    transact: (pool, body) => pool.$transaction!(body),
+    transact: (pool, body) => pool.$transaction!(body, { maxWait: 2 ** 31 - 1, timeout: 2 ** 31 - 1 }),
   },
   'postgres.js': {
     matches: (handle) => typeof handle.unsafe === 'function',

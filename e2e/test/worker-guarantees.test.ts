@@ -175,32 +175,56 @@ test("onDeadLetter: 'block' holds up the key of a dead letter, and no other", as
   expect(handled.at(-1)).toBe(5)
 })
 
+test('a last attempt after an ordinary failure runs beside a slow handler', async () => {
+  await fill('shared', 2)
+  const slow = deferred<undefined>()
+  const options = { group: 'shared', concurrency: 8, deliveriesMax: 2, onError: () => undefined }
+  void sluice.work('shared', options, ({ text }) =>
+    text === '0' ? slow.promise : Promise.reject(new Error('bad')),
+  )
+  await eventually(async () => expect(await read('shared.dead')).toHaveLength(1), 30_000)
+  slow.resolve(undefined)
+  await drained('shared')
+})
+
 test.each(['any', 'key'] as const)(
-  'a slow handler delays a last attempt, and no other message (order %s)',
+  'a slow handler delays the last attempt after an expired lease, and no other message (order %s)',
   async (order) => {
     const topic = `slow-${order}`
     await fill(topic, 2)
+    const { consumer_id } = await sluice.request('POST', '/consumer/register', {
+      topic_name: topic,
+      group: topic,
+      ack: 'each',
+      start: 'earliest',
+      order,
+      deliveries_max: 2,
+      lease_ms: 600_000,
+    })
+    const identity = { topic_name: topic, consumer_id }
+    const { messages } = await sluice.request('POST', '/consumer/consume', { ...identity, max_messages: 1 })
     const seen: string[] = []
     const slow = deferred<undefined>()
-    const options = { group: topic, order, concurrency: 8, deliveriesMax: 2, onError: () => undefined }
-    void sluice.work(topic, options, async ({ text }) => {
+    void sluice.work(topic, { group: topic, concurrency: 8 }, async ({ text }) => {
       seen.push(text)
-      if (text === '0') await slow.promise
-      if (text === '1') throw new Error('bad')
+      if (text === '1') await slow.promise
     })
-    await eventually(() => expect(seen).toEqual(['0', '1']), 30_000)
+    await eventually(() => expect(seen).toEqual(['1']), 30_000)
+    const ack_ids = (messages as { ack_id: string }[]).map(({ ack_id }) => ack_id)
+    await sluice.request('POST', '/consumer/extend', { ...identity, ack_ids, lease_ms: 1000 })
+    const probe = { ...identity, max_messages: 1, has_others: true }
     await eventually(
       async () =>
-        expect((await cluster.api.get(`/groups/${topic}`)).body).toMatchObject({
-          topics: [{ partitions: [{ backing_off: 1 }] }],
+        expect(await sluice.request('POST', '/consumer/consume', probe)).toMatchObject({
+          last_attempt_waits: true,
         }),
       30_000,
     )
     await sluice.publish(topic, 'later', { key: 'other' })
-    await eventually(() => expect(seen).toEqual(['0', '1', 'later']), 30_000)
+    await eventually(() => expect(seen).toEqual(['1', 'later']), 30_000)
     slow.resolve(undefined)
     await drained(topic)
-    expect(seen).toEqual(['0', '1', 'later', '1'])
+    expect(seen).toEqual(['1', 'later', '0'])
   },
 )
 

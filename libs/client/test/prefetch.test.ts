@@ -79,11 +79,10 @@ test('the prefetch grows to its limit while handlers wait, and all of it is rele
   await start()
   void sluice.work('t', { concurrency: 4 }, (message) => (message.offset > 5000 ? slow(message) : undefined))
   await untilRunning(4)
-  await afterTime(() => expect(heldCount()).toBe(4))
+  await afterTime(() => expect([heldCount(), Math.min(...idsOf('release'))]).toEqual([4, 5005]))
   expect(fetchSizes()[0]).toBe(4)
   expect(Math.max(...fetchSizes())).toBeGreaterThanOrEqual(1000)
   expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(1004)
-  expect(Math.min(...idsOf('release'))).toBe(5005)
   expect(idsOf('nack')).toEqual([])
 })
 

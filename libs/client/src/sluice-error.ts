@@ -83,8 +83,12 @@ type ClientErrorCode =
   | 'HANDLER_TIMEOUT'
   /** A loop with `follow: false` cannot reach the end, because dead letters block messages. */
   | 'GROUP_BLOCKED'
-  /** The `transaction` option is a pool, or a connection without an open transaction. */
+  /** The `transaction` option is a pool, or its transaction is not open; or a handler tried to end its transaction. */
   | 'NOT_IN_TRANSACTION'
+  /** The `database` option is a setup whose transactions cannot be isolated from each other. */
+  | 'UNSAFE_DATABASE'
+  /** The pool of the `database` option has no free connection, so handlers may be deadlocked. */
+  | 'POOL_EXHAUSTED'
   /** The application's database lacks the schema that `sluice outbox sql` prints. */
   | 'SCHEMA_MISSING'
   /** The inbox has applied a different message at this offset, because the cluster was restored. */

@@ -1,8 +1,14 @@
 import { invalidMessage, SluiceError } from '../sluice-error.js'
-import { type Driver, driverOf } from './drivers.js'
+import { driverOf } from './drivers.js'
+import { type Run, selectText } from './drivers/driver.js'
+import { StatementGuard } from './drivers/statement-guard.js'
+import { GuardedPool } from './guarded-pool.js'
 
 /** The SQLSTATE codes for a schema, table or function that does not exist. */
 const MISSING = new Set(['3F000', '42P01', '42883'])
+/** How the drivers say that a transaction has ended. */
+const ENDED =
+  /^(Transaction query already complete|Transaction is already|UNSAFE_TRANSACTION|Transaction API error: .*(already closed|not found|cannot be executed))/m
 const INVALID_PREFIX = 'sluice.publish: '
 
 /**
@@ -10,12 +16,18 @@ const INVALID_PREFIX = 'sluice.publish: '
  * because the libraries pass them in different ways, and because PgBouncer then needs no prepared statement.
  */
 export class SqlSession {
-  readonly #handle: object
-  readonly #driver: Driver
+  readonly #run: Run
+  readonly #pool: GuardedPool | undefined
 
-  private constructor(handle: object, driver: Driver) {
-    this.#handle = handle
-    this.#driver = driver
+  private constructor(run: Run, pool?: GuardedPool) {
+    this.#run = async (sql) => {
+      try {
+        return await run(sql)
+      } catch (error) {
+        throw explained(error)
+      }
+    }
+    this.#pool = pool
   }
 
   /** @param subject the name of the argument, for the error @throws TypeError */
@@ -23,37 +35,53 @@ export class SqlSession {
     const driver = driverOf(pool, subject)
     if (!driver.isPool(pool as object))
       throw new TypeError(`${subject} must be a connection pool, not a transaction or a single connection.`)
-    return new SqlSession(pool as object, driver)
+    return new SqlSession((sql) => driver.run(pool as object, sql), new GuardedPool(pool as object, driver))
   }
 
   /** @throws TypeError, SluiceError NOT_IN_TRANSACTION */
   static ofTransaction(transaction: unknown): SqlSession {
     const driver = driverOf(transaction, 'transaction')
     if (driver.isPool(transaction as object)) throw notInTransaction('it is a connection pool')
-    return new SqlSession(transaction as object, driver)
+    return new SqlSession((sql) => driver.run(transaction as object, sql))
+  }
+
+  /** The number of transactions that this pool runs concurrently, or infinity if its size is unknown. */
+  get transactionsMax(): number {
+    return this.#pool!.transactionsMax
   }
 
   /**
    * Returns the value of a SQL expression as text, or `undefined` if it is null.
    * @throws SluiceError SCHEMA_MISSING, INVALID_MESSAGE; any other error of the user's library, unchanged
    */
-  async select(expression: string): Promise<string | undefined> {
-    let result: unknown
-    try {
-      // The prefix keeps plugins that parse JSON results from changing the value.
-      result = await this.#driver.run(this.#handle, `SELECT ':' || (${expression})::text AS result`)
-    } catch (error) {
-      throw explained(error)
-    }
-    const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as readonly object[]
-    const [value] = Object.values(rows[0]!) as readonly (string | null)[]
-    return value?.slice(1)
+  select(expression: string): Promise<string | undefined> {
+    return selectText(this.#run, expression)
   }
 
-  /** Runs `body` in a new transaction of this pool, which is committed unless `body` throws. */
-  async transact(body: (session: SqlSession, transaction: object) => Promise<void>): Promise<void> {
-    await this.#driver.transact(this.#handle, (transaction) =>
-      body(new SqlSession(transaction, this.#driver), transaction),
+  /** Runs a statement that returns no rows. It throws the same errors as `select`. */
+  async execute(statement: string): Promise<void> {
+    await this.#run(statement)
+  }
+
+  /** Tests that this pool isolates its transactions. @throws SluiceError UNSAFE_DATABASE */
+  verify(): Promise<void> {
+    return this.#pool!.verify()
+  }
+
+  /**
+   * Runs `body` in a new transaction of this pool, which is committed unless `body` throws. After `endHandler`, only
+   * `session` can run statements, so what it then finds out still holds at the commit.
+   * @param onStall receives POOL_EXHAUSTED
+   */
+  transact(
+    body: (session: SqlSession, transaction: object, endHandler: () => Promise<void>) => Promise<void>,
+    onStall: (error: SluiceError) => void = () => undefined,
+  ): Promise<void> {
+    const guard = new StatementGuard()
+    return this.#pool!.transact(
+      guard,
+      (transaction, run) => body(new SqlSession(run), transaction, () => guard.endHandler()),
+      onStall,
     )
   }
 }
@@ -79,8 +107,10 @@ export function notInTransaction(reason: string): SluiceError {
 /** Converts the errors that Sluice's SQL causes. Some libraries wrap PostgreSQL's error, or quote it. */
 function explained(error: unknown): unknown {
   const { cause } = error as { readonly cause?: unknown }
+  if (cause instanceof SluiceError) return cause
   const { code, message = '' } = (cause ?? error) as { readonly code?: string; readonly message?: string }
-  if (MISSING.has(code ?? '') || message.includes('schema "sluice" does not exist'))
+  if (ENDED.test(message)) return notInTransaction('it has already ended')
+  if (MISSING.has(/Raw query failed. Code: `(\w+)`/.exec(message)?.[1] ?? code ?? ''))
     return new SluiceError(
       'SCHEMA_MISSING',
       'The database lacks the current schema "sluice". Run the SQL that `npx sluice outbox sql` prints.',

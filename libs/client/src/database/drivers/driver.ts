@@ -1,0 +1,55 @@
+import { SluiceError } from '../../sluice-error.js'
+import type { StatementGuard } from './statement-guard.js'
+
+/** Runs a statement without parameters. The result is an array of rows, or has one in `rows`. */
+export type Run = (sql: string) => Promise<unknown>
+
+/** The body of a transaction. `transaction` is for the handler, and `run` bypasses the guard. */
+export type Body = (transaction: object, run: Run) => Promise<void>
+
+/** The connection pool behind a handle. */
+export interface PoolInfo {
+  /** The same object for all handles that are known to share the pool. */
+  readonly identity: object
+  /** The maximum number of connections, if the driver exposes it. */
+  readonly size?: number | undefined
+}
+
+/** How to use the pools and transactions of one PostgreSQL library. The client depends on none of them. */
+export interface Driver<Handle extends object = object> {
+  matches(handle: Partial<Handle>): boolean
+  /** Returns false for a transaction, and for a single connection that may be in one. */
+  isPool(handle: Handle): boolean
+  describe(pool: Handle): PoolInfo
+  run(handle: Handle, sql: string): Promise<unknown>
+  /**
+   * Runs `body` in a new transaction, which is committed unless `body` throws. Every statement of the transaction object,
+   * and of anything derived from it, passes `guard` when it is executed.
+   * @throws SluiceError UNSAFE_DATABASE
+   */
+  transact(pool: Handle, guard: StatementGuard, body: Body): Promise<unknown>
+}
+
+/** Returns the value of a SQL expression as text, or `undefined` if it is null. */
+export async function selectText(run: Run, expression: string): Promise<string | undefined> {
+  // The prefix keeps plugins that parse JSON results from changing the value.
+  const result = await run(`SELECT ':' || (${expression})::text AS result`)
+  const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as readonly object[]
+  const [value] = Object.values(rows[0]!) as readonly (string | null)[]
+  return value?.slice(1)
+}
+
+export function unsafeDatabase(reason: string): SluiceError {
+  return new SluiceError(
+    'UNSAFE_DATABASE',
+    `The database option cannot apply messages exactly once, because ${reason}. Use a connection pool of node-postgres or postgres.js.`,
+    { retriable: false, outcome: 'no' },
+  )
+}
+
+/** Returns a view of `target` in which some members are replaced. */
+export function overlay<Target extends object>(target: Target, members: Partial<Target>): Target {
+  return new Proxy(target, {
+    get: (_target, name) => Reflect.get(Object.hasOwn(members, name) ? members : target, name) as unknown,
+  })
+}

@@ -1,0 +1,194 @@
+import { readFile } from 'node:fs/promises'
+import { Readable, Writable } from 'node:stream'
+import { setTimeout as delay } from 'node:timers/promises'
+import { type Driver, overlay, unsafeDatabase } from './driver.js'
+import { forever, type StatementGuard } from './statement-guard.js'
+
+type Method = (...parts: unknown[]) => unknown
+
+export interface Sql extends Method {
+  readonly options?: { readonly max?: number }
+  /** The value with which a cursor's callback closes the cursor. */
+  readonly CLOSE?: object
+  readonly unsafe: (...parts: unknown[]) => Query
+  readonly file: (path: string, ...rest: unknown[]) => Query
+  readonly notify: Method
+  readonly begin?: Method
+  readonly savepoint?: Method
+  readonly batch?: Method
+  readonly prepare?: Method
+  readonly rollback?: Method
+  readonly cancel?: Method
+}
+
+/** A lazy query. It calls its `handler` once it is awaited or executed. */
+interface Query extends Promise<unknown> {
+  strings: readonly string[]
+  readonly args: readonly unknown[]
+  /** The queries of a batch. */
+  readonly parts?: readonly Query[]
+  handler: (query: Query) => void
+  cursorFn?: Method
+  reject(error: unknown): void
+}
+
+export const postgresJs: Driver<Sql> = {
+  matches: (handle) => typeof handle.unsafe === 'function',
+  isPool: (handle) => handle.savepoint === undefined && handle.begin !== undefined,
+  describe: (pool) => ({ identity: pool, size: pool.options?.max }),
+  run: (handle, sql) => handle.unsafe(sql),
+  transact: async (pool, guard, body) => {
+    if (pool.CLOSE === undefined) throw unsafeDatabase('its driver only resembles postgres.js')
+    const queries = new TransactionQueries(guard, pool.CLOSE)
+    try {
+      await pool.begin!(async (sql: Sql) => {
+        try {
+          await body(queries.guardScope(sql), (text) => queries.watch(sql.unsafe(text)))
+        } catch (error) {
+          // A socket emits its error before it closes, and only the latter rejects `begin`.
+          await delay(0)
+          await delay(0)
+          throw error
+        } finally {
+          // Version 3 would send the ROLLBACK to the closed socket and crash, or reconnect and end another transaction.
+          if (guard.isReleased) await forever()
+        }
+      })
+    } catch (error) {
+      guard.release(error)
+      queries.rejectAll(error)
+      throw error
+    }
+  },
+}
+
+/** The queries of one transaction and of its savepoints. */
+class TransactionQueries {
+  readonly #guard: StatementGuard
+  readonly #closeCursor: object
+  readonly #unsettled = new Set<Query>()
+
+  constructor(guard: StatementGuard, closeCursor: object) {
+    this.#guard = guard
+    this.#closeCursor = closeCursor
+  }
+
+  /** Returns the guarded form of the `sql` function of the transaction or of a savepoint. */
+  guardScope(sql: Sql, rollback = 'ROLLBACK'): Sql {
+    const admitting =
+      (method: Method, statement?: string): Method =>
+      (...parts) => {
+        this.#guard.admit(statement)
+        return method(...parts)
+      }
+    const { batch, begin, cancel, prepare, savepoint } = sql
+    const tag = new Proxy(sql, { apply: (_sql, _this, parts: unknown[]) => this.#guardQuery(sql(...parts)) })
+    return overlay(tag, {
+      unsafe: (...parts) => this.#guardQuery(sql.unsafe(...parts)),
+      file: (path, ...rest) => this.#guardFile(sql, path, rest),
+      // Version 3 notifies through the pool.
+      notify: async (channel, payload) => await tag`SELECT pg_notify(${channel}, ${String(payload)})`,
+      ...(batch && { batch: (queries) => this.#guardQuery(batch(queries)) }),
+      ...(savepoint && { savepoint: (...parts) => this.#nest(savepoint, parts) }),
+      ...(begin && { begin: (...parts) => this.#nest(begin, parts) }),
+      ...(cancel && { cancel: admitting(cancel) }),
+      ...(prepare && { prepare: admitting(prepare, 'PREPARE TRANSACTION') }),
+      ...(sql.rollback && { rollback: admitting(sql.rollback, rollback) }),
+    })
+  }
+
+  /** Executes a query, and keeps it for `rejectAll`. */
+  watch(query: Query): Promise<unknown> {
+    this.#unsettled.add(query)
+    return query.finally(() => this.#unsettled.delete(query))
+  }
+
+  /** Rejects the queries that version 3 forgets when their connection is lost. */
+  rejectAll(error: unknown): void {
+    for (const query of this.#unsettled) query.reject(error)
+  }
+
+  #nest(begin: Method, parts: readonly unknown[]): Promise<unknown> {
+    const isTemplate = Array.isArray(parts[0])
+    const body = isTemplate ? (sql: Sql) => sql(...parts) : (parts.at(-1) as Method)
+    return this.#guard.nest<Sql>(
+      (scope) => begin(...(isTemplate ? [] : parts.slice(0, -1)), scope) as Promise<unknown>,
+      (sql) => {
+        const result = body(this.guardScope(sql, 'ROLLBACK TO SAVEPOINT'))
+        return Array.isArray(result) ? Promise.all(result) : result
+      },
+    )
+  }
+
+  /** Reads the file before the guard admits the query, because postgres.js would read it afterwards. */
+  #guardFile(sql: Sql, path: string, rest: readonly unknown[]): Query {
+    const file = sql.file(path, ...rest)
+    const { handler } = this.#guardQuery(sql.unsafe(''))
+    const read = (): void => {
+      this.#guard.track(readFile(path, 'utf8')).then(
+        (text) => {
+          file.strings = [text.trimStart()]
+          handler(file)
+        },
+        (error: unknown) => file.reject(error),
+      )
+    }
+    file.handler = Object.assign(read, handler)
+    return file
+  }
+
+  #guardQuery<Value>(value: Value): Value {
+    if (!isQuery(value)) return value
+    const send = value.handler
+    const sendGuarded = (query: Query): void => {
+      try {
+        this.#guard.admit(textOf(query))
+      } catch (error) {
+        query.reject(error)
+        return
+      }
+      const settled = this.watch(query).then(
+        (result) => this.#guardCopy(result),
+        () => undefined,
+      )
+      // The promise of a cursor may never settle. Later statements wait for it in the driver's queue.
+      if (query.cursorFn === undefined) void this.#guard.track(settled)
+      else this.#guardCursor(query, query.cursorFn)
+      send(query)
+    }
+    value.handler = Object.assign(sendGuarded, send)
+    return value
+  }
+
+  #guardCopy(result: unknown): void {
+    if (result instanceof Writable) this.#guard.onClose(() => void (result.writableEnded || result.destroy()))
+    else if (result instanceof Readable) this.#guard.onClose(() => void result.unpipe().resume())
+  }
+
+  /** Closes a cursor that waits for its consumer when the handler ends. An iterator replaces the callback at every step. */
+  #guardCursor(query: Query, first: Method): void {
+    let consume = first
+    const consumeGuarded: Method = (rows) =>
+      new Promise((resolve, reject) => {
+        const forget = this.#guard.onClose(() => resolve(this.#closeCursor))
+        Promise.resolve(consume(rows)).finally(forget).then(resolve, reject)
+      })
+    Object.defineProperty(query, 'cursorFn', {
+      get: () => consumeGuarded,
+      set: (next: Method) => void (consume = next),
+    })
+  }
+}
+
+function isQuery(value: unknown): value is Query {
+  const query = value as Partial<Query> | null | undefined
+  return typeof query?.handler === 'function' && Array.isArray(query.strings)
+}
+
+/** Returns the SQL of a query and of its fragments, with a placeholder for each value. */
+function textOf(value: unknown): string {
+  if (Array.isArray(value) && isQuery(value[0])) return value.map(textOf).join(' ')
+  if (!isQuery(value)) return '?'
+  if (value.parts !== undefined) return value.parts.map(textOf).join('\n;')
+  return value.strings.map((text, at) => (at === 0 ? text : textOf(value.args[at - 1]) + text)).join('')
+}

@@ -1,0 +1,69 @@
+import { type Driver, overlay } from './driver.js'
+import type { StatementGuard } from './statement-guard.js'
+
+type Scope = (transaction: Prisma) => Promise<unknown>
+
+interface Prisma {
+  readonly $connect?: unknown
+  readonly _engine?: object
+  $queryRawUnsafe(sql: string): Promise<unknown>
+  $extends(extension: object): Prisma
+  /** A transaction has this method from version 7 on. */
+  $transaction?(body: Scope | readonly unknown[], options?: object): Promise<unknown>
+}
+
+interface Operation {
+  readonly args: readonly unknown[] | { readonly sql?: string } | undefined
+  readonly query: (args: unknown) => Promise<unknown>
+}
+
+/** Prisma's limits cannot be turned off, so they are set to the longest delay of a timer. */
+const NO_TIMEOUTS = { maxWait: 2 ** 31 - 1, timeout: 2 ** 31 - 1 }
+
+/**
+ * Prisma is guarded by a query extension. It checks its transaction only at the start of an operation, so the remaining
+ * statements of a nested write would otherwise run after the rollback.
+ */
+export const prisma: Driver<Prisma> = {
+  matches: (handle) => typeof handle.$queryRawUnsafe === 'function',
+  isPool: (handle) => handle.$connect !== undefined,
+  describe: (pool) => ({ identity: pool._engine ?? pool }),
+  run: (handle, sql) => handle.$queryRawUnsafe(sql),
+  transact: (pool, guard, body) => {
+    const unguarded = new Set<string>()
+    const $allOperations = async ({ args, query }: Operation): Promise<unknown> => {
+      const sql = textOf(args)
+      // An extension of the application may have added a comment.
+      if (![...unguarded].some((text) => sql.includes(text))) guard.admit(sql)
+      return guard.track(query(args))
+    }
+    return pool.$extends({ query: { $allOperations } }).$transaction!(
+      (transaction) =>
+        body(guardNesting(transaction, guard), (sql) => {
+          unguarded.add(sql)
+          return transaction.$queryRawUnsafe(sql).finally(() => unguarded.delete(sql))
+        }),
+      NO_TIMEOUTS,
+    )
+  },
+}
+
+/** Returns the SQL of a raw operation, or an empty string. */
+function textOf(args: Operation['args']): string {
+  const sql: unknown = Array.isArray(args) ? args[0] : args && 'sql' in args && args.sql
+  return typeof sql === 'string' ? sql : ''
+}
+
+/** Prisma counts nesting levels, so a nested transaction that ended during the rollback would commit the outer one. */
+function guardNesting(transaction: Prisma, guard: StatementGuard): Prisma {
+  if (transaction.$transaction === undefined) return transaction
+  return overlay(transaction, {
+    $transaction: (body, options) =>
+      typeof body === 'function'
+        ? guard.nest<Prisma>(
+            (scope) => transaction.$transaction!(scope, options),
+            (nested) => body(guardNesting(nested, guard)),
+          )
+        : transaction.$transaction!(body, options),
+  })
+}

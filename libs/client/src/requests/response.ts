@@ -31,6 +31,12 @@ export function replyOf(
       response,
     })
   }
+  if (status === 413)
+    throw new SluiceError(
+      'PAYLOAD_TOO_LARGE',
+      `a proxy at ${base} rejected the request as too large (HTTP 413); raise its body size limit`,
+      { retriable: false, outcome: 'no' },
+    )
   throw new SluiceError(
     'NOT_SLUICE',
     `${base} returned HTTP ${status} with a body that is not a Sluice response`,

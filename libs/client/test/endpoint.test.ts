@@ -4,7 +4,6 @@ import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import { type ClientFrame, decodeClientFrames, encodeServerFrames, type ServerFrame } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
-import { Agent } from 'undici'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { Connection } from '../src/requests/connection/connection.js'
 import { Endpoint } from '../src/requests/endpoint.js'
@@ -23,7 +22,6 @@ let stub: {
   readonly sockets: WebSocket[]
 }
 let server: Server
-let dispatcher: Agent
 let endpoint: Endpoint
 let address: { base: string; authorization: undefined }
 let clock: ReturnType<typeof stopClock>
@@ -47,15 +45,13 @@ beforeEach(async () => {
     })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   address = { base: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`, authorization: undefined }
-  dispatcher = new Agent()
-  endpoint = new Endpoint(address, { dispatcher, connect: CONNECT, mayConnect: true })
+  endpoint = new Endpoint(address, { connect: CONNECT, mayConnect: true })
 })
 
-afterEach(async () => {
+afterEach(() => {
   jest.restoreAllMocks()
   endpoint.close()
   for (const webSocket of stub.sockets) webSocket.terminate()
-  await dispatcher.destroy()
   server.close().closeAllConnections()
 })
 
@@ -175,7 +171,7 @@ test('the requests beyond 1024 in flight use HTTP, and no message exceeds the si
 test('part of a large response shows that the connection is alive', async () => {
   const connection = new Connection(address, CONNECT, () => undefined)
   await eventually(() => expect(connection.isReady).toBe(true))
-  const wasHeard = connection.ping()
+  const { wasHeard } = connection.probe()!
   await once(stub.sockets[0]!, 'ping')
   expect(wasHeard()).toBe(false)
   stub.sockets[0]!.send(Buffer.alloc(10), { fin: false })

@@ -1,13 +1,15 @@
-import { setTimeout as delay } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import { Client } from 'undici'
 import { SluiceError } from '../sluice-error.js'
-import type { Connection } from './connection/connection.js'
 import { type ConnectOptions, connectorFor } from './connector.js'
+import { type Probe, SilentConnectionError } from './probe.js'
 
 /** How long a request waits for its response before the address gets a liveness check, in milliseconds. */
 const LIVENESS_CHECK_MS = 1500
 /** How long a liveness check waits for the response to a ping before it opens a new connection, in milliseconds. */
 const PONG_MS = 250
+/** How much longer an open connection may stay silent after a new one has responded, in milliseconds. */
+const GRACE_MS = 1500
 /**
  * The number of failed liveness checks after which an address counts as unreachable. A busy load balancer may miss one.
  */
@@ -19,20 +21,20 @@ interface WaitingRequest {
 }
 
 /**
- * Detects that the host at an address has disappeared without closing its connections. Requests to it would otherwise
- * wait for their full timeout.
+ * Detects that a gateway has silently dropped the connections to an address, or that its host has disappeared. Requests
+ * would otherwise wait for their full timeout.
  */
 export class AddressWatch {
   readonly #base: string
   readonly #connect: ConnectOptions
-  readonly #connection: () => Connection | undefined
+  readonly #probe: () => readonly Probe[]
   /** The requests in flight, oldest first. */
   readonly #waiting = new Set<WaitingRequest>()
   #timer: NodeJS.Timeout | undefined
 
-  /** @param connection returns the WebSocket connection to the address, if there is one */
-  constructor(base: string, connect: ConnectOptions, connection: () => Connection | undefined) {
-    this.#connection = connection
+  /** @param probe pings the open connections to the address */
+  constructor(base: string, connect: ConnectOptions, probe: () => readonly Probe[]) {
+    this.#probe = probe
     this.#base = base
     this.#connect = connect
   }
@@ -61,9 +63,25 @@ export class AddressWatch {
   }
 
   async #check(): Promise<void> {
+    // If the event loop was blocked, responses and closed connections are processed first.
+    await nextTurn()
     const now = performance.now()
-    const late = Array.from(this.#waiting).filter(({ since }) => now - since >= LIVENESS_CHECK_MS / 2)
-    if (late.length > 0 && !(await this.#isThere()))
+    const late = Array.from(this.#waiting).filter(({ since }) => now - since >= PONG_MS)
+    if (late.length > 0) await this.#closeSilent(late)
+    this.#stop()
+    if (this.#waiting.size > 0) this.#schedule()
+  }
+
+  /** Closes the connections that ignore a ping. If the address does not respond at all, the late requests fail too. */
+  async #closeSilent(late: readonly WaitingRequest[]): Promise<void> {
+    const probes = this.#probe()
+    if (probes.length > 0 && (await allRespond(probes, PONG_MS))) return
+    const startedAt = performance.now()
+    const isThere = await this.#acceptsConnections()
+    const elapsedMs = performance.now() - startedAt
+    const suspects = probes.map(({ wasHeard, suspect }) => ({ wasHeard, close: suspect() }))
+    await allRespond(probes, isThere ? GRACE_MS : GRACE_MS - elapsedMs)
+    if (!isThere && !probes.some(({ wasHeard }) => wasHeard()))
       for (const request of late) {
         this.#waiting.delete(request)
         request.giveUp(
@@ -73,23 +91,7 @@ export class AddressWatch {
           }),
         )
       }
-    this.#stop()
-    if (this.#waiting.size > 0) this.#schedule()
-  }
-
-  /** Checks liveness with a ping on the WebSocket connection, and closes that connection if it stays silent. */
-  async #isThere(): Promise<boolean> {
-    const connection = this.#connection()
-    if (connection?.isReady !== true) return this.#acceptsConnections()
-    const wasHeard = connection.ping()
-    await delay(PONG_MS, undefined, { ref: false })
-    if (wasHeard()) return true
-    const isThere = await this.#acceptsConnections()
-    // A live host may be slow to read its connection.
-    if (isThere && !wasHeard()) await delay(LIVENESS_CHECK_MS, undefined, { ref: false })
-    if (wasHeard()) return true
-    connection.abandon('it has stopped responding')
-    return isThere
+    for (const { wasHeard, close } of suspects) if (!wasHeard()) close(new SilentConnectionError())
   }
 
   /** Checks liveness over a new connection, because the open connections may lead to a host that is gone. */
@@ -113,4 +115,14 @@ export class AddressWatch {
     }
     return false
   }
+}
+
+/** Waits in steps, so that a blocked event loop uses up only one step of the timeout. */
+async function allRespond(probes: readonly Probe[], timeoutMs: number): Promise<boolean> {
+  for (let waitedMs = 0; !probes.every(({ wasHeard }) => wasHeard()); waitedMs += PONG_MS) {
+    if (waitedMs >= timeoutMs) return false
+    await delay(PONG_MS, undefined, { ref: false })
+    await nextTurn()
+  }
+  return true
 }

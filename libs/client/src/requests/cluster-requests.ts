@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { Agent } from 'undici'
 import { SluiceError } from '../sluice-error.js'
 import { backOffMs } from './back-off.js'
 import { readCaFile } from './ca-file.js'
-import { connectorFor, parseProxy } from './connector.js'
+import { parseProxy } from './connector.js'
 import { Endpoint } from './endpoint.js'
 import { findReady } from './find-ready.js'
 import { KeyCache, type KeyFunction } from './key-cache.js'
+import { SilentConnectionError } from './probe.js'
 import { type Attempt, jsonBody, type Reply, type RequestBody } from './request.js'
 import { inDoubt } from './response.js'
 import type { ClusterAddress } from './cluster-address.js'
@@ -73,8 +73,7 @@ export class ClusterRequests {
     this.#keys = typeof key === 'function' ? new KeyCache(key) : undefined
     const ca = caFile === undefined ? {} : { ca: readCaFile(caFile) }
     const connect = { timeout: CONNECT_MS, ...ca, proxy: parseProxy(proxy) }
-    const dispatcher = new Agent({ connect: connectorFor(connect) })
-    const parts = { dispatcher, connect, mayConnect: transport !== 'http' }
+    const parts = { connect, mayConnect: transport !== 'http' }
     this.#endpoints = addresses.map((address) => new Endpoint(address, parts))
   }
 
@@ -177,8 +176,10 @@ export class ClusterRequests {
         const pauseMs = error.retryAfterMs + backOffMs(failures)
         const lastTryAt = this.#wasReached ? deadline : Math.min(deadline, firstContactDeadline)
         const isOver = performance.now() + pauseMs > lastTryAt
+        // This address accepts new connections, whereas the idle ones to the next address may have been dropped too.
+        const mayReconnect = failures === 1 && error.cause instanceof SilentConnectionError
         // Fail over even if this request is not retried, so that the next one does not go to the same address.
-        if (ELSEWHERE.has(error.code) && this.#current === index)
+        if (ELSEWHERE.has(error.code) && !mayReconnect && this.#current === index)
           this.#current = (index + 1) % this.#endpoints.length
         if (!mayRetry || isOver || (isInDoubt && !mayRepeat)) throw isInDoubt ? inDoubt(error) : error
         this.#onRetry?.(error)

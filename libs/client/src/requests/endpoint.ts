@@ -1,10 +1,10 @@
-import type { Dispatcher } from 'undici'
 import { AddressWatch } from './address-watch.js'
 import { attempt } from './attempt.js'
 import type { ClusterAddress } from './cluster-address.js'
 import { Connection, OFFER_HEADER, PROTOCOL } from './connection/connection.js'
 import { decodeBody, hasOperation, type ServerFrame } from './connection/frames.js'
 import type { ConnectOptions } from './connector.js'
+import { HttpPool } from './http-pool.js'
 import type { Attempt, Reply } from './request.js'
 import { inDoubt, replyOf } from './response.js'
 import { SluiceError } from '../sluice-error.js'
@@ -15,7 +15,6 @@ const RECONNECT_MS = 1000
 const FALLBACK_MS = 30_000
 
 interface EndpointParts {
-  readonly dispatcher: Dispatcher
   readonly connect: ConnectOptions
   /** Whether to open a WebSocket connection when the load balancer offers one. */
   readonly mayConnect: boolean
@@ -29,6 +28,9 @@ export class Endpoint {
   #address: ClusterAddress
   readonly #parts: EndpointParts
   readonly #watch: AddressWatch
+  readonly #http: HttpPool
+  /** The current WebSocket connection, and retired ones that still have requests in flight. */
+  readonly #connections = new Set<Connection>()
   /** The latest result of the application's key function, if there is one. */
   #key: string | undefined
   #connection: Connection | undefined
@@ -39,7 +41,10 @@ export class Endpoint {
     this.#address = address
     this.#parts = parts
     this.#connectAt = parts.mayConnect ? 0 : Infinity
-    this.#watch = new AddressWatch(address.base, parts.connect, () => this.#connection)
+    this.#http = new HttpPool(address.base, parts.connect)
+    this.#watch = new AddressWatch(address.base, parts.connect, () =>
+      [this.#http, ...this.#connections].flatMap((open) => open.probe() ?? []),
+    )
   }
 
   /** True while the WebSocket connection is open. */
@@ -90,7 +95,7 @@ export class Endpoint {
       timeoutMs,
       signal,
     }
-    await attempt(this.#parts.dispatcher, this.#address, request, () => undefined)
+    await attempt(this.#http.use(), this.#address, request, () => undefined)
   }
 
   /** Closes the WebSocket connection once its requests have ended. Later requests use HTTP. */
@@ -109,7 +114,7 @@ export class Endpoint {
   }
 
   #sendOverHttp(request: Attempt): Promise<Reply> {
-    return attempt(this.#parts.dispatcher, this.#address, request, (headers) => {
+    return attempt(this.#http.use(), this.#address, request, (headers) => {
       if (headers[OFFER_HEADER] === PROTOCOL) this.#connect()
     })
   }
@@ -117,11 +122,13 @@ export class Endpoint {
   #connect(): void {
     if (this.#connection !== undefined || performance.now() < this.#connectAt) return
     const connection: Connection = new Connection(this.#address, this.#parts.connect, (wasOpen) => {
+      this.#connections.delete(connection)
       if (this.#connection !== connection) return
       this.#connection = undefined
       this.#pause(wasOpen ? RECONNECT_MS : FALLBACK_MS)
     })
     this.#connection = connection
+    this.#connections.add(connection)
   }
 
   #pause(durationMs: number): void {

@@ -3,6 +3,7 @@ import { WebSocket } from 'ws'
 import type { SluiceError } from '../../sluice-error.js'
 import type { ClusterAddress } from '../cluster-address.js'
 import { type ConnectOptions, connectorFor } from '../connector.js'
+import type { Probe } from '../probe.js'
 import { unreachable } from '../response.js'
 import {
   decodeServerFrames,
@@ -114,11 +115,12 @@ export class Connection {
     })
   }
 
-  /** Sends a ping, and returns a function that says whether anything has arrived since, even part of a message. */
-  ping(): () => boolean {
+  /** Sends a ping if the connection is open. Even part of a message counts as a response. */
+  probe(): Probe | undefined {
+    if (this.#webSocket.readyState === WebSocket.CONNECTING) return undefined
     const before = this.#socket?.bytesRead
     if (this.#webSocket.readyState === WebSocket.OPEN) this.#webSocket.ping()
-    return () => this.#socket?.bytesRead !== before
+    return { wasHeard: () => this.#socket?.bytesRead !== before, suspect: () => (cause) => this.#fail(cause) }
   }
 
   /** Accepts no further requests, and closes the connection once those in flight have ended. */
@@ -129,11 +131,6 @@ export class Connection {
     // The closing handshake would start a timer that keeps the process alive.
     if (this.#webSocket.readyState === WebSocket.OPEN) this.#socket?.destroySoon()
     else this.#webSocket.terminate()
-  }
-
-  /** Closes the connection at once, and fails the requests in flight. */
-  abandon(reason: string): void {
-    this.#fail(new Error(reason))
   }
 
   #send(frame: Buffer): void {

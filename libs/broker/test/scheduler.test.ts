@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import {
   BrokerError,
   encodeRecordBatch,
@@ -223,6 +223,59 @@ test('a full log rejects messages and new schedules, but not the change of a sch
   await expect(schedule('ry', '')).rejects.toMatchObject({ code: 'SCHEDULE_LIMIT' })
   await expect(scheduler.admit()).rejects.toMatchObject({ code: 'SCHEDULE_LIMIT' })
   expect(await schedule('rx', 'new')).toMatchObject({ isChanged: true })
+})
+
+describe('concurrent edits', () => {
+  const recurrence = { cron: '@daily', timeZone: 'UTC', missed: 'one' } as const
+  const set = async (name: string, text = '') =>
+    (await scheduler.setSchedule(messageOf(text, now + HOUR_MS, name, { recurrence }))).isChanged
+
+  test('share commits, fail alone at the limit, and append nothing if unchanged', async () => {
+    const produce = jest.spyOn(log.replica.appends, 'produce')
+    const setAll = () =>
+      Promise.all(
+        Array.from({ length: 1001 }, (_, n) =>
+          set(`r${n}`).catch((error: unknown) => (error as BrokerError).code),
+        ),
+      )
+    expect(await setAll()).toEqual([...Array<boolean>(1000).fill(true), 'SCHEDULE_LIMIT'])
+    expect(await setAll()).toEqual([...Array<boolean>(1000).fill(false), 'SCHEDULE_LIMIT'])
+    expect(produce).toHaveBeenCalledTimes(3)
+  })
+
+  test('of one name apply in order, and a retried cancellation only once', async () => {
+    const [hit, miss] = ['1'.repeat(32), '2'.repeat(32)]
+    const edits = [
+      set('ry', 'y'),
+      cancel('rx', miss),
+      set('rx', 'a'),
+      cancel('rx', miss),
+      set('rx', 'a'),
+      cancel('rx', hit),
+      cancel('rx'),
+      set('rx', 'b'),
+      cancel('rx', hit),
+    ]
+    expect(await Promise.all(edits)).toEqual([true, false, true, false, false, true, false, true, true])
+    expect([await cancel('rx', hit), await cancel('rx', miss), await waiting()]).toEqual([
+      true,
+      false,
+      ['y', 'b'],
+    ])
+  })
+
+  test('find every message although they exceed one page', async () => {
+    const names = ['re', 'rd', 'rc', 'rb', 'ra']
+    await Promise.all(names.map((name) => set(name, 'x'.repeat(600_000))))
+    expect(await Promise.all(names.map((name) => cancel(name)))).toEqual(names.map(() => true))
+    expect(await waiting()).toEqual([])
+  })
+
+  test('are rejected when the queue is full', async () => {
+    const accepted = Array.from({ length: 10_000 }, () => set('rx'))
+    await expect(set('rx')).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
+    await Promise.all(accepted)
+  })
 })
 
 test('one message that waits for a year keeps no other entry alive', async () => {

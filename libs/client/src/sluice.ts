@@ -35,6 +35,7 @@ import type { WeightedTopics } from './consume/worker-pool.js'
 import type { Outbox, OutboxOptions } from './database/outbox.js'
 import { publishToOutbox } from './database/outbox-publish.js'
 import { OutboxRelay } from './database/outbox-relay.js'
+import { EditQueue } from './publish/edit-queue.js'
 import {
   type Delayed,
   type EncodedMessage,
@@ -86,6 +87,7 @@ export class Sluice {
   readonly #timeoutMs: number
   readonly #requests: ClusterRequests
   readonly #queueBytes: QueueBytes
+  readonly #edits: EditQueue
   readonly #producers = new Map<string, TopicProducer>()
   readonly #consumers: OpenConsumers
   readonly #relays = new Set<OutboxRelay>()
@@ -102,6 +104,7 @@ export class Sluice {
     const fixedKey = typeof key === 'function' ? undefined : key
     this.#requests = new ClusterRequests(parseAddresses(addresses, fixedKey), this.#options)
     this.#queueBytes = new QueueBytes(queueBytesMax)
+    this.#edits = new EditQueue(timeoutMs)
     this.#consumers = new OpenConsumers(this.#requests, timeoutMs)
   }
 
@@ -151,18 +154,18 @@ export class Sluice {
   async cancel(topic: string, scheduleId: string): Promise<boolean> {
     // An earlier `publish` may still be queued.
     await this.#producers.get(topic)?.flush()
-    return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId }, this.#deadline())
+    return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId }, this.#edits)
   }
 
   /**
    * Publishes a value at every tick of a cron expression, until `unschedule` is called. The cluster keeps the schedule, and
    * replaces the one with the same id. Every instance of a service can call this at startup: an unchanged schedule neither
-   * skips nor repeats a tick.
+   * skips nor repeats a tick. Concurrent calls are queued, and those with the same id take effect in call order.
    *
    * @throws SluiceError INVALID_REQUEST for an invalid cron expression or time zone
    */
   schedule(topic: string, id: string, options: ScheduleOptions, value: unknown = ''): Promise<Schedule> {
-    return setSchedule(this.#requests, { topic, id }, { options, value }, this.#deadline())
+    return setSchedule(this.#requests, { topic, id }, { options, value }, this.#edits)
   }
 
   /**
@@ -170,7 +173,7 @@ export class Sluice {
    * @returns false if the topic has no schedule with this id
    */
   unschedule(topic: string, id: string): Promise<boolean> {
-    return removeScheduled(this.#requests, 'schedules', { topic, id }, this.#deadline())
+    return removeScheduled(this.#requests, 'schedules', { topic, id }, this.#edits)
   }
 
   /**
@@ -354,6 +357,7 @@ export class Sluice {
     await this.#consumers.close(closeTimeoutOf(options))
     await Promise.all(Array.from(this.#relays, (relay) => relay.stop()))
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.close()))
+    await this.#edits.flush()
     this.#requests.close()
   }
 

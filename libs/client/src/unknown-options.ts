@@ -28,11 +28,15 @@ export function warnOfUnknownOptions(options: object, names: OptionNames): void 
   }
 }
 
-/** Emits a process warning about an ignored option, unless the same problem has been reported before. */
-export function warnOnce(problem: string, advice: () => string): void {
-  if (warned.has(problem) || warned.size >= WARNINGS_MAX) return
-  warned.add(problem)
-  process.emitWarning(`${problem} ${advice()}`, { type: 'SluiceWarning', code: 'SLUICE_UNKNOWN_OPTION' })
+/** Emits a process warning about an option, unless one with the same `key` has been emitted before. */
+export function warnOnce(
+  problem: string,
+  advice: () => string,
+  { code = 'SLUICE_UNKNOWN_OPTION', key = problem }: { readonly code?: string; readonly key?: string } = {},
+): void {
+  if (warned.has(key) || warned.size >= WARNINGS_MAX) return
+  warned.add(key)
+  process.emitWarning(`${problem} ${advice()}`, { type: 'SluiceWarning', code })
 }
 
 function adviceFor(name: string, { known, hints }: OptionNames): string {

@@ -82,6 +82,7 @@ export {
   withDedupEntries,
 } from './dedup-entries.js'
 export { checkRecurrence, MISSED_TICKS, nextTick, type Recurrence } from './recurrence.js'
+export { recurrenceWarnings } from './recurrence-warnings.js'
 export {
   type ReleaseRound,
   type ScheduledKey,
@@ -94,6 +95,7 @@ export {
   type ScheduledDetails,
   type ScheduledKind,
   type ScheduledMessage,
+  scheduledBytes,
   scheduledName,
   SCHEDULER_SOURCE,
   scheduleIdOf,

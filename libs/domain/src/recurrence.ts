@@ -19,6 +19,23 @@ const RECURRING = /^(?:@[a-z]+|[^\s:]+(?:\s+[^\s:]+){4,5})$/i
 /** The amounts by which clocks are set back when daylight saving time ends, in milliseconds. */
 const SETBACKS_MS = [3_600_000, 1_800_000]
 
+/** Formatters by time zone, because creating one is slow. Only valid zones are added, which bounds the cache. */
+const clocks = new Map<string, Intl.DateTimeFormat>()
+
+/** Returns a formatter for the local time of day. @throws RangeError for an unknown time zone */
+export function clockOf(timeZone: string): Intl.DateTimeFormat {
+  const key = timeZone.replace(/[A-Z]/g, (letter) => letter.toLowerCase())
+  const clock = clocks.get(key) ?? new Intl.DateTimeFormat('en', { timeZone, timeStyle: 'short' })
+  clocks.set(key, clock)
+  return clock
+}
+
+/** Recognises Amazon EventBridge's six fields, from the minute to the year, by the `?` in one of their day fields. */
+export function hasTrailingYear(cron: string): boolean {
+  const fields = cron.split(/\s+/)
+  return fields.length === 6 && (fields[2] === '?' || fields[4] === '?')
+}
+
 /**
  * Returns a schedule's first tick after a time, or `undefined` if there is none. Times are in milliseconds since the
  * epoch. As in Unix cron, a local time that occurs twice has one tick, unless the hour field begins with `*`.
@@ -35,7 +52,7 @@ export function nextTick({ cron, timeZone }: Recurrence, after: number): number 
 
 /** Returns whether the local time at `ms` has already occurred on that day, before the clocks were set back. */
 function isRepeatedTime(ms: number, timeZone: string): boolean {
-  const local = new Intl.DateTimeFormat('en', { timeZone, timeStyle: 'short' })
+  const local = clockOf(timeZone)
   return SETBACKS_MS.some((setbackMs) => local.format(ms - setbackMs) === local.format(ms))
 }
 
@@ -43,7 +60,7 @@ function isRepeatedTime(ms: number, timeZone: string): boolean {
 export function checkRecurrence(recurrence: Recurrence, now: number): number {
   const { cron, timeZone } = recurrence
   try {
-    new Intl.DateTimeFormat('en', { timeZone })
+    clockOf(timeZone)
   } catch {
     throw invalid(
       'time_zone',
@@ -60,7 +77,10 @@ export function checkRecurrence(recurrence: Recurrence, now: number): number {
   try {
     tick = nextTick(recurrence, now)
   } catch (error) {
-    throw invalid('cron', `${quoted} is invalid: ${messageOf(error).replace('CronPattern: ', '')}`)
+    const advice = hasTrailingYear(cron)
+      ? ' (six fields start with the seconds; remove the year from an Amazon EventBridge expression)'
+      : ''
+    throw invalid('cron', `${quoted} is invalid: ${messageOf(error).replace('CronPattern: ', '')}${advice}`)
   }
   if (tick === undefined) throw invalid('cron', `${quoted} matches no date`)
   return tick

@@ -34,6 +34,11 @@ export interface ScheduledDetails {
   readonly recurrence?: Recurrence | undefined
 }
 
+/** Returns the size of a scheduled message in the index, which is what limits a page of messages. */
+export function scheduledBytes({ key, value, details }: ScheduledMessage): number {
+  return (key?.length ?? 0) + value.length + Buffer.byteLength(JSON.stringify(details))
+}
+
 /** Delayed messages and recurring schedules have separate ids. */
 export type ScheduledKind = 'delayed' | 'recurring'
 

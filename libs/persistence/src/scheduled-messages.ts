@@ -1,7 +1,7 @@
-import { type ScheduledDetails, type ScheduledKey, scheduledName } from '@sluice/domain'
+import { scheduledBytes, type ScheduledDetails, type ScheduledKey, scheduledName } from '@sluice/domain'
 import type { IndexedMessage } from '@sluice/partition'
 import { type RawBuilder, sql } from 'kysely'
-import { int8Array } from './binary-array.js'
+import { int8Array, textArray } from './binary-array.js'
 import type { Database } from './database.js'
 import { hasKeyIn, hasNameIn, isAt, type ScheduleIndexState, StaleIndexError } from './schedule-indexes.js'
 
@@ -49,9 +49,20 @@ export class ScheduledMessages {
     return this.#read(state, page(condition, sql`name`, countMax), sql`name`)
   }
 
-  async named(state: ScheduleIndexState, name: string): Promise<IndexedMessage | undefined> {
-    const query = sql`SELECT * FROM scheduled_messages WHERE ${hasNameIn(state.id, [name])}`
-    return (await this.#read(state, query, BY_DUE_TIME))[0]
+  /**
+   * Maps names to their messages, or to `undefined` if they have none. If the messages exceed one page, the last names are
+   * left out.
+   */
+  async named(
+    state: ScheduleIndexState,
+    names: readonly string[],
+  ): Promise<ReadonlyMap<string, IndexedMessage | undefined>> {
+    const order = sql`array_position(${textArray(names)}::text[], name)`
+    const found = await this.#read(state, page(hasNameIn(state.id, names), order, names.length), order)
+    const isFull = found.reduce((sum, message) => sum + scheduledBytes(message), 0) >= PAGE_BYTES
+    const covered = isFull ? names.slice(0, names.indexOf(found.at(-1)!.name!) + 1) : names
+    const byName = new Map(found.map((message) => [message.name, message]))
+    return new Map(covered.map((name) => [name, byName.get(name)]))
   }
 
   /** Returns those of the messages with these keys that are in the index, in the order of their keys. */

@@ -1,47 +1,119 @@
-import type { ScheduledMessage } from '@sluice/domain'
+import type { BrokerError, ScheduledMessage, ScheduleEntry } from '@sluice/domain'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
-/**
- * Removes the waiting message or the schedule with this name. Returns false if there is none, or its release has begun.
- * A retry with the same request id returns the same result, and changes nothing.
- */
-export async function cancelScheduled(
-  turn: ScheduleTurn,
-  { messages }: SchedulingParts,
-  { name, requestId }: { readonly name: string; readonly requestId: string },
-): Promise<boolean> {
-  const { replica, state } = turn
-  const indexed = await messages.named(state, name)
-  const isNew = replica.projection().keyOutcome(requestId) === undefined
-  if (isNew && (indexed !== undefined || turn.unindexed().has(name))) {
-    await turn.append([{ kind: 'cancel', name }], requestId)
-    return true
-  }
-  // Fencing the request id keeps a delayed attempt from cancelling a later message with this name.
-  const [outcome] = await replica.appends.resolveKeys([requestId])
-  return outcome!.kind === 'stored'
+/** Sets the recurring schedule with a name, or removes the delayed message or the schedule with it. */
+export type ScheduleEdit =
+  | { readonly kind: 'set'; readonly name: string; readonly message: ScheduledMessage }
+  | { readonly kind: 'cancel'; readonly name: string; readonly requestId: string }
+
+export interface EditResult {
+  /** False if the schedule already existed, or if the message to cancel was not waiting. */
+  readonly isChanged: boolean
+  /** The next tick of a schedule that was set. */
+  readonly dueAt?: number
 }
 
+/** Returns the error for a new schedule if the log is full, given the net number that the batch has added so far. */
+type RoomCheck = (addedCount: number) => BrokerError | undefined
+
 /**
- * Creates or changes a recurring schedule. A pending tick is kept unless the cron expression or the time zone changes, so
- * a service that sets its schedules at every start neither skips nor repeats a tick.
- * @param checkRoom called before a new schedule is added
- * @returns the time of the next tick, and whether anything changed
+ * Applies edits in order, as one record batch.
+ * @returns the results of the first edits: all of them, unless the messages that they name exceed one page
  */
-export async function setSchedule(
+export async function commitEdits(
   turn: ScheduleTurn,
   { messages }: SchedulingParts,
-  wanted: ScheduledMessage,
-  checkRoom: () => void,
-): Promise<{ readonly dueAt: number; readonly isChanged: boolean }> {
-  const known = await messages.named(turn.state, wanted.name!)
-  if (known === undefined) checkRoom()
-  const message =
-    known !== undefined && hasSameTicks(known, wanted) ? { ...wanted, dueAt: known.dueAt } : wanted
-  const isChanged = known === undefined || contentOf(known) !== contentOf(message)
-  await (isChanged ? turn.append([{ kind: 'add', message }]) : turn.replica.barrier())
-  return { dueAt: message.dueAt, isChanged }
+  edits: readonly ScheduleEdit[],
+  checkRoom: RoomCheck,
+): Promise<readonly (EditResult | BrokerError)[]> {
+  const known = await messages.named(
+    turn.state,
+    edits.map(({ name }) => name),
+  )
+  const end = edits.findIndex(({ name }) => !known.has(name))
+  const batch = new EditBatch(turn, known, checkRoom)
+  const results = (end === -1 ? edits : edits.slice(0, end)).map((edit) =>
+    edit.kind === 'set' ? batch.set(edit.name, edit.message) : batch.cancel(edit),
+  )
+  const cancelled = await batch.commit()
+  return results.map((result) =>
+    'requestId' in result ? { isChanged: cancelled.has(result.requestId) } : result,
+  )
+}
+
+/** Collects the log entries of consecutive edits. Nothing may be awaited between the first edit and `commit`. */
+class EditBatch {
+  readonly #turn: ScheduleTurn
+  readonly #indexed: ReadonlyMap<string, ScheduledMessage | undefined>
+  readonly #checkRoom: RoomCheck
+  readonly #edited = new Map<string, ScheduledMessage | undefined>()
+  readonly #entries: ScheduleEntry[] = []
+  /** The request ids of all cancellations. */
+  readonly #requestIds = new Set<string>()
+  /** The index in `#entries` of each cancellation that removes a message, by request id. */
+  readonly #removals = new Map<string, number>()
+  #unindexed: ReadonlyMap<string, ScheduledMessage | undefined> | undefined
+  #addedCount = 0
+
+  constructor(
+    turn: ScheduleTurn,
+    indexed: ReadonlyMap<string, ScheduledMessage | undefined>,
+    checkRoom: RoomCheck,
+  ) {
+    this.#turn = turn
+    this.#indexed = indexed
+    this.#checkRoom = checkRoom
+  }
+
+  /**
+   * A pending tick is kept unless the cron expression or the time zone changes, so a service that sets its schedules at
+   * every start neither skips nor repeats a tick.
+   */
+  set(name: string, wanted: ScheduledMessage): EditResult | BrokerError {
+    const known = (this.#edited.has(name) ? this.#edited : this.#indexed).get(name)
+    if (known === undefined) {
+      const full = this.#checkRoom(this.#addedCount)
+      if (full !== undefined) return full
+      this.#addedCount++
+    }
+    const message =
+      known !== undefined && hasSameTicks(known, wanted) ? { ...wanted, dueAt: known.dueAt } : wanted
+    const isChanged = known === undefined || contentOf(known) !== contentOf(message)
+    if (isChanged) this.#entries.push({ kind: 'add', message })
+    this.#edited.set(name, message)
+    return { dueAt: message.dueAt, isChanged }
+  }
+
+  /** A retry with the same request id changes nothing. `commit` reports the result of its first attempt. */
+  cancel({ name, requestId }: ScheduleEdit & { readonly kind: 'cancel' }): { readonly requestId: string } {
+    const isNew =
+      !this.#requestIds.has(requestId) && this.#turn.replica.projection().keyOutcome(requestId) === undefined
+    this.#requestIds.add(requestId)
+    if (isNew && this.#isWaiting(name)) {
+      this.#removals.set(requestId, this.#entries.length)
+      this.#entries.push({ kind: 'cancel', name })
+      this.#edited.set(name, undefined)
+      this.#addedCount--
+    }
+    return { requestId }
+  }
+
+  /** Returns the request ids of the cancellations that removed a message, now or in an earlier attempt. */
+  async commit(): Promise<ReadonlySet<string>> {
+    const { replica } = this.#turn
+    await (this.#entries.length > 0 ? this.#turn.append(this.#entries, this.#removals) : replica.barrier())
+    const others = [...this.#requestIds].filter((id) => !this.#removals.has(id))
+    // Fencing a request id keeps a delayed attempt from cancelling a later message with the same name.
+    const outcomes = others.length > 0 ? await replica.appends.resolveKeys(others) : []
+    return new Set([...this.#removals.keys(), ...others.filter((_, i) => outcomes[i]!.kind === 'stored')])
+  }
+
+  #isWaiting(name: string): boolean {
+    this.#unindexed ??= this.#turn.unindexed()
+    const newest = [this.#edited, this.#unindexed, this.#indexed].find((messages) => messages.has(name))
+    return newest?.get(name) !== undefined
+  }
 }
 
 function hasSameTicks({ details: a }: ScheduledMessage, { details: b }: ScheduledMessage): boolean {

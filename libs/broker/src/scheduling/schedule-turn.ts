@@ -56,10 +56,11 @@ export class ScheduleTurn {
 
   /**
    * Returns the named messages that producers have appended since the index was read, including uncommitted ones. They
-   * replace the indexed messages with those names. The result is valid only until the next `await`.
+   * replace the indexed messages with those names. A cancelled name maps to `undefined`.
+   * The result is valid only until the next `await`.
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
-  unindexed(): ReadonlyMap<string, ScheduledMessage> {
+  unindexed(): ReadonlyMap<string, ScheduledMessage | undefined> {
     const { replica, state } = this
     this.#checkLeadership()
     const bounds = { messagesMax: Infinity, bytesMax: Infinity, isWhole: true, withProposed: true }
@@ -70,16 +71,17 @@ export class ScheduleTurn {
         `the index of ${replica.info.name} is lagging; retry with backoff`,
         { component: 'broker' },
       )
-    const named = new Map<string, ScheduledMessage>()
+    const named = new Map<string, ScheduledMessage | undefined>()
     for (const record of range?.batches.flatMap((batch) => decodeRecords(batch)) ?? []) {
       const entry = scheduleEntryOf(record)
-      if (entry.kind === 'add' && entry.message.name !== undefined)
+      if (entry.kind === 'cancel') named.set(entry.name, undefined)
+      else if (entry.kind === 'add' && entry.message.name !== undefined)
         named.set(entry.message.name, entry.message)
     }
     return named
   }
 
-  /** Returns the messages that no unindexed message replaces. The result is valid only until the next `await`. */
+  /** Returns the messages that no unindexed entry replaces or cancels. The result is valid only until the next `await`. */
   withoutReplaced<Message extends ScheduledMessage>(messages: readonly Message[]): readonly Message[] {
     if (messages.every(({ name }) => name === undefined)) return messages
     const replaced = this.unindexed()
@@ -95,14 +97,14 @@ export class ScheduleTurn {
 
   /**
    * Proposes entries synchronously, as one batch, and resolves when they are committed.
-   * @param requestId the idempotency key under which the partition remembers the batch
+   * @param requestIds the idempotency keys that the partition remembers, each with the index of its entry
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
-  async append(entries: readonly ScheduleEntry[], requestId?: string): Promise<void> {
+  async append(entries: readonly ScheduleEntry[], requestIds?: ReadonlyMap<string, number>): Promise<void> {
     this.#checkLeadership()
     const now = this.#parts.clock.now()
     const records = entries.map((entry) => scheduleRecord(entry, now))
-    const keys = requestId === undefined ? [] : [{ id: requestId, at: now, first: 0, count: 1 }]
+    const keys = Array.from(requestIds ?? [], ([id, first]) => ({ id, at: now, first, count: 1 }))
     await this.replica.appends.produce(
       encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) }),
     )

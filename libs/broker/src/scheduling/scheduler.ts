@@ -1,11 +1,12 @@
-import type { ScheduledPage, ScheduledQuery } from '@sluice/contracts'
+import type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from '@sluice/contracts'
 import { BrokerError, type ScheduledMessage } from '@sluice/domain'
 import { delay, endedWithin } from '@sluice/foundation'
 import type { NodeId } from '@sluice/raft'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import { EditBatcher } from './edit-batcher.js'
 import { cleanLog, needsCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
-import { cancelScheduled, setSchedule } from './schedule-edits.js'
+import { commitEdits } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
@@ -31,6 +32,9 @@ export class Scheduler {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
   readonly #parts: SchedulingParts
+  readonly #edits = new EditBatcher(async (edits) =>
+    this.#turn((turn) => commitEdits(turn, this.#parts, edits, (addedCount) => this.#limitError(addedCount))),
+  )
   #running: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
   /** The token of the last round that this scheduler has sent completely. */
@@ -85,16 +89,18 @@ export class Scheduler {
         `the database is not indexing ${this.replica.info.name}; retry with backoff`,
         { component: 'broker' },
       )
-    this.#checkRoom()
+    const full = this.#limitError(0)
+    if (full !== undefined) throw full
   }
 
   /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. */
-  cancel(request: Parameters<typeof cancelScheduled>[2]): Promise<boolean> {
-    return this.#turn((turn) => cancelScheduled(turn, this.#parts, request))
+  async cancel({ name, requestId }: CancelScheduledCall): Promise<boolean> {
+    return (await this.#edits.add({ kind: 'cancel', name, requestId })).isChanged
   }
 
-  setSchedule(message: ScheduledMessage): ReturnType<typeof setSchedule> {
-    return this.#turn((turn) => setSchedule(turn, this.#parts, message, () => this.#checkRoom()))
+  async setSchedule(message: ScheduledMessage): Promise<ScheduleSet> {
+    const { dueAt, isChanged } = await this.#edits.add({ kind: 'set', name: message.name!, message })
+    return { dueAt: dueAt!, isChanged }
   }
 
   /** Returns a page of the waiting messages, which includes every change that was acknowledged before the call. */
@@ -107,7 +113,7 @@ export class Scheduler {
         query.kind === 'recurring'
           ? await messages.recurring(state, query.after, query.countMax)
           : query.kind === 'named'
-            ? [(await messages.named(state, query.name)) ?? []].flat()
+            ? [(await messages.named(state, [query.name])).get(query.name) ?? []].flat()
             : await messages.waiting(state, { ...query, until: Number.MAX_SAFE_INTEGER }),
     }))
   }
@@ -212,14 +218,14 @@ export class Scheduler {
     return needsCleaning(this.replica.nextOffset - this.replica.logStart, this.index.waitingCount)
   }
 
-  #checkRoom(): void {
+  #limitError(addedCount: number): BrokerError | undefined {
     const { waitingMax } = this.#parts
-    if (this.index.waitingCount >= waitingMax)
-      throw new BrokerError(
-        'SCHEDULE_LIMIT',
-        `the topic has reached its limit of ${waitingMax} scheduled messages (BROKER_SCHEDULED_MESSAGES_MAX)`,
-        { component: 'broker' },
-      )
+    if (this.index.waitingCount + addedCount < waitingMax) return undefined
+    return new BrokerError(
+      'SCHEDULE_LIMIT',
+      `the topic has reached its limit of ${waitingMax} scheduled messages (BROKER_SCHEDULED_MESSAGES_MAX)`,
+      { component: 'broker' },
+    )
   }
 
   /** Lets another replica lead, because an early release cannot be undone. */

@@ -2,7 +2,9 @@ import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
 import { isCode } from '../sluice-error.js'
+import { warnOnce } from '../unknown-options.js'
 import { checker, oneOf, ofType } from '../value-checks.js'
+import type { EditQueue } from './edit-queue.js'
 import { type EncodedMessage, encodeMessage } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.js'
@@ -27,6 +29,8 @@ export interface Schedule {
   readonly deliverAt: number
   /** False if the same schedule already existed. */
   readonly changed: boolean
+  /** How each ambiguous part of `cron` or `timeZone` was read. Absent if there is none. */
+  readonly warnings?: readonly string[]
 }
 
 const checkScheduleOptions = checker(
@@ -56,7 +60,7 @@ export async function setSchedule(
   requests: ClusterRequests,
   target: ScheduledId,
   { options, value }: { readonly options: ScheduleOptions; readonly value: unknown },
-  deadline: number,
+  edits: EditQueue,
 ): Promise<Schedule> {
   checkScheduleOptions(options)
   const { cron, timeZone, missed, key, headers } = options
@@ -65,16 +69,34 @@ export async function setSchedule(
   if (misspelt !== undefined) throw new TypeError(`schedule() has no option "${misspelt}". Use "timeZone".`)
   checkPublishOptions({ key, headers }, PUBLISH_OPTIONS)
   const message = encodeMessage(value, { key, headers }, undefined)
-  const put = (tick: EncodedMessage): Promise<Reply> => {
+  const path = pathOf('schedules', target)
+  const put = (tick: EncodedMessage, deadline: number): Promise<Reply> => {
     const body = { ...(JSON.parse(entryOf(tick)) as object), cron, time_zone: timeZone, missed }
-    return requests.send('PUT', pathOf('schedules', target), body, { deadline })
+    return requests.send('PUT', path, body, { deadline })
   }
-  const response = await put(message).catch((error: unknown) => {
-    const fallback = rejectsTombstone(error) ? withEmptyValues([message]) : undefined
-    if (fallback === undefined) throw error
-    return put(fallback[0]!)
-  })
-  return { deliverAt: Number(response['deliver_at']), changed: response['changed'] === true }
+  const response = await edits.add({ lane: `schedules/${target.topic}`, id: path }, (deadline) =>
+    put(message, deadline).catch((error: unknown) => {
+      const fallback = rejectsTombstone(error) ? withEmptyValues([message]) : undefined
+      if (fallback === undefined) throw error
+      return put(fallback[0]!, deadline)
+    }),
+  )
+  const warnings = response['warnings'] as Schedule['warnings']
+  for (const warning of warnings ?? [])
+    warnOnce(
+      warning,
+      () => `(First seen in schedule ${JSON.stringify(target.id)} of topic ${target.topic}.)`,
+      {
+        code: 'SLUICE_AMBIGUOUS_SCHEDULE',
+        // Schedules per tenant often differ only in their numbers.
+        key: warning.replaceAll(/\d+/g, '0'),
+      },
+    )
+  return {
+    deliverAt: Number(response['deliver_at']),
+    changed: response['changed'] === true,
+    ...(warnings && { warnings }),
+  }
 }
 
 /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. @throws SluiceError */
@@ -82,10 +104,13 @@ export async function removeScheduled(
   requests: ClusterRequests,
   kind: 'scheduled' | 'schedules',
   target: ScheduledId,
-  deadline: number,
+  edits: EditQueue,
 ): Promise<boolean> {
   try {
-    const response = await requests.send('DELETE', pathOf(kind, target), undefined, { deadline })
+    const path = pathOf(kind, target)
+    const response = await edits.add({ lane: `${kind}/${target.topic}`, id: path }, (deadline) =>
+      requests.send('DELETE', path, undefined, { deadline }),
+    )
     return (response['cancelled'] ?? response['deleted']) === true
   } catch (error) {
     // A topic is created by its first message, so nothing can be waiting.

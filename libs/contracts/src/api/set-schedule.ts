@@ -1,8 +1,9 @@
 import { MISSED_TICKS, type Recurrence } from '@sluice/domain'
+import Type from 'typebox'
 import { required, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { Flag, Success } from '../definition/response.js'
+import { Flag, List, Success } from '../definition/response.js'
 import { choice, nonEmptyString } from '../definition/value-types.js'
 import { type MessageInput, parseMessage } from '../parsers/produce-request.js'
 import { messageFields } from './produce.js'
@@ -62,6 +63,12 @@ export const setSchedule = defineOperation({
   response: Success({
     deliver_at: DeliverAt,
     changed: Flag('False if the same schedule already existed.'),
+    warnings: Type.Optional(
+      List(
+        Type.String(),
+        'How each ambiguous part of `cron` or `time_zone` was read. Absent if there is none.',
+      ),
+    ),
   }),
   example: {
     params: { topic: 'reports', schedule_id: 'nightly' },

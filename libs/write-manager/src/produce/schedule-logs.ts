@@ -8,6 +8,8 @@ export class ScheduleLogs {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'propose'>
   readonly #clock: Clock
   readonly #timeoutMs: number
+  /** The creations in flight, which concurrent requests share. */
+  readonly #creating = new Map<string, Promise<PartitionInfo>>()
 
   constructor(metadata: Pick<MetadataFollower, 'state' | 'propose'>, clock: Clock, timeoutMs: number) {
     this.#metadata = metadata
@@ -22,6 +24,14 @@ export class ScheduleLogs {
   async open(topic: string, creator?: string): Promise<PartitionInfo> {
     const known = this.#metadata.state.scheduleLog(topic)
     if (known !== undefined) return known
+    const key = JSON.stringify([topic, creator])
+    const creating =
+      this.#creating.get(key) ?? this.#create(topic, creator).finally(() => this.#creating.delete(key))
+    this.#creating.set(key, creating)
+    return creating
+  }
+
+  async #create(topic: string, creator: string | undefined): Promise<PartitionInfo> {
     const command = {
       kind: 'create-schedule-log',
       at: this.#clock.now(),

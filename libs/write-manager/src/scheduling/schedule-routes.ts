@@ -11,6 +11,8 @@ import {
 } from '@sluice/contracts'
 import {
   checkRecurrence,
+  recurrenceWarnings,
+  scheduledBytes,
   type ScheduledKind,
   type ScheduledMessage,
   scheduledName,
@@ -58,9 +60,11 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
       { ...tick, details: { ...tick.details, recurrence } },
       TIME,
     )
+    const warnings = recurrenceWarnings(recurrence)
     return {
       deliver_at: set.dueAt,
       changed: set.isChanged,
+      ...(warnings.length > 0 && { warnings: [...warnings] }),
       message: `The next tick of schedule ${scheduleId} is at ${new Date(set.dueAt).toISOString()}`,
     }
   })
@@ -140,11 +144,7 @@ function lastOfFullPage<Message extends ScheduledMessage>(
   messages: readonly Message[],
   countMax: number,
 ): Message | undefined {
-  const sizeBytes = messages.reduce(
-    (sum, { key, value, details }) =>
-      sum + (key?.length ?? 0) + value.length + Buffer.byteLength(JSON.stringify(details)),
-    0,
-  )
+  const sizeBytes = messages.reduce((sum, message) => sum + scheduledBytes(message), 0)
   return messages.length === countMax || sizeBytes >= LARGE_PAGE_BYTES ? messages.at(-1) : undefined
 }
 

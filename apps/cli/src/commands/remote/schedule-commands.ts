@@ -76,7 +76,7 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
     context,
     async (sluice, flags, topic, id, message) => {
       const { cron, timeZone, missed, key } = flags
-      const { deliverAt, changed } = await sluice.schedule(
+      const { deliverAt, changed, warnings } = await sluice.schedule(
         topic,
         id,
         { cron, timeZone, missed, key },
@@ -84,7 +84,7 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
       )
       report(
         flags,
-        { deliver_at: deliverAt, changed },
+        { deliver_at: deliverAt, changed, warnings },
         `The next tick of ${id} is at ${new Date(deliverAt).toISOString()}.`,
       )
     },

@@ -90,11 +90,6 @@ describe('messages under lease', () => {
     expect(await take(7)).toEqual([])
   })
 
-  const restart = async (): Promise<void> => {
-    await partition.flushed()
-    await partition.close()
-    await partition.open()
-  }
   const NACK = { kind: 'return', afterMs: 0, error: '' } as const
 
   test('that are postponed keep their attempt and block their key, across a retry and a restart', async () => {

@@ -89,7 +89,13 @@ const LEASES_OF_LEVEL_5: typeof LEASES = [
     { kind: 'lease', ...ids, from: 5, to: 7, attempt: 7, at: 0, until: 300, keys: [9, 4] },
   ],
 ]
-const ALL_LEASES = [...LEASES, ...LEASES_OF_LEVEL_5]
+const REDELIVERY = { kind: 'lease', ...ids, from: 5, to: 6, attempt: 7, at: 0, until: 300 } as const
+const LEASES_OF_LEVEL_6: typeof LEASES = [
+  [`1203ac0201${ids.requestId}05ac02`, { kind: 'postpone', consumerId: 3, until: 300, messages: MESSAGES }],
+  [`1303${ids.requestId}05060700ac02`, { ...REDELIVERY, isolation: 'required' }],
+  [`1403${ids.requestId}05060700ac02`, { ...REDELIVERY, isolation: 'waived' }],
+]
+const ALL_LEASES = [...LEASES, ...LEASES_OF_LEVEL_5, ...LEASES_OF_LEVEL_6]
 const ID = ids.requestId
 const WIDE_ID = `03000000${ID}`
 

@@ -21,6 +21,7 @@ import { deletedUnread, outOfRange } from './offset-errors.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import { AttemptOutcomes } from './attempt-outcomes.js'
 import { RateLimits } from './rate-limits.js'
+import { RecentAcks } from './recent-acks.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 type RequestAttempt = Pick<ReleaseRequest, 'consumerId' | 'requestId' | 'attempt'>
@@ -33,6 +34,7 @@ export class ConsumerFetches {
   readonly delivered = new DeliveredTimes()
   readonly memberships = new GroupMemberships()
   readonly outcomes = new AttemptOutcomes()
+  readonly acks = new RecentAcks()
   readonly rateLimits = new RateLimits()
 
   constructor(reader: PartitionReader, wasDeregistered: (consumerId: number) => boolean) {

@@ -132,7 +132,11 @@ export async function settle(parts: CallParts, payload: Uint8Array): Promise<Uin
   const request = decodeSettleCall(payload)
   const { consumers, appendTime } = replicaOf(parts, request.groupId)
   parts.fetches.outcomes.record(request, consumers.leases(request.consumerId), appendTime)
-  return encodeRanges(await leasesOf(parts, request.groupId).settle(request))
+  const rejected = await leasesOf(parts, request.groupId).settle(request)
+  const { acks } = parts.fetches
+  const { kind } = request.settlement
+  if (kind === 'acknowledge' && rejected.length === 0) acks.record(request, request.messages)
+  return encodeRanges(kind === 'extend' ? acks.unacknowledged(request, rejected) : rejected)
 }
 
 export async function awaitLease(parts: CallParts, payload: Uint8Array): Promise<Uint8Array> {

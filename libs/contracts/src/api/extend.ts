@@ -29,7 +29,7 @@ export const extend = defineOperation({
   tag: 'Consumers',
   summary: 'Extend leases',
   description:
-    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered. Fails with `LEASE_EXPIRED` for messages that the worker no longer holds, including finished ones.',
+    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered. Fails with `LEASE_EXPIRED` for messages that the worker no longer holds, including those that another worker has finished.',
   request: validated(
     {
       body: {

@@ -1,0 +1,42 @@
+import type { LeasedRange, SettleCall } from '@sluice/contracts'
+
+type Owner = Pick<SettleCall, 'groupId' | 'consumerId'>
+
+/** The number of acknowledged offset ranges that a broker remembers. */
+const RANGES_MAX = 4096
+
+/**
+ * Remembers the newest acks, so that an extension which the worker's own ack overtook is not reported as a lost lease.
+ * The partition cannot tell, because it keeps no state for finished messages.
+ */
+export class RecentAcks {
+  readonly #ring: (Owner & LeasedRange)[] = []
+  #next = 0
+
+  record({ groupId, consumerId }: Owner, messages: readonly LeasedRange[]): void {
+    for (const { requestId, from, to } of messages) {
+      this.#ring[this.#next] = { groupId, consumerId, requestId, from, to }
+      this.#next = (this.#next + 1) % RANGES_MAX
+    }
+  }
+
+  /** Returns the parts of `messages` that were not acknowledged under the same request id. */
+  unacknowledged({ groupId, consumerId }: Owner, messages: readonly LeasedRange[]): readonly LeasedRange[] {
+    if (messages.length === 0) return messages
+    const acks = this.#ring
+      .filter((ack) => ack.groupId === groupId && ack.consumerId === consumerId)
+      .sort((a, b) => a.from - b.from)
+    const rest: LeasedRange[] = []
+    for (const { requestId, from, to } of messages) {
+      let next = from
+      for (const ack of acks) {
+        if (ack.from >= to) break
+        if (ack.to <= next || ack.requestId !== requestId) continue
+        if (next < ack.from) rest.push({ requestId, from: next, to: ack.from })
+        next = ack.to
+      }
+      if (next < to) rest.push({ requestId, from: next, to })
+    }
+    return rest
+  }
+}

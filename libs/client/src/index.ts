@@ -2,7 +2,7 @@ export { Sluice } from './sluice.js'
 export type { SluiceOptions } from './sluice-options.js'
 export { type ErrorCode, SluiceError } from './sluice-error.js'
 export { UnrecoverableError } from './consume/failure.js'
-export type { ExtendOptions, Message, MessageHeader, NackOptions } from './consume/message.js'
+export type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from './consume/message.js'
 export type {
   BatchOptions,
   CloseOptions,

@@ -15,6 +15,10 @@ const WARNINGS_MAX = 100
 /** The maximum edit distance at which a known option is suggested for a misspelt option name. */
 const TYPOS_MAX = 2
 
+/** Matches the names that other libraries and the HTTP API use for a delay or a lease duration. */
+const TIMING_NAME =
+  /^((retry|initial)_?)?delay(ed)?_?(ms|millis|s|secs?|seconds|until)?$|^(start|run|retry|deliver|process|scheduled?)_?(at|after|in)_?(ms|seconds)?$|^(lease|visibility_?timeout)_?(ms)?$/i
+
 const warned = new Set<string>()
 
 /**
@@ -37,6 +41,14 @@ export function warnOnce(
   if (warned.has(key) || warned.size >= WARNINGS_MAX) return
   warned.add(key)
   process.emitWarning(`${problem} ${advice()}`, { type: 'SluiceWarning', code })
+}
+
+/** Returns an unknown option that sets a time. Callers reject it, because ignoring it would deliver a message early. */
+export function unknownTimingOption(options: unknown, known: ReadonlySet<string>): string | undefined {
+  const values = options as Record<string, unknown>
+  for (const name in values)
+    if (!known.has(name) && Boolean(values[name]) && TIMING_NAME.test(name)) return name
+  return undefined
 }
 
 function adviceFor(name: string, { known, hints }: OptionNames): string {

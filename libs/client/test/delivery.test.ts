@@ -373,7 +373,7 @@ test('a message can be extended, nacked with a delay, and printed', async () => 
   for await (const message of sluice.subscribe('t', { group: 'g', follow: false })) {
     printed = inspect(message, { breakLength: Infinity, compact: true })
     await message.extend({ leaseMs: 90_000 })
-    expect(() => message.nack({ delayMs: -1 })).toThrow('delayMs must be an integer from 0')
+    expect(() => message.nack({ delayMs: -1 })).toThrow('delayMs must be a number from 0')
     message.nack({ delayMs: 5000 })
   }
   expect(printed).toMatch(/^Message \{ topic: 't', partition: 't.1', offset: 0, .*key: 'k'.*text: '0' \}$/)

@@ -145,6 +145,14 @@ test('createTopic rejects NaN, which the cluster would take for no limit', async
   expect(stub.requests).toEqual([])
 })
 
+test.each(['delay', 'DelaySeconds', 'startAfter', 'run_at'])(
+  'the misnamed delay %s is rejected',
+  async (name) => {
+    await expect(sluice.publish('t', 'a', { [name]: 60 })).rejects.toThrow(`has no option "${name}"`)
+    expect(stub.requests).toEqual([])
+  },
+)
+
 test('an unknown option gives one warning that names the right option, and does not throw', async () => {
   const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
   const client = new Sluice(stub.url, { timeout: 5 } as SluiceOptions)

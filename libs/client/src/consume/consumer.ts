@@ -185,14 +185,14 @@ export class Consumer implements DeliveryOwner {
   }
 
   ack(delivery: Delivery): void {
+    const isFatal = delivery.isLastAttempt || this.#policy.deliveriesMax === 1
     if (delivery.state === 'lost') {
       delivery.state = 'nacked'
-      this.report(() => this.#parts.onLost?.(leaseExpired(delivery)))
+      this.report(() => this.#parts.onLost?.(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery)))
     } else if (delivery.followsFailure) this.release(delivery)
     else if (this.#settle(delivery, 'acked')) {
       this.#settlements.ack(delivery)
       // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
-      const isFatal = delivery.isLastAttempt || this.#policy.deliveriesMax === 1
       if (isFatal && delivery.expiresAt <= performance.now())
         this.report(() => this.#parts.onLost?.(finalLeaseExpired(delivery)))
     }
@@ -208,9 +208,9 @@ export class Consumer implements DeliveryOwner {
     this.#holdBackPartition(delivery)
   }
 
-  release(delivery: Delivery): void {
+  release(delivery: Delivery, delayMs = 0): void {
     if (!this.#settle(delivery, 'released')) return
-    this.#settlements.release(delivery)
+    this.#settlements.release(delivery, delayMs)
     this.#holdBackPartition(delivery)
   }
 

@@ -17,7 +17,7 @@ export interface DeliveryOwner {
   readonly topic: string
   ack(delivery: Delivery): void
   nack(delivery: Delivery, options: NackOptions): void
-  release(delivery: Delivery): void
+  release(delivery: Delivery, delayMs: number): void
   extend(delivery: Delivery, leaseMs: number | undefined): Promise<void>
 }
 
@@ -36,6 +36,7 @@ export class Delivery implements MessageDelivery {
   /** The lease extension request that is in flight for this message, if any. The promise never rejects. */
   extension: Promise<void> | undefined
   wasStarted = false
+  rejectedCall: MessageDelivery['rejectedCall']
   /** If true, `message.ack()` does nothing, because the ack must wait for the commit of the handler's transaction. */
   isAckDeferred = false
   /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
@@ -72,8 +73,8 @@ export class Delivery implements MessageDelivery {
     this.#owner.nack(this, options)
   }
 
-  release(): void {
-    this.#owner.release(this)
+  release(delayMs: number): void {
+    this.#owner.release(this, delayMs)
   }
 
   extend(leaseMs: number | undefined): Promise<void> {

@@ -23,6 +23,14 @@ export interface Failure {
   readonly error: string
   readonly stack?: string | undefined
   readonly isUnrecoverable?: boolean
+  /** The error came from a message's method that rejected its options. */
+  readonly isRejectedCall?: boolean
+}
+
+const rejectedCalls = new WeakSet<Error>()
+
+export function markRejectedCall(error: unknown): void {
+  if (isError(error)) rejectedCalls.add(error)
 }
 
 /** Converts any value that a handler threw to the error message and stack trace of a nack. Never throws. */
@@ -34,6 +42,7 @@ export function failureOf(thrown: unknown): Failure {
       error: textOf(message === '' ? thrown.name : message, ERROR_LENGTH_MAX),
       stack: typeof stack === 'string' ? textOf(stack, STACK_LENGTH_MAX) : undefined,
       isUnrecoverable: UNRECOVERABLE in thrown,
+      isRejectedCall: rejectedCalls.has(thrown),
     }
   } catch {
     return { error: 'The handler threw a value that cannot be inspected.' }

@@ -151,7 +151,7 @@ export async function extensionsOf(deliveries: Iterable<Delivery>): Promise<void
 }
 
 export function leaseExpired({ message }: Delivery): SluiceError {
-  const text = `The lease of the message at offset ${message.offset} of ${message.partition} expired, so it is redelivered.`
+  const text = `The lease of the message at offset ${message.offset} of ${message.partition} was lost, so another worker may handle it.`
   return new SluiceError('LEASE_EXPIRED', text, { retriable: false, outcome: 'no' })
 }
 

@@ -2,11 +2,24 @@
 export interface NackOptions {
   /** Delay before the message is redelivered, up to 24 hours, in milliseconds. Default: the group's retry delay. */
   readonly delayMs?: number | undefined
+  /** The value of an HTTP `Retry-After` header: seconds or a date. If present, it takes precedence over `delayMs`. */
+  readonly retryAfter?: string | null | undefined
   /**
    * The cause of the failure, which is recorded in the dead letter. An `UnrecoverableError` dead-letters the message at
    * once.
    */
   readonly error?: unknown
+}
+
+/** The options of `message.release()`. */
+export interface ReleaseOptions {
+  /** Delay before the message is redelivered, up to 24 hours, in milliseconds. Default: none. */
+  readonly delayMs?: number | undefined
+  /**
+   * The value of an HTTP `Retry-After` header: seconds or a date. If the header is missing, the delay is `delayMs`, or
+   * else 30 seconds.
+   */
+  readonly retryAfter?: string | null | undefined
 }
 
 /** The options of `message.extend()`. */
@@ -62,7 +75,7 @@ export interface Message {
   json<Value = unknown>(): Value
   /**
    * Aborts when the lease is lost, or when `handlerTimeoutMs` or the timeout of `close()` expires. The message is then
-   * redelivered, whatever the handler returns.
+   * not acknowledged, whatever the handler returns.
    */
   readonly signal: AbortSignal
   /**
@@ -72,12 +85,12 @@ export interface Message {
   ack(): void
   /** Fails this attempt. The message is redelivered, or dead-lettered after its last attempt. Requires a group. */
   nack(options?: NackOptions): void
-  /** Returns an unprocessed message to the group without using up an attempt. Requires a group. */
-  release(): void
+  /** Returns an unprocessed message to the group without using up an attempt, at once or after a delay. Requires a group. */
+  release(options?: ReleaseOptions): void
   /**
    * Extends the lease now. Leases are extended automatically, so await this only before code that blocks the event loop for
    * more than half a lease.
-   * @throws SluiceError LEASE_EXPIRED when the lease is already lost
+   * @throws SluiceError LEASE_EXPIRED when the lease is already lost, also if another worker has finished the message
    */
   extend(options?: ExtendOptions): Promise<void>
 }

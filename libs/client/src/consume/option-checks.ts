@@ -179,13 +179,6 @@ export function weightsOf(topics: unknown): ReadonlyMap<string, number> {
   return new Map(entries)
 }
 
-export const checkNackOptions = checker(
-  'message.nack()',
-  { delayMs: delay, error: undefined },
-  hintsFor({ '"delayMs"': ['delay'], '"error"': ['reason'] }),
-)
-export const checkExtendOptions = checker('message.extend()', { leaseMs: integer(1, DAY_MS) }, {})
-
 const checkClose = checker(
   'close()',
   {

@@ -1,7 +1,8 @@
 import { inspect } from 'node:util'
 import { SluiceError } from '../sluice-error.js'
-import type { ExtendOptions, Message, MessageHeader, NackOptions } from './message.js'
-import { checkExtendOptions, checkNackOptions } from './option-checks.js'
+import { markRejectedCall } from './failure.js'
+import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from './message.js'
+import { checkNoTransaction, leaseMsOf, nackDelayOf, releaseDelayOf } from './message-options.js'
 
 /** A message in a response of the API. */
 export interface MessageFields {
@@ -33,9 +34,11 @@ export interface MessageDelivery {
    */
   readonly ackId: string | undefined
   readonly signal: AbortSignal
+  /** The last method that rejected its options. */
+  rejectedCall: 'ack' | 'nack' | 'release' | 'extend' | undefined
   ack(): void
   nack(options: NackOptions): void
-  release(): void
+  release(delayMs: number): void
   extend(leaseMs: number | undefined): Promise<void>
 }
 
@@ -103,24 +106,24 @@ export class ReceivedMessage implements Message {
     return this.#delivery.signal
   }
 
-  ack(): void {
+  ack(options?: unknown): void {
+    if (options !== undefined) this.#checked('ack', () => checkNoTransaction('message.ack()', options))
     this.#delivery.ack()
   }
 
   nack(options: NackOptions = {}): void {
-    checkNackOptions(options)
+    const delayMs = this.#checked('nack', () => nackDelayOf(options))
     this.#requireLease('nack')
-    this.#delivery.nack(options)
+    this.#delivery.nack({ delayMs, error: options.error })
   }
 
-  release(): void {
+  release(options: ReleaseOptions = {}): void {
     this.#requireLease('release')
-    this.#delivery.release()
+    this.#delivery.release(this.#checked('release', () => releaseDelayOf(options)))
   }
 
   extend(options: ExtendOptions = {}): Promise<void> {
-    checkExtendOptions(options)
-    const extended = this.#delivery.extend(options.leaseMs)
+    const extended = this.#delivery.extend(this.#checked('extend', () => leaseMsOf(options)))
     // A caller that does not await it must not crash the process: `signal` reports a lost lease too.
     extended.catch(() => undefined)
     return extended
@@ -130,6 +133,17 @@ export class ReceivedMessage implements Message {
   [inspect.custom](_depth: number, options: object): string {
     const value = typeof this.#value === 'string' ? { text: this.#value } : { bytes: this.#value }
     return `Message ${inspect({ ...Object.fromEntries(Object.entries(this)), ...value }, options)}`
+  }
+
+  /** Runs the option check of a method, and records a rejection, so that it does not use up every attempt at once. */
+  #checked<Value>(method: MessageDelivery['rejectedCall'], check: () => Value): Value {
+    try {
+      return check()
+    } catch (error) {
+      this.#delivery.rejectedCall = method
+      markRejectedCall(error)
+      throw error
+    }
   }
 
   #requireLease(method: string): void {

@@ -1,8 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { isCode, SluiceError } from '../sluice-error.js'
+import { warnOnce } from '../unknown-options.js'
 import type { Delivery } from './delivery.js'
 import type { Failure } from './failure.js'
 import { extensionsOf } from './leases.js'
+import { FALLBACK_DELAY_MS } from './message-options.js'
 import { postWithNewerFields } from './newer-fields.js'
 import { MESSAGES_MAX } from './options.js'
 import type { Registration } from './registration.js'
@@ -21,6 +23,12 @@ export interface SettlementsParts {
   readonly onIdle: () => void
 }
 
+/** The delay for the other messages of a batch whose handler passed invalid options for one message, in milliseconds. */
+const REST_OF_BATCH_DELAY_MS = 1000
+const NOT_POSTPONED =
+  'Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt.'
+const UPGRADE = 'Upgrade the cluster and raise its feature level.'
+
 type Send = (deliveries: readonly Delivery[]) => Promise<void>
 
 /**
@@ -30,7 +38,7 @@ type Send = (deliveries: readonly Delivery[]) => Promise<void>
 export class Settlements {
   readonly #parts: SettlementsParts
   /**
-   * The deliveries that are waiting to be sent, in one queue each for acks, releases and each distinct nack. A queue
+   * The deliveries that are waiting to be sent, in one queue each for acks and for each distinct release or nack. A queue
    * exists until its last request has completed.
    */
   readonly #queues = new Map<string, Delivery[]>()
@@ -47,15 +55,25 @@ export class Settlements {
     this.#enqueue('ack', delivery, this.#sendAck)
   }
 
-  release(delivery: Delivery): void {
-    this.#enqueue('release', delivery, this.#sendRelease)
+  release(delivery: Delivery, delayMs = 0): void {
+    if (delayMs === 0) this.#enqueue('release', delivery, this.#sendRelease)
+    else this.#enqueue(`release ${delayMs}`, delivery, (deliveries) => this.#postpone(deliveries, delayMs))
   }
 
   /**
-   * Queues a nack for a message.
+   * Queues a nack for a message. A failure that follows invalid options would repeat at once, so it gets a delay.
    * @param delayMs the delay before redelivery, or undefined for the consumer group's retry delay
    */
   nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
+    const { rejectedCall } = delivery
+    if ((delayMs ?? 0) > 0 || failure?.isUnrecoverable === true) this.#nack(delivery, failure, delayMs)
+    else if (rejectedCall === 'release') this.release(delivery, FALLBACK_DELAY_MS)
+    else if (rejectedCall !== undefined) this.#nack(delivery, failure, FALLBACK_DELAY_MS)
+    else if (failure?.isRejectedCall === true) this.release(delivery, REST_OF_BATCH_DELAY_MS)
+    else this.#nack(delivery, failure, delayMs)
+  }
+
+  #nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
     const fields = { error: failure?.error, delay_ms: delayMs }
     const newer = { stack: failure?.stack }
     this.#enqueue(JSON.stringify([failure, delayMs]), delivery, async (deliveries) => {
@@ -81,6 +99,18 @@ export class Settlements {
       // The messages have already been requeued, which is all that a release would do.
       if (!isCode(error, 'LEASE_EXPIRED')) throw error
     }
+  }
+
+  async #postpone(deliveries: readonly Delivery[], delayMs: number): Promise<void> {
+    await extensionsOf(deliveries)
+    if (await isSupported(this.#post('release', deliveries, { delay_ms: delayMs }))) return
+    await this.#post('nack', deliveries, { delay_ms: delayMs, error: NOT_POSTPONED })
+    // A loop may have no callback for the error.
+    warnOnce(NOT_POSTPONED, () => UPGRADE, { code: 'SLUICE_NOT_POSTPONED' })
+    throw new SluiceError('UNSUPPORTED_VERSION', `${NOT_POSTPONED} ${UPGRADE}`, {
+      retriable: false,
+      outcome: 'no',
+    })
   }
 
   #enqueue(kind: string, delivery: Delivery, send: Send): void {
@@ -115,6 +145,9 @@ async function isSupported(request: Promise<void>): Promise<boolean> {
     return true
   } catch (error) {
     if (isCode(error, 'UNSUPPORTED_VERSION') || isCode(error, 'ROUTE_NOT_FOUND')) return false
+    // Version 0.4.0 does not know this field in a release.
+    if (isCode(error, 'INVALID_REQUEST') && (error as SluiceError).response['field'] === 'delay_ms')
+      return false
     throw error
   }
 }

@@ -34,6 +34,8 @@ interface OpenMessages {
     /** The messages are not redelivered before this time, in milliseconds since the epoch. */
     readonly until: number
     readonly deliveries: number
+    /** `waived` for a last attempt that is repeated if its lease expires. */
+    readonly isolation?: string
     /** Times of the messages' most recent delivery attempts, oldest first, in milliseconds since the epoch. */
     readonly deliveredAt: readonly number[]
     /** The error from the last nack. Absent if the messages have not been nacked. */

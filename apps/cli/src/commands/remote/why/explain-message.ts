@@ -66,6 +66,8 @@ function explainTo(consumer: ConsumerRecord, offset: number, now: number): reado
       `${who} will receive the message again: the response that contained it did not reach the client.`,
       ...pause,
     ]
+  if (lease.deliveries === 0 && lease.until > now)
+    return [`${who} postponed the message until ${timeText(lease.until)}.`, ...pause]
   if (lease.deliveries === 0)
     return [
       `${who} is waiting for the message: it was released unprocessed, or it is blocked by earlier messages with the same key.`,
@@ -92,10 +94,14 @@ function reasonOf({ terms }: ConsumerRecord, { error, deliveries, until }: Lease
   return `The lease expired: ${deliveries === 1 ? 'the worker' : 'a worker'} neither acknowledged nor nacked the message within ${limit}.`
 }
 
-function nextOf({ terms }: ConsumerRecord, { deliveries, until, isParked }: Lease, now: number): string {
+function nextOf(
+  { terms }: ConsumerRecord,
+  { deliveries, until, isParked, isolation }: Lease,
+  now: number,
+): string {
   if (isParked === true)
     return 'The message is dead-lettered, and blocks later messages until it is redriven or discarded.'
-  if (terms !== null && deliveries >= terms.deliveriesMax && until <= now)
+  if (terms !== null && deliveries >= terms.deliveriesMax && until <= now && isolation !== 'waived')
     return `That was the last allowed delivery: the message moves to the dead-letter topic ${terms.deadLetterTopic}.`
   if (until <= now) return 'The message is ready for redelivery to the next consume request.'
   return `The message is not redelivered before ${timeText(until)}: a worker holds its lease, or it is backing off after a nack.`

@@ -1,0 +1,97 @@
+import { shown } from '../shown.js'
+import { unknownTimingOption, warnOnce } from '../unknown-options.js'
+import { checker, hintsFor, number } from '../value-checks.js'
+import type { ExtendOptions, NackOptions, ReleaseOptions } from './message.js'
+
+const DAY_MS = 86_400_000
+/** The delay before a redelivery when a handler asked for one without a usable duration, in milliseconds. */
+export const FALLBACK_DELAY_MS = 30_000
+/** The shortest delay for a `Retry-After` header, whose precision is one second. */
+const RETRY_AFTER_MS_MIN = 1000
+const USE_RETRY_AFTER = 'Pass a Retry-After header as "retryAfter".'
+
+const checkDelay = number(0, DAY_MS)
+const DELAY = { delayMs: undefined, retryAfter: undefined }
+const checkNack = messageChecker(
+  'message.nack()',
+  { ...DELAY, error: undefined },
+  hintsFor({ '"error"': ['reason'] }),
+)
+const checkRelease = messageChecker('message.release()', DELAY, {})
+const checkExtend = messageChecker('message.extend()', { leaseMs: number(1, DAY_MS) }, {})
+
+/** Validates the options of a nack, and returns its delay in whole milliseconds. @throws TypeError, RangeError */
+export function nackDelayOf(options: NackOptions): number | undefined {
+  checkNack(options)
+  const delayMs: unknown = options.delayMs
+  // Programs written for earlier versions may pass null, or digits in a string.
+  if (typeof delayMs !== 'string' || !/^\d+$/.test(delayMs))
+    return delayOf(delayMs ?? undefined, options.retryAfter)
+  warnOnce('message.nack() reads a string in delayMs as milliseconds.', () => USE_RETRY_AFTER, {
+    code: 'SLUICE_AMBIGUOUS_DELAY',
+  })
+  return delayOf(Number(delayMs), options.retryAfter)
+}
+
+/** Validates the options of a release, and returns its delay in whole milliseconds. @throws TypeError, RangeError */
+export function releaseDelayOf(options: ReleaseOptions): number {
+  // Without its delay, the message would be redelivered in a busy loop.
+  if (typeof options === 'object') {
+    const unknown = Object.keys({ ...options }).find((name) => !Object.hasOwn(DELAY, name))
+    if (unknown !== undefined) throw unknownOption('message.release()', unknown, Object.keys(DELAY))
+  }
+  checkRelease(options)
+  return delayOf(options.delayMs, options.retryAfter) ?? ('retryAfter' in options ? FALLBACK_DELAY_MS : 0)
+}
+
+/** Validates the options of an extension, and returns its duration in whole milliseconds. @throws TypeError, RangeError */
+export function leaseMsOf(options: ExtendOptions): number {
+  checkExtend(options)
+  return Math.ceil(options.leaseMs ?? 0)
+}
+
+/** @throws TypeError */
+export function checkNoTransaction(method: string, options: unknown): void {
+  if (typeof options === 'object' && options !== null && 'transaction' in options)
+    throw new TypeError(`${method} cannot join a transaction. Pass "database" to work() instead.`)
+}
+
+function messageChecker(...[method, checks, hints]: Parameters<typeof checker>): (options: unknown) => void {
+  const check = checker(method, checks, hints)
+  const known = new Set(Object.keys(checks))
+  return (options) => {
+    checkNoTransaction(method, options)
+    if (Array.isArray(options) || options instanceof Date)
+      throw new TypeError(`${method} expects an options object, not ${shown(options)}.`)
+    const unknown = unknownTimingOption(options, known)
+    if (unknown !== undefined) throw unknownOption(method, unknown, [...known])
+    check(options)
+  }
+}
+
+function unknownOption(method: string, name: string, known: readonly string[]): TypeError {
+  return new TypeError(`${method} has no option "${name}". Its options are ${known.join(', ')}.`)
+}
+
+/** A `Retry-After` header takes precedence over `delayMs`. */
+function delayOf(delayMs: unknown, retryAfter: unknown): number | undefined {
+  if (typeof delayMs === 'string')
+    throw new RangeError(
+      `delayMs must be a number of milliseconds, not ${shown(delayMs)}. ${USE_RETRY_AFTER}`,
+    )
+  if (delayMs !== undefined) checkDelay(delayMs, 'delayMs')
+  if (retryAfter === undefined || retryAfter === null)
+    return delayMs === undefined ? undefined : Math.ceil(Number(delayMs))
+  const ms = typeof retryAfter === 'string' ? parseRetryAfter(retryAfter.trim()) : Number.NaN
+  if (Number.isNaN(ms))
+    throw new RangeError(
+      `retryAfter must be a string with seconds or an HTTP date, not ${shown(retryAfter)}.`,
+    )
+  return Math.min(Math.max(Math.ceil(ms), RETRY_AFTER_MS_MIN), DAY_MS)
+}
+
+function parseRetryAfter(header: string): number {
+  if (/^\d+(\.\d+)?$/.test(header)) return Number(header) * 1000
+  // Date.parse() alone also accepts strings such as "-5".
+  return /:\d\d GMT$/.test(header) ? Date.parse(header) - Date.now() : Number.NaN
+}

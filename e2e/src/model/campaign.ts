@@ -3,6 +3,7 @@ import { LocalCluster } from '../local-cluster.js'
 import { planOf } from './plan.js'
 import { Relay } from './relay.js'
 import { Scenario, type ScenarioResult } from './scenario.js'
+import { Ticker } from './ticker.js'
 
 export interface CampaignOptions {
   readonly firstSeed: number
@@ -33,12 +34,15 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRes
   const cluster = await LocalCluster.start({ single: true, brokers: 1, env })
   const relay = await Relay.open(cluster.port)
   const admin = new Sluice(`http://127.0.0.1:${cluster.port}`)
+  const ticker = new Ticker()
+  const ending = new AbortController()
+  const ticking = ticker.run(admin, ending.signal)
   const results = new Map<number, ScenarioResult>()
   let nextSeed = firstSeed
   const runSeeds = async (): Promise<void> => {
     while (nextSeed < firstSeed + seedCount && signal?.aborted !== true) {
       const seed = nextSeed++
-      const result = await new Scenario(planOf(seed), admin, relay).run()
+      const result = await new Scenario(planOf(seed), admin, relay, ticker).run()
       results.set(seed, result)
       onResult?.(seed, result)
     }
@@ -48,6 +52,8 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRes
     const { deliveryCounts, stallCount, longestStallMs } = relay
     return { results, deliveryCounts, stallCount, longestStallMs }
   } finally {
+    ending.abort()
+    await ticking
     await admin.close()
     relay.close()
     await cluster.destroy()

@@ -3,17 +3,23 @@ export interface Attempt {
   readonly id: number
   readonly worker: number
   readonly deliveryCount: number
+  /** The cluster marked the delivery with `last_attempt`. */
+  readonly isIsolated: boolean
+  wasPostponed?: boolean
   readonly startedAt: number
   endedAt: number
   /** `interrupted`: the worker crashed, or the message's signal aborted, so the result had no effect. */
   outcome: 'running' | 'succeeded' | 'failed' | 'unrecoverable' | 'released' | 'interrupted'
 }
 
-/** A message in a consume response, as the relay saw it. The oracle uses it only to excuse what a fault destroyed. */
+/** A message in a consume response, as the relay saw it. */
 export interface Delivery {
   readonly id: number
   readonly worker: number
   readonly deliveryCount: number
+  readonly isIsolated: boolean
+  /** A nack was sent to the cluster. */
+  wasNacked: boolean
   /** The cluster confirmed an ack, a nack or a release. */
   isSettled: boolean
   /** It was unsettled during a crash or a lost connection. */
@@ -40,6 +46,12 @@ export interface DeadLetter {
 export class History {
   /** The messages that the group has to finish in this round. */
   readonly due = new Map<number, StoredMessage>()
+  /** By message: when the cluster had confirmed the publish, seek or redrive that made it due. */
+  readonly dueAt = new Map<number, number>()
+  /** The times of the ticks at which a worker had a free handler. */
+  readonly freeTicks: number[] = []
+  /** When the first cut or stall began. Afterwards, messages may wait for a lease to expire, or for an isolated attempt. */
+  firstFaultAt = Infinity
   /** In the order in which they started. */
   readonly attempts: Attempt[] = []
   readonly deliveries: Delivery[] = []
@@ -50,6 +62,10 @@ export class History {
   readonly starts = new Map<string, number>()
   /** When a seek began while messages were in flight. It restarts their attempts at a moment that workers cannot see. */
   rewoundAt: number | undefined
+
+  noteFault(at: number): void {
+    this.firstFaultAt = Math.min(this.firstFaultAt, at)
+  }
 
   addSkipped(partition: string, count: number): void {
     this.skipped.set(partition, (this.skipped.get(partition) ?? 0) + count)

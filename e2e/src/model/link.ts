@@ -2,13 +2,20 @@ import type { Writable } from 'node:stream'
 import type { Delivery, History } from './history.js'
 
 interface Fetched {
-  readonly messages?: readonly { message: string; ack_id: string; delivery_count: number }[]
+  readonly messages?: readonly {
+    message: string
+    ack_id: string
+    delivery_count: number
+    last_attempt?: true
+  }[]
   readonly skipped?: Readonly<Record<string, number>>
 }
 
 /** The network of one worker. It records the deliveries that a cut puts at risk. */
 export class Link {
   readonly id: number
+  /** Whether the worker has registered and begun to fetch. */
+  hasFetched = false
   readonly #history: () => History
   readonly #responses = new Set<Writable>()
   /** By ack id. */
@@ -32,6 +39,7 @@ export class Link {
   cut(): void {
     this.#openCuts++
     this.#cutCount++
+    this.#history().noteFault(performance.now())
     for (const delivery of this.#unsettled.values()) delivery.wasCut = true
     for (const response of this.#responses) response.destroy()
     this.#excuseSkipped()
@@ -41,7 +49,8 @@ export class Link {
     this.#openCuts--
   }
 
-  noteStall(): void {
+  noteStall(since = performance.now()): void {
+    this.#history().noteFault(since)
     for (const delivery of this.#unsettled.values()) delivery.wasStalled = true
   }
 
@@ -56,17 +65,29 @@ export class Link {
     return () => this.#cutCount > cutCount
   }
 
+  noteRequest(path: string, ackIds: readonly string[] = []): void {
+    this.hasFetched ||= path === '/consumer/consume'
+    if (path !== '/consumer/nack') return
+    for (const ackId of ackIds) {
+      const delivery = this.#unsettled.get(ackId)
+      if (delivery !== undefined) delivery.wasNacked = true
+    }
+  }
+
   noteFetched({ messages = [], skipped = {} }: Fetched, isDropped: boolean): void {
     const history = this.#history()
-    for (const { message, ack_id: ackId, delivery_count: deliveryCount } of messages) {
+    for (const { message, ack_id: ackId, delivery_count: deliveryCount, last_attempt } of messages) {
       const delivery = {
         id: Number(message),
         worker: this.id,
         deliveryCount,
+        isIsolated: last_attempt === true,
+        wasNacked: false,
         isSettled: false,
         wasCut: isDropped,
         wasStalled: false,
       }
+      if (isDropped) history.noteFault(performance.now())
       history.deliveries.push(delivery)
       this.#unsettled.set(ackId, delivery)
     }

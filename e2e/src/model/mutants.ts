@@ -5,7 +5,7 @@ export const MUTANT_VARIABLE = 'MODEL_MUTANT'
 
 const CONSUMER = 'libs/client/dist/consume/consumer.js'
 
-/** Faults that released versions had, as changes of the built code. */
+/** Faults, most of which released versions had, as changes of the built code. */
 export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
   {
     id: 'prefetch-counts',
@@ -31,6 +31,46 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
       },
     ],
     caughtBy: ['last-attempt-alone'],
+  },
+  {
+    id: 'isolates-every-last-attempt',
+    bug: 'A last attempt stops its worker although no lease has expired.',
+    changes: [
+      {
+        file: 'libs/client/dist/consume/fetcher.js',
+        find: 'share_last_attempts: true',
+        replace: 'share_last_attempts: false',
+      },
+    ],
+    caughtBy: ['needless-isolation'],
+  },
+  {
+    id: 'crash-takes-neighbour',
+    bug: 'A crash dead-letters the last attempts that ran beside its cause.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease.js',
+        find: "return range.isolation === 'waived'",
+        replace: 'return false',
+      },
+    ],
+    caughtBy: ['crash-victim'],
+  },
+  {
+    id: 'keeps-prefetch',
+    bug: 'Prefetched messages wait for a slow handler while another worker is idle.',
+    changes: [
+      { file: 'libs/client/dist/consume/surplus.js', find: 'this.#deadlines.add(', replace: 'void (' },
+    ],
+    caughtBy: ['liveness'],
+  },
+  {
+    id: 'release-ignores-delay',
+    bug: 'A postponed message is redelivered at once.',
+    changes: [
+      { file: 'libs/client/dist/consume/settlements.js', find: 'if (delayMs === 0)', replace: 'if (true)' },
+    ],
+    caughtBy: ['postponed'],
   },
   {
     id: 'close-rejects-publish',

@@ -1,5 +1,13 @@
-import { type Attempt, type History, isLost, type StoredMessage, type Violation } from './history.js'
-import type { Plan } from './plan.js'
+import {
+  type Attempt,
+  type Delivery,
+  type History,
+  isLost,
+  type StoredMessage,
+  type Violation,
+} from './history.js'
+import { checkLiveness } from './liveness.js'
+import { DELAY_MS_MAX, type Plan } from './plan.js'
 
 export interface Terms extends Pick<Plan, 'order' | 'blocks'> {
   /** Every value that `deliveriesMax` has had. */
@@ -10,6 +18,7 @@ export interface Terms extends Pick<Plan, 'order' | 'blocks'> {
 interface Life {
   readonly message: StoredMessage
   readonly attempts: readonly Attempt[]
+  readonly deliveries: readonly Delivery[]
   /** The delivery counts whose lease a fault may have let expire. */
   readonly lostCounts: ReadonlySet<number>
   /** For each of its dead letters, the number of deliveries that it states. */
@@ -27,9 +36,14 @@ export function checkRound(history: History, terms: Terms): readonly Violation[]
   if (history.rewoundAt !== undefined) return violations
   return [
     ...violations,
-    ...lives.flatMap((life) => [...checkAttempts(life, terms), ...checkDeath(life, terms)]),
+    ...lives.flatMap((life) => [
+      ...checkAttempts(life, terms),
+      ...checkDeath(life, terms),
+      ...checkIsolation(life, terms),
+    ]),
     ...checkOrder(lives, terms),
-    ...checkLastAttemptsAlone(history, terms),
+    ...checkLastAttemptsAlone(history),
+    ...checkLiveness(history, terms.order),
   ]
 }
 
@@ -39,6 +53,7 @@ function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters, sta
   return {
     message,
     attempts: attempts.filter(isOwn),
+    deliveries: deliveries.filter(isOwn),
     lostCounts: new Set(lost.map(({ deliveryCount }) => deliveryCount)),
     deaths: deadLetters.filter(isOwn).map(({ deliveries: count }) => count),
     deadSeenAt: deadLetters.find(isOwn)?.seenAt,
@@ -81,7 +96,10 @@ function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violatio
     const runs = counted.filter(({ deliveryCount }) => deliveryCount === count).length
     if (runs === 0 && !lostCounts.has(count))
       yield violation('untried-attempt', life, `used up attempt ${count}, which no code saw`)
-    if (runs > 1) yield violation('uncounted-attempt', life, `ran ${runs} times as attempt ${count}`)
+    // A last attempt that was not isolated is repeated if its lease expires.
+    const isRepeatable = count > 1 && deliveriesMax.includes(count) && lostCounts.has(count)
+    if (runs > (isRepeatable ? 2 : 1))
+      yield violation('uncounted-attempt', life, `ran ${runs} times as attempt ${count}`)
   }
   if (highest > Math.max(...deliveriesMax))
     yield violation('too-many-attempts', life, 'exceeded deliveriesMax')
@@ -90,6 +108,12 @@ function* checkAttempts(life: Life, { deliveriesMax }: Terms): Iterable<Violatio
     const isFollowed = i < attempts.length - 1
     if (attempt.outcome === 'succeeded' && (isFollowed || deaths.length > 0))
       yield violation('after-success', life, 'was redelivered or dead-lettered after its acknowledgement')
+    if (
+      attempt.wasPostponed === true &&
+      isFollowed &&
+      attempts[i + 1]!.startedAt < attempt.startedAt + DELAY_MS_MAX / 2
+    )
+      yield violation('postponed', life, 'was redelivered before its delay had passed')
     if (attempt.outcome === 'unrecoverable' && isFollowed)
       yield violation('after-unrecoverable', life, 'was redelivered after an UnrecoverableError')
   }
@@ -99,9 +123,10 @@ function* checkDeath(life: Life, { deliveriesMax }: Terms): Iterable<Violation> 
   const [deliveries, ...others] = life.deaths
   if (deliveries === undefined) return
   if (others.length > 0) yield violation('dead-twice', life, 'has several dead letters')
-  if (
-    life.attempts.some(({ deliveryCount, outcome }) => outcome !== 'released' && deliveryCount > deliveries)
-  )
+  // An expired last attempt is not repeated if the limit was lowered meanwhile.
+  const highest =
+    deliveriesMax.length > 1 && life.lostCounts.has(deliveries + 1) ? deliveries + 1 : deliveries
+  if (life.attempts.some(({ deliveryCount, outcome }) => outcome !== 'released' && deliveryCount > highest))
     yield violation('dead-count', life, 'had more attempts than its dead letter states')
   const wasRejected = life.attempts.some(({ outcome }) => outcome === 'unrecoverable')
   if (!wasRejected && deliveries < Math.min(...deliveriesMax))
@@ -128,11 +153,23 @@ function* checkOrder(lives: readonly Life[], { order, blocks }: Terms): Iterable
   }
 }
 
-/** A message that crashes its worker takes no other message to the dead-letter topic. */
-function* checkLastAttemptsAlone({ attempts }: History, { deliveriesMax }: Terms): Iterable<Violation> {
+/** A message is isolated only after an expired lease, and a crash dead-letters only an isolated message. */
+function* checkIsolation(life: Life, { deliveriesMax }: Terms): Iterable<Violation> {
   const [max, ...others] = new Set(deliveriesMax)
   if (max === 1 || others.length > 0) return
-  for (const last of attempts.filter(({ deliveryCount }) => deliveryCount === max)) {
+  const wasIsolated = life.deliveries.some(({ isIsolated }) => isIsolated)
+  if (wasIsolated && life.lostCounts.size === 0)
+    yield violation('needless-isolation', life, 'was isolated although no lease expired')
+  const wasNacked = life.deliveries.some((one) => one.wasNacked && one.deliveryCount === life.deaths[0])
+  if (life.deaths.length > 0 && !wasIsolated && !wasNacked)
+    yield violation('crash-victim', life, 'was dead-lettered without a nack or an isolated attempt')
+}
+
+/** An isolated attempt runs beside no other message. */
+function* checkLastAttemptsAlone({ attempts, deliveries }: History): Iterable<Violation> {
+  // After a stall, an attempt may belong to an older delivery than the one that the relay saw last.
+  const stalled = new Set(deliveries.filter(({ wasStalled }) => wasStalled).map(({ id }) => id))
+  for (const last of attempts.filter(({ id, isIsolated }) => isIsolated && !stalled.has(id))) {
     const other = attempts.find(
       (one) =>
         one !== last &&

@@ -2,6 +2,10 @@ import { type Random, SeededRandom } from '@sluice/foundation'
 
 /** Long enough that a busy test machine rarely lets a lease expire. */
 export const LEASE_MS = 2000
+/** The longest retry delay, and the delay of a postponed message. */
+export const DELAY_MS_MAX = 400
+/** For how many ticks an eligible message may wait while a handler is free. */
+export const WAIT_TICKS_MAX = 15
 
 /** What user code does with a message. */
 export type Behaviour =
@@ -13,11 +17,14 @@ export type Behaviour =
   | 'close-and-publish'
   /** Runs for longer than a lease, unless its signal aborts. */
   | 'hang'
+  /** Runs for longer than other messages may wait, unless its signal aborts. */
+  | 'slow'
   | 'throw'
   | 'throw-non-error'
   | 'nack'
   | 'unrecoverable'
   | 'release'
+  | 'postpone'
   | 'crash'
   /** These two leave a loop. In a handler they are `succeed` and `throw`. */
   | 'ack-and-break'
@@ -104,7 +111,8 @@ class Planner {
   }
 
   plan(): Plan {
-    const rounds = [this.#round({ kind: 'publish', messages: this.#messages() })]
+    const isSlow = this.#order !== 'partition' && this.#chance(0.15)
+    const rounds = [isSlow ? this.#slowRound() : this.#round({ kind: 'publish', messages: this.#messages() })]
     if (this.#chance(0.5)) rounds.push(this.#round({ kind: this.#pick(['redrive', 'redrive', 'seek']) }))
     if (this.#chance(0.3)) {
       const round = this.#round({ kind: 'publish', messages: this.#messages() })
@@ -124,6 +132,21 @@ class Planner {
     const actions = [first, ...Array.from({ length: this.#random.below(7) }, () => this.#action())]
     const steps = actions.map((action) => ({ afterMs: this.#pick([0, 5, 20, 60, 150]), action }))
     return { worker: this.#worker(), steps }
+  }
+
+  /** Slow messages occupy the handlers of a worker, and a second worker joins late. */
+  #slowRound(): Round {
+    const worker = { ...this.#worker(), concurrency: this.#pick([1, 2]) }
+    const slow = Array.from({ length: worker.concurrency }, (): PlannedMessage => ({
+      id: this.#nextId++,
+      key: undefined,
+      script: ['slow', 'succeed'],
+    }))
+    const actions: readonly Action[] = [
+      { kind: 'publish', messages: [...slow, ...this.#messages()] },
+      { kind: 'start', worker: { style: 'work', concurrency: 8 } },
+    ]
+    return { worker, steps: actions.map((action) => ({ afterMs: 200, action })) }
   }
 
   #action(): Action {
@@ -176,9 +199,10 @@ class Planner {
     if (this.#chance(0.6)) return [this.#pick(SUCCESSES)]
     if (this.#chance(0.03)) return ['hang', 'succeed']
     if (this.#chance(0.05)) return ['close-and-publish', 'publish']
+    if (this.#hasFaults && this.#chance(0.04)) return ['throw', 'crash', 'succeed']
     if (this.#hasFaults && this.#chance(0.06)) return this.#chance(0.3) ? ['crash'] : ['crash', 'succeed']
     const first = Array.from({ length: 1 + this.#random.below(2) }, () =>
-      this.#pick([...FAILURES, 'release'] as const),
+      this.#pick([...FAILURES, 'release', 'postpone'] as const),
     )
     return [...first, this.#pick([...SUCCESSES, ...FAILURES, 'unrecoverable'] as const)]
   }

@@ -100,6 +100,7 @@ export class Relay {
     const sent = await text(request)
     const { link, path } = this.#routeOf(request)
     const body = sent === '' ? undefined : withShortWait(sent)
+    link.noteRequest(path, body?.ack_ids)
 
     const headers = { ...request.headers }
     delete headers['content-length']
@@ -152,6 +153,7 @@ export class Relay {
   async #forwardFrame({ link, wasCut, worker, upstream }: Tunnel, frame: RequestFrame): Promise<void> {
     const { path } = frame
     const body = DELIVERY.test(path) ? withShortWait(frame.body.toString()) : undefined
+    link.noteRequest(path, body?.ack_ids)
     const sentAt = performance.now()
     const response = await upstream
       .request(body === undefined ? frame : { ...frame, body: Buffer.from(JSON.stringify(body)) })
@@ -197,7 +199,7 @@ export class Relay {
     this.longestStallMs = Math.max(this.longestStallMs, delayMs)
     if (now >= this.#stalledUntil) this.stallCount++
     this.#stalledUntil = now + STALL_MS
-    for (const link of this.#links.values()) link.noteStall()
+    for (const link of this.#links.values()) link.noteStall(now - delayMs - WAIT_MS_MAX)
   }
 }
 

@@ -5,6 +5,7 @@ import { checkRound } from './oracle.js'
 import { type Action, type Behaviour, LEASE_MS, type Plan, type Round } from './plan.js'
 import type { Relay } from './relay.js'
 import { ScenarioTopics } from './scenario-topics.js'
+import type { Ticker } from './ticker.js'
 import { type Application, Worker } from './worker.js'
 
 export interface ScenarioResult {
@@ -29,6 +30,7 @@ const HTTP_EVERY = 3
 export class Scenario {
   readonly #plan: Plan
   readonly #topics: ScenarioTopics
+  readonly #ticker: Ticker
   readonly #app: Application
   readonly #deliveriesMax: number[]
   readonly #scripts = new Map<number, readonly Behaviour[]>()
@@ -39,7 +41,8 @@ export class Scenario {
   #workers: Worker[] = []
   #startedCount = 0
 
-  constructor(plan: Plan, admin: Sluice, relay: Relay) {
+  constructor(plan: Plan, admin: Sluice, relay: Relay, ticker: Ticker) {
+    this.#ticker = ticker
     this.#plan = plan
     this.#topics = new ScenarioTopics(admin, plan)
     this.#deliveriesMax = [plan.settings.deliveriesMax]
@@ -89,14 +92,21 @@ export class Scenario {
         this.#workers.push(new Worker(this.#app, round.worker))
     }
     const supervisor = setInterval(restart, RESTART_MS)
+    const stopSampling = this.#ticker.onTick(() => {
+      if (this.#workers.some(({ hasFreeHandler }) => hasFreeHandler))
+        history.freeTicks.push(performance.now())
+    })
     try {
       for (const { afterMs, action } of round.steps) {
         await delay(afterMs)
         await this.#perform(action)
+        for (const id of history.due.keys())
+          if (!history.dueAt.has(id)) history.dueAt.set(id, performance.now())
       }
       await this.#awaitDrained()
     } finally {
       clearInterval(supervisor)
+      stopSampling()
     }
     for (const worker of this.#workers) worker.close()
     await Promise.all(this.#workers.map(({ ended }) => ended))

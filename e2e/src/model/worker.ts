@@ -2,7 +2,7 @@ import { type Message, Sluice, UnrecoverableError } from '@sluice/client'
 import { delay, messageOf } from '@sluice/foundation'
 import type { Attempt, History } from './history.js'
 import type { Link } from './link.js'
-import { type Behaviour, LEASE_MS, type WorkerPlan } from './plan.js'
+import { type Behaviour, DELAY_MS_MAX, LEASE_MS, type WorkerPlan } from './plan.js'
 import type { Relay } from './relay.js'
 
 export const GROUP = 'workers'
@@ -24,6 +24,8 @@ export interface Application {
 
 const DISCONNECT_MS = 200
 const CLOSE_TIMEOUT_MS = 30
+/** Shorter than the 4 s for which `close()` waits for the body of a loop. */
+const SLOW_MS = 3500
 const COMPUTE_MS = 3
 const NON_ERRORS = [
   undefined,
@@ -43,6 +45,7 @@ export class Worker {
   readonly #sluice: Sluice
   readonly #stopping = new AbortController()
   readonly #running = new Set<Attempt>()
+  #freeCount: number
   #isEnding = false
   #hasCrashed = false
   #hasTimeout = false
@@ -52,11 +55,16 @@ export class Worker {
     this.#app = app
     this.#link = link
     this.#sluice = new Sluice(url, { timeoutMs: 10_000, ...(app.isNextHttp() ? { transport: 'http' } : {}) })
+    this.#freeCount = plan.style === 'loop' ? 1 : plan.concurrency
     this.ended = this.#live(plan)
   }
 
   get isActive(): boolean {
     return !this.#isEnding
+  }
+
+  get hasFreeHandler(): boolean {
+    return this.isActive && this.#link.hasFetched && this.#freeCount > 0
   }
 
   close({ hasTimeout = false } = {}): void {
@@ -127,8 +135,11 @@ export class Worker {
     if (this.#hasCrashed) return messages.map(() => ({ status: 'fulfilled', value: 'succeed' }))
     const attempts = messages.map((message) => this.#begin(message))
     const behaviours = attempts.map(({ id }) => this.#app.nextBehaviour(id))
+    this.#freeCount--
     const results = await Promise.allSettled(messages.map((message, i) => this.#act(message, behaviours[i]!)))
+    this.#freeCount++
     for (const [i, attempt] of attempts.entries()) {
+      attempt.wasPostponed = behaviours[i] === 'postpone'
       const isInterrupted = messages[i]!.signal.aborted && !SETTLES_AT_ONCE.has(behaviours[i]!)
       this.#end(attempt, isInterrupted ? 'interrupted' : outcomeOf(behaviours[i]!, results[i]!))
     }
@@ -139,11 +150,13 @@ export class Worker {
     const id = Number(message.text)
     if (behaviour === 'wait') await delay(5 + (id % 5) * 15)
     if (behaviour === 'hang') await delay(LEASE_MS * 1.4, message.signal)
+    if (behaviour === 'slow') await delay(SLOW_MS, message.signal)
     if (behaviour === 'compute') for (const end = performance.now() + COMPUTE_MS; performance.now() < end;);
     if (behaviour === 'close-and-publish') this.close()
     if (behaviour === 'publish' || behaviour === 'close-and-publish') await this.#publish(id)
-    if (behaviour === 'nack') message.nack({ delayMs: (id % 3) * 200 })
+    if (behaviour === 'nack') message.nack({ delayMs: ((id % 3) * DELAY_MS_MAX) / 2 })
     if (behaviour === 'release') message.release()
+    if (behaviour === 'postpone') message.release({ delayMs: DELAY_MS_MAX })
     if (behaviour === 'crash') this.crash()
     if (behaviour === 'throw') throw new Error(`message ${id} failed`)
     if (behaviour === 'unrecoverable') throw new UnrecoverableError(`message ${id} is invalid`)
@@ -168,7 +181,16 @@ export class Worker {
 
   #begin({ text, deliveryCount }: Message): Attempt {
     const place = { id: Number(text), worker: this.#link.id, deliveryCount }
-    const attempt: Attempt = { ...place, startedAt: performance.now(), endedAt: Infinity, outcome: 'running' }
+    const delivery = this.#app
+      .history()
+      .deliveries.findLast(({ id, worker }) => id === place.id && worker === place.worker)
+    const attempt: Attempt = {
+      ...place,
+      isIsolated: delivery?.isIsolated === true,
+      startedAt: performance.now(),
+      endedAt: Infinity,
+      outcome: 'running',
+    }
     this.#app.history().attempts.push(attempt)
     this.#running.add(attempt)
     return attempt
@@ -185,10 +207,10 @@ export class Worker {
 class LoopExit extends Error {}
 
 /** These settle the message before the handler returns, so a later abort changes nothing. */
-const SETTLES_AT_ONCE: ReadonlySet<Behaviour> = new Set(['nack', 'release'])
+const SETTLES_AT_ONCE: ReadonlySet<Behaviour> = new Set(['nack', 'release', 'postpone'])
 
 function outcomeOf(behaviour: Behaviour, { status }: PromiseSettledResult<unknown>): Attempt['outcome'] {
-  if (behaviour === 'release') return 'released'
+  if (behaviour === 'release' || behaviour === 'postpone') return 'released'
   if (behaviour === 'unrecoverable') return 'unrecoverable'
   return status === 'rejected' || behaviour === 'nack' ? 'failed' : 'succeeded'
 }

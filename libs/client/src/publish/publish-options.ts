@@ -135,7 +135,7 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
   const timing = unknownTimingOption(options, names.known)
   if (timing !== undefined)
     throw invalidMessage(
-      `${names.method} has no option "${timing}", so the message would not be delayed.${names.known.has('delayMs') ? ` ${USE_DELAY}` : ''}`,
+      `${names.method} has no option "${timing}", so the message would not be delayed. ${USE_DELAY}`,
     )
   warnOfUnknownOptions(options, names)
   const { key, headers, partition, id, dedupKey, acks, tombstone } = options as Record<

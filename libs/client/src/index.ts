@@ -17,7 +17,12 @@ export type { WeightedTopics } from './consume/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'
 export type { Delayed, OutgoingMessage, Published } from './publish/outgoing-message.js'
-export type { DelayOptions, PublishOptions, TransactionOptions } from './publish/publish-options.js'
+export type {
+  DelayOptions,
+  InTransaction,
+  PublishOptions,
+  TransactionOptions,
+} from './publish/publish-options.js'
 export type { Schedule, ScheduleOptions } from './publish/schedules.js'
 export type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 export type { StandardSchema } from './standard-schema.js'

@@ -93,6 +93,10 @@ type ClientErrorCode =
   | 'SCHEMA_MISSING'
   /** The inbox has applied a different message at this offset, because the cluster was restored. */
   | 'INBOX_MISMATCH'
+  /** A topic lacks messages that the outbox has published, for example because the cluster was restored. */
+  | 'SOURCE_AHEAD'
+  /** The outbox still has messages at the timeout of `drained()`, or the cluster has rejected some. */
+  | 'NOT_DRAINED'
   /** `close()` has already been called. */
   | 'CLOSED'
   /** A value cannot be published or decoded, or does not match the schema of its topic. */

@@ -1,4 +1,6 @@
 import { MESSAGES_MAX } from './consume/options.js'
+import { isName } from './database/outbox-table.js'
+import { hasTransaction } from './database/transaction-guard.js'
 import { tagOf } from './publish/value-json.js'
 import { isKeyText, type KeyFunction } from './requests/key-cache.js'
 import { shown } from './shown.js'
@@ -59,6 +61,11 @@ export interface SluiceOptions {
    * cluster offers it, and HTTP otherwise. With `http`, it uses only HTTP.
    */
   readonly transport?: 'auto' | 'http' | undefined
+  /**
+   * The name of the outbox that this client writes to and relays, for applications or clusters that share a database.
+   * Default: the outbox without a name.
+   */
+  readonly outbox?: string | undefined
   /** Called with the error before each retry of a request. */
   readonly onRetry?: ((error: SluiceError) => void) | undefined
 }
@@ -83,6 +90,7 @@ const CHECKS: Readonly<Record<keyof SluiceOptions, Check>> = {
   caFile: ofType('string'),
   proxy: checkProxy,
   transport: mustBe('"auto" or "http"', (value) => value === 'auto' || value === 'http'),
+  outbox: mustBe('1 to 200 letters, digits, dots, underscores or hyphens', isName),
   onRetry: ofType('function'),
 }
 
@@ -106,6 +114,10 @@ export function checkSluiceOptions(options: SluiceOptions): SluiceOptions {
   // The message names only the type, because a string in this place is probably an access key.
   if (tagOf(options) !== 'Object')
     throw new TypeError(`The options of new Sluice() must be an object, not ${tagOf(options).toLowerCase()}.`)
+  if (hasTransaction(options))
+    throw new TypeError(
+      'new Sluice() cannot use a transaction. Pass it to publish(), publishAll() or cancel().',
+    )
   checkOptions(options)
   const given = options as Record<string, unknown>
   return Object.fromEntries(Object.keys(CHECKS).map((name) => [name, given[name] ?? undefined]))

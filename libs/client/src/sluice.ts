@@ -33,13 +33,15 @@ import {
 } from './consume/worker.js'
 import type { WeightedTopics } from './consume/worker-pool.js'
 import type { Outbox, OutboxOptions } from './database/outbox.js'
-import { publishToOutbox } from './database/outbox-publish.js'
+import { OutboxWriter } from './database/outbox-publish.js'
 import { OutboxRelay } from './database/outbox-relay.js'
+import { guardMethods } from './database/transaction-guard.js'
 import { EditQueue } from './publish/edit-queue.js'
 import {
   type Delayed,
   type EncodedMessage,
   encodeMessage,
+  type OutgoingMessage,
   type Published,
   type PublishResult,
 } from './publish/outgoing-message.js'
@@ -48,6 +50,8 @@ import {
   checkHeaders,
   checkPublishOptions,
   type DelayOptions,
+  type InTransaction,
+  joinsTransaction,
   PUBLISH_ALL_OPTIONS,
   PUBLISH_OPTIONS,
   type PublishOptions,
@@ -91,6 +95,21 @@ export class Sluice {
   readonly #producers = new Map<string, TopicProducer>()
   readonly #consumers: OpenConsumers
   readonly #relays = new Set<OutboxRelay>()
+
+  static {
+    guardMethods(this.prototype, {
+      publish: { data: 1, joins: 2 },
+      publishAll: { data: 1, joins: 2 },
+      cancel: { joins: 2 },
+      schedule: { data: 3 },
+      request: { data: 2 },
+      outbox: { pool: 0, throws: true },
+      subscribe: { throws: true },
+      work: { data: 0, pool: 'database', throws: true },
+      workBatch: { data: 0, pool: 'database', throws: true },
+      topic: { data: 1, throws: true },
+    })
+  }
 
   /**
    * Creates a client, which connects on first use.
@@ -140,18 +159,26 @@ export class Sluice {
     const message = this.#encode(value, options, PUBLISH_OPTIONS)
     // The message is queued before any await, so that messages keep the order of the calls.
     if (!('transaction' in options)) return this.#producerOf(topic).publish(message)
-    await publishToOutbox(topicName(topic), message, options)
-    for (const relay of this.#relays) relay.expectRows()
-    return undefined
+    return this.#writeToOutbox(topic, options, (writer) => writer.publish(message, options))
   }
 
+  /**
+   * Inserts a cancellation into the outbox table. If the transaction commits, a relay applies it in order with the topic's
+   * other outbox messages.
+   *
+   * @throws as for `publish` with a transaction
+   */
+  cancel(topic: string, scheduleId: string, options: InTransaction): Promise<void>
   /**
    * Cancels the delayed message that was published with this `scheduleId`.
    *
    * @returns true if the message will never be delivered; false if none was waiting, for example because it was already due
    * @throws SluiceError
    */
-  async cancel(topic: string, scheduleId: string): Promise<boolean> {
+  cancel(topic: string, scheduleId: string): Promise<boolean>
+  async cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown> {
+    if (joinsTransaction(options, 'cancel()'))
+      return this.#writeToOutbox(topic, options, (writer) => writer.cancel(scheduleId))
     // An earlier `publish` may still be queued.
     await this.#producers.get(topic)?.flush()
     return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId }, this.#edits)
@@ -184,19 +211,28 @@ export class Sluice {
    */
   outbox(pool: object, options: OutboxOptions = {}): Outbox {
     if (this.#consumers.isClosing) throw closed()
-    return new OutboxRelay(pool, options, this.#requests, this.#relays)
+    return new OutboxRelay(pool, options, {
+      outbox: this.#options.outbox,
+      requests: this.#requests,
+      running: this.#relays,
+    })
   }
 
   /**
-   * Publishes an iterable of any length, with backpressure.
+   * Publishes an iterable of any length, with backpressure. With a transaction, the messages are inserted into the outbox
+   * table instead; roll it back if this fails.
    *
    * @returns the number of messages that were published
    * @throws SluiceError for the first message that failed. The source is not read further, but later messages may have
    * been stored.
    */
-  publishAll(topic: string, messages: Messages): Promise<number> {
+  publishAll(topic: string, messages: Messages, options?: InTransaction): Promise<number> {
+    const encode = (message: OutgoingMessage): EncodedMessage =>
+      this.#encode(message.value, message, PUBLISH_ALL_OPTIONS)
+    if (joinsTransaction(options, 'publishAll()'))
+      return this.#writeToOutbox(topic, options, (writer) => writer.publishAll(messages, encode))
     return publishAll(messages, {
-      encode: (message) => this.#encode(message.value, message, PUBLISH_ALL_OPTIONS),
+      encode,
       publish: (message) => this.#producerOf(topic).publish(message),
       queueBytes: this.#queueBytes,
       inFlightMax: BATCHES_AHEAD * (this.#options.batchMessagesMax ?? BATCH_MESSAGES_MAX),
@@ -359,6 +395,16 @@ export class Sluice {
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.close()))
     await this.#edits.flush()
     this.#requests.close()
+  }
+
+  async #writeToOutbox<Result>(
+    topic: string,
+    { transaction }: InTransaction,
+    write: (writer: OutboxWriter) => Promise<Result>,
+  ): Promise<Result> {
+    const result = await write(new OutboxWriter(transaction, this.#options.outbox, topicName(topic)))
+    for (const relay of this.#relays) relay.expectRows()
+    return result
   }
 
   #openConsumers(): OpenConsumers {

@@ -9,10 +9,12 @@ import {
   type SqlTransaction,
   type WorkArguments,
 } from './consume/worker.js'
+import { guardMethods } from './database/transaction-guard.js'
 import type { Delayed, OutgoingMessage, Published, PublishResult } from './publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from './publish/publish-all.js'
 import type {
   DelayOptions,
+  InTransaction,
   PublishOptions,
   TransactionOptions,
   WithDelay,
@@ -60,7 +62,10 @@ export interface Topic<Input, Output = Input> {
   /** Validates a value against the topic's schema, and publishes it at every tick of a cron expression. */
   schedule(id: string, options: ScheduleOptions, value: Input): Promise<Schedule>
   /** Publishes an iterable of messages with backpressure, and validates each value against the topic's schema first. */
-  publishAll(messages: Messages<Input>): Promise<number>
+  publishAll(messages: Messages<Input>, options?: InTransaction): Promise<number>
+  /** Cancels the delayed message that was published with this `scheduleId`. */
+  cancel(scheduleId: string, options: InTransaction): Promise<void>
+  cancel(scheduleId: string): Promise<boolean>
   /**
    * Returns an async iterator over the topic's messages. Each has a `value`, which is the output of the topic's schema.
    */
@@ -85,7 +90,8 @@ export interface Topic<Input, Output = Input> {
 export interface TopicCalls {
   publish(topic: string, value: unknown, options?: DelayOptions): Promise<PublishResult>
   schedule(topic: string, id: string, options: ScheduleOptions, value: unknown): Promise<Schedule>
-  publishAll(topic: string, messages: Messages): Promise<number>
+  publishAll(topic: string, messages: Messages, options?: InTransaction): Promise<number>
+  cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown>
   subscribe(topic: string, options?: SubscribeOptions): AsyncGenerator<Message, void, undefined>
   work(topic: string, options: WorkOptions, handler: Handler): Promise<void>
   workBatch(topic: string, options: BatchOptions, handler: BatchHandler): Promise<void>
@@ -98,13 +104,15 @@ export function typedTopic<Input, Output>(
   name: string,
   { encode, decode }: TopicCodec<Input, Output>,
 ): Topic<Input, Output> {
-  return {
+  const topic: Topic<Input, Output> = {
     name,
     // Nothing is awaited before the publish, so that a later call cannot overtake this one.
     publish: (async (value: Input, options?: DelayOptions) =>
       calls.publish(name, encode(value, options?.key), options)) as Topic<Input>['publish'],
     schedule: async (id, options, value) => calls.schedule(name, id, options, encode(value, options.key)),
-    publishAll: (messages) => calls.publishAll(name, encodeAll(messages, encode)),
+    publishAll: (messages, options) => calls.publishAll(name, encodeAll(messages, encode), options),
+    cancel: ((scheduleId: string, options?: InTransaction) =>
+      calls.cancel(name, scheduleId, options)) as Topic<Input>['cancel'],
     subscribe: ({ onInvalid, ...options } = {}) =>
       typedMessages(calls.subscribe(name, options), decode, onInvalid),
     work: (...given: WorkArguments<WorkOptions, InboxHandler<never, TypedMessage<Output>>>) => {
@@ -118,6 +126,15 @@ export function typedTopic<Input, Output>(
       return calls.workBatch(name, options, (messages) => typedResults(messages, decode, handler))
     },
   }
+  return guardMethods(topic, {
+    publish: { data: 0, joins: 1 },
+    publishAll: { data: 0, joins: 1 },
+    cancel: { joins: 1 },
+    schedule: { data: 2 },
+    subscribe: { throws: true },
+    work: { pool: 'database', throws: true },
+    workBatch: { pool: 'database', throws: true },
+  })
 }
 
 async function* encodeAll<Value>(

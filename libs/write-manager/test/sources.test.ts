@@ -132,3 +132,27 @@ test('below feature level 5, sources, delays, schedules and tombstones are rejec
     expect(response).toMatchObject({ code: 'UNSUPPORTED_VERSION', outcome: 'no' })
   expect(manager.cluster.metadata.state.topics().map(({ name }) => name)).toEqual(['A'])
 })
+
+test("a source's position and token are returned for each partition", async () => {
+  await produce({ position: 1, token: 'a' }, SPREAD)
+  await produce({ position: 2, token: 'b' }, [{ message: 'e', partition: 2 }])
+  await produce({ id: 'other', position: 9 }, SPREAD)
+  expect((await manager.request('GET', '/topics/A/sources/export')).body['partitions']).toEqual([
+    { partition: 'A.1', position: 1, token: 'a' },
+    { partition: 'A.2', position: 2, token: 'b' },
+  ])
+})
+
+test('a cancellation needs a source and a valid id, and cannot have a value', async () => {
+  const body = { producer_id: producer, topic_name: 'A', messages: [{ cancel_schedule_id: 'x' }] }
+  expect([
+    (await manager.request('POST', '/producer/produce', body)).body,
+    await produce({ position: 1 }, ['a', { cancel_schedule_id: '' }]),
+    await produce({ position: 1 }, [{ cancel_schedule_id: 'x', message: 'a' }]),
+  ]).toMatchObject([
+    { field: 'messages[0].cancel_schedule_id' },
+    { field: 'messages[1].cancel_schedule_id' },
+    { field: 'messages[0].message' },
+  ])
+  expect(stored()).toEqual([])
+})

@@ -1,9 +1,14 @@
-import type { EncodedMessage } from '../publish/outgoing-message.js'
+import type { EncodedMessage, OutgoingMessage } from '../publish/outgoing-message.js'
+import { checkOutgoing, type Messages } from '../publish/publish-all.js'
+import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
+import { TOMBSTONE_HEADER } from './outbox-publish-schema.js'
 import { notInTransaction, sqlBytes, SqlSession, sqlText } from './sql-session.js'
+import { hasSqlState } from './sql-state.js'
 
 /** The fields of a produce request that the outbox stores. */
 interface OutboxFields {
+  readonly tombstone?: true
   readonly key?: string
   readonly key_base64?: string
   readonly headers?: Readonly<Record<string, string | null>>
@@ -14,23 +19,115 @@ interface OutboxFields {
 
 /** The publish options that the outbox does not store. */
 const UNSUPPORTED = ['timestamp', 'partition', 'id', 'dedupKey', 'acks']
+/** The number of messages, and the length of their SQL, at which `publishAll` sends a statement. */
+const STATEMENT_MAX = { count: 500, length: 1024 * 1024 }
+/** The two times are equal only in the first statement of a transaction, which is BEGIN in an explicit one. */
+const IN_TRANSACTION = 'statement_timestamp() <> now()'
+const NO_BEGIN = 'this connection has none: send BEGIN first'
+
+/** A SQL call that inserts a row and returns its id. */
+interface Insert {
+  readonly call: string
+  readonly isTombstone: boolean
+}
 
 /**
- * Inserts a message into the outbox, within the user's transaction.
- * @throws TypeError; SluiceError INVALID_MESSAGE, NOT_IN_TRANSACTION, SCHEMA_MISSING; the error of the user's library
+ * Inserts one topic's rows into an outbox, within the user's transaction. Its methods throw a SluiceError
+ * (INVALID_MESSAGE, NOT_IN_TRANSACTION, SCHEMA_MISSING), or the error of the user's library.
  */
-export async function publishToOutbox(
-  topic: string,
-  message: EncodedMessage,
-  options: { readonly transaction: unknown },
-): Promise<void> {
-  const session = SqlSession.ofTransaction(options.transaction)
+export class OutboxWriter {
+  readonly #session: SqlSession
+  readonly #outbox: string | undefined
+  readonly #topic: string
+
+  /** @throws TypeError, SluiceError */
+  constructor(transaction: unknown, outbox: string | undefined, topic: string) {
+    this.#session = SqlSession.ofTransaction(transaction)
+    checkStorable([topic])
+    this.#outbox = outbox
+    this.#topic = topic
+  }
+
+  publish(message: EncodedMessage, options: object): Promise<void> {
+    return this.#insert([this.#insertOf(message, options)])
+  }
+
+  /** Returns the number of messages. */
+  async publishAll(
+    messages: Messages,
+    encode: (message: OutgoingMessage) => EncodedMessage,
+  ): Promise<number> {
+    const inserts: Insert[] = []
+    let [count, length] = [0, 0]
+    for await (const message of messages) {
+      const insert = this.#insertOf(encode(checkOutgoing(message)), message)
+      count++
+      length += insert.call.length
+      if (inserts.push(insert) < STATEMENT_MAX.count && length < STATEMENT_MAX.length) continue
+      await this.#insert(inserts.splice(0))
+      length = 0
+    }
+    await this.#insert(inserts)
+    return count
+  }
+
+  cancel(scheduleId: unknown): Promise<void> {
+    if (typeof scheduleId !== 'string' || !scheduleId.isWellFormed())
+      throw invalidMessage(`scheduleId must be a string of valid Unicode, not ${shown(scheduleId)}`)
+    checkStorable([scheduleId])
+    return this.#select([`sluice.cancel(${[this.#topic, scheduleId, this.#outbox].map(sqlText).join(', ')})`])
+  }
+
+  #insertOf(message: EncodedMessage, options: object): Insert {
+    const fields = fieldsOf(message, options)
+    const { key, key_base64, headers, schedule_id, tombstone } = fields
+    const parameters = [
+      sqlText(this.#topic),
+      sqlBytes(message.value),
+      sqlBytes(key_base64 === undefined ? key : Buffer.from(key_base64, 'base64')),
+      `${sqlText(headers && JSON.stringify(headers))}::jsonb`,
+      dueTime(fields),
+      sqlText(schedule_id),
+    ].join(', ')
+    const call =
+      this.#outbox === undefined
+        ? `sluice.publish_bytes(${parameters})`
+        : `sluice.publish_bytes_to(${sqlText(this.#outbox)}, ${parameters})`
+    return { call, isTombstone: tombstone === true }
+  }
+
+  /** Inserts the rows with one statement, and awaits nothing before it, so that a later call cannot overtake this one. */
+  async #insert(inserts: readonly Insert[]): Promise<void> {
+    if (!inserts.some(({ isTombstone }) => isTombstone)) return this.#select(inserts.map(({ call }) => call))
+    // Marking a tombstone after its insert also works with the schema of version 0.4.0.
+    const topic = sqlText(this.#outbox === undefined ? this.#topic : `${this.#outbox}/${this.#topic}`)
+    const mark = `UPDATE sluice.outbox SET headers = coalesce(headers, '{}') || '{"${TOMBSTONE_HEADER}": null}' WHERE topic = ${topic} AND id = added;`
+    const steps = inserts.map(({ call, isTombstone }) => `added := ${call}; ${isTombstone ? mark : ''}`)
+    try {
+      await this.#session.execute(
+        `DO $$ DECLARE added bigint; BEGIN IF NOT ${IN_TRANSACTION} THEN RAISE no_active_sql_transaction; END IF; ${steps.join(' ')} END $$`,
+      )
+    } catch (error) {
+      throw hasSqlState(error, '25P01') ? notInTransaction(NO_BEGIN) : error
+    }
+  }
+
+  async #select(calls: readonly string[]): Promise<void> {
+    const ids = await this.#session.select(
+      `CASE WHEN ${IN_TRANSACTION} THEN ARRAY[${calls.join(', ')}]::bigint[] END`,
+    )
+    if (ids === undefined) throw notInTransaction(NO_BEGIN)
+  }
+}
+
+/** @throws SluiceError INVALID_MESSAGE if the outbox cannot store the message */
+function fieldsOf(message: EncodedMessage, options: object): OutboxFields {
   const unsupported = UNSUPPORTED.find(
     (name) => ((options as Record<string, unknown>)[name] ?? undefined) !== undefined,
   )
   if (unsupported !== undefined) throw invalidMessage(`${unsupported} cannot be combined with transaction`)
   const fields = JSON.parse(`{${message.fields.slice(1)}}`) as OutboxFields
-  const { key, key_base64, headers, schedule_id } = fields
+  const { key, headers, schedule_id } = fields
   const headerTexts = Object.entries(headers ?? {}).flat()
   if (
     [message.value, key, schedule_id, ...headerTexts].some(
@@ -38,21 +135,13 @@ export async function publishToOutbox(
     )
   )
     throw invalidMessage('the message contains half of a surrogate pair, which is not valid Unicode')
-  if ([topic, schedule_id, ...headerTexts].some((text) => text?.includes('\0') === true))
+  checkStorable([schedule_id, ...headerTexts])
+  return fields
+}
+
+function checkStorable(texts: readonly (string | null | undefined)[]): void {
+  if (texts.some((text) => text?.includes('\0') === true))
     throw invalidMessage('PostgreSQL cannot store the character U+0000 in a topic, a header or a scheduleId')
-  const call = [
-    sqlText(topic),
-    sqlBytes(message.value),
-    sqlBytes(key_base64 === undefined ? key : Buffer.from(key_base64, 'base64')),
-    `${sqlText(headers && JSON.stringify(headers))}::jsonb`,
-    dueTime(fields),
-    sqlText(schedule_id),
-  ]
-  // The two times are equal only in the first statement of a transaction, which is BEGIN in an explicit one.
-  const id = await session.select(
-    `CASE WHEN statement_timestamp() <> now() THEN sluice.publish_bytes(${call.join(', ')}) END`,
-  )
-  if (id === undefined) throw notInTransaction('this connection has none: send BEGIN first')
 }
 
 function dueTime({ delay_ms, deliver_at }: OutboxFields): string {

@@ -1,11 +1,13 @@
-import { randomUUID } from 'node:crypto'
 import { endsWithin } from '../consume/ends-within.js'
 import { backOffMs } from '../requests/back-off.js'
 import type { ClusterRequests } from '../requests/cluster-requests.js'
-import { checker, ofType } from '../value-checks.js'
+import { checker, mustBe, ofType } from '../value-checks.js'
+import { awaitDrained } from './outbox-drained.js'
+import { isName, OutboxTable } from './outbox-table.js'
 import { OutboxTopic, type OutboxTopicParts } from './outbox-topic.js'
 import type { Outbox, OutboxOptions } from './outbox.js'
 import { SqlSession } from './sql-session.js'
+import { guardMethods } from './transaction-guard.js'
 
 /** The pause between polls within `ACTIVE_MS` of a publish in this process, within that time of finding rows, and otherwise. */
 const POLL_MS = { local: 15, active: 50, idle: 500 }
@@ -19,13 +21,33 @@ const STOP_MS = 3000
 /** A failure that persists is reported again after this many milliseconds. */
 const REPORT_MS = 60_000
 
-const checkOptions = checker('outbox()', { onError: ofType('function') }, {})
+const checkOptions = checker(
+  'outbox()',
+  {
+    topics: mustBe(
+      'an array of one or more topic names',
+      (value) => Array.isArray(value) && value.length > 0 && value.every(isName),
+    ),
+    onError: ofType('function'),
+  },
+  {},
+)
+
+/** What a relay takes from its `Sluice` object. */
+interface RelayOwner {
+  readonly outbox: string | undefined
+  readonly requests: ClusterRequests
+  /** The started relays, to which this one adds itself. */
+  readonly running: Set<OutboxRelay>
+}
 
 /** The consecutive failures of one topic, or of the polls. */
 interface Failures {
   readonly count: number
   readonly retryAt: number
-  readonly reportedAt: number
+  readonly error: unknown
+  /** When each error code was last reported. */
+  readonly reportedAt: Map<unknown, number>
 }
 
 /** Polls an outbox table for topics with rows, and publishes each topic separately, so that a failing one blocks no other. */
@@ -50,8 +72,15 @@ export class OutboxRelay implements Outbox {
   #foundAt = -Infinity
   #errorCount = 0
 
-  /** @param running the client's started relays, to which this one adds itself @throws TypeError */
-  constructor(pool: unknown, options: OutboxOptions, requests: ClusterRequests, running: Set<OutboxRelay>) {
+  static {
+    guardMethods(this.prototype)
+  }
+
+  /** @throws TypeError */
+  constructor(pool: unknown, options: OutboxOptions, { outbox, requests, running }: RelayOwner) {
+    // With only a warning, the relay would publish the messages of another application.
+    if ('outbox' in Object(options))
+      throw new TypeError('Set "outbox" in the options of new Sluice(), not of outbox().')
     checkOptions(options)
     const onError = options.onError ?? printError
     const report = (error: unknown): void => {
@@ -62,19 +91,15 @@ export class OutboxRelay implements Outbox {
         printError(thrown)
       }
     }
-    this.#parts = {
-      session: SqlSession.ofPool(pool, 'The first argument of outbox()'),
-      requests,
-      relayId: randomUUID(),
-      report,
-    }
+    const session = SqlSession.ofPool(pool, 'The first argument of outbox()')
+    this.#parts = { table: new OutboxTable(session, outbox, options.topics ?? undefined), requests, report }
     this.#running = running
   }
 
   async start(): Promise<void> {
     if (this.#run !== undefined) return
     const [stopping, aborting] = [new AbortController(), new AbortController()]
-    const checked = this.#backlog()
+    const checked = this.#parts.table.backlog()
     const ended = checked.then(
       () => this.#poll(stopping.signal, aborting.signal),
       () => this.#forgetRun(),
@@ -103,9 +128,13 @@ export class OutboxRelay implements Outbox {
     this.#localAt = now
   }
 
+  drained(options: Parameters<Outbox['drained']>[0] = {}): Promise<void> {
+    return awaitDrained(this.#parts.table, options, (topic) => this.#failures.get(topic)?.error)
+  }
+
   async metrics(): Promise<string> {
-    const ages = await this.#backlog()
-    const failedCount = await this.#parts.session.select('SELECT count(*) FROM sluice.outbox_failed')
+    const ages = await this.#parts.table.backlog()
+    const { count: failedCount } = await this.#parts.table.failed()
     const metric = (
       name: string,
       type: string,
@@ -133,7 +162,7 @@ export class OutboxRelay implements Outbox {
         byTopic((topic) => this.#topics.get(topic)?.publishedCount),
       ),
       ...metric('sluice_outbox_failed_messages', 'gauge', 'Rows in sluice.outbox_failed', [
-        ` ${failedCount!}`,
+        ` ${failedCount}`,
       ]),
       ...metric('sluice_outbox_errors_total', 'counter', 'Errors that this relay has reported', [
         ` ${this.#errorCount}`,
@@ -151,15 +180,16 @@ export class OutboxRelay implements Outbox {
       }
     }
     while (!stopping.aborted) {
+      const startedAt = performance.now()
       await this.#attempt('', aborting, async () => {
-        for (const topic of (await this.#backlog()).keys()) {
+        for (const topic of (await this.#parts.table.backlog()).keys()) {
           if (this.#draining.has(topic) || !this.#mayRetry(topic)) continue
           this.#waiting.add(topic)
           this.#foundAt = performance.now()
         }
       })
       startWaiting()
-      await this.#pause(stopping)
+      await this.#pause(stopping, performance.now() - startedAt)
     }
     await Promise.all(this.#draining.values())
   }
@@ -181,14 +211,12 @@ export class OutboxRelay implements Outbox {
       this.#failures.delete(name)
     } catch (error) {
       const now = performance.now()
-      const { count, reportedAt } = this.#failures.get(name) ?? { count: 0, reportedAt: -Infinity }
-      const isReported = now - reportedAt >= REPORT_MS && !aborting.aborted
-      this.#failures.set(name, {
-        count: count + 1,
-        retryAt: now + backOffMs(count + 1),
-        reportedAt: isReported ? now : reportedAt,
-      })
-      if (isReported) this.#parts.report(error)
+      const { count = 0, reportedAt = new Map<unknown, number>() } = this.#failures.get(name) ?? {}
+      this.#failures.set(name, { count: count + 1, retryAt: now + backOffMs(count + 1), error, reportedAt })
+      const code = (error as { readonly code?: unknown } | undefined)?.code
+      if (aborting.aborted || now - (reportedAt.get(code) ?? -Infinity) < REPORT_MS) return
+      reportedAt.set(code, now)
+      this.#parts.report(error)
     }
   }
 
@@ -196,11 +224,13 @@ export class OutboxRelay implements Outbox {
     return performance.now() >= (this.#failures.get(name)?.retryAt ?? 0)
   }
 
-  #pause(stopping: AbortSignal): Promise<void> {
+  #pause(stopping: AbortSignal, pollMs: number): Promise<void> {
     const now = performance.now()
     const pace =
       now - this.#localAt < ACTIVE_MS ? 'local' : now - this.#foundAt < ACTIVE_MS ? 'active' : 'idle'
-    const pauseMs = Math.max(POLL_MS[pace], (this.#failures.get('')?.retryAt ?? 0) - now)
+    // Polls are slow while an old snapshot, such as that of pg_dump, keeps the deleted rows in the table.
+    const relievingMs = Math.min(2 * pollMs, POLL_MS.idle)
+    const pauseMs = Math.max(POLL_MS[pace], relievingMs, (this.#failures.get('')?.retryAt ?? 0) - now)
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, stopping.aborted ? 0 : pauseMs)
       this.#wake = () => {
@@ -208,14 +238,6 @@ export class OutboxRelay implements Outbox {
         resolve()
       }
     })
-  }
-
-  /** Returns the age in seconds of the oldest row of each topic that has rows. */
-  async #backlog(): Promise<ReadonlyMap<string, number>> {
-    const json = await this.#parts.session.select(
-      'SELECT json_object_agg(topic, oldest_age_seconds) FROM sluice.outbox_backlog',
-    )
-    return new Map(Object.entries(JSON.parse(json ?? '{}') as Record<string, number>))
   }
 
   #forgetRun(): void {

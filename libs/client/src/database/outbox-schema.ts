@@ -1,3 +1,6 @@
+import { PUBLISH_SCHEMA } from './outbox-publish-schema.js'
+import { ROUNDS_SCHEMA } from './outbox-rounds-schema.js'
+
 /** The outbox's part of `DATABASE_SCHEMA`. */
 export const OUTBOX_SCHEMA: string = `CREATE TABLE IF NOT EXISTS sluice.settings (
   is_only_row boolean PRIMARY KEY DEFAULT true CHECK (is_only_row),
@@ -10,6 +13,7 @@ INSERT INTO sluice.settings DEFAULT VALUES ON CONFLICT DO NOTHING;
 CREATE TABLE IF NOT EXISTS sluice.outbox (
   id bigint GENERATED ALWAYS AS IDENTITY,
   -- A function's argument can have this collation or the default one, and only an index with this one serves both.
+  -- In a named outbox, the name and a slash precede the topic.
   topic text COLLATE "C" NOT NULL,
   key bytea,
   value bytea NOT NULL,
@@ -40,58 +44,7 @@ CREATE TABLE IF NOT EXISTS sluice.outbox_failed (
   PRIMARY KEY (topic, id)
 );
 
-CREATE OR REPLACE FUNCTION sluice.publish_bytes(
-  topic text, value bytea, key bytea DEFAULT NULL, headers jsonb DEFAULT NULL,
-  deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL
-) RETURNS bigint LANGUAGE plpgsql AS $$
-DECLARE
-  size_bytes bigint := octet_length(value) + coalesce(octet_length(key), 0);
-  bytes_max integer := (SELECT message_bytes_max FROM sluice.settings);
-  problem text;
-  new_id bigint;
-BEGIN
-  headers := nullif(headers, 'null');
-  IF jsonb_typeof(headers) = 'object' THEN
-    headers := jsonb_strip_nulls(headers);
-    SELECT size_bytes + coalesce(sum(octet_length(name) + octet_length(content #>> '{}')), 0), CASE
-        WHEN count(*) > 100 THEN 'a message can have at most 100 headers'
-        WHEN bool_or(jsonb_typeof(content) <> 'string') THEN 'the value of a header must be a string'
-        WHEN bool_or(name LIKE 'sluice.%') THEN 'header names that begin with sluice. are reserved'
-      END
-    INTO size_bytes, problem FROM jsonb_each(headers) AS header (name, content);
-  END IF;
-  problem := CASE
-    WHEN topic IS NULL OR topic COLLATE "C" !~ '^[A-Za-z0-9._-]{1,200}$' OR topic IN ('.', '..')
-      THEN format('the topic must be 1 to 200 letters, digits, dots, underscores or hyphens, not %L', left(topic, 60))
-    WHEN value IS NULL THEN 'the value must not be null'
-    WHEN jsonb_typeof(headers) <> 'object' THEN 'the headers must be a JSON object'
-    WHEN size_bytes > bytes_max
-      THEN format('the message is %s bytes including its key and headers; the limit is %s', size_bytes, bytes_max)
-    WHEN deliver_at > clock_timestamp() + interval '8784 hours' THEN 'deliver_at must be at most 366 days from now'
-    WHEN schedule_id IS NOT NULL AND deliver_at IS NULL THEN 'schedule_id needs deliver_at'
-    WHEN octet_length(schedule_id) > 200 OR schedule_id IN ('', '.', '..') OR schedule_id ~ '[[:cntrl:]]'
-      THEN 'schedule_id must have 1 to 200 bytes without control characters, and must not be . or ..'
-    ELSE problem
-  END;
-  IF problem IS NOT NULL THEN
-    RAISE invalid_parameter_value USING MESSAGE = 'sluice.publish: ' || problem;
-  END IF;
-  INSERT INTO sluice.outbox AS added (topic, key, value, headers, deliver_at, schedule_id)
-  VALUES (topic, key, value, headers, deliver_at, schedule_id) RETURNING added.id INTO new_id;
-  RETURN new_id;
-END $$;
-
-${['text', 'json', 'jsonb']
-  .map(
-    (type) => `CREATE OR REPLACE FUNCTION sluice.publish(
-  topic text, value ${type}, key text DEFAULT NULL, headers jsonb DEFAULT NULL,
-  deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL
-) RETURNS bigint LANGUAGE sql AS $$
-  SELECT sluice.publish_bytes(topic, convert_to(value::text, 'UTF8'), convert_to(key, 'UTF8'), headers, deliver_at, schedule_id)
-$$;`,
-  )
-  .join('\n\n')}
-
+${PUBLISH_SCHEMA}
 -- The oldest unpublished message of each topic. It costs one index lookup per topic, however many messages wait.
 CREATE OR REPLACE VIEW sluice.outbox_backlog AS
 WITH RECURSIVE oldest AS (
@@ -111,7 +64,7 @@ RETURNS TABLE (place tid, message sluice.outbox) LANGUAGE sql STABLE AS $$
   ) AS found
 $$;
 
--- Deletes the rows of the round that the relay has published, and returns the next round as JSON, if there is one.
+-- What relays of version 0.4.0 call instead of sluice.outbox_claim.
 CREATE OR REPLACE FUNCTION sluice.outbox_next(for_topic text, by_relay uuid, published uuid, opens boolean)
 RETURNS json LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off AS $$
 DECLARE
@@ -171,11 +124,12 @@ BEGIN
   RETURN FOUND;
 END $$;
 
--- Gives the open round a new source id, after this database was restored or cloned. Returns false if it is not open.
+-- What relays of version 0.4.0 call instead of sluice.outbox_freeze.
 CREATE OR REPLACE FUNCTION sluice.outbox_restart(for_topic text, of_round uuid) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   UPDATE sluice.outbox_rounds SET source = gen_random_uuid(), token = gen_random_uuid()
   WHERE topic = for_topic AND token = of_round;
   RETURN FOUND;
 END $$;
-`
+
+${ROUNDS_SCHEMA}`

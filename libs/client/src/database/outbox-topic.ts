@@ -1,53 +1,56 @@
-import { ImplicitProducer } from '../publish/implicit-producer.js'
 import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { isCode, SluiceError } from '../sluice-error.js'
-import { type SqlSession, sqlText } from './sql-session.js'
+import { RoundProbe } from './outbox-probe.js'
+import { OutboxSender, RejectedRow } from './outbox-sender.js'
+import type { ClosedRound, OutboxTable, Positions, Round } from './outbox-table.js'
 
 export interface OutboxTopicParts {
-  readonly session: SqlSession
+  readonly table: OutboxTable
   readonly requests: ClusterRequests
-  /** A UUID that identifies this relay in the leases of rounds. */
-  readonly relayId: string
   readonly report: (error: unknown) => void
 }
 
-/** The result of `sluice.outbox_next`. */
-interface Round {
-  readonly source: string
-  readonly number: number
+/** What a relay keeps between its attempts at one round. */
+interface Progress {
   readonly token: string
-  readonly messages: readonly (readonly [
-    id: string,
-    value: string,
-    key: string | null,
-    headers: object | null,
-    deliverAt: number | null,
-    scheduleId: string | null,
-  ])[]
+  readonly probe: RoundProbe
+  readonly positions: Positions
+  readonly reported: Set<keyof typeof RESTORES>
 }
 
-/** How long a round is retried before its lease is renewed, in milliseconds. */
-const SEND_MS = 2000
-const PERMANENT = new Set(['INVALID_REQUEST', 'MESSAGE_TOO_LARGE', 'PAYLOAD_TOO_LARGE'])
+const ROUND_BYTES_MAX = 512 * 1024
+/** How often a relay that publishes every round compares its positions with the cluster's, in milliseconds. */
+const COMPARE_MS = 1000
+
+const RESTORES = {
+  SOURCE_BEHIND: (topic: string) =>
+    `The database was restored or cloned, so topic ${topic} may have messages of transactions that it lacks. The relay continues under a new source id, and may publish again what was in the outbox at that time.`,
+  SOURCE_AHEAD: (topic: string) =>
+    `Topic ${topic} lacks messages that this outbox has published: the cluster was restored, the topic was deleted, or another cluster relays the same outbox. The relay continues, but cannot publish them again.`,
+}
 
 /**
  * Publishes one topic's outbox rows in numbered rounds. The database fixes a round's rows before they are sent, and the
  * round's number is their source position. The topic therefore stores them once, whichever relays send them, and
- * however late.
+ * however late. A round that cannot be sent whole is frozen, and its rows that are not stored join later rounds.
  */
 export class OutboxTopic {
-  /** The number of messages that this relay has published, not counting those that another one had already stored. */
-  publishedCount = 0
   readonly #topic: string
   readonly #parts: OutboxTopicParts
-  readonly #producer: ImplicitProducer
-  /** The token of the last round that the cluster has stored. */
-  #published: string | undefined
+  readonly #sender: OutboxSender
+  #bytesMax = ROUND_BYTES_MAX
+  #progress: Progress | undefined
+  #closed: (ClosedRound & Pick<Round, 'source' | 'number'>) | undefined
+  #comparedAt = -Infinity
 
   constructor(topic: string, parts: OutboxTopicParts) {
     this.#topic = topic
-    this.#producer = new ImplicitProducer(parts.requests, topic)
+    this.#sender = new OutboxSender(topic, parts.requests)
     this.#parts = parts
+  }
+
+  get publishedCount(): number {
+    return this.#sender.publishedCount
   }
 
   /**
@@ -55,91 +58,100 @@ export class OutboxTopic {
    * @throws SluiceError; the error of the user's database library
    */
   async drain(goesOn: () => boolean, signal: AbortSignal): Promise<void> {
+    const { table, report } = this.#parts
     for (let opens = true; ; opens = goesOn()) {
-      const next = await this.#call(
-        'outbox_next',
-        uuid(this.#parts.relayId),
-        uuid(this.#published),
-        String(opens),
-      )
-      if (next === undefined) return
-      const round = JSON.parse(next) as Round
+      const round = await table.claim(this.#topic, this.#closed, { opens, bytesMax: this.#bytesMax })
+      if (round === undefined) return
       try {
-        await this.#send(round, signal)
-        this.#published = round.token
+        await this.#publish(round, signal).catch((error: unknown) => this.#recover(round, error))
       } catch (error) {
-        await this.#recover(round, error)
+        this.#comparedAt = -Infinity
+        if (!signal.aborted) await table.release(this.#topic).catch(report)
+        throw error
       }
     }
   }
 
   close(): Promise<void> {
-    return this.#producer.deregister({ deadline: 0, signal: AbortSignal.timeout(SEND_MS) })
+    return this.#sender.close()
   }
 
-  async #send({ source, number, token, messages }: Round, signal: AbortSignal): Promise<void> {
-    const { requests } = this.#parts
-    const deadline = performance.now() + SEND_MS
-    const body = {
-      producer_id: this.#producer.id ?? (await this.#producer.register({ deadline, signal })),
-      topic_name: this.#topic,
-      source: { id: `outbox-${source}`, position: number, token },
-      // PostgreSQL breaks base64 into lines.
-      messages: messages.map(([, value, key, headers, deliverAt, scheduleId]) => ({
-        message_base64: value.replaceAll('\n', ''),
-        key_base64: key?.replaceAll('\n', ''),
-        headers: headers ?? undefined,
-        deliver_at: deliverAt ?? undefined,
-        schedule_id: scheduleId ?? undefined,
-      })),
+  async #publish(round: Round, signal: AbortSignal): Promise<void> {
+    const { source, number, token, recovery = null } = round
+    const { probe, positions } = this.#progressOf(round)
+    if (recovery === null && (await this.#isBehind(round, signal))) return this.#restart(round, true)
+    // It is reported before the round is closed, so that a crash cannot hide it.
+    if (recovery === 'restart') this.#reportRestore(round, 'SOURCE_BEHIND')
+    const send = async (part: Round): Promise<void> => {
+      for (const partition of await this.#sender.send(part, signal)) positions[partition] = number
     }
-    const response = await requests.post('producer/produce', body, { deadline, signal })
-    for (const { count = 1, duplicate } of response['messages'] as readonly {
-      count?: number
-      duplicate?: true
-    }[])
-      if (duplicate !== true) this.publishedCount += count
+    let storedIds: readonly string[] | undefined
+    if (recovery === null) await send(round)
+    else storedIds = await probe.storedIds(send)
+    this.#closed = { source, number, token, storedIds, positions }
+    this.#progress = undefined
   }
 
-  /** Changes the round so that sending it can succeed, or rethrows the error if only a retry can help. */
+  /** Returns whether another database has used the round's source id, and reports rounds that the cluster has lost. */
+  async #isBehind(round: Round, signal: AbortSignal): Promise<boolean> {
+    const now = performance.now()
+    const isCopy = round.isNew === true && round.isCopy === true
+    const isNext = this.#closed?.source === round.source && this.#closed.number + 1 === round.number
+    if (isNext && now - this.#comparedAt < COMPARE_MS) return isCopy
+    const stored = await this.#sender.positionsOf(round, signal)
+    this.#comparedAt = now
+    if (stored === undefined) return isCopy
+    const actual = new Map(stored.map(({ partition = '', position }) => [partition, position]))
+    for (const [partition, confirmed] of Object.entries(round.positions ?? {})) {
+      const position = actual.get(partition) ?? 0
+      if (position >= confirmed) continue
+      this.#progressOf(round).positions[partition] = position
+      this.#reportRestore(round, 'SOURCE_AHEAD')
+    }
+    return isCopy || stored.some(({ position, token }) => position >= round.number && token !== round.token)
+  }
+
+  /** Changes the round so that publishing it can succeed, or rethrows the error if only a retry can help. */
   async #recover(round: Round, error: unknown): Promise<void> {
-    const { report } = this.#parts
-    // The next attempt registers a new producer, which creates the topic again if it was deleted.
-    if (isCode(error, 'PRODUCER_NOT_FOUND') || isCode(error, 'TOPIC_NOT_FOUND'))
-      this.#producer.invalidate(this.#producer.id)
-    // The producer of an idle relay expires, which is not a failure.
-    if (isCode(error, 'PRODUCER_NOT_FOUND')) return
-    if (isCode(error, 'SOURCE_BEHIND')) {
-      // If the round is no longer open, another relay has simply gone ahead.
-      if ((await this.#call('outbox_restart', uuid(round.token))) !== 'true') return
-      const text = `Topic ${this.#topic} is ahead of this outbox, so the database was restored or cloned. The relay continues under a new source id, and may publish some messages again.`
-      report(new SluiceError('SOURCE_BEHIND', text, { retriable: false, outcome: 'unknown', cause: error }))
+    const { table, report } = this.#parts
+    if (error instanceof RejectedRow) {
+      const { id, message, cause } = error
+      if (!(await table.reject(this.#topic, round, id, message))) return
+      const text = `Row ${id} for topic ${this.#topic} was moved to sluice.outbox_failed: ${message}`
+      report(new SluiceError(cause.code, text, { retriable: false, outcome: 'no', cause }))
       return
     }
-    const id = rejectedRow(round, error)
-    if (id === undefined) throw error
-    const { code, message } = error as SluiceError
-    const reason = message.replace(/^messages\[\d+\][.:] ?/, '')
-    if ((await this.#call('outbox_reject', uuid(round.token), `${BigInt(id)}`, sqlText(reason))) !== 'true')
-      return
-    const text = `Row ${id} for topic ${this.#topic} was moved to sluice.outbox_failed: ${reason}`
-    report(new SluiceError(code, text, { retriable: false, outcome: 'no', cause: error }))
+    if (!(error instanceof SluiceError) || typeof round.recovery === 'string') throw error
+    if (isCode(error, 'SOURCE_BEHIND')) return this.#restart(round, error.outcome === 'no')
+    if (!isCode(error, 'PAYLOAD_TOO_LARGE') || round.messages.length === 1) throw error
+    await table.freeze(this.#topic, round, 'split', error.outcome === 'no')
+    this.#bytesMax = Math.min(this.#bytesMax, Math.floor((round.sizeBytes ?? Infinity) / 2))
   }
 
-  #call(name: string, ...parameters: readonly string[]): Promise<string | undefined> {
-    return this.#parts.session.select(`sluice.${name}(${[sqlText(this.#topic), ...parameters].join(', ')})`)
+  /** Continues under a new source id, unless the round is no longer open because another relay has simply gone ahead. */
+  async #restart(round: Round, isUnsent: boolean): Promise<void> {
+    const { table } = this.#parts
+    if (table.isUpgraded) await table.freeze(this.#topic, round, 'restart', isUnsent)
+    else if (await table.restart(this.#topic, round)) this.#reportRestore(round, 'SOURCE_BEHIND')
   }
-}
 
-function uuid(text: string | undefined): string {
-  return `${sqlText(text)}::uuid`
-}
+  #progressOf(round: Round): Progress {
+    if (this.#progress?.token !== round.token)
+      this.#progress = {
+        token: round.token,
+        probe: new RoundProbe(round),
+        positions: {},
+        reported: new Set(),
+      }
+    return this.#progress
+  }
 
-/** Returns the id of the row that the cluster can never accept, if the error names one. */
-function rejectedRow({ messages }: Round, error: unknown): string | undefined {
-  if (!(error instanceof SluiceError) || !PERMANENT.has(error.code) || error.outcome !== 'no')
-    return undefined
-  if (error.code === 'PAYLOAD_TOO_LARGE' && messages.length === 1) return messages[0]![0]
-  const [, index] = /^messages\[(\d+)\]/.exec(String(error.response['field'])) ?? []
-  return messages[Number(index)]?.[0]
+  #reportRestore(round: Round, code: keyof typeof RESTORES): void {
+    const { reported } = this.#progressOf(round)
+    if (reported.has(code)) return
+    reported.add(code)
+    this.#parts.report(
+      new SluiceError(code, RESTORES[code](this.#topic), { retriable: false, outcome: 'unknown' }),
+    )
+  }
 }

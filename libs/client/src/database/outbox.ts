@@ -1,8 +1,10 @@
 /** The options of `outbox()`. */
 export interface OutboxOptions {
+  /** The topics whose messages this relay publishes. Default: all topics of the client's outbox. */
+  readonly topics?: readonly string[] | undefined
   /**
-   * Called when the relay fails and will retry, moves a message to `sluice.outbox_failed`, or finds that the database was
-   * restored. Default: logs to standard error.
+   * Called when the relay fails and will retry, moves a message to `sluice.outbox_failed`, or finds that the database
+   * (`SOURCE_BEHIND`) or the cluster (`SOURCE_AHEAD`) was restored. Default: logs to standard error.
    */
   readonly onError?: ((error: unknown) => void) | undefined
 }
@@ -16,6 +18,13 @@ export interface Outbox {
   start(): Promise<void>
   /** Stops the relay after the request in flight. Unpublished messages stay in the table. `close()` also stops it. */
   stop(): Promise<void>
+  /**
+   * Resolves when the outbox has no committed message left for this relay's topics, whichever relay published them. It is
+   * meant for tests, and needs real timers.
+   * @param options `timeoutMs` defaults to 30,000
+   * @throws SluiceError NOT_DRAINED at the timeout, or as soon as `sluice.outbox_failed` has a row for these topics
+   */
+  drained(options?: { readonly timeoutMs?: number | undefined }): Promise<void>
   /** Returns the relay's metrics in the Prometheus text format. It queries the database. */
   metrics(): Promise<string>
 }

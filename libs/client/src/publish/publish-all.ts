@@ -1,3 +1,4 @@
+import { hasTransaction } from '../database/transaction-guard.js'
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
 import type { EncodedMessage, OutgoingMessage, PublishResult } from './outgoing-message.js'
@@ -64,8 +65,10 @@ export async function publishAll(messages: Messages, parts: PublishAllParts): Pr
 export function checkOutgoing<Value>(message: OutgoingMessage<Value>): OutgoingMessage<Value> {
   const given: unknown = message
   if (typeof given === 'object' && given !== null && 'value' in given) {
-    if (!('transaction' in given)) return message
-    throw invalidMessage('publishAll() cannot use a transaction. Call publish() for each message.')
+    if (!('transaction' in given) && !hasTransaction(given)) return message
+    throw invalidMessage(
+      'A single message of publishAll() cannot use a transaction. Pass { transaction } after the messages.',
+    )
   }
   throw invalidMessage(`publishAll() expects objects such as { value, key }, not ${shown(given)}`)
 }

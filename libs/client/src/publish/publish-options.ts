@@ -39,7 +39,6 @@ export interface PublishOptions {
   readonly acks?: 'quorum' | 'leader' | undefined
   /**
    * Publishes a null value, which Kafka consumers treat as the deletion of the key. The value must be `null` or empty.
-   * It cannot be combined with a delay or a transaction.
    */
   readonly tombstone?: boolean | undefined
 }
@@ -60,13 +59,26 @@ export type WithDelay = DelayOptions & ({ readonly delayMs: number } | { readonl
 /** The options of `publish()` for a message that is published only if the application's transaction commits. */
 export interface TransactionOptions extends Pick<
   DelayOptions,
-  'key' | 'headers' | 'delayMs' | 'deliverAt' | 'scheduleId'
+  'key' | 'headers' | 'tombstone' | 'delayMs' | 'deliverAt' | 'scheduleId'
 > {
   /**
    * An open transaction of node-postgres, postgres.js, Kysely, Knex, Drizzle or Prisma. The message is inserted into the
-   * outbox table, from which a relay publishes it. `key`, `headers` and the delay options apply as usual.
+   * outbox table, from which a relay publishes it. `key`, `headers`, `tombstone` and the delay options apply as usual.
    */
   readonly transaction: object
+}
+
+/** The options of `publishAll()` and `cancel()` that make them take effect only if the application's transaction commits. */
+export interface InTransaction {
+  /** An open transaction, as for `publish()`. */
+  readonly transaction: object
+}
+
+/** Returns whether options have `transaction`. Even `undefined` counts, so that a missing transaction is an error. */
+export function joinsTransaction(options: unknown, method: string): options is InTransaction {
+  if (typeof options !== 'object' || options === null) return false
+  warnOfUnknownOptions(options, { method, known: new Set(['transaction']), hints: {} })
+  return 'transaction' in options
 }
 
 /** A `deliverAt` number below this, the start of 1980, is probably in seconds. */
@@ -152,8 +164,6 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
   if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader')
     throw invalid('acks', "'quorum' or 'leader'", acks)
   if (isGiven(tombstone) && typeof tombstone !== 'boolean') throw invalid('tombstone', 'a boolean', tombstone)
-  if (tombstone === true && 'transaction' in options)
-    throw invalidMessage('tombstone cannot be combined with transaction')
   const { delayMs, deliverAt, scheduleId } = options as Record<keyof DelayOptions, unknown>
   if (isGiven(delayMs ?? deliverAt ?? scheduleId)) checkDelay({ delayMs, deliverAt, scheduleId })
 }

@@ -41,6 +41,7 @@ import { listHealthChecks } from './list-health-checks.js'
 import { listPartitions } from './list-partitions.js'
 import { listScheduled } from './list-scheduled.js'
 import { listSchedules } from './list-schedules.js'
+import { getSource } from './get-source.js'
 import { listSources } from './list-sources.js'
 import { listTopicStats } from './list-topic-stats.js'
 import { listTopics } from './list-topics.js'
@@ -83,6 +84,7 @@ export const API = {
   produce,
   deregisterProducer,
   listSources,
+  getSource,
   deleteSource,
   listScheduled,
   cancelScheduled,

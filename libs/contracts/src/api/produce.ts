@@ -1,6 +1,6 @@
 import { DURABILITIES, OWN_HEADER_PREFIX } from '@sluice/domain'
 import Type from 'typebox'
-import { objectSchema, optional } from '../definition/fields.js'
+import { objectSchema, optional, required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { Count, List, Marker, Strict, Success } from '../definition/response.js'
 import { BASE64, BOOLEAN, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
@@ -67,6 +67,13 @@ export const messageFields = {
   ),
 }
 
+const cancellation = {
+  cancel_schedule_id: required(
+    SCHEDULE_ID,
+    'Cancels the waiting message with this `schedule_id`, if there is one.',
+  ),
+}
+
 const body = {
   ...producerFields,
   acks: optional(
@@ -91,10 +98,13 @@ const body = {
   ...messageFields,
   messages: optional(
     list(
-      { schema: { anyOf: [STRING.schema, objectSchema(messageFields)] }, parse: unparsed },
+      {
+        schema: { anyOf: [STRING.schema, objectSchema(messageFields), objectSchema(cancellation)] },
+        parse: unparsed,
+      },
       MESSAGES_PER_REQUEST_MAX,
     ),
-    'A batch, instead of a single message. Each item is a string, or an object with the fields from `message` to `schedule_id`.',
+    'A batch, instead of a single message. Each item is a string, or an object with the fields from `message` to `schedule_id`. With `source`, an item can instead have only `cancel_schedule_id`, which cancels a delayed message in order with the other items.',
   ),
 }
 

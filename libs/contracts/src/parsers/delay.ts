@@ -2,10 +2,12 @@ import { DELAY_MS_MAX, PLAUSIBLE_TIME_MIN_MS } from '@sluice/domain'
 import { integer, TIME, type ValueType } from '../definition/value-types.js'
 import { invalidField, type RequestFields, shown } from '../request-fields.js'
 
-/** When a delayed message is due, as the client requested it. It has either `delayMs` or `deliverAt`. */
+/** When a delayed message is due, as the client requested it. It has `delayMs`, `deliverAt` or `cancels`. */
 export interface DelayInput {
   readonly delayMs?: number
   readonly deliverAt?: number
+  /** Set if the message only removes the waiting one with its `scheduleId`. */
+  readonly cancels?: true
   /** A later message with this id replaces this one while it waits. */
   readonly scheduleId: string | undefined
 }

@@ -21,7 +21,7 @@ import {
 } from '../definition/value-types.js'
 import { invalidField, RequestFields, shown, TOPIC_SPELLINGS } from '../request-fields.js'
 import { toTimestamp } from '../timestamp.js'
-import { type DelayInput, parseDelay } from './delay.js'
+import { type DelayInput, parseDelay, SCHEDULE_ID } from './delay.js'
 
 /** A message as the client sent it, before it is encoded as a record. */
 export interface MessageInput {
@@ -100,6 +100,7 @@ const MESSAGE_FIELDS = [
   'schedule_id',
 ] as const
 const IN_LIST: ReadonlySet<string> = new Set(MESSAGE_FIELDS)
+const CANCELLATION: ReadonlySet<string> = new Set(['cancel_schedule_id'])
 const SINGLE: ReadonlySet<string> = new Set([
   'producer_id',
   'clock_offset_ms',
@@ -157,6 +158,17 @@ function parseList(
   return list.map((entry: unknown, i) => {
     if (isValue(entry)) return parseValue(entry, i, limits)
     const path = `messages[${i}]`
+    if (typeof entry === 'object' && entry !== null && 'cancel_schedule_id' in entry)
+      return at(path, () => {
+        const field = 'cancel_schedule_id'
+        const scheduleId = SCHEDULE_ID.parse(new RequestFields(entry, CANCELLATION).value(field), field)
+        if (fields.value('source') === undefined)
+          throw invalidField(
+            field,
+            'needs source. Otherwise, use DELETE /topics/{topic}/scheduled/{schedule_id}.',
+          )
+        return { ...parseValue('', i, limits), delay: { cancels: true, scheduleId } }
+      })
     return at(path, () => parseMessage(new RequestFields(entry, IN_LIST), topic, limits, `${path}.`))
   })
 }

@@ -111,6 +111,9 @@ export const ERASED_MESSAGES_LEVEL = 5
 /** From this feature level on, a produce request can carry a source position, and messages can be scheduled. */
 export const SOURCES_LEVEL = 5
 
+/** From this feature level on, a request with a source position can cancel delayed messages. */
+export const SOURCE_CANCELLATIONS_LEVEL = 6
+
 /** From this feature level on, a consumer can have a rate limit. */
 export const RATE_LIMITS_LEVEL = 5
 

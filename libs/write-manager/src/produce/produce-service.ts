@@ -15,6 +15,7 @@ import {
   LEADER_ACKS_LEVEL,
   type PartitionInfo,
   SHARED_DEDUP_IDS_LEVEL,
+  SOURCE_CANCELLATIONS_LEVEL,
   SOURCES_LEVEL,
   type ProducerInfo,
   type TopicInfo,
@@ -334,6 +335,8 @@ export class Publishing {
     for (const [i, { delay }] of messages.entries())
       if (delay !== undefined) checkDueTime(delay, now, single ? '' : `messages[${i}].`)
     await checkLevel(this.#metadata, 'delay_ms', SOURCES_LEVEL)
+    if (messages.some(({ delay }) => delay?.cancels === true))
+      await checkLevel(this.#metadata, 'cancel_schedule_id', SOURCE_CANCELLATIONS_LEVEL)
     return this.#scheduleLogs.open(topic)
   }
 

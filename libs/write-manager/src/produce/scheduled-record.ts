@@ -10,7 +10,7 @@ import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
 import { bytesOf } from './message-record.js'
 import { partitionIndexOfKey } from './murmur2.js'
 
-/** Converts a delayed message to the record that adds it to its topic's schedule log. */
+/** Converts a delayed message or a cancellation to a record of its topic's schedule log. */
 export function delayedRecordOf(
   message: MessageInput,
   {
@@ -19,8 +19,9 @@ export function delayedRecordOf(
     clockOffsetMs,
   }: { readonly topic: TopicInfo; readonly now: number; readonly clockOffsetMs: number | undefined },
 ): RecordData {
-  const { scheduleId } = message.delay!
+  const { scheduleId, cancels } = message.delay!
   const name = scheduleId === undefined ? undefined : scheduledName('delayed', scheduleId)
+  if (cancels === true) return scheduleRecord({ kind: 'cancel', name: name! }, now)
   const scheduled = scheduledMessageOf(message, topic, { dueAt: dueTimeOf(message.delay!, now), name })
   const details =
     message.timestamp === undefined ? scheduled.details : { ...scheduled.details, clockOffsetMs }

@@ -7,7 +7,7 @@ import type { FastifyInstance } from 'fastify'
 
 const TIME = { timeoutMs: 10_000 }
 
-/** Adds the routes that list and delete the source positions of a topic. */
+/** Adds the routes that read and delete the source positions of a topic. */
 export function addSourceRoutes(
   app: FastifyInstance,
   { metadata, schedules }: Pick<ClusterClient, 'metadata' | 'schedules'>,
@@ -31,6 +31,19 @@ export function addSourceRoutes(
       if (!id.startsWith(SCHEDULER_SOURCE)) positions.set(id, Math.max(position, positions.get(id) ?? 0))
     const { rows, ...next } = pageOf([...positions.keys()].sort(), page, (id) => id)
     return { sources: rows.map((id) => ({ id, position: positions.get(id)! })), ...next }
+  })
+
+  serve(app, API.getSource, async ({ topic, sourceId }) => {
+    const stored = (await partitionsOf(topic)).map(async (partition) =>
+      (await schedules.sources(partition.groupId, TIME))
+        .filter(({ id }) => id === sourceId && !id.startsWith(SCHEDULER_SOURCE))
+        .map(({ position, token }) => ({
+          ...(partition.topic === topic ? { partition: partition.name } : {}),
+          position,
+          token,
+        })),
+    )
+    return { partitions: (await Promise.all(stored)).flat() }
   })
 
   serve(app, API.deleteSource, async ({ topic, sourceId }) => {

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
-import { DATABASE_SCHEMA, type Outbox, type Sluice } from '@sluice/client'
+import { DATABASE_SCHEMA, type Outbox, type Sluice, SluiceError } from '@sluice/client'
 import { messageOf, networkReason } from '@sluice/foundation'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import pg from 'pg'
@@ -10,6 +10,7 @@ import { remoteCommand } from './remote-command.js'
 
 interface RelayFlags {
   readonly databaseUrl: string
+  readonly topic?: readonly string[]
   readonly metricsPort?: number
   readonly metricsHost: string
   readonly json?: true
@@ -38,6 +39,12 @@ export function addOutboxCommands(program: Command, context: MessageContext): vo
         .env('OUTBOX_DATABASE_URL')
         .makeOptionMandatory(),
     )
+    .option('--outbox <name>', 'relay this named outbox (default: the outbox without a name)')
+    .option(
+      '--topic <name>',
+      'relay only this topic; can be repeated (default: all topics)',
+      (name: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), name],
+    )
     .option('--metrics-port <port>', 'serve Prometheus metrics at /metrics on this port', parsePort)
     .option('--metrics-host <address>', 'address on which the metrics are served', '127.0.0.1')
   remoteCommand<RelayFlags>(relay, context, (sluice, flags) => runRelay(sluice, flags, context), {
@@ -63,7 +70,11 @@ async function runRelay(sluice: Sluice, flags: RelayFlags, context: MessageConte
   })
   // The pool replaces an idle connection that breaks.
   pool.on('error', () => undefined)
-  const outbox = sluice.outbox(pool, { onError: (error) => log('error', networkReason(error)) })
+  const outbox = sluice.outbox(pool, {
+    topics: flags.topic,
+    onError: (error) =>
+      log('error', error instanceof SluiceError ? `${error.code}: ${error.message}` : networkReason(error)),
+  })
   let server: Server | undefined
   try {
     await outbox.start()

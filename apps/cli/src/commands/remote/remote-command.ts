@@ -24,6 +24,8 @@ export interface RemoteFlags {
   readonly keyFile?: string
   readonly caFile?: string
   readonly json?: true
+  /** Only `sluice relay` has this flag. */
+  readonly outbox?: string
 }
 
 /** Request timeout in milliseconds. It is short, because a user is waiting. */
@@ -80,6 +82,7 @@ export function connect(
   return new Sluice(clusterAddress(flags, env), {
     key: accessKey(flags, env),
     caFile: flags.caFile ?? (env['SLUICE_TLS_CA_FILE']?.trim() || undefined),
+    outbox: flags.outbox,
     ...options,
   })
 }

@@ -1,0 +1,103 @@
+/*
+ * The functions of version 0.4.0 fail if `sluice.outbox` has more columns, so reserved headers mark the rows that are not
+ * ordinary messages.
+ */
+export const CANCEL_HEADER = 'sluice.cancel'
+/** Its value is null, which the cluster omits. A relay of version 0.4.0 therefore publishes an empty value. */
+export const TOMBSTONE_HEADER = 'sluice.tombstone'
+
+const OPTIONAL =
+  'headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL'
+
+/** The SQL functions that add rows to the outbox. */
+export const PUBLISH_SCHEMA: string = `-- Validates and inserts a row. The kind is message, tombstone or cancel.
+CREATE OR REPLACE FUNCTION sluice.outbox_add(
+  kind text, outbox text, topic text, value bytea, key bytea, headers jsonb, deliver_at timestamptz, schedule_id text
+) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE
+  size_bytes bigint := octet_length(value) + coalesce(octet_length(key), 0);
+  bytes_max integer := (SELECT message_bytes_max FROM sluice.settings);
+  problem text;
+  new_id bigint;
+BEGIN
+  headers := nullif(headers, 'null');
+  IF jsonb_typeof(headers) = 'object' THEN
+    headers := jsonb_strip_nulls(headers);
+    SELECT size_bytes + coalesce(sum(octet_length(name) + octet_length(content #>> '{}')), 0), CASE
+        WHEN count(*) > 100 THEN 'a message can have at most 100 headers'
+        WHEN bool_or(jsonb_typeof(content) <> 'string') THEN 'the value of a header must be a string'
+        WHEN bool_or(name LIKE 'sluice.%') THEN 'header names that begin with sluice. are reserved'
+      END
+    INTO size_bytes, problem FROM jsonb_each(headers) AS header (name, content);
+  END IF;
+  problem := CASE
+    WHEN topic IS NULL OR topic COLLATE "C" !~ '^[A-Za-z0-9._-]{1,200}$' OR topic IN ('.', '..')
+      THEN format('the topic must be 1 to 200 letters, digits, dots, underscores or hyphens, not %L', left(topic, 60))
+    WHEN outbox COLLATE "C" !~ '^[A-Za-z0-9._-]{1,200}$'
+      THEN format('the outbox must be 1 to 200 letters, digits, dots, underscores or hyphens, not %L', left(outbox, 60))
+    WHEN value IS NULL THEN 'the value must not be null'
+    WHEN jsonb_typeof(headers) <> 'object' THEN 'the headers must be a JSON object'
+    WHEN size_bytes > bytes_max
+      THEN format('the message is %s bytes including its key and headers; the limit is %s', size_bytes, bytes_max)
+    WHEN deliver_at > clock_timestamp() + interval '8784 hours' THEN 'deliver_at must be at most 366 days from now'
+    WHEN kind = 'cancel' AND schedule_id IS NULL THEN 'schedule_id must not be null'
+    WHEN kind <> 'cancel' AND schedule_id IS NOT NULL AND deliver_at IS NULL THEN 'schedule_id needs deliver_at'
+    WHEN octet_length(schedule_id) > 200 OR schedule_id IN ('', '.', '..') OR schedule_id ~ '[[:cntrl:]]'
+      THEN 'schedule_id must have 1 to 200 bytes without control characters, and must not be . or ..'
+    ELSE problem
+  END;
+  IF problem IS NOT NULL THEN
+    RAISE invalid_parameter_value USING MESSAGE = 'sluice.publish: ' || problem;
+  END IF;
+  headers := CASE kind
+    WHEN 'cancel' THEN '{"${CANCEL_HEADER}": true}'
+    WHEN 'tombstone' THEN coalesce(headers, '{}') || '{"${TOMBSTONE_HEADER}": null}'
+    ELSE headers
+  END;
+  INSERT INTO sluice.outbox AS added (topic, key, value, headers, deliver_at, schedule_id)
+  VALUES (concat_ws('/', outbox, topic), key, value, headers, deliver_at, schedule_id) RETURNING added.id INTO new_id;
+  RETURN new_id;
+END $$;
+
+CREATE OR REPLACE FUNCTION sluice.publish_bytes(
+  topic text, value bytea, key bytea DEFAULT NULL,
+  ${OPTIONAL}
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.outbox_add('message', NULL, topic, value, key, headers, deliver_at, schedule_id)
+$$;
+
+CREATE OR REPLACE FUNCTION sluice.publish_bytes_to(
+  outbox text, topic text, value bytea, key bytea DEFAULT NULL,
+  ${OPTIONAL}
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.outbox_add('message', coalesce(outbox, ''), topic, value, key, headers, deliver_at, schedule_id)
+$$;
+
+${['text', 'json', 'jsonb']
+  .map(
+    (type) => `CREATE OR REPLACE FUNCTION sluice.publish(
+  topic text, value ${type}, key text DEFAULT NULL,
+  ${OPTIONAL}
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.publish_bytes(topic, convert_to(value::text, 'UTF8'), convert_to(key, 'UTF8'), headers, deliver_at, schedule_id)
+$$;
+
+CREATE OR REPLACE FUNCTION sluice.publish_to(
+  outbox text, topic text, value ${type}, key text DEFAULT NULL,
+  ${OPTIONAL}
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.publish_bytes_to(outbox, topic, convert_to(value::text, 'UTF8'), convert_to(key, 'UTF8'), headers, deliver_at, schedule_id)
+$$;`,
+  )
+  .join('\n\n')}
+
+CREATE OR REPLACE FUNCTION sluice.publish_tombstone(topic text, key text, headers jsonb DEFAULT NULL, outbox text DEFAULT NULL)
+RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.outbox_add('tombstone', outbox, topic, '', convert_to(key, 'UTF8'), headers, NULL, NULL)
+$$;
+
+CREATE OR REPLACE FUNCTION sluice.cancel(topic text, schedule_id text, outbox text DEFAULT NULL)
+RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.outbox_add('cancel', outbox, topic, '', NULL, NULL, NULL, schedule_id)
+$$;
+`

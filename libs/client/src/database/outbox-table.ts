@@ -1,0 +1,162 @@
+import { randomUUID } from 'node:crypto'
+import { type SqlSession, sqlText } from './sql-session.js'
+import { hasSqlState } from './sql-state.js'
+
+const SERIALIZATION_FAILURE = '40001'
+const ATTEMPTS_MAX = 10
+
+/** A row of `sluice.outbox`, with its value and key in base64. */
+export type Row = readonly [
+  id: string,
+  value: string,
+  key: string | null,
+  headers: Readonly<Record<string, unknown>> | null,
+  deliverAt: number | null,
+  scheduleId: string | null,
+]
+
+/** Round numbers by partition name. The empty name stands for the topic's delayed messages. */
+export type Positions = Record<string, number>
+
+/** What follows a frozen round: smaller rounds, or rounds under a new source id. */
+export type Recovery = 'split' | 'restart'
+
+/** Rows that are published together. The schema of version 0.4.0 omits the optional fields. */
+export interface Round {
+  readonly source: string
+  readonly number: number
+  readonly token: string
+  readonly messages: readonly Row[]
+  readonly sizeBytes?: number
+  /** True if no relay has received this round before. */
+  readonly isNew?: boolean
+  /** True if the source id was copied from another database. */
+  readonly isCopy?: boolean
+  /** The last round that each partition has confirmed. */
+  readonly positions?: Readonly<Positions>
+  readonly recovery?: Recovery | null
+  /** The token under which a frozen round may have been sent. */
+  readonly sentToken?: string | null
+}
+
+/** The outcome of a round. */
+export interface ClosedRound {
+  readonly token: string
+  /** Default: all rows. */
+  readonly storedIds: readonly string[] | undefined
+  readonly positions: Readonly<Positions>
+}
+
+/** Returns whether a value is a valid name for a topic or an outbox. */
+export function isName(value: unknown): boolean {
+  return typeof value === 'string' && /^[\w.-]{1,200}$/.test(value)
+}
+
+/** One relay's access to the rows of its outbox and topics. */
+export class OutboxTable {
+  readonly #session: SqlSession
+  readonly #prefix: string
+  /** The SQL condition for this relay's rows. */
+  readonly #isOwn: string
+  readonly #relay = uuid(randomUUID())
+  #isUpgraded = false
+
+  constructor(session: SqlSession, outbox: string | undefined, topics: readonly string[] | undefined) {
+    this.#session = session
+    this.#prefix = outbox === undefined ? '' : `${outbox}/`
+    this.#isOwn =
+      topics === undefined
+        ? `left(topic, strpos(topic, '/')) = ${sqlText(this.#prefix)}`
+        : `topic IN (${topics.map((topic) => sqlText(this.#prefix + topic)).join(', ')})`
+  }
+
+  /** False if the last call of `backlog` found the schema of version 0.4.0. */
+  get isUpgraded(): boolean {
+    return this.#isUpgraded
+  }
+
+  /** Returns the age in seconds of the oldest row of each topic that has rows. @throws SluiceError SCHEMA_MISSING */
+  async backlog(): Promise<ReadonlyMap<string, number>> {
+    // A named outbox needs the current schema, and the cast fails without it.
+    const claim = this.#prefix === '' ? `to_regproc('sluice.outbox_claim')` : `'sluice.outbox_claim'::regproc`
+    const json = await this.#session.select(
+      `SELECT json_build_array(${claim} IS NOT NULL, json_object_agg(topic, oldest_age_seconds)) FROM sluice.outbox_backlog WHERE ${this.#isOwn}`,
+    )
+    const [isUpgraded, ages] = JSON.parse(json!) as [boolean, Record<string, number> | null]
+    this.#isUpgraded = isUpgraded
+    return new Map(Object.entries(ages ?? {}).map(([topic, age]) => [topic.slice(this.#prefix.length), age]))
+  }
+
+  /** Returns the number of rejected rows, and the topic and reason of one of them. */
+  async failed(): Promise<{ readonly count: number; readonly example: string | null }> {
+    const json = await this.#session.select(
+      `SELECT json_build_object('count', count(*), 'example', min(topic || ': ' || reason)) FROM sluice.outbox_failed WHERE ${this.#isOwn}`,
+    )
+    return JSON.parse(json!) as { count: number; example: string | null }
+  }
+
+  /** Closes a round if it is still open, and returns the next one, unless there is none or another relay holds it. */
+  async claim(
+    topic: string,
+    closed: ClosedRound | undefined,
+    { opens, bytesMax }: { readonly opens: boolean; readonly bytesMax: number },
+  ): Promise<Round | undefined> {
+    const common = [this.#relay, uuid(closed?.token), String(opens)]
+    const json = await (this.#isUpgraded
+      ? this.#call('outbox_claim', topic, [
+          ...common,
+          `${sqlText(closed?.storedIds && `{${closed.storedIds.join()}}`)}::bigint[]`,
+          `${sqlText(JSON.stringify(closed?.positions ?? {}))}::jsonb`,
+          String(bytesMax),
+        ])
+      : this.#call('outbox_next', topic, common))
+    return json === undefined ? undefined : (JSON.parse(json) as Round)
+  }
+
+  /**
+   * Stops relays from sending a round whole, if it is still open.
+   * @param isUnsent true if this relay's attempt has certainly stored nothing
+   */
+  async freeze(topic: string, round: Round, recovery: Recovery, isUnsent: boolean): Promise<void> {
+    const isUnused = isUnsent && round.isNew === true
+    await this.#call('outbox_freeze', topic, [
+      this.#relay,
+      uuid(round.token),
+      sqlText(recovery),
+      String(isUnused),
+    ])
+  }
+
+  /** Gives a round a new source id, in the schema of version 0.4.0. Returns false if it is no longer open. */
+  async restart(topic: string, { token }: Round): Promise<boolean> {
+    return (await this.#call('outbox_restart', topic, [uuid(token)])) === 'true'
+  }
+
+  /** Moves a row to `sluice.outbox_failed`. Returns false if its round is no longer open. */
+  async reject(topic: string, { token }: Round, id: string, reason: string): Promise<boolean> {
+    return (
+      (await this.#call('outbox_reject', topic, [uuid(token), `${BigInt(id)}`, sqlText(reason)])) === 'true'
+    )
+  }
+
+  /** Lets other relays take the open round at once. */
+  async release(topic: string): Promise<void> {
+    if (this.#isUpgraded) await this.#call('outbox_release', topic, [this.#relay])
+  }
+
+  async #call(name: string, topic: string, parameters: readonly string[]): Promise<string | undefined> {
+    const call = `sluice.${name}(${[sqlText(this.#prefix + topic), ...parameters].join(', ')})`
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#session.select(call)
+      } catch (error) {
+        // Relays conflict in a database whose default isolation level is above READ COMMITTED.
+        if (attempt === ATTEMPTS_MAX || !hasSqlState(error, SERIALIZATION_FAILURE)) throw error
+      }
+    }
+  }
+}
+
+function uuid(text: string | undefined): string {
+  return `${sqlText(text)}::uuid`
+}

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals'
 import { Sluice, type SluiceError, type StandardSchema } from '@sluice/client'
 import { startTestBroker, type TestBroker } from '../src/test-broker/index.js'
 
@@ -102,6 +102,29 @@ test('a tombstone needs a key and the tombstones option, and other values are st
   const problems: string[] = []
   await plain.subscribe({ follow: false, onInvalid: (_, problem) => problems.push(problem) }).next()
   expect(problems).toEqual(['the value is not JSON', expect.stringContaining('{ tombstones: true }')])
+})
+
+test('concurrent schedule edits keep their order per id, fail alone, warn once, and finish before close()', async () => {
+  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+  const service = new Sluice(broker.url)
+  const edits = Array.from({ length: 50 }, (_, n) => {
+    const set = (cron: string, value: string) => service.schedule('digests', `t${n}`, { cron }, value)
+    return Promise.all([
+      set(`${n} 9 1 1 MON`, 'old'),
+      set('never', '').catch((error: unknown) => (error as SluiceError).code),
+      service.unschedule('digests', `t${n}`),
+      set('@yearly', 'new'),
+    ])
+  })
+  await service.close()
+  expect(await sluice.request('GET', '/topics/digests/schedules')).toMatchObject({
+    schedules: edits.map(() => ({ message: 'new' })),
+  })
+  expect(await Promise.all(edits)).toMatchObject(
+    edits.map(() => [{ warnings: [expect.stringContaining('either')] }, 'INVALID_REQUEST', true, {}]),
+  )
+  expect(emitWarning).toHaveBeenCalledTimes(1)
+  emitWarning.mockRestore()
 })
 
 test('a topic, its offsets and the brokers can be inspected', async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { checkRecurrence, nextTick } from '../src/index.js'
+import { checkRecurrence, nextTick, recurrenceWarnings } from '../src/index.js'
 
 function ticks(cron: string, timeZone: string, after: string, count: number): string[] {
   let ms = Date.parse(after)
@@ -62,9 +62,38 @@ test.each([
   ['0 0 0 1 1 * 2030', 'UTC', 'cron must have five fields'],
   ['2030-01-01T00:00:00', 'UTC', 'cron must have five fields'],
   ['61 * * * *', 'UTC', 'cron "61 * * * *" is invalid'],
+  ['0 12 ? * MON *', 'UTC', 'remove the year'],
   ['@reboot', 'UTC', 'cron "@reboot" is invalid'],
   ['0 0 30 2 *', 'UTC', 'matches no date'],
   ['0 3 * * *', 'Europe/Berln', 'time_zone must be an IANA time zone'],
 ])('%s in %s is rejected', (cron, timeZone, message) => {
   expect(() => checkRecurrence({ cron, timeZone, missed: 'one' }, Date.UTC(2027, 0))).toThrow(message)
+})
+
+test.each([
+  ['@daily', 'BST', 'read as Asia/Dhaka'],
+  ['@daily', 'cst', 'read as America/Chicago'],
+  ['@daily', 'EST', 'without daylight saving time'],
+  ['@daily', 'Etc/GMT+5', 'read as UTC-05:00'],
+  ['@daily', 'etc/gmt-10', 'read as UTC+10:00'],
+  ['0 12 * * ? *', 'UTC', 'minute 12 of every hour'],
+  ['0 12 ? * 2 *', 'UTC', 'remove the year: "0 12 ? * 2"'],
+  ['0 0 12 ? * 2-6', 'UTC', 'read as Tuesday, but Quartz and Amazon EventBridge read it as Monday'],
+  ['0 12 * * 7#3', 'UTC', 'read as Sunday'],
+  ['0 9 1-7 * MON', 'UTC', '"+MON"'],
+  ['? 9 * * *', 'UTC', 'read as "*"'],
+  ['*/45 * * * *', 'UTC', 'not always 45 minutes apart'],
+  ['0 0 */14 * *', 'UTC', 'restarts every month'],
+])('%s in %s gets a warning that says how it was read', (cron, timeZone, text) => {
+  expect(recurrenceWarnings({ cron, timeZone, missed: 'one' })).toEqual([expect.stringContaining(text)])
+})
+
+test.each([
+  ['*/15 9-17 * * 1-5', 'Europe/London'],
+  ['*/10 * * * * *', 'UTC'],
+  ['0 0 12 * * ?', 'GMT'],
+  ['0 0 12 ? * FRI#2', 'Etc/GMT+0'],
+  ['0 9 1-7 * +MON', 'Egypt'],
+])('%s in %s gets no warning', (cron, timeZone) => {
+  expect(recurrenceWarnings({ cron, timeZone, missed: 'one' })).toEqual([])
 })

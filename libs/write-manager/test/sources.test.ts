@@ -104,6 +104,18 @@ test.each([
   expect(stored()).toEqual([])
 })
 
+test('below feature level 6, delayed and scheduled tombstones are rejected', async () => {
+  await manager.stop()
+  await manager.cluster.close()
+  manager = await runWriteManager({}, await TestCluster.start(1, { featureLevel: 5 }))
+  const delayed = { producer_id: await manager.register('A'), topic_name: 'A', tombstone: true, delay_ms: 5 }
+  const rejection = { body: { code: 'UNSUPPORTED_VERSION', field: 'tombstone' } }
+  expect(await manager.request('POST', '/producer/produce', delayed)).toMatchObject(rejection)
+  expect(
+    await manager.request('PUT', '/topics/A/schedules/x', { cron: '@daily', tombstone: true }),
+  ).toMatchObject(rejection)
+})
+
 test('below feature level 5, sources, delays, schedules and tombstones are rejected', async () => {
   await manager.stop()
   await manager.cluster.close()

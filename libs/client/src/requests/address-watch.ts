@@ -9,7 +9,7 @@ const LIVENESS_CHECK_MS = 1500
 /** How long a liveness check waits for the response to a ping before it opens a new connection, in milliseconds. */
 const PONG_MS = 250
 /** How much longer an open connection may stay silent after a new one has responded, in milliseconds. */
-const GRACE_MS = 1500
+const GRACE_MS = 1250
 /**
  * The number of failed liveness checks after which an address counts as unreachable. A busy load balancer may miss one.
  */
@@ -53,8 +53,8 @@ export class AddressWatch {
     })
   }
 
-  #schedule(): void {
-    this.#timer ??= setTimeout(() => void this.#check(), LIVENESS_CHECK_MS).unref()
+  #schedule(delayMs = LIVENESS_CHECK_MS): void {
+    this.#timer ??= setTimeout(() => void this.#check(), delayMs).unref()
   }
 
   #stop(): void {
@@ -63,13 +63,16 @@ export class AddressWatch {
   }
 
   async #check(): Promise<void> {
+    const timer = this.#timer
     // If the event loop was blocked, responses and closed connections are processed first.
     await nextTurn()
     const now = performance.now()
     const late = Array.from(this.#waiting).filter(({ since }) => now - since >= PONG_MS)
     if (late.length > 0) await this.#closeSilent(late)
+    // Newer requests may have started their own timer in the meantime.
+    if (this.#timer !== timer) return
     this.#stop()
-    if (this.#waiting.size > 0) this.#schedule()
+    if (this.#waiting.size > 0) this.#schedule(Math.max(now + LIVENESS_CHECK_MS - performance.now(), 0))
   }
 
   /** Closes the connections that ignore a ping. If the address does not respond at all, the late requests fail too. */

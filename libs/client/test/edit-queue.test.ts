@@ -1,0 +1,51 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
+import { deferred } from '@sluice/foundation'
+import { SluiceError } from '../src/index.js'
+import { EditQueue } from '../src/publish/edit-queue.js'
+import { stopClock } from './stopped-clock.js'
+
+const TIMEOUT_MS = 1000
+
+let clock: ReturnType<typeof stopClock>
+let queue: EditQueue
+beforeEach(() => {
+  clock = stopClock()
+  queue = new EditQueue(TIMEOUT_MS)
+})
+afterEach(() => void jest.restoreAllMocks())
+
+const addMany = <Result>(send: (deadline: number) => Promise<Result>): Promise<Result>[] =>
+  Array.from({ length: 100 }, (_, n) => queue.add({ lane: 'a', id: String(n) }, send))
+
+test('a stalled topic has 32 requests in flight, and does not block another topic', async () => {
+  const stalled = deferred<undefined>()
+  const send = jest.fn(() => stalled.promise)
+  const edits = addMany(send)
+  await queue.add({ lane: 'b', id: '0' }, () => nextTurn())
+  expect(send).toHaveBeenCalledTimes(32)
+  stalled.resolve(undefined)
+  await queue.flush()
+  expect(send).toHaveBeenCalledTimes(edits.length)
+})
+
+test('waiting in a queue that makes progress does not use up the timeout', async () => {
+  const edits = addMany(async (deadline) => {
+    const remainingMs = deadline - performance.now()
+    await nextTurn()
+    clock.advance(TIMEOUT_MS)
+    return Math.round(remainingMs)
+  })
+  expect(new Set(await Promise.all(edits))).toEqual(new Set([TIMEOUT_MS]))
+})
+
+test('after an outage has outlasted the timeout, the queued edits fail without being sent', async () => {
+  const edits = addMany(async () => {
+    await nextTurn()
+    clock.advance(TIMEOUT_MS + 1)
+    throw new SluiceError('NO_QUORUM', 'down', { retriable: true, outcome: 'unknown' })
+  })
+  const errors = await Promise.all(edits.map((edit) => edit.catch((error: unknown) => error as SluiceError)))
+  expect(errors.filter(({ code, outcome }) => code === 'NO_QUORUM' && outcome === 'no')).toHaveLength(68)
+  expect(await queue.add({ lane: 'a', id: '0' }, () => Promise.resolve('sent'))).toBe('sent')
+})

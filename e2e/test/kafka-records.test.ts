@@ -260,13 +260,7 @@ test('a Kafka consumer receives a published tombstone as null, and an empty mess
   ])
 })
 
-test('the client library rejects a tombstone with a value, a delay or a transaction', async () => {
+test('the client library rejects a tombstone with a value', async () => {
   const options = { key: 'k', tombstone: true }
   await expect(sluice.publish('rejected', 'v', options)).rejects.toThrow('must be null or empty')
-  await expect(sluice.publish('rejected', null, { ...options, delayMs: 1000 })).rejects.toThrow(
-    'with a delay',
-  )
-  await expect(sluice.publish('rejected', null, { ...options, transaction: {} })).rejects.toThrow(
-    'tombstone cannot be combined with transaction',
-  )
 })

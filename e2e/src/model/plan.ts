@@ -125,6 +125,7 @@ class Planner {
     const partitions = 1 + this.#random.below(3)
     const settings = this.#settings()
     const blocks = (this.#order === 'key' || this.#order === 'partition') && this.#chance(0.3)
+    if (this.#hasFaults && rounds.length === 1 && this.#chance(0.5)) rounds.push(this.#crashRound(settings))
     return { seed: this.#seed, order: this.#order, blocks, partitions, settings, rounds }
   }
 
@@ -147,6 +148,20 @@ class Planner {
       { kind: 'start', worker: { style: 'work', concurrency: 8 } },
     ]
     return { worker, steps: actions.map((action) => ({ afterMs: 200, action })) }
+  }
+
+  /** Messages reach their last attempt together, and one of them then crashes the worker. */
+  #crashRound({ deliveriesMax }: Settings): Round {
+    const failures = Array.from({ length: deliveriesMax - 1 }, (): Behaviour => 'throw')
+    const messages = (['wait', 'wait', 'wait', 'crash'] as const).map((last) => ({
+      id: this.#nextId++,
+      key: undefined,
+      script: [...failures, last, 'wait' as const],
+    }))
+    return {
+      worker: { style: 'work', concurrency: 8 },
+      steps: [{ afterMs: 0, action: { kind: 'publish', messages } }],
+    }
   }
 
   #action(): Action {
@@ -199,7 +214,6 @@ class Planner {
     if (this.#chance(0.6)) return [this.#pick(SUCCESSES)]
     if (this.#chance(0.03)) return ['hang', 'succeed']
     if (this.#chance(0.05)) return ['close-and-publish', 'publish']
-    if (this.#hasFaults && this.#chance(0.04)) return ['throw', 'crash', 'succeed']
     if (this.#hasFaults && this.#chance(0.06)) return this.#chance(0.3) ? ['crash'] : ['crash', 'succeed']
     const first = Array.from({ length: 1 + this.#random.below(2) }, () =>
       this.#pick([...FAILURES, 'release', 'postpone'] as const),

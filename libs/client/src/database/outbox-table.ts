@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
 import { type SqlSession, sqlText } from './sql-session.js'
 import { hasSqlState } from './sql-state.js'
 
@@ -152,6 +153,7 @@ export class OutboxTable {
       } catch (error) {
         // Relays conflict in a database whose default isolation level is above READ COMMITTED.
         if (attempt === ATTEMPTS_MAX || !hasSqlState(error, SERIALIZATION_FAILURE)) throw error
+        await delay(2 ** attempt)
       }
     }
   }

@@ -188,3 +188,41 @@ test('aheadMax limits the prefetch of a worker', async () => {
   await eventually(() => expect(fetchSizes().length).toBeGreaterThan(20), 30_000)
   expect(Math.max(...fetchSizes())).toBeLessThanOrEqual(12)
 })
+
+test("a last attempt waits for the handlers of the worker's other topics, and they wait for it", async () => {
+  let isWaiting = true
+  await start({}, ({ path, body }) => {
+    if (path !== '/consumer/consume' || body['topic_name'] !== 'b' || !isWaiting) return undefined
+    if (body['has_others'] === true) return { messages: [], last_attempt_waits: true }
+    isWaiting = false
+    return { messages: [{ ...next(), last_attempt: true }] }
+  })
+  const alongside: number[] = []
+  void sluice.work({ a: 1, b: 1 }, { concurrency: 2 }, (message) => {
+    alongside.push(running.length)
+    return slow(message)
+  })
+  for (const topics of [['a'], ['a', 'b']]) {
+    await untilRunning(1)
+    await sluice.request('GET', '/')
+    expect(started.map(({ topic }) => topic)).toEqual(topics)
+    clock.advance(150)
+    running.shift()!()
+  }
+  await untilRunning(2)
+  expect(alongside).toEqual([0, 0, 0, 1])
+})
+
+test('a busy worker releases one message of a rate-limited topic, and then fetches only for a free handler', async () => {
+  await start({}, ({ path, body }) =>
+    path === '/consumer/consume' && body['topic_name'] === 'limited'
+      ? { messages: started.length === 0 ? [] : [next()], rate_limit: 10 }
+      : undefined,
+  )
+  void sluice.work({ limited: 2, bulk: 1 }, { strict: true }, slow)
+  await untilRunning(1)
+  await afterTime(() => expect(idsOf('release')).toEqual([1]))
+  await finishSlowly(2, 1)
+  expect(started.map(({ topic }) => topic)).toEqual(['bulk', 'limited', 'limited'])
+  expect(offset).toBe(4)
+})

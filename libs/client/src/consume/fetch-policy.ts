@@ -124,7 +124,7 @@ export class FetchPolicy {
    * @param isStarved user code has free capacity, and none of the prefetched messages can run
    */
   countFor(load: Load, isStarved: boolean): number {
-    const { concurrency, prefetch } = this.#capacity
+    const { concurrency, batchSize, prefetch } = this.#capacity
     if (this.#waitsForIdle && !load.isIdle) return 0
     if (this.#probeAt !== undefined && !this.isAwaited) return 0
     // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
@@ -136,7 +136,8 @@ export class FetchPolicy {
     if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
     const { limit } = this.#window
     if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved), limit)
-    const room = this.roomOf(load.freeCount)
+    // Handlers that sustain the whole window also get through a single partition's messages in time.
+    const room = aheadMax === limit ? load.freeCount * batchSize : this.roomOf(load.freeCount)
     const surplus = Math.max(load.prefetched - room, 0)
     if (surplus > aheadMax / 2)
       return isStarved ? Math.max(Math.min(aheadMax, MESSAGES_MAX - load.prefetched), 0) : 0

@@ -60,7 +60,7 @@ test.concurrent.each<[string, (client: Socket) => void]>([
 
 test.concurrent('a slow request on a healthy connection is not retried', async () => {
   const { stub, clients, retries, response } = await waitingRequest()
-  await eventually(() => expect(stub.of('/health/live').length).toBeGreaterThanOrEqual(3), WAIT_MS)
+  await eventually(() => expect(stub.livenessCheckCount).toBeGreaterThanOrEqual(3), WAIT_MS)
   clients[0]!.write('HTTP/1.1 200 OK\r\ncontent-length: 20\r\n\r\n{"status":"success"}')
   await response
   expect(retries).toEqual([])

@@ -13,6 +13,8 @@ type Reply = Record<string, unknown> | 'hang up' | 'silence' | { readonly html: 
 /** A server that responds as the test specifies, and records the requests. */
 export class StubCluster {
   readonly requests: ReceivedRequest[] = []
+  /** Liveness checks are only counted, because their timing depends on the speed of the machine. */
+  livenessCheckCount = 0
   readonly url: string
   readonly #server: ReturnType<typeof createServer>
 
@@ -23,6 +25,11 @@ export class StubCluster {
 
   static async start(respond: (request: ReceivedRequest, nth: number) => Reply): Promise<StubCluster> {
     const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+      if (request.url === '/health/live') {
+        stub.livenessCheckCount++
+        response.end()
+        return
+      }
       const chunks: Buffer[] = []
       for await (const chunk of request) chunks.push(chunk as Buffer)
       const text = Buffer.concat(chunks).toString()

@@ -25,7 +25,7 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
     changes: [
       { file: CONSUMER, find: 'return last_attempt === true;', replace: 'return false;' },
       {
-        file: 'libs/client/dist/consume/fetcher.js',
+        file: 'libs/client/dist/consume/fetch-loop.js',
         find: '{ has_others: true }',
         replace: '{ has_others: false }',
       },

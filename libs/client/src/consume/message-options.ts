@@ -1,3 +1,4 @@
+import { hasTransaction } from '../database/transaction-guard.js'
 import { shown } from '../shown.js'
 import { unknownTimingOption, warnOnce } from '../unknown-options.js'
 import { checker, hintsFor, number } from '../value-checks.js'
@@ -52,7 +53,7 @@ export function leaseMsOf(options: ExtendOptions): number {
 
 /** @throws TypeError */
 export function checkNoTransaction(method: string, options: unknown): void {
-  if (typeof options === 'object' && options !== null && 'transaction' in options)
+  if (typeof options === 'object' && options !== null && hasTransaction(options))
     throw new TypeError(`${method} cannot join a transaction. Pass "database" to work() instead.`)
 }
 

@@ -27,8 +27,6 @@ export interface ConsumerParts {
   readonly pool?: { readonly isolation: Isolation; readonly onChange: () => void } | undefined
 }
 
-export type { Batch }
-
 /**
  * The maximum time for which CPU-bound handlers are paused so that acks and lease extensions can complete, in
  * milliseconds.

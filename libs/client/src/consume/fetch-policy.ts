@@ -132,9 +132,11 @@ export class FetchPolicy {
     if (isSingleAttempt && load.isSettling) return 0
     // Prefetched messages could all start at once, and exceed the rate limit.
     const isOff = prefetch === 'off' || isSingleAttempt || this.#isRateLimited
-    const aheadMax = (this.#askedWith = isOff ? 0 : this.#window.sizeAt(performance.now()))
-    if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
     const { limit } = this.#window
+    // Fast handlers take this path for most messages, and it does not read the clock.
+    if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
+    const aheadMax = (this.#askedWith = isOff ? 0 : this.#window.size)
+    if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
     if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved), limit)
     // Handlers that sustain the whole window also get through a single partition's messages in time.
     const room = aheadMax === limit ? load.freeCount * batchSize : this.roomOf(load.freeCount)

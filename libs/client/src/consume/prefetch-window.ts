@@ -38,9 +38,9 @@ export class PrefetchWindow {
     return this.#limit
   }
 
-  sizeAt(now: number): number {
+  get size(): number {
     if (!this.#isPaced) return this.#limit
-    this.#advanceTo(now)
+    this.#advanceTo(performance.now())
     return Math.min(this.#limit, 2 * (this.#currentCount + this.#previousCount))
   }
 

@@ -103,8 +103,7 @@ export class WorkerPool {
 
 /** Returns how much longer a member's share of the free handlers waits for its next messages, in milliseconds. */
 function refillMsOf(member: Member, share: number): number {
-  const now = performance.now()
   if (!member.consumer.isRefilling) member.awaitedSince = undefined
-  else if (share > 0) member.awaitedSince ??= now
-  return (member.awaitedSince ?? -Infinity) + REFILL_MS_MAX - now
+  else if (share > 0) member.awaitedSince ??= performance.now()
+  return member.awaitedSince === undefined ? 0 : member.awaitedSince + REFILL_MS_MAX - performance.now()
 }

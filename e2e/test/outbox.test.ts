@@ -254,7 +254,6 @@ describe('the outbox', () => {
         'must come from',
       )
     expect(() => sluice.outbox(transaction)).toThrow('must be a connection pool')
-    expect(() => sluice.workBatch('t', { database: pool } as object, () => undefined)).toThrow('Only work()')
     await transaction.query('BEGIN')
     for (const options of [{ dedupKey: 'x' }, { headers: { h: '\0' } }, { key: '\ud83d' }, { delayMs: 1e11 }])
       await expect(sluice.publish('t', 'v', { ...options, transaction })).rejects.toMatchObject({
@@ -508,7 +507,9 @@ describe('the inbox', () => {
     const work = () => sluice.work('mismatch', { group: 'mismatch', database: pool }, record)
     const ended = work().catch((error: unknown) => error as SluiceError)
     await drained('mismatch')
-    await pool.query("UPDATE sluice.inbox SET timestamps = '[1,2)' WHERE group_name = 'mismatch'")
+    await pool.query(
+      "UPDATE sluice.inbox SET log_epoch = NULL, timestamps = '[1,2)' WHERE group_name = 'mismatch'",
+    )
     await replay('mismatch')
     const { code, message } = (await ended)!
     expect(code).toBe('INBOX_MISMATCH')

@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs'
 import path from 'node:path'
-import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
+import { DATABASE_SCHEMA, type Message, Sluice, type SqlTransaction } from '@sluice/client'
 import { freePort, LocalCluster, until } from '@sluice/e2e'
 import { Closers, delay, median, quantile, SeededRandom } from '@sluice/foundation'
 import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
@@ -16,6 +16,9 @@ import { tableLines } from './table.js'
 
 const BACKLOG = 200_000
 const INBOX_BACKLOG = 20_000
+const BATCHED_BACKLOG = 100_000
+const BATCH_GAIN_MIN = 5
+const INBOX_PADDING = 'x'.repeat(1000)
 const ROUNDS = 3
 const LATENCY_SAMPLES = 400
 const WAIT_MS = 120_000
@@ -138,30 +141,39 @@ async function relayRate(pool: pg.Pool, sluice: Sluice, topic: string): Promise<
   return rate
 }
 
-/** Returns the messages per second at which 8 handlers insert one row each through the inbox. */
-async function inboxRate(pool: pg.Pool, sluice: Sluice, topic: string): Promise<number> {
+/** Returns the messages per second at which 8 handlers insert a row for each 1 kB message through the inbox. */
+async function inboxRate(pool: pg.Pool, sluice: Sluice, topic: string, isBatched: boolean): Promise<number> {
+  const total = isBatched ? BATCHED_BACKLOG : INBOX_BACKLOG
   await sluice.publishAll(
     topic,
-    Array.from({ length: INBOX_BACKLOG }, (_, value) => ({ value })),
+    Array.from({ length: total }, (_, n) => ({ value: { n, padding: INBOX_PADDING } })),
   )
   const stop = new AbortController()
+  const options = { database: pool, concurrency: 8, signal: stop.signal }
   const started = performance.now()
   let count = 0
-  await sluice.work(
-    topic,
-    { database: pool, concurrency: 8, signal: stop.signal },
-    async ({ text }, transaction) => {
-      await transaction.query('INSERT INTO applied VALUES ($1, $2)', [topic, text])
-      if (++count === INBOX_BACKLOG) stop.abort()
-    },
-  )
-  return (INBOX_BACKLOG * 1000) / (performance.now() - started)
+  const insert = async (messages: readonly Message[], transaction: SqlTransaction): Promise<void> => {
+    const numbers = messages.map((message) => message.json<Job>().n)
+    await transaction.query('INSERT INTO applied SELECT $1, unnest($2::integer[])', [topic, numbers])
+    if ((count += messages.length) >= total) stop.abort()
+  }
+  await (isBatched
+    ? sluice.workBatch(topic, options, insert)
+    : sluice.work(topic, options, (message, transaction) => insert([message], transaction)))
+  const rate = (total * 1000) / (performance.now() - started)
+  const { rowCount } = await pool.query('SELECT FROM applied WHERE topic = $1', [topic])
+  if (rowCount !== total) throw new Error(`${topic} has ${String(rowCount)} rows instead of ${total}`)
+  return rate
 }
 
-async function medianOf(measure: (round: number) => Promise<number>): Promise<string> {
+/** Prints and returns the median rate of several rounds. */
+async function report(name: string, measure: (round: number) => Promise<number>): Promise<number> {
   const rates: number[] = []
   for (let round = 0; round < ROUNDS; round++) rates.push(await measure(round))
-  return `${median(rates).toFixed(0)} msg/s (rounds: ${rates.map((rate) => rate.toFixed(0)).join(', ')})`
+  say(
+    `${name}: ${median(rates).toFixed(0)} msg/s (rounds: ${rates.map((rate) => rate.toFixed(0)).join(', ')})`,
+  )
+  return median(rates)
 }
 
 try {
@@ -176,12 +188,15 @@ try {
   const sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
   closers.add('client', () => sluice.close())
 
-  say(
-    `relay, backlog of ${BACKLOG}: ${await medianOf((round) => relayRate(pool, sluice, `backlog-${round}`))}`,
+  await report(`relay, backlog of ${BACKLOG}`, (round) => relayRate(pool, sluice, `backlog-${round}`))
+  const single = await report(`inbox, backlog of ${INBOX_BACKLOG}`, (round) =>
+    inboxRate(pool, sluice, `inbox-${round}`, false),
   )
-  say(
-    `inbox, backlog of ${INBOX_BACKLOG}: ${await medianOf((round) => inboxRate(pool, sluice, `inbox-${round}`))}`,
+  const batched = await report(`inbox with batches, backlog of ${BATCHED_BACKLOG}`, (round) =>
+    inboxRate(pool, sluice, `batches-${round}`, true),
   )
+  say(`batches are ${(batched / single).toFixed(1)} times as fast; the target is ${BATCH_GAIN_MIN}`)
+  if (batched < BATCH_GAIN_MIN * single) process.exitCode = 1
   const results = { Sluice: [] as (readonly number[])[], 'pg-boss': [] as (readonly number[])[] }
   for (let round = 0; round < ROUNDS; round++) {
     const relay = sluice.outbox(pool)

@@ -12,7 +12,13 @@ export type {
   SubscribeOptions,
   WorkOptions,
 } from './consume/options.js'
-export type { BatchHandler, Handler, InboxHandler, SqlTransaction } from './consume/worker.js'
+export type {
+  BatchHandler,
+  Handler,
+  InboxBatchHandler,
+  InboxHandler,
+  SqlTransaction,
+} from './consume/worker.js'
 export type { WeightedTopics } from './consume/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'

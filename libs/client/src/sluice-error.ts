@@ -91,7 +91,9 @@ type ClientErrorCode =
   | 'POOL_EXHAUSTED'
   /** The application's database lacks the schema that `sluice outbox sql` prints. */
   | 'SCHEMA_MISSING'
-  /** The inbox has applied a different message at this offset, because the cluster was restored. */
+  /** The database lacks messages that the group has acknowledged, because it was restored or has failed over. */
+  | 'INBOX_BEHIND'
+  /** The cluster was restored, and the inbox cannot tell which messages it has applied. */
   | 'INBOX_MISMATCH'
   /** A topic lacks messages that the outbox has published, for example because the cluster was restored. */
   | 'SOURCE_AHEAD'

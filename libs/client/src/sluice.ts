@@ -24,6 +24,7 @@ import { subscribe } from './consume/subscription.js'
 import {
   type BatchHandler,
   type Handler,
+  type InboxBatchHandler,
   type InboxHandler,
   optionsAndHandler,
   type SqlTransaction,
@@ -279,6 +280,12 @@ export class Sluice {
     return work(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }
 
+  /** Starts a worker that applies each batch exactly once, in one database transaction. */
+  workBatch<Transaction = SqlTransaction>(
+    topic: string | WeightedTopics,
+    options: BatchOptions & InboxOptions,
+    handler: InboxBatchHandler<Transaction>,
+  ): Promise<void>
   /**
    * Starts a worker that calls a handler with batches of up to `batchSize` messages. The handler may return a result
    * for each message. Retries and shutdown are the same as for `work`.
@@ -286,6 +293,10 @@ export class Sluice {
   workBatch(
     topic: string | WeightedTopics,
     ...given: WorkArguments<BatchOptions, BatchHandler>
+  ): Promise<void>
+  workBatch(
+    topic: string | WeightedTopics,
+    ...given: WorkArguments<BatchOptions, InboxBatchHandler<never>>
   ): Promise<void> {
     return workBatch(this.#openConsumers(), topic, ...optionsAndHandler(given))
   }

@@ -4,6 +4,7 @@ import type { BatchOptions, InboxOptions, SubscribeOptions, WorkOptions } from '
 import {
   type BatchHandler,
   type Handler,
+  type InboxBatchHandler,
   type InboxHandler,
   optionsAndHandler,
   type SqlTransaction,
@@ -83,6 +84,10 @@ export interface Topic<Input, Output = Input> {
    * Starts a worker that calls a handler with batches of messages. A message that does not match the topic's schema
    * fails, and is left out of the batch.
    */
+  workBatch<Transaction = SqlTransaction>(
+    options: BatchOptions & InboxOptions,
+    handler: InboxBatchHandler<Transaction, TypedMessage<Output>>,
+  ): Promise<void>
   workBatch(...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output>>>): Promise<void>
 }
 
@@ -121,9 +126,11 @@ export function typedTopic<Input, Output>(
         handler(typed(message, decode), ...(transaction as unknown as [never])),
       )
     },
-    workBatch: (...given) => {
+    workBatch: (...given: WorkArguments<BatchOptions, InboxBatchHandler<never, TypedMessage<Output>>>) => {
       const [options, handler] = optionsAndHandler(given)
-      return calls.workBatch(name, options, (messages) => typedResults(messages, decode, handler))
+      return calls.workBatch(name, options, (messages, ...transaction) =>
+        typedResults(messages, decode, (fitting) => handler(fitting, ...(transaction as unknown as [never]))),
+      )
     },
   }
   return guardMethods(topic, {

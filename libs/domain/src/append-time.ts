@@ -1,5 +1,6 @@
 import { crc32c } from '@node-rs/crc32'
 import { batchHeader } from './dedup-entries.js'
+import { logEpochHeader, writeLogEpoch } from './log-epoch.js'
 import { ATTRIBUTES_AT, CRC_AT, type RecordData, viewOf } from './record-batch.js'
 
 /**
@@ -9,23 +10,25 @@ import { ATTRIBUTES_AT, CRC_AT, type RecordData, viewOf } from './record-batch.j
  */
 const APPENDED_HEADER = 'sluice.appended'
 const TIME_BYTES = 8
+const EMPTY_EPOCH = logEpochHeader(0)
 
-/** Adds an empty append-time header to a batch's first record, for the partition's leader to fill in. */
+/** Adds empty append-time and log-epoch headers to a batch's first record, for the partition's leader to fill in. */
 export function withAppendTime(records: readonly RecordData[]): readonly RecordData[] {
   const first = records[0]
   if (first === undefined) return records
-  const headers = [...first.headers, { key: APPENDED_HEADER, value: new Uint8Array(TIME_BYTES) }]
+  const headers = [...first.headers, { key: APPENDED_HEADER, value: new Uint8Array(TIME_BYTES) }, EMPTY_EPOCH]
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
 /**
- * Writes the append time (milliseconds since the epoch) into a record batch's append-time header, and recomputes the
- * checksum. Does nothing if the batch has no such header.
+ * Writes the append time (milliseconds since the epoch) and the log epoch into a record batch's headers, and recomputes the
+ * checksum. Does nothing if the batch has no append-time header.
  */
-export function stampAppendTime(batch: Uint8Array, ms: number): void {
+export function stampAppendTime(batch: Uint8Array, ms: number, logEpoch = 0): void {
   const place = batchHeader(batch, APPENDED_HEADER)
   if (place?.length !== TIME_BYTES) return
   viewOf(place).setFloat64(0, ms, true)
+  writeLogEpoch(batch, logEpoch)
   viewOf(batch).setUint32(CRC_AT, crc32c(batch.subarray(ATTRIBUTES_AT)))
 }
 

@@ -1,5 +1,6 @@
 import { ByteReader } from './byte-reader.js'
 import { isBatchHeader } from './clock-offset.js'
+import { logEpochOf, withLogEpoch } from './log-epoch.js'
 import { toOffset } from './offset.js'
 import {
   BATCH_HEADER_BYTES,
@@ -23,8 +24,8 @@ interface Places {
 const known = new WeakMap<Uint8Array, Places>()
 
 /**
- * Builds a new batch for consumers from the offsets [from, from + count) of a larger batch, without the batch-level
- * headers. Records are found through an index, so the cost does not depend on their position in the batch.
+ * Builds a new batch for consumers from the offsets [from, from + count) of a larger batch, with no batch-level
+ * header but the log epoch. Records are found through an index, so the cost does not depend on their position in the batch.
  */
 export function sliceBatch(bytes: Uint8Array, from: number, count: number): Uint8Array {
   const header = readBatchHeader(bytes)
@@ -32,17 +33,15 @@ export function sliceBatch(bytes: Uint8Array, from: number, count: number): Uint
   const delta = from - header.baseOffset
   const index = firstFrom(deltas, delta)
   const end = firstFrom(deltas, delta + count)
-  const records = decodeRecordsAt(bytes, header, { index, at: starts[index] ?? 0, count: end - index })
+  const stored = decodeRecordsAt(bytes, header, { index, at: starts[index] ?? 0, count: end - index })
+  const records = withLogEpoch(stored.map(withoutBatchHeaders), logEpochOf(bytes))
   const slice = isSparse(header)
     ? encodeSparseBatch({
-        records: records.map((record) => ({
-          delta: record.offset - from,
-          record: withoutBatchHeaders(record),
-        })),
+        records: records.map((record) => ({ delta: record.offset - from, record })),
         offsetCount: count,
         maxTimestamp: header.maxTimestamp,
       })
-    : encodeRecordBatch({ records: records.map(withoutBatchHeaders) })
+    : encodeRecordBatch({ records })
   stampBatch(slice, toOffset(from), header.leaderEpoch)
   return slice
 }

@@ -48,6 +48,7 @@ export {
   type RetryTerms,
 } from './lease-terms.js'
 export { type Offset, toOffset } from './offset.js'
+export { logEpochOf, newLogEpoch, withLogEpoch } from './log-epoch.js'
 export { offsetsIn, sliceBatch, withoutBatchHeaders } from './batch-slice.js'
 export {
   type BatchHeader,

@@ -2,6 +2,7 @@ import {
   appendTimeOf,
   decodeRecords,
   encodeSparseBatch,
+  logEpochOf,
   readBatchHeader,
   readDedupEntries,
   type RecordData,
@@ -9,6 +10,7 @@ import {
   type StoredRecord,
   toOffset,
   withArrivalTime,
+  withLogEpoch,
   withoutBatchHeaders,
 } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
@@ -84,6 +86,8 @@ interface Group {
   earliest: number
   latest: number
   leaderEpoch: number
+  /** The log epoch of the surviving messages. Messages of different epochs are never merged. */
+  logEpoch: number | undefined
   hasTombstone: boolean
   /** True if the batches must be replaced even if that saves little, to remove a deleted message or a tombstone. */
   isRequired: boolean
@@ -128,6 +132,7 @@ export class BatchCompactor {
     let earliest = Number.POSITIVE_INFINITY
     let latest = Number.NEGATIVE_INFINITY
     const arrivedAt = arrivalOf(bytes)
+    const logEpoch = logEpochOf(bytes)
     let isRequired = false
     let hasTombstone = false
     for (const record of decodeRecords(bytes)) {
@@ -157,7 +162,9 @@ export class BatchCompactor {
       const apartMs = Math.max(before.latest, latest) - Math.min(before.earliest, earliest)
       const isTooLarge = before.keptBytes + keptBytes > BATCH_BYTES || to - before.from > OFFSETS_MAX
       const isFull = isTooLarge || before.batchCount === REPLACED_MAX
-      if (isFull || apartMs > TIMES_APART_MAX || this.#delaysExpiry(before, arrivedAt)) made = this.finish()
+      const mixesEpochs = before.kept.length > 0 && kept.length > 0 && before.logEpoch !== logEpoch
+      if (isFull || mixesEpochs || apartMs > TIMES_APART_MAX || this.#delaysExpiry(before, arrivedAt))
+        made = this.finish()
     }
     this.#group ??= {
       from: baseOffset,
@@ -170,6 +177,7 @@ export class BatchCompactor {
       earliest,
       latest,
       leaderEpoch: header.leaderEpoch,
+      logEpoch,
       hasTombstone: false,
       isRequired: false,
     }
@@ -184,6 +192,7 @@ export class BatchCompactor {
     group.earliest = Math.min(group.earliest, earliest)
     group.latest = Math.max(group.latest, latest)
     group.leaderEpoch = header.leaderEpoch
+    if (kept.length > 0) group.logEpoch = logEpoch
     group.hasTombstone ||= hasTombstone
     group.isRequired ||= isRequired
     return made
@@ -215,9 +224,12 @@ export class BatchCompactor {
   }
 }
 
-function batchOf({ from, to, kept, arrivedAt, leaderEpoch }: Group): Uint8Array {
+function batchOf({ from, to, kept, arrivedAt, leaderEpoch, logEpoch }: Group): Uint8Array {
   const records = withArrivalTime(
-    kept.map(({ record }) => record),
+    withLogEpoch(
+      kept.map(({ record }) => record),
+      logEpoch,
+    ),
     arrivedAt,
   )
   const bytes = encodeSparseBatch({

@@ -62,6 +62,8 @@ export interface CursorRow {
    * once the cluster's feature level (the version of its storage formats) is 5 or higher.
    */
   readonly leases?: readonly Lease[]
+  /** See `LeaseTable.lastAcked`. Version 0.4.0 ignores it. */
+  readonly lastAcked?: number
   /** In a flush to the database: the first offsets of the stored leases to delete before `leases` are written. */
   readonly removedLeases?: readonly number[] | 'all'
 }

@@ -8,6 +8,8 @@ import {
   verifyRecordBatch,
   withAppendTime,
   withDedupEntries,
+  logEpochOf,
+  sliceBatch,
   stampAppendTime,
 } from '@sluice/domain'
 import { arrivalOf, BatchCompactor, NewestOfKeys } from '@sluice/partition'
@@ -225,4 +227,22 @@ describe('a whole round', () => {
     const alone = new BatchCompactor(newest)
     expect([alone.add(far), alone.finish()]).toEqual([undefined, undefined])
   })
+})
+
+test('every message keeps its log epoch, also in a slice of a compacted batch', () => {
+  const log = new Log()
+  const epochs = [0, 0, 7, 7, 8, 7, 9, 9]
+  for (const [i, epoch] of epochs.entries()) {
+    log.append([{ key: 'abcdeefg'[i]!, value: 'v' }])
+    stampAppendTime(log.batches[i]!, APPENDED_MS, epoch)
+  }
+  log.compact()
+  const found = log.batches.map((bytes) =>
+    decodeRecords(bytes).map(({ offset }) => logEpochOf(sliceBatch(bytes, offset, 1))),
+  )
+  expect(found).toEqual([
+    [undefined, undefined],
+    [7, 7, 7],
+    [9, 9],
+  ])
 })

@@ -36,15 +36,17 @@ async function writeSome(
   const rows = moved.filter((row) => !isBlank(row))
   if (rows.length === 0) return
   await sql`
-    INSERT INTO consumer_cursors (group_id, consumer_id, cursor, grants)
-    SELECT group_id, consumer_id, cursor, grants::jsonb
+    INSERT INTO consumer_cursors (group_id, consumer_id, cursor, last_acked, grants)
+    SELECT group_id, consumer_id, cursor, nullif(acked_to, 0) - 1, grants::jsonb
     FROM unnest(
       ${int4Array(rows.map((row) => row.groupId))}::integer[],
       ${int8Array(rows.map((row) => row.consumerId))}::bigint[],
       ${int8Array(rows.map((row) => row.cursor))}::bigint[],
+      ${int8Array(rows.map((row) => (row.lastAcked ?? -1) + 1))}::bigint[],
       ${textArray(await encodeDeliveries(transaction, rows))}::text[]
-    ) AS row (group_id, consumer_id, cursor, grants)
-    ON CONFLICT (group_id, consumer_id) DO UPDATE SET cursor = excluded.cursor, grants = excluded.grants`.execute(
+    ) AS row (group_id, consumer_id, cursor, acked_to, grants)
+    ON CONFLICT (group_id, consumer_id)
+    DO UPDATE SET cursor = excluded.cursor, last_acked = excluded.last_acked, grants = excluded.grants`.execute(
     transaction,
   )
 }
@@ -56,13 +58,20 @@ export async function readCursors(
 ): Promise<ReadonlyMap<number, readonly CursorRow[]>> {
   const leasesOf = await readLeases(transaction, groupIds)
   const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
-  const query = sql<{ group_id: number; consumer_id: number; cursor: number; grants: unknown }>`
-    SELECT group_id, consumer_id, cursor, grants FROM consumer_cursors
+  const query = sql<{
+    group_id: number
+    consumer_id: number
+    cursor: number
+    last_acked: number | null
+    grants: unknown
+  }>`
+    SELECT group_id, consumer_id, cursor, last_acked, grants FROM consumer_cursors
     WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
-  await forEachRow(transaction, query, ({ group_id: groupId, consumer_id: consumerId, cursor, grants }) => {
+  await forEachRow(transaction, query, (stored) => {
+    const { group_id: groupId, consumer_id: consumerId, cursor, last_acked: lastAcked, grants } = stored
     const leases = leasesOf(groupId, consumerId)
     const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }) }
-    cursors.get(groupId)!.push(row)
+    cursors.get(groupId)!.push(lastAcked === null ? row : { ...row, lastAcked })
   })
   return cursors
 }

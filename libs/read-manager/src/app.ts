@@ -189,6 +189,10 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         members,
         directory,
         clusterId: () => metadata.state.originId,
+        restoreId: () => {
+          const latest = metadata.state.recoveries().at(-1)
+          return latest && `${metadata.state.clusterId}/${latest.at}`
+        },
       })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     },

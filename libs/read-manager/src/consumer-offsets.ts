@@ -49,6 +49,7 @@ export interface PartitionPosition extends LeaseCountFields {
   readonly end: number
   /** The number of messages that the consumer has not received. */
   readonly lag: number
+  readonly last_acked?: number
 }
 
 /**
@@ -233,11 +234,21 @@ export class ConsumerOffsets {
     )
   }
 
-  async #leaseCounts(groupId: GroupId, consumerId: number): Promise<LeaseCountFields> {
+  async #leaseCounts(
+    groupId: GroupId,
+    consumerId: number,
+  ): Promise<LeaseCountFields & Pick<PartitionPosition, 'last_acked'>> {
     try {
       const counts = await this.#leaseClient.leaseCounts(groupId, consumerId, { timeoutMs: this.#timeoutMs })
-      const { undelivered, leased, backingOff, blocked, parked } = counts
-      return { undelivered, leased, backing_off: backingOff, blocked, parked }
+      const { undelivered, leased, backingOff, blocked, parked, lastAcked } = counts
+      return {
+        undelivered,
+        leased,
+        backing_off: backingOff,
+        blocked,
+        parked,
+        ...(lastAcked !== undefined && { last_acked: lastAcked }),
+      }
     } catch (error) {
       // A broker of version 0.3.0 has no such counts.
       if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') return {}

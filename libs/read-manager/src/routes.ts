@@ -43,6 +43,7 @@ export interface RouteParts {
   readonly directory: ConsumerDirectory
   readonly browser: TopicBrowser
   readonly clusterId: () => string
+  readonly restoreId: () => string | undefined
 }
 
 export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
@@ -76,7 +77,7 @@ function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts
 
 function addConsumeRoutes(
   app: FastifyInstance,
-  { consumeService, offsets, groups, directory, clusterId }: RouteParts,
+  { consumeService, offsets, groups, directory, clusterId, restoreId }: RouteParts,
 ): void {
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
@@ -87,9 +88,11 @@ function addConsumeRoutes(
         ? await offsets.register(registration, host)
         : { consumerId: await groups.join({ ...registration, groupName, host }, askerOf(http)) }
     const consumer = await directory.consumer({ consumerId, topic, topicField })
+    const restore = restoreId()
     return {
       consumer_id: consumerId,
       cluster_id: clusterId(),
+      ...(restore !== undefined && { restore_id: restore }),
       topic,
       ...details,
       ...(groupName === undefined ? {} : { group: groupName }),

@@ -1,9 +1,11 @@
 import {
   decodeRecords,
   encodeSparseBatch,
+  logEpochOf,
   readBatchHeader,
   stampBatch,
   toOffset,
+  withLogEpoch,
   withoutBatchHeaders,
 } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -30,9 +32,13 @@ function withGaps(
   erased: readonly number[],
 ): HeldBatch {
   const { maxTimestamp, leaderEpoch } = readBatchHeader(stored)
-  const records = decodeRecords(stored)
+  const kept = decodeRecords(stored)
     .filter(({ offset }) => !erased.includes(offset))
-    .map((record) => ({ delta: record.offset - baseOffset, record: withoutBatchHeaders(record) }))
+    .map(withoutBatchHeaders)
+  const records = withLogEpoch(kept, logEpochOf(stored)).map((record) => ({
+    delta: record.offset - baseOffset,
+    record,
+  }))
   const bytes = encodeSparseBatch({ records, offsetCount: lastOffset + 1 - baseOffset, maxTimestamp })
   stampBatch(bytes, toOffset(baseOffset), leaderEpoch)
   return { baseOffset, lastOffset, bytes, isSparse: true }

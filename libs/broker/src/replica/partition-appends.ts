@@ -5,6 +5,7 @@ import {
   isDeadLetterBatch,
   isSparse,
   type KeyOutcome,
+  newLogEpoch,
   readDedupEntries,
   type SourcePosition,
   sourcePositionOf,
@@ -13,7 +14,7 @@ import {
   toOffset,
   verifyRecordBatch,
 } from '@sluice/domain'
-import { invariant } from '@sluice/foundation'
+import { invariant, systemRandom } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import {
   batchOf,
@@ -62,7 +63,7 @@ interface Replica {
   appliedTo(index: number): Promise<void>
 }
 
-type Limits = Pick<ReplicaLimits, 'dedupKeyPolicy' | 'earlyResponses'>
+type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy' | 'earlyResponses'>
 
 /** Serves produce requests on a partition's leader: rejects duplicates, assigns offsets, and proposes batches to Raft. */
 export class PartitionAppends {
@@ -70,11 +71,19 @@ export class PartitionAppends {
   readonly #proposals: PartitionProposals
   readonly #limits: Limits
   readonly #replication = new DelayedReplication()
+  #epoch: { readonly term: number; readonly id: number } | undefined
 
   constructor(replica: Replica, proposals: PartitionProposals, limits: Limits) {
     this.#replica = replica
     this.#proposals = proposals
     this.#limits = limits
+  }
+
+  #logEpoch(): number {
+    const { term } = this.#replica
+    if (this.#epoch?.term !== term)
+      this.#epoch = { term, id: newLogEpoch(this.#limits.clock.now(), systemRandom()) }
+    return this.#epoch.id
   }
 
   /**
@@ -153,7 +162,7 @@ export class PartitionAppends {
     }
     const command = encodeAppend(batch)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#replica.term)
-    stampAppendTime(batchOf(command), this.#replica.appendTime)
+    stampAppendTime(batchOf(command), this.#replica.appendTime, this.#logEpoch())
     const isEarly = acks === 'leader' && this.#limits.earlyResponses.hasRoomFor(command.length)
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     projection.appended(index, header, plan.baseOffset, entries)

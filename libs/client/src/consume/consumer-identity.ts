@@ -7,7 +7,12 @@ export interface ConsumerIdentity {
 }
 
 interface Lag {
-  readonly partitions: readonly { readonly partition: string; readonly end: number; readonly lag: number }[]
+  readonly partitions: readonly {
+    readonly partition: string
+    readonly end: number
+    readonly lag: number
+    readonly last_acked?: number
+  }[]
   /** The number of messages that were never delivered to the consumer. Clusters before 0.4.0 do not report it. */
   readonly undelivered?: number
   readonly leased?: number

@@ -26,6 +26,8 @@ export class Delivery implements MessageDelivery {
   state: DeliveryState = 'prefetched'
   readonly message: ReceivedMessage
   readonly ackId: string | undefined
+  /** Distinguishes the messages that have had the same offset, before and after a restore of the cluster. */
+  readonly logEpoch: number | undefined
   /**
    * Whether this is the last attempt at a message that has failed before. No other handler may run beside it, because a
    * crash of the process would dead-letter the message.
@@ -48,6 +50,7 @@ export class Delivery implements MessageDelivery {
   constructor(owner: DeliveryOwner, fields: MessageFields, isLastAttempt: boolean) {
     this.#owner = owner
     this.ackId = fields.ack_id
+    this.logEpoch = fields.log_epoch
     this.isLastAttempt = isLastAttempt
     this.message = new ReceivedMessage(fields, this)
   }

@@ -25,7 +25,7 @@ const attempts = integerOrDigits(1, 1000)
 
 /** Ignoring the option would silently drop the guarantee that the user asked for. */
 const onlyInWork: Check = (_value, name) => {
-  throw new TypeError(`Only work() supports the ${name} option.`)
+  throw new TypeError(`Only work() and workBatch() support the ${name} option.`)
 }
 
 /** RabbitMQ's prefetch count is ignored with a warning, because programs written for earlier releases may pass it. */
@@ -109,6 +109,7 @@ const WORK_HINTS = {
     '"concurrency"': ['localConcurrency', 'teamSize'],
     '"handlerTimeoutMs"': ['timeout', 'timeoutMs', 'expireInSeconds', 'handleMessageTimeout'],
     '"onError"': ['onLost'],
+    '"database"': ['db', 'pool', 'transaction'],
     'subscribe() for a loop that ends': ['follow'],
     'workBatch()': ['batchSize'],
   }),
@@ -154,14 +155,10 @@ export const checkSubscribeOptions = consumerChecker(
     }),
   },
 )
-export const checkWorkOptions = consumerChecker(
-  'work()',
-  { ...WORK, database: undefined },
-  { ...WORK_HINTS, ...hintsFor({ '"database"': ['db', 'pool', 'transaction'] }) },
-)
+export const checkWorkOptions = consumerChecker('work()', { ...WORK, database: undefined }, WORK_HINTS)
 export const checkBatchOptions = consumerChecker(
   'workBatch()',
-  { ...WORK, batchSize: integer(1, MESSAGES_MAX), database: onlyInWork },
+  { ...WORK, batchSize: integer(1, MESSAGES_MAX), database: undefined },
   WORK_HINTS,
 )
 

@@ -21,6 +21,7 @@ export interface MessageFields {
   readonly header_list?: readonly { readonly name: string; readonly value_base64?: string }[]
   /** Identifies this delivery. Present only with per-message acknowledgement. */
   readonly ack_id?: string
+  readonly log_epoch?: number
   readonly delivery_count?: number
   readonly last_attempt?: boolean
   readonly late?: boolean

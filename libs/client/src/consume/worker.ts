@@ -1,4 +1,4 @@
-import { Inbox, type StartTimeout } from '../database/inbox.js'
+import { type Handling, Inbox, type StartTimeout } from '../database/inbox.js'
 import { SqlSession } from '../database/sql-session.js'
 import { SluiceError } from '../sluice-error.js'
 import { resultsOf } from './batch-results.js'
@@ -37,6 +37,12 @@ export type InboxHandler<Transaction = SqlTransaction, Received extends Message 
  */
 export type BatchHandler<Received extends Message = Message> = (messages: Received[]) => unknown
 
+/** Processes a batch in one database transaction, which is committed only if every message succeeds. */
+export type InboxBatchHandler<Transaction = SqlTransaction, Received extends Message = Message> = (
+  messages: Received[],
+  transaction: Transaction,
+) => unknown
+
 /** The arguments of `work` and `workBatch` after the topic: a handler, or options and a handler. */
 export type WorkArguments<Options, Callback> = [handler: Callback] | [options: Options, handler: Callback]
 
@@ -64,40 +70,37 @@ export function work(
 ): Promise<void> {
   const weights = weightsOf(topics)
   for (const topic of weights.keys()) checkWorkOptions(topic, options)
-  const inbox = 'database' in options ? inboxOf(options) : undefined
-  return start(
-    consumers,
-    { weights, options, batchSize: 1, inbox },
-    async (consumer, [delivery], startTimeout) => {
-      try {
-        await (inbox === undefined
-          ? (handler as Handler)(delivery!.message)
-          : inbox.apply(consumer, delivery!, handler, startTimeout))
-        consumer.ack(delivery!)
-      } catch (error) {
-        fail(consumer, delivery!, error, options)
-      }
-    },
-  )
-}
-
-function inboxOf({ database, group = GROUP, onError = printDatabaseError }: InboxOptions): Inbox {
-  return new Inbox({ pool: SqlSession.ofPool(database, 'database'), group, onError })
+  if ('database' in options)
+    return startWithInbox(consumers, { weights, options, batchSize: 1 }, async ([message], transaction) => [
+      { status: 'fulfilled', value: await handler(message!, transaction) },
+    ])
+  return start(consumers, { weights, options, batchSize: 1 }, async (consumer, [delivery]) => {
+    try {
+      await (handler as Handler)(delivery!.message)
+      consumer.ack(delivery!)
+    } catch (error) {
+      fail(consumer, delivery!, error, options)
+    }
+  })
 }
 
 /** Calls a handler for every batch. @throws TypeError, RangeError for an invalid option */
 export function workBatch(
   consumers: OpenConsumers,
   topics: string | WeightedTopics,
-  options: BatchOptions,
-  handler: BatchHandler,
+  options: BatchOptions | (BatchOptions & InboxOptions),
+  handler: InboxBatchHandler<never>,
 ): Promise<void> {
   const weights = weightsOf(topics)
   for (const topic of weights.keys()) checkBatchOptions(topic, options)
   const batchSize = options.batchSize ?? BATCH_SIZE
+  if ('database' in options)
+    return startWithInbox(consumers, { weights, options, batchSize }, (messages, transaction) =>
+      resultsOf((given) => handler(given, transaction), messages),
+    )
   return start(consumers, { weights, options, batchSize }, async (consumer, batch) => {
     const results = await resultsOf<Message>(
-      handler,
+      handler as BatchHandler,
       batch.map(({ message }) => message),
     )
     for (const [i, result] of results.entries())
@@ -120,6 +123,23 @@ interface Job {
  */
 type Handle = (consumer: Consumer, batch: Batch, startTimeout: StartTimeout) => Promise<void>
 
+function startWithInbox(
+  consumers: OpenConsumers,
+  job: Job & { readonly options: InboxOptions },
+  handle: Handling['handle'],
+): Promise<void> {
+  const { database, group = GROUP, onError = printDatabaseError } = job.options
+  const inbox = new Inbox({ pool: SqlSession.ofPool(database, 'database'), group, onError })
+  return start(consumers, { ...job, inbox }, (consumer, batch, startTimeout) =>
+    inbox.apply(batch, {
+      consumer,
+      handle,
+      startTimeout,
+      fail: (delivery, error) => fail(consumer, delivery, error, job.options),
+    }),
+  )
+}
+
 function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
   const options = { ...job.options, group: job.options.group ?? GROUP }
   checkStart(options)
@@ -130,31 +150,35 @@ async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<
   const { options, inbox } = job
   const handlerTimeoutMs = options.handlerTimeoutMs ?? undefined
   const opened: Consumer[] = []
-  const timers = new Map<Batch, NodeJS.Timeout>()
-  const startTimeout = ({ consumer, batch }: Turn, onTimeout?: () => void): void => {
-    if (handlerTimeoutMs === undefined) return
-    const timeOut = (): void => {
-      timers.delete(batch)
+  const timers = new Set<NodeJS.Timeout>()
+  const startTimeout = (consumer: Consumer, batch: Batch, onTimeout?: () => void): (() => void) => {
+    if (handlerTimeoutMs === undefined) return () => undefined
+    const timer = setTimeout(() => {
+      timers.delete(timer)
       failTimedOut(consumer, batch, options)
       onTimeout?.()
+    }, handlerTimeoutMs)
+    timers.add(timer)
+    return () => {
+      clearTimeout(timer)
+      timers.delete(timer)
     }
-    timers.set(batch, setTimeout(timeOut, handlerTimeoutMs))
   }
   try {
     if (inbox !== undefined) await inbox.open()
     const take = await open(consumers, job, opened)
+    if (inbox !== undefined) await inbox.admit(opened)
     for (let turn = await take(); turn !== undefined; turn = await take()) {
       const { consumer, batch } = turn
-      if (inbox === undefined) startTimeout(turn)
-      void handle(consumer, batch, startTimeout.bind(undefined, turn)).then(() => {
-        clearTimeout(timers.get(batch))
-        timers.delete(batch)
+      const stopTimeout = inbox === undefined ? startTimeout(consumer, batch) : undefined
+      void handle(consumer, batch, startTimeout.bind(undefined, consumer)).then(() => {
+        stopTimeout?.()
         consumer.finish(batch)
       })
     }
   } finally {
     await Promise.all(opened.map((consumer) => consumer.close()))
-    for (const timer of timers.values()) clearTimeout(timer)
+    for (const timer of timers) clearTimeout(timer)
     if (inbox !== undefined) await inbox.close()
   }
   for (const consumer of opened) consumer.throwIfFailed()
@@ -166,10 +190,10 @@ async function run(consumers: OpenConsumers, job: Job, handle: Handle): Promise<
  */
 async function open(
   consumers: OpenConsumers,
-  { weights, options, batchSize }: Job,
+  { weights, options, batchSize, inbox }: Job,
   opened: Consumer[],
 ): Promise<() => Promise<Turn | undefined>> {
-  const concurrency = options.concurrency ?? 1
+  const concurrency = Math.min(options.concurrency ?? 1, inbox?.transactionsMax ?? Infinity)
   const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
   const grownMax = options.aheadMax ?? GROWN_MAX
   const pool = weights.size > 1 ? new WorkerPool(concurrency, options.strict === true) : undefined
@@ -231,5 +255,5 @@ function printError(error: unknown, message?: Message): void {
 }
 
 function printDatabaseError(error: unknown): void {
-  console.error('Sluice: the worker is waiting for its database:', error)
+  console.error('Sluice: the worker retries after an error in its database:', error)
 }

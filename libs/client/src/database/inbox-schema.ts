@@ -1,61 +1,130 @@
 /** The inbox's part of `DATABASE_SCHEMA`. */
-export const INBOX_SCHEMA: string = `-- The offsets that each consumer group has applied. Adjacent rows are merged, so a partition usually has one row.
+export const INBOX_SCHEMA: string = `-- The offsets that each consumer group has applied. Adjacent rows are merged, so a partition has few rows.
 CREATE TABLE IF NOT EXISTS sluice.inbox (
   -- A hash of the cluster, the consumer and the partition.
   stream bigint NOT NULL,
   offsets int8range NOT NULL,
-  -- The timestamps of these messages, which show whether an offset still stands for the same message.
+  -- The timestamps of these messages, which reveal a reused offset where there is no log epoch.
   timestamps int8range NOT NULL,
   group_name text NOT NULL,
   partition_name text NOT NULL,
   EXCLUDE USING gist (int8range(stream, stream, '[]') WITH &&, offsets WITH &&)
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0);
 
--- Records that this transaction applies a message. It waits for another transaction that is applying the same one.
-CREATE OR REPLACE FUNCTION sluice.inbox_claim(of_stream bigint, at_offset bigint, dated bigint, by_group text, in_partition text)
-RETURNS text LANGUAGE plpgsql SET enable_seqscan = off AS $$
+-- Changes when the database restarts, fails over or is restored.
+CREATE OR REPLACE FUNCTION sluice.database_instance() RETURNS text LANGUAGE sql STABLE AS $$
+  SELECT extract(epoch FROM pg_postmaster_start_time())::text || '/' || pg_relation_filepath('sluice.inbox')
+$$;
+
+ALTER TABLE sluice.inbox
+  -- Null if Sluice 0.4.0 stored, served or applied the messages.
+  ADD COLUMN IF NOT EXISTS log_epoch bigint,
+  -- When the first of the messages was applied or, without a log epoch, the last.
+  ADD COLUMN IF NOT EXISTS applied_at timestamptz DEFAULT now(),
+  ADD COLUMN IF NOT EXISTS instance text DEFAULT sluice.database_instance(),
+  -- The ids of the cluster and the consumer, and the id of the cluster's latest restore.
+  ADD COLUMN IF NOT EXISTS consumer text,
+  ADD COLUMN IF NOT EXISTS restore_id text,
+  -- Without it, a table that is in a publication rejects DELETE.
+  REPLICA IDENTITY FULL;
+
+-- Records that this transaction applies consecutive messages. It waits for other transactions that are applying any of them.
+-- Returns a letter for each message: (n)ew, (a)pplied, (o)ther if another message has its offset, or (m)ismatch if that is likely.
+CREATE OR REPLACE FUNCTION sluice.inbox_claim_range(
+  of_stream bigint, from_offset bigint, of_epoch bigint, dates bigint[], by_group text, in_partition text, by_consumer text, after_restore text
+) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
-  known int8range;
+  total CONSTANT integer := cardinality(dates);
+  span int8range := int8range(dates[1], dates[1], '[]');
+  known record;
 BEGIN
+  IF total > 1 THEN
+    SELECT int8range(min(dated), max(dated), '[]') INTO span FROM unnest(dates) AS dated;
+  END IF;
   LOOP
-    INSERT INTO sluice.inbox
-    VALUES (of_stream, int8range(at_offset, at_offset, '[]'), int8range(dated, dated, '[]'), by_group, in_partition)
+    INSERT INTO sluice.inbox (stream, offsets, timestamps, group_name, partition_name, log_epoch, consumer, restore_id)
+    VALUES (of_stream, int8range(from_offset, from_offset + total), span, by_group, in_partition, of_epoch, by_consumer, after_restore)
     ON CONFLICT DO NOTHING;
     IF FOUND THEN
-      RETURN 'new';
+      RETURN repeat('n', total);
     END IF;
-    SELECT timestamps INTO known FROM sluice.inbox
-    WHERE int8range(stream, stream, '[]') && int8range(of_stream, of_stream, '[]') AND offsets @> at_offset;
+    SELECT * INTO known FROM sluice.inbox
+    WHERE int8range(stream, stream, '[]') && int8range(of_stream, of_stream, '[]') AND offsets @> int8range(from_offset, from_offset + total);
     IF FOUND THEN
-      RETURN CASE WHEN known @> dated THEN 'applied' ELSE 'mismatch' END;
+      RETURN (
+        SELECT string_agg(CASE
+          -- A copy of a data directory can give a consumer id to another group.
+          WHEN known.log_epoch <> of_epoch OR known.group_name <> by_group THEN 'o'
+          WHEN known.log_epoch = of_epoch THEN 'a'
+          -- A message cannot have been applied before its log epoch began.
+          WHEN NOT known.timestamps @> dated OR known.applied_at < to_timestamp(of_epoch / 1024 / 1000.0) THEN 'm'
+          ELSE 'a'
+        END, '' ORDER BY place) FROM unnest(dates) WITH ORDINALITY AS message (dated, place)
+      );
+    ELSIF total > 1 THEN
+      RETURN sluice.inbox_claim_range(of_stream, from_offset, of_epoch, dates[1 : total / 2], by_group, in_partition, by_consumer, after_restore)
+        || sluice.inbox_claim_range(of_stream, from_offset + total / 2, of_epoch, dates[total / 2 + 1 : total], by_group, in_partition, by_consumer, after_restore);
     END IF;
   END LOOP;
 END $$;
 
--- Merges the adjacent rows of a stream from an offset onwards. Returns the number of rows that it has created.
-CREATE OR REPLACE FUNCTION sluice.inbox_merge(of_stream bigint, from_offset bigint)
+-- Merges the adjacent rows of each log epoch of a stream, from an offset onwards. Returns the number of rows that it has created.
+CREATE OR REPLACE FUNCTION sluice.inbox_merge_ranges(of_stream bigint, from_offset bigint)
 RETURNS bigint LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
+  this_instance CONSTANT text := sluice.database_instance();
   merged_count bigint;
 BEGIN
   -- One worker merges at a time. The lock ends with the transaction, so it works through PgBouncer.
   PERFORM pg_advisory_xact_lock(of_stream);
-  WITH candidate AS (
-    SELECT ctid AS place, lag(upper(offsets)) OVER w = lower(offsets) OR lead(lower(offsets)) OVER w = upper(offsets) AS has_neighbour
-    FROM sluice.inbox
+  WITH stored AS (
+    SELECT ctid AS place, * FROM sluice.inbox
     WHERE int8range(stream, stream, '[]') && int8range(of_stream, of_stream, '[]') AND offsets && int8range(from_offset - 1, NULL)
-    WINDOW w AS (ORDER BY offsets)
-  ), removed AS (
-    DELETE FROM sluice.inbox WHERE ctid = ANY (ARRAY(SELECT place FROM candidate WHERE has_neighbour)) RETURNING *
+  ), epochs AS MATERIALIZED (
+    SELECT log_epoch, int8range(min(lower(offsets)), max(upper(offsets))) AS extent, min(applied_at) AS since
+    FROM stored WHERE log_epoch IS NOT NULL GROUP BY log_epoch
+  ), labelled AS (
+    -- During a rolling upgrade, rows with and without an epoch alternate.
+    SELECT *, coalesce(log_epoch, (SELECT max(log_epoch) FROM epochs WHERE extent @> offsets AND since <= applied_at)) AS epoch FROM stored
   ), runs AS (
     -- Adjacent ranges have the same number of missing offsets before them.
-    SELECT *, upper(offsets) - sum(upper(offsets) - lower(offsets)) OVER (ORDER BY offsets) AS run FROM removed
+    SELECT *, upper(offsets) - sum(upper(offsets) - lower(offsets)) OVER (PARTITION BY epoch, group_name ORDER BY offsets) AS run FROM labelled
+  ), merged AS (
+    SELECT array_agg(place) AS places, int8range(min(lower(offsets)), max(upper(offsets))) AS offsets,
+      int8range(min(lower(timestamps)), max(upper(timestamps))) AS timestamps, group_name, min(partition_name) AS partition_name, epoch,
+      CASE WHEN epoch IS NULL THEN max(applied_at) ELSE min(applied_at) END AS applied_at,
+      min(instance) FILTER (WHERE instance = this_instance) AS instance, min(consumer) AS consumer,
+      (array_agg(restore_id ORDER BY applied_at DESC) FILTER (WHERE restore_id IS NOT NULL))[1] AS restore_id
+    FROM runs GROUP BY epoch, group_name, run HAVING count(*) > 1
+  ), removed AS (
+    DELETE FROM sluice.inbox WHERE ctid = ANY (ARRAY(SELECT unnest(places) FROM merged)) RETURNING 1
   )
-  INSERT INTO sluice.inbox
-  SELECT of_stream, int8range(min(lower(offsets)), max(upper(offsets))), int8range(min(lower(timestamps)), max(upper(timestamps))),
-    min(group_name), min(partition_name)
-  FROM runs GROUP BY run;
+  INSERT INTO sluice.inbox (stream, offsets, timestamps, group_name, partition_name, log_epoch, applied_at, instance, consumer, restore_id)
+  SELECT of_stream, offsets, timestamps, group_name, partition_name, epoch, applied_at, instance, consumer, restore_id
+  FROM merged WHERE (SELECT count(*) FROM removed) > 0;
   GET DIAGNOSTICS merged_count = ROW_COUNT;
   RETURN merged_count;
 END $$;
+
+CREATE OR REPLACE FUNCTION sluice.inbox_stream(of_consumer text, in_partition text) RETURNS bigint LANGUAGE sql STABLE AS $$
+  SELECT ('x' || encode(sha256(convert_to(of_consumer || '/' || in_partition, 'UTF8')), 'hex'))::bit(62)::bigint
+$$;
+
+-- Gives a group's rows to the consumer that has replaced its earlier one after a restore of the cluster.
+CREATE OR REPLACE FUNCTION sluice.inbox_transfer(of_group text, from_consumer text, to_consumer text) RETURNS void LANGUAGE sql AS $$
+  UPDATE sluice.inbox SET consumer = to_consumer,
+    stream = stream # sluice.inbox_stream(from_consumer, partition_name) # sluice.inbox_stream(to_consumer, partition_name)
+  WHERE group_name = of_group AND (consumer = from_consumer OR stream = sluice.inbox_stream(from_consumer, partition_name))
+$$;
+
+-- The functions that workers of Sluice 0.4.0 call.
+CREATE OR REPLACE FUNCTION sluice.inbox_claim(of_stream bigint, at_offset bigint, dated bigint, by_group text, in_partition text)
+RETURNS text LANGUAGE sql AS $$
+  SELECT CASE sluice.inbox_claim_range(of_stream, at_offset, NULL, ARRAY[dated], by_group, in_partition, NULL, NULL)
+    WHEN 'n' THEN 'new' WHEN 'a' THEN 'applied' ELSE 'mismatch' END
+$$;
+
+CREATE OR REPLACE FUNCTION sluice.inbox_merge(of_stream bigint, from_offset bigint) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.inbox_merge_ranges(of_stream, from_offset)
+$$;
 `

@@ -1,19 +1,27 @@
-import { createHash } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
+import type { Result } from '../consume/batch-results.js'
 import type { Consumer } from '../consume/consumer.js'
 import type { Delivery } from '../consume/delivery.js'
-import { endsWithin } from '../consume/ends-within.js'
+import type { Batch } from '../consume/held-deliveries.js'
 import type { Message } from '../consume/message.js'
 import { backOffMs } from '../requests/back-off.js'
-import { isCode, SluiceError } from '../sluice-error.js'
-import { type SqlSession, sqlText } from './sql-session.js'
+import { isCode } from '../sluice-error.js'
+import { applyBatch, isRunning, type Rollback } from './inbox-batches.js'
+import { claim, type Run } from './inbox-claims.js'
+import { InboxMerger } from './inbox-merger.js'
+import { checkRestores } from './inbox-restores.js'
+import { schemaVersion } from './schema.js'
+import type { SqlSession } from './sql-session.js'
 
-/** The rows of applied messages are merged after this many milliseconds. */
-const MERGE_MS = 1000
-/** The interval between merges that start at offset 0, and so include the rows that a crashed worker has left. */
-const FULL_MERGE_MS = 60_000
-/** How long a stopping worker waits for its last merge, in milliseconds. */
-const CLOSE_MS = 2000
+const FATAL_CODES = [
+  'INBOX_MISMATCH',
+  'INBOX_BEHIND',
+  'SCHEMA_MISSING',
+  'UNSAFE_DATABASE',
+  'UNSUPPORTED_VERSION',
+  'CONSUMER_NOT_FOUND',
+  'TOPIC_NOT_FOUND',
+]
 
 export interface InboxParts {
   readonly pool: SqlSession
@@ -21,156 +29,231 @@ export interface InboxParts {
   readonly onError: (error: unknown) => void
 }
 
-/** Starts the timeout of a handler, if it has one. `onTimeout` is called once the attempt has failed. */
-export type StartTimeout = (onTimeout: () => void) => void
+/**
+ * Starts the timeout of a handler, if it has one. `onTimeout` is called once the messages' attempts have failed.
+ * @returns a function that stops the timeout
+ */
+export type StartTimeout = (part: Batch, onTimeout?: () => void) => () => void
 
-/** Rolls back the transaction of a message that was nacked, released or timed out while its handler ran. */
+/** How the messages of a batch are handled. */
+export interface Handling {
+  readonly consumer: Consumer
+  /** Calls the user's handler, and returns a result for each message. */
+  readonly handle: (messages: Message[], transaction: never) => Promise<readonly Result[]>
+  readonly startTimeout: StartTimeout
+  readonly fail: (delivery: Delivery, error: unknown) => void
+}
+
+/** The progress of one transaction. */
+interface Attempt {
+  /** The deliveries that the handler has received. */
+  handled: Batch
+  readonly failures: Map<Delivery, unknown>
+  stopTimeout?: () => void
+}
+
+/** Rolls back an intact transaction in which a message has failed, or was nacked, released or timed out. */
 class Abandoned extends Error {}
+/** Rolls back a transaction in a database instance that has not been checked for lost transactions. */
+class Unchecked extends Error {}
 
 /**
- * Runs each handler in a database transaction that also records the message's offset. A message whose offset is recorded
- * is acknowledged without running the handler, so its writes are applied once, however often it is delivered. Offsets are
- * never forgotten: they are merged into ranges.
+ * Runs each handler in a database transaction that also records its messages' offsets. A message that is recorded is
+ * acknowledged without running the handler, so its writes are applied once, however often it is delivered.
  */
 export class Inbox {
   readonly #parts: InboxParts
-  /** The lowest offset that this worker has applied since the last merge, by stream. */
-  #unmerged = new Map<bigint, number>()
-  /** The monotonic time of the last merge that started at offset 0, by stream. */
-  readonly #fullMergeAt = new Map<bigint, number>()
-  #timer: NodeJS.Timeout | undefined
-  #merging: Promise<void> = Promise.resolve()
-  /** True from a failure to begin a transaction until the next success, so that an outage is reported once. */
+  readonly #merger = new InboxMerger({
+    merge: (stream, offset) => this.#merge(stream, offset),
+    onError: (error) => this.#reportOutage(error),
+  })
+  readonly #written = new Set<bigint>()
+  #consumers: readonly Consumer[] = []
+  #hasEpochs = false
+  /** The database instance that has passed `checkRestores`. Empty with the schema of version 0.4.0. */
+  #instance: string | undefined
+  #checking: Promise<void> | undefined
+  /** True from a failure until the next transaction begins, so that an outage is reported once. */
   #isDown = false
 
   constructor(parts: InboxParts) {
     this.#parts = parts
   }
 
-  /** Checks that the inbox table exists. @throws SluiceError SCHEMA_MISSING; the error of the database library */
-  async open(): Promise<void> {
-    await this.#parts.pool.select('SELECT 1 FROM sluice.inbox LIMIT 0')
+  /** The number of transactions that the pool can run at once. */
+  get transactionsMax(): number {
+    return this.#parts.pool.transactionsMax
   }
 
-  /**
-   * Applies a message unless it has been applied before. While the database cannot be reached, it waits, so that an outage
-   * does not use up the message's attempts.
-   * @throws the error of the handler or of the commit
-   */
-  async apply(
-    consumer: Consumer,
-    delivery: Delivery,
-    handler: (message: Message, transaction: never) => unknown,
-    startTimeout: StartTimeout,
-  ): Promise<void> {
-    const { partition, offset, timestamp } = delivery.message
-    delivery.isAckDeferred = true
-    for (let failures = 1; delivery.state === 'running'; failures++) {
-      const attempt = { hasRun: false }
-      try {
-        const stream = streamOf(consumer, partition)
-        const claim = `sluice.inbox_claim(${stream}, ${offset}, ${timestamp}, ${sqlText(this.#parts.group)}, ${sqlText(partition)})`
-        await this.#parts.pool.transact(async (session, transaction) => {
-          const [state, id] = (await session.select(`${claim} || ' ' || pg_current_xact_id()`))!.split(' ')
-          this.#isDown = false
-          if (state === 'mismatch') throw mismatch(delivery.message, this.#parts.group)
-          if (state === 'applied') return
-          if (delivery.state !== 'running') throw new Abandoned()
-          attempt.hasRun = true
-          // A handler that has timed out must not keep its connection and its locks.
-          await new Promise((resolve, reject) => {
-            startTimeout(() => reject(new Abandoned()))
-            Promise.resolve(handler(delivery.message, transaction as never)).then(resolve, reject)
-          })
-          await checkCommit(session, delivery, id!)
-        })
-        this.#applied(stream, offset)
-        return
-      } catch (error) {
-        if (error instanceof Abandoned) return
-        if (attempt.hasRun) throw error
-        this.#couldNotBegin(consumer, error)
-        if (consumer.isStopped) {
-          consumer.release(delivery)
-          return
-        }
-        await delay(backOffMs(failures))
-      }
-    }
+  /** @throws SluiceError UNSAFE_DATABASE, SCHEMA_MISSING; the error of the database library */
+  async open(): Promise<void> {
+    await this.#parts.pool.verify()
+    await this.#parts.pool.select('SELECT 1 FROM sluice.inbox LIMIT 0')
+    await this.#readVersion()
+    if (!this.#hasEpochs)
+      process.emitWarning(
+        'The schema "sluice" is outdated, so the inbox can skip messages after a restore. Run the SQL that `npx sluice outbox sql` prints.',
+        { type: 'SluiceWarning', code: 'SLUICE_OLD_SCHEMA' },
+      )
+  }
+
+  /** Checks a worker's consumers against the inbox, and stops them if a restore has made the two disagree. */
+  async admit(consumers: readonly Consumer[]): Promise<void> {
+    this.#consumers = consumers
+    for (
+      let failures = 1;
+      this.#instance === undefined && consumers.some(({ isStopped }) => !isStopped);
+      failures++
+    )
+      await this.#check().catch((error: unknown) => this.#backOff(error, failures))
+  }
+
+  /** Applies the messages that have not been applied before, and acks or nacks each. It never rejects. */
+  apply(batch: Batch, handling: Handling): Promise<void> {
+    const { consumer, fail } = handling
+    return applyBatch(batch, {
+      consumer,
+      fail,
+      transact: (part) => this.#transact(part, handling),
+      onError: (error) => this.#report(error),
+    })
   }
 
   /** Merges the rows that this worker has added. */
-  async close(): Promise<void> {
-    await endsWithin(this.#merge(), CLOSE_MS)
+  close(): Promise<void> {
+    return this.#merger.close()
   }
 
-  #couldNotBegin(consumer: Consumer, error: unknown): void {
-    const isFatal = ['INBOX_MISMATCH', 'SCHEMA_MISSING', 'UNSUPPORTED_VERSION'].some((code) =>
-      isCode(error, code),
+  /** While the database cannot be reached, it waits, so that an outage uses up no attempts. */
+  async #transact(part: Batch, handling: Handling): Promise<Rollback | undefined> {
+    const { consumer } = handling
+    for (let failures = 1; part.every(isRunning); failures++) {
+      const attempt: Attempt = { handled: [], failures: new Map() }
+      try {
+        if (this.#instance === undefined) await this.#check()
+        await this.#commit(part, handling, attempt)
+        return undefined
+      } catch (error) {
+        if (attempt.handled.length > 0 || error instanceof Abandoned) return rollbackOf(attempt, error)
+        if (error instanceof Unchecked) {
+          this.#instance = undefined
+          await delay(backOffMs(failures))
+        } else await this.#backOff(error, failures)
+        if (consumer.isStopped) for (const delivery of part) consumer.release(delivery)
+      } finally {
+        attempt.stopTimeout?.()
+      }
+    }
+    return { failures: new Map(), isAttributed: true }
+  }
+
+  async #commit(part: Batch, { consumer, handle, startTimeout }: Handling, attempt: Attempt): Promise<void> {
+    const { pool, group } = this.#parts
+    let runs: readonly Run[] = []
+    await pool.transact(
+      async (session, transaction, endHandler) => {
+        const claimant = { registration: consumer.registration, group, hasEpochs: this.#hasEpochs }
+        const claimed = await claim(session, claimant, part)
+        this.#isDown = false
+        runs = claimed.runs
+        if (claimed.instance !== this.#instance) throw new Unchecked()
+        if (claimed.fresh.size === 0) return
+        if (!part.every(isRunning)) throw new Abandoned()
+        const fresh = claimed.fresh.size === part.length ? part : part.filter((one) => claimed.fresh.has(one))
+        attempt.handled = fresh
+        // A handler that has timed out must not keep its connection and its locks.
+        const results = await new Promise<readonly Result[]>((resolve, reject) => {
+          attempt.stopTimeout = startTimeout(fresh, () => reject(new Abandoned()))
+          handle(
+            fresh.map(({ message }) => message),
+            transaction as never,
+          ).then(resolve, reject)
+        })
+        for (const [i, result] of results.entries())
+          if (result.status === 'rejected') attempt.failures.set(fresh[i]!, result.reason)
+        if (attempt.failures.size === fresh.length || !fresh.some(isRunning)) throw new Abandoned()
+        await endHandler()
+        await prepareCommit(session, claimed.transactionId)
+        if (attempt.failures.size > 0 || !part.every(isRunning)) throw new Abandoned()
+      },
+      (error) => this.#report(error),
     )
-    if (isFatal) consumer.stopWith(error)
-    else if (!this.#isDown) consumer.report(() => this.#parts.onError(error))
+    for (const { stream, deliveries } of runs) {
+      this.#written.add(stream)
+      this.#merger.add(stream, deliveries[0]!.message.offset)
+    }
+  }
+
+  #check(): Promise<void> {
+    const check = async (): Promise<void> => {
+      const { pool, group } = this.#parts
+      let first: string | undefined
+      for (const { registration } of this.#hasEpochs ? this.#consumers : []) {
+        const instance = await checkRestores({ pool, registration, group, written: this.#written })
+        first ??= instance
+      }
+      this.#instance = first ?? ''
+    }
+    return (this.#checking ??= check().finally(() => (this.#checking = undefined)))
+  }
+
+  async #readVersion(): Promise<void> {
+    this.#hasEpochs ||= (await schemaVersion(this.#parts.pool)) >= 2
+  }
+
+  async #merge(stream: bigint, offset: number): Promise<boolean> {
+    try {
+      await this.#readVersion()
+      await this.#parts.pool.select(
+        `sluice.${this.#hasEpochs ? 'inbox_merge_ranges' : 'inbox_merge'}(${stream}, ${offset})`,
+      )
+      return true
+    } catch (error) {
+      if (isSerializationFailure(error)) return false
+      throw error
+    }
+  }
+
+  async #backOff(error: unknown, failures: number): Promise<void> {
+    if (FATAL_CODES.some((code) => isCode(error, code)))
+      for (const consumer of this.#consumers) consumer.stopWith(error)
+    else if (!isSerializationFailure(error)) this.#reportOutage(error)
+    if (this.#consumers.some(({ isStopped }) => !isStopped)) await delay(backOffMs(failures))
+  }
+
+  #reportOutage(error: unknown): void {
+    if (!this.#isDown) this.#report(error)
     this.#isDown = true
   }
 
-  #applied(stream: bigint, offset: number): void {
-    this.#unmerged.set(stream, Math.min(offset, this.#unmerged.get(stream) ?? offset))
-    this.#timer ??= setTimeout(() => void this.#merge(), MERGE_MS).unref()
+  #report(error: unknown): void {
+    this.#consumers[0]!.report(() => this.#parts.onError(error))
   }
+}
 
-  #merge(): Promise<void> {
-    clearTimeout(this.#timer)
-    return (this.#merging = this.#merging.then(async () => {
-      const streams = this.#unmerged
-      this.#unmerged = new Map()
-      this.#timer = undefined
-      for (const [stream, offset] of streams) {
-        const now = performance.now()
-        const isFull = now - (this.#fullMergeAt.get(stream) ?? -Infinity) >= FULL_MERGE_MS
-        if (isFull) this.#fullMergeAt.set(stream, now)
-        // A failed merge loses nothing. The next one starts at offset 0.
-        await this.#parts.pool
-          .select(`sluice.inbox_merge(${stream}, ${isFull ? 0 : offset})`)
-          .catch(() => this.#fullMergeAt.delete(stream))
-      }
-    }))
-  }
+function rollbackOf({ handled, failures }: Attempt, error: unknown): Rollback {
+  // After a SQL error, the statements of all later messages fail too.
+  if (!(error instanceof Abandoned))
+    for (const delivery of handled) if (!failures.has(delivery)) failures.set(delivery, error)
+  return { failures, isAttributed: handled.length <= 1 || failures.size < handled.length }
 }
 
 /**
- * Checks that the transaction can be committed. PostgreSQL silently turns the commit of a failed transaction into a
- * rollback, and the message would then be acknowledged without its writes.
+ * Makes the commit durable, and checks that it can succeed: PostgreSQL silently turns the commit of a failed transaction into
+ * a rollback. The statement does not use the schema `sluice`, because the handler may have changed its role.
  */
-async function checkCommit(session: SqlSession, delivery: Delivery, id: string): Promise<void> {
-  if (delivery.state !== 'running') throw new Abandoned()
+async function prepareCommit(session: SqlSession, transactionId: string): Promise<void> {
   const current = await session.select(
-    'SELECT pg_current_xact_id() FROM (SELECT count(sluice.commit_durably())) AS durable',
+    `SELECT pg_catalog.pg_current_xact_id() WHERE CASE pg_catalog.current_setting('synchronous_commit')
+    WHEN 'off' THEN pg_catalog.set_config('synchronous_commit', 'on', true) = 'on' ELSE true END`,
   )
-  if (current !== id)
+  if (current !== transactionId)
     throw new Error('The handler ended its transaction. Return to commit it, or throw to roll it back.')
 }
 
-/** Identifies a consumer's partition. A topic or group that is created again has another consumer id. */
-function streamOf({ registration: { clusterId, identity } }: Consumer, partition: string): bigint {
-  if (clusterId === undefined)
-    throw new SluiceError(
-      'UNSUPPORTED_VERSION',
-      'The database option needs a cluster of version 0.4.0 or later.',
-      { retriable: false, outcome: 'no' },
-    )
-  return (
-    createHash('sha256')
-      .update(`${clusterId}/${identity.consumer_id}/${partition}`)
-      .digest()
-      .readBigUInt64BE() >> 2n
-  )
-}
-
-function mismatch({ offset, partition }: Message, group: string): SluiceError {
-  return new SluiceError(
-    'INBOX_MISMATCH',
-    `The inbox has applied a different message at offset ${offset} of ${partition}, so the cluster was probably restored from a backup. ` +
-      `To apply the messages from the group's position, run: DELETE FROM sluice.inbox WHERE group_name = '${group}' AND partition_name = '${partition}'`,
-    { retriable: false, outcome: 'no' },
-  )
+/** Above `READ COMMITTED`, a claim or merge fails after it has waited for another one. Some libraries wrap or quote the error. */
+function isSerializationFailure(error: unknown): boolean {
+  const { cause } = error as { readonly cause?: unknown }
+  const { code, message = '' } = (cause ?? error) as { readonly code?: string; readonly message?: string }
+  return code === '40001' || message.includes('`40001`')
 }

@@ -88,6 +88,9 @@ export const registerConsumer = defineOperation({
     cluster_id: Text(
       'The id of the cluster, which a restore preserves. Together with `consumer_id`, it identifies the consumer permanently.',
     ),
+    restore_id: Type.Optional(
+      Text('Changes with every restore or forced recovery of the cluster. Absent if there was none.'),
+    ),
     topic: TopicName,
     group: Type.Optional(GroupName),
     settings: Type.Optional(EffectiveSettings),

@@ -19,4 +19,6 @@ export interface LeaseCounts {
   readonly blocked: number
   /** The number of dead letters that block their key or partition until they are redriven or discarded. */
   readonly parked: number
+  /** The offset that a worker acknowledged most recently, since the last seek. */
+  readonly lastAcked?: number
 }

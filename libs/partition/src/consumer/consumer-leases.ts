@@ -62,6 +62,10 @@ export class ConsumerLeases {
     this.#index.advance(parts.now)
   }
 
+  get lastAcked(): number | undefined {
+    return this.#table.lastAcked
+  }
+
   /** The offset of the first message that the consumer has not reached. */
   get cursor(): number {
     return Math.max(this.#parts.cursor, this.#parts.logStart)

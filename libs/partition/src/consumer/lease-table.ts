@@ -56,6 +56,8 @@ export class LeaseTable {
    * reported again if its response is lost.
    */
   reports: readonly SkipReport[]
+  /** The offset that a worker acknowledged most recently, since the last seek. Dead letters do not count. */
+  lastAcked: number | undefined
   #index: LeaseIndex
   /**
    * The first offsets of the leases that changed since the last flush, each with whether the database has a row for
@@ -68,6 +70,7 @@ export class LeaseTable {
     this.#index = new LeaseIndex(source?.index)
     this.skipped = source?.skipped ?? 0
     this.reports = source?.reports ?? []
+    this.lastAcked = source?.lastAcked
   }
 
   get index(): LeaseIndex {
@@ -99,6 +102,7 @@ export class LeaseTable {
     this.#changed = undefined
     this.skipped = 0
     this.reports = []
+    this.lastAcked = undefined
   }
 
   /** Leases messages that the consumer has just reached, and that have never been delivered. */
@@ -185,6 +189,8 @@ export class LeaseTable {
         if (settlement.kind === 'extend' && next < lease.from)
           rejected.push({ requestId, from: next, to: lease.from })
         next = end
+        if (settlement.kind === 'acknowledge' && isHeldByWorker(lease, requestId))
+          this.lastAcked = Math.min(to, end) - 1
         if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
           this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
         else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
@@ -301,6 +307,10 @@ export class LeaseTable {
   #touch(from: number, isStored: boolean): void {
     if (this.#changed?.has(from) === false) this.#changed.set(from, isStored)
   }
+}
+
+function isHeldByWorker(lease: Lease, requestId: string): boolean {
+  return lease.state === 'leased' && lease.requestId === requestId && lease.isDead !== true
 }
 
 function partOf(range: LeaseRange, from: number, to: number): LeaseRange {

@@ -12,13 +12,15 @@ export function loadRow(stored: CursorRow): {
   readonly row: CursorRow
   readonly table: LeaseTable | undefined
 } {
-  const { consumerId, cursor, leases = [] } = stored
+  const { consumerId, cursor, leases = [], lastAcked } = stored
   const deliveries = stored.grants.filter(
     (delivery) => delivery.lease === undefined && !isSkipCount(delivery),
   )
   const row = { consumerId, cursor, grants: deliveries }
-  if (leases.length === 0 && deliveries.length === stored.grants.length) return { row, table: undefined }
+  if (leases.length === 0 && lastAcked === undefined && deliveries.length === stored.grants.length)
+    return { row, table: undefined }
   const table = new LeaseTable()
+  table.lastAcked = lastAcked
   for (const lease of leases) table.add(lease)
   if (leases.length > 0) table.takeChanges()
   for (const delivery of stored.grants) addDelivery(table, delivery)
@@ -28,7 +30,13 @@ export function loadRow(stored: CursorRow): {
 /** Returns a consumer's database row together with the leases that were changed or removed since the last call. */
 export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
   const { written, removed } = table.takeChanges()
-  return { ...row, grants: [...row.grants, ...skipCounts(table)], leases: written, removedLeases: removed }
+  return {
+    ...row,
+    grants: [...row.grants, ...skipCounts(table)],
+    leases: written,
+    removedLeases: removed,
+    ...lastAckOf(table),
+  }
 }
 
 /**
@@ -39,11 +47,15 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
 export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
   const deliveries = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)
-  if (!asDeliveries) return { ...row, grants: deliveries, leases }
+  if (!asDeliveries) return { ...row, grants: deliveries, leases, ...lastAckOf(table) }
   return {
     ...row,
     grants: [...deliveries, ...joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))],
   }
+}
+
+function lastAckOf({ lastAcked }: LeaseTable): Pick<CursorRow, 'lastAcked'> {
+  return lastAcked === undefined ? {} : { lastAcked }
 }
 
 function isSkipCount({ to, skipped }: CursorDelivery): boolean {

@@ -1,5 +1,5 @@
 import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
-import type { StoredRecord } from '@sluice/domain'
+import { logEpochOf, readBatchHeader, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsIn } from '../consume/fetched-records.js'
 
@@ -8,6 +8,7 @@ export interface LeasedMessage {
   readonly partition: PartitionInfo
   readonly part: LeasedPart
   readonly record: StoredRecord
+  readonly logEpoch?: number | undefined
 }
 
 /**
@@ -19,7 +20,18 @@ export function messagesOf(
   { parts, batches }: LeaseResponse,
 ): readonly LeasedMessage[] {
   const messages: LeasedMessage[] = []
+  let next = 0
+  let batchEnd = 0
+  let logEpoch: number | undefined
   for (const [i, records] of recordsIn(batches, parts).entries())
-    for (const record of records) messages.push({ partition, part: parts[i]!, record })
+    for (const record of records) {
+      while (record.offset >= batchEnd) {
+        const batch = batches[next++]!
+        const { baseOffset, lastOffsetDelta } = readBatchHeader(batch)
+        batchEnd = baseOffset + lastOffsetDelta + 1
+        logEpoch = logEpochOf(batch)
+      }
+      messages.push({ partition, part: parts[i]!, record, logEpoch })
+    }
   return messages
 }

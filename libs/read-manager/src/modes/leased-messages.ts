@@ -60,12 +60,17 @@ export class LeasedMessages {
    * Adds a leased message to the consume response, with its ack id and delivery count.
    * @param fields further JSON fields, each with a comma before it
    */
-  add({ partition, part, record }: LeasedMessage, fields = ''): void {
+  add({ partition, part, record, logEpoch }: LeasedMessage, fields = ''): void {
     const { deliveries } = part
     const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}`
     const isLast = this.#runsAlone(part)
     const last = isLast ? ',"last_attempt":true' : ''
-    this.#pass.add(partition, record, `${fields},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`)
+    const epoch = logEpoch === undefined ? '' : `,"log_epoch":${logEpoch}`
+    this.#pass.add(
+      partition,
+      record,
+      `${fields}${epoch},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`,
+    )
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast
   }

@@ -27,6 +27,7 @@ export const consumerLag = {
       end: Count('The offset that the next message published to the partition will have.'),
       lag: Count('The consumer lag in this partition, in messages.'),
       ...leaseCounts,
+      last_acked: LeaseCount('the offset that a worker acknowledged most recently. A seek clears it.'),
     }),
     'The position and lag in each partition.',
   ),

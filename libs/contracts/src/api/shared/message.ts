@@ -33,6 +33,11 @@ export const deliveredMessage = {
       'The exact headers, in order. Present only if `headers` cannot represent them, as when a Kafka producer sent a binary value, a null value or a repeated name.',
     ),
   ),
+  log_epoch: Type.Optional(
+    Positive(
+      'With `ack: each`: identifies the message together with `partition` and `offset`, even if a restored cluster reuses the offset. Absent if a version before 0.5.0 stored or served the message.',
+    ),
+  ),
   ack_id: Type.Optional(
     Text('With `ack: each`: identifies this delivery in ack, nack, release and extend requests.'),
   ),

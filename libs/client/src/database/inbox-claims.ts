@@ -1,0 +1,141 @@
+import { createHash } from 'node:crypto'
+import type { Delivery } from '../consume/delivery.js'
+import type { Registration } from '../consume/registration.js'
+import { SluiceError } from '../sluice-error.js'
+import { type SqlSession, sqlText } from './sql-session.js'
+
+/** Deliveries with consecutive offsets in one partition and log epoch. */
+export interface Run {
+  readonly stream: bigint
+  readonly deliveries: Delivery[]
+}
+
+export interface Claimant {
+  readonly registration: Registration
+  readonly group: string
+  /** False while the database has the schema of version 0.4.0. */
+  readonly hasEpochs: boolean
+}
+
+export interface Claim {
+  readonly transactionId: string
+  /** The value of `sluice.database_instance()`, or empty with the schema of version 0.4.0. */
+  readonly instance: string
+  /** The deliveries that no earlier transaction has applied. */
+  readonly fresh: ReadonlySet<Delivery>
+  readonly runs: readonly Run[]
+}
+
+/**
+ * Records in a transaction that it applies these deliveries. If another message has used an offset before a restore of the
+ * cluster, the new one is recorded in a separate stream for its log epoch, so that neither is forgotten.
+ * @throws SluiceError INBOX_MISMATCH, UNSUPPORTED_VERSION
+ */
+export async function claim(
+  session: SqlSession,
+  claimant: Claimant,
+  deliveries: readonly Delivery[],
+): Promise<Claim> {
+  const { registration, group, hasEpochs } = claimant
+  const fresh = new Set<Delivery>()
+  const reused: Delivery[] = []
+  const record = async (runs: readonly Run[]): Promise<readonly string[]> => {
+    const calls = runs.flatMap((run) => callsOf(run, claimant)).join()
+    const instance = hasEpochs ? 'sluice.database_instance()' : "''"
+    const result = await session.select(
+      `concat_ws(' ', array_to_string(ARRAY[${calls}], ''), pg_current_xact_id(), ${instance})`,
+    )
+    const [letters, ...facts] = result!.split(' ')
+    let at = 0
+    for (const run of runs)
+      for (const delivery of run.deliveries) {
+        const letter = letters![at++]
+        if (letter === 'n') fresh.add(delivery)
+        else if (letter === 'o') reused.push(delivery)
+        else if (letter !== 'a') throw mismatch(run.stream, delivery, hasEpochs)
+      }
+    return facts
+  }
+  const runs = runsOf(deliveries, ({ message }) => streamOf(registration, message.partition))
+  const [transactionId, instance] = await record(runs)
+  const separate = runsOf(
+    reused,
+    ({ message, logEpoch = 0 }) => streamOf(registration, message.partition) ^ hashOf(`${group}/${logEpoch}`),
+  )
+  if (separate.length > 0) await record(separate)
+  return { transactionId: transactionId!, instance: instance!, fresh, runs: [...runs, ...separate] }
+}
+
+/** Identifies a consumer. A topic or group that is created again has another one. @throws SluiceError UNSUPPORTED_VERSION */
+export function consumerKeyOf({ clusterId, identity }: Registration): string {
+  if (clusterId === undefined)
+    throw new SluiceError(
+      'UNSUPPORTED_VERSION',
+      'The database option needs a cluster of version 0.4.0 or later.',
+      { retriable: false, outcome: 'no' },
+    )
+  return `${clusterId}/${identity.consumer_id}`
+}
+
+/** Identifies a consumer's partition, as `sluice.inbox_stream` does. */
+export function streamOf(registration: Registration, partition: string): bigint {
+  return hashOf(`${consumerKeyOf(registration)}/${partition}`)
+}
+
+function hashOf(text: string): bigint {
+  return createHash('sha256').update(text).digest().readBigUInt64BE() >> 2n
+}
+
+/** Every worker claims in this order, so the claims of overlapping batches cannot deadlock. */
+function inClaimOrder({ message: a }: Delivery, { message: b }: Delivery): number {
+  return a.partition === b.partition ? a.offset - b.offset : a.partition < b.partition ? -1 : 1
+}
+
+function runsOf(deliveries: readonly Delivery[], streamFor: (first: Delivery) => bigint): readonly Run[] {
+  const runs: Run[] = []
+  for (const delivery of deliveries.toSorted(inClaimOrder)) {
+    const { message, logEpoch } = delivery
+    const last = runs.at(-1)?.deliveries.at(-1)
+    if (
+      last?.message.partition === message.partition &&
+      last.message.offset + 1 === message.offset &&
+      last.logEpoch === logEpoch
+    )
+      runs.at(-1)!.deliveries.push(delivery)
+    else runs.push({ stream: streamFor(delivery), deliveries: [delivery] })
+  }
+  return runs
+}
+
+function callsOf(
+  { stream, deliveries }: Run,
+  { registration, group, hasEpochs }: Claimant,
+): readonly string[] {
+  const { message: first, logEpoch = 'NULL' } = deliveries[0]!
+  const names = `${sqlText(group)}, ${sqlText(first.partition)}`
+  if (!hasEpochs)
+    return deliveries.map(
+      ({ message }) =>
+        `left(sluice.inbox_claim(${stream}, ${message.offset}, ${message.timestamp}, ${names}), 1)`,
+    )
+  const timestamps = deliveries.map(({ message }) => message.timestamp).join()
+  const owner = `${sqlText(consumerKeyOf(registration))}, ${sqlText(registration.restoreId)}`
+  return [
+    `sluice.inbox_claim_range(${stream}, ${first.offset}, ${logEpoch}, '{${timestamps}}', ${names}, ${owner})`,
+  ]
+}
+
+function mismatch(
+  stream: bigint,
+  { message: { offset, partition }, logEpoch }: Delivery,
+  hasEpochs: boolean,
+): SluiceError {
+  const rows = `stream = ${stream}${hasEpochs && logEpoch !== undefined ? ' AND log_epoch IS NULL' : ''}`
+  return new SluiceError(
+    'INBOX_MISMATCH',
+    `The inbox has applied a different message at offset ${offset} of ${partition}, so the cluster was probably restored from a backup. ` +
+      `If so, stop the group's workers and run: DELETE FROM sluice.inbox WHERE ${rows} AND lower(offsets) >= ${offset}; ` +
+      `UPDATE sluice.inbox SET offsets = offsets * '[0,${offset})' WHERE ${rows}`,
+    { retriable: false, outcome: 'no' },
+  )
+}

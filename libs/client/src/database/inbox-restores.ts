@@ -1,0 +1,85 @@
+import { lagOf } from '../consume/consumer-identity.js'
+import type { Registration } from '../consume/registration.js'
+import { SluiceError } from '../sluice-error.js'
+import { consumerKeyOf, streamOf } from './inbox-claims.js'
+import { type SqlSession, sqlText } from './sql-session.js'
+
+/** The check is retried, so this only bounds how long it delays a stopping worker, in milliseconds. */
+const LAG_TIMEOUT_MS = 5000
+
+interface Check {
+  readonly pool: SqlSession
+  readonly registration: Registration
+  readonly group: string
+  /** The streams in which this worker has committed rows. */
+  readonly written: ReadonlySet<bigint>
+}
+
+/**
+ * Checks that no restore has made the inbox and a consumer group disagree.
+ * @returns the database instance for which the result holds
+ * @throws SluiceError INBOX_MISMATCH, INBOX_BEHIND; the error of a request or of the database library
+ */
+export async function checkRestores(check: Check): Promise<string> {
+  const instance = (await check.pool.select('sluice.database_instance()'))!
+  await checkConsumer(check)
+  await checkAcks(check)
+  return instance
+}
+
+function rowsOf({ registration, group }: Check): string {
+  return `sluice.inbox WHERE group_name = ${sqlText(group)}
+    AND regexp_replace(partition_name, '[.][0-9]+$', '') = ${sqlText(registration.identity.topic_name)}
+    AND (consumer IS NULL OR starts_with(consumer, ${sqlText(`${registration.clusterId!}/`)}))`
+}
+
+/** A group that is missing from a cluster's backup is created again, and would apply the backup's messages twice. */
+async function checkConsumer(check: Check): Promise<void> {
+  const { pool, registration, group } = check
+  const { restoreId, identity } = registration
+  const key = consumerKeyOf(registration)
+  const latest = await pool.select(
+    `SELECT json_build_array(consumer, restore_id) FROM ${rowsOf(check)} AND consumer IS NOT NULL
+    ORDER BY consumer = ${sqlText(key)} DESC, applied_at DESC LIMIT 1`,
+  )
+  if (latest === undefined) return
+  const [earlierKey, earlierRestoreId] = JSON.parse(latest) as [string, string | null]
+  const wasRestored =
+    (restoreId !== undefined && restoreId !== earlierRestoreId) ||
+    Number(earlierKey.split('/').at(-1)) > identity.consumer_id
+  if (earlierKey === key || !wasRestored) return
+  throw new SluiceError(
+    'INBOX_MISMATCH',
+    `The group ${group} of ${identity.topic_name} was created again after a restore of the cluster. To apply all messages again, ` +
+      `delete its rows from sluice.inbox. To skip those that it has applied, run: SELECT sluice.inbox_transfer('${group}', '${earlierKey}', '${key}')`,
+    { retriable: false, outcome: 'no' },
+  )
+}
+
+/**
+ * A worker acks only after its commit, so the inbox must have each partition's last acknowledged message. Workers without an
+ * inbox ack too, so this is checked only in a new database instance, and only in partitions that have used the inbox.
+ */
+async function checkAcks(check: Check): Promise<void> {
+  const { pool, registration, group, written } = check
+  const { requests, identity } = registration
+  const isSameInstance = await pool.select(
+    `SELECT bool_or(instance IS NOT DISTINCT FROM sluice.database_instance()) FROM ${rowsOf(check)}`,
+  )
+  if (isSameInstance === 'true' || (isSameInstance === undefined && written.size === 0)) return
+  const { partitions } = await lagOf(requests, identity, { deadline: performance.now() + LAG_TIMEOUT_MS })
+  for (const { partition, last_acked: offset } of partitions) {
+    if (offset === undefined) continue
+    const stream = streamOf(registration, partition)
+    const isApplied = await pool.select(
+      `SELECT bool_or(offsets @> ${offset}::bigint) FROM sluice.inbox WHERE int8range(stream, stream, '[]') && '[${stream},${stream}]'`,
+    )
+    if (isApplied === 'true' || (isApplied === undefined && !written.has(stream))) continue
+    throw new SluiceError(
+      'INBOX_BEHIND',
+      `The group ${group} has acknowledged offset ${offset} of ${partition}, but the inbox lacks it, so the database has probably lost transactions ` +
+        'in a restore or failover. Seek the group to before the loss, and start its workers again. The inbox skips the messages that it still has.',
+      { retriable: false, outcome: 'no' },
+    )
+  }
+}

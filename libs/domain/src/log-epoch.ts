@@ -1,0 +1,48 @@
+import { batchHeader } from './dedup-entries.js'
+import { type RecordData, type RecordHeader, viewOf } from './record-batch.js'
+
+/**
+ * The header, in a batch's first record, that holds the log epoch of all its messages (f64, little endian). A leader
+ * chooses a new epoch in each term. Unlike the term, it differs between clusters that were restored from one backup, so
+ * an epoch and an offset identify a message.
+ */
+const EPOCH_HEADER = 'sluice.epoch'
+const EPOCH_BYTES = 8
+/** The inbox divides an epoch by this number to get its start time. */
+const EPOCHS_PER_MS = 1024
+
+/** @param now in milliseconds since 1970 */
+export function newLogEpoch(now: number, random: { below(bound: number): number }): number {
+  return Math.floor(now) * EPOCHS_PER_MS + random.below(EPOCHS_PER_MS)
+}
+
+/** @param epoch 0 for a header that the partition's leader fills in */
+export function logEpochHeader(epoch: number): RecordHeader {
+  const value = Buffer.allocUnsafe(EPOCH_BYTES)
+  value.writeDoubleLE(epoch)
+  return { key: EPOCH_HEADER, value }
+}
+
+/** Preserves the log epoch, if there is one, in records that are encoded as a new batch. */
+export function withLogEpoch<Record extends RecordData>(
+  records: readonly Record[],
+  epoch: number | undefined,
+): readonly Record[] {
+  const first = records[0]
+  if (first === undefined || epoch === undefined) return records
+  return records.with(0, { ...first, headers: [...first.headers, logEpochHeader(epoch)] })
+}
+
+/** Fills in a batch's epoch header, if it has one. The caller recomputes the checksum. */
+export function writeLogEpoch(batch: Uint8Array, epoch: number): void {
+  const place = batchHeader(batch, EPOCH_HEADER)
+  if (place?.length === EPOCH_BYTES) viewOf(place).setFloat64(0, epoch, true)
+}
+
+/** Returns `undefined` for a batch that a version before 0.5.0 has built, appended or rewritten. */
+export function logEpochOf(batch: Uint8Array): number | undefined {
+  const place = batchHeader(batch, EPOCH_HEADER)
+  if (place?.length !== EPOCH_BYTES) return undefined
+  const epoch = viewOf(place).getFloat64(0, true)
+  return Number.isSafeInteger(epoch) && epoch > 0 ? epoch : undefined
+}

@@ -1,5 +1,6 @@
 import { Socket } from 'node:net'
 import type * as DrizzlePg from 'drizzle-orm/node-postgres'
+import type * as DrizzleCore from 'drizzle-orm/pg-core'
 import type * as DrizzlePostgres from 'drizzle-orm/postgres-js'
 import type knex from 'knex'
 import type { Knex } from 'knex'
@@ -29,7 +30,10 @@ interface Target {
 
 export interface PrismaClient {
   readonly effect: { create(options: { readonly data: Row }): Promise<unknown> }
-  $transaction(body: (transaction: PrismaClient) => Promise<unknown>, options?: object): Promise<unknown>
+  $transaction(
+    body: ((transaction: PrismaClient) => Promise<unknown>) | readonly Promise<unknown>[],
+    options?: object,
+  ): Promise<unknown>
   $queryRawUnsafe(sql: string): Promise<Row[]>
   $extends(extension: object): PrismaClient
   $disconnect(): Promise<void>
@@ -48,8 +52,8 @@ const SETUPS = {
   'drizzle-0.44-pg-8': ['previous', openDrizzleOnPg],
   'drizzle-0.45-postgres-4': ['current', openDrizzleOnPostgres],
   'drizzle-0.44-postgres-3': ['previous', openDrizzleOnPostgres],
-  'prisma-7': ['current', openPrisma],
-  'prisma-6': ['previous', openPrisma],
+  'prisma-7': ['current', (target) => openPrisma(target, { connectionString: target.url, max: target.max })],
+  'prisma-6': ['previous', (target) => openPrisma(target, prisma6Pool(target))],
 } as const satisfies Record<string, readonly [Generation, (target: Target) => OpenDriver]>
 
 export type DriverName = keyof typeof SETUPS
@@ -60,6 +64,11 @@ export const DRIVER_NAMES = Object.keys(SETUPS) as readonly DriverName[]
 export function openDriver(name: DriverName, url: string, poolSize: number): OpenDriver {
   const [generation, open] = SETUPS[name]
   return open({ load: requireOf(generation), url, max: poolSize })
+}
+
+/** Loads a package in the version that a setup uses. */
+export function packageOf(name: DriverName, packageName: string): unknown {
+  return requireOf(SETUPS[name][0])(packageName)
 }
 
 const ignore = (): void => undefined
@@ -109,7 +118,11 @@ function openPg(pool: pg.Pool): OpenDriver {
 
 function postgresPool({ load, url, max }: Target): postgres.Sql {
   const loaded = load('postgres') as typeof postgres & { readonly default?: typeof postgres }
-  return (loaded.default ?? loaded)(url, { max, onnotice: ignore })
+  return (loaded.default ?? loaded)(url, {
+    max,
+    onnotice: ignore,
+    transform: (loaded.default ?? loaded).camel,
+  })
 }
 
 function openPostgres(target: Target): OpenDriver {
@@ -136,7 +149,10 @@ function openKnex({ load, url, max }: Target): OpenDriver {
 function openKysely(target: Target): OpenDriver {
   const kysely = target.load('kysely') as typeof KyselyModule
   const cursor = target.load('pg-cursor') as KyselyModule.PostgresCursorConstructor
-  const pool = new kysely.Kysely({ dialect: new kysely.PostgresDialect({ pool: pgPool(target), cursor }) })
+  const pool = new kysely.Kysely({
+    dialect: new kysely.PostgresDialect({ pool: pgPool(target), cursor }),
+    plugins: [new kysely.ParseJSONResultsPlugin()],
+  })
   return {
     pool,
     transaction: (body) => pool.transaction().execute(body),
@@ -145,8 +161,14 @@ function openKysely(target: Target): OpenDriver {
   }
 }
 
+function drizzleSchema({ load }: Target): { effects: DrizzleCore.PgTable } {
+  const { pgTable, text } = load('drizzle-orm/pg-core') as typeof DrizzleCore
+  return { effects: pgTable('effects', { topic: text(), value: text() }) }
+}
+
 function openDrizzleOnPg(target: Target): OpenDriver {
-  const pool = (target.load('drizzle-orm/node-postgres') as typeof DrizzlePg).drizzle(pgPool(target))
+  const { drizzle } = target.load('drizzle-orm/node-postgres') as typeof DrizzlePg
+  const pool = drizzle(pgPool(target), { schema: drizzleSchema(target) })
   return {
     pool,
     transaction: (body) => pool.transaction(body),
@@ -157,7 +179,7 @@ function openDrizzleOnPg(target: Target): OpenDriver {
 
 function openDrizzleOnPostgres(target: Target): OpenDriver {
   const { drizzle } = target.load('drizzle-orm/postgres-js') as typeof DrizzlePostgres
-  const pool = drizzle(postgresPool(target))
+  const pool = drizzle(postgresPool(target), { schema: drizzleSchema(target) })
   return {
     pool,
     transaction: (body) => pool.transaction(body),
@@ -166,11 +188,26 @@ function openDrizzleOnPostgres(target: Target): OpenDriver {
   }
 }
 
-function openPrisma({ load, url, max }: Target): OpenDriver {
-  const { PrismaPg } = load('@prisma/adapter-pg') as { PrismaPg: new (config: pg.PoolConfig) => object }
+/** Version 6 does not release a connection that breaks during a transaction. The guide recommends this listener. */
+function prisma6Pool(target: Target): pg.Pool {
+  return pgPool(target).on('connect', (client) =>
+    client.on('end', () => {
+      try {
+        client.release(true)
+      } catch {
+        // The connection was not in use.
+      }
+    }),
+  )
+}
+
+function openPrisma({ load }: Target, connections: pg.Pool | pg.PoolConfig): OpenDriver {
+  const { PrismaPg } = load('@prisma/adapter-pg') as {
+    PrismaPg: new (connections: object, options: object) => object
+  }
   const prisma = load('@prisma/client') as { PrismaClient: new (options: object) => PrismaClient }
   const pool = new prisma.PrismaClient({
-    adapter: new PrismaPg({ connectionString: url, max }),
+    adapter: new PrismaPg(connections, { disposeExternalPool: true }),
     // These defaults would fail every transaction of the inbox, unless it overrides them.
     transactionOptions: { maxWait: 1, timeout: 1 },
   })

@@ -42,7 +42,7 @@ export async function selectText(run: Run, expression: string): Promise<string |
 export function unsafeDatabase(reason: string): SluiceError {
   return new SluiceError(
     'UNSAFE_DATABASE',
-    `The database option cannot apply messages exactly once, because ${reason}. Use a connection pool of node-postgres or postgres.js.`,
+    `The database option cannot apply messages exactly once, because ${reason}. Use a setup that docs/guides/database-drivers.md lists.`,
     { retriable: false, outcome: 'no' },
   )
 }

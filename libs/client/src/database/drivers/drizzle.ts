@@ -24,9 +24,10 @@ export const drizzle: Driver<Drizzle> = {
       return lendConnection(await (clientOf(pool) as PgPool).connect(), guard, (client, run) =>
         transactOn(pool, client, (transaction) => enter(transaction, { client, run }, body)),
       )
+    const sql = clientOf(pool) as Sql
     let lent: Lent | undefined
     const begin = (scope: (client: object) => Promise<void>): Promise<unknown> =>
-      postgresJs.transact(clientOf(pool) as Sql, guard, (client, run) => {
+      postgresJs.transact(sql, guard, (client, run) => {
         lent = { client, run }
         return scope(client)
       })

@@ -1,4 +1,4 @@
-import type { Driver } from './driver.js'
+import { type Driver, unsafeDatabase } from './driver.js'
 import type { StatementGuard } from './statement-guard.js'
 
 interface Kysely {
@@ -42,6 +42,7 @@ export const kysely: Driver<Kysely> = {
   transact: (pool, guard, body) =>
     pool.transaction().execute(async (transaction) => {
       const executor = transaction.getExecutor()
+      await executor.provideConnection(checkDialect)
       const guarded = new (transaction.constructor as Constructor)({
         config: {},
         driver: {},
@@ -52,6 +53,15 @@ export const kysely: Driver<Kysely> = {
       })
       await body(guarded, (sql) => transaction.executeQuery(compiled(sql)))
     }),
+}
+
+/** postgres.js 3 reconnects a reserved connection and shares it with other queries, which this dialect hides. */
+function checkDialect(connection: Connection): Promise<void> {
+  return connection.constructor.name.includes('PostgresJS')
+    ? Promise.reject(
+        unsafeDatabase('the dialect kysely-postgres-js can continue a transaction on another connection'),
+      )
+    : Promise.resolve()
 }
 
 function guardProvider(provider: ConnectionProvider, guard: StatementGuard): ConnectionProvider {

@@ -1,4 +1,4 @@
-import { type Driver, overlay } from './driver.js'
+import { type Driver, overlay, unsafeDatabase } from './driver.js'
 import type { StatementGuard } from './statement-guard.js'
 
 type Scope = (transaction: Prisma) => Promise<unknown>
@@ -14,6 +14,7 @@ interface Prisma {
 
 interface Operation {
   readonly args: readonly unknown[] | { readonly sql?: string } | undefined
+  readonly __internalParams?: { readonly transaction?: { readonly kind: string } }
   readonly query: (args: unknown) => Promise<unknown>
 }
 
@@ -31,7 +32,9 @@ export const prisma: Driver<Prisma> = {
   run: (handle, sql) => handle.$queryRawUnsafe(sql),
   transact: (pool, guard, body) => {
     const unguarded = new Set<string>()
-    const $allOperations = async ({ args, query }: Operation): Promise<unknown> => {
+    const $allOperations = async ({ args, query, __internalParams }: Operation): Promise<unknown> => {
+      if (__internalParams?.transaction?.kind === 'batch')
+        throw unsafeDatabase("a query of the handler's transaction was passed to another Prisma transaction")
       const sql = textOf(args)
       // An extension of the application may have added a comment.
       if (![...unguarded].some((text) => sql.includes(text))) guard.admit(sql)
@@ -59,11 +62,15 @@ function guardNesting(transaction: Prisma, guard: StatementGuard): Prisma {
   if (transaction.$transaction === undefined) return transaction
   return overlay(transaction, {
     $transaction: (body, options) =>
-      typeof body === 'function'
-        ? guard.nest<Prisma>(
-            (scope) => transaction.$transaction!(scope, options),
-            (nested) => body(guardNesting(nested, guard)),
-          )
-        : transaction.$transaction!(body, options),
+      guard.nest<Prisma>(
+        (scope) => transaction.$transaction!(scope, options),
+        async (nested) => {
+          if (typeof body === 'function') return body(guardNesting(nested, guard))
+          // Prisma would run an array in a separate transaction.
+          const results = []
+          for (const operation of body) results.push(await operation)
+          return results
+        },
+      ),
   })
 }

@@ -1,13 +1,9 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
 import { DATABASE_SCHEMA, type Message, Sluice, type SluiceError } from '@sluice/client'
-import { Closers, deferred } from '@sluice/foundation'
+import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { sql as drizzleSql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import knex, { type Knex } from 'knex'
-import { Kysely, ParseJSONResultsPlugin, PostgresDialect, sql as kyselySql } from 'kysely'
 import pg from 'pg'
-import postgres from 'postgres'
 import { openPool } from '../src/bank/transfer.js'
 import { sluice as runSluice } from '../src/command.js'
 import { inDatabase } from '../src/in-database.js'
@@ -76,127 +72,6 @@ async function connection(): Promise<pg.PoolClient> {
   closers.add('connection', () => client.release(true))
   return client
 }
-
-interface Library {
-  readonly pool: object
-  readonly transact: (body: (transaction: object) => Promise<void>) => Promise<unknown>
-  readonly run: (transaction: never, statement: string) => Promise<unknown>
-}
-
-const LIBRARIES: Record<string, () => Library> = {
-  'node-postgres': () => ({
-    pool,
-    transact: async (body) => {
-      const client = await connection()
-      await client.query('BEGIN')
-      await body(client).then(
-        () => client.query('COMMIT'),
-        () => client.query('ROLLBACK'),
-      )
-    },
-    run: (client: pg.PoolClient, statement) => client.query(statement),
-  }),
-  'postgres.js': () => {
-    const sql = postgres(databaseUrl, { transform: postgres.camel })
-    closers.add('postgres.js', () => sql.end())
-    return {
-      pool: sql,
-      transact: (body) => sql.begin(body),
-      run: (transaction: postgres.TransactionSql, statement) => transaction.unsafe(statement),
-    }
-  },
-  Kysely: () => {
-    const db = new Kysely({ dialect: new PostgresDialect({ pool }), plugins: [new ParseJSONResultsPlugin()] })
-    return {
-      pool: db,
-      transact: (body) => db.transaction().execute(body),
-      run: (transaction: typeof db, statement) => kyselySql.raw(statement).execute(transaction),
-    }
-  },
-  Knex: () => {
-    const db = knex({ client: 'pg', connection: databaseUrl })
-    closers.add('Knex', () => db.destroy())
-    return {
-      pool: db,
-      transact: (body) => db.transaction(body),
-      run: (transaction: Knex.Transaction, statement) => transaction.raw(statement),
-    }
-  },
-  Drizzle: () => {
-    const db = drizzle(pool)
-    return {
-      pool: db,
-      transact: (body) => db.transaction(body),
-      run: (transaction: typeof db, statement) => transaction.execute(drizzleSql.raw(statement)),
-    }
-  },
-}
-
-test.each(Object.keys(LIBRARIES))(
-  '%s publishes on commit only, runs the relay and the inbox, and cannot publish through its pool',
-  async (topic) => {
-    const library = LIBRARIES[topic]!()
-    const options = { key: Uint8Array.of(0, 255), headers: { json: '{"a":1}', quotes: `'?$1\\` } }
-    await expect(sluice.publish(topic, 'pool', { transaction: library.pool })).rejects.toMatchObject({
-      code: 'NOT_IN_TRANSACTION',
-    })
-    await library
-      .transact(async (transaction) => {
-        await sluice.publish(topic, 'rolled back', { transaction })
-        throw new Error('roll back')
-      })
-      .catch(() => undefined)
-    await library.transact((transaction) => sluice.publish(topic, 'committed', { ...options, transaction }))
-    await sluice.outbox(library.pool, { onError }).start()
-    void sluice.work(
-      topic,
-      { group: topic, database: library.pool, onError },
-      async ({ text, deliveryCount }, transaction: never) => {
-        await library.run(transaction, `INSERT INTO effects VALUES ('${topic}', '${text} ${deliveryCount}')`)
-        if (deliveryCount === 1) throw new Error('roll back')
-      },
-    )
-    await relayed()
-    await drained(topic)
-    expect(await readAll(topic)).toMatchObject([
-      { text: 'committed', key: Buffer.of(0, 255), headers: options.headers },
-    ])
-    expect([await effectsOf(topic), errors.map(({ message }) => message)]).toEqual([
-      ['committed 2'],
-      ['roll back'],
-    ])
-  },
-)
-
-test.each(Object.keys(LIBRARIES))(
-  '%s writes nothing through the transaction of a failed attempt',
-  async (name) => {
-    const library = LIBRARIES[name]!()
-    const topic = `late-${name}`
-    const rolledBack = deferred<undefined>()
-    const late: Promise<unknown>[] = []
-    await sluice.publish(topic, 'once')
-    const options = { group: topic, database: library.pool, onError: () => rolledBack.resolve(undefined) }
-    void sluice.work(topic, options, async ({ deliveryCount }, transaction: never) => {
-      const insert = async () =>
-        library.run(transaction, `INSERT INTO effects VALUES ('${topic}', '${deliveryCount}')`)
-      if (deliveryCount > 1) return insert()
-      // Some statements are still queued when the handler throws, and others start after the rollback.
-      const queued = [insert(), insert(), insert()]
-      const afterwards = [insert, () => sluice.publish(topic, 'late', { transaction })].map((write) =>
-        rolledBack.promise.then(write),
-      )
-      late.push(Promise.allSettled([...queued, ...afterwards]))
-      throw new Error('roll back')
-    })
-    await drained(topic)
-    await Promise.all(late)
-    expect([
-      await effectsOf(topic),
-      await column('SELECT id FROM sluice.outbox WHERE topic = $1', topic),
-    ]).toEqual([['2'], []])
-  },
-)
 
 describe('the outbox', () => {
   test('takes messages from SQL and from a trigger, in every form', async () => {

@@ -75,7 +75,7 @@ export class SqlSession {
    */
   transact(
     body: (session: SqlSession, transaction: object, endHandler: () => Promise<void>) => Promise<void>,
-    onStall: (error: SluiceError) => void = () => undefined,
+    onStall: (error: SluiceError) => void,
   ): Promise<void> {
     const guard = new StatementGuard()
     return this.#pool!.transact(

@@ -12,9 +12,10 @@ CREATE TABLE IF NOT EXISTS sluice.inbox (
 ) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 10000, autovacuum_vacuum_cost_delay = 0);
 
 -- Changes when the database restarts, fails over or is restored.
-CREATE OR REPLACE FUNCTION sluice.database_instance() RETURNS text LANGUAGE sql STABLE AS $$
-  SELECT extract(epoch FROM pg_postmaster_start_time())::text || '/' || pg_relation_filepath('sluice.inbox')
-$$;
+CREATE OR REPLACE FUNCTION sluice.database_instance() RETURNS text LANGUAGE plpgsql STABLE AS $$
+BEGIN
+  RETURN extract(epoch FROM pg_postmaster_start_time())::text || '/' || pg_relation_filepath('sluice.inbox');
+END $$;
 
 ALTER TABLE sluice.inbox
   -- Null if Sluice 0.4.0 stored, served or applied the messages.

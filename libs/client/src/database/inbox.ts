@@ -12,6 +12,7 @@ import { InboxMerger } from './inbox-merger.js'
 import { checkRestores } from './inbox-restores.js'
 import { schemaVersion } from './schema.js'
 import type { SqlSession } from './sql-session.js'
+import { hasSqlState } from './sql-state.js'
 
 const FATAL_CODES = [
   'INBOX_MISMATCH',
@@ -251,9 +252,7 @@ async function prepareCommit(session: SqlSession, transactionId: string): Promis
     throw new Error('The handler ended its transaction. Return to commit it, or throw to roll it back.')
 }
 
-/** Above `READ COMMITTED`, a claim or merge fails after it has waited for another one. Some libraries wrap or quote the error. */
+/** Above `READ COMMITTED`, a claim or merge fails after it has waited for another one. */
 function isSerializationFailure(error: unknown): boolean {
-  const { cause } = error as { readonly cause?: unknown }
-  const { code, message = '' } = (cause ?? error) as { readonly code?: string; readonly message?: string }
-  return code === '40001' || message.includes('`40001`')
+  return hasSqlState(error, '40001')
 }

@@ -233,6 +233,14 @@ export class LocalCluster {
     return ended
   }
 
+  /** Replaces the cluster with one that is restored from an online backup, at the same address. */
+  async restoreFrom(backup: string): Promise<void> {
+    await this.down()
+    await rm(this.dataDirectory, { recursive: true, force: true, maxRetries: 5 })
+    await this.#restore(backup)
+    await this.up()
+  }
+
   async destroy(): Promise<void> {
     this.api.close()
     if (this.#supervisor?.exitCode === null && this.#supervisor.signalCode === null) {

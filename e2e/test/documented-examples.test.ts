@@ -26,7 +26,7 @@ const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, code: st
   [/--ca-file\b/, 'e2e/test/tls.test.ts', "'--ca-file'"],
   [/^npx sluice recover plan\b/, 'e2e/test/forced-recovery.test.ts', "['recover', 'plan'"],
   [/^npx sluice recover apply\b/, 'e2e/test/forced-recovery.test.ts', "documented('recover apply'"],
-  [/^sluice relay\b/, 'e2e/src/bank/bank.ts', "'relay', '--database-url'"],
+  [/^sluice relay\b/, 'e2e/src/bank/running-bank.ts', "'relay', '--database-url'"],
   [/^sluice backup --url\b/, 'e2e/test/online-backup.test.ts', "['backup', '--url'"],
   [/^sluice backup \//, 'e2e/test/backup.test.ts', "documented('sluice backup /'"],
   [/^sluice restore\b/, 'e2e/test/backup.test.ts', "documented('sluice restore /'"],

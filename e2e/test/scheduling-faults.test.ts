@@ -4,7 +4,6 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
-import { runBank } from '../src/bank/bank.js'
 import { sluice as runSluice } from '../src/command.js'
 import { FAULT_SETTINGS } from '../src/fault-settings.js'
 import { databaseUrl, inDatabase } from '../src/in-database.js'
@@ -109,13 +108,3 @@ test('killing the leaders of the schedule log and of the topic during a release 
     reordered: 0,
   })
 }, 300_000)
-
-test('a bank keeps exact balances while its relays, workers, leaders and database are killed', async () => {
-  const { faults, injected, transferCount } = await runBank(cluster, {
-    transfers: 1500,
-    faultRounds: 1,
-    seed: 31,
-  })
-  expect([faults, Object.keys(injected).length]).toEqual([[], 6])
-  expect(transferCount).toBeGreaterThanOrEqual(1500)
-}, 600_000)

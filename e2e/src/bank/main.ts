@@ -1,5 +1,6 @@
 /** Runs the bank on a new cluster of three brokers. It exits with 1 unless every balance is exact. */
 import { parseArgs } from 'node:util'
+import { DRIVER_NAMES } from '../drivers/setups.js'
 import { FAULT_SETTINGS } from '../fault-settings.js'
 import { LocalCluster } from '../local-cluster.js'
 import { runBank } from './bank.js'
@@ -8,14 +9,18 @@ const { values } = parseArgs({
   options: {
     transfers: { type: 'string', default: '100000' },
     'fault-rounds': { type: 'string', default: '10' },
+    driver: { type: 'string' },
     seed: { type: 'string', default: '1' },
   },
 })
+const drivers = DRIVER_NAMES.filter((name) => name === (values.driver ?? name))
+if (drivers.length === 0) throw new RangeError(`--driver must be one of ${DRIVER_NAMES.join(', ')}.`)
 const cluster = await LocalCluster.start({ env: FAULT_SETTINGS })
 try {
   const options = {
     transfers: Number(values.transfers),
     faultRounds: Number(values['fault-rounds']),
+    drivers,
     seed: Number(values.seed),
   }
   const { faults, ...counts } = await runBank(cluster, options)

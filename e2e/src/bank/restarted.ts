@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { createInterface } from 'node:readline'
 import { delay } from '@sluice/foundation'
 
 const RESTART_MS = 200
@@ -10,8 +11,9 @@ export class Restarted {
   #child!: ChildProcess
   #isStopped = false
 
-  constructor(args: readonly string[]) {
-    this.#ended = this.#run(args)
+  /** @param onLine receives the standard output and standard error */
+  constructor(args: readonly string[], onLine: (line: string) => void) {
+    this.#ended = this.#run(args, onLine)
   }
 
   kill(): void {
@@ -31,9 +33,11 @@ export class Restarted {
     return this.#ended
   }
 
-  async #run(args: readonly string[]): Promise<void> {
+  async #run(args: readonly string[], onLine: (line: string) => void): Promise<void> {
     while (!this.#isStopped) {
-      this.#child = spawn(process.execPath, args, { stdio: 'ignore' })
+      this.#child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+      for (const input of [this.#child.stdout!, this.#child.stderr!])
+        createInterface({ input }).on('line', onLine)
       await once(this.#child, 'exit')
       await delay(RESTART_MS)
     }

@@ -1,6 +1,7 @@
 import pg from 'pg'
 
 export const TOPIC = 'transfers'
+export const GROUP = 'ledger'
 export const ACCOUNTS = 100
 
 export interface Transfer {

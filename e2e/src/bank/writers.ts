@@ -1,7 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { delay, type Random } from '@sluice/foundation'
-import type pg from 'pg'
-import { ACCOUNTS, TOPIC, type Transfer } from './transfer.js'
+import type { OpenDriver } from '../drivers/setups.js'
+import { ACCOUNTS, TOPIC } from './transfer.js'
 
 const WRITERS = 8
 const TRANSFERS_PER_TRANSACTION = 10
@@ -10,44 +10,55 @@ const SENDERS = 8
 
 interface WritersParts {
   readonly sluice: Sluice
-  readonly pool: pg.Pool
+  /** The transactions use these pools in turn. */
+  readonly drivers: readonly OpenDriver[]
   readonly random: Random
+  readonly expectsCrashes?: boolean
   /** Resolves when the next transaction may start. */
-  readonly pace: (committedCount: number) => Promise<void>
+  readonly pace?: (committedCount: number) => Promise<void>
 }
+
+class Rollback extends Error {}
 
 /** Commits at least `count` transfers, each with its message in the outbox. A tenth of the transactions roll back. */
 export async function writeTransfers(parts: WritersParts, count: number): Promise<void> {
   let committedCount = 0
+  let turn = 0
   const write = async (): Promise<void> => {
     while (committedCount < count) {
-      await parts.pace(committedCount)
-      // If the database dies during a commit, its table of transfers says whether that commit happened.
-      const isCommitted = await transact(parts).catch(() => delay(100))
-      if (isCommitted === true) committedCount += TRANSFERS_PER_TRANSACTION
+      await parts.pace?.(committedCount)
+      try {
+        await transact(parts, parts.drivers[turn++ % parts.drivers.length]!)
+        committedCount += TRANSFERS_PER_TRANSACTION
+      } catch (error) {
+        if (error instanceof Rollback) continue
+        if (parts.expectsCrashes !== true) throw error
+        // If the database dies during a commit, its table of transfers says whether that commit happened.
+        await delay(100)
+      }
     }
   }
   await Promise.all(Array.from({ length: WRITERS }, write))
 }
 
-async function transact({ sluice, pool, random }: WritersParts): Promise<boolean> {
-  const transaction = await pool.connect()
-  try {
-    await transaction.query('BEGIN')
-    const { rows } = await transaction.query<Transfer>(
-      `WITH sender AS (UPDATE senders SET version = version + $2 WHERE id = $1 RETURNING *)
-       INSERT INTO transfers SELECT id, version - $2 + n, floor(random() * $3), 1 + floor(random() * 10000)
-       FROM sender, generate_series(1, $2) AS n RETURNING *`,
-      [random.below(SENDERS), TRANSFERS_PER_TRANSACTION, ACCOUNTS],
+async function transact({ sluice, random }: WritersParts, driver: OpenDriver): Promise<void> {
+  await driver.transaction(async (transaction) => {
+    const count = TRANSFERS_PER_TRANSACTION
+    const sender = random.below(SENDERS)
+    const rows = await driver.run(
+      transaction,
+      `WITH sender AS (UPDATE senders SET version = version + ${count} WHERE id = ${sender} RETURNING *)
+       INSERT INTO transfers SELECT id, version - ${count} + n, floor(random() * ${ACCOUNTS}), 1 + floor(random() * 10000)
+       FROM sender, generate_series(1, ${count}) AS n RETURNING *`,
     )
-    for (const transfer of rows)
-      await sluice.publish(TOPIC, transfer, { key: String(transfer.sender), transaction })
-    const commits = random.below(10) > 0
-    await transaction.query(commits ? 'COMMIT' : 'ROLLBACK')
-    transaction.release()
-    return commits
-  } catch (error) {
-    transaction.release(true)
-    throw error
-  }
+    const key = String(sender)
+    if (random.below(2) === 0) for (const row of rows) await sluice.publish(TOPIC, row, { key, transaction })
+    else
+      await sluice.publishAll(
+        TOPIC,
+        rows.map((value) => ({ value, key })),
+        { transaction },
+      )
+    if (random.below(10) === 0) throw new Rollback()
+  })
 }

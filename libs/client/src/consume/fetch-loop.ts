@@ -142,6 +142,7 @@ export class FetchLoop {
       prefetched: workload.held.prefetchedCount,
       freeCount: freeCount(),
       isSettling: workload.isSettling(),
+      isRunning: workload.held.running.size > 0,
       isIdle: isIdle(workload),
     }
   }

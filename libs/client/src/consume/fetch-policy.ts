@@ -30,6 +30,7 @@ export interface Load {
   readonly prefetched: number
   /** The number of free handlers that the consumer may fetch for. */
   readonly freeCount: number
+  readonly isRunning: boolean
   readonly isIdle: boolean
   /** Whether an ack, nack or release request is queued or in flight. */
   readonly isSettling: boolean
@@ -161,6 +162,7 @@ export class FetchPolicy {
   fetched({ messages, max_deliveries, rate_limit }: Fetched, countMax: number, load: Load): void {
     const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.freeCount > 0
     this.#hasBacklog = messages.length >= countMax
+    if (wasStarved && this.#hasBacklog && !load.isRunning) this.#window.resume()
     this.#deliveriesMax = max_deliveries ?? this.#deliveriesMax
     this.#isRateLimited = rate_limit !== undefined
     this.#permitMs = 1000 / (rate_limit ?? Infinity)

@@ -46,10 +46,17 @@ export class PrefetchWindow {
 
   /** Records a handler call for `count` messages that has just returned. */
   finished(count: number, startedAt: number): void {
-    if (!this.#isPaced) return
+    // Once a period has earned the whole limit, fast handlers need not read the clock.
+    const isEarned = this.#currentCount >= this.#limit && periodOf(startedAt) === this.#period
+    if (!this.#isPaced || isEarned) return
     const now = performance.now()
     this.#advanceTo(now)
     if (now - startedAt <= FAST_MS) this.#currentCount += count
+  }
+
+  /** Keeps the pace across a time in which all handlers waited for the network, which says nothing about their speed. */
+  resume(): void {
+    this.#period = Math.max(this.#period, periodOf(performance.now()) - 1)
   }
 
   /** Records that prefetched messages waited too long for a handler. */
@@ -68,10 +75,14 @@ export class PrefetchWindow {
   }
 
   #advanceTo(now: number): void {
-    const period = Math.floor(now / PERIOD_MS)
+    const period = periodOf(now)
     if (period === this.#period) return
     this.#previousCount = period === this.#period + 1 ? this.#currentCount : 0
     this.#currentCount = 0
     this.#period = period
   }
+}
+
+function periodOf(time: number): number {
+  return Math.floor(time / PERIOD_MS)
 }

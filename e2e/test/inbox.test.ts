@@ -254,7 +254,9 @@ describe('the database', () => {
     )) as typeof Client
     const databaseUrl = await server.createDatabase('upgraded')
     pool = openPool(databaseUrl)
-    await pool.query(`${released.DATABASE_SCHEMA} ${EFFECTS}; CREATE ROLE app; GRANT USAGE ON SCHEMA sluice TO app;
+    await pool.query(`ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
+      ${released.DATABASE_SCHEMA} ${EFFECTS}; CREATE ROLE app; GRANT USAGE ON SCHEMA sluice TO app;
+      GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA sluice TO app;
       GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA sluice, public TO app`)
     const options = {
       ...optionsOf('upgraded'),
@@ -272,6 +274,7 @@ describe('the database', () => {
         await options.database.query(`SELECT sluice.publish('upgraded', '${n}')`)
       await eventually(async () => expect(await effectsOf('upgraded')).toEqual(range(0, count)), WAIT_MS)
     }
+    await begin("SELECT sluice.publish('uncommitted', 'x')")
     const dump = await begin('LOCK sluice.inbox, sluice.outbox IN ACCESS SHARE MODE')
     const upgrade = pool.query(DATABASE_SCHEMA)
     await waitsFor('PgSleep')
@@ -279,6 +282,11 @@ describe('the database', () => {
     await Promise.all([dump.query('COMMIT'), upgrade, traffic()])
     await traffic()
     await pool.query(released.DATABASE_SCHEMA)
+    await pool.query(
+      "SELECT sluice.inbox_claim_range(1, n, n, '{1}', 'epochs', 'p', NULL, NULL) FROM generate_series(1, 2) AS n",
+    )
+    await pool.query('SELECT sluice.inbox_merge(1, 0)')
+    expect(await rowsOf('epochs')).toEqual(['[1,2)', '[2,3)'])
     await traffic()
     await drained('upgraded')
     expect(errors).toEqual([])
@@ -318,9 +326,11 @@ describe('a restore', () => {
     expect(await effectsOf('behind')).toEqual(range(0, 4))
   })
 
-  test('of the database stops no worker for a dead letter, or after a seek has accepted the loss', async () => {
+  test('of the database stops no worker for a dead letter or an ack without the inbox, or after a seek has accepted the loss', async () => {
     await publish('intact', [0, 'dead'])
     await drain('intact')
+    await publish('intact', [9])
+    for await (const message of sluice.subscribe('intact', { group: 'intact', follow: false })) message.ack()
     const restore = await backUpDatabase()
     await restore()
     await publish('intact', [1])
@@ -332,10 +342,23 @@ describe('a restore', () => {
     expect(await effectsOf('intact')).toEqual([0, 2])
   })
 
+  test('of the rows alone is detected, unlike the deletion of all rows of a group', async () => {
+    await publish('rows', [0, 1])
+    await drain('rows')
+    await pool.query("UPDATE sluice.inbox SET offsets = '[0,1)' WHERE group_name = 'rows'")
+    expect(await failureOf(sluice.work('rows', optionsOf('rows'), record))).toMatchObject({
+      code: 'INBOX_BEHIND',
+    })
+    await pool.query("DELETE FROM sluice.inbox WHERE group_name = 'rows'")
+    await publish('rows', [2])
+    await drain('rows')
+    expect(await effectsOf('rows')).toEqual([0, 1, 2])
+  })
+
   test('of the cluster neither skips identical new messages nor repeats old ones', async () => {
     const backup = path.join(folder, 'backup')
-    for (const topic of ['running', 'younger', 'both', 'legacy']) await publish(topic, [0])
-    for (const topic of ['both', 'legacy']) await drain(topic)
+    for (const topic of ['running', 'younger', 'both', 'legacy', 'reused']) await publish(topic, [0])
+    for (const topic of ['both', 'legacy', 'reused']) await drain(topic)
     const restoreDatabase = await backUpDatabase()
     await publish('both', [1])
     await drain('both')
@@ -344,8 +367,8 @@ describe('a restore', () => {
     await restoreDatabase()
     void sluice.work('running', optionsOf('running'), record)
     await publish('running', [1, 2])
-    await publish('legacy', [1])
-    await Promise.all([drained('running'), drain('younger'), drain('legacy')])
+    for (const topic of ['legacy', 'reused']) await publish(topic, [1])
+    await Promise.all([drained('running'), drain('younger'), drain('legacy'), drain('reused')])
     await pool.query(
       "UPDATE sluice.inbox SET log_epoch = NULL, applied_at = now() WHERE group_name = 'legacy'",
     )
@@ -372,6 +395,19 @@ describe('a restore', () => {
       [0, 1, 1],
     ])
     await expect(sluice.work('both', optionsOf('both'), record)).rejects.toMatchObject({
+      code: 'INBOX_BEHIND',
+    })
+    await sluice.request('DELETE', '/topics/both')
+    await sluice.createTopic('both')
+    await publish('both', [7])
+    await drain('both')
+    expect(await effectsOf('both')).toEqual([0, 7])
+
+    const restoreAgain = await backUpDatabase()
+    await publish('reused', [2])
+    await drain('reused')
+    await restoreAgain()
+    expect(await failureOf(sluice.work('reused', optionsOf('reused'), record))).toMatchObject({
       code: 'INBOX_BEHIND',
     })
   }, 300_000)

@@ -1,7 +1,7 @@
 import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup/dedup-keys.js'
 import type { SourceRow, SourcesDelta } from './dedup/source-positions.js'
-import type { Lease } from './consumer/lease.js'
+import type { LastAck, Lease } from './consumer/lease.js'
 
 /**
  * A message lease in the older storage format, which is used while the cluster's feature level (the version of its
@@ -62,8 +62,7 @@ export interface CursorRow {
    * once the cluster's feature level (the version of its storage formats) is 5 or higher.
    */
   readonly leases?: readonly Lease[]
-  /** See `LeaseTable.lastAcked`. Version 0.4.0 ignores it. */
-  readonly lastAcked?: number
+  readonly lastAcked?: LastAck
   /** In a flush to the database: the first offsets of the stored leases to delete before `leases` are written. */
   readonly removedLeases?: readonly number[] | 'all'
 }

@@ -37,14 +37,14 @@ async function writeSome(
   if (rows.length === 0) return
   await sql`
     INSERT INTO consumer_cursors (group_id, consumer_id, cursor, last_acked, grants)
-    SELECT group_id, consumer_id, cursor, nullif(acked_to, 0) - 1, grants::jsonb
+    SELECT group_id, consumer_id, cursor, nullif(last_acked, '')::jsonb, grants::jsonb
     FROM unnest(
       ${int4Array(rows.map((row) => row.groupId))}::integer[],
       ${int8Array(rows.map((row) => row.consumerId))}::bigint[],
       ${int8Array(rows.map((row) => row.cursor))}::bigint[],
-      ${int8Array(rows.map((row) => (row.lastAcked ?? -1) + 1))}::bigint[],
+      ${textArray(rows.map(({ lastAcked }) => (lastAcked === undefined ? '' : JSON.stringify(lastAcked))))}::text[],
       ${textArray(await encodeDeliveries(transaction, rows))}::text[]
-    ) AS row (group_id, consumer_id, cursor, acked_to, grants)
+    ) AS row (group_id, consumer_id, cursor, last_acked, grants)
     ON CONFLICT (group_id, consumer_id)
     DO UPDATE SET cursor = excluded.cursor, last_acked = excluded.last_acked, grants = excluded.grants`.execute(
     transaction,
@@ -62,7 +62,7 @@ export async function readCursors(
     group_id: number
     consumer_id: number
     cursor: number
-    last_acked: number | null
+    last_acked: NonNullable<CursorRow['lastAcked']> | null
     grants: unknown
   }>`
     SELECT group_id, consumer_id, cursor, last_acked, grants FROM consumer_cursors

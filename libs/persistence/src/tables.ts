@@ -75,7 +75,7 @@ export interface Tables {
     group_id: number
     consumer_id: number
     cursor: number
-    last_acked: number | null
+    last_acked: object | null
     grants: unknown
   }
   consumer_leases: {

@@ -189,9 +189,11 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         members,
         directory,
         clusterId: () => metadata.state.originId,
-        restoreId: () => {
-          const latest = metadata.state.recoveries().at(-1)
-          return latest && `${metadata.state.clusterId}/${latest.at}`
+        lineage: (topic) => {
+          const { state } = metadata
+          return [state.topic(topic)?.createdAt, state.clusterId, state.recoveries().at(-1)?.at ?? 0].join(
+            '/',
+          )
         },
       })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))

@@ -49,7 +49,7 @@ export interface PartitionPosition extends LeaseCountFields {
   readonly end: number
   /** The number of messages that the consumer has not received. */
   readonly lag: number
-  readonly last_acked?: number
+  readonly last_acked?: { readonly offset: number; readonly log_epoch: number }
 }
 
 /**
@@ -247,7 +247,9 @@ export class ConsumerOffsets {
         backing_off: backingOff,
         blocked,
         parked,
-        ...(lastAcked !== undefined && { last_acked: lastAcked }),
+        ...(lastAcked !== undefined && {
+          last_acked: { offset: lastAcked.offset, log_epoch: lastAcked.logEpoch },
+        }),
       }
     } catch (error) {
       // A broker of version 0.3.0 has no such counts.

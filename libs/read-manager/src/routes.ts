@@ -43,7 +43,7 @@ export interface RouteParts {
   readonly directory: ConsumerDirectory
   readonly browser: TopicBrowser
   readonly clusterId: () => string
-  readonly restoreId: () => string | undefined
+  readonly lineage: (topic: string) => string
 }
 
 export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
@@ -77,7 +77,7 @@ function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts
 
 function addConsumeRoutes(
   app: FastifyInstance,
-  { consumeService, offsets, groups, directory, clusterId, restoreId }: RouteParts,
+  { consumeService, offsets, groups, directory, clusterId, lineage }: RouteParts,
 ): void {
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
@@ -88,11 +88,10 @@ function addConsumeRoutes(
         ? await offsets.register(registration, host)
         : { consumerId: await groups.join({ ...registration, groupName, host }, askerOf(http)) }
     const consumer = await directory.consumer({ consumerId, topic, topicField })
-    const restore = restoreId()
     return {
       consumer_id: consumerId,
       cluster_id: clusterId(),
-      ...(restore !== undefined && { restore_id: restore }),
+      ...(ack === 'each' && { topic_lineage: lineage(topic) }),
       topic,
       ...details,
       ...(groupName === undefined ? {} : { group: groupName }),

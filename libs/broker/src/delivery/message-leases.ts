@@ -164,9 +164,7 @@ export class MessageLeases {
     const { counts, cursor, lastAcked } = await confirmedLeases(this.#replica, consumerId)
     const { untried, leased, blocked, parked, 'backing-off': backingOff } = counts
     const undelivered = untried + this.#replica.nextOffset - cursor
-    // Without a lease table, the move of a dead letter looks like a worker's ack. A seek on version 0.4.0 clears nothing.
-    const isKnown = this.#replica.hasLeaseTable && lastAcked !== undefined && lastAcked < cursor
-    return { undelivered, leased, backingOff, blocked, parked, ...(isKnown && { lastAcked }) }
+    return { undelivered, leased, backingOff, blocked, parked, ...(lastAcked && { lastAcked }) }
   }
 
   /** Resolves with true as soon as the consumer can lease a message, or with false after `waitMs`. */

@@ -11,7 +11,7 @@ interface Lag {
     readonly partition: string
     readonly end: number
     readonly lag: number
-    readonly last_acked?: number
+    readonly last_acked?: { readonly offset: number; readonly log_epoch: number }
   }[]
   /** The number of messages that were never delivered to the consumer. Clusters before 0.4.0 do not report it. */
   readonly undelivered?: number

@@ -35,8 +35,8 @@ export interface Registration {
   readonly ephemeral: EphemeralConsumer | undefined
   /** Clusters before 0.4.0 do not report their id. */
   readonly clusterId: string | undefined
-  /** Identifies the cluster's latest restore or forced recovery, if it has had one. */
-  readonly restoreId?: string | undefined
+  /** The topic's creation time, a slash, and an id of the cluster's latest restore. Clusters before 0.5.0 do not report it. */
+  readonly lineage?: string | undefined
   readonly isGroup: boolean
   /** The name of this consumer group member. Only a group with `order: 'partition'` has named members. */
   readonly member: string | undefined
@@ -111,7 +111,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     },
     ephemeral,
     clusterId: response['cluster_id'] as string | undefined,
-    restoreId: response['restore_id'] as string | undefined,
+    lineage: response['topic_lineage'] as string | undefined,
     isGroup: group !== undefined,
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,

@@ -52,7 +52,11 @@ export class Settlements {
   }
 
   ack(delivery: Delivery): void {
-    this.#enqueue('ack', delivery, this.#sendAck)
+    const { isAckDeferred, logEpoch } = delivery
+    if (!isAckDeferred || logEpoch === undefined) this.#enqueue('ack', delivery, this.#sendAck)
+    // The cluster remembers an inbox's last ack.
+    else
+      this.#enqueue(`ack ${logEpoch}`, delivery, (all) => this.#post('ack', all, {}, { log_epoch: logEpoch }))
   }
 
   release(delivery: Delivery, delayMs = 0): void {

@@ -58,9 +58,8 @@ export async function claim(
   }
   const runs = runsOf(deliveries, ({ message }) => streamOf(registration, message.partition))
   const [transactionId, instance] = await record(runs)
-  const separate = runsOf(
-    reused,
-    ({ message, logEpoch = 0 }) => streamOf(registration, message.partition) ^ hashOf(`${group}/${logEpoch}`),
+  const separate = runsOf(reused, ({ message, logEpoch = 0 }) =>
+    epochStreamOf(streamOf(registration, message.partition), group, logEpoch),
   )
   if (separate.length > 0) await record(separate)
   return { transactionId: transactionId!, instance: instance!, fresh, runs: [...runs, ...separate] }
@@ -80,6 +79,11 @@ export function consumerKeyOf({ clusterId, identity }: Registration): string {
 /** Identifies a consumer's partition, as `sluice.inbox_stream` does. */
 export function streamOf(registration: Registration, partition: string): bigint {
   return hashOf(`${consumerKeyOf(registration)}/${partition}`)
+}
+
+/** Returns the stream for the messages of a log epoch whose offsets other messages have used. */
+export function epochStreamOf(stream: bigint, group: string, logEpoch: number): bigint {
+  return stream ^ hashOf(`${group}/${logEpoch}`)
 }
 
 function hashOf(text: string): bigint {
@@ -119,7 +123,7 @@ function callsOf(
         `left(sluice.inbox_claim(${stream}, ${message.offset}, ${message.timestamp}, ${names}), 1)`,
     )
   const timestamps = deliveries.map(({ message }) => message.timestamp).join()
-  const owner = `${sqlText(consumerKeyOf(registration))}, ${sqlText(registration.restoreId)}`
+  const owner = `${sqlText(consumerKeyOf(registration))}, ${sqlText(registration.lineage)}`
   return [
     `sluice.inbox_claim_range(${stream}, ${first.offset}, ${logEpoch}, '{${timestamps}}', ${names}, ${owner})`,
   ]

@@ -1,7 +1,7 @@
 import { lagOf } from '../consume/consumer-identity.js'
 import type { Registration } from '../consume/registration.js'
 import { SluiceError } from '../sluice-error.js'
-import { consumerKeyOf, streamOf } from './inbox-claims.js'
+import { consumerKeyOf, epochStreamOf, streamOf } from './inbox-claims.js'
 import { type SqlSession, sqlText } from './sql-session.js'
 
 /** The check is retried, so this only bounds how long it delays a stopping worker, in milliseconds. */
@@ -36,18 +36,20 @@ function rowsOf({ registration, group }: Check): string {
 /** A group that is missing from a cluster's backup is created again, and would apply the backup's messages twice. */
 async function checkConsumer(check: Check): Promise<void> {
   const { pool, registration, group } = check
-  const { restoreId, identity } = registration
+  const { lineage, identity } = registration
   const key = consumerKeyOf(registration)
   const latest = await pool.select(
-    `SELECT json_build_array(consumer, restore_id) FROM ${rowsOf(check)} AND consumer IS NOT NULL
+    `SELECT json_build_array(consumer, lineage) FROM ${rowsOf(check)} AND consumer IS NOT NULL
     ORDER BY consumer = ${sqlText(key)} DESC, applied_at DESC LIMIT 1`,
   )
   if (latest === undefined) return
-  const [earlierKey, earlierRestoreId] = JSON.parse(latest) as [string, string | null]
+  const [earlierKey, earlierLineage] = JSON.parse(latest) as [string, string | null]
+  const isComparable = lineage !== undefined && earlierLineage !== null
+  const isNewTopic = isComparable && lineage.split('/')[0] !== earlierLineage.split('/')[0]
   const wasRestored =
-    (restoreId !== undefined && restoreId !== earlierRestoreId) ||
+    (isComparable && lineage !== earlierLineage) ||
     Number(earlierKey.split('/').at(-1)) > identity.consumer_id
-  if (earlierKey === key || !wasRestored) return
+  if (earlierKey === key || isNewTopic || !wasRestored) return
   throw new SluiceError(
     'INBOX_MISMATCH',
     `The group ${group} of ${identity.topic_name} was created again after a restore of the cluster. To apply all messages again, ` +
@@ -57,22 +59,25 @@ async function checkConsumer(check: Check): Promise<void> {
 }
 
 /**
- * A worker acks only after its commit, so the inbox must have each partition's last acknowledged message. Workers without an
- * inbox ack too, so this is checked only in a new database instance, and only in partitions that have used the inbox.
+ * A worker acks only after its commit, so the inbox must have each partition's last acknowledged message. A partition without rows
+ * up to that message passes, because deleting a group's rows is the documented way to make the inbox forget.
  */
 async function checkAcks(check: Check): Promise<void> {
   const { pool, registration, group, written } = check
   const { requests, identity } = registration
-  const isSameInstance = await pool.select(
-    `SELECT bool_or(instance IS NOT DISTINCT FROM sluice.database_instance()) FROM ${rowsOf(check)}`,
-  )
-  if (isSameInstance === 'true' || (isSameInstance === undefined && written.size === 0)) return
+  if (written.size === 0 && (await pool.select(`SELECT 1 FROM ${rowsOf(check)} LIMIT 1`)) === undefined)
+    return
   const { partitions } = await lagOf(requests, identity, { deadline: performance.now() + LAG_TIMEOUT_MS })
-  for (const { partition, last_acked: offset } of partitions) {
-    if (offset === undefined) continue
+  for (const { partition, last_acked: last } of partitions) {
+    if (last === undefined) continue
+    const { offset, log_epoch: logEpoch } = last
     const stream = streamOf(registration, partition)
+    const inStreams = [stream, epochStreamOf(stream, group, logEpoch)].map(
+      (one) => `int8range(stream, stream, '[]') @> ${one}::bigint`,
+    )
     const isApplied = await pool.select(
-      `SELECT bool_or(offsets @> ${offset}::bigint) FROM sluice.inbox WHERE int8range(stream, stream, '[]') && '[${stream},${stream}]'`,
+      `SELECT bool_or(upper(offsets) > ${offset} AND coalesce(log_epoch = ${logEpoch}, true)) FROM sluice.inbox
+      WHERE (${inStreams.join(' OR ')}) AND lower(offsets) <= ${offset}`,
     )
     if (isApplied === 'true' || (isApplied === undefined && !written.has(stream))) continue
     throw new SluiceError(

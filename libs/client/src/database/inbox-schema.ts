@@ -22,17 +22,16 @@ ALTER TABLE sluice.inbox
   ADD COLUMN IF NOT EXISTS log_epoch bigint,
   -- When the first of the messages was applied or, without a log epoch, the last.
   ADD COLUMN IF NOT EXISTS applied_at timestamptz DEFAULT now(),
-  ADD COLUMN IF NOT EXISTS instance text DEFAULT sluice.database_instance(),
-  -- The ids of the cluster and the consumer, and the id of the cluster's latest restore.
+  -- The ids of the cluster and the consumer, and the topic_lineage of the worker's registration.
   ADD COLUMN IF NOT EXISTS consumer text,
-  ADD COLUMN IF NOT EXISTS restore_id text,
+  ADD COLUMN IF NOT EXISTS lineage text,
   -- Without it, a table that is in a publication rejects DELETE.
   REPLICA IDENTITY FULL;
 
 -- Records that this transaction applies consecutive messages. It waits for other transactions that are applying any of them.
 -- Returns a letter for each message: (n)ew, (a)pplied, (o)ther if another message has its offset, or (m)ismatch if that is likely.
 CREATE OR REPLACE FUNCTION sluice.inbox_claim_range(
-  of_stream bigint, from_offset bigint, of_epoch bigint, dates bigint[], by_group text, in_partition text, by_consumer text, after_restore text
+  of_stream bigint, from_offset bigint, of_epoch bigint, dates bigint[], by_group text, in_partition text, by_consumer text, of_lineage text
 ) RETURNS text LANGUAGE plpgsql SET enable_seqscan = off AS $$
 DECLARE
   total CONSTANT integer := cardinality(dates);
@@ -43,8 +42,8 @@ BEGIN
     SELECT int8range(min(dated), max(dated), '[]') INTO span FROM unnest(dates) AS dated;
   END IF;
   LOOP
-    INSERT INTO sluice.inbox (stream, offsets, timestamps, group_name, partition_name, log_epoch, consumer, restore_id)
-    VALUES (of_stream, int8range(from_offset, from_offset + total), span, by_group, in_partition, of_epoch, by_consumer, after_restore)
+    INSERT INTO sluice.inbox (stream, offsets, timestamps, group_name, partition_name, log_epoch, consumer, lineage)
+    VALUES (of_stream, int8range(from_offset, from_offset + total), span, by_group, in_partition, of_epoch, by_consumer, of_lineage)
     ON CONFLICT DO NOTHING;
     IF FOUND THEN
       RETURN repeat('n', total);
@@ -63,8 +62,8 @@ BEGIN
         END, '' ORDER BY place) FROM unnest(dates) WITH ORDINALITY AS message (dated, place)
       );
     ELSIF total > 1 THEN
-      RETURN sluice.inbox_claim_range(of_stream, from_offset, of_epoch, dates[1 : total / 2], by_group, in_partition, by_consumer, after_restore)
-        || sluice.inbox_claim_range(of_stream, from_offset + total / 2, of_epoch, dates[total / 2 + 1 : total], by_group, in_partition, by_consumer, after_restore);
+      RETURN sluice.inbox_claim_range(of_stream, from_offset, of_epoch, dates[1 : total / 2], by_group, in_partition, by_consumer, of_lineage)
+        || sluice.inbox_claim_range(of_stream, from_offset + total / 2, of_epoch, dates[total / 2 + 1 : total], by_group, in_partition, by_consumer, of_lineage);
     END IF;
   END LOOP;
 END $$;
@@ -73,7 +72,6 @@ END $$;
 CREATE OR REPLACE FUNCTION sluice.inbox_merge_ranges(of_stream bigint, from_offset bigint)
 RETURNS bigint LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
-  this_instance CONSTANT text := sluice.database_instance();
   merged_count bigint;
 BEGIN
   -- One worker merges at a time. The lock ends with the transaction, so it works through PgBouncer.
@@ -94,14 +92,14 @@ BEGIN
     SELECT array_agg(place) AS places, int8range(min(lower(offsets)), max(upper(offsets))) AS offsets,
       int8range(min(lower(timestamps)), max(upper(timestamps))) AS timestamps, group_name, min(partition_name) AS partition_name, epoch,
       CASE WHEN epoch IS NULL THEN max(applied_at) ELSE min(applied_at) END AS applied_at,
-      min(instance) FILTER (WHERE instance = this_instance) AS instance, min(consumer) AS consumer,
-      (array_agg(restore_id ORDER BY applied_at DESC) FILTER (WHERE restore_id IS NOT NULL))[1] AS restore_id
+      min(consumer) AS consumer,
+      (array_agg(lineage ORDER BY applied_at DESC) FILTER (WHERE lineage IS NOT NULL))[1] AS lineage
     FROM runs GROUP BY epoch, group_name, run HAVING count(*) > 1
   ), removed AS (
     DELETE FROM sluice.inbox WHERE ctid = ANY (ARRAY(SELECT unnest(places) FROM merged)) RETURNING 1
   )
-  INSERT INTO sluice.inbox (stream, offsets, timestamps, group_name, partition_name, log_epoch, applied_at, instance, consumer, restore_id)
-  SELECT of_stream, offsets, timestamps, group_name, partition_name, epoch, applied_at, instance, consumer, restore_id
+  INSERT INTO sluice.inbox (stream, offsets, timestamps, group_name, partition_name, log_epoch, applied_at, consumer, lineage)
+  SELECT of_stream, offsets, timestamps, group_name, partition_name, epoch, applied_at, consumer, lineage
   FROM merged WHERE (SELECT count(*) FROM removed) > 0;
   GET DIAGNOSTICS merged_count = ROW_COUNT;
   RETURN merged_count;
@@ -128,4 +126,19 @@ $$;
 CREATE OR REPLACE FUNCTION sluice.inbox_merge(of_stream bigint, from_offset bigint) RETURNS bigint LANGUAGE sql AS $$
   SELECT sluice.inbox_merge_ranges(of_stream, from_offset)
 $$;
+
+-- The script of Sluice 0.4.0 brings back a merge that would drop the log epochs. This makes it leave such rows alone.
+CREATE OR REPLACE FUNCTION sluice.inbox_guard() RETURNS trigger LANGUAGE plpgsql AS $$
+DECLARE
+  callers text;
+BEGIN
+  GET DIAGNOSTICS callers = PG_CONTEXT;
+  IF callers LIKE '%inbox_merge(%' AND callers NOT LIKE '%inbox_merge_ranges(%' THEN
+    RETURN NULL;
+  END IF;
+  RETURN OLD;
+END $$;
+DROP TRIGGER IF EXISTS guard ON sluice.inbox;
+CREATE TRIGGER guard BEFORE DELETE ON sluice.inbox FOR EACH ROW
+WHEN (OLD.log_epoch IS NOT NULL AND current_query() LIKE '%inbox_merge(%') EXECUTE FUNCTION sluice.inbox_guard();
 `

@@ -23,6 +23,7 @@ DECLARE
   original_timeout CONSTANT text := current_setting('lock_timeout');
   wait_ms integer := 500;
   missing_relations text[];
+  earlier_functions oid[];
   next_statement text;
 BEGIN
 PERFORM pg_advisory_xact_lock(${LOCK_KEY});
@@ -54,8 +55,14 @@ LOOP
     PERFORM set_config('lock_timeout', wait_ms::text, true);
     wait_ms := least(wait_ms * 2, 16000);
     FOR next_statement IN
-      SELECT 'LOCK sluice.' || wanted
-      FROM unnest('{inbox, outbox_rounds, settings, outbox_backlog, outbox, outbox_failed}'::text[]) AS wanted
+      SELECT format(locking, 'sluice.' || wanted) FROM (VALUES
+        ('inbox', 'LOCK %s'),
+        ('outbox_rounds', 'LOCK %s'),
+        -- This stops the script of version 0.4.0, but no publisher.
+        ('settings', 'LOCK %s IN SHARE MODE'),
+        -- This changes nothing. LOCK would also lock the view's table.
+        ('outbox_backlog', 'ALTER VIEW %s ALTER topic DROP DEFAULT')
+      ) AS step (wanted, locking)
       WHERE to_regclass('sluice.' || wanted) IS NOT NULL
     LOOP
       EXECUTE next_statement;
@@ -76,6 +83,8 @@ IF to_regnamespace('sluice') IS NULL THEN
   CREATE SCHEMA sluice;
 END IF;
 
+earlier_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = to_regnamespace('sluice'));
+
 -- Makes this transaction's commit wait for the disk, because the cluster is about to rely on it. It is not replaced, because
 -- the script of version 0.4.0 replaces it before it waits for any table.
 IF to_regprocedure('sluice.commit_durably()') IS NULL THEN
@@ -86,6 +95,17 @@ END IF;
 
 ${DEFINITIONS}
 CREATE OR REPLACE FUNCTION sluice.schema_version() RETURNS integer LANGUAGE sql AS 'SELECT ${VERSION}';
+
+-- The roles that can call the earlier functions need the new ones, also where new functions are not public by default.
+FOR next_statement IN
+  SELECT DISTINCT format(
+    'GRANT EXECUTE ON FUNCTION %s TO %s', added.oid::regprocedure, CASE WHEN grantee = 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
+  )
+  FROM pg_proc AS added, pg_proc AS earlier, aclexplode(coalesce(earlier.proacl, acldefault('f', earlier.proowner)))
+  WHERE earlier.oid = ANY (earlier_functions) AND added.pronamespace = earlier.pronamespace AND added.oid <> ALL (earlier_functions)
+LOOP
+  EXECUTE next_statement;
+END LOOP;
 END $schema$;
 `
 

@@ -1,5 +1,5 @@
 import Type from 'typebox'
-import { required } from '../definition/fields.js'
+import { optional, required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { Count, PartitionName, Success } from '../definition/response.js'
 import { OFFSET, PARTITION } from '../definition/value-types.js'
@@ -12,6 +12,11 @@ const position = {
   partition: required(PARTITION, 'The partition of the message.'),
   offset: required(OFFSET, 'The offset of the last message that was processed.'),
 }
+
+const logEpoch = optional(
+  OFFSET,
+  'The `log_epoch` of all these messages. From feature level 6, their partition then reports the last of them as `last_acked` in its lag. The inbox uses it to detect a restored database.',
+)
 
 export const acknowledge = defineOperation({
   method: 'POST',
@@ -26,7 +31,7 @@ export const acknowledge = defineOperation({
   request: {
     bodies: [
       { title: 'By offset', fields: position },
-      { title: 'By ack id', fields: { ...consumerFields, ack_ids: ackIdsField } },
+      { title: 'By ack id', fields: { ...consumerFields, ack_ids: ackIdsField, log_epoch: logEpoch } },
     ],
     // Acknowledging is a hot path, and has hand-written parsers.
     parse: ({ body }) => (hasAckIds(body) ? parseAckMessages(body) : parseAck(body)),

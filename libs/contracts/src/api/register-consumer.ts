@@ -88,8 +88,10 @@ export const registerConsumer = defineOperation({
     cluster_id: Text(
       'The id of the cluster, which a restore preserves. Together with `consumer_id`, it identifies the consumer permanently.',
     ),
-    restore_id: Type.Optional(
-      Text('Changes with every restore or forced recovery of the cluster. Absent if there was none.'),
+    topic_lineage: Type.Optional(
+      Text(
+        "With `ack: each`: the topic's creation time, a slash, and an id that changes with every restore or forced recovery of the cluster.",
+      ),
     ),
     topic: TopicName,
     group: Type.Optional(GroupName),

@@ -19,6 +19,6 @@ export interface LeaseCounts {
   readonly blocked: number
   /** The number of dead letters that block their key or partition until they are redriven or discarded. */
   readonly parked: number
-  /** The offset that a worker acknowledged most recently, since the last seek. */
-  readonly lastAcked?: number
+  /** The message that was most recently acknowledged with its log epoch, since the last seek. */
+  readonly lastAcked?: { readonly offset: number; readonly logEpoch: number }
 }

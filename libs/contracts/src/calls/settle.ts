@@ -11,8 +11,8 @@ export interface LeasedRange {
 
 /** The action to apply to leased messages. */
 export type Settlement =
-  /** An ack: the messages are never redelivered. */
-  | { readonly kind: 'acknowledge' }
+  /** An ack: the messages are never redelivered. `logEpoch` needs the feature level `LAST_ACK_LEVEL`. */
+  | { readonly kind: 'acknowledge'; readonly logEpoch?: number }
   /** The leases now expire `forMs` milliseconds from now. */
   | { readonly kind: 'extend'; readonly forMs: number }
   /** A nack: the messages are redelivered after `afterMs` milliseconds. */
@@ -45,19 +45,32 @@ export interface SettleCall extends SettleRequest {
   readonly groupId: number
 }
 
-const SETTLEMENTS = ['acknowledge', 'extend', 'return', 'release', 'reject', 'park', 'postpone'] as const
+const SETTLEMENTS = [
+  'acknowledge',
+  'extend',
+  'return',
+  'release',
+  'reject',
+  'park',
+  'postpone',
+  'acknowledge-epoch',
+] as const
 
 export function encodeSettleCall({ groupId, consumerId, settlement, messages }: SettleCall): Uint8Array {
   const error = Buffer.from('error' in settlement ? settlement.error : '')
   const stackBytes = settlement.kind === 'reject' ? 4 + Buffer.byteLength(settlement.stack) : 0
-  const writer = new BinaryWriter(17 + error.length + stackBytes + rangesBytes(messages))
+  const logEpoch = settlement.kind === 'acknowledge' ? settlement.logEpoch : undefined
+  const writer = new BinaryWriter(
+    (logEpoch === undefined ? 17 : 25) + error.length + stackBytes + rangesBytes(messages),
+  )
     .u32(groupId)
     .u32(consumerId)
-    .u8(SETTLEMENTS.indexOf(settlement.kind))
+    .u8(SETTLEMENTS.indexOf(logEpoch === undefined ? settlement.kind : 'acknowledge-epoch'))
     .u32(millisecondsOf(settlement))
     .u32(error.length)
     .raw(error)
   if (settlement.kind === 'reject') writer.text(settlement.stack)
+  if (logEpoch !== undefined) writer.natural(logEpoch)
   writeRanges(writer, messages)
   return writer.bytes
 }
@@ -74,6 +87,7 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
   const ms = reader.u32()
   const error = Buffer.from(reader.bytes(reader.u32())).toString('utf8')
   const stack = kind === 'reject' ? reader.text() : ''
+  const logEpoch = kind === 'acknowledge-epoch' ? reader.natural() : 0
   const messages = readRanges(reader)
   reader.end()
   switch (kind) {
@@ -85,6 +99,8 @@ export function decodeSettleCall(bytes: Uint8Array): SettleCall {
       return { ...ids, messages, settlement: { kind, afterMs: ms } }
     case 'reject':
       return { ...ids, messages, settlement: { kind, error, stack } }
+    case 'acknowledge-epoch':
+      return { ...ids, messages, settlement: { kind: 'acknowledge', logEpoch } }
     case 'acknowledge':
     case 'release':
     case 'park':

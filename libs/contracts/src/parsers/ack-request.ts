@@ -13,12 +13,14 @@ export interface AckRequest extends ConsumerRequest {
 /** A request about individual leased messages: an ack, a nack, a release or an extension. */
 export interface SettleMessagesRequest extends ConsumerRequest {
   readonly messages: readonly DeliveredMessage[]
+  /** Only in an ack. */
+  readonly logEpoch?: number
 }
 
 export const ACK_IDS = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
 
 const POSITION_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'partition', 'offset'])
-const MESSAGES_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'ack_ids'])
+const MESSAGES_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'ack_ids', 'log_epoch'])
 
 /** @throws BrokerError INVALID_REQUEST */
 export function parseAck(body: unknown): AckRequest {
@@ -36,5 +38,6 @@ export function parseAck(body: unknown): AckRequest {
 export function parseAckMessages(body: unknown): SettleMessagesRequest {
   const fields = new RequestFields(body, MESSAGES_FIELDS)
   const messages = ACK_IDS.parse(fields.value('ack_ids'), 'ack_ids')
-  return { ...consumerRequestOf(fields), messages }
+  const logEpoch = fields.integer('log_epoch', OFFSETS)
+  return { ...consumerRequestOf(fields), messages, ...(logEpoch !== undefined && { logEpoch }) }
 }

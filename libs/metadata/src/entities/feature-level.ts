@@ -95,6 +95,8 @@ export const DELIVERY_STATES_LEVEL = 5
 
 /** From this feature level on, a release can have a delay. */
 export const POSTPONING_LEVEL = 6
+/** From this level on, a partition remembers the message that a group's inbox acknowledged last. */
+export const LAST_ACK_LEVEL = 6
 
 /** From this feature level on, a worker can receive last attempts together with other messages. */
 export const SHARED_LAST_ATTEMPTS_LEVEL = 6

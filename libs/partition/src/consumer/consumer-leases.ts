@@ -62,7 +62,7 @@ export class ConsumerLeases {
     this.#index.advance(parts.now)
   }
 
-  get lastAcked(): number | undefined {
+  get lastAcked(): LeaseTable['lastAcked'] {
     return this.#table.lastAcked
   }
 

@@ -13,8 +13,8 @@ export interface LeasedMessages {
  * dead-letter topic reports in the same way. Times are on the partition leader's clock.
  */
 export type Settlement =
-  /** An ack: the messages are finished, and are not redelivered. */
-  | { readonly kind: 'acknowledge' }
+  /** An ack: the messages are finished, and are not redelivered. With `logEpoch`, the last of them is remembered. */
+  | { readonly kind: 'acknowledge'; readonly logEpoch?: number }
   /** The lease now expires at `until`. */
   | { readonly kind: 'extend'; readonly until: number }
   /** The attempt failed, and the messages back off until `until`. */

@@ -4,6 +4,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation, Settlement } from './l
 import {
   afterExpiry,
   countOf,
+  type LastAck,
   type Lease,
   LEASE_ERROR_MAX,
   LEASE_STACK_MAX,
@@ -56,8 +57,7 @@ export class LeaseTable {
    * reported again if its response is lost.
    */
   reports: readonly SkipReport[]
-  /** The offset that a worker acknowledged most recently, since the last seek. Dead letters do not count. */
-  lastAcked: number | undefined
+  lastAcked: LastAck | undefined
   #index: LeaseIndex
   /**
    * The first offsets of the leases that changed since the last flush, each with whether the database has a row for
@@ -181,6 +181,7 @@ export class LeaseTable {
    */
   settle(settlement: Settlement, messages: readonly LeasedMessages[], logStart: number): LeasedMessages[] {
     const rejected: LeasedMessages[] = []
+    const logEpoch = settlement.kind === 'acknowledge' ? settlement.logEpoch : undefined
     if (settlement.kind !== 'acknowledge') this.#splitByKey()
     for (const { requestId, from, to } of messages) {
       let next = from
@@ -189,8 +190,8 @@ export class LeaseTable {
         if (settlement.kind === 'extend' && next < lease.from)
           rejected.push({ requestId, from: next, to: lease.from })
         next = end
-        if (settlement.kind === 'acknowledge' && isHeldByWorker(lease, requestId))
-          this.lastAcked = Math.min(to, end) - 1
+        if (logEpoch !== undefined && lease.state !== 'blocked' && lease.requestId === requestId)
+          this.lastAcked = { offset: Math.min(to, end) - 1, logEpoch }
         if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
           this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
         else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
@@ -307,10 +308,6 @@ export class LeaseTable {
   #touch(from: number, isStored: boolean): void {
     if (this.#changed?.has(from) === false) this.#changed.set(from, isStored)
   }
-}
-
-function isHeldByWorker(lease: Lease, requestId: string): boolean {
-  return lease.state === 'leased' && lease.requestId === requestId && lease.isDead !== true
 }
 
 function partOf(range: LeaseRange, from: number, to: number): LeaseRange {

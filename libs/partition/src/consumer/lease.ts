@@ -118,3 +118,9 @@ export function sizeOf(lease: Lease): number {
     (lease.stack?.length ?? 0)
   )
 }
+
+/** The message that was most recently acknowledged with its log epoch, as an inbox does. A seek clears it. */
+export interface LastAck {
+  readonly offset: number
+  readonly logEpoch: number
+}

@@ -31,6 +31,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     18 postpone            until | messages
  *     19 isolation required  as 1
  *     20 isolation waived    as 1
+ *     21 ack with an epoch   log epoch | messages
  *
  * Every number is a varint, a request id is 16 bytes, and a string is its length and UTF-8.
  * `messages` is count × (request | from | to).
@@ -59,6 +60,7 @@ const Op = {
   POSTPONE: 18,
   LEASE_ISOLATION_REQUIRED: 19,
   LEASE_ISOLATION_WAIVED: 20,
+  ACKNOWLEDGE_EPOCH: 21,
 } as const
 
 type Field = number | string | { readonly requestId: string }
@@ -143,6 +145,8 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
     case 'forget':
       return [Op.FORGET]
     case 'acknowledge':
+      if (operation.logEpoch !== undefined)
+        return [Op.ACKNOWLEDGE_EPOCH, operation.logEpoch, ...messageFields(operation.messages)]
       return [Op.ACKNOWLEDGE, ...messageFields(operation.messages)]
     case 'extend':
       return [Op.EXTEND, operation.until, ...messageFields(operation.messages)]
@@ -234,6 +238,8 @@ function readOperation(reader: FieldReader): LeaseOperation {
       return { kind: 'forget', consumerId }
     case Op.ACKNOWLEDGE:
       return { kind: 'acknowledge', consumerId, messages: reader.messages() }
+    case Op.ACKNOWLEDGE_EPOCH:
+      return { kind: 'acknowledge', consumerId, logEpoch: reader.number(), messages: reader.messages() }
     case Op.EXTEND:
       return { kind: 'extend', consumerId, until: reader.number(), messages: reader.messages() }
     case Op.NACK:

@@ -15,6 +15,7 @@ import type { Random } from '@sluice/foundation'
 import {
   type ConsumerInfo,
   DELIVERY_STATES_LEVEL,
+  LAST_ACK_LEVEL,
   type PartitionInfo,
   POSTPONING_LEVEL,
 } from '@sluice/metadata'
@@ -52,7 +53,11 @@ export class MessageSettlement {
 
   async ack(request: SettleMessagesRequest): Promise<void> {
     const { consumer } = await this.#leased(request)
-    await this.#settle(consumer, request.messages, () => ({ kind: 'acknowledge' }))
+    const { logEpoch } = request
+    const isRemembered = logEpoch !== undefined && this.#featureLevel >= LAST_ACK_LEVEL
+    await this.#settle(consumer, request.messages, () =>
+      isRemembered ? { kind: 'acknowledge', logEpoch } : { kind: 'acknowledge' },
+    )
   }
 
   /**

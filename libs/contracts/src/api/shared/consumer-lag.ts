@@ -27,7 +27,14 @@ export const consumerLag = {
       end: Count('The offset that the next message published to the partition will have.'),
       lag: Count('The consumer lag in this partition, in messages.'),
       ...leaseCounts,
-      last_acked: LeaseCount('the offset that a worker acknowledged most recently. A seek clears it.'),
+      last_acked: Type.Optional(
+        Strict({
+          offset: Count(
+            'The offset of the message that was most recently acknowledged with `log_epoch`, since the last seek.',
+          ),
+          log_epoch: Count('The log epoch of that message.'),
+        }),
+      ),
     }),
     'The position and lag in each partition.',
   ),

@@ -9,6 +9,7 @@ import type * as DrizzleProxy from 'drizzle-orm/pg-proxy'
 import type { Knex } from 'knex'
 import { type Dialect, Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
+import type { TransactionSql } from 'postgres'
 import { installDrivers } from '../src/drivers/packages.js'
 import {
   DRIVER_NAMES,
@@ -320,6 +321,20 @@ describe('the inbox', () => {
     const database = withReplicas(drizzleOf(name)(open('pg-8', 2).pool as pg.Pool), [driver.pool as never])
     expect(await attempt([fail, succeed], { database })).toEqual(['2'])
   })
+
+  test.each(['postgres-4', 'postgres-3'] as const)(
+    'ends a COPY that a handler of %s abandons',
+    async (name) => {
+      driver = open(name, 1)
+      const read = (sql: TransactionSql) => sql`COPY (SELECT generate_series(1, 100000)) TO STDOUT`.readable()
+      const values = await attempt([
+        (sql: TransactionSql) => sql`COPY effects FROM STDIN`.writable().then(fail),
+        (sql) => read(sql).then(fail),
+        read,
+      ])
+      expect(values).toEqual(['3'])
+    },
+  )
 
   test("rejects Knex's commit() and rollback()", async () => {
     driver = open('knex-3', 1)

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { Readable, Writable } from 'node:stream'
+import { finished } from 'node:stream/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Driver, overlay, unsafeDatabase } from './driver.js'
 import { forever, type StatementGuard } from './statement-guard.js'
@@ -160,9 +161,19 @@ class TransactionQueries {
     return value
   }
 
+  /** Ends a COPY when the handler ends. During one, version 3 rejects the ROLLBACK and leaves the transaction open. */
   #guardCopy(result: unknown): void {
-    if (result instanceof Writable) this.#guard.onClose(() => void (result.writableEnded || result.destroy()))
-    else if (result instanceof Readable) this.#guard.onClose(() => void result.unpipe().resume())
+    if (result instanceof Writable)
+      this.#guard.onClose(() => {
+        if (result.writableEnded) void this.#guard.track(finished(result, { readable: false }))
+        else result.destroy()
+      })
+    else if (result instanceof Readable)
+      this.#guard.onClose(() => {
+        const drained = finished(result.removeAllListeners('readable').unpipe().resume())
+        // Version 3 leaves its socket paused if the last rows have filled the stream's buffer.
+        void this.#guard.track(drained.finally(() => result._read(0)))
+      })
   }
 
   /** Closes a cursor that waits for its consumer when the handler ends. An iterator replaces the callback at every step. */

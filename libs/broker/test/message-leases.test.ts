@@ -118,6 +118,19 @@ describe('messages under lease', () => {
     expect(await lease(4, { ...terms, hasOthers: true })).toMatchObject({ parts: [], lastWaits: true })
   })
 
+  test('need no isolation once their isolated attempt has been postponed', async () => {
+    const terms = { deliveriesMax: 2, sharesLast: true }
+    await produce('a')
+    await take(1, terms)
+    partition.clock.advance(LEASE_MS)
+    await take(2, terms)
+    await settle({ kind: 'postpone', afterMs: 1 }, [[2, 0]])
+    partition.clock.advance(LEASE_MS)
+    expect((await lease(3, { ...terms, hasOthers: true })).parts).toMatchObject([
+      { deliveries: 2, isShared: true },
+    ])
+  })
+
   test('need no isolation once a nack has followed their expired lease', async () => {
     const terms = { deliveriesMax: 3, sharesLast: true, hasOthers: true, messagesMax: 9 }
     await produce('nacked', 'poison')

@@ -61,7 +61,13 @@ import {
 } from './publish/publish-options.js'
 import { QueueBytes } from './publish/queue-bytes.js'
 import { registerProducer } from './publish/batch-sender.js'
-import { removeScheduled, type Schedule, type ScheduleOptions, setSchedule } from './publish/schedules.js'
+import {
+  editOf,
+  removeScheduled,
+  type Schedule,
+  type ScheduleOptions,
+  setSchedule,
+} from './publish/schedules.js'
 import { TopicProducer } from './publish/topic-producer.js'
 import { shown } from './shown.js'
 import { invalidMessage, SluiceError } from './sluice-error.js'
@@ -180,9 +186,8 @@ export class Sluice {
   async cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown> {
     if (joinsTransaction(options, 'cancel()'))
       return this.#writeToOutbox(topic, options, (writer) => writer.cancel(scheduleId))
-    // An earlier `publish` may still be queued.
-    await this.#producers.get(topic)?.flush()
-    return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId }, this.#edits)
+    const after = this.#producers.get(topic)?.flushScheduled(scheduleId)
+    return removeScheduled(this.#requests, 'scheduled', { topic, id: scheduleId, after }, this.#edits)
   }
 
   /**
@@ -437,6 +442,7 @@ export class Sluice {
       topic: topicName(topic),
       requests: this.#requests,
       queueBytes: this.#queueBytes,
+      pendingCancel: (id) => this.#edits.pending(editOf('scheduled', { topic, id })),
       limits: { batchMessagesMax, batchBytesMax, batchWaitMs, timeoutMs: this.#timeoutMs },
       clockOffsetMs: this.#options.clockOffsetMs,
       producerId: Object.hasOwn(producers, topic) ? producers[topic] : undefined,

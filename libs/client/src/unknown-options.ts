@@ -15,9 +15,8 @@ const WARNINGS_MAX = 100
 /** The maximum edit distance at which a known option is suggested for a misspelt option name. */
 const TYPOS_MAX = 2
 
-/** Matches the names that other libraries and the HTTP API use for a delay or a lease duration. */
-const TIMING_NAME =
-  /^((retry|initial)_?)?delay(ed)?_?(ms|millis|s|secs?|seconds|until)?$|^(start|run|retry|deliver|process|scheduled?)_?(at|after|in)_?(ms|seconds)?$|^(lease|visibility_?timeout)_?(ms)?$/i
+/** Matches other libraries' names for a delay. It omits names such as `start_at`, which may be columns of a row. */
+const DELAY_NAME = /^(delay_?(ms|millis|secs?|seconds)?|startAfter)$/i
 
 const warned = new Set<string>()
 
@@ -43,11 +42,11 @@ export function warnOnce(
   process.emitWarning(`${problem} ${advice()}`, { type: 'SluiceWarning', code })
 }
 
-/** Returns an unknown option that sets a time. Callers reject it, because ignoring it would deliver a message early. */
-export function unknownTimingOption(options: unknown, known: ReadonlySet<string>): string | undefined {
+/** Returns an unknown option that sets a delay. Callers reject it, because ignoring it would deliver a message early. */
+export function misnamedDelayOf(options: unknown, known: ReadonlySet<string>): string | undefined {
   const values = options as Record<string, unknown>
   for (const name in values)
-    if (!known.has(name) && Boolean(values[name]) && TIMING_NAME.test(name)) return name
+    if (!known.has(name) && Boolean(values[name]) && DELAY_NAME.test(name)) return name
   return undefined
 }
 

@@ -49,3 +49,14 @@ test('after an outage has outlasted the timeout, the queued edits fail without b
   expect(errors.filter(({ code, outcome }) => code === 'NO_QUORUM' && outcome === 'no')).toHaveLength(68)
   expect(await queue.add({ lane: 'a', id: '0' }, () => Promise.resolve('sent'))).toBe('sent')
 })
+
+test('an id that keeps failing does not fail the other queued edits', async () => {
+  let count = 0
+  const edits = addMany(async () => {
+    const isFailing = ++count === 20
+    await nextTurn()
+    clock.advance(TIMEOUT_MS / 10)
+    if (isFailing) throw new SluiceError('NOT_SLUICE', '502', { retriable: true, outcome: 'unknown' })
+  })
+  expect((await Promise.allSettled(edits)).filter(({ status }) => status === 'rejected')).toHaveLength(1)
+})

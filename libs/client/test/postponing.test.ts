@@ -60,7 +60,7 @@ test.each([
   ['release', { delayMs: null }, 'not null'],
   ['release', { delayMs: '120' }, 'retryAfter'],
   ['release', { retryAfter: '-5' }, 'seconds or an HTTP date'],
-  ['release', { wait: 5 }, 'no option "wait"'],
+  ['release', { delay: 5 }, 'no option "delay"'],
   ['release', 5000, 'must be an object'],
   ['nack', { delayMs: -1 }, 'not -1'],
   ['nack', { delayMs: 1e12 }, 'from 0 to 86400000'],
@@ -85,6 +85,15 @@ test.each([
   })
   expect(settled).toContain('nack a 700')
   expect(errors).toMatchObject([{ code: 'UNSUPPORTED_VERSION' }])
+})
+
+test('release() warns of an unknown option that is not a delay', async () => {
+  const warn = jest.spyOn(process, 'emitWarning')
+  expect(await handle(([a]) => a!.release({ reason: 'busy' } as never))).toEqual({
+    errors: [],
+    settled: ['ack b', 'release a'],
+  })
+  expect(warn.mock.calls[0]![0]).toContain('"reason"')
 })
 
 test('a rejected extension aborts the handler, unless its own ack came first', async () => {

@@ -185,3 +185,30 @@ test('a machine that has vanished is noticed, and the next address serves', asyn
     silent.close()
   }
 })
+
+test.each([1, 100])(
+  'publishes and cancels of one id keep their call order, in batches of %i',
+  async (batchMessagesMax) => {
+    const applied: string[] = []
+    stub = await StubCluster.start((request, nth) => {
+      if (request.path === PRODUCE) {
+        applied.push(...(request.body['messages'] as { message: string }[]).map(({ message }) => message))
+        return placesOf(request)
+      }
+      if (request.path !== '/topics/t/scheduled/id') return { producer_id: 1 }
+      if (nth === 1) return 'hang up'
+      applied.push('cancel')
+      return { cancelled: true }
+    })
+    const sluice = new Sluice(stub.url, { batchMessagesMax })
+    const calls = ['cancel', 'a', 'b', 'cancel', 'c', 'other id']
+    await Promise.all(
+      calls.map((call) =>
+        call === 'cancel'
+          ? sluice.cancel('t', 'id')
+          : sluice.publish('t', call, { delayMs: 1, scheduleId: call === 'other id' ? call : 'id' }),
+      ),
+    )
+    expect(applied).toEqual(calls)
+  },
+)

@@ -1,6 +1,6 @@
 import { hasTransaction } from '../database/transaction-guard.js'
 import { shown } from '../shown.js'
-import { unknownTimingOption, warnOnce } from '../unknown-options.js'
+import { misnamedDelayOf, warnOnce } from '../unknown-options.js'
 import { checker, hintsFor, number } from '../value-checks.js'
 import type { ExtendOptions, NackOptions, ReleaseOptions } from './message.js'
 
@@ -36,11 +36,6 @@ export function nackDelayOf(options: NackOptions): number | undefined {
 
 /** Validates the options of a release, and returns its delay in whole milliseconds. @throws TypeError, RangeError */
 export function releaseDelayOf(options: ReleaseOptions): number {
-  // Without its delay, the message would be redelivered in a busy loop.
-  if (typeof options === 'object') {
-    const unknown = Object.keys({ ...options }).find((name) => !Object.hasOwn(DELAY, name))
-    if (unknown !== undefined) throw unknownOption('message.release()', unknown, Object.keys(DELAY))
-  }
   checkRelease(options)
   return delayOf(options.delayMs, options.retryAfter) ?? ('retryAfter' in options ? FALLBACK_DELAY_MS : 0)
 }
@@ -64,14 +59,11 @@ function messageChecker(...[method, checks, hints]: Parameters<typeof checker>):
     checkNoTransaction(method, options)
     if (Array.isArray(options) || options instanceof Date)
       throw new TypeError(`${method} expects an options object, not ${shown(options)}.`)
-    const unknown = unknownTimingOption(options, known)
-    if (unknown !== undefined) throw unknownOption(method, unknown, [...known])
+    const misnamed = misnamedDelayOf(options, known)
+    if (misnamed !== undefined)
+      throw new TypeError(`${method} has no option "${misnamed}". Its options are ${[...known].join(', ')}.`)
     check(options)
   }
-}
-
-function unknownOption(method: string, name: string, known: readonly string[]): TypeError {
-  return new TypeError(`${method} has no option "${name}". Its options are ${known.join(', ')}.`)
 }
 
 /** A `Retry-After` header takes precedence over `delayMs`. */

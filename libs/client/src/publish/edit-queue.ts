@@ -14,6 +14,15 @@ interface Lane {
   readonly newest: Map<string, Promise<void>>
   /** The error of the last request, if it was retried until its deadline. */
   outage?: SluiceError | undefined
+  /** The monotonic time at which one of the lane's edits last succeeded, in milliseconds. */
+  succeededAt: number
+}
+
+export interface Edit {
+  readonly lane: string
+  readonly id: string
+  /** The edit is sent only after this promise has resolved. */
+  readonly after?: Promise<void> | undefined
 }
 
 /** Applies backpressure to schedule edits and cancellations, and runs those with the same id in call order. */
@@ -32,19 +41,21 @@ export class EditQueue {
   }
 
   /**
-   * Queues an edit synchronously. Its time in the queue counts towards its timeout only while edits are failing.
+   * Queues an edit synchronously. Its time in the queue counts towards its timeout only while no edit succeeds.
    * @throws SluiceError QUEUE_FULL
    */
-  add<Result>(
-    { lane: name, id }: { readonly lane: string; readonly id: string },
-    send: (deadline: number) => Promise<Result>,
-  ): Promise<Result> {
+  add<Result>(edit: Edit, send: (deadline: number) => Promise<Result>): Promise<Result> {
     if (this.#count === EDITS_MAX)
       throw notSent('QUEUE_FULL', `${EDITS_MAX} schedule edits are queued; await them before adding more`)
-    const lane: Lane = this.#lanes.get(name) ?? { slots: new Semaphore(LANE_REQUESTS_MAX), newest: new Map() }
+    const { lane: name, id } = edit
+    const lane: Lane = this.#lanes.get(name) ?? {
+      slots: new Semaphore(LANE_REQUESTS_MAX),
+      newest: new Map(),
+      succeededAt: 0,
+    }
     this.#lanes.set(name, lane)
     this.#count++
-    const result = this.#run(lane, id, send)
+    const result = this.#run(lane, edit, send)
     const remove = (): void => {
       this.#count--
       if (lane.newest.get(id) === ended) lane.newest.delete(id)
@@ -55,24 +66,34 @@ export class EditQueue {
     return result
   }
 
+  /** If edits with this id are unfinished, returns a promise that resolves when they have succeeded or failed. */
+  pending({ lane, id }: Edit): Promise<void> | undefined {
+    return this.#lanes.get(lane)?.newest.get(id)
+  }
+
   /** Resolves when every edit queued so far has succeeded or failed. */
   async flush(): Promise<void> {
     await Promise.all([...this.#lanes.values()].flatMap(({ newest }) => [...newest.values()]))
   }
 
-  async #run<Result>(lane: Lane, id: string, send: (deadline: number) => Promise<Result>): Promise<Result> {
+  async #run<Result>(
+    lane: Lane,
+    { id, after }: Edit,
+    send: (deadline: number) => Promise<Result>,
+  ): Promise<Result> {
     const queuedAt = performance.now()
     await lane.newest.get(id)
+    await after
     await lane.slots.acquire()
     await this.#slots.acquire()
     try {
       const outage = lane.outage ?? this.#outage
-      const deadline =
-        (lane.outage === undefined ? Math.max(queuedAt, this.#succeededAt) : queuedAt) + this.#timeoutMs
+      const succeededAt = lane.outage === undefined ? this.#succeededAt : lane.succeededAt
+      const deadline = Math.max(queuedAt, succeededAt) + this.#timeoutMs
       if (outage !== undefined && performance.now() > deadline) throw notSent(outage.code, outage.message)
       const result = await send(deadline)
       lane.outage = this.#outage = undefined
-      this.#succeededAt = performance.now()
+      lane.succeededAt = this.#succeededAt = performance.now()
       return result
     } catch (error) {
       if (error instanceof SluiceError && error.retriable) lane.outage = this.#outage = error

@@ -51,6 +51,7 @@ export interface EncodedMessage {
   /** The approximate size of the message in a produce request. */
   readonly sizeBytes: number
   readonly acks: PublishOptions['acks']
+  readonly scheduleId?: string | undefined
 }
 
 /** The size of the JSON around a message's value. */
@@ -81,7 +82,14 @@ export function encodeMessage(
     throw invalidMessage('the value of a tombstone must be null or empty')
   const fields = fieldsOf(options, commonHeaders)
   const sizeBytes = ENTRY_BYTES + valueBytes + (fields === '' ? 0 : Buffer.byteLength(fields))
-  return { value, valueBytes, fields, sizeBytes, acks: options.acks }
+  return {
+    value,
+    valueBytes,
+    fields,
+    sizeBytes,
+    acks: options.acks,
+    scheduleId: options.scheduleId ?? undefined,
+  }
 }
 
 function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers']): string {

@@ -1,7 +1,7 @@
 import { types } from 'node:util'
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
-import { type OptionNames, unknownTimingOption, warnOfUnknownOptions } from '../unknown-options.js'
+import { misnamedDelayOf, type OptionNames, warnOfUnknownOptions } from '../unknown-options.js'
 import { tagOf } from './value-json.js'
 
 /** The options of `publish()`. */
@@ -144,10 +144,10 @@ export const PUBLISH_ALL_OPTIONS: OptionNames = {
 export function checkPublishOptions(options: unknown, names: OptionNames): void {
   if (typeof options !== 'object' || options === null)
     throw invalidMessage(`${names.method} expects an object such as { key: 'a' }, not ${shown(options)}`)
-  const timing = unknownTimingOption(options, names.known)
-  if (timing !== undefined)
+  const misnamed = misnamedDelayOf(options, names.known)
+  if (misnamed !== undefined)
     throw invalidMessage(
-      `${names.method} has no option "${timing}", so the message would not be delayed. ${USE_DELAY}`,
+      `${names.method} has no option "${misnamed}", so the message would not be delayed. ${USE_DELAY}`,
     )
   warnOfUnknownOptions(options, names)
   const { key, headers, partition, id, dedupKey, acks, tombstone } = options as Record<

@@ -4,7 +4,7 @@ import type { Reply } from '../requests/request.js'
 import { isCode } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import { checker, oneOf, ofType } from '../value-checks.js'
-import type { EditQueue } from './edit-queue.js'
+import type { Edit, EditQueue } from './edit-queue.js'
 import { type EncodedMessage, encodeMessage } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.js'
@@ -74,7 +74,7 @@ export async function setSchedule(
     const body = { ...(JSON.parse(entryOf(tick)) as object), cron, time_zone: timeZone, missed }
     return requests.send('PUT', path, body, { deadline })
   }
-  const response = await edits.add({ lane: `schedules/${target.topic}`, id: path }, (deadline) =>
+  const response = await edits.add(editOf('schedules', target), (deadline) =>
     put(message, deadline).catch((error: unknown) => {
       const fallback = rejectsTombstone(error) ? withEmptyValues([message]) : undefined
       if (fallback === undefined) throw error
@@ -103,12 +103,12 @@ export async function setSchedule(
 export async function removeScheduled(
   requests: ClusterRequests,
   kind: 'scheduled' | 'schedules',
-  target: ScheduledId,
+  { after, ...target }: ScheduledId & Pick<Edit, 'after'>,
   edits: EditQueue,
 ): Promise<boolean> {
   try {
     const path = pathOf(kind, target)
-    const response = await edits.add({ lane: `${kind}/${target.topic}`, id: path }, (deadline) =>
+    const response = await edits.add({ ...editOf(kind, target), after }, (deadline) =>
       requests.send('DELETE', path, undefined, { deadline }),
     )
     return (response['cancelled'] ?? response['deleted']) === true
@@ -117,6 +117,10 @@ export async function removeScheduled(
     if (isCode(error, 'TOPIC_NOT_FOUND')) return false
     throw error
   }
+}
+
+export function editOf(kind: 'scheduled' | 'schedules', { topic, id }: ScheduledId): Edit {
+  return { lane: `${kind}/${topic}`, id }
 }
 
 function pathOf(kind: string, { topic, id }: ScheduledId): string {

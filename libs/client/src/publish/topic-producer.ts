@@ -21,12 +21,16 @@ interface BatchLimits {
 export interface TopicProducerParts extends BatchSenderParts {
   readonly queueBytes: QueueBytes
   readonly limits: BatchLimits
+  /** If `cancel` calls with this id are unfinished, returns a promise that resolves when they have ended. */
+  readonly pendingCancel: (scheduleId: string) => Promise<void> | undefined
 }
 
 /** A queued message whose offset is not known yet. */
 interface Waiting extends QueuedMessage {
   readonly resolve: (place: PublishResult) => void
   readonly reject: (error: unknown) => void
+  /** Set until the earlier `cancel` calls with the message's `scheduleId` have ended, because they would delete it. */
+  blockedBy?: Promise<void> | undefined
 }
 
 /**
@@ -37,6 +41,8 @@ export class TopicProducer {
   readonly #parts: TopicProducerParts
   readonly #sender: BatchSender
   #queue: Waiting[] = []
+  /** The newest unfinished publish of each `scheduleId`. The promises never reject. */
+  readonly #scheduled = new Map<string, Promise<void>>()
   #queuedCount = 0
   #settledCount = 0
   #isRunning = false
@@ -60,11 +66,12 @@ export class TopicProducer {
     fallbackFields,
     sizeBytes,
     acks,
+    scheduleId,
   }: EncodedMessage): Promise<PublishResult> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
     this.#queuedCount++
-    return new Promise((resolve, reject) => {
+    const result = new Promise<PublishResult>((resolve, reject) => {
       const deadline = performance.now() + limits.timeoutMs
       this.#queue.push({
         value,
@@ -77,9 +84,18 @@ export class TopicProducer {
         resolve,
         reject,
       })
-      if (!this.#isRunning) void this.#run()
-      else if (this.#isBatchFull) this.#hurry?.()
     })
+    if (scheduleId !== undefined) this.#orderWithCancels(scheduleId, this.#queue.at(-1)!, result)
+    if (!this.#isRunning) void this.#run()
+    else if (this.#isBatchFull) this.#hurry?.()
+    return result
+  }
+
+  /** Resolves when the messages queued so far with this `scheduleId` have been stored or have failed. */
+  async flushScheduled(scheduleId: string): Promise<void> {
+    const ended = this.#scheduled.get(scheduleId)
+    // The flush ends the wait for a full batch.
+    if (ended !== undefined) await Promise.race([ended, this.flush()])
   }
 
   /** Resolves when every message queued so far has been stored or has failed. */
@@ -95,9 +111,19 @@ export class TopicProducer {
     await this.#sender.close()
   }
 
+  #orderWithCancels(scheduleId: string, message: Waiting, result: Promise<PublishResult>): void {
+    message.blockedBy = this.#parts.pendingCancel(scheduleId)?.then(() => (message.blockedBy = undefined))
+    const remove = (): void => {
+      if (this.#scheduled.get(scheduleId) === ended) this.#scheduled.delete(scheduleId)
+    }
+    const ended = result.then(remove, remove)
+    this.#scheduled.set(scheduleId, ended)
+  }
+
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#queue.length > 0) {
+      if (this.#queue[0]!.blockedBy !== undefined) await this.#queue[0]!.blockedBy
       await this.#gather()
       for (
         let flight: Flight<Waiting> | undefined = this.#sender.send(this.#takeBatch());
@@ -119,7 +145,9 @@ export class TopicProducer {
   }
 
   get #isBatchFull(): boolean {
-    return this.#queue.length >= this.#parts.limits.batchMessagesMax
+    return (
+      this.#queue.length >= this.#parts.limits.batchMessagesMax && this.#queue[0]!.blockedBy === undefined
+    )
   }
 
   async #untilFullOrSent({ sent }: Flight<Waiting>): Promise<void> {
@@ -169,8 +197,9 @@ export class TopicProducer {
     let count = 0
     let bytes = 0
     while (count < this.#queue.length && count < batchMessagesMax) {
-      bytes += this.#queue[count]!.sizeBytes
-      if (count > 0 && bytes > batchBytesMax) break
+      const { sizeBytes, blockedBy } = this.#queue[count]!
+      bytes += sizeBytes
+      if (blockedBy !== undefined || (count > 0 && bytes > batchBytesMax)) break
       count++
     }
     return this.#queue.splice(0, count)

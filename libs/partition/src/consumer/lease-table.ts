@@ -367,10 +367,10 @@ function settled(range: LeaseRange, settlement: Settlement): LeaseRange | undefi
       if (attempt === undefined) return range
       const free = { ...unheld, state: 'ready', until: 0 } as const
       if (range.isDead === true) return free
-      const untried = withoutLastDelivery(isolation === 'required' ? { ...free, isolation } : free)
-      return settlement.kind === 'unlease'
-        ? untried
-        : { ...untried, state: 'backing-off', until: settlement.until }
+      // Like a nack, postponing shows that a handler has run without crashing its process.
+      if (settlement.kind === 'postpone')
+        return { ...withoutLastDelivery(free), state: 'backing-off', until: settlement.until }
+      return withoutLastDelivery(isolation === 'required' ? { ...free, isolation } : free)
     }
     case 'reject': {
       const failure = {

@@ -119,6 +119,21 @@ async function drain(topic: string): Promise<void> {
   await Promise.all([sluice.workBatch(topic, options, record), drained(topic).then(() => stop.abort())])
 }
 
+test('a postponed message is rolled back, and keeps its only attempt', async () => {
+  await publish('postponed', [0])
+  const counts: number[] = []
+  void sluice.work(
+    'postponed',
+    { ...optionsOf('postponed'), maxDeliveries: 1 },
+    async (message, transaction) => {
+      await record(message, transaction)
+      if (counts.push(message.deliveryCount) < 3) message.release({ delayMs: 1 })
+    },
+  )
+  await drained('postponed')
+  expect([await effectsOf('postponed'), counts, errors]).toEqual([[0], [1, 1, 1], []])
+})
+
 describe('a batch', () => {
   test('is one transaction, without the messages that were applied before', async () => {
     await publish('partly', range(0, 20))

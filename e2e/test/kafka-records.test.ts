@@ -249,7 +249,11 @@ test('a Kafka consumer receives a published tombstone as null, and an empty mess
   await command('produce', 'prices', '--json', '{"key":"command","tombstone":true}')
   await sluice.publish('prices', '', { key: 'empty' })
   await sluice.publish('prices', null, { key: 'json' })
-  const messages = await consumeWithKafka('prices', 6)
+  const schema = {
+    '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) },
+  } as const
+  await sluice.topic('prices', schema, { tombstones: true }).publish(null, { key: 'typed' })
+  const messages = await consumeWithKafka('prices', 7)
   expect(messages.map(({ key, value }) => [String(key), value])).toEqual([
     ['request', null],
     ['http', null],
@@ -257,6 +261,7 @@ test('a Kafka consumer receives a published tombstone as null, and an empty mess
     ['command', null],
     ['empty', EMPTY],
     ['json', Buffer.from('null')],
+    ['typed', null],
   ])
 })
 

@@ -161,13 +161,15 @@ test('a cluster that cannot release gets no nack for a surplus, which is handled
 })
 
 test('a surplus that cannot be released does not overtake a message of its partition that failed meanwhile', async () => {
-  await start({ order: 'partition' }, ({ path }) => {
+  await start({ order: 'partition' }, ({ path }, nth) => {
+    if (path === '/consumer/consume' && nth === 4) return 'silence'
     if (path !== '/consumer/release') return undefined
     started[0]!.nack()
     return failure('UNSUPPORTED_VERSION')
   })
-  started.push((await sluice.subscribe('t', { group: 'g' }).next()).value!)
-  await afterTime(() => expect(idsOf('nack')).toHaveLength(200))
+  void sluice.work('t', { order: 'partition', concurrency: 2, prefetch: false }, slow)
+  await eventually(() => expect(fetchSizes()).toHaveLength(4), 30_000)
+  await afterTime(() => expect(idsOf('nack').sort()).toEqual([0, 1, 2]))
 })
 
 test('a read manager of 0.4.0 is asked once to share last attempts, and is still told of held messages', async () => {
@@ -225,4 +227,45 @@ test('a busy worker releases one message of a rate-limited topic, and then fetch
   await finishSlowly(2, 1)
   expect(started.map(({ topic }) => topic)).toEqual(['bulk', 'limited', 'limited'])
   expect(offset).toBe(4)
+})
+
+test.each(['partition', 'time'])('a slow loop keeps its prefetch with %s order', async (order) => {
+  await start({}, ({ path }, nth) =>
+    path === '/consumer/register' && nth === 1
+      ? { consumer_id: 8, settings: { lease_ms: 86_400_000, deliveries_max: 5, order } }
+      : undefined,
+  )
+  const ordered = sluice.subscribe('t', { group: 'ordered' })
+  await ordered.next()
+  await sluice.subscribe('t', { group: 'unordered' }).next()
+  await afterTime(() => expect(idsOf('release')).toContain(399))
+  expect(await ordered.next()).toMatchObject({ value: { offset: 1 } })
+})
+
+test('with partition order, a worker with slow handlers fetches for all of them at once', async () => {
+  await start({ order: 'partition' })
+  void sluice.work('t', { order: 'partition', concurrency: 8 }, slow)
+  await untilRunning(1)
+  expect(fetchSizes()[0]).toBe(8)
+})
+
+test("an only attempt starts after another topic's long poll has ended and its message is released", async () => {
+  const pollsOfB = (): ReceivedRequest[] =>
+    stub.of('/consumer/consume').filter(({ body }) => body['topic_name'] === 'b')
+  await start({ deliveries_max: 1 }, ({ path, body }) => {
+    if (path !== '/consumer/consume') return undefined
+    if (pollsOfB().length < 2) return { messages: [] }
+    return body['topic_name'] === 'b' && body['wait_ms'] !== 0 ? 'silence' : undefined
+  })
+  const heldCounts: number[] = []
+  void sluice.work({ a: 1, b: 1 }, (message) => {
+    heldCounts.push(heldCount())
+    return slow(message)
+  })
+  await untilRunning(1)
+  const [, longPoll, ...later] = pollsOfB()
+  expect(later).toMatchObject([{ key: longPoll!.key, body: { wait_ms: 0 } }])
+  await finishSlowly(3, 1)
+  expect(heldCounts).toEqual([1, 1, 1, 1])
+  expect(started.map(({ topic }) => topic).sort()).toEqual(['a', 'a', 'b', 'b'])
 })

@@ -147,13 +147,39 @@ export class Consumer implements DeliveryOwner {
     this.refill(count, true)
   }
 
+  /**
+   * Prepares an exclusive consumer for the start of another topic's message: ends its long poll and releases its messages.
+   * @returns false until that is complete
+   */
+  vacate(): boolean {
+    if (!this.#policy.isExclusive || this.#surplus === undefined) return true
+    this.#offeredCount = 0
+    this.#fetches.interrupt()
+    this.#surplus.releaseUnneeded()
+    return this.isQuiet
+  }
+
+  /** Tells a pooled consumer that a handler has started a batch of any topic. */
+  beginTurn(): void {
+    this.#policy.probeOnce()
+  }
+
+  get hasPrefetched(): boolean {
+    return this.#held.prefetchedCount > 0
+  }
+
+  /** Whether no fetch, ack, nack or release request is in flight. */
+  get isQuiet(): boolean {
+    return !this.#fetches.isFetching && !this.#workload.isSettling()
+  }
+
   get runningCount(): number {
     return this.#held.running.size
   }
 
   /** True once the consumer will return no more batches. */
   get hasEnded(): boolean {
-    return this.#phase !== 'open' && this.#held.prefetchedCount === 0 && this.#isQuiet()
+    return this.#phase !== 'open' && this.#held.prefetchedCount === 0 && this.isQuiet
   }
 
   get isStopped(): boolean {
@@ -162,7 +188,7 @@ export class Consumer implements DeliveryOwner {
 
   /** Whether a pooled consumer holds prefetched messages, or its topic probably has more. */
   get hasBacklog(): boolean {
-    return this.#held.prefetchedCount > 0 || this.#policy.isAwaited
+    return this.hasPrefetched || this.#policy.isAwaited
   }
 
   get isRefilling(): boolean {
@@ -275,11 +301,11 @@ export class Consumer implements DeliveryOwner {
 
   /** Resolves when no fetch, ack, nack or release request is in flight. */
   async flush(): Promise<void> {
-    while (!this.#isQuiet()) await this.#change()
+    while (!this.isQuiet) await this.#change()
   }
 
   async #close(): Promise<void> {
-    while (this.#held.running.size > 0 || !this.#isQuiet()) await this.#change()
+    while (this.#held.running.size > 0 || !this.isQuiet) await this.#change()
     this.#leases?.close()
     await leave(this.registration)
   }
@@ -431,10 +457,6 @@ export class Consumer implements DeliveryOwner {
       this.#leases!.add(delivery)
     }
     this.#held.add(deliveries)
-  }
-
-  #isQuiet(): boolean {
-    return !this.#fetches.isFetching && !this.#workload.isSettling()
   }
 
   #change(): Promise<void> {

@@ -68,6 +68,13 @@ export class FetchLoop {
     this.#parts.policy.surplusReleased()
   }
 
+  /** Ends the fetch in flight of an exclusive consumer as soon as possible, and keeps it from long-polling again. */
+  interrupt(): void {
+    if (!this.isFetching) return
+    this.#parts.policy.probeOnce()
+    this.#fetcher.interrupt()
+  }
+
   stop(): void {
     this.#fetcher.stop()
     this.#parts.isolation.endWaitFor(this.#parts.workload)
@@ -103,7 +110,12 @@ export class FetchLoop {
     this.#state = waitMs > 0 ? 'long-polling' : 'fetching'
     this.#isOutOfOrder = false
     try {
-      const fetched = await this.#fetcher.fetch(countMax, waitMs, isAlone ? {} : holding)
+      const fetched = await this.#fetcher.fetch(
+        countMax,
+        waitMs,
+        isAlone ? {} : holding,
+        waitMs > 0 && policy.isExclusive,
+      )
       const isEmpty = fetched.messages.length === 0
       isolation.endWaitFor(workload)
       policy.fetched(fetched, countMax, this.#load())

@@ -55,6 +55,7 @@ const PROBE_MS = { min: 50, max: 1000 } as const
 export class FetchPolicy {
   readonly #capacity: Capacity
   readonly #isPartitionOrdered: boolean
+  readonly #isTimeOrdered: boolean
   readonly #isGroup: boolean
   readonly #window: PrefetchWindow
   readonly #mayGrow: boolean
@@ -65,22 +66,25 @@ export class FetchPolicy {
   /** The time between two deliveries at the group's rate limit, in milliseconds. */
   #permitMs = 0
   /**
-   * Set while a rate-limited topic of a busy pool does not long-poll, because each message that it had to release would
-   * waste a permit. From this monotonic time on, it fetches when it is its turn.
+   * Set while a topic of a busy pool does not long-poll, because it is exclusive, or because each message that it had to
+   * release would waste a permit of its rate limit. From this monotonic time on, it fetches when it is its turn.
    */
   #probeAt: number | undefined
   #deliveriesMax: number
   #waitsForIdle = false
   #drainPollMs = 0
 
-  constructor(capacity: Capacity, { isPartitionOrdered, isGroup, leases }: Registration) {
+  constructor(capacity: Capacity, { isPartitionOrdered, isTimeOrdered, isGroup, leases }: Registration) {
     const { aheadMax, grownMax, prefetch } = capacity
-    this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced: prefetch === 'paced' })
+    // To reach a free handler's partition, a worker has to fetch past the messages of its busy partitions.
+    const isPaced = prefetch === 'paced' && !isPartitionOrdered
+    this.#window = new PrefetchWindow({ min: aheadMax, max: grownMax, isPaced })
     this.#deliveriesMax = leases?.deliveriesMax ?? Infinity
     // A surplus must be released, which older clusters cannot do, and which would stall a partition's order.
     this.#mayGrow = !isPartitionOrdered && leases?.isLegacy === false
     this.#capacity = capacity
     this.#isPartitionOrdered = isPartitionOrdered
+    this.#isTimeOrdered = isTimeOrdered
     this.#isGroup = isGroup
     this.#isRateLimited = leases?.isRateLimited === true
     // Until its first fetch returns, a topic must not lose its turn.
@@ -92,8 +96,20 @@ export class FetchPolicy {
     return this.#deliveriesMax
   }
 
+  /**
+   * Whether the consumer must have no message and no fetch in flight while its pool's only handler runs another topic's
+   * message, because a crash would dead-letter what it holds.
+   */
+  get isExclusive(): boolean {
+    return this.#isSingleAttempt && this.#capacity.isPooled === true && this.#capacity.concurrency === 1
+  }
+
   /** How long the messages of the latest fetch may wait for a handler, in milliseconds. */
   get holdMs(): number {
+    // A released message would be redelivered as a late one.
+    if (this.#isTimeOrdered) return Infinity
+    // Only this member receives the messages of its partitions.
+    if (this.#isPartitionOrdered && this.#askedWith > 0) return Infinity
     // No other worker could receive them before the next permit.
     if (this.#isRateLimited) return Math.max(this.#permitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
@@ -129,10 +145,9 @@ export class FetchPolicy {
     if (this.#waitsForIdle && !load.isIdle) return 0
     if (this.#probeAt !== undefined && !this.isAwaited) return 0
     // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
-    const isSingleAttempt = this.#isGroup && this.#deliveriesMax === 1 && prefetch !== 'fixed'
-    if (isSingleAttempt && load.isSettling) return 0
+    if (this.#isSingleAttempt && load.isSettling) return 0
     // Prefetched messages could all start at once, and exceed the rate limit.
-    const isOff = prefetch === 'off' || isSingleAttempt || this.#isRateLimited
+    const isOff = prefetch === 'off' || this.#isSingleAttempt || this.#isRateLimited
     const { limit } = this.#window
     // Fast handlers take this path for most messages, and it does not read the clock.
     if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
@@ -168,7 +183,9 @@ export class FetchPolicy {
     this.#permitMs = 1000 / (rate_limit ?? Infinity)
     this.#waitsForIdle = false
     this.#drainPollMs = 0
-    if (!this.#isRateLimited) this.#probeAt = undefined
+    if (this.isExclusive) {
+      if (this.#probeAt !== undefined) this.#probeAt = this.#hasBacklog ? 0 : Infinity
+    } else if (!this.#isRateLimited) this.#probeAt = undefined
     else if (this.#probeAt !== undefined && !this.#hasBacklog)
       this.#probeAt = performance.now() + Math.min(Math.max(this.#permitMs, PROBE_MS.min), PROBE_MS.max)
     if (this.#deliveriesMax < GROWING_DELIVERIES_MIN) this.#window.shrinkTo(0)
@@ -187,7 +204,12 @@ export class FetchPolicy {
     if (this.#isRateLimited && this.#capacity.isPooled === true) this.#probeAt = 0
   }
 
-  /** Lets a rate-limited topic long-poll again, because its pool is no longer busy. */
+  /** Makes an exclusive topic fetch at its next turn without a long poll, and after an empty response wait for `stopProbing`. */
+  probeOnce(): void {
+    if (this.isExclusive) this.#probeAt = 0
+  }
+
+  /** Lets a topic long-poll again, because its pool is no longer busy. */
   stopProbing(): void {
     this.#probeAt = undefined
   }
@@ -202,11 +224,15 @@ export class FetchPolicy {
     this.#drainPollMs = DRAIN_POLL_MS
   }
 
+  get #isSingleAttempt(): boolean {
+    return this.#isGroup && this.#deliveriesMax === 1 && this.#capacity.prefetch !== 'fixed'
+  }
+
   /** Returns how many messages to fetch without prefetching. */
   #neededCount({ prefetched, freeCount }: Load, isStarved: boolean): number {
     if (prefetched > 0 && !isStarved) return 0
     // A busy pool has to learn that an empty topic has received a message, or that topic would miss its turn.
-    const isWatching = this.#capacity.isPooled === true && !this.isAwaited
+    const isWatching = this.#capacity.isPooled === true && !this.isAwaited && !this.isExclusive
     return Math.max(this.roomOf(freeCount), isWatching ? 1 : 0)
   }
 }

@@ -49,6 +49,7 @@ export class Fetcher {
   /** The monotonic time before which the latest attempt of a fetch was not sent, in milliseconds. */
   #sentAt = 0
   #unsharedUntil = 0
+  #interrupting: AbortController | undefined
 
   /**
    * @param onSkipped called when a failed request reports deleted messages, because the retry will not report them
@@ -83,6 +84,12 @@ export class Fetcher {
   /** Aborts the fetch request in flight. `fetch` may still return messages, which the caller has to release. */
   stop(): void {
     this.#stopping.abort()
+    this.interrupt()
+  }
+
+  /** Ends the wait of an interruptible fetch, which then returns the messages that are available. */
+  interrupt(): void {
+    this.#interrupting?.abort()
   }
 
   /**
@@ -91,7 +98,7 @@ export class Fetcher {
    * holds other messages
    * @throws SluiceError
    */
-  async fetch(countMax: number, waitMs: number, holding: object): Promise<Fetched> {
+  async fetch(countMax: number, waitMs: number, holding: object, isInterruptible: boolean): Promise<Fetched> {
     const { member, leases, ephemeral } = this.#registration
     const { signal } = this.#stopping
     const fields = { member, max_messages: countMax, wait_ms: waitMs }
@@ -100,12 +107,10 @@ export class Fetcher {
       const idempotencyKey = newKey()
       this.#sentAt = performance.now()
       try {
-        const fetched = await this.#consumeSharing(fields, holding, {
-          deadline,
-          waitMs,
-          signal,
-          idempotencyKey,
-        })
+        const options = { deadline, waitMs, signal, idempotencyKey }
+        const fetched = await (isInterruptible
+          ? this.#consumeInterruptibly(fields, holding, options)
+          : this.#consumeSharing(fields, holding, options))
         ephemeral?.skipped(fetched.skipped)
         ephemeral?.received(fetched.messages)
         return fetched
@@ -164,6 +169,22 @@ export class Fetcher {
       { has_others: true },
       { ...cleanupOptions(), idempotencyKey, isRetry: true },
     ).catch(() => NOTHING)
+  }
+
+  /** An interrupted request is retried without a wait, so that the cluster requeues what it had leased to it. */
+  async #consumeInterruptibly(fields: object, holding: object, options: RequestOptions): Promise<Fetched> {
+    const { signal } = (this.#interrupting = new AbortController())
+    try {
+      return await this.#consumeSharing(fields, holding, { ...options, signal })
+    } catch (error) {
+      if (!signal.aborted || this.isStopped) throw error
+      this.#sentAt = performance.now()
+      return this.#consumeSharing({ ...fields, wait_ms: 0 }, holding, {
+        ...options,
+        waitMs: 0,
+        isRetry: true,
+      })
+    }
   }
 
   /** Asks the cluster to isolate only the last attempts of messages that may have crashed a process. */

@@ -20,7 +20,7 @@ export class PrefetchDeadlines {
   }
 
   add(deliveries: readonly Delivery[], waitMsMax: number): void {
-    if (deliveries.length === 0) return
+    if (deliveries.length === 0 || waitMsMax === Infinity) return
     this.#deadlines = [
       ...this.#deadlines.filter(isOpen),
       { deliveries, dueAt: performance.now() + waitMsMax },

@@ -41,6 +41,7 @@ export interface Registration {
   /** The name of this consumer group member. Only a group with `order: 'partition'` has named members. */
   readonly member: string | undefined
   readonly isPartitionOrdered: boolean
+  readonly isTimeOrdered: boolean
   /**
    * The lease settings at the time of registration. Undefined for a consumer without per-message acknowledgement, which
    * only tracks an offset.
@@ -90,7 +91,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     return post()
   })
   const settings = response['settings'] as ReportedSettings | undefined
-  const isPartitionOrdered = (settings?.order ?? options.order) === 'partition'
+  const order = settings?.order ?? options.order
+  const isPartitionOrdered = order === 'partition'
   const identity = { consumer_id: Number(response['consumer_id']), topic_name: topic }
   const terms = response['ephemeral'] as EphemeralTerms | undefined
   const ephemeral =
@@ -115,6 +117,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     isGroup: group !== undefined,
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,
+    isTimeOrdered: order === 'time',
     leases: hasLeases ? leaseSettingsOf(settings, options) : undefined,
   }
   if (isOffset(from))

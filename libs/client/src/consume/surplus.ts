@@ -23,7 +23,7 @@ export interface SurplusParts extends SettlementsParts {
  */
 export class Surplus {
   readonly #parts: SurplusParts
-  readonly #deadlines = new PrefetchDeadlines(() => this.#releaseOverdue())
+  readonly #deadlines = new PrefetchDeadlines(() => this.releaseUnneeded())
   /** Separate from the consumer's other requests, because its next fetch has to wait only for these. */
   readonly #releases: Settlements
   /** The deliveries that are being released, and may still be handled if that is rejected. */
@@ -70,7 +70,7 @@ export class Surplus {
     for (const delivery of this.#keepable) if (isAbandoned(delivery)) this.#keepable.delete(delivery)
   }
 
-  #releaseOverdue(): void {
+  releaseUnneeded(): void {
     // If the release in flight is rejected, its messages return to the end of the queue.
     if (this.isReleasing || performance.now() < this.#unsupportedUntil) return
     const neededCount = this.#parts.neededCount()

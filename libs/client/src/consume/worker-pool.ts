@@ -18,6 +18,8 @@ interface Member {
   time: number
   /** The monotonic time since which free handlers have been set aside for the member's next messages. */
   awaitedSince?: number | undefined
+  /** The monotonic time since which another topic's message has waited for the member's requests to end. */
+  vacatingSince?: number | undefined
 }
 
 /**
@@ -25,6 +27,8 @@ interface Member {
  * Without the wait, network latency would decide the shares. The limit keeps an unavailable topic from blocking the others.
  */
 const REFILL_MS_MAX = 1000
+/** How long a message waits for another topic to vacate the worker, in milliseconds. That topic may be unavailable. */
+const VACATE_MS_MAX = 5000
 
 /** Shares one pool of handlers among the consumers of several topics, by weight or by strict priority. */
 export class WorkerPool {
@@ -75,6 +79,7 @@ export class WorkerPool {
       (sum, { consumer, weight }) => sum + (consumer.hasBacklog ? weight : 0),
       0,
     )
+    for (const member of members) if (member.consumer.isQuiet) member.vacatingSince = undefined
     let spareCount = freeCount
     let waitMs: number | undefined
     for (const member of members) {
@@ -82,13 +87,12 @@ export class WorkerPool {
       const fraction = this.#isStrict || !consumer.hasBacklog ? 1 : weight / totalWeight
       const share = Math.min(Math.ceil(freeCount * Math.min(fraction, 1)), spareCount)
       const mayStart = freeCount > 0 && waitMs === undefined
+      const vacateMs = mayStart ? this.#vacateFor(consumer) : 0
+      if (vacateMs > 0) return { waitMs: vacateMs }
       const batch = mayStart ? consumer.start() : undefined
       consumer.refill(batch === undefined ? share : share - 1, mayStart && batch === undefined)
       if (batch !== undefined) {
-        // A topic that had no messages must not save up turns.
-        for (const other of members) other.time = Math.max(other.time, member.time)
-        member.time += 1 / weight
-        member.awaitedSince = undefined
+        this.#beginTurn(member)
         return { turn: { consumer, batch } }
       }
       const leftMs = refillMsOf(member, share)
@@ -98,6 +102,30 @@ export class WorkerPool {
     if (freeCount > 0 && waitMs === undefined)
       for (const { consumer } of members) consumer.offerSpare(freeCount)
     return { waitMs }
+  }
+
+  #beginTurn(member: Member): void {
+    for (const other of this.#members) {
+      // A topic that had no messages must not save up turns.
+      other.time = Math.max(other.time, member.time)
+      other.consumer.beginTurn()
+    }
+    member.time += 1 / member.weight
+    member.awaitedSince = undefined
+  }
+
+  /** Makes the other topics vacate the worker for a consumer's message. Returns how much longer it waits, in milliseconds. */
+  #vacateFor(next: Consumer): number {
+    if (!next.hasPrefetched) return 0
+    let waitMs = 0
+    for (const member of this.#members) {
+      if (member.consumer === next || member.consumer.vacate()) continue
+      member.vacatingSince ??= performance.now()
+      waitMs = Math.max(waitMs, member.vacatingSince + VACATE_MS_MAX - performance.now())
+    }
+    // Without a handler set aside for it, the waiting message would be released as a surplus.
+    if (waitMs > 0) next.refill(1, false)
+    return waitMs
   }
 }
 

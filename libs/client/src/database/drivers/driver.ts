@@ -8,7 +8,7 @@ export type Run = (sql: string) => Promise<unknown>
 export type Body = (transaction: object, run: Run) => Promise<void>
 
 /** The connection pool behind a handle. */
-export interface PoolInfo {
+interface PoolInfo {
   /** The same object for all handles that are known to share the pool. */
   readonly identity: object
   /** The maximum number of connections, if the driver exposes it. */

@@ -406,7 +406,7 @@ test('a relay whose pool shares a connection with a transaction publishes no unc
     await sluice.publish(topic, 'uncommitted', { transaction })
     const query = (statement: string) => (transaction as pg.Client).query(statement)
     const failed = deferred<unknown>()
-    const relay = sluice.outbox({ query, totalCount: 1 }, { onError: failed.resolve })
+    const relay = sluice.outbox({ query, totalCount: 1 }, { onError: (error) => failed.resolve(error) })
     await relay.start()
     expect(String(await failed.promise)).toContain('shares its connection')
     await relay.stop()

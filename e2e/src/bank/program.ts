@@ -9,7 +9,7 @@ import { type DriverName, type OpenDriver, openDriver } from '../drivers/setups.
 import { GROUP, TOPIC } from './transfer.js'
 
 const HANDLERS = 8
-/** Of this many handler calls, the first times out and the second throws. Both keep writing afterwards. */
+/** In each period of this many handler calls, the first times out and the second throws. Both keep writing afterwards. */
 const FAULT_PERIOD = 200
 const LATE_WRITE_PAUSES_MS = [0, 5, 50]
 
@@ -71,7 +71,10 @@ function handlerOf(
           .catch(() => undefined)
     }
     await driver.run(transaction, `INSERT INTO receipts SELECT sender, version, '${name}' FROM ${transfers}`)
-    if (turn > 1) return void (await moveMoney())
+    if (turn > 1) {
+      await moveMoney()
+      return
+    }
     const { signal } = messages[0]!
     if (turn === 0 && !signal.aborted) await once(signal, 'abort')
     void writeLate()

@@ -4,7 +4,7 @@ import { Queue, Worker } from 'bullmq'
 import { Redis } from 'ioredis'
 
 export const ATTEMPTS = 3
-export const CONCURRENCY = 25
+const CONCURRENCY = 25
 const RETRY_DELAY_MS = 200
 
 /** A queue that retries a failed job until it has had `ATTEMPTS`. */

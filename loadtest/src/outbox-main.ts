@@ -181,7 +181,8 @@ try {
   closers.add('cluster', () => cluster.destroy())
   const url = await startDatabase()
   const pool = new pg.Pool({ connectionString: url, max: 12 })
-  closers.add('pool', () => pool.end())
+  // The database may stop before the pool's connections have closed.
+  closers.add('pool', () => pool.on('error', () => undefined).end())
   await pool.query(`${DATABASE_SCHEMA}; CREATE TABLE applied (topic text, n integer, PRIMARY KEY (topic, n))`)
   const boss = await new PgBoss(url).start()
   closers.add('pg-boss', () => boss.stop())

@@ -131,6 +131,15 @@ describe('messages under lease', () => {
     ])
   })
 
+  test('that are postponed do not keep an idle worker from a later isolated attempt', async () => {
+    const terms = { deliveriesMax: 2, sharesLast: true, messagesMax: 9 }
+    await produce('postponed', 'isolated')
+    await take(1, terms)
+    await settle({ kind: 'postpone', afterMs: 1 }, [[1, 0]])
+    partition.clock.advance(LEASE_MS)
+    expect((await lease(2, terms)).parts).toMatchObject([{ from: 1, to: 2, deliveries: 2 }])
+  })
+
   test('need no isolation once a nack has followed their expired lease', async () => {
     const terms = { deliveriesMax: 3, sharesLast: true, hasOthers: true, messagesMax: 9 }
     await produce('nacked', 'poison')

@@ -139,7 +139,8 @@ export class LeasePass {
       return isFirst
         ? confirmEmpty(this.#replica, consumerId).then((is) => (is ? 'done' : 'continue'))
         : 'done'
-    if (order !== 'key' || next.earlier !== undefined) return this.#lease(next, leases, now)
+    if (order !== 'key' || next.earlier !== undefined)
+      return this.#lease(this.#preferIsolated(next, leases), leases, now)
     const keys = this.#keysAt(next)
     if (!(keys instanceof KeyRuns)) return keys
     if (keys.keyAt(next.from) === undefined)
@@ -150,6 +151,21 @@ export class LeasePass {
     const free = keys.distinctAt(next.from, end, (key) => leases.hasKey(key))
     if (free.length === 0) return this.#block(next, keys, leases)
     return this.#lease(next, leases, now, { to: next.from + free.length, keys: free })
+  }
+
+  /**
+   * Gives an idle worker an isolated attempt before the redeliveries that precede it. Those may be postponed again and
+   * again, and the worker would drain for the isolated attempt each time without reaching it.
+   */
+  #preferIsolated(first: Available, leases: ConsumerLeases): Available {
+    const { hasOthers, order, messagesMax, sharesLast = false } = this.#request
+    if (hasOthers || order === 'partition' || this.#leased.count > 0 || !sharesLast) return first
+    let next = first
+    for (let i = 0; i < messagesMax && next.earlier !== undefined; i++) {
+      if (lastAttemptOf(this.#replica, this.#request, next.earlier) === 'alone') return next
+      next = leases.next(next.to)
+    }
+    return first
   }
 
   /**

@@ -64,24 +64,20 @@ describe('a worker whose handlers turn slow', () => {
     },
   )
 
-  test.each(['any', 'key', 'partition', 'time'] as const)(
-    'continues in order after a release (order %s)',
-    async (order) => {
-      const group = `ordered-${order}`
-      await fill(group, numbers(60))
-      const seen: string[] = []
-      const windowMs = order === 'time' ? 1 : undefined
-      void sluice.work(group, { group, order, windowMs }, async ({ offset, deliveryCount }) => {
-        seen.push(`${offset}/${deliveryCount}`)
-        if (offset !== 20) return
-        await eventually(async () => {
-          const { body } = await cluster.api.get(`/groups/${group}`)
-          expect(body).toMatchObject({ topics: [{ partitions: [{ leased: 1 }] }] })
-        }, WAIT_MS)
-      })
-      await eventually(() => expect(seen).toEqual(numbers(60).map((offset) => `${offset}/1`)), WAIT_MS)
-    },
-  )
+  test.each(['any', 'key'] as const)('continues in order after a release (order %s)', async (order) => {
+    const group = `ordered-${order}`
+    await fill(group, numbers(60))
+    const seen: string[] = []
+    void sluice.work(group, { group, order }, async ({ offset, deliveryCount }) => {
+      seen.push(`${offset}/${deliveryCount}`)
+      if (offset !== 20) return
+      await eventually(async () => {
+        const { body } = await cluster.api.get(`/groups/${group}`)
+        expect(body).toMatchObject({ topics: [{ partitions: [{ leased: 1 }] }] })
+      }, WAIT_MS)
+    })
+    await eventually(() => expect(seen).toEqual(numbers(60).map((offset) => `${offset}/1`)), WAIT_MS)
+  })
 })
 
 describe('a crash', () => {

@@ -30,7 +30,7 @@ interface Query extends Promise<unknown> {
   readonly parts?: readonly Query[]
   handler: (query: Query) => void
   cursorFn?: Method
-  reject(error: unknown): void
+  reject(error: Error): void
 }
 
 export const postgresJs: Driver<Sql> = {
@@ -106,7 +106,7 @@ class TransactionQueries {
 
   /** Rejects the queries that version 3 forgets when their connection is lost. */
   rejectAll(error: unknown): void {
-    for (const query of this.#unsettled) query.reject(error)
+    for (const query of this.#unsettled) query.reject(error as Error)
   }
 
   #nest(begin: Method, parts: readonly unknown[]): Promise<unknown> {
@@ -131,7 +131,7 @@ class TransactionQueries {
           file.strings = [text.trimStart()]
           handler(file)
         },
-        (error: unknown) => file.reject(error),
+        (error: unknown) => file.reject(error as Error),
       )
     }
     file.handler = Object.assign(read, handler)
@@ -145,7 +145,7 @@ class TransactionQueries {
       try {
         this.#guard.admit(textOf(query))
       } catch (error) {
-        query.reject(error)
+        query.reject(error as Error)
         return
       }
       const settled = this.watch(query).then(
@@ -184,7 +184,7 @@ class TransactionQueries {
         const forget = this.#guard.onClose(() => resolve(this.#closeCursor))
         Promise.resolve(consume(rows)).finally(forget).then(resolve, reject)
       })
-    Object.defineProperty(query, 'cursorFn', {
+    void Object.defineProperty(query, 'cursorFn', {
       get: () => consumeGuarded,
       set: (next: Method) => void (consume = next),
     })

@@ -357,7 +357,7 @@ describe('a restore', () => {
     expect(await effectsOf('intact')).toEqual([0, 2])
   })
 
-  test('of the rows alone is detected, unlike the deletion of all rows of a group', async () => {
+  test('of the rows alone stops a worker, while the absence of all rows is only reported', async () => {
     await publish('rows', [0, 1])
     await drain('rows')
     await pool.query("UPDATE sluice.inbox SET offsets = '[0,1)' WHERE group_name = 'rows'")
@@ -368,6 +368,7 @@ describe('a restore', () => {
     await publish('rows', [2])
     await drain('rows')
     expect(await effectsOf('rows')).toEqual([0, 1, 2])
+    expect(errors.map(({ code }) => code)).toEqual(['INBOX_BEHIND'])
   })
 
   test('of the cluster neither skips identical new messages nor repeats old ones', async () => {

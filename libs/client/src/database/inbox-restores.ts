@@ -13,6 +13,7 @@ interface Check {
   readonly group: string
   /** The streams in which this worker has committed rows. */
   readonly written: ReadonlySet<bigint>
+  readonly report: (error: SluiceError) => void
 }
 
 /**
@@ -60,13 +61,10 @@ async function checkConsumer(check: Check): Promise<void> {
 
 /**
  * A worker acks only after its commit, so the inbox must have each partition's last acknowledged message. A partition without rows
- * up to that message passes, because deleting a group's rows is the documented way to make the inbox forget.
+ * up to that message is only reported, because deleting a group's rows is the documented way to make the inbox forget.
  */
-async function checkAcks(check: Check): Promise<void> {
-  const { pool, registration, group, written } = check
+async function checkAcks({ pool, registration, group, written, report }: Check): Promise<void> {
   const { requests, identity } = registration
-  if (written.size === 0 && (await pool.select(`SELECT 1 FROM ${rowsOf(check)} LIMIT 1`)) === undefined)
-    return
   const { partitions } = await lagOf(requests, identity, { deadline: performance.now() + LAG_TIMEOUT_MS })
   for (const { partition, last_acked: last } of partitions) {
     if (last === undefined) continue
@@ -79,12 +77,14 @@ async function checkAcks(check: Check): Promise<void> {
       `SELECT bool_or(upper(offsets) > ${offset} AND coalesce(log_epoch = ${logEpoch}, true)) FROM sluice.inbox
       WHERE (${inStreams.join(' OR ')}) AND lower(offsets) <= ${offset}`,
     )
-    if (isApplied === 'true' || (isApplied === undefined && !written.has(stream))) continue
-    throw new SluiceError(
+    if (isApplied === 'true') continue
+    const error = new SluiceError(
       'INBOX_BEHIND',
       `The group ${group} has acknowledged offset ${offset} of ${partition}, but the inbox lacks it, so the database has probably lost transactions ` +
         'in a restore or failover. Seek the group to before the loss, and start its workers again. The inbox skips the messages that it still has.',
       { retriable: false, outcome: 'no' },
     )
+    if (isApplied === 'false' || written.has(stream)) throw error
+    report(error)
   }
 }

@@ -188,9 +188,10 @@ export class Inbox {
   #check(): Promise<void> {
     const check = async (): Promise<void> => {
       const { pool, group } = this.#parts
+      const report = (error: unknown): void => this.#report(error)
       let first: string | undefined
       for (const { registration } of this.#hasEpochs ? this.#consumers : []) {
-        const instance = await checkRestores({ pool, registration, group, written: this.#written })
+        const instance = await checkRestores({ pool, registration, group, written: this.#written, report })
         first ??= instance
       }
       this.#instance = first ?? ''

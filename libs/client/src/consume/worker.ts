@@ -255,5 +255,5 @@ function printError(error: unknown, message?: Message): void {
 }
 
 function printDatabaseError(error: unknown): void {
-  console.error('Sluice: the worker retries after an error in its database:', error)
+  console.error('Sluice: the worker continues after an error in its database:', error)
 }

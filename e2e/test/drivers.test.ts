@@ -9,7 +9,7 @@ import type * as DrizzleProxy from 'drizzle-orm/pg-proxy'
 import type { Knex } from 'knex'
 import { type Dialect, Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
-import type { TransactionSql } from 'postgres'
+import type { Sql, TransactionSql } from 'postgres'
 import { installDrivers } from '../src/drivers/packages.js'
 import {
   DRIVER_NAMES,
@@ -312,6 +312,9 @@ describe('the inbox', () => {
     }
     const dialect = new PostgresJSDialect({ postgres: open('postgres-3', 2).pool })
     await expect(start(new Kysely({ dialect }))).rejects.toMatchObject(UNSAFE)
+    const outdated = (packageOf('postgres-3', 'postgres-3.3') as (url: string) => Sql)(databaseUrl)
+    closers.add('pool', () => outdated.end())
+    await expect(start(outdated)).rejects.toMatchObject(UNSAFE)
   })
 
   test("uses Drizzle's primary, also on a pool from another copy of node-postgres", async () => {

@@ -40,6 +40,10 @@ export const postgresJs: Driver<Sql> = {
   run: (handle, sql) => handle.unsafe(sql),
   transact: async (pool, guard, body) => {
     if (pool.CLOSE === undefined) throw unsafeDatabase('its driver only resembles postgres.js')
+    if (ignoresLostConnections(pool))
+      throw unsafeDatabase(
+        'postgres.js before 3.4.2 continues a transaction after it has lost its connection',
+      )
     const queries = new TransactionQueries(guard, pool.CLOSE)
     try {
       await pool.begin!(async (sql: Sql) => {
@@ -61,6 +65,12 @@ export const postgresJs: Driver<Sql> = {
       throw error
     }
   },
+}
+
+/** postgres.js does not expose its version. These two property names of version 3 survive minification. */
+function ignoresLostConnections(pool: Sql): boolean {
+  const source = String(pool.begin)
+  return source.includes('onexecute') && !source.includes('onclose')
 }
 
 /** The queries of one transaction and of its savepoints. */

@@ -55,3 +55,12 @@ test('a consumer that was suspended during its first fetch continues at its star
   expect(await sluice.subscribe('t', { from: 'latest', follow: false }).next()).toMatchObject({ done: true })
   expect(stub.of('/consumer/seek')).toMatchObject([{ body: { consumer_id: 2, partition: 't.1', offset: 7 } }])
 })
+
+test('a worker that may not create its topic says that the topic is missing', async () => {
+  stub = await StubCluster.start(({ path }) => failure(path === '/topics' ? 'FORBIDDEN' : 'TOPIC_NOT_FOUND'))
+  sluice = new Sluice(stub.url)
+  await expect(sluice.work('t', () => undefined)).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+    message: expect.stringContaining('The topic t does not exist'),
+  })
+})

@@ -6,7 +6,7 @@ import { createTopic } from '../requests/create-topic.js'
 import { withLateAbort } from '../requests/late-abort.js'
 import { registerEphemeral } from '../requests/register-ephemeral.js'
 import { millisecondsOf } from '../publish/outgoing-message.js'
-import { isCode } from '../sluice-error.js'
+import { isCode, SluiceError } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
 import { type AbortableOptions, EphemeralConsumer, type EphemeralTerms } from './ephemeral-consumer.js'
@@ -87,7 +87,16 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const response = await post().catch(async (error: unknown) => {
     // A group may start before the first publish. Without a group, the name is more likely misspelt.
     if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
-    await createTopic(requests, { topic_name: topic }, requestOptions)
+    await createTopic(requests, { topic_name: topic }, requestOptions).catch((cause: unknown) => {
+      if (!isCode(cause, 'FORBIDDEN')) throw cause
+      const text = `The topic ${topic} does not exist, and creating it needs the scope admin:${topic}. Create it before you start the consumer.`
+      throw new SluiceError('FORBIDDEN', text, {
+        retriable: false,
+        outcome: 'no',
+        response: (cause as SluiceError).response,
+        cause,
+      })
+    })
     return post()
   })
   const settings = response['settings'] as ReportedSettings | undefined

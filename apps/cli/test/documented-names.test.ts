@@ -45,7 +45,7 @@ test('every file and folder of the project that a page names exists', () => {
   expect(named.filter((one) => !exists(one))).toEqual([])
 })
 
-/** Names of Node, of a test, of `@sluice/raft`, of an export and of `sluice relay`. */
+/** Names of Node, of a test, of `@sluice/raft`, of an export, of `sluice relay` and of process warnings. */
 const OTHERS = [
   'NODE_ENV',
   'NODE_EXTRA_CA_CERTS',
@@ -53,6 +53,8 @@ const OTHERS = [
   'NODE_REPLACED',
   'DATABASE_SCHEMA',
   'OUTBOX_DATABASE_URL',
+  'SLUICE_AMBIGUOUS_SCHEDULE',
+  'SLUICE_OLD_SCHEMA',
 ]
 /** OpenTelemetry's library reads its own settings. */
 const OF_OPENTELEMETRY = /^OTEL_/

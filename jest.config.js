@@ -12,7 +12,7 @@ const SLOW = [
   'apps/cli/test/{run-cluster,test-broker}.test.ts',
   'apps/log-server/test/{http,simulation}.test.ts',
   'libs/postgres/test/{postgres-server,template}.test.ts',
-  'libs/broker/test/database-crash.test.ts',
+  'libs/broker/test/{database-crash,large-partition-state}.test.ts',
   'libs/raft/test/{example-atm,packed,readme,sim,snapshot-crash,wal-copy-forward,wal-crash,wal-damage,wal-damage-records,wal-decode,wal-incarnation}.test.ts',
 ]
 

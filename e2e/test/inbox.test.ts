@@ -341,6 +341,32 @@ describe('a restore', () => {
     expect(await effectsOf('behind')).toEqual(range(0, 4))
   })
 
+  test.each([
+    { topic: 'always', commandCount: 1, effects: range(0, 4) },
+    { topic: 'adopted', commandCount: 2, effects: range(1, 4) },
+  ])(
+    'of the database is repaired by the commands in the error ($topic)',
+    async ({ topic, commandCount, effects }) => {
+      await sluice.createTopic(topic, { partitions: 1 })
+      await publish(topic, [0])
+      if (topic === 'adopted') await seek(topic, 'latest')
+      await publish(topic, [1, 'dead'])
+      await drain(topic)
+      const restore = await backUpDatabase()
+      await publish(topic, [2, 3])
+      await drain(topic)
+      await restore()
+      const { message } = (await failureOf(sluice.work(topic, optionsOf(topic), record)))!
+      const commands = message.match(/group seek .*/g)!
+      expect(commands).toHaveLength(commandCount)
+      for (const command of commands)
+        expect(await runSluice([...command.split(' '), '--url', url], folder)).toMatchObject({ code: 0 })
+      await drain(topic)
+      expect(await effectsOf(topic)).toEqual(effects)
+    },
+    180_000,
+  )
+
   test('of the database stops no worker for a dead letter or an ack without the inbox, or after a seek has accepted the loss', async () => {
     await publish('intact', [0, 'dead'])
     await drain('intact')
@@ -371,7 +397,7 @@ describe('a restore', () => {
     expect(errors.map(({ code }) => code)).toEqual(['INBOX_BEHIND'])
   })
 
-  test('of the cluster neither skips identical new messages nor repeats old ones', async () => {
+  test('of the cluster neither skips identical new messages nor silently repeats old ones', async () => {
     const backup = path.join(folder, 'backup')
     for (const topic of ['running', 'younger', 'both', 'legacy', 'reused']) await publish(topic, [0])
     for (const topic of ['both', 'legacy', 'reused']) await drain(topic)
@@ -379,6 +405,9 @@ describe('a restore', () => {
     await publish('both', [1])
     await drain('both')
     await seek('running', 'earliest')
+    await sluice.createTopic('ticks', { partitions: 1 })
+    await sluice.schedule('ticks', 'secondly', { cron: '* * * * * *', missed: 'all' })
+    await seek('ticks', 'earliest')
     expect(await runSluice(['backup', '--url', url, backup], folder)).toMatchObject({ code: 0 })
     await restoreDatabase()
     void sluice.work('running', optionsOf('running'), record)
@@ -388,6 +417,19 @@ describe('a restore', () => {
     await pool.query(
       "UPDATE sluice.inbox SET log_epoch = NULL, applied_at = now() WHERE group_name = 'legacy'",
     )
+    const ticks: Message[] = []
+    const dueAt = ({ headers }: Message) => Date.parse(headers['scheduled-at']!)
+    const tickAfter = async (time: number) => {
+      const stop = new AbortController()
+      const worker = sluice.work('ticks', { ...optionsOf('ticks'), signal: stop.signal }, (tick) =>
+        ticks.push(tick),
+      )
+      await eventually(() => expect(ticks.some((tick) => dueAt(tick) > time)).toBe(true), WAIT_MS)
+      stop.abort()
+      await worker
+      return ticks.find((tick) => dueAt(tick) > time)!
+    }
+    const original = await tickAfter(Date.now())
 
     await cluster.destroy()
     cluster = await LocalCluster.start({ single: true, brokers: 1, port: cluster.port, backup })
@@ -396,6 +438,21 @@ describe('a restore', () => {
     await seek('running', 'earliest')
     await drained('running')
     expect(await effectsOf('running')).toEqual([0, 1, 1, 2, 2, 3])
+
+    const later = await tickAfter(Date.now())
+    await sluice.unschedule('ticks', 'secondly')
+    const repeated = ticks.findLast((tick) => dueAt(tick) === dueAt(original))!
+    const isReported = ({ offset, partition }: Message) =>
+      errors.some(
+        ({ code, message }) =>
+          code === 'POSSIBLE_DUPLICATE' && message.includes(`offset ${offset} of ${partition}`),
+      )
+    expect([original, repeated, later].map(({ headers }) => headers['possible-duplicate'])).toEqual([
+      undefined,
+      'restore',
+      undefined,
+    ])
+    expect([repeated, later].map(isReported)).toEqual([true, false])
 
     // One group is not in the backup, and the other has rows as version 0.4.0 writes them.
     for (const topic of ['younger', 'legacy']) {

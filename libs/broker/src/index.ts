@@ -3,6 +3,7 @@ import { Broker } from './broker.js'
 import { readBrokerConfig } from './config.js'
 
 export type { BackedUpPartition } from './backup/restored-partition.js'
+export { markRestored } from './joining/node-identity.js'
 export { type BackupContents, restoreBroker } from './restore-broker.js'
 
 /** Exit code for a disk failure or broken invariant while serving, as opposed to a failed start. */

@@ -31,6 +31,8 @@ export interface MemberParts {
   readonly diskStats: () => BrokerStats['disk']
   /** Number of times this broker has started. */
   readonly starts: number
+  /** When this broker was last restored from a backup, in milliseconds since the epoch. */
+  readonly restoredAt?: number | undefined
   readonly lostLog: Omit<LogRecoveryParts, 'logger'>
   /** Stores the snapshots received from peers. */
   readonly snapshots: SnapshotStore

@@ -129,7 +129,7 @@ export class Membership {
 
   async #startMember(): Promise<void> {
     const { config, identity, storage, port, clock, metrics, closers, logger, signal, onFatal } = this.#parts
-    const { clusterId, brokerId, nodeUuid, starts } = identity.current
+    const { clusterId, brokerId, nodeUuid, starts, restoredAt } = identity.current
     const { database, batches, log, snapshots, disk } = storage
     const member = await ClusterMember.start({
       config,
@@ -146,6 +146,7 @@ export class Membership {
       diskShortage: (write) => disk.shortageFor(write),
       diskStats: () => disk.stats,
       starts,
+      restoredAt,
       lostLog: { lost: log.lost, recovered: () => log.recovered() },
       snapshots,
       clock,

@@ -87,7 +87,7 @@ export async function restoreBroker(
     const replicaCount = await restoreReplicas(database, { ...backup, metadata }, brokerId)
     await Promise.race([beginMetadataLog(log.wal, metadata), failed.promise])
     const { featureLevel } = metadata.settings
-    await identity.update({ restore: { digest, isComplete: true }, featureLevel })
+    await identity.update({ restore: { digest, isComplete: true }, restoredAt: Date.now(), featureLevel })
     return { brokerId, replicaCount }
   } finally {
     await closers.closeAll()

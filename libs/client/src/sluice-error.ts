@@ -95,6 +95,8 @@ type ClientErrorCode =
   | 'INBOX_BEHIND'
   /** The cluster was restored, and the inbox cannot tell which messages it has applied. */
   | 'INBOX_MISMATCH'
+  /** The inbox received a delayed message or tick that it may have applied before a restore of the cluster. */
+  | 'POSSIBLE_DUPLICATE'
   /** A topic lacks messages that the outbox has published, for example because the cluster was restored. */
   | 'SOURCE_AHEAD'
   /** The outbox still has messages at the timeout of `drained()`, or the cluster has rejected some. */

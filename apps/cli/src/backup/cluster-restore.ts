@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
+import { markRestored } from '@sluice/broker'
 import { RECOVERY_FORMAT, type RecordRequest, type RecoveryView } from '@sluice/contracts'
 import { delay, networkReason, writeDurably } from '@sluice/foundation'
 import { fillDatabase } from '@sluice/persistence'
@@ -57,6 +58,7 @@ export async function restoreCluster(options: ClusterRestoreOptions): Promise<vo
   const paths = await beginRestore(options, () => throwIfRunning(options.fetchBroker, state))
   await putFiles(source, dataDirectory, manifest)
   await fillDatabases(options)
+  for (const { name } of manifest.brokers) await markRestored(join(dataDirectory, name))
   writeClusterFile(paths.clusterFile, stopped(state))
   // The audit trail gets an event, and the id counters advance past the ids that clients may still use.
   await startOnce(options, [

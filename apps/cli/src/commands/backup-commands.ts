@@ -112,6 +112,10 @@ async function restore(source: string, flags: RestoreFlags, context: CommandCont
   await checkFiles(source, manifest)
   terminal.plain(`The backup of ${manifest.made_at} is intact.`)
   if (flags.check === true) return
+  terminal.notice(
+    'Delayed messages and schedule ticks that became due after the backup will be released again, with the header possible-duplicate. ' +
+      'An inbox does not skip them. Cancellations made after the backup are lost.',
+  )
   const { openContents } = await import('../backup/online/backup-contents.js')
   if (isOnline(manifest) && flags.thisBroker === true) {
     const { restoreBroker } = await import('@sluice/broker')

@@ -36,6 +36,8 @@ export interface NodeIdentity {
   readonly since: string
   /** Set if the broker's data comes from an online backup. */
   readonly restore?: RestoreMark
+  /** When this broker was last restored from a backup, in milliseconds since the epoch. */
+  readonly restoredAt?: number
 }
 
 interface RestoreMark {
@@ -98,6 +100,11 @@ export async function saveIdentity(dataDirectory: string, identity: NodeIdentity
   await writeDurably(path.join(dataDirectory, FILE_NAME), `${text}\n`, 0o644)
 }
 
+/** Records that a stopped broker's data directory has just been restored. @throws BrokerError UNSUPPORTED_VERSION, NodeIdentityError */
+export async function markRestored(dataDirectory: string): Promise<void> {
+  await saveIdentity(dataDirectory, { ...(await openIdentity(dataDirectory)), restoredAt: Date.now() })
+}
+
 function parseIdentity(text: string, file: string, features: FeatureRange): NodeIdentity {
   let value: unknown
   try {
@@ -112,7 +119,7 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
   }
   const fields = (value ?? {}) as Record<string, unknown>
   checkVersion(fields, file, features)
-  const { nodeUuid, clusterId, brokerId, starts = 0, brokers, featureLevel = 0 } = fields
+  const { nodeUuid, clusterId, brokerId, starts = 0, brokers, featureLevel = 0, restoredAt } = fields
   // Versions that did not record bootstrap members joined the cluster immediately.
   const { isPlaced = clusterId !== '', founders: bootstrapMembers = [], since = '', restore } = fields
   if (
@@ -141,6 +148,7 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
     featureLevel,
     since,
     ...(restore === undefined ? {} : { restore }),
+    ...(isCount(restoredAt) && { restoredAt }),
   }
 }
 

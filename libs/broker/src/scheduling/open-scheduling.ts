@@ -8,7 +8,15 @@ import { Schedulers } from './schedulers.js'
 
 interface Needs extends Pick<
   MemberParts,
-  'clusterId' | 'brokerId' | 'config' | 'database' | 'clock' | 'isClockWrong' | 'random' | 'logger'
+  | 'clusterId'
+  | 'brokerId'
+  | 'config'
+  | 'database'
+  | 'clock'
+  | 'isClockWrong'
+  | 'random'
+  | 'logger'
+  | 'restoredAt'
 > {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly reader: PartitionReader
@@ -39,6 +47,7 @@ export function openScheduling(needs: Needs): {
       client,
       metadata: () => source.state,
       waitingMax: config.scheduledMessagesMax,
+      restoredAt: needs.restoredAt,
       clock,
       isClockWrong: needs.isClockWrong,
       logger,

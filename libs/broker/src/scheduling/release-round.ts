@@ -68,13 +68,13 @@ export function planTick(
 }
 
 /**
- * Appends a round's messages to their topic. The batches depend only on the round, and carry its position, so sending the
+ * Appends a round's messages to their topic. The round determines their partitions and source position, so sending the
  * round again stores nothing twice.
  * @param log the schedule log
  * @throws BrokerError
  */
 export async function sendRound(
-  { client, metadata }: SchedulingParts,
+  { client, metadata, restoredAt = -Infinity }: SchedulingParts,
   log: PartitionInfo,
   { round, messages }: OpenRound,
 ): Promise<void> {
@@ -88,7 +88,7 @@ export async function sendRound(
     // Only the topic's original partitions are used, because they are never closed.
     const number = message.details.partition ?? (round.position % topic.keyPartitions) + 1
     const records = byPartition.get(number) ?? []
-    records.push(recordOf(message, round.at))
+    records.push(recordOf(message, round.at, restoredAt))
     byPartition.set(number, records)
   }
   const source = { id: `${SCHEDULER_SOURCE}${log.groupId}`, position: round.position, token: round.token }
@@ -102,10 +102,16 @@ export async function sendRound(
   for (const result of results) if (result.status === 'rejected') throw result.reason
 }
 
-function recordOf({ dueAt, key, value, details }: ScheduledMessage, now: number): RecordData {
+function recordOf(
+  { dueAt, key, value, details }: ScheduledMessage,
+  now: number,
+  restoredAt: number,
+): RecordData {
   const { timestamp = now, clockOffsetMs, recurrence } = details
   const tick = recurrence === undefined ? {} : { 'scheduled-at': new Date(dueAt).toISOString() }
-  const headers = Object.entries({ ...details.headers, ...tick }).map(([name, text]) => ({
+  // The original cluster may have released this message after the backup.
+  const warning = dueAt <= restoredAt ? { 'possible-duplicate': 'restore' } : {}
+  const headers = Object.entries({ ...details.headers, ...tick, ...warning }).map(([name, text]) => ({
     key: name,
     value: Buffer.from(text),
   }))

@@ -15,6 +15,8 @@ export interface SchedulingParts {
   readonly metadata: () => MetadataState
   /** The maximum number of delayed messages and schedules per topic. */
   readonly waitingMax: number
+  /** When this broker was last restored from a backup, in milliseconds since the epoch. */
+  readonly restoredAt?: number | undefined
   readonly clock: Clock
   /** Returns true if the clock is known to be wrong, and cannot be corrected. */
   readonly isClockWrong: () => boolean

@@ -1,4 +1,5 @@
 import { lagOf } from '../consume/consumer-identity.js'
+import type { Batch } from '../consume/held-deliveries.js'
 import type { Registration } from '../consume/registration.js'
 import { SluiceError } from '../sluice-error.js'
 import { consumerKeyOf, epochStreamOf, streamOf } from './inbox-claims.js'
@@ -26,6 +27,21 @@ export async function checkRestores(check: Check): Promise<string> {
   await checkConsumer(check)
   await checkAcks(check)
   return instance
+}
+
+/** A restored cluster releases scheduled messages again at new offsets, so the inbox cannot recognise them. */
+export function duplicateWarnings(fresh: Batch): readonly SluiceError[] {
+  return fresh
+    .filter(({ message }) => message.headers['possible-duplicate'] === 'restore')
+    .map(
+      ({ message: { offset, partition } }) =>
+        new SluiceError(
+          'POSSIBLE_DUPLICATE',
+          `The delayed message or tick at offset ${offset} of ${partition} was due before the cluster was restored, so it may have been applied or cancelled already. ` +
+            'The handler receives it as a new message. Check its effects.',
+          { retriable: false, outcome: 'unknown' },
+        ),
+    )
 }
 
 function rowsOf({ registration, group }: Check): string {
@@ -63,9 +79,12 @@ async function checkConsumer(check: Check): Promise<void> {
  * A worker acks only after its commit, so the inbox must have each partition's last acknowledged message. A partition without rows
  * up to that message is only reported, because deleting a group's rows is the documented way to make the inbox forget.
  */
-async function checkAcks({ pool, registration, group, written, report }: Check): Promise<void> {
+async function checkAcks(check: Check): Promise<void> {
+  const { pool, registration, group, written, report } = check
   const { requests, identity } = registration
   const { partitions } = await lagOf(requests, identity, { deadline: performance.now() + LAG_TIMEOUT_MS })
+  const names = partitions.map(({ partition }) => partition)
+  let advice: string | undefined
   for (const { partition, last_acked: last } of partitions) {
     if (last === undefined) continue
     const { offset, log_epoch: logEpoch } = last
@@ -78,13 +97,41 @@ async function checkAcks({ pool, registration, group, written, report }: Check):
       WHERE (${inStreams.join(' OR ')}) AND lower(offsets) <= ${offset}`,
     )
     if (isApplied === 'true') continue
+    advice ??= await seekAdvice(check, names)
     const error = new SluiceError(
       'INBOX_BEHIND',
       `The group ${group} has acknowledged offset ${offset} of ${partition}, but the inbox lacks it, so the database has probably lost transactions ` +
-        'in a restore or failover. Seek the group to before the loss, and start its workers again. The inbox skips the messages that it still has.',
+        'in a restore or failover. Earlier offsets and other partitions may be affected too. A seek applies the lost messages, and the inbox skips the rest. ' +
+        `Replayed handlers publish their messages again, so first make sure that the consumers of those deduplicate them by a unique key.\n${advice}`,
       { retriable: false, outcome: 'no' },
     )
     if (isApplied === 'false' || written.has(stream)) throw error
     report(error)
   }
+}
+
+/**
+ * Returns the commands that replay everything since the group began to use the inbox. No later position is safe, because
+ * transactions commit out of order, and a gap that a lost one leaves looks like that of a dead letter.
+ */
+async function seekAdvice(check: Check, partitions: readonly string[]): Promise<string> {
+  const { pool, registration, group } = check
+  const seek = `  npx sluice group seek ${group} --topic ${registration.identity.topic_name} --to`
+  const streams = partitions.map((partition) => streamOf(registration, partition))
+  const json = await pool.select(
+    `SELECT json_object_agg(partition_name, start) FROM (SELECT partition_name, min(lower(offsets)) AS start FROM ${rowsOf(check)}
+    AND (consumer = ${sqlText(consumerKeyOf(registration))} OR stream IN (${streams.join()})) GROUP BY partition_name) AS starts`,
+  )
+  const starts = JSON.parse(json ?? '{}') as Readonly<Record<string, number>>
+  const late = partitions.filter((partition) => starts[partition] !== 0)
+  const lines = ["Stop the group's workers and run:", `${seek} earliest`]
+  if (late.length > 0)
+    lines.push(
+      'Only if the group skipped older messages, or handled them without the inbox, also run this before you start the workers:',
+      ...late.map(
+        (partition) =>
+          `${seek} ${starts[partition] ?? "'<time when it began to use the inbox>'"} --partition ${partition}`,
+      ),
+    )
+  return lines.join('\n')
 }

@@ -9,7 +9,7 @@ import { isCode } from '../sluice-error.js'
 import { applyBatch, isRunning, type Rollback } from './inbox-batches.js'
 import { claim, type Run } from './inbox-claims.js'
 import { InboxMerger } from './inbox-merger.js'
-import { checkRestores } from './inbox-restores.js'
+import { checkRestores, duplicateWarnings } from './inbox-restores.js'
 import { schemaVersion } from './schema.js'
 import type { SqlSession } from './sql-session.js'
 import { hasSqlState } from './sql-state.js'
@@ -162,6 +162,7 @@ export class Inbox {
         if (!part.every(isRunning)) throw new Abandoned()
         const fresh = claimed.fresh.size === part.length ? part : part.filter((one) => claimed.fresh.has(one))
         attempt.handled = fresh
+        for (const warning of duplicateWarnings(fresh)) this.#report(warning)
         // A handler that has timed out must not keep its connection and its locks.
         const results = await new Promise<readonly Result[]>((resolve, reject) => {
           attempt.stopTimeout = startTimeout(fresh, () => reject(new Abandoned()))

@@ -24,7 +24,7 @@ const COMPARE_MS = 1000
 
 const RESTORES = {
   SOURCE_BEHIND: (topic: string) =>
-    `The database was restored or cloned, so topic ${topic} may have messages of transactions that it lacks. The relay continues under a new source id, and may publish again what was in the outbox at that time.`,
+    `The database was restored or cloned, so topic ${topic} may have messages of transactions that it lacks. The relay continues under a new source id, and may publish again what was in the outbox at that time. Repeating a lost transaction, for example by seeking a group back, publishes its messages again. An inbox applies both copies, so consumers must deduplicate them by a unique key.`,
   SOURCE_AHEAD: (topic: string) =>
     `Topic ${topic} lacks messages that this outbox has published: the cluster was restored, the topic was deleted, or another cluster relays the same outbox. The relay continues, but cannot publish them again.`,
 }

@@ -1,6 +1,5 @@
 import path from 'node:path'
 import { sluice as runSluice } from '../command.js'
-import { inDatabase } from '../in-database.js'
 import type { RunningBank } from './running-bank.js'
 import { GROUP, TOPIC } from './transfer.js'
 
@@ -36,15 +35,14 @@ export async function restoreDatabase(bank: RunningBank): Promise<void> {
  * @returns the messages that were published and applied after the backup
  */
 export async function restoreCluster(bank: RunningBank): Promise<readonly string[]> {
-  const { cluster, database, folder, url } = bank.parts
+  const { cluster, folder, url } = bank.parts
   const backup = path.join(folder, 'backup')
-  await inDatabase(database.url, async (client) => {
-    // The lock leaves these transfers unacknowledged in the backup.
-    await client.query('BEGIN; LOCK accounts')
-    await bank.write()
-    const { code, output } = await runSluice(['backup', '--url', url, backup], folder)
-    if (code !== 0) throw new Error(`the backup failed:\n${output}`)
-  })
+  // These transfers are unacknowledged in the backup.
+  await bank.stopServices()
+  await bank.write()
+  const { code, output } = await runSluice(['backup', '--url', url, backup], folder)
+  if (code !== 0) throw new Error(`the backup failed:\n${output}`)
+  bank.startServices()
   const saved = new Set(await transfersOf(bank))
   await bank.write()
   await bank.drained()

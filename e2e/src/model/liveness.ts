@@ -34,6 +34,8 @@ function eligibleSince(attempt: Attempt, history: History, order: Plan['order'])
   const message = due.get(attempt.id)
   // Only the member that owns a partition can handle its messages.
   if (message === undefined || order === 'partition') return Infinity
+  // A member keeps its prefetch, because a released message would be redelivered out of timestamp order.
+  if (order === 'time') return Infinity
   const hasLane = order === 'key' && message.key !== undefined
   const isInLane = ({ id }: { readonly id: number }): boolean =>
     id === message.id || (hasLane && due.get(id)?.key === message.key)

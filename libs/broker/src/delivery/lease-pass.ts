@@ -189,6 +189,9 @@ export class LeasePass {
     if (leased.count > 0 && leased.bytes + (range.batches[0]?.length ?? 0) > RECORDS_BYTES_MAX) return 'done'
     leased.lease(range, { earlier, now, skipped: leases.skipped, keys: run?.keys })
     if (range.count === 0) return 'continue'
+    // Filling a large response to its limit would cut a batch in two, and both parts would have to be re-encoded.
+    const isLarge = run === undefined && leased.bytes * 2 > this.#request.bytesMax
+    if (earlier === undefined && isLarge) return 'done'
     const blocksPartition = dead && this.#request.order === 'partition' && this.#request.parksDead === true
     return isAlone || blocksPartition ? 'done' : 'continue'
   }

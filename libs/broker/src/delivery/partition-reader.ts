@@ -59,9 +59,10 @@ interface Found {
 
 /**
  * A record batch is re-encoded with only the requested messages when they are less than this fraction of the batch.
- * Re-encoding one message costs about as much as sending ten unwanted ones.
+ * Re-encoding a small message costs about as much as sending ten unwanted ones, and a large one as much as sending one.
  */
-const SLICE_BELOW = 0.1
+const SLICE_BELOW = { small: 0.1, large: 0.5 } as const
+const LARGE_MESSAGE_BYTES = 1000
 /** A batch above this size is always cut down to the requested messages, and to the byte limit of the read. */
 const LARGE_BATCH_BYTES = 2 * 1024 * 1024
 const PART_BYTES = 2 * 1024 * 1024
@@ -71,7 +72,7 @@ export const PAGES_PER_READ = 16
 /**
  * Reads a partition replica's messages. Recent messages come from memory. Older ones are loaded into a cache in pages
  * (runs of consecutive batches) from the database, or from the Raft log if they are not flushed yet. Sequential reads
- * prefetch the next page.
+ * prefetch as much as they have just read.
  */
 export class PartitionReader {
   readonly #store: MessageStore
@@ -86,6 +87,7 @@ export class PartitionReader {
     const projection = bounds.withProposed === true ? replica.projection() : undefined
     const end = Math.min(bounds.end ?? Number.POSITIVE_INFINITY, (projection ?? replica).nextOffset)
     let bytesLeft = bounds.bytesMax
+    let sizeBytes = 0
     let count = 0
     let at = from
     while (at < end && count < bounds.messagesMax && (bytesLeft > 0 || count === 0)) {
@@ -104,15 +106,16 @@ export class PartitionReader {
       for (const batch of withoutErased(part, replica.info)) {
         batches.push(batch)
         bytesLeft -= batch.bytes.length
+        sizeBytes += batch.bytes.length
         count += countIn(batch, at, end)
         at = batch.lastOffset + 1
       }
     }
-    this.#readAhead(replica, at - 1)
+    this.#readAhead(replica, at - 1, sizeBytes)
     const isMore = at < end && count < bounds.messagesMax && (bytesLeft > 0 || count === 0)
     const missing = isMore ? at : undefined
     const isFound = count > 0 || (missing === undefined && batches.length > 0)
-    return { range: isFound ? rangeOf(batches, from, { ...bounds, end }) : undefined, missing }
+    return { range: isFound ? rangeOf(batches, from, end, bounds) : undefined, missing }
   }
 
   /** Loads a page into the cache. By the time this resolves, it may already be evicted or deleted. */
@@ -192,12 +195,15 @@ export class PartitionReader {
     return end
   }
 
-  #readAhead(replica: PartitionReplica, offset: number): void {
-    const next = replica.pages.nextPageAt(offset)
-    if (next === undefined || next >= replica.nextOffset) return
+  /** @param loadedAt the offset of the previous load. The read-ahead ends if that page did not stay in the cache. */
+  #readAhead(replica: PartitionReplica, offset: number, readBytes: number, loadedAt = -1): void {
+    const next = replica.pages.nextPageAt(offset, readBytes)
+    if (next === undefined || next <= loadedAt || next >= replica.nextOffset) return
     if (replica.recent.read(next, 1, 1) !== undefined) return
-    // A failure is reported when the page is actually requested.
-    void this.load(replica, next).catch(() => undefined)
+    this.load(replica, next)
+      .then(() => this.#readAhead(replica, offset, readBytes, next))
+      // A failure is reported when the page is actually requested.
+      .catch(() => undefined)
   }
 
   async #loadPage(replica: PartitionReplica, from: number): Promise<readonly HeldBatch[]> {
@@ -255,7 +261,8 @@ function onFreed(error: unknown): readonly StoredBatch[] {
 function rangeOf(
   batches: readonly HeldBatch[],
   from: number,
-  { messagesMax, bytesMax, end, isWhole }: BoundsTo & { readonly end: number },
+  end: number,
+  { messagesMax, bytesMax, isWhole }: BoundsTo,
 ): MessageRange {
   const cut: Uint8Array[] = []
   let to = from
@@ -273,7 +280,10 @@ function rangeOf(
         ? (offsetsIn(bytes, to, endHere)[left - 1] ?? endHere - 1) + 1
         : Math.min(endHere, to + left)
     count += countIn(batch, to, next)
-    const isPart = isWhole !== true && next - to < (lastOffset + 1 - baseOffset) * (isLarge ? 1 : SLICE_BELOW)
+    const offsetCount = lastOffset + 1 - baseOffset
+    const sliceBelow =
+      bytes.length < offsetCount * LARGE_MESSAGE_BYTES ? SLICE_BELOW.small : SLICE_BELOW.large
+    const isPart = isWhole !== true && next - to < offsetCount * (isLarge ? 1 : sliceBelow)
     cut.push(isPart ? sliceBatch(bytes, to, next - to) : bytes)
     to = next
     if (to <= lastOffset) break

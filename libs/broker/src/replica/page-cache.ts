@@ -33,6 +33,7 @@ const PAGE_BYTES_MIN = 64 * 1024
 const PAGE_BYTES_MAX = 2 * 1024 * 1024
 /** The factor by which pages grow during a sequential read. */
 const GROWTH = 4
+const AHEAD_SHARES = 4
 
 /** An LRU cache of older batches that were read from storage for consumers, shared by all partitions of a broker. */
 export class PageCache {
@@ -53,6 +54,11 @@ export class PageCache {
   get pageBytes(): number {
     const pages = Math.max(PAGES, this.#pageCounts.size * PAGES_PER_PARTITION)
     return Math.min(Math.max(Math.floor(this.#bytesMax / pages), PAGE_BYTES_MIN), PAGE_BYTES_MAX)
+  }
+
+  /** How far one partition may read ahead. The pages that are being read, and those of other consumers, need the rest. */
+  get aheadBytesMax(): number {
+    return this.#bytesMax / (AHEAD_SHARES * Math.max(this.#pageCounts.size, 1))
   }
 
   get usedBytes(): number {
@@ -119,14 +125,26 @@ export class PartitionPages {
     const page = this.#pageOf(offset)
     if (page === undefined) return undefined
     this.#cache.used(page)
-    return takeBatches(page.batches, placeOf(page.batches, offset), { ...bounds, offset })
+    return takeBatches(page.batches, placeOf(page.batches, offset), offset, bounds)
   }
 
-  /** Returns the offset to prefetch once a sequential read has passed the middle of its page. */
-  nextPageAt(offset: number): number | undefined {
+  /**
+   * Returns the offset to prefetch for a sequential read that has reached `offset`: once it has passed the middle of its
+   * page, or while the following pages could not serve another read of `readBytes`.
+   */
+  nextPageAt(offset: number, readBytes = 0): number | undefined {
     const page = this.#pageOf(offset)
-    if (page?.isNext !== true || (offset + 1 - page.from) * 2 < page.end - page.from) return undefined
-    return this.#pageOf(page.end) === undefined ? page.end : undefined
+    if (page?.isNext !== true) return undefined
+    const isEarly = (offset + 1 - page.from) * 2 < page.end - page.from
+    if (isEarly && readBytes * 2 < page.sizeBytes) return undefined
+    let missingBytes = Math.min(readBytes, this.#cache.aheadBytesMax)
+    let { end } = page
+    for (let next = this.#pageOf(end); next !== undefined; next = this.#pageOf(end)) {
+      missingBytes -= next.sizeBytes
+      if (missingBytes <= 0) return undefined
+      end = next.end
+    }
+    return end
   }
 
   /** Loads the page that contains `offset`, or joins a load in flight. */
@@ -196,7 +214,8 @@ function placeOf(batches: readonly HeldBatch[], offset: number): number {
 function takeBatches(
   batches: readonly HeldBatch[],
   start: number,
-  { offset, messagesMax, bytesMax }: ReadBounds & { readonly offset: number },
+  offset: number,
+  { messagesMax, bytesMax }: ReadBounds,
 ): readonly HeldBatch[] {
   const taken: HeldBatch[] = []
   let bytes = 0

@@ -74,12 +74,12 @@ export class Subscription {
 
   /** Withdraws the credit from the brokers that have not responded, and returns what all of them reported. */
   async end(): Promise<Pushed> {
-    if (this.#open.size > 0) {
-      // The subscription's own response says how it ended.
-      for (const { broker } of this.#open.keys())
-        this.#send(broker, RPC.UNSUBSCRIBE, this.#request.request, AWAIT_SLACK_MS).catch(() => undefined)
-      await endedWithin(this.#open.values(), END_MS)
-    }
+    if (this.#open.size === 0) return { leased: this.#leased, ready: this.#ready, inDoubt: this.#inDoubt }
+    // The subscription's own response says how it ended.
+    for (const { broker } of this.#open.keys())
+      this.#send(broker, RPC.UNSUBSCRIBE, this.#request.request, AWAIT_SLACK_MS).catch(() => undefined)
+    await endedWithin(this.#open.values(), END_MS)
+    // Copies, because a silent broker may still respond.
     const silent = [...this.#open.keys()].flatMap(({ raftGroupIds }) => raftGroupIds)
     return {
       leased: new Map(this.#leased),
@@ -90,9 +90,9 @@ export class Subscription {
 
   async #subscribe({ broker, raftGroupIds }: Share, isOnlyBroker: boolean): Promise<void> {
     try {
-      const call = { ...this.#request, raftGroupIds, isOnlyBroker }
-      const timeoutMs = this.#request.waitMs + AWAIT_SLACK_MS
-      const response = await this.#send(broker, RPC.SUBSCRIBE, call, timeoutMs)
+      const { request, waitMs, waitedMs } = this.#request
+      const call = { request, waitMs, waitedMs, raftGroupIds, isOnlyBroker }
+      const response = await this.#send(broker, RPC.SUBSCRIBE, call, waitMs + AWAIT_SLACK_MS)
       if (response.kind === 'leased') this.#leased.set(response.raftGroupId, response.response)
       else for (const raftGroupId of response.raftGroupIds) this.#ready.add(raftGroupId)
     } catch (error) {

@@ -27,8 +27,9 @@ export interface Consumed extends Omit<Delivery, 'watch'> {
 }
 
 /** One pass over the partitions, and its result. */
-interface Read extends Delivery {
+interface Read {
   readonly pass: Pass
+  readonly delivery: Delivery
 }
 
 interface ConsumeParts extends ModeParts {
@@ -117,7 +118,7 @@ export class ConsumeService {
       }
       const waitedMs = Math.floor(clock.monotonic() - startedMs)
       const isLimited = consumer.leases?.rateLimit !== undefined && consumer.isPaused !== true
-      const { pass, watch, ...delivery } = await (isLimited && (pushed?.leased.size ?? 0) === 0
+      const { pass, delivery } = await (isLimited && (pushed?.leased.size ?? 0) === 0
         ? this.#readWithPermits(passRequest)
         : this.#read(passRequest))
       const { messages, skipped } = pass
@@ -132,14 +133,15 @@ export class ConsumeService {
         // The code that sends the response checks whether the client has disconnected, so that state must be current.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)
-        return { consumer, messages, skipped, waitedMs, ...delivery }
+        const { receipt, heldMs } = delivery
+        return { consumer, messages, skipped, waitedMs, receipt, heldMs, leased: delivery.leased }
       }
       // A subscription that failed would probably fail again at once.
       const hasFailed = (pushed?.inDoubt.size ?? 0) > 0
       pushed = undefined
       if (timeoutMs <= 0) continue
       if (!hasFailed && pushWaits.accepts(consumer)) pushed = await pushWaits.wait(passRequest, timeoutMs)
-      else await longPoll.wait(consumer, watch, { timeoutMs, caller })
+      else await longPoll.wait(consumer, delivery.watch, { timeoutMs, caller })
     }
   }
 
@@ -163,7 +165,7 @@ export class ConsumeService {
       const timer = setTimeout(wake, retryAfterMs)
       return [() => clearTimeout(timer)]
     }
-    return { ...read, heldMs: retryAfterMs, watch }
+    return { pass: read.pass, delivery: { ...read.delivery, heldMs: retryAfterMs, watch } }
   }
 
   /** Reads the partitions once. @throws the error of a partition that failed, if no other one had messages */
@@ -171,7 +173,7 @@ export class ConsumeService {
     const pass = new Pass(this.#parts, request)
     const delivery = await modeOf(pass.request.consumer)(this.#parts, pass)
     const { messages, skipped, failure } = pass
-    if (messages.count > 0 || failure === undefined) return { pass, ...delivery }
+    if (messages.count > 0 || failure === undefined) return { pass, delivery }
     // The skipped counts of the other partitions are requeued, so that a later request reports them.
     if (skipped.size > 0) this.undelivered(delivery.receipt)
     throw failure

@@ -94,7 +94,7 @@ export function bounded<Request extends { readonly messagesMax: number; readonly
 ): Request {
   if (request.messagesMax < 1)
     throw new BrokerError('INVALID_REQUEST', `a ${kind} request must ask for at least one message`)
-  return { ...request, bytesMax: Math.min(request.bytesMax, FETCH_BYTES_MAX) }
+  return request.bytesMax <= FETCH_BYTES_MAX ? request : { ...request, bytesMax: FETCH_BYTES_MAX }
 }
 
 /** Converts a failure of the database into the retriable STORAGE_FAILED. */

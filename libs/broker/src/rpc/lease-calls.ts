@@ -93,7 +93,7 @@ function findDead({ replicas, metadata }: CallParts): readonly DeadBacklog[] {
 }
 
 function withBoundedWait<Request extends { readonly waitMs: number }>(request: Request): Request {
-  return { ...request, waitMs: Math.min(request.waitMs, WAIT_MS_MAX) }
+  return request.waitMs <= WAIT_MS_MAX ? request : { ...request, waitMs: WAIT_MS_MAX }
 }
 
 /** Counts the messages, and removes what a 0.3.0 read manager cannot decode. */

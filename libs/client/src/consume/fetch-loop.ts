@@ -55,7 +55,7 @@ export class FetchLoop {
     if (this.isFetching) return
     const count = this.#wantedCount(isStarved)
     if (count === 0) return
-    if (isStarved || !this.#parts.policy.hasBacklog) void this.#fetch(count)
+    if (isStarved) void this.#fetch(count)
     else void this.#fetchAfterTurn()
   }
 
@@ -82,8 +82,8 @@ export class FetchLoop {
   }
 
   /**
-   * Fetches at the end of this turn of the event loop. Fast handlers have finished by then, so one request asks for all
-   * the room that they freed, and is sent together with their acks.
+   * Fetches at the end of this turn of the event loop, so that the request does not delay the start of a handler. Fast
+   * handlers have finished by then, so one request asks for all the room that they freed, and is sent with their acks.
    */
   async #fetchAfterTurn(): Promise<void> {
     this.#state = 'scheduled'

@@ -51,6 +51,7 @@ export class FetchPolicy {
   readonly #isGroup: boolean
   readonly #window: PrefetchWindow
   readonly #mayGrow: boolean
+  /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
   #hasBacklog: boolean
   #isRateLimited: boolean
   /** The size of the prefetch window when the last fetch was sent. */
@@ -105,11 +106,6 @@ export class FetchPolicy {
     // No other worker could receive them before the next permit.
     if (this.#isRateLimited) return Math.max(this.#permitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
-  }
-
-  /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
-  get hasBacklog(): boolean {
-    return this.#hasBacklog
   }
 
   /** Whether the other topics of a pool wait for this consumer's next fetch, which therefore must not long-poll. */

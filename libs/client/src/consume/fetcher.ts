@@ -106,7 +106,7 @@ export class Fetcher {
       const idempotencyKey = newKey()
       this.#sentAt = performance.now()
       try {
-        const options = { deadline, waitMs, signal, idempotencyKey }
+        const options = { deadline, waitMs, signal, idempotencyKey, onFailure: this.#onFailure }
         const fetched = await (isInterruptible
           ? this.#consumeInterruptibly(fields, holding, options)
           : this.#consumeSharing(fields, holding, options))
@@ -166,7 +166,7 @@ export class Fetcher {
     return this.#consume(
       fields,
       { has_others: true },
-      { ...cleanupOptions(), idempotencyKey, isRetry: true },
+      { ...cleanupOptions(), idempotencyKey, isRetry: true, onFailure: this.#onFailure },
     ).catch(() => NOTHING)
   }
 
@@ -192,7 +192,7 @@ export class Fetcher {
       return this.#consume(fields, holding, options)
     try {
       // It is not one of the newer fields, which are dropped together: 0.4.0 rejects it, but needs `holding`.
-      return await this.#consume({ ...fields, share_last_attempts: true }, holding, options)
+      return await this.#consume({ share_last_attempts: true, ...fields }, holding, options)
     } catch (error) {
       if (!(error instanceof SluiceError) || error.response['field'] !== 'share_last_attempts') throw error
       this.#unsharedUntil = performance.now() + UNSHARED_MS
@@ -202,10 +202,7 @@ export class Fetcher {
 
   async #consume(fields: object, newer: object, options: RequestOptions): Promise<Fetched> {
     const body = { fields, newer }
-    const response = await postWithNewerFields(this.#registration, 'consumer/consume', body, {
-      ...options,
-      onFailure: this.#onFailure,
-    })
+    const response = await postWithNewerFields(this.#registration, 'consumer/consume', body, options)
     return response as unknown as Fetched
   }
 }

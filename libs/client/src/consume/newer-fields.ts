@@ -14,10 +14,11 @@ export async function postWithNewerFields(
   { fields, newer }: { readonly fields: object; readonly newer: object },
   options: RequestOptions,
 ): Promise<Reply> {
-  const body = { ...identity, ...fields }
+  // A literal that starts with a spread and adds properties gets a new hidden class each time, which is far slower.
+  const body = Object.assign({}, identity, fields)
   if (leases?.isLegacy !== false) return requests.post(path, body, options)
   try {
-    return await requests.post(path, { ...body, ...newer }, options)
+    return await requests.post(path, Object.assign({}, body, newer), options)
   } catch (error) {
     const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
     if (!isUnknown || !Object.hasOwn(newer, String(error.response['field']))) throw error

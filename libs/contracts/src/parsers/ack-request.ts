@@ -39,5 +39,5 @@ export function parseAckMessages(body: unknown): SettleMessagesRequest {
   const fields = new RequestFields(body, MESSAGES_FIELDS)
   const messages = ACK_IDS.parse(fields.value('ack_ids'), 'ack_ids')
   const logEpoch = fields.integer('log_epoch', OFFSETS)
-  return { ...consumerRequestOf(fields), messages, ...(logEpoch !== undefined && { logEpoch }) }
+  return { messages, ...consumerRequestOf(fields), ...(logEpoch !== undefined && { logEpoch }) }
 }

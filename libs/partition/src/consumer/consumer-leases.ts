@@ -188,8 +188,7 @@ export class ConsumerLeases {
 
   /** When the next lease or backoff ends, in milliseconds since the epoch. */
   nextExpiry(): number | undefined {
-    for (const { until } of this.#index.waiting()) return until
-    return undefined
+    return this.#index.nextExpiry
   }
 }
 

@@ -130,7 +130,7 @@ export class Consumer {
         const rejected = table.settle(operation, operation.messages, logStart)
         for (const one of operation.messages)
           if (one.to > cursor) rejected.push({ ...one, from: Math.max(one.from, cursor) })
-        return { ...this.#outcome(true), rejected }
+        return { changed: true, from: cursor, to: cursor, skipped: 0, rejected }
       }
       default:
         return unreachable(operation)

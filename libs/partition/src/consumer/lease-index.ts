@@ -109,6 +109,7 @@ export class LeaseIndex {
   /** In offset order. */
   heldBy(requestId: string): readonly LeaseRange[] {
     const held: LeaseRange[] = []
+    if (this.#leased.isEmpty) return held
     const [low, high] = [probe('leased', 0, 0, requestId), probe('leased', Infinity, 0, requestId)]
     this.#leased.forRange(low, high, false, (lease) => void held.push(lease))
     return held
@@ -173,6 +174,10 @@ export class LeaseIndex {
   /** The leases and backoffs that have not ended, earliest end first. */
   waiting(): Iterable<LeaseRange> {
     return this.#waiting.keys()
+  }
+
+  get nextExpiry(): number | undefined {
+    return this.#waiting.minKey()?.until
   }
 
   add(lease: Lease): void {

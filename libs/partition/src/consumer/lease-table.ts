@@ -91,8 +91,12 @@ export class LeaseTable {
   }
 
   leaseNew(operation: LeaseOf): void {
-    const { from, to, key, keys } = operation
-    const range = leased(ready(from, to, key), operation)
+    const { from, to, key, keys, requestId, attempt, at, until, isDead, isolation } = operation
+    // Every replica runs this for every delivery, and a literal is much faster than a spread.
+    const range: LeaseRange =
+      key === undefined && isDead === undefined && isolation === undefined
+        ? { state: 'leased', from, to, requestId, until, deliveries: 1, deliveredAt: [at], attempt }
+        : leased(ready(from, to, key), operation)
     this.add(keys === undefined ? range : { ...range, keys })
     this.#splitByKey(MULTI_KEYED_MAX)
   }

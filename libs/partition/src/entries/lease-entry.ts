@@ -70,7 +70,7 @@ export function encodeLease(operation: LeaseOperation): Uint8Array {
   const all = fieldsOf(operation)
   const [op] = all
   const fields = all.with(0, operation.consumerId)
-  const bytes = new Uint8Array(fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2))
+  const bytes = Buffer.allocUnsafe(fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2))
   bytes[0] = op > Op.SET_ASIDE ? LEASES : LEASE
   bytes[1] = op
   let at = 2
@@ -85,7 +85,7 @@ export function encodeLease(operation: LeaseOperation): Uint8Array {
       writeRequestId(bytes, at, field.requestId)
       at += REQUEST_ID_BYTES
     }
-  return bytes.slice(0, at)
+  return new Uint8Array(bytes.subarray(0, at))
 }
 
 /** Merges entries of one operation each, in order. The result requires feature level 5. */

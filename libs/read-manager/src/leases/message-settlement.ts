@@ -136,8 +136,8 @@ export class MessageSettlement {
   ): Promise<void> {
     const shares = new Map<string, Share>()
     // Every partition is looked up before anything is changed.
-    for (const message of messages) {
-      const { partition, deliveries } = message
+    for (const run of runsOf(messages)) {
+      const { partition, deliveries } = run[0]!
       const key = `${partition}/${deliveries}`
       let share = shares.get(key)
       if (share === undefined) {
@@ -150,7 +150,7 @@ export class MessageSettlement {
         }
         shares.set(key, share).set(commonKey, share)
       }
-      share.messages.push(message)
+      for (const message of run) share.messages.push(message)
     }
     const rejected: (readonly DeliveredMessage[])[] = []
     for (const left = [...new Set(shares.values())]; left.length > 0;) {
@@ -190,6 +190,18 @@ interface Share {
   readonly partition: PartitionInfo
   readonly settlement: Settlement
   readonly messages: DeliveredMessage[]
+}
+
+/** Splits messages wherever the partition or the delivery count changes. */
+function runsOf(messages: readonly DeliveredMessage[]): readonly (readonly DeliveredMessage[])[] {
+  const runs: DeliveredMessage[][] = []
+  let run: DeliveredMessage[] = []
+  for (const message of messages) {
+    const first = run[0]
+    if (first?.partition === message.partition && first.deliveries === message.deliveries) run.push(message)
+    else runs.push((run = [message]))
+  }
+  return runs
 }
 
 function messagesIn(

@@ -25,11 +25,13 @@ export interface Delivery {
   /** How long the next message is held by a rate limit, or in case earlier ones arrive. */
   readonly heldMs?: number | undefined
   /** Only with `ack: each`. See `LeasedMessages`. */
-  readonly leased?: {
-    readonly counts: ReadonlyMap<number, number>
-    readonly hasLast: boolean
-    readonly lastWaits: boolean
-  }
+  readonly leased?:
+    | {
+        readonly counts: ReadonlyMap<number, number>
+        readonly hasLast: boolean
+        readonly lastWaits: boolean
+      }
+    | undefined
   /** Used by a long poll if the partitions had no messages. */
   readonly watch: Watch
 }

@@ -90,6 +90,19 @@ describe('leased messages', () => {
     expect(await take(7)).toEqual([])
   })
 
+  test('are cut out of their batch if they are large, and less than half of it', async () => {
+    const values = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(2000))
+    await produce(...values)
+    const [few, most] = [await lease(1), await lease(2, { messagesMax: 3 })]
+    expect([few, most].map(({ batches }) => decodeRecords(batches[0]!).length)).toEqual([1, 4])
+    expect([few, most].flatMap(valuesOf)).toEqual(values)
+  })
+
+  test('end with the last batch that fits, once they fill half of the response', async () => {
+    for (const letter of 'ab') await produce(letter.repeat(6000))
+    expect(await take(1, { messagesMax: 9, bytesMax: 10_000 })).toEqual(['a'.repeat(6000)])
+  })
+
   const NACK = { kind: 'nack', afterMs: 0, error: '' } as const
 
   test('that are postponed keep their attempt and block their key, across a retry and a restart', async () => {

@@ -60,6 +60,15 @@ describe('the pages of a partition', () => {
     expect(pages.nextPageAt(60)).toBeUndefined()
   })
 
+  test('prefetch as much as was just read, up to a quarter of the cache', async () => {
+    const pages = new PartitionPages(new PageCache({ bytesMax: 480 }))
+    for (const from of [0, 40, 80, 120]) await pages.load(from, () => Promise.resolve(batches(from, 4)))
+    expect(pages.nextPageAt(45, 80)).toBeUndefined()
+    expect(pages.nextPageAt(45, 81)).toBe(160)
+    await pages.load(160, () => Promise.resolve(batches(160, 4)))
+    expect(pages.nextPageAt(45, 1000)).toBeUndefined()
+  })
+
   test('grow during a sequential read, and are small after a seek', async () => {
     const cache = new PageCache({ bytesMax: 32 * 1024 * 1024 })
     const pages = new PartitionPages(cache)

@@ -1,43 +1,32 @@
 import type { Delivery } from './delivery.js'
+import type { HeldDeliveries } from './held-deliveries.js'
 
 const CHECK_MS = 25
-
-/** The messages of one fetch response, and the monotonic time by which they should have started. */
-interface Deadline {
-  readonly deliveries: readonly Delivery[]
-  readonly dueAt: number
-}
 
 /** Detects prefetched messages that wait too long for a handler. Its timer runs only while messages wait. */
 export class PrefetchDeadlines {
   readonly #onOverdue: () => void
-  #deadlines: readonly Deadline[] = []
+  readonly #held: HeldDeliveries
   #timer: NodeJS.Timeout | undefined
 
   /** @param onOverdue called repeatedly while a prefetched message is overdue */
-  constructor(onOverdue: () => void) {
+  constructor(held: HeldDeliveries, onOverdue: () => void) {
+    this.#held = held
     this.#onOverdue = onOverdue
   }
 
   add(deliveries: readonly Delivery[], waitMsMax: number): void {
     if (deliveries.length === 0 || waitMsMax === Infinity) return
-    this.#deadlines = [
-      ...this.#deadlines.filter(isOpen),
-      { deliveries, dueAt: performance.now() + waitMsMax },
-    ]
+    const dueAt = performance.now() + waitMsMax
+    for (const delivery of deliveries) delivery.dueAt = dueAt
     this.#timer ??= setInterval(() => this.#check(), CHECK_MS).unref()
   }
 
   #check(): void {
-    const now = performance.now()
-    this.#deadlines = this.#deadlines.filter(isOpen)
-    if (this.#deadlines.some(({ dueAt }) => dueAt <= now)) this.#onOverdue()
-    if (this.#deadlines.length > 0) return
+    const { nextDueAt } = this.#held
+    if (nextDueAt <= performance.now()) this.#onOverdue()
+    if (nextDueAt < Infinity) return
     clearInterval(this.#timer)
     this.#timer = undefined
   }
-}
-
-function isOpen({ deliveries }: Deadline): boolean {
-  return deliveries.some(({ state }) => state === 'prefetched')
 }

@@ -23,7 +23,7 @@ export interface SurplusParts extends SettlementsParts {
  */
 export class Surplus {
   readonly #parts: SurplusParts
-  readonly #deadlines = new PrefetchDeadlines(() => this.releaseUnneeded())
+  readonly #deadlines: PrefetchDeadlines
   /** Separate from the consumer's other requests, because its next fetch has to wait only for these. */
   readonly #releases: Settlements
   /** The deliveries that are being released, and may still be handled if that is rejected. */
@@ -32,6 +32,7 @@ export class Surplus {
 
   constructor(parts: SurplusParts) {
     this.#parts = parts
+    this.#deadlines = new PrefetchDeadlines(parts.held, () => this.releaseUnneeded())
     this.#releases = new Settlements({
       ...parts,
       onUnreleased: (deliveries) => {

@@ -60,8 +60,8 @@ test.each([
   (_name, arbitrary, encode, decode) => {
     fc.assert(
       fc.property(arbitrary as fc.Arbitrary<never>, fc.nat(), (value, cut) => {
-        const written = encode(value)
-        expect(decode(written)).toEqual(value)
+        const written = Buffer.concat([encode(value)].flat())
+        expect(decode(new Uint8Array(written))).toEqual(value)
         try {
           decode(written.subarray(0, cut % written.length))
         } catch (error) {
@@ -83,8 +83,8 @@ test('a traced request has the layout that older managers read, with the trace a
 test('a tracestate is relayed unchanged, and does not hide the traceparent from older managers', () => {
   const [sample] = fc.sample(request, 1)
   const trace = { contentType: 'application/json', traceparent: TRACE, tracestate: 'ot=th:8;rv:1,shop=a "b"' }
-  const bytes = encodeRelayedRequest({ ...sample!, ...trace })
+  const bytes = Buffer.concat(encodeRelayedRequest({ ...sample!, ...trace }))
   expect(decodeRelayedRequest(bytes)).toMatchObject(trace)
   const contentType = new RegExp(`application/json; sluice-trace-state=[\\w-]+; sluice-trace=${TRACE}`)
-  expect(Buffer.from(bytes).toString('latin1')).toMatch(contentType)
+  expect(bytes.toString('latin1')).toMatch(contentType)
 })

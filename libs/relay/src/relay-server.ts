@@ -7,7 +7,7 @@ import {
   type RelayedRequest,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
-import { arrivalsSeen, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
+import { arrivalsSeen, type ByteParts, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
 import { FRAME_LIMITS } from './frame-limits.js'
 import { RelayMethod } from './relay-method.js'
 
@@ -105,7 +105,7 @@ export class RelayServer {
     await this.#rpc.close()
   }
 
-  #request(method: number, payload: Uint8Array, connection: RpcConnection): Uint8Array | Promise<Uint8Array> {
+  #request(method: number, payload: Uint8Array, connection: RpcConnection): ByteParts | Promise<ByteParts> {
     if (method === RelayMethod.CALL) {
       if (this.#isClosing) return encodeRelayedResponse(STOPPING)
       const response = this.#respond(decodeRelayedRequest(payload), connection)
@@ -121,7 +121,7 @@ export class RelayServer {
     return NO_RECEIPT
   }
 
-  async #respond(request: RelayedRequest, connection: RpcConnection): Promise<Uint8Array> {
+  async #respond(request: RelayedRequest, connection: RpcConnection): Promise<ByteParts> {
     const callers = this.#callersOf(connection)
     const caller = new OpenCaller(connection.isClosed)
     callers.set(request.attempt, caller)

@@ -1,4 +1,6 @@
 import type { Duplex } from 'node:stream'
+import type { ByteParts } from '@sluice/foundation'
+import { readDirectly } from './direct-reads.js'
 import { EMPTY, type Frame, FrameKind, FrameParser, frameSizeBytes, packFrames } from './frame.js'
 import type { RpcLimits } from './limits.js'
 import { RpcError } from './rpc-error.js'
@@ -15,7 +17,7 @@ export class Connection {
   readonly #limits: RpcLimits
   readonly #version: number
   readonly #onClose: (error: Error) => void
-  #queue: Frame[] = []
+  #queue: Frame<ByteParts>[] = []
   #queuedBytes = 0
   #flushing: NodeJS.Immediate | undefined
   #lastHeard = performance.now()
@@ -32,7 +34,6 @@ export class Connection {
     /** Called once, whichever side closed the connection. */
     readonly onClose: (error: Error) => void
   }) {
-    this.#socket = parts.socket
     this.#limits = parts.limits
     this.#version = parts.version
     this.#onClose = parts.onClose
@@ -42,14 +43,18 @@ export class Connection {
       if (frame.kind === FrameKind.PING) this.send({ ...frame, kind: FrameKind.PONG })
       else if (frame.kind !== FrameKind.PONG) parts.onFrame(frame)
     })
-    this.#socket.on('data', (chunk: Uint8Array) => {
-      if (this.#closed) return
-      this.#lastHeard = performance.now()
-      try {
-        parser.push(chunk)
-      } catch (error) {
-        this.close(error as Error)
-      }
+    this.#socket = readDirectly(parts.socket, {
+      room: () => parser.room,
+      receive: (bytes) => {
+        if (this.#closed) return
+        this.#lastHeard = performance.now()
+        try {
+          if (typeof bytes === 'number') parser.advance(bytes)
+          else parser.push(bytes)
+        } catch (error) {
+          this.close(error as Error)
+        }
+      },
     })
     this.#socket.on('error', (error) => this.close(error))
     this.#socket.on('end', () => this.close(new Error('the peer ended the connection')))
@@ -67,7 +72,7 @@ export class Connection {
    * Queues a frame, whose payload must not be modified until it is sent. Returns false if the buffer is full or the
    * connection is closed.
    */
-  send(frame: Frame): boolean {
+  send(frame: Frame<ByteParts>): boolean {
     const size = frameSizeBytes(frame.payload)
     if (this.#closed || this.bufferedBytes + size > this.#limits.writeBufferBytesMax) return false
     this.#queue.push(frame)

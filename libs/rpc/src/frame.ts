@@ -1,4 +1,4 @@
-import { unwrittenBytes } from '@sluice/foundation'
+import { type ByteParts, partsOf, sizeOfParts, unwrittenBytes } from '@sluice/foundation'
 import { protocolName } from './protocol.js'
 import { RpcError } from './rpc-error.js'
 
@@ -16,20 +16,20 @@ const LENGTH_BYTES = 4
 const HEADER_BYTES = 8
 const KIND_MAX = FrameKind.PONG
 
-export interface Frame {
+export interface Frame<Payload extends ByteParts = Uint8Array> {
   readonly kind: FrameKind
   readonly method: number
   /** Matches a response to its request. It is 0 in other frames. */
   readonly id: number
   /** In a received frame, it is a view of memory that is never reused, so it may be kept. */
-  readonly payload: Uint8Array
+  readonly payload: Payload
 }
 
 export const EMPTY = new Uint8Array(0)
 
 /** Returns the size on the wire of a frame with this payload. */
-export function frameSizeBytes(payload: Uint8Array): number {
-  return LENGTH_BYTES + HEADER_BYTES + payload.length
+export function frameSizeBytes(payload: ByteParts): number {
+  return LENGTH_BYTES + HEADER_BYTES + sizeOfParts(payload)
 }
 
 /** Returns the largest payload that a receiver with this frame size limit accepts. */
@@ -37,41 +37,42 @@ export function payloadBytesMax(frameBytesMax: number): number {
   return frameBytesMax - HEADER_BYTES
 }
 
-/** Payloads of at least this size are sent without copying. Smaller ones are cheaper to copy into one buffer. */
-const COPIED_BELOW_BYTES = 16 * 1024
+/** Parts of at least this size are sent without copying. Smaller ones are cheaper to copy into one buffer. */
+const COPIED_BELOW_BYTES = 8 * 1024
 
 /** Encodes frames into as few chunks as possible without copying large payloads. */
-export function packFrames(frames: readonly Frame[], version: number): readonly Uint8Array[] {
-  let copiedBytes = 0
-  for (const { payload } of frames) copiedBytes += frameSizeBytes(isCopied(payload) ? payload : EMPTY)
+export function packFrames(frames: readonly Frame<ByteParts>[], version: number): readonly Uint8Array[] {
+  let copiedBytes = frames.length * (LENGTH_BYTES + HEADER_BYTES)
+  for (const { payload } of frames)
+    for (const { length } of partsOf(payload)) if (length < COPIED_BELOW_BYTES) copiedBytes += length
   const slab = Buffer.allocUnsafe(copiedBytes)
   const chunks: Uint8Array[] = []
   let start = 0
   let at = 0
   for (const frame of frames) {
-    at = writeFrame(slab, at, frame, version)
-    if (isCopied(frame.payload)) continue
-    chunks.push(slab.subarray(start, at), frame.payload)
-    start = at
+    at = writeHeader(slab, at, frame, version)
+    for (const part of partsOf(frame.payload)) {
+      if (part.length < COPIED_BELOW_BYTES) {
+        slab.set(part, at)
+        at += part.length
+        continue
+      }
+      if (start < at) chunks.push(slab.subarray(start, at))
+      chunks.push(part)
+      start = at
+    }
   }
   if (start < at) chunks.push(start === 0 ? slab : slab.subarray(start))
   return chunks
 }
 
-function isCopied(payload: Uint8Array): boolean {
-  return payload.length < COPIED_BELOW_BYTES
-}
-
-/** Returns the next offset. For a large payload, it writes only the header. */
-function writeFrame(into: Buffer, at: number, frame: Frame, version: number): number {
-  into.writeUInt32LE(HEADER_BYTES + frame.payload.length, at)
+/** Returns the offset of the payload. */
+function writeHeader(into: Buffer, at: number, frame: Frame<ByteParts>, version: number): number {
+  into.writeUInt32LE(HEADER_BYTES + sizeOfParts(frame.payload), at)
   into[at + 4] = frame.kind
   into[at + 5] = versionByte(version)
   into.writeUInt16LE(frame.method, at + 6)
-  into.writeUInt32LE(frame.id, at + 8)
-  if (!isCopied(frame.payload)) return at + LENGTH_BYTES + HEADER_BYTES
-  into.set(frame.payload, at + LENGTH_BYTES + HEADER_BYTES)
-  return at + frameSizeBytes(frame.payload)
+  return into.writeUInt32LE(frame.id, at + 8)
 }
 
 /** Reads a u32 without a DataView, which would take longer to create than reading the whole header. */
@@ -105,6 +106,28 @@ export class FrameParser {
     while (at < chunk.length) at = this.#filled > 0 ? this.#continue(chunk, at) : this.#begin(chunk, at)
   }
 
+  /** The missing part of a frame that has partly arrived. Bytes can be written there instead of being pushed. */
+  get room(): Uint8Array | undefined {
+    return this.#filled < this.#partial.length ? this.#partial.subarray(this.#filled) : undefined
+  }
+
+  /**
+   * Accepts the bytes that were written to the start of `room`.
+   * @throws RpcError PROTOCOL
+   */
+  advance(count: number): void {
+    const bytes = this.#partial
+    this.#filled += count
+    if (this.#filled < bytes.length) return
+    if (bytes.length === LENGTH_BYTES) {
+      this.#keep(bytes, 0)
+      return
+    }
+    this.#partial = EMPTY
+    this.#filled = 0
+    this.#hand(bytes, 0, bytes.length)
+  }
+
   /** Emits every complete frame in the chunk, starting at a frame boundary, and buffers the rest. */
   #begin(chunk: Uint8Array, start: number): number {
     let at = start
@@ -131,19 +154,7 @@ export class FrameParser {
   #continue(chunk: Uint8Array, at: number): number {
     const taken = Math.min(this.#partial.length - this.#filled, chunk.length - at)
     this.#partial.set(chunk.subarray(at, at + taken), this.#filled)
-    this.#filled += taken
-    if (this.#filled < this.#partial.length) return at + taken
-    if (this.#partial.length === LENGTH_BYTES) {
-      const length = this.#checkedLength(u32At(this.#partial, 0))
-      const whole = unwrittenBytes(LENGTH_BYTES + length)
-      whole.set(this.#partial)
-      this.#partial = whole
-      return at + taken
-    }
-    const frame = this.#partial
-    this.#partial = EMPTY
-    this.#filled = 0
-    this.#hand(frame, 0, frame.length)
+    this.advance(taken)
     return at + taken
   }
 

@@ -1,4 +1,4 @@
-import { messageOf } from '@sluice/foundation'
+import { type ByteParts, messageOf, sizeOfParts } from '@sluice/foundation'
 import type { Connection } from './connection.js'
 import { type Frame, FrameKind, payloadBytesMax } from './frame.js'
 import type { RpcLimits } from './limits.js'
@@ -8,13 +8,13 @@ const encoder = new TextEncoder()
 
 /** Handles the requests of one connection concurrently, up to the in-flight limit. */
 export class RequestResponder {
-  readonly #handle: (request: Frame) => Uint8Array | Promise<Uint8Array>
+  readonly #handle: (request: Frame) => ByteParts | Promise<ByteParts>
   readonly #encodeError: (error: unknown) => Readonly<Record<string, unknown>>
   readonly #limits: RpcLimits
   #inFlight = 0
 
   constructor(parts: {
-    readonly handle: (request: Frame) => Uint8Array | Promise<Uint8Array>
+    readonly handle: (request: Frame) => ByteParts | Promise<ByteParts>
     readonly encodeError: (error: unknown) => Readonly<Record<string, unknown>>
     readonly limits: RpcLimits
   }) {
@@ -32,14 +32,14 @@ export class RequestResponder {
     }
     try {
       const response = this.#handle(request)
-      if (response instanceof Uint8Array) this.#respond(connection, request, response)
+      if ('length' in response) this.#respond(connection, request, response)
       else void this.#await(connection, request, response)
     } catch (error) {
       this.#fail(connection, request, error)
     }
   }
 
-  async #await(connection: Connection, request: Frame, response: Promise<Uint8Array>): Promise<void> {
+  async #await(connection: Connection, request: Frame, response: Promise<ByteParts>): Promise<void> {
     this.#inFlight++
     try {
       this.#respond(connection, request, await response)
@@ -50,9 +50,10 @@ export class RequestResponder {
     }
   }
 
-  #respond(connection: Connection, request: Frame, payload: Uint8Array): void {
+  #respond(connection: Connection, request: Frame, payload: ByteParts): void {
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
-    if (payload.length <= payloadMax) this.#send(connection, request, FrameKind.RESPONSE, payload)
+    const sizeBytes = sizeOfParts(payload)
+    if (sizeBytes <= payloadMax) this.#send(connection, request, FrameKind.RESPONSE, payload)
     // An oversized frame would close the connection, and fail all other requests on it.
     else
       this.#fail(
@@ -60,7 +61,7 @@ export class RequestResponder {
         request,
         new RpcError(
           'PROTOCOL',
-          `a response of ${payload.length} bytes exceeds the limit of ${payloadMax} bytes`,
+          `a response of ${sizeBytes} bytes exceeds the limit of ${payloadMax} bytes`,
           {
             outcome: 'unknown',
           },
@@ -89,7 +90,7 @@ export class RequestResponder {
     this.#send(connection, request, FrameKind.ERROR, encoder.encode(JSON.stringify(json)))
   }
 
-  #send(connection: Connection, request: Frame, kind: FrameKind, payload: Uint8Array): void {
+  #send(connection: Connection, request: Frame, kind: FrameKind, payload: ByteParts): void {
     const sent = connection.send({ kind, method: request.method, id: request.id, payload })
     // The caller is not reading. Close the connection, so that it does not wait for the dropped response.
     if (!sent) connection.close(new Error('the write buffer is full: the peer is not reading its responses'))

@@ -1,7 +1,7 @@
 import http from 'node:http'
 import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
-import { backoffMs, type Random, toError } from '@sluice/foundation'
+import { backoffMs, type ByteParts, type Random, sizeOfParts, toError } from '@sluice/foundation'
 import { Connection } from './connection.js'
 import { CallerProof } from './caller-proof.js'
 import { type Frame, FrameKind, frameSizeBytes, payloadBytesMax } from './frame.js'
@@ -54,7 +54,7 @@ export class RpcLink {
   readonly #pending = new PendingRequests()
   #connection: Connection | undefined
   /** Requests that are waiting for the current connection attempt, in submission order. */
-  #unsent: Frame[] = []
+  #unsent: Frame<ByteParts>[] = []
   #unsentBytes = 0
   #retries = 0
   #reconnect: NodeJS.Timeout | undefined
@@ -80,13 +80,13 @@ export class RpcLink {
    */
   async request(
     method: number,
-    payload: Uint8Array,
+    payload: ByteParts,
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
   ): Promise<Uint8Array> {
     const { signal, timeoutMs } = options
     if (this.#closed) throw closedError('no')
     if (signal?.aborted) throw toError(signal.reason)
-    const rejection = this.#rejection(payload)
+    const rejection = this.#rejection(sizeOfParts(payload))
     if (rejection !== undefined) throw rejection
     const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined })
     this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload })
@@ -101,8 +101,8 @@ export class RpcLink {
   }
 
   /** Sends a one-way message. Returns false if it was dropped: not connected, too large, or the buffer is full. */
-  send(method: number, payload: Uint8Array): boolean {
-    if (payload.length > payloadBytesMax(this.#limits.frameBytesMax)) return false
+  send(method: number, payload: ByteParts): boolean {
+    if (sizeOfParts(payload) > payloadBytesMax(this.#limits.frameBytesMax)) return false
     return this.#connection?.send({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
   }
 
@@ -124,13 +124,13 @@ export class RpcLink {
     return Promise.resolve()
   }
 
-  #rejection(payload: Uint8Array): RpcError | undefined {
+  #rejection(sizeBytes: number): RpcError | undefined {
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
     // The peer would close the connection on an oversized frame, which would fail all other requests.
-    if (payload.length > payloadMax)
+    if (sizeBytes > payloadMax)
       return new RpcError(
         'PROTOCOL',
-        `a request of ${payload.length} bytes exceeds the limit of ${payloadMax} bytes`,
+        `a request of ${sizeBytes} bytes exceeds the limit of ${payloadMax} bytes`,
         {
           outcome: 'no',
         },
@@ -141,7 +141,7 @@ export class RpcLink {
     return undefined
   }
 
-  #dispatch(frame: Frame): void {
+  #dispatch(frame: Frame<ByteParts>): void {
     const connection = this.#connection
     if (connection === undefined) {
       const size = frameSizeBytes(frame.payload)
@@ -166,7 +166,7 @@ export class RpcLink {
     )
   }
 
-  #takeUnsent(): readonly Frame[] {
+  #takeUnsent(): readonly Frame<ByteParts>[] {
     const frames = this.#unsent
     this.#unsent = []
     this.#unsentBytes = 0

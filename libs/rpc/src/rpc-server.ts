@@ -1,6 +1,7 @@
 import type { IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
+import type { ByteParts } from '@sluice/foundation'
 import { ClusterSecrets, freshNonce, PROOF_BYTES } from './cluster-secrets.js'
 import { Connection, endWithin } from './connection.js'
 import { FrameKind } from './frame.js'
@@ -34,7 +35,7 @@ export interface RpcHandlers {
     payload: Uint8Array,
     peer: RpcPeer,
     connection: RpcConnection,
-  ): Uint8Array | Promise<Uint8Array>
+  ): ByteParts | Promise<ByteParts>
   /** Handles a one-way message. An exception closes the connection. */
   message(method: number, payload: Uint8Array, peer: RpcPeer, connection: RpcConnection): void
 }

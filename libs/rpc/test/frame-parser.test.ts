@@ -41,6 +41,38 @@ describe('a stream of frames', () => {
     )
   })
 
+  test("is parsed the same when its bytes are written into the parser's room", () => {
+    fc.assert(
+      fc.property(
+        fc.array(frameArbitrary, { maxLength: 8 }),
+        fc.integer({ min: 1, max: 40 }),
+        (frames, step) => {
+          const bytes = encode(frames)
+          const got: Frame[] = []
+          const parser = new FrameParser(1000, 2, (frame) => got.push(frame))
+          for (let at = 0; at < bytes.length;) {
+            const { room } = parser
+            const chunk = bytes.slice(at, at + Math.min(step, room?.length ?? step))
+            room?.set(chunk)
+            if (room === undefined) parser.push(chunk)
+            else parser.advance(chunk.length)
+            at += chunk.length
+          }
+          expect(got).toEqual(frames)
+        },
+      ),
+      { seed: 48 },
+    )
+  })
+
+  test('has the same bytes when a payload is sent in parts', () => {
+    const parts = [3, 20_000, 30_000, 0, 5].map((size, i) => Buffer.alloc(size, i))
+    const frame = { kind: FrameKind.REQUEST, method: 1, id: 7 }
+    const chunks = packFrames([{ ...frame, payload: parts }], 2)
+    expect(Buffer.concat(chunks).equals(encode([{ ...frame, payload: Buffer.concat(parts) }]))).toBe(true)
+    expect(chunks).toContain(parts[1])
+  })
+
   test('is parsed the same byte by byte', () => {
     const frames: Frame[] = [
       { kind: FrameKind.REQUEST, method: 1, id: 7, payload: new Uint8Array([1, 2, 3]) },

@@ -68,7 +68,7 @@ export function relayedRequests(
       parts.tracing?.current?.describe(attributesOfInput(input))
       const { body, receipt = NO_RECEIPT } = await route(input, request, caller)
       counts.responded(200, secondsSince(startedMs))
-      return { status: 200, isProblem: false, headers, receipt, body }
+      return { status: 200, isProblem: false, isBinary: isBinary(request), headers, receipt, body }
     } catch (error) {
       // The client has disconnected, so the error is neither logged nor counted as a failure.
       if (caller.gone && error instanceof BrokerError) {
@@ -83,11 +83,11 @@ export function relayedRequests(
       return response
     }
   }
-  const handle: RelayHandler = (request, caller) =>
-    request.contentType === BINARY_BODY_TYPE
-      ? respond(request, caller).then((response) => ({ ...response, isBinary: true }))
-      : respond(request, caller)
-  return parts.tracing === undefined ? handle : tracedRelay(handle, parts.tracing)
+  return parts.tracing === undefined ? respond : tracedRelay(respond, parts.tracing)
+}
+
+function isBinary({ contentType }: RelayedRequest): true | undefined {
+  return contentType === BINARY_BODY_TYPE || undefined
 }
 
 function secondsSince(startedMs: number): number {
@@ -120,5 +120,12 @@ function failed(
     wantsProblem: request.wantsProblem,
     url: request.path,
   })
-  return { status, isProblem: request.wantsProblem, headers, receipt: NO_RECEIPT, body: Buffer.from(body) }
+  return {
+    status,
+    isProblem: request.wantsProblem,
+    isBinary: isBinary(request),
+    headers,
+    receipt: NO_RECEIPT,
+    body: Buffer.from(body),
+  }
 }

@@ -1,3 +1,4 @@
+import { type ByteParts, partsOf } from '@sluice/foundation'
 import { BinaryReader, BinaryWriter } from './binary.js'
 
 export interface RelayedRequest {
@@ -28,13 +29,13 @@ export interface RelayedRequest {
   readonly body: Uint8Array
 }
 
-export interface RelayedResponse {
+export interface RelayedResponse<Body extends ByteParts = Uint8Array> {
   /** HTTP status. */
   readonly status: number
   /** The body is RFC 9457 problem details instead of plain JSON. */
   readonly isProblem: boolean
   /** The manager understood the request's binary body. A 0.3.0 manager rejects such a request without setting it. */
-  readonly isBinary?: true
+  readonly isBinary?: true | undefined
   /** Additional response headers, as alternating names and values. */
   readonly headers: readonly string[]
   /**
@@ -43,7 +44,7 @@ export interface RelayedResponse {
    */
   readonly receipt: Uint8Array
   /** The JSON body. After decoding, it is a view of the received buffer. */
-  readonly body: Uint8Array
+  readonly body: Body
 }
 
 /** The flag bits of an encoded relayed request. */
@@ -66,7 +67,7 @@ const NO_HEADERS: readonly string[] = []
 const TRACE_PARAMETER =
   /(?:; sluice-trace-state=([\w-]+))?; sluice-trace=(00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2})$/
 
-export function encodeRelayedRequest(request: RelayedRequest): Uint8Array {
+export function encodeRelayedRequest(request: RelayedRequest): readonly Uint8Array[] {
   const { path, authorization } = request
   const contentType = contentTypeWithTrace(request)
   const hasOwnLogId = request.logId !== request.requestId
@@ -78,12 +79,12 @@ export function encodeRelayedRequest(request: RelayedRequest): Uint8Array {
     (hasOwnLogId ? OWN_LOG_ID : 0)
   const idBytes = hasOwnLogId ? 32 : 16
   const texts = Buffer.byteLength(path) + Buffer.byteLength(contentType) + Buffer.byteLength(authorization)
-  const writer = new BinaryWriter(idBytes + 8 + 1 + 12 + texts + request.body.length)
+  const writer = new BinaryWriter(idBytes + 8 + 1 + 12 + texts)
     .requestId(request.requestId)
     .natural(request.attempt)
     .u8(flags)
   if (hasOwnLogId) writer.requestId(request.logId)
-  return writer.text(path).text(contentType).text(authorization).raw(request.body).bytes
+  return [writer.text(path).text(contentType).text(authorization).bytes, request.body]
 }
 
 function contentTypeWithTrace({ contentType, traceparent, tracestate = '' }: RelayedRequest): string {
@@ -120,16 +121,16 @@ export function decodeRelayedRequest(bytes: Uint8Array): RelayedRequest {
   }
 }
 
-export function encodeRelayedResponse(response: RelayedResponse): Uint8Array {
+export function encodeRelayedResponse(response: RelayedResponse<ByteParts>): readonly Uint8Array[] {
   const { status, isProblem, receipt, body } = response
   // Most responses have no additional headers. A header never contains a line break.
   const headers = response.headers.length === 0 ? undefined : Buffer.from(response.headers.join('\n'))
   const headersBytes = headers === undefined ? 0 : 4 + headers.length
-  const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length + body.length)
+  const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length)
     .u32(status)
     .u8((isProblem ? PROBLEM : 0) | (headers === undefined ? 0 : HEADERS) | (response.isBinary ? BINARY : 0))
   if (headers !== undefined) writer.u32(headers.length).raw(headers)
-  return writer.u32(receipt.length).raw(receipt).raw(body).bytes
+  return [writer.u32(receipt.length).raw(receipt).bytes, ...partsOf(body)]
 }
 
 /** @throws BrokerError INVALID_REQUEST */
@@ -140,7 +141,7 @@ export function decodeRelayedResponse(bytes: Uint8Array): RelayedResponse {
   return {
     status,
     isProblem: (flags & PROBLEM) !== 0,
-    ...((flags & BINARY) === 0 ? {} : { isBinary: true }),
+    isBinary: (flags & BINARY) === 0 ? undefined : true,
     headers: (flags & HEADERS) === 0 ? NO_HEADERS : reader.text().split('\n'),
     receipt: reader.bytes(reader.u32()),
     body: reader.rest(),

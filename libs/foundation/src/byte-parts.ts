@@ -1,0 +1,10 @@
+/** Bytes to send, whole or in consecutive parts. Parts save copying a large body to put a header before it. */
+export type ByteParts = Uint8Array | readonly Uint8Array[]
+
+export function partsOf(bytes: ByteParts): readonly Uint8Array[] {
+  return ArrayBuffer.isView(bytes) ? [bytes] : bytes
+}
+
+export function sizeOfParts(bytes: ByteParts): number {
+  return ArrayBuffer.isView(bytes) ? bytes.length : bytes.reduce((sum, part) => sum + part.length, 0)
+}

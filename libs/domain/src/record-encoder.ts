@@ -1,5 +1,5 @@
 import { crc32c } from '@node-rs/crc32'
-import { invariant } from '@sluice/foundation'
+import { invariant, unwrittenBytes } from '@sluice/foundation'
 import { varlongSize, writeVarlong } from './byte-reader.js'
 import {
   ATTRIBUTES_AT,
@@ -99,7 +99,7 @@ function encode(
     size += varlongSize(sized.bodyBytes) + sized.bodyBytes
     if (record.timestamp > maxTimestamp) maxTimestamp = record.timestamp
   }
-  const bytes = new Uint8Array(size)
+  const bytes = unwrittenBytes(size).fill(0, 0, BATCH_HEADER_BYTES)
   const view = viewOf(bytes)
   view.setBigInt64(BASE_OFFSET_AT, 0n)
   view.setInt32(BATCH_LENGTH_AT, size - LENGTH_OVERHEAD_BYTES)

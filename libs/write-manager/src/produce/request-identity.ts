@@ -1,6 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { type MessageInput, readRequestFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
+import { sizeOfParts } from '@sluice/foundation'
 import type { FastifyRequest } from 'fastify'
 
 /**
@@ -8,6 +9,8 @@ import type { FastifyRequest } from 'fastify'
  * of its key, value and headers.
  */
 const LAYOUT_BYTES = 16
+/** Fields below this average size are faster to copy into one buffer than to hash one by one. */
+const JOINED_BELOW_BYTES = 768
 
 export interface RequestIdentity {
   /** 32 hex digits. */
@@ -70,7 +73,7 @@ export function sharedIdempotencyKey(
   messages: readonly MessageInput[],
   { places, records }: { readonly places: readonly number[]; readonly records: readonly RecordData[] },
 ): string {
-  // The lengths keep the fields apart. One buffer is much faster to hash than three for each message.
+  // The lengths keep the fields apart.
   const layout = new DataView(new ArrayBuffer(places.length * LAYOUT_BYTES))
   const content: Uint8Array[] = [new Uint8Array(layout.buffer)]
   const add = (at: number, field: Uint8Array | null): void => {
@@ -85,7 +88,8 @@ export function sharedIdempotencyKey(
     add(at + 8, records[i]!.value)
     add(at + 12, fields === '' ? null : Buffer.from(fields))
   }
-  return digest(`s/${requestId}/${places.length}/`, Buffer.concat(content))
+  const isSmall = sizeOfParts(content) < content.length * JOINED_BELOW_BYTES
+  return digest(`s/${requestId}/${places.length}/`, ...(isSmall ? [Buffer.concat(content)] : content))
 }
 
 /** @param places the messages' indexes in the request: ascending, and at least one */

@@ -38,6 +38,7 @@ export class TopicProducer {
   readonly #parts: TopicProducerParts
   readonly #sender: BatchSender
   #queue: Waiting[] = []
+  #unsentBytes = 0
   /** The newest unfinished publish of each `scheduleId`. The promises never reject. */
   readonly #scheduled = new Map<string, Promise<void>>()
   #queuedCount = 0
@@ -68,6 +69,7 @@ export class TopicProducer {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
     this.#queuedCount++
+    this.#unsentBytes += sizeBytes
     const result = new Promise<PublishResult>((resolve, reject) => {
       const deadline = performance.now() + limits.timeoutMs
       this.#queue.push({
@@ -140,9 +142,9 @@ export class TopicProducer {
   }
 
   get #isBatchFull(): boolean {
-    return (
-      this.#queue.length >= this.#parts.limits.batchMessagesMax && this.#queue[0]!.blockedBy === undefined
-    )
+    const { batchMessagesMax, batchBytesMax } = this.#parts.limits
+    const isFull = this.#queue.length >= batchMessagesMax || this.#unsentBytes >= batchBytesMax
+    return isFull && this.#queue[0]!.blockedBy === undefined
   }
 
   async #untilFullOrSent({ sent }: Flight<Waiting>): Promise<void> {
@@ -194,6 +196,7 @@ export class TopicProducer {
       const { sizeBytes, blockedBy } = this.#queue[count]!
       bytes += sizeBytes
       if (blockedBy !== undefined || (count > 0 && bytes > batchBytesMax)) break
+      this.#unsentBytes -= sizeBytes
       count++
     }
     return this.#queue.splice(0, count)

@@ -41,6 +41,12 @@ const common = {
   metafile: true,
   logLevel: 'warning',
 }
+const clientOptions = {
+  ...common,
+  entryPoints: [`${client}/index.js`],
+  // The client does not need the native addon of `ws`, which would get in the way of users' bundlers.
+  define: { 'process.env.WS_NO_BUFFER_UTIL': 'true' },
+}
 
 rmSync(out, { recursive: true, force: true })
 const bundles = await Promise.all([
@@ -51,12 +57,11 @@ const bundles = await Promise.all([
     splitting: true,
     chunkNames: 'apps/shared/dist/[name]-[hash]',
     format: 'esm',
-    external: [...Object.keys(packageOf('.').dependencies), ...NEVER_LOADED],
+    external: [...Object.keys(packageOf('.').dependencies), 'bufferutil', ...NEVER_LOADED],
     banner: requireBanner('import.meta.url'),
   }),
   build({
-    ...common,
-    entryPoints: [`${client}/index.js`],
+    ...clientOptions,
     outdir: join(out, client),
     format: 'esm',
     // Users may rebundle the client as CommonJS, which has no `import.meta`. It requires only built-ins, so any path
@@ -64,8 +69,7 @@ const bundles = await Promise.all([
     banner: requireBanner('process.execPath'),
   }),
   build({
-    ...common,
-    entryPoints: [`${client}/index.js`],
+    ...clientOptions,
     outdir: join(out, clientForRequire),
     format: 'cjs',
   }),

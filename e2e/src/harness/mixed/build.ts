@@ -123,7 +123,7 @@ function bundle(build: Build): void {
     bundle: true,
     platform: 'node',
     format: 'esm',
-    external: ['@bokuweb/zstd-wasm', '@node-rs/crc32', 'lz4-napi', 'pg-native', 'snappy'],
+    external: ['@bokuweb/zstd-wasm', '@node-rs/crc32', 'bufferutil', 'lz4-napi', 'pg-native', 'snappy'],
     banner: {
       js: "import{createRequire as makeRequire}from'node:module';const require=makeRequire(import.meta.url);",
     },

@@ -12,6 +12,7 @@ import {
   type RequestFrame,
   type ServerFrame,
 } from './frames.js'
+import { maskMessage } from './masked-message.js'
 
 /** The WebSocket subprotocol. A load balancer that supports it names it in the response header `OFFER_HEADER`. */
 export const PROTOCOL = 'sluice.v1'
@@ -144,8 +145,14 @@ export class Connection {
     const frames = this.#queue
     this.#queue = []
     this.#queuedBytes = 0
-    if (frames.length > 0 && this.#webSocket.readyState === WebSocket.OPEN)
-      this.#webSocket.send(frames.length === 1 ? frames[0]! : Buffer.concat(frames))
+    if (frames.length === 0 || this.#webSocket.readyState !== WebSocket.OPEN) return
+    const message = frames.length === 1 ? frames[0]! : Buffer.concat(frames)
+    // Without compression, `ws` writes each of its own frames at once, so this cannot interrupt one.
+    const socket = this.#socket!
+    socket.cork()
+    socket.write(maskMessage(message))
+    socket.write(message)
+    socket.uncork()
   }
 
   #received(message: Buffer): void {

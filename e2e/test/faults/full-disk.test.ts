@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
@@ -48,7 +49,7 @@ beforeAll(async () => {
   sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
   closers.add('client', () => sluice.close())
   for (const job of ['good', 'bad']) await sluice.publish('jobs', job)
-  for (let i = 0; i < 60; i++) await sluice.publish('bulk', 'b'.repeat(MIB / 2))
+  for (let i = 0; i < 60; i++) await sluice.publish('bulk', randomBytes(MIB / 4).toString('hex'))
   producerId = await cluster.api.registerProducer('probe')
   await setFree(150)
   await eventually('publishing stops', async () => (await publish()).status !== 200)

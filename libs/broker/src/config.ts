@@ -1,7 +1,12 @@
 import { statfsSync } from 'node:fs'
 import { type AccessSettings, readAccessSettings } from '@sluice/access'
 import type { ClusterSettings } from '@sluice/metadata'
-import { CRASH_SAFETY_SETTINGS, type CrashSafetySetting } from '@sluice/persistence'
+import {
+  type Compression,
+  COMPRESSIONS,
+  CRASH_SAFETY_SETTINGS,
+  type CrashSafetySetting,
+} from '@sluice/persistence'
 import { checkRootCertificate } from '@sluice/postgres'
 import {
   type PublicAccess,
@@ -30,6 +35,7 @@ export interface BrokerConfig {
   readonly databasePoolMax: number
   /** PostgreSQL durability settings that are allowed to be off, although a crash can then lose messages. */
   readonly databaseMayBeOff: readonly CrashSafetySetting[]
+  readonly compression: Compression
   /** Set with `brokerId` and `bootstrap` on bootstrap members. Any other broker waits to be added to a cluster. */
   readonly clusterId: string
   readonly brokerId: number
@@ -88,6 +94,10 @@ function onReadableDisk(directory: string): string {
   return directory
 }
 
+export function readCompression(reader: EnvReader): Compression {
+  return reader.choice('BROKER_COMPRESSION', COMPRESSIONS, 'auto')
+}
+
 export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
   const reader = new EnvReader(env)
   const host = reader.string('BROKER_HOST', { fallback: '127.0.0.1' })
@@ -103,6 +113,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     databaseDirectory: reader.parse('BROKER_DATABASE_DIR', onReadableDisk, '') || undefined,
     databasePoolMax: reader.integer('BROKER_DATABASE_POOL_MAX', { min: 2, max: 100, fallback: 6 }),
     databaseMayBeOff: reader.parse('BROKER_DATABASE_MAY_BE_OFF', parseCrashSafetySettings, []),
+    compression: readCompression(reader),
     clusterId: reader.string('SLUICE_CLUSTER_ID', { fallback: '' }),
     brokerId: reader.integer('BROKER_ID', { min: 0, max: 2 ** 31, fallback: 0 }),
     bootstrap: reader.parse('SLUICE_BOOTSTRAP_BROKERS', parseBrokers, []),

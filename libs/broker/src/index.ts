@@ -2,6 +2,7 @@ import { openTracing, type StartService } from '@sluice/service'
 import { Broker } from './broker.js'
 import { readBrokerConfig } from './config.js'
 
+export { readCompression } from './config.js'
 export type { BackedUpPartition } from './backup/restored-partition.js'
 export { markRestored } from './joining/node-identity.js'
 export { type BackupContents, restoreBroker } from './restore-broker.js'

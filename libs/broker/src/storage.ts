@@ -9,6 +9,7 @@ import {
   isUnused,
   migrateDatabase,
   openDatabase,
+  setCompression,
 } from '@sluice/persistence'
 import {
   type OpenedLog,
@@ -85,6 +86,8 @@ async function connect(needs: Needs): Promise<Pick<Storage, 'database' | 'batche
     poolMax: Math.max(2, config.databasePoolMax - readersMax),
   })
   closers.add('database', () => database.destroy())
+  const compression = await setCompression(database, config.compression)
+  logger.info({ compression }, 'opened the database')
   const batches = new BatchReader({ ...connections, poolMax: readersMax })
   closers.add('database readers', () => batches.close())
   return { database, batches }

@@ -3,6 +3,7 @@ import { pipeline } from 'node:stream/promises'
 import { sql } from 'kysely'
 import pg from 'pg'
 import { from as copyFrom, to as copyTo } from 'pg-copy-streams'
+import { type Compression, setCompression } from './batches/batch-compression.js'
 import { makeSlice, sliceOf } from './batches/batch-slices.js'
 import { commitsOnDisk } from './connection/crash-safety.js'
 import { DatabaseError, openDatabase } from './connection/database.js'
@@ -91,6 +92,7 @@ export async function fillDatabase(
   url: string,
   { migrations, tables }: DatabaseShape,
   contentOf: (table: string) => Readable,
+  compression: Compression,
 ): Promise<void> {
   const options = { url, applicationName: APPLICATION }
   const db = await openDatabase({ ...options, poolMax: 1 })
@@ -104,6 +106,7 @@ export async function fillDatabase(
         `the database ${new URL(url).pathname.slice(1)} on ${new URL(url).host} is not empty: drop it, or use another server`,
       )
     await migrateDatabase(options, migrations)
+    await setCompression(db, compression)
     const made = await tableNames(db)
     const wanted = tables.map(({ table }) => table)
     for (const table of wanted) {

@@ -4,10 +4,11 @@ import { rm } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { Writable } from 'node:stream'
-import { markRestored } from '@sluice/broker'
+import { markRestored, readCompression } from '@sluice/broker'
 import { RECOVERY_FORMAT, type RecordRequest, type RecoveryView } from '@sluice/contracts'
 import { delay, networkReason, writeDurably } from '@sluice/foundation'
 import { fillDatabase } from '@sluice/persistence'
+import { EnvReader } from '@sluice/service'
 import type { BrokerFetch } from '../commands/broker-fetch.js'
 import type { Cluster } from '../supervisor/cluster.js'
 import { type ClusterState, readClusterFile, writeClusterFile } from '../data-directory/cluster-file.js'
@@ -118,11 +119,19 @@ async function putFiles(source: string, dataDirectory: string, { files }: Direct
 
 async function fillDatabases({ source, manifest, start }: ClusterRestoreOptions): Promise<void> {
   const { settings, terminal } = start
+  const reader = new EnvReader(start.baseEnv)
+  const compression = readCompression(reader)
+  reader.finish()
   const server = await start.openDatabases(dataPaths(settings.dataDirectory), undefined, () => undefined)
   try {
     for (const { name, ...shape } of manifest.brokers) {
       const url = await databaseOf(server, name, settings.databasePrefix)
-      await fillDatabase(url, shape, (table) => createReadStream(join(source, tablePath(name, table))))
+      await fillDatabase(
+        url,
+        shape,
+        (table) => createReadStream(join(source, tablePath(name, table))),
+        compression,
+      )
       terminal.progress(`restored the database of ${name}`)
     }
   } finally {

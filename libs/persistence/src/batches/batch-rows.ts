@@ -1,8 +1,8 @@
-import { packedDedupEntries, readBatchHeader, recordPositions } from '@sluice/domain'
+import { packedDedupEntries, readBatchHeader, type RecordPositions, recordPositions } from '@sluice/domain'
 import { freeBuffer, invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { CompiledQuery } from 'kysely'
-import { int4Array, int8Array } from '../connection/binary-array.js'
+import { byteaArray, int4Array, int8Array } from '../connection/binary-array.js'
 import { type CopyField, writeBinaryCopy } from '../connection/binary-copy.js'
 import { CopyInput } from '../connection/copy-input.js'
 import type { Database } from '../connection/database.js'
@@ -16,8 +16,13 @@ export interface RunningTotals {
 const COPY = `
   COPY record_batches (group_id, slice, base_offset, last_offset, term, raft_index, base_timestamp, max_timestamp,
     latest_timestamp, end_bytes, bytes, runs, timestamp_deltas, key_starts, key_lengths, value_starts, value_lengths,
-    offset_deltas)
+    offset_deltas, keys)
   FROM STDIN (FORMAT binary)`
+
+/** From this average record size, decompressing the values would dominate a search by key. */
+const LARGE_RECORD_BYTES = 1536
+/** The largest share of a batch's size that the copy of its keys may add. */
+const COPIED_KEYS_SHARE = 1 / 16
 
 /** Collects rows of `record_batches` for one COPY statement. */
 export class BatchRows {
@@ -60,6 +65,7 @@ export class BatchRows {
       int4Array(positions.valueStarts),
       int4Array(positions.valueLengths),
       offsetDeltas === undefined ? null : int4Array(offsetDeltas),
+      copiedKeys(batch.bytes, positions),
     ])
   }
 
@@ -68,4 +74,14 @@ export class BatchRows {
     await db.executeQuery(CompiledQuery.raw(COPY, [new CopyInput(copy)]))
     freeBuffer(copy)
   }
+}
+
+/** Returns the `keys` column. A null key is empty in it. */
+function copiedKeys(batch: Uint8Array, { keyStarts, keyLengths }: RecordPositions): Uint8Array | null {
+  if (batch.length < keyLengths.length * LARGE_RECORD_BYTES || keyLengths.every((length) => length < 0))
+    return null
+  const keys = byteaArray(
+    keyStarts.map((start, i) => batch.subarray(start, start + Math.max(0, keyLengths[i]!))),
+  )
+  return keys.length <= batch.length * COPIED_KEYS_SHARE ? keys : null
 }

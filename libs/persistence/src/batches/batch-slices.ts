@@ -6,11 +6,14 @@ const PART_RANGES = 64
 
 /**
  * Creates a slice (a table partition of `record_batches`). The table is created separately and then attached, which
- * does not wait for readers.
+ * does not wait for readers. It has the compression of the newest slice.
  */
 export async function makeSlice(db: Database, slice: number): Promise<void> {
   const table = sql.table(tableOf(slice))
-  await sql`CREATE TABLE ${table} (LIKE record_batches INCLUDING STORAGE INCLUDING CONSTRAINTS)`.execute(db)
+  const newest = sql.table(tableOf(await newestSlice(db)))
+  await sql`CREATE TABLE ${table} (LIKE ${newest} INCLUDING STORAGE INCLUDING COMPRESSION INCLUDING CONSTRAINTS)`.execute(
+    db,
+  )
   // Otherwise autovacuum would rewrite every new batch, and analyse arrays that no query filters on.
   await sql`
     ALTER TABLE ${table} SET (toast.autovacuum_vacuum_insert_threshold = -1),

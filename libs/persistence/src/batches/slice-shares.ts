@@ -13,7 +13,7 @@ const GROWTH_FACTOR = 1.25
 const ROW_BYTES = sql`${sql.lit(ROW_OVERHEAD_BYTES)} + pg_column_size(bytes) + pg_column_size(timestamp_deltas)
   + pg_column_size(key_starts) + pg_column_size(key_lengths)
   + pg_column_size(value_starts) + pg_column_size(value_lengths)
-  + coalesce(pg_column_size(runs), 0) + coalesce(pg_column_size(offset_deltas), 0)`
+  + coalesce(pg_column_size(runs), 0) + coalesce(pg_column_size(offset_deltas), 0) + coalesce(pg_column_size(keys), 0)`
 
 export interface SliceShare {
   readonly slice: number

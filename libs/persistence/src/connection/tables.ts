@@ -21,6 +21,7 @@ export interface Tables {
     value_starts: number[]
     value_lengths: number[]
     offset_deltas: number[] | null
+    keys: Buffer[] | null
     slice: number
   }
   copied_batches: {

@@ -62,10 +62,16 @@ async function parts(databases: DatabaseServer = world.databaseServer): Promise<
   }
 }
 
+/** Waits for a condition or the end of the cluster. Polling stops in both cases, because its timer keeps Jest from exiting. */
+async function whileRunning(probe: () => boolean): Promise<void> {
+  let hasEnded = false
+  await Promise.race([running?.finally(() => (hasEnded = true)), until(() => hasEnded || probe(), 20_000)])
+}
+
 /** Resolves when the banner is shown. */
 async function start(given: StartParts): Promise<void> {
   running = runCluster(given, stop.signal, () => undefined)
-  await Promise.race([running, until(() => world.printed.includes('Sluice is ready'), 20_000)])
+  await whileRunning(() => world.printed.includes('Sluice is ready'))
 }
 
 const state = () => readClusterFile(join(world.directory, 'cluster.json'))!
@@ -126,15 +132,15 @@ describe('a cluster on a slow machine', () => {
     world.order('write-manager', 'late')
     const given = { ...(await parts()), clock, openDatabases: () => server.promise }
     running = runCluster(given, stop.signal, () => undefined)
-    await Promise.race([running, until(() => world.events.includes('started write-manager'), 20_000)])
+    await whileRunning(() => world.events.includes('started write-manager'))
     clock.advance(hour)
     server.resolve(world.databaseServer)
-    await Promise.race([running, until(() => world.printed.includes('brokers ready 3/3'), 20_000)])
+    await whileRunning(() => world.printed.includes('brokers ready 3/3'))
     // The write manager fails a few readiness checks, and the hour that it has waited does not count against it.
     const readBefore = clock.readCount
-    await Promise.race([running, until(() => clock.readCount > readBefore + 10, 20_000)])
+    await whileRunning(() => clock.readCount > readBefore + 10)
     world.order('write-manager', '')
-    await Promise.race([running, until(() => world.printed.includes('Sluice is ready'), 20_000)])
+    await whileRunning(() => world.printed.includes('Sluice is ready'))
     expect(world.printed).toContain('Sluice is ready')
   })
 
@@ -442,7 +448,7 @@ describe('a cluster that has one broker', () => {
       stop.signal,
       () => undefined,
     )
-    await Promise.race([running, until(() => world.printed.split('Sluice is ready').length > starts, 20_000)])
+    await whileRunning(() => world.printed.split('Sluice is ready').length > starts)
   }
 
   const brokers = (): string[] =>
@@ -500,20 +506,21 @@ describe('a start that cannot succeed', () => {
 
   test('names the settings that a new cluster needs on a public address, where an older cluster still starts', async () => {
     const given = await parts()
-    const open = { ...given, settings: { ...given.settings, host: '192.0.2.1' } }
-    // The address is only parsed: `listen` is replaced, and fails as it does for an address of another machine.
+    // 127.0.0.1 counts as public, and `listen` fails as it does for an address of another machine.
     const starting = async (): Promise<void> => {
+      const check = jest.spyOn(BlockList.prototype, 'check').mockReturnValue(false)
       const listen = jest.spyOn(Server.prototype, 'listen').mockImplementation(function (this: Server) {
         this.emit('error', Object.assign(new Error('address not available'), { code: 'EADDRNOTAVAIL' }))
         return this
       })
       try {
-        await runCluster(open, stop.signal, () => undefined)
+        await runCluster(given, stop.signal, () => undefined)
       } finally {
         listen.mockRestore()
+        check.mockRestore()
       }
     }
-    await expect(starting()).rejects.toThrow(/SLUICE_HOST=192\.0\.2\.1 is reachable.*SLUICE_ADMIN_KEY/)
+    await expect(starting()).rejects.toThrow(/SLUICE_HOST=127\.0\.0\.1 is reachable.*SLUICE_ADMIN_KEY/)
     await start(given)
     stop.abort()
     await running
@@ -524,7 +531,7 @@ describe('a start that cannot succeed', () => {
     const identity = { clusterId, brokerId: 1, isPlaced: true, founders: [], version: '0.2.0' }
     writeFileSync(join(world.directory, 'broker-1', 'node.json'), JSON.stringify(identity))
     await expect(starting()).rejects.toThrow(
-      'SLUICE_HOST=192.0.2.1 is not an address of this machine (EADDRNOTAVAIL)',
+      'SLUICE_HOST=127.0.0.1 is not an address of this machine (EADDRNOTAVAIL)',
     )
   })
 

@@ -2,6 +2,7 @@ import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import type { Command } from 'commander'
 import { counted } from '../../terminal/amount-text.js'
+import { confirmDeletion } from './group-deletion.js'
 import { allGroupPages } from './group-pages.js'
 import { type GroupSettingsFlags, settingsFields, withGroupSettings } from './group-settings.js'
 import { groupTarget, type TargetFlags, withProtocol } from './group-target.js'
@@ -104,7 +105,11 @@ function addStateCommands(group: Command, context: MessageContext): void {
       done: 'paused',
     },
     resume: { what: 'resume a paused group', path: 'resume', done: 'active' },
-    delete: { what: 'delete a group and its offsets', path: 'deregister', done: 'deleted' },
+    delete: {
+      what: 'delete a group and its offsets, by default in every topic that has a group with this name',
+      path: 'deregister',
+      done: 'deleted',
+    },
   }
   for (const [verb, { what, path, done }] of Object.entries(actions)) {
     const command = withTopic(group.command(verb).description(what))
@@ -113,10 +118,12 @@ function addStateCommands(group: Command, context: MessageContext): void {
       const { isKafka, subscriptions, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
       if (isKafka && verb !== 'delete')
         throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
+      const topics = subscriptions.map((one) => one.topic_name)
+      if (verb === 'delete' && !isKafka && flags.json !== true)
+        await confirmDeletion(name, topics, context.process)
       const query = flags.topic === undefined ? '' : `?topic_name=${encodeURIComponent(flags.topic)}`
       if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
       else for (const identity of subscriptions) await sluice.request('POST', `/consumer/${path}`, identity)
-      const topics = subscriptions.map((one) => one.topic_name)
       const where = topics.length === 0 ? '' : ` in ${topics.join(', ')}`
       context.say(
         flags.json === true

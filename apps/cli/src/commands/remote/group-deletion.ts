@@ -1,0 +1,27 @@
+import { createInterface } from 'node:readline'
+import type { Readable, Writable } from 'node:stream'
+
+interface Streams {
+  readonly stdin: Readable & { readonly isTTY?: boolean }
+  readonly stdout: Writable & { readonly isTTY?: boolean }
+}
+
+/**
+ * Asks a user at a terminal before a group is deleted in several topics. A group's name is unique only within a topic, so
+ * the groups may belong to different applications.
+ * @throws Error unless the user agrees
+ */
+export async function confirmDeletion(
+  group: string,
+  topics: readonly string[],
+  { stdin, stdout }: Streams,
+): Promise<void> {
+  if (topics.length < 2 || stdin.isTTY !== true || stdout.isTTY !== true) return
+  stdout.write(`Topics ${topics.join(', ')} each have a group ${group}. Delete all of these groups? [y/N] `)
+  const lines = createInterface({ input: stdin })
+  const reply = await new Promise<string>((resolve) => {
+    lines.once('line', resolve).once('close', () => resolve(''))
+  })
+  lines.close()
+  if (!/^y(es)?$/i.test(reply.trim())) throw new Error('nothing was deleted: select one group with --topic')
+}

@@ -4,6 +4,7 @@ import { type Api, decodeResponse, encodeRequest, FrameReader, type Sparse } fro
 
 /** A connection that sends exactly the requests that a test gives it, without waiting for earlier responses. */
 export class WireClient {
+  clientId = 'test'
   readonly closed: Promise<unknown>
   readonly socket: Socket
   readonly #waiting: { resolve: (frame: Uint8Array) => void; reject: (error: Error) => void }[] = []
@@ -31,7 +32,7 @@ export class WireClient {
 
   /** Sends a request that gets no response. */
   post<Request>(api: Api<Request>, version: number, request: NoInfer<Sparse<Request>>): void {
-    const header = { correlationId: ++this.#correlationId, clientId: 'test' }
+    const header = { correlationId: ++this.#correlationId, clientId: this.clientId }
     this.socket.write(Buffer.concat(encodeRequest(api, version, header, request)))
   }
 

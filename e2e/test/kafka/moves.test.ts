@@ -136,6 +136,15 @@ test('Kafka tools cannot reset or delete a Sluice group', async () => {
   expect(await shownOffset(groupId)).toBe(1)
 })
 
+test('the admin client of Java cannot move a Sluice group forwards from the offsets that it fetched', async () => {
+  await createGroup('skipped')
+  const admin = await connect()
+  admin.clientId = 'adminclient-1'
+  await fetchOffset(admin, 'skipped')
+  expect(await commit(admin, 'skipped', 2)).toEqual([POLICY_VIOLATION])
+  expect(await commit(admin, 'only-kafka', 2)).toEqual([NONE])
+})
+
 test('the admin client of KafkaJS cannot reset a Sluice group', async () => {
   await createGroup('joined')
   let report!: (outcome: string) => void

@@ -64,7 +64,7 @@ function describe(
   { groups, includeAuthorizedOperations }: RequestOf<typeof DESCRIBE_GROUPS>,
 ): Promise<Described[]> {
   const own = sluiceGroups.readable(access)
-  if (groups.some((group) => own.has(group))) sluiceGroups.noteDescribe(access)
+  if (groups.some((group) => own.has(group))) sluiceGroups.noteTool(access)
   let sizeBytes = 0
   return batch.run('read', groups, (table, group): Described => {
     if (sizeBytes >= RESPONSE_BYTES_MAX) return { errorCode: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS }

@@ -7,6 +7,7 @@ import type { Coordinator } from './coordinator.js'
 import { checkName, checkUse } from './group-access.js'
 import { attemptGroup, groupErrorOf } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'
+import { isAdminClient } from './reset-detector.js'
 
 interface Indexed {
   readonly partitionIndex: number
@@ -48,7 +49,8 @@ interface Commit extends Addressee {
 
 export function offsetChangeHandlers(parts: GroupParts): Handler[] {
   return [
-    handle(OFFSET_COMMIT, (request, { access, signal }) => {
+    handle(OFFSET_COMMIT, (request, { access, signal, clientId }) => {
+      if (isAdminClient(clientId)) parts.sluiceGroups.noteTool(access)
       const { groupId, memberId, groupInstanceId, generationIdOrMemberEpoch } = request
       const claim = { memberId, instanceId: groupInstanceId, generation: generationIdOrMemberEpoch }
       return changeOffsets(parts, access, request, {

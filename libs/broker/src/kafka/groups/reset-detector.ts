@@ -4,6 +4,11 @@ import type { KafkaAccess } from '../kafka-access.js'
 /** The maximum number of start positions per connection. The oldest is dropped first. */
 const STARTS_MAX = 128
 
+/** Returns true for the default client id of Java's admin client, which cannot consume. */
+export function isAdminClient(clientId: string): boolean {
+  return /^adminclient-\d+$/.test(clientId)
+}
+
 /**
  * Distinguishes a tool that resets a Sluice group from a consumer that continues it with `assign()`. Both commit without
  * joining. A consumer first fetches the offsets of named partitions over the same connection, only moves forwards from
@@ -14,7 +19,7 @@ export class ResetDetector {
   readonly #starts = new WeakMap<KafkaAccess, Map<number, number[]>>()
   readonly #tools = new WeakSet<KafkaAccess>()
 
-  noteDescribe(connection: KafkaAccess): void {
+  noteTool(connection: KafkaAccess): void {
     this.#tools.add(connection)
   }
 

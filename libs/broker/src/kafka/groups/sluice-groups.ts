@@ -39,8 +39,8 @@ export class SluiceGroups {
     return groups
   }
 
-  noteDescribe(access: KafkaAccess): void {
-    this.#resets.noteDescribe(access)
+  noteTool(access: KafkaAccess): void {
+    this.#resets.noteTool(access)
   }
 
   noteFetch(access: KafkaAccess, group: string, offsets: readonly CommittedOffset[]): void {

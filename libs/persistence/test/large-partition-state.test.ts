@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import type { CursorRow } from '@sluice/partition'
 import { PartitionStore } from '@sluice/persistence'
+import { sql } from 'kysely'
 import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 import { delta } from './delta.js'
 
@@ -34,4 +35,28 @@ test('a flush removes more sources than a statement can have parameters', async 
   await store.flush(database.db, [delta({ groupId: 4, sources: { changed, removed: [] } })])
   await store.flush(database.db, [delta({ groupId: 4, previousIndex: 1, sources: { changed: [], removed } })])
   expect((await store.load(database.db, 4))?.sources).toEqual([changed[0]])
+})
+
+test('leases with long stack traces are flushed in small statements', async () => {
+  const dead = {
+    state: 'ready',
+    requestId: 'a'.repeat(32),
+    until: 0,
+    deliveries: 1,
+    deliveredAt: [1],
+  } as const
+  const leases = Array.from({ length: 500 }, (_, from) => ({
+    ...dead,
+    from,
+    to: from + 1,
+    stack: 's'.repeat(4000),
+  }))
+  const cursors = [{ consumerId: 1, cursor: 500, grants: [], leases }]
+  await store.flush(database.db, [delta({ groupId: 5, cursors })])
+  expect((await store.load(database.db, 5))?.cursors).toEqual(cursors)
+  // `cmin` numbers the statements of a transaction.
+  const { rows } = await sql`SELECT DISTINCT cmin::text FROM consumer_leases WHERE group_id = 5`.execute(
+    database.db,
+  )
+  expect(rows.length).toBeGreaterThan(5)
 })

@@ -346,7 +346,8 @@ function settled(range: LeaseRange, settlement: LoggedSettlement): LeaseRange | 
         error: settlement.error.slice(0, LEASE_ERROR_MAX),
         stack: settlement.stack.slice(0, LEASE_STACK_MAX),
       }
-      return { ...unheld, ...failure, state: 'ready', until: 0, isDead: true }
+      // With a spread, each result gets its own hidden class, which slows down every index.
+      return Object.assign(unheld, failure, { state: 'ready', until: 0, isDead: true } as const)
     }
     case 'park':
       return { ...unheld, state: 'parked', until: 0, stack: '' }

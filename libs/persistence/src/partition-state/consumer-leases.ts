@@ -5,7 +5,8 @@ import { forEachRow } from '../connection/paged-rows.js'
 import { toAsciiJson } from '../connection/storable-text.js'
 import type { Tables } from '../connection/tables.js'
 
-const WRITTEN_AT_ONCE = 5000
+/** Each statement is serialised in one turn of the event loop, and a lease with a stack trace has up to 24 kB. */
+const STATEMENT_BYTES = 256 * 1024
 
 /** A cursor row with no state, as for a deregistered consumer, deletes all of that consumer's leases. */
 export async function writeLeases(
@@ -38,8 +39,11 @@ export async function writeLeases(
   const written = rows.flatMap(({ groupId, consumerId, leases = [] }) =>
     leases.map((lease) => ({ groupId, consumerId, lease })),
   )
-  for (let at = 0; at < written.length; at += WRITTEN_AT_ONCE) {
-    const some = written.slice(at, at + WRITTEN_AT_ONCE)
+  for (let at = 0; at < written.length;) {
+    const texts: string[] = []
+    for (let bytes = 0; bytes < STATEMENT_BYTES && at < written.length; bytes += texts.at(-1)!.length)
+      texts.push(toAsciiJson(written[at++]!.lease))
+    const some = written.slice(at - texts.length, at)
     await sql`
       INSERT INTO consumer_leases (group_id, consumer_id, first_offset, state, lease)
       SELECT * FROM unnest(
@@ -47,7 +51,7 @@ export async function writeLeases(
         ${int8Array(some.map((row) => row.consumerId))}::bigint[],
         ${int8Array(some.map((row) => row.lease.from))}::bigint[],
         ${textArray(some.map((row) => row.lease.state))}::text[],
-        ${textArray(some.map((row) => toAsciiJson(row.lease)))}::text[]
+        ${textArray(texts)}::text[]
       )
       ON CONFLICT (group_id, consumer_id, first_offset) DO UPDATE SET state = excluded.state, lease = excluded.lease`.execute(
       transaction,

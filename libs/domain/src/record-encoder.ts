@@ -48,11 +48,6 @@ export interface SparseBatchInput {
   readonly maxTimestamp: number
 }
 
-interface SizedRecord {
-  readonly bodyBytes: number
-  readonly headerKeys: readonly Uint8Array[]
-}
-
 /** Encodes a batch into one buffer of exactly its size. The base offset and leader epoch are left at 0. */
 export function encodeRecordBatch(input: BatchInput): Uint8Array {
   const { records } = input
@@ -84,7 +79,7 @@ function encode(
   const { records } = input
   let { maxTimestamp } = places
   const baseTimestamp = records[0]?.timestamp ?? maxTimestamp
-  const sizes: SizedRecord[] = []
+  const sizes: number[] = []
   let size = BATCH_HEADER_BYTES
   for (let i = 0; i < records.length; i++) {
     const record = records[i]!
@@ -94,9 +89,9 @@ function encode(
       Math.abs(delta) <= TIMESTAMP_DELTA_MAX,
       'the timestamp deltas of a batch are small enough to decode',
     )
-    const sized = sizeOf(record, delta, places.offsetDeltaOf(i))
-    sizes.push(sized)
-    size += varlongSize(sized.bodyBytes) + sized.bodyBytes
+    const bodyBytes = sizeOf(record, delta, places.offsetDeltaOf(i))
+    sizes.push(bodyBytes)
+    size += varlongSize(bodyBytes) + bodyBytes
     if (record.timestamp > maxTimestamp) maxTimestamp = record.timestamp
   }
   const bytes = unwrittenBytes(size).fill(0, 0, BATCH_HEADER_BYTES)
@@ -115,11 +110,10 @@ function encode(
   let at = BATCH_HEADER_BYTES
   for (let i = 0; i < records.length; i++) {
     const record = records[i]!
-    at = writeVarlong(bytes, at, sizes[i]!.bodyBytes)
+    at = writeVarlong(bytes, at, sizes[i]!)
     at = writeRecord(bytes, at, record, {
       delta: record.timestamp - baseTimestamp,
       index: places.offsetDeltaOf(i),
-      headerKeys: sizes[i]!.headerKeys,
     })
   }
   invariant(at === size, 'the encoded batch has the computed size')
@@ -127,20 +121,15 @@ function encode(
   return bytes
 }
 
-const NO_KEYS: readonly Uint8Array[] = []
-
-function sizeOf(record: RecordData, delta: number, index: number): SizedRecord {
+function sizeOf(record: RecordData, delta: number, index: number): number {
   let bodyBytes =
     1 + varlongSize(delta) + varlongSize(index) + nullableSize(record.key) + nullableSize(record.value)
   bodyBytes += varlongSize(record.headers.length)
-  if (record.headers.length === 0) return { bodyBytes, headerKeys: NO_KEYS }
-  const headerKeys: Uint8Array[] = []
-  for (const header of record.headers) {
-    const key = Buffer.from(header.key)
-    headerKeys.push(key)
-    bodyBytes += nullableSize(key) + nullableSize(header.value)
+  for (const { key, value } of record.headers) {
+    const keyBytes = isAscii(key) ? key.length : Buffer.byteLength(key)
+    bodyBytes += varlongSize(keyBytes) + keyBytes + nullableSize(value)
   }
-  return { bodyBytes, headerKeys }
+  return bodyBytes
 }
 
 function nullableSize(bytes: Uint8Array | null): number {
@@ -151,7 +140,7 @@ function writeRecord(
   bytes: Uint8Array,
   start: number,
   record: RecordData,
-  place: { readonly delta: number; readonly index: number; readonly headerKeys: readonly Uint8Array[] },
+  place: { readonly delta: number; readonly index: number },
 ): number {
   bytes[start] = 0
   let at = writeVarlong(bytes, start + 1, place.delta)
@@ -160,10 +149,23 @@ function writeRecord(
   at = writeNullable(bytes, at, record.value)
   at = writeVarlong(bytes, at, record.headers.length)
   for (let i = 0; i < record.headers.length; i++) {
-    at = writeNullable(bytes, at, place.headerKeys[i]!)
+    at = writeName(bytes, at, record.headers[i]!.key)
     at = writeNullable(bytes, at, record.headers[i]!.value)
   }
   return at
+}
+
+function isAscii(text: string): boolean {
+  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0x80) return false
+  return true
+}
+
+/** Header names are usually short and ASCII, and copying them is much faster than allocating a buffer for each. */
+function writeName(bytes: Uint8Array, at: number, name: string): number {
+  if (!isAscii(name)) return writeNullable(bytes, at, Buffer.from(name))
+  const start = writeVarlong(bytes, at, name.length)
+  for (let i = 0; i < name.length; i++) bytes[start + i] = name.charCodeAt(i)
+  return start + name.length
 }
 
 function writeNullable(bytes: Uint8Array, at: number, value: Uint8Array | null): number {

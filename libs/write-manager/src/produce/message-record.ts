@@ -5,6 +5,7 @@ import { clockOffsetHeader, dedupKeyHeader, type RecordData, type RecordHeader }
 const RECORD_OVERHEAD_BYTES = 32
 const HEADER_OVERHEAD_BYTES = 6
 
+const NO_BYTES = Buffer.alloc(0)
 const NO_HEADERS: readonly RecordHeader[] = []
 
 /**
@@ -31,7 +32,7 @@ function headersOf({ headers, dedupKey }: MessageInput): readonly RecordHeader[]
   const given =
     headers === undefined
       ? NO_HEADERS
-      : Object.entries(headers).map(([key, value]) => ({ key, value: bytesOf(value) }))
+      : Object.keys(headers).map((key) => ({ key, value: bytesOf(headers[key]!) }))
   return dedupKey === undefined ? given : [...given, dedupKeyHeader(dedupKey)]
 }
 
@@ -45,5 +46,6 @@ export function sizeOfRecord(record: RecordData): number {
 }
 
 export function bytesOf(value: string | Uint8Array): Uint8Array {
+  if (value === '') return NO_BYTES
   return typeof value === 'string' ? Buffer.from(value) : value
 }

@@ -181,6 +181,57 @@ test('an old timestamp has an unknown outcome if the load balancer has resent it
   }, WAIT_MS)
 })
 
+test('an aged HTTP retry succeeds if its messages are stored, and has outcome no only if none can be', async () => {
+  const topic = 'aged-http'
+  await create(topic, {})
+  const producer = await cluster.api.registerProducer(topic)
+  const publish = async (fields: object, key?: string): Promise<unknown> => {
+    const response = await fetch(`http://127.0.0.1:${cluster.port}/producer/produce`, {
+      method: 'POST',
+      headers: {
+        'content-type': 'application/json',
+        ...(key !== undefined && { 'idempotency-key': key.repeat(32) }),
+      },
+      body: JSON.stringify({ topic, producer_id: producer, ...fields }),
+    })
+    return response.json()
+  }
+  const old = { message: 'v', timestamp: 5 }
+  const named = { ...old, message_id: 'm' }
+  const sourced = { ...old, source: { id: 's', position: 1 } }
+  const publishEach = async (): Promise<unknown[]> => [
+    await publish(old, 'a'),
+    await publish(named),
+    await publish({ ...old, dedup_key: 'd' }),
+    await publish({ messages: [old, old] }, 'b'),
+    await publish(sourced),
+  ]
+  await publishEach()
+  const configs = [{ name: 'message.timestamp.before.max.ms', value: String(HOUR_MS) }]
+  const resources = [{ resourceType: 2, resourceName: topic, configs }]
+  await settled(async () => (await (await open()).send(ALTER_CONFIGS, 2, { resources })).responses[0]!)
+  await eventually(async () => expect(await publish(old)).toMatchObject({ outcome: 'no' }), WAIT_MS)
+
+  const duplicate = (offset: number): object => ({ offset, duplicate: true })
+  const unknown = { code: 'INVALID_REQUEST', outcome: 'unknown' }
+  expect(await publishEach()).toMatchObject([
+    ...[0, 1, 2].map(duplicate),
+    { messages: [3, 4].map(duplicate) },
+    unknown,
+  ])
+  expect(await publish({ messages: [named, old] })).toMatchObject(unknown)
+  expect(await publish({ ...old, timestamp: Date.now() - HOUR_MS - 100 }, 'c')).toMatchObject(unknown)
+  expect(await publish(old, 'c')).toMatchObject({ outcome: 'no' })
+  expect(await publish({ message: 'v' }, 'c')).toMatchObject({ status: 'success' })
+
+  await sluice.publish(topic, 'v')
+  const batch = [5, Date.now() - HOUR_MS - 100, Date.now()].map((timestamp) =>
+    sluice.publish(topic, 'v', { timestamp }),
+  )
+  const rejected = { reason: { outcome: 'no' } }
+  expect(await Promise.allSettled(batch)).toMatchObject([rejected, rejected, { status: 'fulfilled' }])
+})
+
 test('a described configuration can be copied and written back, and a repeated resource has one result', async () => {
   const client = await open()
   const resourceOf = (resourceName: string) => ({ resourceType: 2, resourceName })

@@ -12,6 +12,7 @@ import {
   type StrictSequence,
 } from './dedup/producer-sequence.js'
 import { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
+import { readRequestId, REQUEST_ID_BYTES } from './entries/request-id.js'
 import type { CursorDelivery, SequenceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 
@@ -196,6 +197,19 @@ export class LeaderProjection {
     if (ahead !== undefined) return ahead
     const known = this.#state.dedupKeys.find(keyHash, expiredAt)
     return known === undefined ? undefined : { known, index: 0 }
+  }
+
+  /** Returns `dedupKeyOutcome` for each 16-byte hash. Only a hash that may be known is converted to a string. */
+  dedupKeyOutcomes(
+    keyHashes: Uint8Array,
+    expiredAt: number,
+  ): readonly ReturnType<LeaderProjection['keyOutcome']>[] {
+    const outcomes = []
+    for (let at = 0; at < keyHashes.length; at += REQUEST_ID_BYTES) {
+      const mayBeKnown = this.#keys.size > 0 || this.#state.dedupKeys.has(keyHashes, at)
+      outcomes.push(mayBeKnown ? this.dedupKeyOutcome(readRequestId(keyHashes, at), expiredAt) : undefined)
+    }
+    return outcomes
   }
 
   fenced(index: number, ids: readonly string[]): void {

@@ -212,15 +212,28 @@ export class PartitionAppends {
    * does not have gets the outcome `fenced`, which here means only that it was not found.
    * @throws BrokerError NOT_LEADER
    */
-  async findDedupKeys(keyHashes: readonly string[]): Promise<readonly KeyOutcome[]> {
+  findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyOutcome[]> {
+    return this.#find(() => {
+      const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
+      return this.#replica.projection().dedupKeyOutcomes(keyHashes, expiredAt)
+    })
+  }
+
+  /** Like `findDedupKeys`, for idempotency keys. */
+  findIdempotencyKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
+    return this.#find(() => ids.map((id) => this.#replica.projection().keyOutcome(id)))
+  }
+
+  async #find(
+    lookUp: () => readonly ({ readonly known: KeyOutcome; readonly index: number } | undefined)[],
+  ): Promise<readonly KeyOutcome[]> {
     this.#replica.projection()
     // A deposed leader may lack the newest keys.
     await this.#replica.barrier()
-    const projection = this.#replica.projection()
-    const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
-    const found = keyHashes.map((hash) => projection.dedupKeyOutcome(hash, expiredAt))
+    const found = lookUp()
     await this.#replica.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
-    return found.map((one) => one?.known ?? { kind: 'fenced' })
+    const missing = { kind: 'fenced' } as const
+    return found.map((one) => one?.known ?? missing)
   }
 
   /**

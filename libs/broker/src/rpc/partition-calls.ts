@@ -28,6 +28,11 @@ export const PARTITION_HANDLERS = handlers({
     return confirmOutcomes(replica, await replica.appends.findDedupKeys(request))
   },
 
+  async FIND_IDEMPOTENCY_KEYS(parts, { raftGroupId, request }) {
+    const replica = replicaOf(parts, raftGroupId)
+    return confirmOutcomes(replica, await replica.appends.findIdempotencyKeys(request))
+  },
+
   LEADERS: ({ replicas }, raftGroupIds) =>
     raftGroupIds.map((raftGroupId) => {
       const { leader = 0, term = 0 } = replicas.get(raftGroupId)?.group.state ?? {}

@@ -2,16 +2,16 @@ import type { Durability, KeyOutcome } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { brokerRpc, emptyJson, partitionRpc } from '../calls/define-rpc.js'
 import {
-  type Field,
+  field,
   hexId,
   list,
   merged,
   natural,
+  oneOf,
   rest,
   struct,
   trailing,
   u32,
-  unused,
   variants,
 } from '../calls/field.js'
 import * as json from '../calls/json-shape.js'
@@ -33,8 +33,32 @@ export interface RepeatedResponse {
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
 
-const stored = struct({ baseOffset: natural, at: natural })
-const keyOutcome: Field<KeyOutcome> = variants({ fenced: unused(stored, { baseOffset: 0, at: 0 }), stored })
+const outcomeKind = oneOf('fenced', 'stored')
+const FENCED: KeyOutcome = { kind: 'fenced' }
+
+/** One produce request can look up 640,000 keys, for which `variants` is too slow. A fenced key has zeros. */
+const keyOutcome = field<KeyOutcome>({
+  size: () => 17,
+  write: (writer, outcome) =>
+    outcome.kind === 'fenced'
+      ? writer.u8(0).natural(0).natural(0)
+      : writer.u8(1).natural(outcome.baseOffset).natural(outcome.at),
+  read(reader) {
+    if (outcomeKind.read(reader) === 'stored')
+      return { kind: 'stored', baseOffset: reader.natural(), at: reader.natural() }
+    reader.skip(16)
+    return FENCED
+  },
+})
+
+/** The bytes of `list(hexId)`, without a string for each id. */
+const packedIds = field<Uint8Array>({
+  size: (ids) => 4 + ids.length,
+  write: (writer, ids) => writer.u32(ids.length / 16).raw(ids),
+  // The received buffer may be reused while the handler waits.
+  read: (reader) => Buffer.from(reader.bytes(16 * reader.u32())),
+})
+
 const appended = struct({ logAppendTime: trailing(natural) })
 
 const produceResponse = merged(
@@ -107,6 +131,13 @@ export const PARTITION_RPCS = {
   /** Looks up the hashes of deduplication keys. Here `fenced` only means that a key was not found. */
   FIND_DEDUP_KEYS: partitionRpc({
     method: 50,
+    retry: 'query',
+    request: packedIds,
+    response: list(keyOutcome),
+  }),
+  /** Looks up idempotency keys without fencing them. Here too, `fenced` only means that a key was not found. */
+  FIND_IDEMPOTENCY_KEYS: partitionRpc({
+    method: 190,
     retry: 'query',
     request: list(hexId),
     response: list(keyOutcome),

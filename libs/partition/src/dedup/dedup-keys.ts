@@ -50,6 +50,11 @@ export class DedupKeys {
     return this.#ring.size
   }
 
+  /** Looks up the hash at byte `at`, which may have expired. */
+  has(keyHashes: Uint8Array, at: number): boolean {
+    return this.#ring.has(keyHashes, at)
+  }
+
   /** Ignores a message that was appended at or before `expiredAt`. */
   find(keyHash: string, expiredAt: number): KeyOutcome | undefined {
     const ring = this.#ring

@@ -42,6 +42,13 @@ export class IdRing {
     return place < 0 ? undefined : (place - this.#first) & (this.#capacity - 1)
   }
 
+  /** Looks up the id at byte `at`. */
+  has(ids: Uint8Array, at: number): boolean {
+    if (this.#count === 0) return false
+    for (let i = 0; i < REQUEST_ID_BYTES; i++) idBytes[i] = ids[at + i]!
+    return this.#slots[this.#slotOf()] !== 0
+  }
+
   field(position: number, field: number): number {
     return this.#fields[this.#placeOf(position) * this.#fieldCount + field]!
   }

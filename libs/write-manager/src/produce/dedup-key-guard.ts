@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PlacedPart, Placing } from './message-partitioner.js'
-import { asDuplicate, type StoredPart, type Storing } from './stored-part.js'
+import { asDuplicate, storedEarlier, type StoredPart, type Storing } from './stored-part.js'
 
 export interface DedupKeyGuardParts {
   readonly client: Pick<PartitionClient, 'findDedupKeys'>
@@ -97,20 +97,17 @@ export class DedupKeyGuard {
   ): Promise<Map<string, Promise<StoredPart>>> {
     const { client, timeoutMs } = this.#parts
     const found = new Map<string, Promise<StoredPart>>()
+    const hashes = [...firstOfKey.keys()]
+    const homes = Array.from(firstOfKey.values(), ({ partition }) => partition)
+    // Encoding the hashes once is much cheaper than omitting each partition's own.
+    const packed = Buffer.from(hashes.join(''), 'hex')
     const search = async (partition: PartitionInfo): Promise<void> => {
-      const hashes: string[] = []
-      for (const [hash, part] of firstOfKey) if (part.partition !== partition) hashes.push(hash)
-      if (hashes.length === 0) return
-      const outcomes = await client.findDedupKeys(partition.groupId, hashes, { timeoutMs })
-      for (const [i, outcome] of outcomes.entries()) {
-        if (outcome.kind !== 'stored') continue
-        const stored = {
-          baseOffset: outcome.baseOffset,
-          durability: 'quorum',
-          earlierAt: outcome.at,
-        } as const
-        found.set(hashes[i]!, Promise.resolve({ partition, stored }))
-      }
+      if (homes.every((home) => home === partition)) return
+      const outcomes = await client.findDedupKeys(partition.groupId, packed, { timeoutMs })
+      outcomes.forEach((outcome, i) => {
+        if (outcome.kind === 'stored' && homes[i] !== partition)
+          found.set(hashes[i]!, Promise.resolve(storedEarlier(partition, outcome)))
+      })
     }
     try {
       const partitions = topic.partitions.slice(0, topic.keyPartitions)

@@ -1,7 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import { BrokerError, type KeyOutcome, toGroupId } from '@sluice/domain'
 import type { PlacedPart } from './message-partitioner.js'
-import type { StoredPart } from './stored-part.js'
+import { storedEarlier, type StoredPart } from './stored-part.js'
 
 type Outcomes = ReadonlyMap<string, KeyOutcome>
 
@@ -46,11 +46,7 @@ export class EarlierTries {
       const responses = await Promise.all(earlier.map(({ groupId }) => this.#outcomes!.get(groupId)!))
       for (const [i, response] of responses.entries()) {
         const outcome = response.get(identity.id)!
-        if (outcome.kind === 'stored')
-          return {
-            partition: earlier[i]!,
-            stored: { baseOffset: outcome.baseOffset, durability: 'quorum', earlierAt: outcome.at },
-          }
+        if (outcome.kind === 'stored') return storedEarlier(earlier[i]!, outcome)
       }
       return undefined
     } catch (error) {

@@ -43,7 +43,12 @@ export function relayedProduce(
       [
         API.produce.path,
         async (body, { requestId, isClientsId, isRetry, contentType }) => {
-          const identity = { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
+          const identity = {
+            requestId,
+            isClients: isClientsId,
+            isRetry: isRetry && !isClientsId,
+            isFirstAttempt: isClientsId && !isRetry,
+          }
           return { body: encodeJson(await produce(body, identity, parts, contentType === BINARY_BODY_TYPE)) }
         },
       ],

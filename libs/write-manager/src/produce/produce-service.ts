@@ -28,7 +28,7 @@ import { RequestOrder } from './request-order.js'
 import type { ScheduleLogs } from './schedule-logs.js'
 import { storeFromSource } from './source-parts.js'
 import type { StoredPart, Storing } from './stored-part.js'
-import { timestampRejection } from './timestamp-check.js'
+import { findAged, timestampRejection, withUnknownOutcome } from './timestamp-check.js'
 import type { TracedBatches } from './traced-batches.js'
 
 export interface PublishResult {
@@ -44,6 +44,7 @@ export interface PublishingLimits extends PartLimits {
   readonly messageBytesMax: number
 }
 
+type KeyLookup = 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys'
 type Turn = ReturnType<RequestOrder['turnOf']>
 
 interface StoreOptions {
@@ -60,7 +61,7 @@ export class Publishing {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh'>
   readonly #activity: Pick<ActivityReporter, 'seen'>
   readonly #accumulators: BatchAccumulators
-  readonly #client: Pick<PartitionClient, 'resolveKeys'>
+  readonly #client: Pick<PartitionClient, KeyLookup>
   readonly #clock: Clock
   readonly #partitioner: MessagePartitioner
   readonly #dedupKeys: DedupKeyGuard
@@ -76,7 +77,7 @@ export class Publishing {
     readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
     readonly activity: Pick<ActivityReporter, 'seen'>
     readonly accumulators: BatchAccumulators
-    readonly client: Pick<PartitionClient, 'resolveKeys' | 'findDedupKeys'>
+    readonly client: Pick<PartitionClient, KeyLookup>
     readonly scheduleLogs: ScheduleLogs
     readonly clock: Clock
     readonly limits: PublishingLimits
@@ -155,6 +156,8 @@ export class Publishing {
     const isDelayed = request.messages.some(({ delay }) => delay !== undefined)
     const scheduleLog = isDelayed ? await this.#scheduleLogFor(request) : undefined
     const placing = { request, identity, topic, scheduleLog, now: this.#clock.now() }
+    const untimely = timestampRejection(request, topicRulesOf(topic), placing.now)
+    if (untimely !== undefined) return this.#resultOf(request, await this.#findAged(placing, untimely))
     if (request.source !== undefined) {
       await turn?.()
       return this.#resultOf(request, storeFromSource(placing, this.#accumulators, this.#timeoutMs))
@@ -180,6 +183,17 @@ export class Publishing {
       ? await this.#dedupKeys.store(placing, parts, store)
       : parts.map((part) => ({ part, stored: store(part) }))
     return this.#resultOf(request, found.length === 0 ? storing : [...found, ...storing])
+  }
+
+  async #findAged(placing: Placing, rejection: BrokerError): Promise<readonly Storing[]> {
+    const { request, identity } = placing
+    if (request.source !== undefined) throw withUnknownOutcome(rejection)
+    if (!this.#partitioner.placesById(request, identity))
+      throw identity.isRetry ? withUnknownOutcome(rejection) : rejection
+    const parts = this.#sharesIds(placing)
+      ? this.#partitioner.placeInRuns(placing, new Set())
+      : this.#partitioner.placeEach(placing)
+    return findAged(placing, parts, rejection, { client: this.#client, timeoutMs: this.#timeoutMs })
   }
 
   async #resultOf(request: ProduceRequest, storing: readonly Storing[]): Promise<PublishResult> {
@@ -264,10 +278,12 @@ export class Publishing {
       number !== undefined && this.#metadata.state.partition(request.topic, number) === undefined
     const isNamed = request.messages.some(({ partition }) => isUnknown(partition))
     const byId = this.#partitioner.placesById(request, identity)
-    let rejection = this.#rejectionOf(request, identity)
-    if (isNamed || rejection !== undefined || identity.isRetry || (byId && this.#isOlderThan(OLD_MS))) {
+    const bounds = topicRulesOf(this.#metadata.state.topic(request.topic))
+    let rejection = this.#sizeRejection(request)
+    const breaksLimit = (rejection ?? timestampRejection(request, bounds, this.#clock.now())) !== undefined
+    if (isNamed || breaksLimit || identity.isRetry || (byId && this.#isOlderThan(OLD_MS))) {
       await this.#refresh()
-      rejection = this.#rejectionOf(request, identity)
+      rejection = this.#sizeRejection(request)
     } else if (byId && this.#isOlderThan(FRESH_MS)) void this.#refresh().catch(() => undefined)
     const topic = this.#metadata.state.topic(request.topic)
     if (topic === undefined) throw topicNotFound(request.topic, request.topicField)
@@ -275,14 +291,11 @@ export class Publishing {
     return topic
   }
 
-  #rejectionOf(request: ProduceRequest, { isRetry }: RequestIdentity): BrokerError | undefined {
+  #sizeRejection(request: ProduceRequest): BrokerError | undefined {
     const { state } = this.#metadata
     const topic = state.topic(request.topic)
     const bytesMax = messageBytesMaxOf(topic?.settings, state.settings.featureLevel, this.#messageBytesMax)
-    return (
-      sizeRejection(request, bytesMax) ??
-      timestampRejection(request, topicRulesOf(topic), this.#clock, isRetry)
-    )
+    return sizeRejection(request, bytesMax)
   }
 
   #isOlderThan(ms: number): boolean {

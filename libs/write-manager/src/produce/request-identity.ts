@@ -22,6 +22,8 @@ export interface RequestIdentity {
   readonly isClients: boolean
   /** True if the load balancer has already sent this request to another write manager. */
   readonly isRetry: boolean
+  /** True if the client has declared that it never sent this request before, which only a frame can do. */
+  readonly isFirstAttempt?: boolean
   /** The scope of the request's message ids, if its producer has replaced an expired one. */
   readonly originalId?: ProducerId
 }

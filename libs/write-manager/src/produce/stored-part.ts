@@ -1,3 +1,4 @@
+import type { KeyOutcome } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { Stored } from './batch-accumulator.js'
 import type { PlacedPart } from './message-partitioner.js'
@@ -10,6 +11,13 @@ export interface StoredPart {
 export interface Storing {
   readonly part: PlacedPart
   readonly stored: StoredPart | Promise<StoredPart>
+}
+
+export function storedEarlier(
+  partition: PartitionInfo,
+  { baseOffset, at }: KeyOutcome & { readonly kind: 'stored' },
+): StoredPart {
+  return { partition, stored: { baseOffset, durability: 'quorum', earlierAt: at } }
 }
 
 export function asDuplicate({ partition, stored }: StoredPart, at: number): StoredPart {

@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Consumed } from './consume-service.js'
 
 /**
- * Builds the body of a consume response: a list if the request has `max_messages`, and otherwise a single message.
+ * Builds the JSON of a consume response: a list if the request has `max_messages`, and otherwise a single message.
  * @throws BrokerError NO_MESSAGES if a single message was requested and there is none
  */
 export function consumeResponse(

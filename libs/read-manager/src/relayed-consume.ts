@@ -48,7 +48,7 @@ export function relayedConsume(
             attempt,
             caller,
           })
-          const body = consumeResponse(request, delivery)
+          const body = [consumeResponse(request, delivery), ...delivery.messages.values]
           const { receipt } = delivery
           return receipt === undefined ? { body } : { body, receipt: deliveryReceipt.encode(receipt) }
         },

@@ -18,7 +18,10 @@ export interface RelayedCaller {
 }
 
 /** Returns a response even for a failure. An exception is a bug. */
-export type RelayHandler = (request: RelayedRequest, caller: RelayedCaller) => Promise<RelayedResponse>
+export type RelayHandler = (
+  request: RelayedRequest,
+  caller: RelayedCaller,
+) => Promise<RelayedResponse<ByteParts>>
 
 export interface RelayServerOptions {
   /** The name of this manager. */

@@ -8,7 +8,7 @@ import {
   relayedMethodOf,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { asBuffer, systemClock } from '@sluice/foundation'
+import { asBuffer, type ByteParts, systemClock } from '@sluice/foundation'
 import type { RelayedCaller, RelayHandler } from '@sluice/relay'
 import { failureResponse, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
 import { parseJsonBody } from './json-body.js'
@@ -18,7 +18,7 @@ import type { Tracing } from './tracing/tracing.js'
 
 export interface RelayedSuccess {
   /** The response body: JSON, or a binary body if the request had one. */
-  readonly body: Uint8Array
+  readonly body: ByteParts
   /**
    * An opaque record of the delivered messages. The load balancer sends it back to a manager if the response does not
    * reach the client, so that they are requeued.

@@ -1,5 +1,6 @@
 import { RPC, type Rpc, type RpcName } from '@sluice/contracts'
 import { BrokerError, toOffset } from '@sluice/domain'
+import type { ByteParts } from '@sluice/foundation'
 import type { RpcConnection } from '@sluice/rpc'
 import { BackupReads } from '../backup/backup-reads.js'
 import { Subscriptions } from '../delivery/subscriptions.js'
@@ -57,7 +58,7 @@ export class BrokerCalls {
   }
 
   /** @throws BrokerError */
-  async respond(method: number, payload: Uint8Array, connection: RpcConnection): Promise<Uint8Array> {
+  async respond(method: number, payload: Uint8Array, connection: RpcConnection): Promise<ByteParts> {
     const served = BY_METHOD.get(method)
     if (served === undefined)
       throw new BrokerError(
@@ -70,6 +71,7 @@ export class BrokerCalls {
     const { rpc, handler } = served
     const response = handler(this.#parts, rpc.request.decode(payload), connection)
     // A synchronous response may refer to live state, so it is encoded before anything else runs.
-    return rpc.response.encode(response instanceof Promise ? await response : response)
+    const value: unknown = response instanceof Promise ? await response : response
+    return rpc.response.encodeParts?.(value) ?? rpc.response.encode(value)
   }
 }

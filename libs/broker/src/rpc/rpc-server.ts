@@ -1,6 +1,6 @@
 import { errorBody, type NodeInfoResponse, type NodeJoinCall, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { messageOf, systemClock } from '@sluice/foundation'
+import { type ByteParts, messageOf, systemClock } from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
 import { type RpcConnection, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
@@ -75,7 +75,7 @@ class RpcEndpoint {
     payload: Uint8Array,
     peer: RpcPeer,
     connection: RpcConnection,
-  ): Promise<Uint8Array> {
+  ): Promise<ByteParts> {
     const { membership, time, callTimes } = this.#parts
     if (method === RpcMethod.NODE_INFO) return RPC.NODE_INFO.response.encode(membership.info)
     if (method === RpcMethod.CLOCK) return RPC.CLOCK.response.encode(time.report)

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { decodeRecords, readBatchHeader, type StoredRecord } from '@sluice/domain'
-import { type Clock, SeededRandom, systemClock } from '@sluice/foundation'
+import { type Clock, partsOf, SeededRandom, systemClock } from '@sluice/foundation'
 import { dedupWindowMsOf, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
@@ -83,7 +83,7 @@ export class MemoryPartitions {
   ): Promise<Uint8Array> {
     const calls = this.#calls.get(brokerId) ?? new BrokerCalls(this.#parts)
     this.#calls.set(brokerId, calls)
-    return calls.respond(method, payload, connection)
+    return calls.respond(method, payload, connection).then((bytes) => Buffer.concat(partsOf(bytes)))
   }
 
   close(): void {

@@ -34,6 +34,10 @@ export class BinaryWriter {
     this.bytes = Buffer.allocUnsafe(size)
   }
 
+  protected get position(): number {
+    return this.#at
+  }
+
   u8(value: number): this {
     this.#at = this.bytes.writeUInt8(value & 0xff, this.#at)
     return this

@@ -3,6 +3,8 @@ import { BinaryReader, BinaryWriter, malformed } from './binary.js'
 /** The encoding of a whole request or response. */
 export interface Codec<T> {
   encode(value: T): Uint8Array
+  /** Returns the same bytes as `encode`, without copying large fields. */
+  encodeParts?(value: T): readonly Uint8Array[]
   decode(bytes: Uint8Array): T
 }
 

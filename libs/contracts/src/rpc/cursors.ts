@@ -14,6 +14,7 @@ import {
   variants,
   wideBool,
 } from '../calls/field.js'
+import { gathered } from '../calls/gathered.js'
 
 const fetchRequest = merged(
   struct({ consumerId: u32, requestId: hexId, messagesMax: u32, bytesMax: u32, attempt: natural }),
@@ -27,20 +28,23 @@ const fetchRequest = merged(
 )
 export type FetchRequest = Decoded<typeof fetchRequest>
 
-const fetchResponse = struct({
-  /** The delivered offsets are [from, to). The batches may also contain others. */
-  from: natural,
-  to: natural,
-  /** The cursor after this request. */
-  cursor: natural,
-  end: natural,
-  logStart: natural,
-  /** The cursor was advanced for this request id, by this attempt or an earlier one. */
-  delivered: bool,
-  /** Number of messages before `from` that were deleted unread. */
-  skipped: natural,
-  batches: list(bytes),
-})
+const fetchResponse = gathered(
+  struct({
+    /** The delivered offsets are [from, to). The batches may also contain others. */
+    from: natural,
+    to: natural,
+    /** The cursor after this request. */
+    cursor: natural,
+    end: natural,
+    logStart: natural,
+    /** The cursor was advanced for this request id, by this attempt or an earlier one. */
+    delivered: bool,
+    /** Number of messages before `from` that were deleted unread. */
+    skipped: natural,
+    batches: list(bytes),
+  }),
+  ({ batches }) => batches,
+)
 export type FetchResponse = Decoded<typeof fetchResponse>
 
 const readRequest = struct({ offset: natural, messagesMax: u32, bytesMax: u32 })

@@ -18,6 +18,7 @@ import {
   unused,
   variants,
 } from '../calls/field.js'
+import { gathered } from '../calls/gathered.js'
 
 /** One attempt of a consume request. A later attempt has a higher number. */
 export const ATTEMPT = { consumerId: u32, requestId: hexId, attempt: natural }
@@ -124,7 +125,7 @@ export interface LeaseResponse {
   readonly batches: readonly Uint8Array[]
 }
 
-export const leaseResponse = struct({
+const leaseResponseFields = struct({
   skipped: natural,
   lastWaits: bool,
   parts: list(merged(struct(RANGE), deliveryCount, struct({ deliveredAt: list(natural), error: text }))),
@@ -146,6 +147,8 @@ export const leaseResponse = struct({
     return { skipped, lastWaits, parts, batches, hasMore: hasDetails ? hasMore : undefined, deaths }
   },
 )
+
+export const leaseResponse = gathered(leaseResponseFields, ({ batches }) => batches)
 
 // Every kind of settlement begins with a duration and an error.
 const noDuration = unused(u32, 0)

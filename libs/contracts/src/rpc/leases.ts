@@ -15,6 +15,7 @@ import {
   variants,
   wideBool,
 } from '../calls/field.js'
+import { gathered } from '../calls/gathered.js'
 import * as json from '../calls/json-shape.js'
 import { ATTEMPT, deliveryCount, leaseRequest, leaseResponse, RANGE, settlement } from './lease-fields.js'
 
@@ -155,7 +156,14 @@ export const LEASE_RPCS = {
     response: leaseResponse,
   }),
   /** Gives a broker credit to lease the next messages of one of the partitions to a waiting consume request. */
-  SUBSCRIBE: brokerRpc({ method: 45, retry: 'once', request: subscribeCall, response: subscribeResponse }),
+  SUBSCRIBE: brokerRpc({
+    method: 45,
+    retry: 'once',
+    request: subscribeCall,
+    response: gathered(subscribeResponse, (pushed) =>
+      pushed.kind === 'leased' ? pushed.response.batches : [],
+    ),
+  }),
   UNSUBSCRIBE: brokerRpc({ method: 46, retry: 'idempotent', request: subscriptionId, response: noBytes }),
   /** Returns the messages that it rejected, because they are unacknowledged but no longer leased to their request. */
   SETTLE: partitionRpc({

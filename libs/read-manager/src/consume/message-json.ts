@@ -81,6 +81,11 @@ export class MessageJson {
     )
   }
 
+  /** The bytes that must follow the result of `finishList`. Only a binary body has any. */
+  get values(): readonly Uint8Array[] {
+    return this.#values ?? []
+  }
+
   /** Wraps the messages without copying them. The serialiser must not be used afterwards. */
   finishList(head: string, tail: string): Buffer {
     return this.#enclose(head, HEAD_BYTES, tail)
@@ -93,8 +98,9 @@ export class MessageJson {
     return this.#enclose(head, HEAD_BYTES + 1, tail)
   }
 
+  /** @param sizeBytes includes the values, which a binary body does not copy */
   expect(sizeBytes: number): void {
-    this.#reserve(sizeBytes + TAIL_BYTES)
+    if (this.#values === undefined) this.#reserve(sizeBytes + TAIL_BYTES)
   }
 
   /** @param more additional JSON fields, each preceded by a comma */
@@ -127,11 +133,7 @@ export class MessageJson {
     const start = from - Buffer.byteLength(head)
     invariant(start >= 0, 'the start of a response fits before its messages')
     this.#text(tail)
-    if (this.#values !== undefined && this.count > 0) {
-      this.#reserve(1 + this.#valuesBytes)
-      this.#byte(0)
-      for (const value of this.#values) this.#raw(value)
-    }
+    if (this.#values !== undefined && this.count > 0) this.#byte(0)
     this.#bytes.write(head, start)
     return this.#bytes.subarray(start, this.#length)
   }

@@ -1,4 +1,5 @@
 import { TOPIC_SPELLINGS } from '@sluice/contracts'
+import { partsOf } from '@sluice/foundation'
 import type { RelayHandler } from '@sluice/relay'
 import { tracesOfMessages } from './message-traces.js'
 import type { SpanAttributes, Tracing } from './tracing.js'
@@ -32,7 +33,8 @@ export function tracedRelay(handle: RelayHandler, tracing: Tracing): RelayHandle
     const step = tracing.begin(name, { parent: { traceparent, tracestate }, kind, attributes })
     if (step === undefined) return handle(request, caller)
     const response = await tracing.within(step, () => handle(request, caller))
-    if (path === '/consumer/consume') step.link(tracesOfMessages(response.body))
+    // The first part is the JSON, which has the messages' headers.
+    if (path === '/consumer/consume') step.link(tracesOfMessages(partsOf(response.body)[0]!))
     step.end(response.status)
     return response
   }

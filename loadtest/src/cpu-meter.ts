@@ -3,11 +3,34 @@ import { readdirSync, readFileSync } from 'node:fs'
 /** The length of the clock tick in which Linux reports CPU time. */
 const TICK_MS = 10
 
+export interface NamedProcess {
+  readonly name: string
+  readonly pid: number
+}
+
 /**
  * Returns the CPU time used by a process and its descendants, in milliseconds. Unlike throughput, it hardly depends on
  * other load on the machine.
  */
 export function processorMs(root: number): number {
+  return processorMsByName([{ name: 'root', pid: root }]).get('root')!
+}
+
+/** Sums CPU time by name. A process that is not listed counts towards its nearest listed ancestor. */
+export function processorMsByName(roots: readonly NamedProcess[]): Map<string, number> {
+  const processes = readProcesses()
+  const names = new Map(roots.map(({ pid, name }) => [pid, name]))
+  const sums = new Map(roots.map(({ name }) => [name, 0]))
+  for (const [pid, { ticks }] of processes) {
+    let at = pid
+    while (at > 0 && !names.has(at)) at = processes.get(at)?.parent ?? 0
+    const name = at > 0 ? names.get(at) : undefined
+    if (name !== undefined) sums.set(name, sums.get(name)! + ticks * TICK_MS)
+  }
+  return sums
+}
+
+function readProcesses(): Map<number, { readonly parent: number; readonly ticks: number }> {
   const processes = new Map<number, { readonly parent: number; readonly ticks: number }>()
   for (const name of readdirSync('/proc')) {
     if (!/^\d+$/.test(name)) continue
@@ -22,17 +45,5 @@ export function processorMs(root: number): number {
       // The process has exited in the meantime.
     }
   }
-  let ticks = 0
-  for (const [pid, process] of processes) if (isBelow(root, pid, processes)) ticks += process.ticks
-  return ticks * TICK_MS
-}
-
-function isBelow(
-  root: number,
-  pid: number,
-  processes: ReadonlyMap<number, { readonly parent: number }>,
-): boolean {
-  for (let at: number | undefined = pid; at !== undefined && at > 0; at = processes.get(at)?.parent)
-    if (at === root) return true
-  return false
+  return processes
 }

@@ -17,6 +17,7 @@ import {
   WORKLOAD_NAMES,
 } from './options.js'
 import { SCENARIO_NAMES } from './original.js'
+import { DEFAULT_RESULTS_FILE } from './peers/results-file.js'
 import { PEER_NAMES } from './peers/system.js'
 import { PEER_SECONDS } from './peers/workloads.js'
 import { runs } from './runner.js'
@@ -60,33 +61,46 @@ program
   .option('--url <address>', 'public address of the cluster', parseLoopbackUrl, 'http://127.0.0.1:8080')
   .option(
     '--connections <list>',
-    'connection counts to test, one run each; with --peers: publishes in flight, by default 1,64',
+    'connection counts to test, one run each; with --peers: 100 B publishes in flight, by default 1,64',
     parseConnections,
     [1, 16, 60],
   )
   .option(
     '--seconds <number>',
-    `duration of each run; with --peers, by default ${PEER_SECONDS}`,
+    `duration of each run; with --peers: the base duration, by default ${PEER_SECONDS}`,
     parseSeconds,
     10,
   )
   .option('--scenarios <list>', SCENARIO_NAMES.join(', '), parseScenarios, [...SCENARIO_NAMES])
-  .option('--json <file>', 'also write the results to this JSON file')
+  .option(
+    '--json <file>',
+    `also write the results to this JSON file; with --peers, by default ${DEFAULT_RESULTS_FILE}`,
+  )
   .option('--report <folder>', 'write an HTML report with charts to index.html in this folder')
   .addOption(
     new Option('--peers <list>', `systems to compare with: ${PEER_NAMES.join(', ')}, or none`)
       .argParser(parsePeers)
       .conflicts(['url', 'scenarios', 'report']),
   )
+  .option('--baseline <folder>', 'with --peers: also compare with this built checkout')
+  .addOption(
+    new Option(
+      '--from-json <file>',
+      'report the saved results of a run with --peers, without measuring',
+    ).conflicts(['peers', 'url', 'scenarios', 'report', 'json']),
+  )
   .option('--rounds <number>', 'with --peers: number of rounds per system', parseWhole(1, 100), 3)
   .addOption(
-    new Option('--workloads <list>', `with --peers: ${WORKLOAD_NAMES.join(', ')} (default: all)`)
+    new Option(
+      '--workloads <list>',
+      `with --peers: ${WORKLOAD_NAMES.join(', ')} (default: a selection for each system)`,
+    )
       .argParser(parseWorkloads)
       .conflicts('connections'),
   )
   .option(
     '--warm-up <seconds>',
-    'with --peers: duration of the warm-up of each system',
+    'with --peers: duration of the warm-up of Sluice and RabbitMQ; the others get a third',
     parseWhole(0, 600),
     10,
   )
@@ -100,9 +114,9 @@ program
     `
 Examples:
   npm run bench -- api --connections 60 --seconds 10
-  npm run bench -- api --peers nats,rabbitmq,bullmq,pg-boss
-  npm run bench -- api --peers none --rounds 1
-  npm run bench -- api --peers rabbitmq --workloads publish-64,workers`,
+  npm run bench -- api --peers nats,rabbitmq,bullmq,bullmq-postgres,pg-boss
+  npm run bench -- api --peers none --baseline ../before --rounds 1
+  npm run bench -- api --peers rabbitmq --workloads publish-64-10kb,workers-prefetch-10kb`,
   )
   .action(runs(() => import('./benchmarks/api.js')))
 

@@ -2,7 +2,7 @@ import { InvalidArgumentError } from 'commander'
 import { ROW_NAMES, type ReadRow, rowsNamed } from './behind/rows.js'
 import { WORK_NAMES } from './bench/work-names.js'
 import { SCENARIO_NAMES, type ScenarioName } from './original.js'
-import { PEER_NAMES, type PeerName } from './peers/system.js'
+import { PEER_NAMES, type PeerName, SINGLE_NODE_PEERS } from './peers/system.js'
 import { allWorkloads, type Workload } from './peers/workloads.js'
 
 export const WORKLOAD_NAMES = allWorkloads().map(({ name }) => name)
@@ -65,16 +65,19 @@ export function parseWorks(list: string): readonly string[] {
   return namesIn(list, 'workload', WORK_NAMES)
 }
 
+/** A workload that is chosen by name runs on every system that supports it. */
 export function parseWorkloads(list: string): Workload[] {
   const names = namesIn(list, 'workload', WORKLOAD_NAMES)
-  return allWorkloads().filter(({ name }) => names.includes(name))
+  return allWorkloads()
+    .filter(({ name }) => names.includes(name))
+    .map((workload) => ({ ...workload, systems: undefined }))
 }
 
 /** A single-node peer adds `single`, with which it is compared. */
 export function parsePeers(list: string): PeerName[] {
   if (list.trim() === 'none') return []
   const names = namesIn(list, 'peer', PEER_NAMES, ' Use none to measure only Sluice.')
-  if (names.includes('bullmq') || names.includes('pg-boss')) names.push('single')
+  if (names.some((name) => SINGLE_NODE_PEERS.includes(name))) names.push('single')
   return PEER_NAMES.filter((name) => names.includes(name))
 }
 

@@ -2,6 +2,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { LocalCluster, makeCertificate } from '@sluice/e2e'
+import type { NamedProcess } from '../cpu-meter.js'
+import { BROKERS } from '../peers/system.js'
 import { findCluster, type RunningCluster } from '../storage/cluster.js'
 import type { BenchContext } from './bench-context.js'
 import type { Work } from './work.js'
@@ -24,7 +26,7 @@ const NAMES: Readonly<Record<string, string>> = {
   'load-balancer': 'load balancer',
   'write-manager': 'write manager',
   'read-manager': 'read managers',
-  broker: 'brokers',
+  broker: BROKERS,
   postgres: 'PostgreSQL',
 }
 
@@ -62,8 +64,12 @@ async function start(
     headers: isSecure ? { authorization: `Bearer ${await keyOf(local)}` } : {},
     kafkaBrokers: local.kafkaBrokers,
     running: findCluster(local.dataDirectory),
-    processes: local.processes().map(({ kind, pid }) => ({ name: NAMES[kind] ?? kind, pid })),
+    processes: namedProcessesOf(local),
   }
+}
+
+export function namedProcessesOf(cluster: LocalCluster): NamedProcess[] {
+  return cluster.processes().map(({ kind, pid }) => ({ name: NAMES[kind] ?? kind, pid }))
 }
 
 /** Creates an access key that can only publish. */

@@ -8,12 +8,14 @@ import { checkBlocks, writeBlocks } from '../generated-blocks.js'
 import { runLoadTest } from '../load-test.js'
 import { describeMachine, requireDisk, syncsReachDisk, thisMachine } from '../machine.js'
 import type { ScenarioName } from '../original.js'
-import { print, progress, writeJson } from '../output.js'
+import { checkWritable, print, progress, writeJson } from '../output.js'
 import { reportPage } from '../page/page.js'
+import type { Comparison } from '../peers/comparison.js'
 import { COMPARISON_BLOCKS } from '../peers/manual-blocks.js'
 import { describePeers } from '../peers/report.js'
+import { DEFAULT_RESULTS_FILE, readResults, type Results } from '../peers/results-file.js'
 import { runPeers } from '../peers/run.js'
-import { PEER_NAMES, type PeerName } from '../peers/system.js'
+import type { PeerName, SystemName } from '../peers/system.js'
 import { allWorkloads, PEER_SECONDS, type Workload } from '../peers/workloads.js'
 import { describeReport } from '../report.js'
 import type { RunContext } from '../runner.js'
@@ -26,20 +28,27 @@ interface Flags {
   readonly json?: string
   readonly report?: string
   readonly peers?: PeerName[]
+  readonly baseline?: string
+  readonly fromJson?: string
   readonly rounds: number
   readonly workloads?: Workload[]
   readonly warmUp: number
   readonly writeDocs?: true
 }
 
+const DOCUMENTED_PEERS: readonly PeerName[] = ['nats', 'rabbitmq', 'bullmq', 'pg-boss']
+const TMPFS_WARNING = 'The data was on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.'
+
 const startedAt = systemClock.now()
 
 export async function run(flags: Flags, context: RunContext): Promise<boolean> {
   const { isGiven } = context
-  if (flags.writeDocs && flags.peers?.length !== PEER_NAMES.length)
-    throw new Error('--write-docs needs --peers nats,rabbitmq,bullmq,pg-boss.')
-  if (flags.peers === undefined && (isGiven('workloads') || isGiven('warmUp')))
-    throw new Error('--workloads and --warm-up need --peers. Use --peers none to measure only Sluice.')
+  if (flags.peers === undefined && ['workloads', 'warmUp', 'baseline'].some(isGiven))
+    throw new Error(
+      '--baseline, --workloads and --warm-up need --peers. Use --peers none to measure only Sluice.',
+    )
+  if (flags.fromJson !== undefined) return reportComparison(readResults(flags.fromJson), flags)
+  if (flags.writeDocs) requireDocumentedPeers(flags.peers ?? [])
   return flags.peers === undefined ? loadCluster(flags, context) : comparePeers(flags, flags.peers, context)
 }
 
@@ -72,28 +81,43 @@ async function comparePeers(
   peers: readonly PeerName[],
   { closers, signal, isGiven }: RunContext,
 ): Promise<boolean> {
-  const { json, writeDocs } = flags
+  const { json = DEFAULT_RESULTS_FILE, baseline, writeDocs } = flags
   if (writeDocs) {
     requireDisk()
     await checkBlocks(COMPARISON_BLOCKS)
   }
-  const machine = thisMachine()
-  const comparison = await runPeers({
-    peers,
-    closers,
+  checkWritable(json)
+  progress(`The results are saved to ${json} after every workload.`)
+  const setting = {
+    at: new Date(startedAt).toISOString(),
+    machine: thisMachine(),
+    isOnDisk: syncsReachDisk(),
+  }
+  const plan = {
     workloads: flags.workloads ?? allWorkloads(isGiven('connections') ? flags.connections : undefined),
     rounds: flags.rounds,
     seconds: isGiven('seconds') ? flags.seconds : PEER_SECONDS,
     warmUpSeconds: flags.warmUp,
-    say: progress,
-    signal,
-  })
-  const lines = [describeMachine(machine), '', ...describePeers(comparison)]
-  if (!syncsReachDisk())
-    lines.push('', 'The data was on tmpfs, where fsync has no effect. Set TMPDIR to a directory on a disk.')
+  }
+  const say = (text: string): void => progress(`${process.uptime().toFixed(1)} s: ${text}`)
+  const save = (partial: Comparison): void => writeJson(json, { ...setting, ...partial })
+  const comparison = await runPeers(plan, { peers, baseline, closers, say, save, signal })
+  return reportComparison({ ...setting, ...comparison }, flags)
+}
+
+async function reportComparison(results: Results, { writeDocs }: Flags): Promise<boolean> {
+  const lines = [describeMachine(results.machine), '', ...describePeers(results)]
+  if (!results.isOnDisk) lines.push('', TMPFS_WARNING)
   print(`\n${lines.join('\n')}`)
-  const results = { at: new Date(startedAt).toISOString(), machine, ...comparison }
-  if (json !== undefined) writeJson(json, results)
-  if (writeDocs) await writeBlocks(COMPARISON_BLOCKS, results)
-  return true
+  if (writeDocs) {
+    requireDocumentedPeers(results.systems.map(({ name }) => name))
+    if (!results.isOnDisk) throw new Error(TMPFS_WARNING)
+    await writeBlocks(COMPARISON_BLOCKS, results)
+  }
+  return results.isFinished && results.failures.length === 0
+}
+
+function requireDocumentedPeers(names: readonly SystemName[]): void {
+  if (!DOCUMENTED_PEERS.every((name) => names.includes(name)))
+    throw new Error(`--write-docs needs at least --peers ${DOCUMENTED_PEERS.join()}.`)
 }

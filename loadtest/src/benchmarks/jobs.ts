@@ -1,4 +1,3 @@
-import { fileURLToPath } from 'node:url'
 import { Closers } from '@sluice/foundation'
 import { type Measure, medianRatio } from '../alternating-rounds.js'
 import { startInstantJobs } from '../jobs/instant-jobs.js'
@@ -6,7 +5,8 @@ import { bullmqQueue, sluiceQueue } from '../jobs/job-queues.js'
 import { finishSlowJobs } from '../jobs/slow-jobs.js'
 import { print } from '../output.js'
 import { bullmq } from '../peers/servers/bullmq.js'
-import { sluice } from '../peers/servers/sluice.js'
+import { baselineIn, sluice } from '../peers/servers/sluice.js'
+import type { Deployment } from '../peers/system.js'
 import type { RunContext } from '../runner.js'
 
 interface Flags {
@@ -16,17 +16,16 @@ interface Flags {
 
 const TIME_RATIO_MAX = 1.1
 const THROUGHPUT_RATIO_MIN = 0.9
-const CHECKOUT = fileURLToPath(new URL('../../../', import.meta.url))
 
 export async function run({ baseline, rounds }: Flags, context: RunContext): Promise<boolean> {
   return baseline === undefined ? keepsUpWithBullmq(rounds, context) : keepsUpWith(baseline, rounds, context)
 }
 
-function slowJobsOn(url: string, queueOf: typeof sluiceQueue, signal: AbortSignal): Measure {
+function slowJobsOn({ address }: Deployment, queueOf: typeof sluiceQueue, signal: AbortSignal): Measure {
   return async (round) => {
     const clients = new Closers()
     try {
-      return await finishSlowJobs(queueOf(url, `jobs-${round}`, clients), round, signal)
+      return await finishSlowJobs(queueOf(address, `jobs-${round}`, clients), round, signal)
     } finally {
       await clients.closeAll()
     }
@@ -46,8 +45,8 @@ async function keepsUpWith(
   rounds: number,
   { closers, signal }: RunContext,
 ): Promise<boolean> {
-  const theirs = await startInstantJobs(baseline, closers, signal)
-  const ours = await startInstantJobs(CHECKOUT, closers, signal)
+  const theirs = await startInstantJobs(baselineIn(baseline), closers, signal)
+  const ours = await startInstantJobs(sluice, closers, signal)
   const ratio = await medianRatio(ours, theirs, { rounds, unit: 'msg/s' })
   print(
     `Instant jobs have ${ratio.toFixed(2)} × the baseline's throughput. The goal is at least ${THROUGHPUT_RATIO_MIN}.`,

@@ -43,10 +43,10 @@ export async function publishComparisons(
   closers: Closers,
   signal: AbortSignal,
 ): Promise<Comparison[]> {
-  const address = await rabbitmq.start(closers, signal)
+  const deployment = await rabbitmq.start(closers, signal)
   const peer = new ClientProcess(rabbitmq.name)
   closers.add('the client of RabbitMQ', () => peer.stop())
-  await peer.connect(address)
+  await peer.connect(deployment)
   const publishers = PUBLISHERS.map((name) => {
     const script = fileURLToPath(new URL('./publisher.js', import.meta.url))
     const child = new ChildProgram(script, { args: [name, ...cluster.kafkaBrokers] })

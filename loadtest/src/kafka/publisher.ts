@@ -1,8 +1,9 @@
 /** The process of one Kafka client library. It publishes single messages with acks=all on request. */
 import { messageOf } from '@sluice/foundation'
 import { closedLoop, type LoopResult } from '../closed-loop.js'
-import { bodyOf } from '../peers/client/delivery-check.js'
+import { Payloads } from '../peers/client/payloads.js'
 import type { ClientResponse } from '../peers/client/protocol.js'
+import { SMALL_BYTES } from '../peers/workloads.js'
 
 export type PublisherName = keyof typeof PUBLISHERS
 
@@ -43,7 +44,7 @@ async function openPlatformatic(): Promise<Publish> {
 
 async function measure({ topic, inFlight, seconds }: PublishRequest): Promise<LoopResult> {
   const publish = await opening
-  const value = Buffer.from(bodyOf(0))
+  const value = Buffer.from(new Payloads(SMALL_BYTES, SMALL_BYTES).bodyOf(0))
   await publish(topic, value)
   return closedLoop({ inFlight, seconds }, () => publish(topic, value))
 }

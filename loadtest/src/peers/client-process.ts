@@ -3,12 +3,12 @@ import { messageOf } from '@sluice/foundation'
 import { ChildProgram } from '../child-program.js'
 import type { Measurement } from './client/measure.js'
 import type { ClientResponse, ConnectRequest, MeasureRequest } from './client/protocol.js'
-import type { SystemName } from './system.js'
+import type { Deployment, SystemName } from './system.js'
 import type { Workload } from './workloads.js'
 
-/** The time limit of a workload, in multiples of its planned duration. Building a backlog takes most of that. */
-const DURATIONS_MAX = 30
-const LIMIT_MARGIN_MS = 120_000
+/** The time limit of a workload, in multiples of its planned duration. */
+const DURATIONS_MAX = 10
+const LIMIT_MARGIN_MS = 60_000
 
 /** A child process that runs one system's client library, so that no two libraries share JIT state or a heap. */
 export class ClientProcess {
@@ -20,8 +20,8 @@ export class ClientProcess {
   }
 
   /** Connects the library, and returns the version of the server. */
-  connect(address: string): Promise<string> {
-    return this.#request('connecting', { system: this.#system, address }, LIMIT_MARGIN_MS)
+  connect(deployment: Deployment): Promise<string> {
+    return this.#request('connecting', { system: this.#system, deployment }, LIMIT_MARGIN_MS)
   }
 
   measure(workload: Workload, seconds: number): Promise<Measurement> {

@@ -16,10 +16,16 @@ export interface PeerSample extends Measurement {
   readonly startedIdle: boolean
 }
 
+export interface Failure {
+  readonly system: SystemName
+  readonly work: string
+  readonly error: string
+}
+
 export interface ComparisonPlan {
   readonly workloads: readonly Workload[]
   readonly rounds: number
-  /** The planned duration of each workload. */
+  /** The base duration of the workloads. */
   readonly seconds: number
   readonly warmUpSeconds: number
 }
@@ -27,14 +33,18 @@ export interface ComparisonPlan {
 export interface Comparison extends ComparisonPlan {
   readonly systems: readonly MeasuredSystem[]
   readonly samples: readonly PeerSample[]
+  readonly failures: readonly Failure[]
+  readonly isFinished: boolean
 }
 
-export type Metric = 'messagesPerSecond' | 'p50Ms' | 'p99Ms'
+export type Metric =
+  'messagesPerSecond' | 'p50Ms' | 'p99Ms' | 'acknowledgedPerSecond' | 'corePercent' | 'brokerPeakMb'
 
 /** Identifies a value that is measured once in each round. */
 export interface Series {
   readonly system: SystemName
-  readonly work: string
+  /** Without a workload, the series has one value: the highest of the run. */
+  readonly work?: string
   readonly metric: Metric
 }
 
@@ -65,8 +75,10 @@ export function ratioOf(
 function byRound(samples: readonly PeerSample[], { system, work, metric }: Series): Map<number, number> {
   const values = new Map<number, number>()
   for (const sample of samples) {
-    const value = sample[metric]
-    if (sample.system === system && sample.work === work && value !== null) values.set(sample.round, value)
+    const value = sample[metric] ?? null
+    if (sample.system !== system || value === null) continue
+    if (work === undefined) values.set(0, Math.max(value, values.get(0) ?? 0))
+    else if (sample.work === work) values.set(sample.round, value)
   }
   return values
 }

@@ -1,49 +1,71 @@
 import type { Table } from '../table.js'
-import { type Metric, type PeerSample, ratioOf, type Series } from './comparison.js'
-import type { SystemName } from './system.js'
-import { formatRatio } from './tables.js'
+import { type Metric, type PeerSample, ratioOf, type Series, valueOf } from './comparison.js'
+import { SINGLE_NODE_PEERS, type SystemName } from './system.js'
+import { formatRatio, formatValue } from './tables.js'
 
 const RELATIONS = {
   'at most': (ratio: number, bound: number) => ratio <= bound,
   'at least': (ratio: number, bound: number) => ratio >= bound,
   above: (ratio: number, bound: number) => ratio > bound,
+  under: (ratio: number, bound: number) => ratio < bound,
 } as const
 
-/** A bound on the median ratio of a Sluice series to another series. */
+/** A bound on the median of a Sluice series, or of its ratio to another series. */
 type Condition = readonly [
   dividend: Series,
   relation: keyof typeof RELATIONS,
   bound: number,
   /** The fields in which the divisor differs from the dividend. */
-  divisor: { readonly system: SystemName } | { readonly work: string },
+  divisor?: { readonly system: SystemName } | { readonly work: string },
 ]
 
 const RABBITMQ = { system: 'rabbitmq' } as const
-const NATS = { system: 'nats' } as const
+const BASELINE = { system: 'baseline' } as const
 
 /** Sluice's performance goals. A goal is met when all of its conditions are. */
 const GOALS: Readonly<Record<string, readonly Condition[]>> = {
-  'publish, 1 in flight': [[series('publish-1', 'p50Ms'), 'at most', 1, RABBITMQ]],
-  'publish, 64 in flight': [
-    [series('publish-64'), 'at least', 2, RABBITMQ],
-    [series('publish-64'), 'above', 1, NATS],
+  'publish 1 kB': [
+    [series('publish-64-1kb'), 'at least', 2, RABBITMQ],
+    [series('publish-2000-1kb'), 'at least', 3, RABBITMQ],
   ],
-  'publish, 2000 in flight': [[series('publish-2000'), 'at least', 8, RABBITMQ]],
-  '64 concurrent handlers': [
-    [series('workers'), 'at least', 4, RABBITMQ],
-    [series('workers'), 'at least', 1, NATS],
+  'publish 10 kB and 100 kB': [
+    [series('publish-64-10kb'), 'at least', 1, RABBITMQ],
+    [series('publish-64-100kb'), 'at least', 1, RABBITMQ],
   ],
-  '1000 ordered keys': [[series('workers-keyed'), 'at least', 0.5, { work: 'workers' }]],
-  'publish to handler': [
-    [series('latency', 'p50Ms'), 'at most', 1, RABBITMQ],
-    [series('latency', 'p99Ms'), 'at most', 2, RABBITMQ],
+  'workers at equal prefetch': ['', '-1kb', '-10kb', '-100kb'].map((size) => [
+    series(`workers-prefetch${size}`),
+    'at least',
+    1.5,
+    RABBITMQ,
+  ]),
+  'p50 latency': ['publish-1', 'publish-1-1kb', 'latency', 'latency-1kb', 'latency-quiet'].map((work) => [
+    series(work, 'p50Ms'),
+    'at most',
+    1.5,
+    RABBITMQ,
+  ]),
+  'p99 latency': ['latency', 'latency-1kb', 'latency-after-bulk'].map((work) => [
+    series(work, 'p99Ms'),
+    'at most',
+    2,
+    RABBITMQ,
+  ]),
+  'idle cluster': [[series('idle', 'corePercent'), 'under', 3]],
+  'broker memory': [[{ system: 'sluice', metric: 'brokerPeakMb' }, 'under', 300]],
+  'no regression at 100 B': [
+    [series('publish-64'), 'at least', 1, BASELINE],
+    [series('publish-2000'), 'at least', 1, BASELINE],
+    [series('workers-prefetch'), 'at least', 1, BASELINE],
+    [series('publish-1', 'p50Ms'), 'at most', 1, BASELINE],
+    [series('latency', 'p50Ms'), 'at most', 1, BASELINE],
   ],
+  '1000 ordered keys': [[series('workers-keyed'), 'at least', 0.5, { work: 'workers-prefetch' }]],
   '16 partitions, 8 workers': [
     [series('latency-partitions', 'p50Ms'), 'at most', 1.5, { work: 'latency' }],
     [series('latency-partitions', 'p99Ms'), 'at most', 1.5, { work: 'latency' }],
   ],
-  '--single': ['publish-64', 'workers'].flatMap((work) =>
-    (['bullmq', 'pg-boss'] as const).map((system): Condition => [
+  '--single': ['publish-64-1kb', 'workers-prefetch-1kb'].flatMap((work) =>
+    SINGLE_NODE_PEERS.map((system): Condition => [
       { ...series(work), system: 'single' },
       'above',
       1,
@@ -56,6 +78,9 @@ const METRIC_NAMES: Readonly<Record<Metric, string>> = {
   messagesPerSecond: 'msg/s',
   p50Ms: 'p50',
   p99Ms: 'p99',
+  acknowledgedPerSecond: 'acknowledged msg/s',
+  corePercent: '% of a core',
+  brokerPeakMb: 'MB',
 }
 
 type Verdict = 'met' | 'missed' | 'not measured'
@@ -72,19 +97,25 @@ export function goalTable(samples: readonly PeerSample[]): Table {
       verdict,
     ])
   })
-  return { headings: ['goal', 'verdict', 'condition', 'ratio', 'result'], rows }
+  return { headings: ['goal', 'verdict', 'condition', 'measured', 'result'], rows }
 }
 
 function judge(
   samples: readonly PeerSample[],
   [dividend, relation, bound, other]: Condition,
 ): { cells: string[]; verdict: Verdict } {
-  const ratio = ratioOf(samples, { dividend, divisor: { ...dividend, ...other } })
-  const otherName = 'system' in other ? other.system : other.work
-  const condition = `${dividend.work} ${METRIC_NAMES[dividend.metric]} ${relation} ${bound} × ${otherName}`
-  const cells = [condition, formatRatio(ratio)]
-  if (ratio === undefined) return { cells, verdict: 'not measured' }
-  return { cells, verdict: RELATIONS[relation](ratio.median, bound) ? 'met' : 'missed' }
+  const { work = 'peak', metric } = dividend
+  const condition = `${work} ${METRIC_NAMES[metric]} ${relation} ${bound}`
+  const measured =
+    other === undefined
+      ? valueOf(samples, dividend)
+      : ratioOf(samples, { dividend, divisor: { ...dividend, ...other } })
+  const cells =
+    other === undefined
+      ? [condition, formatValue(measured, metric)]
+      : [`${condition} × ${Object.values(other).join()}`, formatRatio(measured)]
+  if (measured === undefined) return { cells, verdict: 'not measured' }
+  return { cells, verdict: RELATIONS[relation](measured.median, bound) ? 'met' : 'missed' }
 }
 
 function series(work: string, metric: Metric = 'messagesPerSecond'): Series {

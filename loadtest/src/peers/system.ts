@@ -1,9 +1,28 @@
 import type { Closers } from '@sluice/foundation'
+import type { NamedProcess } from '../cpu-meter.js'
 
 /** The systems that `--peers` can name. `single` is Sluice in one process. */
-export const PEER_NAMES = ['rabbitmq', 'nats', 'single', 'bullmq', 'pg-boss'] as const
+export const PEER_NAMES = ['rabbitmq', 'nats', 'single', 'bullmq', 'bullmq-postgres', 'pg-boss'] as const
 export type PeerName = (typeof PEER_NAMES)[number]
-export type SystemName = 'sluice' | PeerName
+/** `baseline` is the Sluice cluster of another checkout. */
+export type SystemName = 'sluice' | 'baseline' | PeerName
+
+export const SINGLE_NODE_PEERS: readonly PeerName[] = ['bullmq', 'bullmq-postgres', 'pg-boss']
+
+/** Process names that all metered systems share. */
+export const BROKERS = 'brokers'
+export const CLIENT = 'client'
+
+/** What a client process needs to know about a system's running servers. */
+export interface Deployment {
+  readonly address: string
+  /** The processes whose CPU time and memory are metered. */
+  readonly processes?: readonly NamedProcess[]
+  /** The ports on which Sluice's brokers report their flush progress. */
+  readonly brokerPorts?: readonly number[]
+  /** The checkout that supplies Sluice's client library. */
+  readonly checkout?: string
+}
 
 export interface SystemDescription {
   readonly name: SystemName
@@ -21,9 +40,10 @@ export interface SystemDescription {
 export interface System extends SystemDescription {
   /** @throws Error that names the package to install if the system's programs are missing */
   checkInstalled?(): void
-  /**
-   * Starts the servers on free ports of 127.0.0.1, with their data in a temporary folder.
-   * @returns the address that the system's client library connects to
-   */
-  start(closers: Closers, signal: AbortSignal): Promise<string>
+  /** Starts the servers on free ports of 127.0.0.1, with their data in a temporary folder. */
+  start(closers: Closers, signal: AbortSignal): Promise<Deployment>
+}
+
+export function isSluiceCluster(name: SystemName): boolean {
+  return name === 'sluice' || name === 'baseline'
 }

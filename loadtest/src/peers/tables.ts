@@ -4,63 +4,92 @@ import {
   type MeasuredSystem,
   type Metric,
   ratioOf,
+  type Series,
   type Spread,
   valueOf,
 } from './comparison.js'
-import type { SystemName } from './system.js'
-import { PREFETCHING_WORKERS, runsOn, WORKERS, type Workload } from './workloads.js'
+import { SINGLE_NODE_PEERS, type SystemName } from './system.js'
+import { BULK_PUBLISH, SMALL_BYTES, type Workload } from './workloads.js'
 
 /** Each group is a Sluice deployment, followed by the peers that have as many nodes. */
-const GROUPS: readonly (readonly [ours: SystemName, ...peers: SystemName[]])[] = [
-  ['sluice', 'rabbitmq', 'nats'],
-  ['single', 'bullmq', 'pg-boss'],
-]
-
-interface Row {
-  readonly title: string
-  readonly work: string
-  readonly metric: Metric
+const GROUPS: Readonly<Record<string, readonly [ours: SystemName, ...peers: SystemName[]]>> = {
+  'Three nodes': ['sluice', 'rabbitmq', 'nats', 'baseline'],
+  'One node': ['single', ...SINGLE_NODE_PEERS],
 }
 
-export function resultTables({ systems, workloads, samples }: Comparison): Table[] {
-  return GROUPS.flatMap(([ours, ...others]) => {
-    const group = systems.filter(({ name }) => name === ours || others.includes(name))
-    const peers = group.filter(({ name }) => name !== ours)
-    const rows = workloads
-      .flatMap(rowsOf)
-      .filter((row) => valueOf(samples, { ...row, system: ours }) !== undefined)
-      .map((row) => [
+const UNITS: Readonly<Record<Metric, string>> = {
+  messagesPerSecond: ' msg/s',
+  p50Ms: ' ms',
+  p99Ms: ' ms',
+  acknowledgedPerSecond: ' msg/s',
+  corePercent: '% of a core',
+  brokerPeakMb: ' MB',
+}
+
+interface Row extends Omit<Series, 'system'> {
+  readonly title: string
+}
+
+interface Group {
+  readonly heading: string
+  readonly ours: SystemName
+  /** The measured systems, beginning with ours. */
+  readonly members: readonly MeasuredSystem[]
+  readonly rows: readonly Row[]
+}
+
+const MEMORY_ROW: Row = { title: 'Peak memory of the largest broker', metric: 'brokerPeakMb' }
+
+export function resultTables(comparison: Comparison): Table[] {
+  const { workloads, samples } = comparison
+  const candidates = [...workloads.flatMap(rowsOf), ...workloads.flatMap(acknowledgedRowsOf), MEMORY_ROW]
+  return groupsOf(comparison, candidates).map(({ ours, members, rows }) => {
+    const peers = members.slice(1)
+    return {
+      headings: ['workload', ...members.map(titleOf), ...peers.map(({ title }) => `ratio to ${title}`)],
+      rows: rows.map((row) => [
         row.title,
-        ...group.map(({ name }) => formatValue(valueOf(samples, { ...row, system: name }), row.metric)),
+        ...members.map(({ name }) => formatValue(valueOf(samples, { ...row, system: name }), row.metric)),
         ...peers.map(({ name }) =>
           formatRatio(
             ratioOf(samples, { dividend: { ...row, system: ours }, divisor: { ...row, system: name } }),
           ),
         ),
-      ])
-    const headings = ['workload', ...group.map(titleOf), ...peers.map(({ title }) => `ratio to ${title}`)]
-    return rows.length === 0 ? [] : [{ headings, rows }]
+      ]),
+    }
   })
 }
 
-/** Returns the medians of the workloads that all systems run, and the durability of each system. */
-export function headlineTable({ systems, workloads, samples }: Comparison): Table {
-  // The handlers get one row, in which the systems with a prefetch setting prefetch as much as Sluice.
-  const workOf = ({ work }: Row, system: SystemName): string =>
-    work === WORKERS.name && runsOn(PREFETCHING_WORKERS, system) ? PREFETCHING_WORKERS.name : work
-  const rows = workloads
-    .filter(({ name, isSluiceOnly }) => isSluiceOnly !== true && name !== PREFETCHING_WORKERS.name)
-    .flatMap(rowsOf)
-    .map((row) => [
-      row.title,
-      ...systems.map(({ name }) =>
-        formatValue(valueOf(samples, { ...row, work: workOf(row, name), system: name }), row.metric),
-      ),
-    ])
-  return {
-    headings: ['Workload', ...systems.map(titleOf)],
-    rows: [...rows, ['An acknowledged message is', ...systems.map(({ durability }) => durability)]],
-  }
+/** Returns the medians of the main workloads, in bold where a peer beats Sluice, and each system's durability. */
+export function headlineTables(comparison: Comparison): Table[] {
+  const { workloads, samples } = comparison
+  const main = workloads.filter(({ name, bytes }) => bytes > SMALL_BYTES || name === BULK_PUBLISH.name)
+  return groupsOf(comparison, main.flatMap(rowsOf)).map(({ heading, ours, members, rows }) => {
+    const cellOf = (row: Row, system: SystemName): string => {
+      const value = valueOf(samples, { ...row, system })
+      const excess =
+        value === undefined ? 0 : value.median - valueOf(samples, { ...row, system: ours })!.median
+      const isBetter = row.metric === 'messagesPerSecond' ? excess > 0 : excess < 0
+      const text = formatValue(value, row.metric)
+      return isBetter ? `**${text}**` : text
+    }
+    return {
+      headings: [heading, ...members.map(titleOf)],
+      rows: [
+        ...rows.map((row) => [row.title, ...members.map(({ name }) => cellOf(row, name))]),
+        ['An acknowledged message is', ...members.map(({ durability }) => durability)],
+      ],
+    }
+  })
+}
+
+function groupsOf({ systems, samples }: Comparison, candidates: readonly Row[]): Group[] {
+  return Object.entries(GROUPS).flatMap(([heading, names]) => {
+    const [ours] = names
+    const members = names.flatMap((wanted) => systems.filter(({ name }) => name === wanted))
+    const rows = candidates.filter((row) => valueOf(samples, { ...row, system: ours }) !== undefined)
+    return rows.length === 0 ? [] : [{ heading, ours, members, rows }]
+  })
 }
 
 export function describeVersions({ server, serverVersion, library, libraryVersion }: MeasuredSystem): string {
@@ -75,18 +104,34 @@ export function formatRatio(ratio: Spread | undefined): string {
   return lowest === highest ? format(median) : `${format(median)} (${format(lowest)}–${format(highest)})`
 }
 
-function formatValue(value: Spread | undefined, metric: Metric): string {
-  if (value === undefined) return '-'
-  const number = value.median.toLocaleString('en-US', { maximumSignificantDigits: 3 })
-  return `${number} ${metric === 'messagesPerSecond' ? 'msg/s' : 'ms'}`
+export function formatValue(value: Spread | undefined, metric: Metric): string {
+  return value === undefined ? '-' : formatNumber(value.median) + UNITS[metric]
+}
+
+export function formatNumber(value: number): string {
+  return value.toLocaleString('en-US', { maximumSignificantDigits: 3 })
 }
 
 function rowsOf(workload: Workload): Row[] {
   const { name: work, title } = workload
   const p50: Row = { title: `${title}, p50`, work, metric: 'p50Ms' }
+  if (workload.kind === 'idle') return [{ title, work, metric: 'corePercent' }]
+  // A cold workload has too few messages for a p99.
+  if (workload.phase === 'cold') return [p50]
   if (workload.kind === 'latency') return [p50, { title: `${title}, p99`, work, metric: 'p99Ms' }]
   if (workload.kind === 'publish' && workload.inFlight === 1) return [p50]
   return [{ title, work, metric: 'messagesPerSecond' }]
+}
+
+function acknowledgedRowsOf(workload: Workload): Row[] {
+  if (workload.kind !== 'publish' || workload.inFlight === 1) return []
+  return [
+    {
+      title: `${workload.title}, without the flush wait`,
+      work: workload.name,
+      metric: 'acknowledgedPerSecond',
+    },
+  ]
 }
 
 function titleOf({ title }: MeasuredSystem): string {

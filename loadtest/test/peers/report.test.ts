@@ -1,10 +1,11 @@
 import { describe, expect, test } from '@jest/globals'
 import type { Comparison, PeerSample } from '../../src/peers/comparison.js'
+import { costTables } from '../../src/peers/cost-table.js'
 import { goalTable } from '../../src/peers/goals.js'
 import { COMPARISON_BLOCKS } from '../../src/peers/manual-blocks.js'
 import { describePeers } from '../../src/peers/report.js'
 import { PEER_NAMES, type SystemName } from '../../src/peers/system.js'
-import { headlineTable, resultTables } from '../../src/peers/tables.js'
+import { headlineTables, resultTables } from '../../src/peers/tables.js'
 import { allWorkloads, runsOn } from '../../src/peers/workloads.js'
 
 /** Returns a sample for each round, in which every metric has that round's value. */
@@ -18,6 +19,8 @@ function rounds(system: SystemName, work: string, ...values: number[]): PeerSamp
     messagesPerSecond: value,
     p50Ms: value,
     p99Ms: value,
+    corePercent: value,
+    ...(work === 'idle' ? { brokerPeakMb: value } : {}),
   }))
 }
 
@@ -33,11 +36,20 @@ function comparisonOf(...series: PeerSample[][]): Comparison {
     durability: `stored by ${name}`,
     workers: 'A prefetch of 64.',
   }))
-  return { systems, samples, workloads: allWorkloads(), rounds: 3, seconds: 1.5, warmUpSeconds: 10 }
+  return {
+    systems,
+    samples,
+    workloads: allWorkloads(),
+    rounds: 3,
+    seconds: 1.5,
+    warmUpSeconds: 10,
+    failures: [],
+    isFinished: true,
+  }
 }
 
 const everything = comparisonOf(
-  ...(['sluice', ...PEER_NAMES] as const).flatMap((system) =>
+  ...(['baseline', 'sluice', ...PEER_NAMES] as const).flatMap((system) =>
     allWorkloads()
       .filter((workload) => runsOn(workload, system))
       .map(({ name }) => rounds(system, name, 5)),
@@ -53,7 +65,9 @@ describe('the results', () => {
     expect(resultTables(comparison)).toEqual([
       {
         headings: ['workload', 'sluice', 'nats', 'ratio to nats'],
-        rows: [['64 concurrent handlers', '12,300 msg/s', '6,000 msg/s', '4.00 (1.00–5.00)']],
+        rows: [
+          ['Handle 100 B, 64 handlers, peers prefetch 64', '12,300 msg/s', '6,000 msg/s', '4.00 (1.00–5.00)'],
+        ],
       },
     ])
   })
@@ -65,23 +79,28 @@ describe('the results', () => {
       rounds('bullmq', 'publish-1', 0.5),
     )
     expect(resultTables(comparison).map(({ rows }) => rows)).toEqual([
-      [['Publish, 1 in flight, p50', '3 ms']],
-      [['Publish, 1 in flight, p50', '1 ms', '0.5 ms', '2.00']],
+      [['Publish 100 B, 1 in flight, p50', '3 ms']],
+      [['Publish 100 B, 1 in flight, p50', '1 ms', '0.5 ms', '2.00']],
     ])
   })
 
-  test('have one headline row for handlers, at equal prefetch', () => {
-    const { rows } = headlineTable(
-      comparisonOf(
-        rounds('sluice', 'workers', 1),
-        rounds('sluice', 'workers-prefetch', 2),
-        rounds('nats', 'workers', 3),
-        rounds('nats', 'workers-prefetch', 4),
-        rounds('bullmq', 'workers', 5),
-      ),
-    )
-    expect(rows.filter(([title]) => title!.includes('handlers'))).toEqual([
-      ['64 concurrent handlers', '2 msg/s', '4 msg/s', '5 msg/s'],
+  test('lead the headline with 1 kB, and mark where a peer beats Sluice', () => {
+    const series = ['publish-2000', 'publish-1-1kb', 'publish-64-1kb'].flatMap((work) => [
+      rounds('sluice', work, 2),
+      rounds('rabbitmq', work, 1),
+      rounds('nats', work, 3),
+    ])
+    expect(headlineTables(comparisonOf(...series))[0]?.rows.slice(0, 2)).toEqual([
+      ['Publish 1 kB, 64 in flight', '2 msg/s', '1 msg/s', '**3 msg/s**'],
+      ['Publish 1 kB, 1 in flight, p50', '2 ms', '**1 ms**', '3 ms'],
+    ])
+  })
+
+  test('have the CPU time per message of each process', () => {
+    const use = { messages: 100, cpuMs: { client: 1, brokers: 4 } }
+    const samples = rounds('sluice', 'publish-64', 1).map((sample) => ({ ...sample, ...use }))
+    expect(costTables(comparisonOf(samples))[0]?.rows).toEqual([
+      ['Publish 100 B, 64 in flight', '10', '40', '50'],
     ])
   })
 
@@ -99,33 +118,36 @@ describe('a goal', () => {
     goalTable(series.flat()).rows.find(([name]) => name === goal)?.[1]
 
   test.each([
-    { rabbitmq: 50, nats: 99, verdict: 'met' },
-    { rabbitmq: 51, nats: 99, verdict: 'missed' },
-    { rabbitmq: 50, nats: 100, verdict: 'missed' },
-  ])('of throughput is $verdict with 100 against $rabbitmq and $nats', ({ rabbitmq, nats, verdict }) => {
-    const work = 'publish-64'
-    const series = [
-      rounds('sluice', work, 100),
-      rounds('rabbitmq', work, rabbitmq),
-      rounds('nats', work, nats),
-    ]
-    expect(verdictOf('publish, 64 in flight', ...series)).toBe(verdict)
+    { ours: 300, verdict: 'met' },
+    { ours: 299, verdict: 'missed' },
+  ])('of throughput is $verdict with $ours against 100', ({ ours, verdict }) => {
+    const series = ['publish-64-1kb', 'publish-2000-1kb'].flatMap((work) => [
+      rounds('sluice', work, ours),
+      rounds('rabbitmq', work, 100),
+    ])
+    expect(verdictOf('publish 1 kB', ...series)).toBe(verdict)
   })
 
   test('of latency is met by a lower value', () => {
-    const rabbitmq = rounds('rabbitmq', 'latency', 2)
-    expect(verdictOf('publish to handler', rounds('sluice', 'latency', 2), rabbitmq)).toBe('met')
-    expect(verdictOf('publish to handler', rounds('sluice', 'latency', 3), rabbitmq)).toBe('missed')
+    const all = (system: SystemName, value: number) =>
+      allWorkloads().flatMap(({ name }) => rounds(system, name, value))
+    expect(verdictOf('p50 latency', all('sluice', 3), all('rabbitmq', 2))).toBe('met')
+    expect(verdictOf('p50 latency', all('sluice', 4), all('rabbitmq', 2))).toBe('missed')
+  })
+
+  test('of memory applies to the highest value of the run', () => {
+    expect(verdictOf('broker memory', rounds('sluice', 'idle', 100, 299, 100))).toBe('met')
+    expect(verdictOf('broker memory', rounds('sluice', 'idle', 100, 300, 100))).toBe('missed')
   })
 
   test('can compare two workloads of Sluice', () => {
-    const series = [rounds('sluice', 'workers', 100), rounds('sluice', 'workers-keyed', 49)]
+    const series = [rounds('sluice', 'workers-prefetch', 100), rounds('sluice', 'workers-keyed', 49)]
     expect(verdictOf('1000 ordered keys', ...series)).toBe('missed')
   })
 
   test('is not met while one of its conditions is not measured', () => {
-    const series = [rounds('sluice', 'workers', 100), rounds('rabbitmq', 'workers', 1)]
-    expect(verdictOf('64 concurrent handlers', ...series)).toBe('not measured')
+    const series = [rounds('sluice', 'workers-prefetch', 100), rounds('rabbitmq', 'workers-prefetch', 1)]
+    expect(verdictOf('workers at equal prefetch', ...series)).toBe('not measured')
   })
 
   test('is always decided by a run of all systems and workloads', () => {
@@ -133,14 +155,21 @@ describe('a goal', () => {
   })
 })
 
-test('the manual gets all results and settings, and the README gets the workloads that all systems run', () => {
+test('the manual gets all results and settings, and the README gets the main workloads', () => {
   const machine = { sluice: '1', node: 'v20', cores: 2, processor: 'a CPU', memoryGib: 8, system: 'Linux' }
   const [manual, readme] = COMPARISON_BLOCKS.map(({ render }) =>
-    render({ ...everything, machine }).join('\n'),
+    render({
+      ...everything,
+      machine,
+      isOnDisk: true,
+      failures: [{ system: 'nats', work: 'latency', error: '' }],
+    }).join('\n'),
   )
-  expect(manual).toContain('| 64 concurrent handlers, 1000 ordered keys | 5 msg/s | - | - | - | - |')
+  expect(manual).toContain('| Handle 100 B, 64 handlers, 1000 ordered keys | 5 msg/s | - | - | - | - |')
   expect(manual).toContain('| nats | server 1.2, library 3.4 | stored by nats | A prefetch of 64. |')
-  expect(readme).toContain(`| Publish to handler, p99 |${' 5 ms |'.repeat(6)}`)
+  expect(readme).toContain(`| Publish to handler, 1 kB, p99 |${' 5 ms |'.repeat(4)}`)
+  expect(readme).toContain('latency failed on nats')
+  expect([manual, readme].join()).not.toContain('baseline')
   expect(readme).toContain('stored by nats')
   expect(readme).not.toContain('ordered keys')
 })

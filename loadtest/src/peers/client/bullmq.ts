@@ -1,9 +1,10 @@
 import { type Job, Queue, Worker } from 'bullmq'
 import { Redis } from 'ioredis'
+import type { Deployment } from '../system.js'
 import { CONCURRENCY } from '../workloads.js'
 import type { Driver } from './driver.js'
 
-export async function openDriver(url: string): Promise<Driver> {
+export async function openDriver({ address: url }: Deployment): Promise<Driver> {
   const producer = new Redis(url)
   // BullMQ requires this option for the connection of a worker.
   const consumer = new Redis(url, { maxRetriesPerRequest: null })

@@ -1,31 +1,29 @@
 import { deferred, endedWithin, toError } from '@sluice/foundation'
-import { MESSAGE_BYTES } from '../workloads.js'
-
-export function bodyOf(sequence: number): string {
-  return String(sequence).padEnd(MESSAGE_BYTES, 'x')
-}
+import type { Payloads } from './payloads.js'
 
 /** Verifies that workers handle each of the published messages, which are numbered from 0. */
 export class DeliveryCheck {
   /** The time at which each message first reached a handler, from `performance.now()`, or 0 if it has not yet. */
   readonly handledAt: Float64Array
+  readonly #payloads: Payloads
   readonly #keys: number | undefined
   readonly #ended = deferred<undefined>()
   #handled = 0
   #failure: Error | undefined
 
   /** @param keys if set, message `n` has the key `n % keys`, and each key must be handled in order */
-  constructor(published: number, keys?: number) {
+  constructor(payloads: Payloads, published: number, keys?: number) {
+    this.#payloads = payloads
     this.handledAt = new Float64Array(published)
     this.#keys = keys
   }
 
   /** Records a delivery. A redelivery is allowed, and does not count. */
   readonly handle = (body: string): void => {
-    const sequence = Number.parseInt(body, 10)
+    const sequence = this.#payloads.sequenceOf(body) ?? -1
     const handledAt = this.handledAt[sequence]
-    if (handledAt === undefined || body.length !== MESSAGE_BYTES)
-      this.onError(new Error(`a handler received a message that was not published: ${body}`))
+    if (handledAt === undefined)
+      this.onError(new Error(`a handler received a message that was not published: ${body.slice(0, 100)}`))
     else if (this.#keys !== undefined && this.handledAt[sequence - this.#keys] === 0)
       this.onError(new Error(`message ${sequence} was handled before an earlier message with the same key`))
     else if (handledAt === 0) {

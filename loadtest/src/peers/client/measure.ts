@@ -1,146 +1,186 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { quantile, unreachable } from '@sluice/foundation'
-import { closedLoop } from '../../closed-loop.js'
+import type { NamedProcess } from '../../cpu-meter.js'
+import { CLIENT } from '../system.js'
 import {
-  BULK_PUBLISH,
   CONCURRENCY,
-  LATENCY_PAUSE_MS,
+  type IdleWorkload,
   type LatencyWorkload,
   type PublishWorkload,
   type WorkersWorkload,
   type Workload,
 } from '../workloads.js'
-import { bodyOf, DeliveryCheck } from './delivery-check.js'
-import type { Driver, Queue } from './driver.js'
+import { DeliveryCheck } from './delivery-check.js'
+import type { Driver } from './driver.js'
+import { NumberedQueue } from './numbered-queue.js'
+import { Payloads } from './payloads.js'
+import { type ResourceUse, startResourceMeter } from './resource-meter.js'
 
-/** The results of one workload. A value that the workload does not measure is null. */
-export interface Measurement {
+/** The results of one workload. A value that the workload does not measure is null or absent. */
+export interface Measurement extends ResourceUse {
   readonly messages: number
   readonly messagesPerSecond: number | null
   readonly p50Ms: number | null
   readonly p99Ms: number | null
+  /** The publish throughput without the final wait for the flush, which `messagesPerSecond` includes. */
+  readonly acknowledgedPerSecond?: number
+  /** The CPU time of the idle servers, as a percentage of one core. */
+  readonly corePercent?: number | null
 }
 
-const BACKLOG_MIN = 2000
-const BACKLOG_MAX = 1_000_000
-/** A backlog that is drained in less than this share of the planned duration was too small for a valid result. */
-const DRAIN_SHARE_MIN = 2 / 3
-/** The number of messages in a latency workload, for each second of the planned duration. */
-const LATENCY_SAMPLES_PER_SECOND = 200
+interface RunnerOptions {
+  readonly servers?: readonly NamedProcess[] | undefined
+  /** How long workers may receive nothing before the remaining messages count as lost. */
+  readonly stallMs?: number
+  readonly poolBytes?: number
+}
+
 /** The share of additional messages at the start of a latency workload that are not measured, while workers join. */
 const LATENCY_LEAD_IN_SHARE = 0.2
+/** The pause before an idle measurement, as a share of its duration. */
+const IDLE_LEAD_IN_SHARE = 0.25
 
 export class WorkloadRunner {
   readonly #driver: Driver
+  readonly #servers: readonly NamedProcess[]
   readonly #stallMs: number
-  /** The latest throughput of each worker workload, which determines the size of its next backlog. */
-  readonly #drainRates = new Map<string, number>()
-  #queues = 0
+  readonly #poolBytes: number | undefined
+  readonly #payloads = new Map<number, Payloads>()
+  readonly #queues: NumberedQueue[] = []
+  /** The queue that the previous workload filled. Workers drain it, which saves filling another. */
+  #backlog: NumberedQueue | undefined
 
-  /** @param stallMs how long workers may receive nothing before the remaining messages count as lost */
-  constructor(driver: Driver, stallMs = 20_000) {
+  constructor(driver: Driver, { servers = [], stallMs = 20_000, poolBytes }: RunnerOptions) {
     this.#driver = driver
+    this.#servers = servers
     this.#stallMs = stallMs
+    this.#poolBytes = poolBytes
   }
 
   /** @throws Error when a publish fails, or a message is lost, invented or out of order */
   measure(workload: Workload, seconds: number): Promise<Measurement> {
+    const backlog = this.#backlog
+    this.#backlog = undefined
     switch (workload.kind) {
       case 'publish':
         return this.#publish(workload, seconds)
       case 'workers':
-        return this.#workers(workload, seconds)
+        return this.#workers(workload, seconds, backlog)
       case 'latency':
         return this.#latency(workload, seconds)
+      case 'idle':
+        return this.#idle(workload, seconds)
       default:
         return unreachable(workload)
     }
   }
 
-  async #publish({ inFlight }: PublishWorkload, seconds: number): Promise<Measurement> {
-    const queue = await this.#createQueue()
-    const body = bodyOf(0)
+  async #publish({ bytes, inFlight }: PublishWorkload, seconds: number): Promise<Measurement> {
+    const target = await this.#createQueue(bytes)
     // The first publish may have to register a producer or wait for a leader.
-    await queue.publish(body)
-    const result = await closedLoop({ inFlight, seconds }, () => queue.publish(body))
-    const [failure] = Object.keys(result.failures)
-    if (failure !== undefined) throw new Error(`a publish failed: ${failure}`)
-    const { calls, p50Ms, p99Ms } = result
-    return { messages: calls, messagesPerSecond: calls / result.seconds, p50Ms, p99Ms }
-  }
-
-  /** Sizes the backlog for each system, because one that occupies the fastest would take minutes on the slowest. */
-  async #workers(workload: WorkersWorkload, seconds: number): Promise<Measurement> {
-    const { name } = workload
-    for (;;) {
-      const expected = Math.ceil((this.#drainRates.get(name) ?? 0) * seconds)
-      const messages = Math.min(Math.max(expected, BACKLOG_MIN), BACKLOG_MAX)
-      const elapsed = await this.#drainBacklog(messages, workload)
-      const messagesPerSecond = messages / elapsed
-      this.#drainRates.set(name, messagesPerSecond)
-      if (elapsed >= seconds * DRAIN_SHARE_MIN || messages === BACKLOG_MAX)
-        return { messages, messagesPerSecond, p50Ms: null, p99Ms: null }
+    await target.publish()
+    const readMeter = startResourceMeter(this.#servers)
+    const beganAt = performance.now()
+    const { calls, p50Ms, p99Ms, ...loop } = await target.publishFor(seconds, inFlight)
+    await target.untilFlushed()
+    const elapsed =
+      target.queue.untilFlushed === undefined ? loop.seconds : (performance.now() - beganAt) / 1000
+    const acknowledgedPerSecond = calls / loop.seconds
+    if (inFlight >= CONCURRENCY && target.queue.insert === undefined) this.#backlog = target
+    return {
+      messages: calls,
+      messagesPerSecond: calls / elapsed,
+      p50Ms,
+      p99Ms,
+      acknowledgedPerSecond,
+      ...readMeter(),
     }
   }
 
-  /** Returns the seconds from the first handler call until the server has recorded the last acknowledgement. */
-  async #drainBacklog(messages: number, { keys, prefetch = CONCURRENCY }: WorkersWorkload): Promise<number> {
-    const queue = await this.#createQueue()
-    await fill(queue, messages, keys)
-    const check = new DeliveryCheck(messages, keys)
+  async #workers(workload: WorkersWorkload, seconds: number, previous?: NumberedQueue): Promise<Measurement> {
+    const { bytes, keys } = workload
+    if (previous?.payloads.bytes === bytes && keys === undefined) return this.#drain(previous, workload)
+    const backlog = await this.#createQueue(bytes, 1, keys)
+    await backlog.fillFor(seconds)
+    await backlog.untilFlushed()
+    return this.#drain(backlog, workload)
+  }
+
+  /** Measures from the first handler call until the server has recorded the last acknowledgement. */
+  async #drain(backlog: NumberedQueue, { keys, prefetch }: WorkersWorkload): Promise<Measurement> {
+    const { queue, payloads, published: messages } = backlog
+    const check = new DeliveryCheck(payloads, messages, keys)
     const { handle, onError } = check
-    const worker = await queue.startWorker({
-      handle,
-      onError,
-      prefetch,
-      order: keys === undefined ? 'any' : 'key',
-    })
+    const order = keys === undefined ? 'any' : 'key'
+    const readMeter = startResourceMeter(this.#servers)
+    const worker = await queue.startWorker({ handle, onError, prefetch, order })
     await check.untilHandled(this.#stallMs)
     await worker.stop()
     const endedAt = performance.now()
     check.throwIfFailed()
-    return (endedAt - check.handledAt.reduce((first, at) => Math.min(first, at))) / 1000
+    const elapsed = (endedAt - check.handledAt.reduce((first, at) => Math.min(first, at))) / 1000
+    return { messages, messagesPerSecond: messages / elapsed, p50Ms: null, p99Ms: null, ...readMeter() }
   }
 
-  async #latency({ partitions, workers }: LatencyWorkload, seconds: number): Promise<Measurement> {
-    const queue = await this.#createQueue(partitions)
-    const messages = Math.ceil(seconds * LATENCY_SAMPLES_PER_SECOND)
+  async #latency(workload: LatencyWorkload, seconds: number): Promise<Measurement> {
+    const { bytes, partitions, workers, intervalMs, isAfterBulk } = workload
+    // Distinct keys spread the messages over all partitions.
+    const target = await this.#createQueue(bytes, partitions, partitions > 1 ? Infinity : undefined)
+    const messages = Math.ceil((seconds * 1000) / intervalMs)
     const leadIn = Math.ceil(messages * LATENCY_LEAD_IN_SHARE)
-    const check = new DeliveryCheck(leadIn + messages)
+    const check = new DeliveryCheck(target.payloads, leadIn + messages)
     const { handle, onError } = check
     const started = await Promise.all(
       Array.from({ length: workers }, () =>
-        queue.startWorker({ handle, onError, prefetch: CONCURRENCY, order: 'any' }),
+        target.queue.startWorker({ handle, onError, prefetch: CONCURRENCY, order: 'any' }),
       ),
     )
-    const publishedAt: number[] = []
-    for (let sequence = 0; sequence < leadIn + messages; sequence++) {
-      publishedAt.push(performance.now())
-      // Distinct keys spread the messages over all partitions.
-      await queue.publish(bodyOf(sequence), partitions > 1 ? String(sequence) : undefined)
-      await sleep(LATENCY_PAUSE_MS)
-    }
+    await publishPaced(target, leadIn, intervalMs)
+    if (isAfterBulk) await (await this.#createQueue(bytes)).fillFor(seconds)
+    const readMeter = startResourceMeter(this.#servers)
+    const publishedAt = await publishPaced(target, messages, intervalMs)
     await check.untilHandled(this.#stallMs)
+    const use = readMeter()
     await Promise.all(started.map((worker) => worker.stop()))
     check.throwIfFailed()
-    const latencies = publishedAt.map((at, sequence) => check.handledAt[sequence]! - at).slice(leadIn)
+    const latencies = publishedAt.map((at, i) => check.handledAt[leadIn + i]! - at)
     const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)]
-    return { messages, messagesPerSecond: null, p50Ms, p99Ms }
+    return { messages, messagesPerSecond: null, p50Ms, p99Ms, ...use }
   }
 
-  #createQueue(partitions = 1): Promise<Queue> {
-    return this.#driver.createQueue(`queue-${++this.#queues}`, partitions)
+  /** The messages of earlier workloads count as stored, because Sluice retains handled messages. */
+  async #idle({ bytes, storedMin }: IdleWorkload, seconds: number): Promise<Measurement> {
+    const stored = (): number => this.#queues.reduce((sum, { published }) => sum + published, 0)
+    const filler = await this.#createQueue(bytes)
+    while (stored() < storedMin) await filler.fillFor(Math.min(seconds, 1))
+    await filler.untilFlushed()
+    await sleep(seconds * 1000 * IDLE_LEAD_IN_SHARE)
+    const readMeter = startResourceMeter(this.#servers)
+    await sleep(seconds * 1000)
+    const use = readMeter()
+    const servers = Object.entries(use.cpuMs ?? {}).filter(([name]) => name !== CLIENT)
+    const cores = servers.reduce((sum, [, ms]) => sum + ms, 0) / (seconds * 1000)
+    const corePercent = servers.length === 0 ? null : cores * 100
+    return { messages: stored(), messagesPerSecond: null, p50Ms: null, p99Ms: null, corePercent, ...use }
+  }
+
+  async #createQueue(bytes: number, partitions = 1, keys?: number): Promise<NumberedQueue> {
+    const payloads = this.#payloads.get(bytes) ?? new Payloads(bytes, this.#poolBytes)
+    this.#payloads.set(bytes, payloads)
+    // A client process that replaces a failed one must not reuse its queues.
+    const name = `queue-${process.pid}-${this.#queues.length}`
+    const created = new NumberedQueue(await this.#driver.createQueue(name, partitions), payloads, keys)
+    this.#queues.push(created)
+    return created
   }
 }
 
-async function fill(queue: Queue, messages: number, keys: number | undefined): Promise<void> {
-  const { inFlight } = BULK_PUBLISH
-  for (let first = 0; first < messages; first += inFlight) {
-    const sequences = Array.from({ length: Math.min(inFlight, messages - first) }, (_, i) => first + i)
-    if (queue.insert !== undefined) await queue.insert(sequences.map(bodyOf))
-    else
-      await Promise.all(
-        sequences.map((n) => queue.publish(bodyOf(n), keys === undefined ? undefined : String(n % keys))),
-      )
+/** Publishes one message at a time, and returns the time of each call. */
+async function publishPaced(target: NumberedQueue, messages: number, intervalMs: number): Promise<number[]> {
+  const publishedAt: number[] = []
+  while (publishedAt.length < messages) {
+    publishedAt.push(performance.now())
+    await Promise.all([sleep(intervalMs), target.publish()])
   }
+  return publishedAt
 }

@@ -1,11 +1,12 @@
 import { AckPolicy, jetstream, jetstreamManager, StorageType } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
+import type { Deployment } from '../system.js'
 import type { Driver, Worker, WorkerOptions } from './driver.js'
 import { untilAcknowledged } from './until-acknowledged.js'
 
-/** @param addresses the addresses of the servers, separated by commas */
-export async function openDriver(addresses: string): Promise<Driver> {
-  const servers = addresses.split(',')
+/** The address lists all servers, separated by commas */
+export async function openDriver({ address }: Deployment): Promise<Driver> {
+  const servers = address.split(',')
   const producer = await connect({ servers })
   const consumer = await connect({ servers })
   const manager = await jetstreamManager(producer)

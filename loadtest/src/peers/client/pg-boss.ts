@@ -1,4 +1,5 @@
 import PgBoss from 'pg-boss'
+import type { Deployment } from '../system.js'
 import { CONCURRENCY } from '../workloads.js'
 import type { Driver, Worker, WorkerOptions } from './driver.js'
 import { PG_BOSS_WORK_OPTIONS } from './pg-boss-options.js'
@@ -8,7 +9,7 @@ interface JobData {
   readonly body: string
 }
 
-export async function openDriver(url: string): Promise<Driver> {
+export async function openDriver({ address: url }: Deployment): Promise<Driver> {
   const boss = await new PgBoss(url).start()
   const { rows } = await boss.getDb().executeSql('SHOW server_version', [])
   const [{ server_version: serverVersion }] = rows as [{ readonly server_version: string }]

@@ -1,10 +1,10 @@
-import type { SystemName } from '../system.js'
+import type { Deployment, SystemName } from '../system.js'
 import type { Workload } from '../workloads.js'
 
 /** The first IPC message to a client process. Its result is the server's version. */
 export interface ConnectRequest {
   readonly system: SystemName
-  readonly address: string
+  readonly deployment: Deployment
 }
 
 /** Every later IPC message to a client process. Its result is a `Measurement`. */

@@ -1,8 +1,9 @@
 import { type ChannelModel, connect } from 'amqplib'
 import { toError } from '@sluice/foundation'
+import type { Deployment } from '../system.js'
 import type { Driver, Worker, WorkerOptions } from './driver.js'
 
-export async function openDriver(url: string): Promise<Driver> {
+export async function openDriver({ address: url }: Deployment): Promise<Driver> {
   // Nagle's algorithm would delay small frames by up to 40 ms.
   const producer = await connect(url, { noDelay: true })
   const consumer = await connect(url, { noDelay: true })

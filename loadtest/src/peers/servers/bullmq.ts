@@ -2,12 +2,13 @@ import { freePort } from '@sluice/foundation'
 import type { System } from '../system.js'
 import { CONCURRENCY } from '../workloads.js'
 import { findProgram, foldersOf } from './find-program.js'
+import { startJobDatabase } from './postgres.js'
 import { checkListens, ServerProcess } from './server-process.js'
 import { temporaryFolder } from './temporary-folder.js'
 
 export const bullmq: System = {
   name: 'bullmq',
-  title: 'BullMQ',
+  title: 'BullMQ on Redis',
   server: 'Redis',
   library: 'bullmq',
   durability: 'fsynced on 1 node',
@@ -28,8 +29,18 @@ export const bullmq: System = {
     const server = new ServerProcess(programFile(), args, process.env)
     closers.add('redis-server', () => server.stop())
     await server.ready(() => checkListens(port), signal)
-    return `redis://127.0.0.1:${port}`
+    return { address: `redis://127.0.0.1:${port}` }
   },
+}
+
+export const bullmqPostgres: System = {
+  name: 'bullmq-postgres',
+  title: 'BullMQ on PostgreSQL',
+  server: 'PostgreSQL',
+  library: 'bullmq',
+  durability: 'fsynced on 1 node',
+  workers: bullmq.workers,
+  start: startJobDatabase,
 }
 
 function programFile(): string {

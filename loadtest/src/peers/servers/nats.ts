@@ -4,7 +4,7 @@ import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 import { freePort } from '@sluice/e2e'
 import type { System } from '../system.js'
-import { CONCURRENCY } from '../workloads.js'
+import { LARGE_PREFETCH } from '../workloads.js'
 import { findProgram, foldersOf } from './find-program.js'
 import { ServerProcess } from './server-process.js'
 import { temporaryFolder } from './temporary-folder.js'
@@ -17,7 +17,7 @@ export const nats: System = {
   server: 'NATS',
   library: '@nats-io/jetstream',
   durability: 'written on 2 of 3 nodes, not fsynced',
-  workers: `A pull consumer with \`max_messages: ${CONCURRENCY}\` unless the workload names another prefetch, and an explicit \`ack\` for each message.`,
+  workers: `A pull consumer with \`max_messages: ${LARGE_PREFETCH}\` unless the workload names another prefetch, and an explicit \`ack\` for each message.`,
   checkInstalled: () => void programFile(),
   async start(closers, signal) {
     const folder = await temporaryFolder('nats', closers)
@@ -31,6 +31,7 @@ export const nats: System = {
           file,
           `server_name: node${node}
 listen: "127.0.0.1:${ports[node]}"
+max_pending: 256MB
 jetstream { store_dir: ${JSON.stringify(path.join(folder, String(node)))} }
 cluster { name: loadtest, listen: "127.0.0.1:${routePorts[node]}", routes: [${routes}] }
 `,
@@ -42,7 +43,7 @@ cluster { name: loadtest, listen: "127.0.0.1:${routePorts[node]}", routes: [${ro
     )
     const addresses = ports.map((port) => `127.0.0.1:${port}`)
     await servers[0]!.ready(() => checkJoined(addresses), signal)
-    return addresses.join()
+    return { address: addresses.join() }
   },
 }
 

@@ -29,13 +29,13 @@ export function rabbitmqPrograms(): Programs {
   }
 }
 
-/** Starts one node per port in turn. The other nodes join the first. */
+/** Starts one node per port in turn, and returns their process IDs. The other nodes join the first. */
 export async function startRabbitmqNodes(
   ports: readonly number[],
   connect: (port: number) => Promise<unknown>,
   closers: Closers,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<number[]> {
   const { server, control, portMapper } = rabbitmqPrograms()
   const folder = await temporaryFolder('rabbitmq', closers)
   const mapperPort = await freePort()
@@ -56,6 +56,7 @@ export async function startRabbitmqNodes(
   const mapper = new ServerProcess(portMapper, ['-address', '127.0.0.1', '-port', String(mapperPort)], common)
   closers.add('epmd', () => mapper.stop())
   await mapper.ready(() => checkListens(mapperPort), signal)
+  const pids: number[] = []
   for (const [index, port] of ports.entries()) {
     const own = path.join(folder, String(index))
     await mkdir(own)
@@ -75,10 +76,12 @@ export async function startRabbitmqNodes(
     })
     closers.add(nodeName(index), () => node.stop())
     await node.ready(() => connect(port), signal)
+    pids.push(node.pid)
   }
   // A node that failed to join would run alone, and its queues would have only one replica.
   const wait = ['-n', nodeName(0), 'await_online_nodes', String(ports.length), '--timeout', '30']
   await promisify(execFile)(control, wait, { env: common, signal })
+  return pids
 }
 
 function nodeName(index: number): string {

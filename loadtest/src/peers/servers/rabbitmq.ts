@@ -1,7 +1,7 @@
 import { connect } from 'amqplib'
 import { freePorts } from '@sluice/foundation'
-import type { System } from '../system.js'
-import { CONCURRENCY } from '../workloads.js'
+import { BROKERS, type System } from '../system.js'
+import { LARGE_PREFETCH } from '../workloads.js'
 import { rabbitmqPrograms, startRabbitmqNodes } from './rabbitmq-nodes.js'
 
 export const rabbitmq: System = {
@@ -10,12 +10,17 @@ export const rabbitmq: System = {
   server: 'RabbitMQ',
   library: 'amqplib',
   durability: 'fsynced on 2 of 3 nodes',
-  workers: `A prefetch of ${CONCURRENCY} unless the workload names another, and an \`ack\` for each message. The client connects to the queue's leader.`,
+  workers: `A prefetch of ${LARGE_PREFETCH} unless the workload names another, and an \`ack\` for each message. The client connects to the queue's leader.`,
   checkInstalled: () => void rabbitmqPrograms(),
   async start(closers, signal) {
     const ports = await freePorts(3)
-    await startRabbitmqNodes(ports, async (port) => (await connect(urlOf(port))).close(), closers, signal)
-    return urlOf(ports[0]!)
+    const pids = await startRabbitmqNodes(
+      ports,
+      async (port) => (await connect(urlOf(port))).close(),
+      closers,
+      signal,
+    )
+    return { address: urlOf(ports[0]!), processes: pids.map((pid) => ({ name: BROKERS, pid })) }
   },
 }
 

@@ -28,6 +28,10 @@ export class ServerProcess {
       })
   }
 
+  get pid(): number {
+    return this.#child.pid ?? 0
+  }
+
   /** Retries `attempt` until it succeeds. @throws Error when the server exits or does not become ready in time */
   async ready<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
     const endsAt = performance.now() + READY_LIMIT_MS

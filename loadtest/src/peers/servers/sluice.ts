@@ -1,6 +1,9 @@
-import { LocalCluster } from '@sluice/e2e'
+import type * as E2e from '@sluice/e2e'
 import type { Closers } from '@sluice/foundation'
-import type { System } from '../system.js'
+import { namedProcessesOf } from '../../bench/measured-cluster.js'
+import { findCluster } from '../../storage/cluster.js'
+import { THIS_CHECKOUT, workspaceUrl } from '../checkout.js'
+import type { Deployment, System } from '../system.js'
 import { CONCURRENCY, LARGE_PREFETCH } from '../workloads.js'
 
 export const sluice: System = {
@@ -21,13 +24,31 @@ export const single: System = {
   start: (closers) => start({ brokers: 1, single: true }, closers),
 }
 
+/** Returns the cluster and the client library of another built checkout. */
+export function baselineIn(checkout: string): System {
+  return {
+    ...sluice,
+    name: 'baseline',
+    title: 'Baseline',
+    start: (closers) => start({ brokers: 3 }, closers, checkout),
+  }
+}
+
 async function start(
   shape: { readonly brokers: number; readonly single?: true },
   closers: Closers,
-): Promise<string> {
+  checkout = THIS_CHECKOUT,
+): Promise<Deployment> {
+  const { LocalCluster } = (await import(workspaceUrl(checkout, 'e2e'))) as typeof E2e
   // Always use the cluster's own PostgreSQL server, even if this process has database settings.
   const env = { DATABASE_URL: undefined, SLUICE_DATABASE_URLS: undefined }
   const cluster = await LocalCluster.start({ ...shape, env })
   closers.add('the cluster', () => cluster.destroy())
-  return `http://127.0.0.1:${cluster.port}`
+  const supervisor = { name: 'supervisor', pid: cluster.supervisorPid }
+  return {
+    address: `http://127.0.0.1:${cluster.port}`,
+    processes: shape.single ? [] : [...namedProcessesOf(cluster), supervisor],
+    brokerPorts: findCluster(cluster.dataDirectory).brokers.map(({ port }) => port),
+    checkout,
+  }
 }

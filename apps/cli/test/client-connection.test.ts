@@ -271,19 +271,21 @@ describe('access control', () => {
   })
 })
 
-describe('pipelined batches', () => {
+describe.each([
+  ['count', { batchMessagesMax: 4 }],
+  ['size', { batchBytesMax: 64 }],
+])('pipelined batches that are full by %s', (limit, options) => {
   const numbers = Array.from({ length: 60 }, (_, n) => String(n))
 
   test('keep their order when a batch in the middle is split around a rejected message', async () => {
-    const { sluice } = await connectedClient({ batchMessagesMax: 4 })
-    await admin.createTopic('split', { partitions: 1 })
-    await sluice.publish('split', 'first')
-    const publishes = numbers.map((text) =>
-      sluice.publish('split', text, text === '9' ? { partition: 2 } : {}),
-    )
+    const { sluice } = await connectedClient(options)
+    const topic = `split-${limit}`
+    await admin.createTopic(topic, { partitions: 1 })
+    await sluice.publish(topic, 'first')
+    const publishes = numbers.map((text) => sluice.publish(topic, text, text === '9' ? { partition: 2 } : {}))
     const results = await Promise.allSettled(publishes)
     expect(results.flatMap(({ status }, at) => (status === 'rejected' ? [at] : []))).toEqual([9])
-    expect(await textsIn('split')).toEqual(['first', ...numbers.toSpliced(9, 1)])
+    expect(await textsIn(topic)).toEqual(['first', ...numbers.toSpliced(9, 1)])
   })
 
   test.each([
@@ -292,8 +294,8 @@ describe('pipelined batches', () => {
     ['responses', 0],
     ['responses', 900],
   ] as const)('are stored once and in order when %s are cut after %i bytes', async (direction, bytes) => {
-    const topic = `pipelined-${direction}-${bytes}`
-    const { sluice, proxy } = await connectedClient({ batchMessagesMax: 4 })
+    const topic = `pipelined-${limit}-${direction}-${bytes}`
+    const { sluice, proxy } = await connectedClient(options)
     await admin.createTopic(topic, { partitions: 1 })
     await sluice.publish(topic, 'first')
     proxy.cutAfter(direction, bytes)

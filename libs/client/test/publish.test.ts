@@ -165,6 +165,17 @@ test('close flushes the queue, and rejects further publishes', async () => {
   expect(() => sluice.subscribe('t')).toThrow('closed')
 })
 
+test('a batch that is full by size does not wait for more messages', async () => {
+  stub = await StubCluster.start((request) =>
+    request.path === PRODUCE ? placesOf(request) : { producer_id: 1 },
+  )
+  const sluice = new Sluice(stub.url, { batchWaitMs: 300_000, batchBytesMax: 1500 })
+  const [first] = [1, 2].map(() => sluice.publish('t', 'a'.repeat(1000)))
+  expect(await first).toMatchObject({ offset: 0 })
+  expect(stub.of(PRODUCE)).toHaveLength(1)
+  await sluice.close()
+})
+
 test.each(['nonsense', 'ftp://host', ''])('%j is rejected as an address', (address) => {
   expect(() => new Sluice(address)).toThrow('is not an address such as http://127.0.0.1:8080')
 })

@@ -16,11 +16,13 @@ const TRANSACTION_BYTES = 8 * 1024 * 1024
 /** How long a flush waits for more entries. */
 const GATHER_MS = 100
 /**
- * The wait under continuous traffic, because a transaction costs about the same for few batches as for many. It ends
- * early once `GATHERED_BYTES`, enough for one statement, are pending.
+ * The time between flushes under continuous traffic, because a transaction costs about the same for few batches as for
+ * many. The wait ends early once `GATHERED_BYTES` are pending.
  */
 const GATHER_WHILE_BUSY_MS = 500
 const GATHERED_BYTES = 512 * 1024
+/** With this backlog, one flush follows another without a wait. */
+const BACKLOG_BYTES = TRANSACTION_BYTES / 2
 /** The wait when only cursors and other state are pending, which are durable in the Raft log meanwhile. */
 const GATHER_WITHOUT_BATCHES_MS = 5000
 const RETRY_MS_MAX = 2000
@@ -61,6 +63,8 @@ export class PartitionFlusher {
   #running: Promise<void> | undefined
   /** Monotonic time of the last retry of a rejected flush. */
   #retriedMs = -Infinity
+  /** Monotonic time at which the last flush of batches ended. */
+  #flushedMs = -Infinity
   #bytes = 0
   #failing = false
   #onStale: (replica: PartitionReplica) => void = () => undefined
@@ -148,13 +152,13 @@ export class PartitionFlusher {
   }
 
   async #run(): Promise<void> {
-    for (
-      let isBusy = false;
-      this.#dirty.size + this.#rejected.size > 0 && !this.#isStopped();
-      isBusy = true
-    ) {
-      await this.#awaitMoreEntries(isBusy ? GATHER_WHILE_BUSY_MS : GATHER_MS)
-      await this.#start(this.#gather())
+    let hasBacklog = false
+    while (this.#dirty.size + this.#rejected.size > 0 && !this.#isStopped()) {
+      if (!hasBacklog) await this.#awaitMoreEntries()
+      const shares = this.#gather()
+      await this.#start(shares)
+      if (shares.some(({ bytes }) => bytes > 0)) this.#flushedMs = this.#clock.monotonic()
+      hasBacklog = shares.length > 0 && this.backlogBytes() >= BACKLOG_BYTES
       if (this.#clock.monotonic() - this.#retriedMs >= RETRY_MS_MAX) await this.#retryRejected()
     }
   }
@@ -178,7 +182,8 @@ export class PartitionFlusher {
     return this.#written
   }
 
-  async #awaitMoreEntries(gatherMs: number): Promise<void> {
+  async #awaitMoreEntries(): Promise<void> {
+    const gatherMs = Math.max(GATHER_MS, this.#flushedMs + GATHER_WHILE_BUSY_MS - this.#clock.monotonic())
     for (
       let waitedMs = 0;
       waitedMs < GATHER_WITHOUT_BATCHES_MS && !this.#isStopped();

@@ -78,6 +78,20 @@ test('a batch is flushed promptly, together with the pending cursors', async () 
   expect([transactions, replica.flushedIndex]).toEqual([1, 2])
 })
 
+test('a trickle of messages is flushed twice a second', async () => {
+  for (let ms = 0; ms < 5000; ms += 100) {
+    replica.apply(100)
+    await jest.advanceTimersByTimeAsync(100)
+  }
+  expect(transactions).toBe(10)
+})
+
+test('a backlog is flushed without a wait between transactions', async () => {
+  for (let groupId = 1; groupId <= 5; groupId++) new AppliedReplica(flusher, groupId).apply(8 * 2 ** 20)
+  await jest.advanceTimersByTimeAsync(100)
+  expect([transactions, flusher.unflushedBytes]).toEqual([5, 0])
+})
+
 const badRows = (): Promise<void> => Promise.reject(new RangeError('out of range'))
 const real = (applied: AppliedReplica): PartitionReplica => applied as unknown as PartitionReplica
 

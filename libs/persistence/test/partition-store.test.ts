@@ -176,7 +176,7 @@ describe('flushing', () => {
   })
 
   test('loads bytes that are not in memory one statement at a time', async () => {
-    const value = new Uint8Array(128 * 1024)
+    const value = new Uint8Array(1024 * 1024)
     const batches = Array.from({ length: 8 }, (_, i) => batchAt(i, [record(value)], i + 1))
     const paged = batches.map((batch, i) => (i % 2 === 0 ? { ...batch, bytes: undefined } : batch))
     const loads: number[][] = []

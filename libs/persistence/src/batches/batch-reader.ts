@@ -1,14 +1,15 @@
 import type pg from 'pg'
-import { to as copyTo } from 'pg-copy-streams'
 import { invariant } from '@sluice/foundation'
 import { rangeAt, type SliceRange } from './batch-slices.js'
 import { readBinaryCopy } from '../connection/binary-copy.js'
+import { copyOutput } from '../connection/copy-output.js'
 import { type Database, type DatabaseOptions, openPool } from '../connection/database.js'
 
 /** Maximum number of batches in one read, however small they are. */
 const BATCHES_MAX = 8192
-/** A read fails, and its connection is closed, if the server sends nothing for this long. */
-const SILENCE_MS = 30_000
+/** The most that COPY's framing adds to the batches of one read. */
+const FRAMING_BYTES = 21 + 6 * BATCHES_MAX
+const EXPECTED_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * Reads record batches with binary COPY. It has its own connection pool, so that lagging consumers never delay flushes.
@@ -32,7 +33,9 @@ export class BatchReader {
       invariant(Number.isSafeInteger(value) && value >= 0, `${value} is a natural number`)
     const range = await rangeAt(this.#db, groupId, fromOffset)
     if (range === undefined) return []
-    const batches = await this.#copy(pageStatement({ groupId, offset: fromOffset, bytesMax }, range))
+    const statement = pageStatement({ groupId, offset: fromOffset, bytesMax }, range)
+    const expectedBytes = Math.min(bytesMax + FRAMING_BYTES, EXPECTED_BYTES_MAX)
+    const batches = readBinaryCopy(await copyOutput(this.#pool, statement, expectedBytes))
     if (batches.length > 0) return batches
     const state = await this.#db
       .selectFrom('partition_state')
@@ -49,31 +52,6 @@ export class BatchReader {
 
   close(): Promise<void> {
     return this.#db.destroy()
-  }
-
-  async #copy(statement: string): Promise<readonly Uint8Array[]> {
-    const client = await this.#pool.connect()
-    let failure: Error | undefined
-    const stream = client.query(copyTo(statement))
-    const watch = setTimeout(
-      () => stream.destroy(new Error(`the database sent no data for ${SILENCE_MS} ms`)),
-      SILENCE_MS,
-    )
-    try {
-      const chunks: Buffer[] = []
-      for await (const chunk of stream) {
-        chunks.push(chunk as Buffer)
-        watch.refresh()
-      }
-      return readBinaryCopy(Buffer.concat(chunks))
-    } catch (error) {
-      failure = error as Error
-      throw error
-    } finally {
-      clearTimeout(watch)
-      // A connection whose response was not read completely cannot be reused.
-      client.release(failure)
-    }
   }
 }
 

@@ -2,7 +2,7 @@ import { packedDedupEntries, readBatchHeader, type RecordPositions, recordPositi
 import { freeBuffer, invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { CompiledQuery } from 'kysely'
-import { byteaArray, int4Array, int8Array } from '../connection/binary-array.js'
+import { byteaArray } from '../connection/binary-array.js'
 import { type CopyField, writeBinaryCopy } from '../connection/binary-copy.js'
 import { CopyInput } from '../connection/copy-input.js'
 import type { Database } from '../connection/database.js'
@@ -59,20 +59,20 @@ export class BatchRows {
       upTo.endBytes,
       batch.bytes,
       runs?.length === 0 ? null : runs,
-      int8Array(positions.timestampDeltas),
-      int4Array(positions.keyStarts),
-      int4Array(positions.keyLengths),
-      int4Array(positions.valueStarts),
-      int4Array(positions.valueLengths),
-      offsetDeltas === undefined ? null : int4Array(offsetDeltas),
+      { elementBytes: 8, values: positions.timestampDeltas },
+      { elementBytes: 4, values: positions.keyStarts },
+      { elementBytes: 4, values: positions.keyLengths },
+      { elementBytes: 4, values: positions.valueStarts },
+      { elementBytes: 4, values: positions.valueLengths },
+      offsetDeltas === undefined ? null : { elementBytes: 4, values: offsetDeltas },
       copiedKeys(batch.bytes, positions),
     ])
   }
 
   async insert(db: Database): Promise<void> {
-    const copy = writeBinaryCopy(this.#rows)
-    await db.executeQuery(CompiledQuery.raw(COPY, [new CopyInput(copy)]))
-    freeBuffer(copy)
+    const { parts, buffer } = writeBinaryCopy(this.#rows)
+    await db.executeQuery(CompiledQuery.raw(COPY, [new CopyInput(parts)]))
+    freeBuffer(buffer)
   }
 }
 

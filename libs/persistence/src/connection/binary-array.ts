@@ -14,27 +14,42 @@ const INT8_OID = 20
 const BYTEA_OID = 17
 const TEXT_OID = 25
 
+/** An `integer[]` or a `bigint[]`. The values must be safe integers. */
+export interface NumberArray {
+  readonly elementBytes: 4 | 8
+  readonly values: readonly number[]
+}
+
 export function int4Array(values: readonly number[]): Buffer {
-  const buffer = withHeader(values.length, INT4_OID, values.length * 8)
-  const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
-  for (let i = 0, at = HEADER_BYTES; i < values.length; i++, at += 8) {
-    const value = values[i]!
-    invariant((value | 0) === value, 'an integer has 32 bits')
-    view.setInt32(at, 4)
-    view.setInt32(at + 4, value)
-  }
+  return numberArray({ elementBytes: 4, values })
+}
+
+export function int8Array(values: readonly number[]): Buffer {
+  return numberArray({ elementBytes: 8, values })
+}
+
+function numberArray(array: NumberArray): Buffer {
+  const buffer = Buffer.allocUnsafe(sizeOfArray(array))
+  setArray(viewOf(buffer), 0, array)
   return buffer
 }
 
-/** The values must be safe integers. */
-export function int8Array(values: readonly number[]): Buffer {
-  const buffer = withHeader(values.length, INT8_OID, values.length * 12)
-  const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
-  for (let i = 0, at = HEADER_BYTES; i < values.length; i++, at += 12) {
-    view.setInt32(at, 8)
-    setBigint(view, at + 4, values[i]!)
+export function sizeOfArray({ elementBytes, values }: NumberArray): number {
+  return HEADER_BYTES + values.length * (4 + elementBytes)
+}
+
+export function setArray(view: DataView, start: number, { elementBytes, values }: NumberArray): void {
+  setHeader(view, start, elementBytes === 4 ? INT4_OID : INT8_OID, values.length)
+  for (let i = 0, at = start + HEADER_BYTES; i < values.length; i++, at += 4 + elementBytes) {
+    view.setInt32(at, elementBytes)
+    if (elementBytes === 4) setInteger(view, at + 4, values[i]!)
+    else setBigint(view, at + 4, values[i]!)
   }
-  return buffer
+}
+
+export function setInteger(view: DataView, at: number, value: number): void {
+  invariant((value | 0) === value, 'an integer has 32 bits')
+  view.setInt32(at, value)
 }
 
 /** Writes a safe integer as the eight bytes of a `bigint`. */
@@ -58,7 +73,8 @@ export function textArray(values: readonly string[]): Buffer {
 function bytesArray(values: readonly Uint8Array[], elementOid: number): Buffer {
   let sizeBytes = 0
   for (const value of values) sizeBytes += 4 + value.length
-  const buffer = withHeader(values.length, elementOid, sizeBytes)
+  const buffer = Buffer.allocUnsafe(HEADER_BYTES + sizeBytes)
+  setHeader(viewOf(buffer), 0, elementOid, values.length)
   let at = HEADER_BYTES
   for (const value of values) {
     buffer.writeInt32BE(value.length, at)
@@ -68,9 +84,14 @@ function bytesArray(values: readonly Uint8Array[], elementOid: number): Buffer {
   return buffer
 }
 
-function withHeader(length: number, elementOid: number, sizeBytes: number): Buffer {
-  const buffer = Buffer.allocUnsafe(HEADER_BYTES + sizeBytes)
-  for (const [position, word] of [1, 0, elementOid, length, 1].entries())
-    buffer.writeInt32BE(word, position * 4)
-  return buffer
+function setHeader(view: DataView, at: number, elementOid: number, length: number): void {
+  view.setInt32(at, 1)
+  view.setInt32(at + 4, 0)
+  view.setInt32(at + 8, elementOid)
+  view.setInt32(at + 12, length)
+  view.setInt32(at + 16, 1)
+}
+
+export function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }

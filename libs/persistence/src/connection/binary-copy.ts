@@ -1,5 +1,5 @@
 import { invariant } from '@sluice/foundation'
-import { setBigint } from './binary-array.js'
+import { type NumberArray, setArray, setBigint, setInteger, sizeOfArray, viewOf } from './binary-array.js'
 
 /*
  * PostgreSQL's binary COPY format, big endian:
@@ -10,6 +10,8 @@ import { setBigint } from './binary-array.js'
  */
 const SIGNATURE = Buffer.from('PGCOPY\n\xff\r\n\0', 'latin1')
 const EXTENSION_AT = SIGNATURE.length + 4
+/** Smaller fields are cheaper to copy than to write to the socket separately. */
+const SHARED_BYTES_MIN = 4096
 
 /** Decodes COPY output that has one non-null column. The returned values are views of the input buffer. */
 export function readBinaryCopy(copy: Buffer): readonly Uint8Array[] {
@@ -33,33 +35,59 @@ export function readBinaryCopy(copy: Buffer): readonly Uint8Array[] {
  * One field of a row. A plain number is encoded as `bigint`, and bytes must be in the binary format of the column's
  * type.
  */
-export type CopyField = number | { readonly integer: number } | Uint8Array | null
+export type CopyField = number | { readonly integer: number } | NumberArray | Uint8Array | null
+
+interface EncodedRows {
+  /** Views of `buffer`, alternating with the large fields themselves. */
+  readonly parts: readonly Uint8Array[]
+  readonly buffer: Buffer
+}
 
 /** Encodes rows as the input of `COPY … FROM STDIN (FORMAT binary)`. */
-export function writeBinaryCopy(rows: readonly (readonly CopyField[])[]): Buffer {
+export function writeBinaryCopy(rows: readonly (readonly CopyField[])[]): EncodedRows {
   let at = EXTENSION_AT + 4
   let sizeBytes = at + 2 * (rows.length + 1)
-  for (const row of rows) for (const field of row) sizeBytes += 4 + sizeOf(field)
-  const copy = Buffer.allocUnsafe(sizeBytes).fill(0, 0, at)
-  const view = new DataView(copy.buffer, copy.byteOffset, copy.length)
-  copy.set(SIGNATURE)
+  for (const row of rows) for (const field of row) sizeBytes += isShared(field) ? 4 : 4 + sizeOf(field)
+  const buffer = Buffer.allocUnsafe(sizeBytes).fill(0, 0, at)
+  const view = viewOf(buffer)
+  buffer.set(SIGNATURE)
+  const parts: Uint8Array[] = []
+  let partStart = 0
   for (const row of rows) {
-    at = copy.writeInt16BE(row.length, at)
+    view.setInt16(at, row.length)
+    at += 2
     for (const field of row) {
       const size = sizeOf(field)
       view.setInt32(at, field === null ? -1 : size)
-      if (typeof field === 'number') setBigint(view, at + 4, field)
-      else if (ArrayBuffer.isView(field)) copy.set(field, at + 4)
-      else if (field !== null) copy.writeInt32BE(field.integer, at + 4)
-      at += 4 + size
+      at += 4
+      if (isShared(field)) {
+        parts.push(buffer.subarray(partStart, at), field as Uint8Array)
+        partStart = at
+      } else if (field !== null) {
+        setField(buffer, view, at, field)
+        at += size
+      }
     }
   }
-  copy.writeInt16BE(-1, at)
-  return copy
+  view.setInt16(at, -1)
+  parts.push(buffer.subarray(partStart))
+  return { parts, buffer }
+}
+
+function setField(buffer: Buffer, view: DataView, at: number, field: NonNullable<CopyField>): void {
+  if (typeof field === 'number') setBigint(view, at, field)
+  else if (ArrayBuffer.isView(field)) buffer.set(field, at)
+  else if ('integer' in field) setInteger(view, at, field.integer)
+  else setArray(view, at, field)
+}
+
+function isShared(field: CopyField): boolean {
+  return ArrayBuffer.isView(field) && field.length >= SHARED_BYTES_MIN
 }
 
 function sizeOf(field: CopyField): number {
   if (field === null) return 0
   if (typeof field === 'number') return 8
-  return ArrayBuffer.isView(field) ? field.length : 4
+  if (ArrayBuffer.isView(field)) return field.length
+  return 'integer' in field ? 4 : sizeOfArray(field)
 }

@@ -1,26 +1,41 @@
 import type pg from 'pg'
-import { from as copyFrom } from 'pg-copy-streams'
+import { runCopy } from './copy-statement.js'
+
+/** A protocol message starts with its type, and a 32-bit length that includes itself. */
+const COPY_DATA = 0x64
+const COPY_DONE = 0x63
+const LENGTH_BYTES = 4
 
 /**
  * The rows of a `COPY … FROM STDIN`. Kysely does not support COPY, so they are passed as the statement's only
- * parameter. The connection streams them after the statement, within its current transaction.
+ * parameter. The connection sends them after the statement, within its current transaction.
  */
 export class CopyInput {
-  readonly #bytes: Buffer
+  readonly #parts: readonly Uint8Array[]
 
-  constructor(bytes: Buffer) {
-    this.#bytes = bytes
+  constructor(parts: readonly Uint8Array[]) {
+    this.#parts = parts
   }
 
   /** Runs the COPY statement, and resolves when the server has accepted all rows. */
-  send(client: pg.ClientBase, statement: string): Promise<Pick<pg.QueryResult, 'command' | 'rows'>> {
-    return new Promise((resolve, reject) => {
-      const stream = client.query(copyFrom(statement))
-      // A stream that fails midway emits a second error when it ends, so the listener stays attached. The rows are sent
-      // as one chunk, because the library throws an uncatchable error if more chunks follow a failure.
-      stream.on('error', reject)
-      stream.once('finish', () => resolve({ command: 'COPY', rows: [] }))
-      stream.end(this.#bytes)
+  async send(client: pg.ClientBase, statement: string): Promise<Pick<pg.QueryResult, 'command' | 'rows'>> {
+    const sizeBytes = this.#parts.reduce((sum, part) => sum + part.length, 0)
+    await runCopy(client, statement, {
+      handleCopyInResponse: ({ stream }) => {
+        stream.cork()
+        stream.write(messageHeader(COPY_DATA, sizeBytes))
+        for (const part of this.#parts) stream.write(part)
+        stream.write(messageHeader(COPY_DONE, 0))
+        stream.uncork()
+      },
     })
+    return { command: 'COPY', rows: [] }
   }
+}
+
+function messageHeader(type: number, bodyBytes: number): Buffer {
+  const header = Buffer.allocUnsafe(1 + LENGTH_BYTES)
+  header[0] = type
+  header.writeUInt32BE(LENGTH_BYTES + bodyBytes, 1)
+  return header
 }

@@ -13,10 +13,12 @@ import { writeDedupKeys } from './stored-dedup-keys.js'
 import type { Tables } from '../connection/tables.js'
 
 /**
- * A statement always has at least one batch. Larger statements are no faster, and their variably sized buffers fragment
- * memory so that it is not returned to the operating system.
+ * A statement always has at least one batch. Its rows are encoded in one turn of the event loop, so batches and records
+ * count with an overhead that reflects their encoding time.
  */
-const INSERT_BYTES_MAX = 512 * 1024
+const INSERT_BYTES_MAX = 4 * 1024 * 1024
+const BATCH_OVERHEAD_BYTES = 4096
+const RECORD_OVERHEAD_BYTES = 512
 
 /** A delta does not continue from the stored state: another process wrote, or an earlier flush is missing. */
 export class StaleDeltaError extends Error {
@@ -156,12 +158,14 @@ function gatherBatches(
       endBytes += batch.sizeBytes
       const row = { groupId, batch, upTo: { latestTimestamp, endBytes } }
       const rows = inserts.at(-1)
-      if (rows === undefined || insertBytes + batch.sizeBytes > INSERT_BYTES_MAX) {
+      const recordCount = batch.lastOffset - batch.baseOffset + 1
+      const rowBytes = batch.sizeBytes + BATCH_OVERHEAD_BYTES + recordCount * RECORD_OVERHEAD_BYTES
+      if (rows === undefined || insertBytes + rowBytes > INSERT_BYTES_MAX) {
         inserts.push([row])
-        insertBytes = batch.sizeBytes
+        insertBytes = rowBytes
       } else {
         rows.push(row)
-        insertBytes += batch.sizeBytes
+        insertBytes += rowBytes
       }
     }
     totals.set(groupId, {

@@ -35,6 +35,7 @@ import { type TimestampBounds, timestampFaultOf } from './timestamp-bounds.js'
  */
 
 const CODEC_BITS = 0b111
+const GZIP = 1
 const LOG_APPEND_TIME_BIT = 0b1000
 const TRANSACTION_BITS = 0b11_0000
 /** The end of the year 9999, in milliseconds since the epoch. Kafka's −1 stands for a message without a timestamp. */
@@ -89,6 +90,11 @@ export function openClientBatch(batch: Uint8Array): { readonly codec: number; re
   if (count < 1 || view.getInt32(LAST_OFFSET_DELTA_AT) !== count - 1)
     throw invalid('A record batch must have at least one record, and a record at every offset.')
   return { codec: attributes & CODEC_BITS, records: batch.subarray(BATCH_HEADER_BYTES) }
+}
+
+/** Reads only the attributes, so the batch may be invalid. */
+export function isGzipBatch(batch: Uint8Array): boolean {
+  return batch.length > BATCH_HEADER_BYTES && (batch[ATTRIBUTES_AT + 1]! & CODEC_BITS) === GZIP
 }
 
 /** Returns the producer fields of a client's batch, even an invalid one, or `undefined` if its producer is not idempotent. */

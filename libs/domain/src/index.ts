@@ -112,6 +112,7 @@ export {
 export { encodeSourceBatch, type SourcePosition, sourcePositionOf } from './source-position.js'
 export {
   InvalidRecords,
+  isGzipBatch,
   openClientBatch,
   producerOfClientBatch,
   toClientBatch,

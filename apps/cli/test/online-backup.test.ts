@@ -2,6 +2,18 @@ import { mkdtemp, rm, stat, writeFile } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import {
+  appendTimeAt,
+  decodeRecords,
+  encodeRecordBatch,
+  stampAppendTime,
+  stampBatch,
+  toJoinable,
+  toOffset,
+  withAppendTime,
+  withArrivalTime,
+  encodeJoinedBatch,
+} from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { ManualClock } from '@sluice/foundation/testing'
 import { checkFiles, isOnline, readManifest } from '../src/backup/manifest.js'
@@ -246,6 +258,41 @@ describe('changes of topics during a backup', () => {
 describe('an incremental backup', () => {
   const firstSegment = (): string =>
     path.join(folder, 'first', `partitions/${cluster.idOf('orders')}/000001.batches`)
+
+  test.each([
+    ['continues inside a joined batch', 1, 'batches orders 2'],
+    ['starts over if a joined batch has another history', 2, 'batches orders 0'],
+  ])('%s, and keeps the append times', async (_, laterTerm, read) => {
+    const times = [1, 2, 3, 4].map((ms) => clock.now() + ms)
+    const batchesOf = (term: number): Uint8Array[] =>
+      times.map((timestamp, offset) => {
+        const record = { timestamp, key: null, value: Buffer.from('v'), headers: [] }
+        const batch = encodeRecordBatch({ records: withAppendTime(withArrivalTime([record], timestamp)) })
+        stampAppendTime(batch, timestamp)
+        stampBatch(batch, toOffset(offset), term)
+        return batch
+      })
+    Object.assign(cluster.topic('orders'), { batches: batchesOf(1).slice(0, 2), end: 2 })
+    await backUp('first')
+    const all = batchesOf(laterTerm).map((batch) => toJoinable(batch)!)
+    const joined = encodeJoinedBatch({
+      ...all[0]!,
+      parts: all.flatMap(({ parts }) => parts),
+      records: all.flatMap(({ records }) => records),
+    })
+    Object.assign(cluster.topic('orders'), { batches: [joined], end: 4 })
+    await backUp('second', 'first')
+    expect(cluster.reads.filter((one) => one.startsWith('batches'))).toEqual(['batches orders 1', read])
+
+    const directory = path.join(folder, 'second')
+    const manifest = readManifest(directory)
+    if (!isOnline(manifest)) throw new Error('not an online backup')
+    const { batches } = await (await openContents(directory, manifest)).partition(cluster.idOf('orders'))
+    const copied: unknown[] = []
+    for await (const batch of batches)
+      copied.push(...decodeRecords(batch).map(({ offset }) => appendTimeAt(batch, offset)))
+    expect(copied).toEqual(times)
+  })
 
   test('reads only new messages, shares large files, and is complete without the earlier backup', async () => {
     const large = 'x'.repeat(5_000_000)

@@ -117,9 +117,12 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       run: (signal) => parts.ackedRetention.enforce(signal),
     },
     {
-      name: 'topic compaction',
+      name: 'topic compaction and batch joining',
       everyMs: config.retentionCheckMs,
-      run: (signal) => upkeep.compaction.compact(signal),
+      run: async (signal) => {
+        await upkeep.compaction.compact(signal)
+        await upkeep.batchJoining.join(signal)
+      },
     },
     {
       name: 'cleanup of deleted partitions',

@@ -62,6 +62,8 @@ export interface BrokerConfig {
   readonly scheduledMessagesMax: number
   readonly clusterLimits: ClusterLimits
   readonly retentionCheckMs: number
+  /** The age at which small batches are joined, or 0 for never. */
+  readonly joinBatchesAfterMs: number
   /**
    * The shortest time for which `retention_acked_ms` keeps a finished message. Replicas reload idempotency keys from
    * stored batches, and an automatically acknowledged delivery can still be requeued.
@@ -169,6 +171,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
       max: 3_600_000,
       fallback: 10_000,
     }),
+    joinBatchesAfterMs: readJoinAge(reader),
     retentionAckedMsMin: reader.integer('BROKER_RETENTION_ACKED_MS_MIN', {
       min: 0,
       max: 86_400_000,
@@ -203,6 +206,16 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
   checkLogLevel(reader)
   reader.finish()
   return config
+}
+
+function readJoinAge(reader: EnvReader): number {
+  const name = 'BROKER_JOIN_BATCHES_AFTER_MS'
+  const ms = reader.integer(name, { min: 0, max: 315_360_000_000, fallback: 259_200_000 })
+  if (ms > 0 && ms < 600_000)
+    reader.reject(
+      `${name} is ${ms}, but batches must keep their idempotency keys for ten minutes: use at least 600000, or 0 to turn joining off`,
+    )
+  return ms
 }
 
 function readThresholds(reader: EnvReader): ClusterSettings['deadAfterMs'] {

@@ -11,6 +11,7 @@ import { DepartedConsumers } from './retention/departed-consumers.js'
 import { ReplicaCheck } from './verification/replica-check.js'
 import { ReplicaCheckRounds } from './verification/replica-check-rounds.js'
 import { ReplicasBySetting } from './metadata/replicas-by-setting.js'
+import { BatchJoining } from './retention/batch-joining.js'
 import { Retention } from './retention/retention.js'
 import { SpaceReclamation } from './retention/space-reclamation.js'
 import { TopicCompaction } from './retention/topic-compaction.js'
@@ -34,6 +35,7 @@ export interface Upkeep {
   readonly databaseWatch: DatabaseWatch
   readonly retention: Retention
   readonly compaction: TopicCompaction
+  readonly batchJoining: BatchJoining
   readonly reclamation: SpaceReclamation
   readonly departedConsumers: DepartedConsumers
   readonly replicaChecks: ReplicaCheckRounds
@@ -82,6 +84,15 @@ export function openUpkeep(needs: Needs): Upkeep {
       clock,
       readBatches: (groupId, offset, bytesMax) => needs.batches.read(groupId, offset, bytesMax),
       logger: logger.child({ part: 'compaction' }),
+    }),
+    batchJoining: new BatchJoining({
+      replicas: () => partitions.replicas.values(),
+      settingsOf,
+      afterMs: needs.config.joinBatchesAfterMs,
+      database,
+      featureLevel: needs.featureLevel,
+      clock,
+      logger: logger.child({ part: 'batch-joining' }),
     }),
     reclamation,
     departedConsumers: new DepartedConsumers({ metadata: () => needs.metadata.source.state }),

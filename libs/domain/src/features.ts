@@ -82,6 +82,8 @@ export const FEATURE_LEVELS = {
   ackedRetention: 6,
   /** Registrations can be ephemeral, expire and be deleted in bulk. Audit events of groups are retained separately. */
   clientExpiry: 6,
+  /** Old, small batches are replaced by one that lists their append times. */
+  joinedBatches: 6,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -1,5 +1,18 @@
 export { appendTimeOf, stampAppendTime, withAppendTime } from './append-time.js'
 export { logAppendTimeOf, toLogAppendTime, withTimestampType } from './log-append-time.js'
+export {
+  appendTimeAt,
+  encodeJoinedBatch,
+  isJoined,
+  type Joinable,
+  JOINED_KEY,
+  JOINED_SPAN_MS,
+  joinedBatchFrom,
+  type JoinedPart,
+  joinedPartsOf,
+  sizeBeforeJoining,
+  toJoinable,
+} from './joined-batch.js'
 export { limitsTimestamps, type TimestampBounds, timestampFaultOf } from './timestamp-bounds.js'
 export { CLOCK_AHEAD_MAX_MS, PLAUSIBLE_TIME_MIN_MS, timeOfBatch, timeOfBatchBytes } from './batch-time.js'
 export {

@@ -1,3 +1,4 @@
+export { BatchJoiner } from './batch-joiner.js'
 export { type ArrivalBounds, ArrivalMarks } from './arrival-marks.js'
 export {
   APPEND_HEADER_BYTES,

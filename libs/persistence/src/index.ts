@@ -41,3 +41,5 @@ export {
   type TimestampSearch,
 } from './batches/timestamp-search.js'
 export { compactedBytes, retainedBytes } from './batches/partition-sizes.js'
+export { type BatchArrival, readArrivals } from './batches/batch-arrivals.js'
+export { advanceJoinedTo, readJoinedTo } from './batches/joined-batches.js'

@@ -53,7 +53,7 @@ export interface PartitionEntry {
   /** The backup has the offsets [start, end). */
   readonly start: number
   readonly end: number
-  /** The SHA-256 of the last record batch, with which an incremental backup recognises the partition. */
+  /** The SHA-256 of the last message or record batch, with which an incremental backup recognises the partition. */
   readonly last_batch: string
   readonly has_dead_letters: boolean
   readonly segments: readonly Segment[]

@@ -1,9 +1,9 @@
-import { appendTimeOf, correctedTimeOf, decodeRecords, readDedupEntries } from '@sluice/domain'
+import { appendTimeOf, correctedTimeOf, decodeRecords, joinedPartsOf, readDedupEntries } from '@sluice/domain'
 
 /** The timestamps of one batch's messages, in milliseconds since the epoch. */
 interface BatchTimes {
-  /** The batch's append time, or else its arrival time at the write manager, or 0 if neither is known. */
-  readonly appendedAt: number
+  /** Each message's append time, or else its arrival time at the write manager, or 0 if neither is known. */
+  readonly appendTimes: readonly number[]
   /** Each message's timestamp, corrected for the clock offset that its producer reported. */
   readonly times: readonly number[]
   /** In bytes. */
@@ -19,13 +19,22 @@ export function timesOfBatch(batch: Uint8Array): BatchTimes {
   if (found !== undefined) return found
   const records = decodeRecords(batch)
   const times = {
-    appendedAt: appendTimeOf(batch) ?? readDedupEntries(batch).at(-1)?.at ?? 0,
+    appendTimes: appendTimesOf(batch, records.length),
     times: records.map((record) => Math.max(Math.round(correctedTimeOf(record)), 0)),
     sizes: records.map(({ key, value }) => (key?.length ?? 0) + (value?.length ?? 0)),
     offsets: records.map(({ offset }) => offset),
   }
   known.set(batch, times)
   return times
+}
+
+function appendTimesOf(batch: Uint8Array, count: number): readonly number[] {
+  const parts = joinedPartsOf(batch)
+  if (parts === undefined)
+    return new Array<number>(count).fill(appendTimeOf(batch) ?? readDedupEntries(batch).at(-1)?.at ?? 0)
+  return parts.flatMap((part) =>
+    new Array<number>(part.lastOffset + 1 - part.baseOffset).fill(part.appendedAt),
+  )
 }
 
 /**
@@ -37,8 +46,10 @@ export function boundedTime(time: number, appendedAt: number, windowMs: number):
 }
 
 export function newestTime(batch: Uint8Array, windowMs: number, isOne: (offset: number) => boolean): number {
-  const { times, offsets, appendedAt } = timesOfBatch(batch)
+  const { times, offsets, appendTimes } = timesOfBatch(batch)
   let newest = 0
-  for (const [i, time] of times.entries()) if (time > newest && isOne(offsets[i]!)) newest = time
-  return boundedTime(newest, appendedAt, windowMs)
+  for (const [i, time] of times.entries())
+    if (time > newest && isOne(offsets[i]!))
+      newest = Math.max(newest, boundedTime(time, appendTimes[i]!, windowMs))
+  return newest
 }

@@ -149,9 +149,7 @@ export class TimeOrderedLeases {
         if (batches === undefined) return undefined
         for (const batch of batches) {
           if (batch.baseOffset >= to || arrivals.length >= ARRIVALS_MAX) break
-          const { times, sizes, offsets, ...one } = timesOfBatch(batch.bytes)
-          // A write manager whose clock was ahead may have given the batch a future time.
-          if (one.appendedAt <= completeTo) appendedAt = Math.max(appendedAt, one.appendedAt)
+          const { times, sizes, offsets, appendTimes } = timesOfBatch(batch.bytes)
           bytes += batch.bytes.length
           const end = Math.min(batch.lastOffset + 1, to)
           for (let place = placeOf(offsets, at); at < end; place++) {
@@ -161,7 +159,10 @@ export class TimeOrderedLeases {
               gaps.push({ from: at, to: earlier === undefined ? offset : Math.min(offset, to) })
             at = offset + 1
             if (offset >= end) break
-            const time = boundedTime(times[place]!, one.appendedAt, windowMs)
+            const appendTime = appendTimes[place]!
+            // A write manager whose clock was ahead may have given the batch a future time.
+            if (appendTime <= completeTo) appendedAt = Math.max(appendedAt, appendTime)
+            const time = boundedTime(times[place]!, appendTime, windowMs)
             const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)
             const message = { time, size: sizes[place]!, ...(isShared && { isShared }) }
             arrivals.push({ offset, appendedAt, deliveries: earlier?.deliveries ?? 0, ...message })

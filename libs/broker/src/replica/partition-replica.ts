@@ -193,6 +193,11 @@ export class PartitionReplica implements StateMachine {
     return this.#limits.diskShortage(write)
   }
 
+  /** True if background work can add to the flush backlog without causing a shortage. */
+  get hasSpareCapacity(): boolean {
+    return this.#owner.backlogBytes(this) < this.#limits.unflushedBytesMax / 4 && this.shortage === undefined
+  }
+
   get rules(): TopicRules {
     return this.#limits.rulesOf(this.info.topic)
   }

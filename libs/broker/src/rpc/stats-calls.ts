@@ -9,7 +9,7 @@ import {
   type PositionStats,
   type StatsRequest,
 } from '@sluice/contracts'
-import { appendTimeOf, BrokerError, readBatchHeader } from '@sluice/domain'
+import { appendTimeAt, BrokerError, readBatchHeader } from '@sluice/domain'
 import { BUILD_VERSION, type Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
@@ -113,7 +113,7 @@ export class StatsCalls {
     const [batch] = (await this.#parts.fetches.reader.batchesAt(replica, offset, bounds)) ?? []
     if (batch === undefined) return null
     // The batches of Kafka producers have only the producer's timestamps, which may be absent.
-    const time = appendTimeOf(batch.bytes) ?? readBatchHeader(batch.bytes).maxTimestamp
+    const time = appendTimeAt(batch.bytes, offset) ?? readBatchHeader(batch.bytes).maxTimestamp
     return time > 0 ? time : null
   }
 

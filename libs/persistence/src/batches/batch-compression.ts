@@ -30,8 +30,21 @@ export function setCompression(db: Database, compression: Compression): Promise<
     const automatic = hasLz4 ? 'lz4' : 'off'
     const method = compression === 'auto' ? automatic : compression
     if (method !== current) await change(transaction, table, method)
+    await compressJoined(transaction, compression !== 'off')
     return method
   })
+}
+
+/** Joining is background work, so it can afford pglz. The schema of an older backup has no such table. */
+async function compressJoined(transaction: Database, isOn: boolean): Promise<void> {
+  const { rows } = await sql`
+    SELECT FROM pg_attribute
+    WHERE attrelid = to_regclass('compressing_batches') AND attname = 'bytes' AND (attstorage = 'e') = ${isOn}`.execute(
+    transaction,
+  )
+  const storage = sql.raw(isOn ? 'EXTENDED' : 'EXTERNAL')
+  if (rows.length > 0)
+    await sql`ALTER TABLE compressing_batches ALTER bytes SET STORAGE ${storage}`.execute(transaction)
 }
 
 interface CompressionState {

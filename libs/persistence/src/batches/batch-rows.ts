@@ -1,4 +1,10 @@
-import { packedDedupEntries, readBatchHeader, type RecordPositions, recordPositions } from '@sluice/domain'
+import {
+  isJoined,
+  packedDedupEntries,
+  readBatchHeader,
+  type RecordPositions,
+  recordPositions,
+} from '@sluice/domain'
 import { freeBuffer, invariant } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { CompiledQuery } from 'kysely'
@@ -13,11 +19,15 @@ export interface RunningTotals {
   readonly endBytes: number
 }
 
-const COPY = `
-  COPY record_batches (group_id, slice, base_offset, last_offset, term, raft_index, base_timestamp, max_timestamp,
-    latest_timestamp, end_bytes, bytes, runs, timestamp_deltas, key_starts, key_lengths, value_starts, value_lengths,
-    offset_deltas, keys)
-  FROM STDIN (FORMAT binary)`
+const COLUMNS = `group_id, slice, base_offset, last_offset, term, raft_index, base_timestamp, max_timestamp,
+  latest_timestamp, end_bytes, bytes, runs, timestamp_deltas, key_starts, key_lengths, value_starts, value_lengths,
+  offset_deltas, keys`
+
+const MOVE_COMPRESSED = `
+  WITH compressed AS (DELETE FROM compressing_batches RETURNING ${COLUMNS})
+  INSERT INTO record_batches (${COLUMNS}) TABLE compressed`
+
+type Row = readonly CopyField[]
 
 /** From this average record size, decompressing the values would dominate a search by key. */
 const LARGE_RECORD_BYTES = 1536
@@ -26,7 +36,8 @@ const COPIED_KEYS_SHARE = 1 / 16
 
 /** Collects rows of `record_batches` for one COPY statement. */
 export class BatchRows {
-  readonly #rows: (readonly CopyField[])[] = []
+  readonly #rows: Row[] = []
+  readonly #joinedRows: Row[] = []
   readonly #slice: number
   /** The partitions whose collected batches have offset gaps from compaction. */
   readonly sparseGroupIds = new Set<number>()
@@ -46,7 +57,8 @@ export class BatchRows {
     const { offsetDeltas } = positions
     if (offsetDeltas !== undefined) this.sparseGroupIds.add(groupId)
     const runs = packedDedupEntries(batch.bytes)
-    this.#rows.push([
+    const rows = isJoined(batch.bytes) ? this.#joinedRows : this.#rows
+    rows.push([
       { integer: groupId },
       { integer: this.#slice },
       batch.baseOffset,
@@ -69,11 +81,19 @@ export class BatchRows {
     ])
   }
 
-  async insert(db: Database): Promise<void> {
-    const { parts, buffer } = writeBinaryCopy(this.#rows)
-    await db.executeQuery(CompiledQuery.raw(COPY, [new CopyInput(parts)]))
-    freeBuffer(buffer)
+  async insert(transaction: Database): Promise<void> {
+    if (this.#rows.length > 0) await copyRows(transaction, 'record_batches', this.#rows)
+    if (this.#joinedRows.length === 0) return
+    await copyRows(transaction, 'compressing_batches', this.#joinedRows)
+    await transaction.executeQuery(CompiledQuery.raw(MOVE_COMPRESSED))
   }
+}
+
+async function copyRows(db: Database, table: string, rows: readonly Row[]): Promise<void> {
+  const statement = `COPY ${table} (${COLUMNS}) FROM STDIN (FORMAT binary)`
+  const { parts, buffer } = writeBinaryCopy(rows)
+  await db.executeQuery(CompiledQuery.raw(statement, [new CopyInput(parts)]))
+  freeBuffer(buffer)
 }
 
 /** Returns the `keys` column. A null key is empty in it. */

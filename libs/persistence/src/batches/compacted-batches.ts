@@ -1,5 +1,8 @@
+import { isJoined } from '@sluice/domain'
 import type { StoredBatch } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
+import { batchAt } from './batch-at.js'
+import { advanceJoinedTo } from './joined-batches.js'
 import { BatchRows } from './batch-rows.js'
 import { inSlices, rangeAt, slicesOf } from './batch-slices.js'
 import type { Tables } from '../connection/tables.js'
@@ -16,7 +19,7 @@ interface Replaced {
 }
 
 /**
- * Replaces the batches in a compacted batch's offset range, writing to the slice of the first. The caller must have
+ * Replaces the batches in a compacted or joined batch's range, writing to the slice of the first. The caller must have
  * locked the partition's state row. Changes nothing if one stored batch covers the range at the same or a later Raft
  * index, as when it was copied from a broker that had compacted further.
  * @returns false if a stored batch only partly overlaps the range, which no valid Raft log can cause
@@ -29,12 +32,14 @@ export async function replaceBatches(
   const { baseOffset: from, lastOffset, index } = batch
   const to = lastOffset + 1
   const slices = await slicesOf(transaction, groupId, { from, to })
+  const scanFrom = (await batchAt(transaction, groupId, from))?.base_offset ?? from
   const { rows } = await sql<Replaced>`
     SELECT slice, count(*)::integer AS count, min(base_offset) AS first, max(last_offset) AS last, max(raft_index) AS newest_index,
       max(latest_timestamp) AS latest_timestamp, max(end_bytes) AS end_bytes,
       sum(octet_length(bytes))::bigint AS bytes
     FROM record_batches
-    WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset < ${to} AND last_offset >= ${from}
+    WHERE group_id = ${groupId} AND ${inSlices(slices)}
+      AND base_offset >= ${scanFrom} AND base_offset < ${to} AND last_offset >= ${from}
     GROUP BY slice ORDER BY first`.execute(transaction)
   const first = rows[0]
   // Retention has already deleted these batches.
@@ -57,7 +62,8 @@ export async function replaceBatches(
     await sql`UPDATE batch_slices SET compacted_bytes = compacted_bytes + ${replaced.bytes} WHERE slice = ${replaced.slice}`.execute(
       transaction,
     )
-  await markCompacted(transaction, [groupId])
+  if (isJoined(batch.bytes)) await advanceJoinedTo(transaction, groupId, to)
+  else await markCompacted(transaction, [groupId])
   return true
 }
 

@@ -1,8 +1,10 @@
 import { sql } from 'kysely'
-import { FIRST_ENTRY_TIME_AT } from '@sluice/domain'
+import { JOINED_SPAN_MS } from '@sluice/domain'
 import type { ArrivalBounds } from '@sluice/partition'
 import { batchAt } from './batch-at.js'
-import { partsOf, rangeAt } from './batch-slices.js'
+import { readArrivals } from './batch-arrivals.js'
+import { partsOf } from './batch-slices.js'
+import { joinedPartsFrom } from './joined-batches.js'
 import type { Database } from '../connection/database.js'
 
 /** An absent field means no limit. */
@@ -30,8 +32,8 @@ interface State {
 }
 
 /**
- * Returns the highest log start offset that the limits allow: a batch's base offset, or the end offset. Reads only a
- * few rows, unless the partition is compacted.
+ * Returns the highest log start offset that the limits allow: the base offset of a batch as it was published, or the
+ * end offset. Reads only a few rows, unless the partition is compacted.
  */
 export async function retentionStart(
   db: Database,
@@ -101,10 +103,15 @@ async function startByAge(
   let pageSize = PAGE_BATCHES_MIN
   for (let next = start; next < end; pageSize = Math.min(pageSize * 8, PAGE_BATCHES_MAX)) {
     const page = await readArrivals(db, groupId, { from: next, to: end, count: pageSize })
-    for (const { arrivedAt, lastOffset } of page) {
-      if (arrivedAt >= oldestTimestamp && arrivedAt <= now) return start
-      next = lastOffset + 1
-      if (arrivedAt < oldestTimestamp) start = next
+    for (const batch of page) {
+      const leftMs = batch.arrivedAt - oldestTimestamp
+      const mayBePartlyExpired = batch.isJoined && leftMs >= 0 && leftMs < JOINED_SPAN_MS
+      const parts = mayBePartlyExpired ? await joinedPartsFrom(db, groupId, next) : []
+      for (const { arrivedAt, lastOffset } of parts.length > 0 ? parts : [batch]) {
+        if (arrivedAt >= oldestTimestamp && arrivedAt <= now) return start
+        next = lastOffset + 1
+        if (arrivedAt < oldestTimestamp) start = Math.min(next, end)
+      }
     }
     if (page.length === 0) break
   }
@@ -116,32 +123,6 @@ const ANY_AGE: ArrivalBounds = { olderBefore: 0, youngerFrom: Number.POSITIVE_IN
 const PAGE_BATCHES_MIN = 4
 const PAGE_BATCHES_MAX = 4096
 
-interface Arrival {
-  readonly lastOffset: number
-  /** Milliseconds since the epoch. */
-  readonly arrivedAt: number
-}
-
-/** Reads within one slice. An empty result means that there are no more batches. */
-async function readArrivals(
-  db: Database,
-  groupId: number,
-  { from, to, count }: { readonly from: number; readonly to: number; readonly count: number },
-): Promise<readonly Arrival[]> {
-  const range = await rangeAt(db, groupId, from)
-  if (range === undefined) return []
-  const { rows } = await sql<{ last_offset: number; max_timestamp: number; arrived_at: Buffer | null }>`
-    SELECT last_offset, max_timestamp, substring(runs FROM ${FIRST_ENTRY_TIME_AT + 1} FOR 8) AS arrived_at
-    FROM record_batches
-    WHERE group_id = ${groupId} AND slice = ${range.slice}
-      AND base_offset >= ${from} AND base_offset < ${Math.min(to, range.end)}
-    ORDER BY base_offset LIMIT ${count}`.execute(db)
-  return rows.map((row) => ({
-    lastOffset: row.last_offset,
-    arrivedAt: row.arrived_at === null ? row.max_timestamp : row.arrived_at.readDoubleLE(),
-  }))
-}
-
 async function startByCount(
   db: Database,
   by: { readonly groupId: number; readonly state: State; readonly messages: number },
@@ -149,7 +130,9 @@ async function startByCount(
   const { groupId, state, messages } = by
   const first = state.next_offset - messages
   if (first <= state.log_start) return 0
-  return (await batchAt(db, groupId, first))?.base_offset ?? 0
+  const baseOffset = (await batchAt(db, groupId, first))?.base_offset ?? 0
+  if (baseOffset === first) return first
+  return (await joinedPartsFrom(db, groupId, first))[0]?.baseOffset ?? baseOffset
 }
 
 /** A binary search: the cumulative byte count grows with the offset. */
@@ -167,5 +150,6 @@ async function startBySize(
     if (batch.end_bytes <= dropUpTo) low = batch.last_offset + 1
     else high = batch.base_offset
   }
-  return low
+  const parts = dropUpTo > 0 ? await joinedPartsFrom(db, groupId, low) : []
+  return parts.find(({ endBytes }) => endBytes > dropUpTo)?.baseOffset ?? low
 }

@@ -49,6 +49,7 @@ export interface Tables {
     latest_timestamp: number | null
     end_bytes: number
     compacted: Generated<boolean>
+    joined_to: Generated<number>
     slice: number | null
     configuration: Buffer | null
     log_configuration: Buffer | null

@@ -1,5 +1,12 @@
+import { sizeBeforeJoining } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
-import { type PartitionDelta, type PartitionSnapshot, resident, type StoredBatch } from '@sluice/partition'
+import {
+  type PartitionDelta,
+  type PartitionSnapshot,
+  type AppliedBatch,
+  resident,
+  type StoredBatch,
+} from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { batchAt } from '../batches/batch-at.js'
 import { rangeAt } from '../batches/batch-slices.js'
@@ -68,6 +75,12 @@ export async function restorePartition(
   await copied.remove(db, partition.groupId).catch(() => undefined)
 }
 
+/** `retention_bytes` must count a joined batch as the replicas do that stored its parts. */
+function withPublishedSize(batch: StoredBatch): AppliedBatch {
+  const sizeBytes = sizeBeforeJoining(batch.bytes)
+  return sizeBytes === undefined ? resident(batch) : { ...batch, sizeBytes }
+}
+
 /** Runs one step of a restore, either in its own transaction or in one that all steps share. */
 type RunStep = <T>(step: (transaction: Transaction<Tables>) => Promise<T>) => Promise<T>
 
@@ -115,7 +128,7 @@ class Restore {
     const appliedIndex = this.#index + 1
     await this.#step(async (transaction) => {
       const delta = { ...this.#delta(), appliedIndex, appliedTerm: last.term, nextOffset }
-      await writeDeltas(transaction, [{ ...delta, batches: batches.map(resident) }])
+      await writeDeltas(transaction, [{ ...delta, batches: batches.map(withPublishedSize) }])
       await copied.removeBefore(transaction, groupId, nextOffset)
     })
     this.#index = appliedIndex

@@ -1,5 +1,14 @@
 import { createHash } from 'node:crypto'
-import { GROUP_LOG, isDeadLetterBatch, isSparse, sliceBatch, verifyRecordBatch } from '@sluice/domain'
+import {
+  appendTimeAt,
+  joinedBatchFrom,
+  GROUP_LOG,
+  isDeadLetterBatch,
+  isSparse,
+  offsetsIn,
+  sliceBatch,
+  verifyRecordBatch,
+} from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { StoredPartition } from '@sluice/metadata'
 import { BackupError, type PartitionEntry } from '../manifest.js'
@@ -55,13 +64,16 @@ export class PartitionCopy {
   }
 
   /**
-   * Begins with the batches of an earlier backup, if the partition still has the last of them. That batch includes its
+   * Begins with the batches of an earlier backup, if the partition still has its last message. The digest includes the
    * Raft term, so it differs if the history does, as after a forced recovery.
    */
   async continueFrom({ directory, entry }: EarlierPartition): Promise<void> {
     if (entry.segments.length === 0) return
     const { start, batches } = await this.#parts.reader.batches(this.#info.groupId, entry.end - 1)
-    if (batches[0] === undefined || digestOf(batches[0]) !== entry.last_batch || start < entry.start) return
+    const [last] = batches
+    if (last === undefined || start < entry.start) return
+    // The backups of version 0.4.0 always have the digest of the whole batch.
+    if (![endDigestOf(last, entry.end), digestOf(last)].includes(entry.last_batch)) return
     const retained = entry.segments.filter(({ end }) => end > start)
     if (!(await this.#files.reuse(directory, retained))) return
     this.#start = start
@@ -143,14 +155,18 @@ export class PartitionCopy {
         throw new BackupError(
           `${this.#info.name} continues at offset ${header.baseOffset} instead of ${this.#end}`,
         )
-      // Compaction has merged the batch with some that the copy already has.
+      // Compaction or joining has merged the batch with some that the copy already has.
       const overlaps = header.baseOffset < this.#end && this.#files.hasBatches
-      added.push(overlaps ? sliceBatch(bytes, this.#end, end - this.#end) : bytes)
+      added.push(
+        overlaps
+          ? (joinedBatchFrom(bytes, this.#end) ?? sliceBatch(bytes, this.#end, end - this.#end))
+          : bytes,
+      )
       this.#hasDeadLetters ||= isDeadLetterBatch(bytes)
       this.#end = end
     }
     if (added.length > 0) {
-      this.#lastBatch = digestOf(added.at(-1)!)
+      this.#lastBatch = endDigestOf(added.at(-1)!, this.#end)
       await this.#files.append(Buffer.concat(added), this.#end)
     }
     return { ...page, hasGaps }
@@ -184,6 +200,13 @@ export class PartitionCopy {
       `${this.#info.name} is compacted or trimmed faster than it can be copied: raise the topic's tombstone_retention_ms or retention limits, and run the backup again`,
     )
   }
+}
+
+/** Identifies the message before `end`. The digest survives joining, but not compaction, which drops the append time. */
+function endDigestOf(batch: Uint8Array, end: number): string {
+  const appendedAt = offsetsIn(batch, end - 1, end).length > 0 ? appendTimeAt(batch, end - 1) : undefined
+  if (appendedAt === undefined) return digestOf(batch)
+  return digestOf(Buffer.concat([sliceBatch(batch, end - 1, 1), Buffer.from(String(appendedAt))]))
 }
 
 function digestOf(batch: Uint8Array): string {

@@ -1,0 +1,189 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import {
+  BrokerError,
+  CLOCK_AHEAD_MAX_MS,
+  hasDeadLetterName,
+  hasFeature,
+  isInternalTopic,
+  JOINED_SPAN_MS,
+  toJoinable,
+  type TopicSettings,
+} from '@sluice/domain'
+import { type Clock, delay } from '@sluice/foundation'
+import { BatchJoiner } from '@sluice/partition'
+import {
+  advanceJoinedTo,
+  type BatchArrival,
+  type Database,
+  readArrivals,
+  readJoinedTo,
+} from '@sluice/persistence'
+import type { Logger } from 'pino'
+import { GroupSweep } from '../replica/group-sweep.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+
+export interface BatchJoiningParts {
+  readonly replicas: () => Iterator<PartitionReplica>
+  readonly settingsOf: (topic: string) => TopicSettings
+  /** The age at which batches are joined, or 0 for never. */
+  readonly afterMs: number
+  readonly database: Database
+  readonly featureLevel: () => number
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** A larger batch compresses well enough alone, and its row adds little. */
+const SMALL_BYTES = 4096
+const PAGE_BATCHES_MAX = 256
+/** Limits the rows of one partition that a flush replaces. It exceeds the parts of one joined batch. */
+const TURN_BATCHES = 8192
+/** A run starts no further turn after this time, because compaction waits for it. */
+const RUN_MS = 10_000
+const BLOCKING_MS_MAX = 2
+/** Joining pauses for this many milliseconds per millisecond of work, to leave CPU time for client traffic. */
+const PAUSE_FACTOR = 3
+
+/** The next scan of a partition is due once the cutoff is after `cutoff`, and its flushed offset after `end`. */
+interface Wait {
+  readonly cutoff: number
+  readonly end: number
+}
+
+/**
+ * The leader replaces consecutive small batches with one, and commits it through Raft as compaction does. The two must
+ * not run concurrently, because their replacements could overlap.
+ */
+export class BatchJoining {
+  readonly #parts: BatchJoiningParts
+  readonly #waits = new WeakMap<PartitionReplica, Wait>()
+  /** The partitions that await a turn, in order. */
+  #queue = new Set<PartitionReplica>()
+  readonly #sweep: GroupSweep<PartitionReplica>
+
+  constructor(parts: BatchJoiningParts) {
+    this.#parts = parts
+    this.#sweep = new GroupSweep({ groups: parts.replicas, awakeGroups: () => this.#queue })
+  }
+
+  async join(signal: AbortSignal): Promise<void> {
+    const { afterMs, featureLevel, clock, logger } = this.#parts
+    if (afterMs === 0 || !hasFeature(featureLevel(), 'joinedBatches')) return
+    // The cutoff advances in steps, so that batches accumulate, and slices stay unchanged for long enough to be rewritten.
+    const stepMs = Math.min(JOINED_SPAN_MS, afterMs / 10)
+    const cutoff = Math.floor((clock.now() - afterMs) / stepMs) * stepMs
+    const deadline = clock.monotonic() + RUN_MS
+    this.#queue = new Set([...this.#sweep.nextRound()].filter((replica) => this.#isDue(replica, cutoff)))
+    for (const replica of this.#queue) {
+      const startedMs = clock.monotonic()
+      if (startedMs > deadline) return
+      // The database must reflect the earlier replacements.
+      if (!replica.hasFlushedCompaction) continue
+      this.#queue.delete(replica)
+      try {
+        const wait = await this.#takeTurn(replica, cutoff, signal)
+        if (wait !== undefined) this.#waits.set(replica, wait)
+        else if (this.#mayJoin(replica)) this.#queue.add(replica)
+      } catch (err) {
+        signal.throwIfAborted()
+        // A leader change or an overload is routine.
+        if (err instanceof BrokerError && err.retriable) continue
+        logger.warn({ err, partition: replica.info.name }, 'could not join small batches')
+        this.#waits.set(replica, { cutoff, end: 0 })
+      }
+      await delay(Math.min((clock.monotonic() - startedMs) * PAUSE_FACTOR, RUN_MS), signal)
+    }
+  }
+
+  #isDue(replica: PartitionReplica, cutoff: number): boolean {
+    const wait = this.#waits.get(replica) ?? { cutoff: -Infinity, end: replica.logStart + 1 }
+    return cutoff > wait.cutoff && replica.flushedOffset > wait.end && this.#mayJoin(replica)
+  }
+
+  #mayJoin(replica: PartitionReplica): boolean {
+    const { topic } = replica.info
+    if (!replica.isLeading || isInternalTopic(topic) || hasDeadLetterName(topic)) return false
+    const { retentionByKey, retentionMs = Infinity } = this.#parts.settingsOf(topic)
+    if (retentionByKey === true || retentionMs < 2 * this.#parts.afterMs) return false
+    return !replica.rules.hasLogAppendTime && replica.hasSpareCapacity && hasAllReplicas(replica)
+  }
+
+  /** Joins some of the batches that arrived before `cutoff`. Returns `undefined` if there may be more. */
+  async #takeTurn(replica: PartitionReplica, cutoff: number, signal: AbortSignal): Promise<Wait | undefined> {
+    const { database, clock } = this.#parts
+    const { groupId } = replica.info
+    const projection = replica.projection()
+    const end = replica.flushedOffset
+    const from = Math.max(await readJoinedTo(database, groupId), replica.logStart)
+    const joiner = new BatchJoiner()
+    const put = async (joined: Uint8Array): Promise<boolean> => {
+      if (!this.#mayJoin(replica)) return false
+      await replica.compact(joined, projection)
+      return true
+    }
+    let to = from
+    let wait: Wait | undefined
+    for await (const batch of this.#batches(groupId, { from, end }, signal)) {
+      const joinable = batch.bytes === null ? undefined : toJoinable(batch.bytes)
+      const at = Math.max(batch.arrivedAt, joinable?.parts[0]?.appendedAt ?? 0)
+      // A time from a clock that was far ahead must not hold up the later batches.
+      const isFuture = at > clock.now() + CLOCK_AHEAD_MAX_MS
+      if (at >= cutoff && !isFuture) wait = { cutoff: at, end: 0 }
+      else if (batch.lastOffset + 1 >= end) wait = { cutoff, end }
+      const isPart = joinable !== undefined && wait === undefined && !isFuture
+      const joined = isPart ? joiner.add(joinable) : joiner.finish()
+      if (joined !== undefined && !(await put(joined))) return undefined
+      if (wait !== undefined) break
+      to = batch.lastOffset + 1
+    }
+    to = joiner.openFrom ?? to
+    if (to <= from) return wait ?? { cutoff, end: 0 }
+    await advanceJoinedTo(database, groupId, to)
+    return wait
+  }
+
+  /** Yields the consecutive batches of one turn. Ends early if the next one has been deleted or moved in the meantime. */
+  async *#batches(
+    groupId: number,
+    { from, end }: { readonly from: number; readonly end: number },
+    signal: AbortSignal,
+  ): AsyncGenerator<BatchArrival> {
+    const { database, clock } = this.#parts
+    let next = from
+    // The first batch is often too new.
+    for (let read = 0, count = 1; read < TURN_BATCHES; count = PAGE_BATCHES_MAX) {
+      signal.throwIfAborted()
+      const page = await readArrivals(database, groupId, {
+        from: next,
+        to: end,
+        count,
+        bytesMax: SMALL_BYTES,
+      })
+      if (page.length === 0) return
+      read += page.length
+      let resumedMs = -Infinity
+      for (const batch of page) {
+        if (batch.baseOffset > next) return
+        if (clock.monotonic() - resumedMs > BLOCKING_MS_MAX) {
+          await nextTurn()
+          resumedMs = clock.monotonic()
+        }
+        next = batch.lastOffset + 1
+        yield batch
+      }
+    }
+  }
+}
+
+/** A replica that misses a replacement, and then needs a snapshot, has to copy every later batch as well. */
+function hasAllReplicas({ group }: PartitionReplica): boolean {
+  const { voters, learners } = group.configuration
+  return (
+    learners.length === 0 &&
+    voters.every((id) => {
+      if (id === group.state.leader) return true
+      const progress = group.progress(id)
+      return progress?.isLost === false && (progress.state === 'replicate' || progress.match >= group.commit)
+    })
+  )
+}

@@ -1,0 +1,49 @@
+import { FIRST_ENTRY_TIME_AT } from '@sluice/domain'
+import { sql } from 'kysely'
+import type { Database } from '../connection/database.js'
+import { rangeAt } from './batch-slices.js'
+import { IS_JOINED } from './joined-batches.js'
+
+export interface BatchArrival {
+  readonly baseOffset: number
+  readonly lastOffset: number
+  /** Milliseconds since the epoch. */
+  readonly arrivedAt: number
+  readonly isJoined: boolean
+  /** Null if the batch is larger than `bytesMax`. */
+  readonly bytes: Uint8Array | null
+}
+
+interface ArrivalsPage {
+  readonly from: number
+  readonly to: number
+  readonly count: number
+  readonly bytesMax?: number
+}
+
+type Row = Omit<BatchArrival, 'arrivedAt'> & { readonly timestamp: number; readonly arrival: Buffer | null }
+
+/** Reads within one slice, from the batch that contains `from`. An empty result means that there are no more batches. */
+export async function readArrivals(
+  db: Database,
+  groupId: number,
+  { from, to, count, bytesMax = 0 }: ArrivalsPage,
+): Promise<readonly BatchArrival[]> {
+  const range = await rangeAt(db, groupId, from)
+  if (range === undefined) return []
+  const batches = sql`record_batches WHERE group_id = ${groupId} AND slice = ${range.slice}`
+  const { rows } = await sql<Row>`
+    SELECT base_offset AS "baseOffset", last_offset AS "lastOffset", max_timestamp AS "timestamp",
+      substring(runs FROM ${FIRST_ENTRY_TIME_AT + 1} FOR 8) AS arrival, ${IS_JOINED} AS "isJoined",
+      CASE WHEN octet_length(bytes) <= ${bytesMax} THEN bytes END AS bytes
+    FROM ${batches} AND last_offset >= ${from} AND base_offset < ${Math.min(to, range.end)}
+      AND base_offset >= (SELECT coalesce(max(base_offset), 0) FROM ${batches} AND base_offset <= ${from})
+    ORDER BY base_offset LIMIT ${count}`.execute(db)
+  return rows.map(({ baseOffset, lastOffset, isJoined, bytes, arrival, timestamp }) => ({
+    baseOffset,
+    lastOffset,
+    isJoined,
+    bytes,
+    arrivedAt: arrival?.readDoubleLE() ?? timestamp,
+  }))
+}

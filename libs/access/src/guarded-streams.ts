@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { sharedInterval } from '@sluice/foundation'
 import type { AccessControl } from './access-control.js'
 import type { Caller } from './caller.js'
 
@@ -8,12 +9,11 @@ const LOOK_MS = 1000
 export class GuardedStreams {
   readonly #access: Pick<AccessControl, 'isValid'>
   readonly #open = new Map<Socket, Caller>()
-  readonly #timer: NodeJS.Timeout
+  readonly #stop: () => void
 
   constructor(access: Pick<AccessControl, 'isValid'>, lookMs = LOOK_MS) {
     this.#access = access
-    this.#timer = setInterval(() => this.#look(), lookMs)
-    this.#timer.unref()
+    this.#stop = sharedInterval(lookMs, () => this.#look())
   }
 
   /** @param caller `undefined` without access control */
@@ -24,7 +24,7 @@ export class GuardedStreams {
   }
 
   close(): void {
-    clearInterval(this.#timer)
+    this.#stop()
   }
 
   #look(): void {

@@ -1,5 +1,5 @@
 import type { ActivityReport } from '@sluice/contracts'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 
 export type ActorKind = 'producer' | 'consumer'
@@ -19,7 +19,7 @@ export class ActivityReporter {
   readonly #logger: Logger
   readonly #seen = { producer: new Map<number, number>(), consumer: new Map<number, number>() }
   readonly #unreported = { producer: new Set<number>(), consumer: new Set<number>() }
-  #timer: NodeJS.Timeout | undefined
+  #stop: (() => void) | undefined
   #sending: Promise<void> | undefined
 
   constructor(parts: {
@@ -33,9 +33,9 @@ export class ActivityReporter {
   }
 
   start(): void {
-    this.#timer ??= setInterval(() => {
+    this.#stop ??= sharedInterval(INTERVAL_MS, () => {
       this.#sending ??= this.report().finally(() => (this.#sending = undefined))
-    }, INTERVAL_MS)
+    })
   }
 
   seen(kind: ActorKind, id: number): void {
@@ -71,8 +71,8 @@ export class ActivityReporter {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#timer)
-    this.#timer = undefined
+    this.#stop?.()
+    this.#stop = undefined
     await this.#sending
   }
 

@@ -1,12 +1,17 @@
 import { setMaxListeners } from 'node:events'
 import { BrokerError } from '@sluice/domain'
 import { RpcError } from '@sluice/rpc'
+import { sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
+
+const IDLE_MS = 2000
 
 export interface BackgroundTask {
   readonly name: string
-  /** Pause between the end of one run and the start of the next. */
+  /** Interval between runs. A run that takes longer is followed by a pause of at least this length. */
   readonly everyMs: number
+  /** While it returns true, the task runs only every `IDLE_MS`. */
+  readonly isIdle?: () => boolean
   readonly runsImmediately?: boolean
   /** A failure is logged, and the next run retries. It should return early when `signal` is aborted. */
   readonly run: (signal: AbortSignal) => Promise<void> | void
@@ -18,56 +23,68 @@ export class BackgroundTasks {
   readonly #logger: Logger
   readonly #stopped = new AbortController()
   readonly #failing = new Set<BackgroundTask>()
-  #running: Promise<unknown> | undefined
+  readonly #running = new Map<BackgroundTask, Promise<void>>()
+  #cancels: readonly (() => void)[] | undefined
 
   constructor(tasks: readonly BackgroundTask[], logger: Logger) {
     this.#tasks = tasks
     this.#logger = logger
-    // Every task adds a listener to this signal.
+    // Every task may add a listener to this signal.
     setMaxListeners(0, this.#stopped.signal)
   }
 
   start(): void {
-    this.#running ??= Promise.all(this.#tasks.map((task) => this.#repeat(task)))
+    if (!this.#stopped.signal.aborted) this.#cancels ??= this.#tasks.map((task) => this.#repeat(task))
   }
 
   /** Stops all tasks and waits for the runs in progress. It is safe to call twice. */
   async stop(): Promise<void> {
     this.#stopped.abort(new Error('the broker is stopping'))
-    await this.#running
+    for (const cancel of this.#cancels ?? []) cancel()
+    await Promise.all(this.#running.values())
   }
 
-  async #repeat(task: BackgroundTask): Promise<void> {
-    const { signal } = this.#stopped
-    if (task.runsImmediately === true && !signal.aborted) await this.#round(task)
-    // Reuses one timer and one listener, because creating them costs more than most runs do.
-    let wake = (): void => undefined
-    const timer = setTimeout(() => wake(), task.everyMs)
-    signal.addEventListener('abort', () => wake())
-    while (!this.#isStopped()) {
-      timer.refresh()
-      await new Promise<void>((resolve) => (wake = resolve))
-      if (!this.#isStopped()) await this.#round(task)
-    }
-    clearTimeout(timer)
+  #repeat(task: BackgroundTask): () => void {
+    if (task.runsImmediately === true) this.#run(task)
+    let wasRunning = false
+    let skippedMs = 0
+    return sharedInterval(task.everyMs, () => {
+      skippedMs += task.everyMs
+      if (skippedMs < IDLE_MS && task.isIdle?.() === true && !this.#failing.has(task)) return
+      skippedMs = 0
+      const isRunning = this.#running.has(task)
+      if (!isRunning && !wasRunning) this.#run(task)
+      wasRunning = isRunning
+    })
   }
 
-  #isStopped(): boolean {
-    return this.#stopped.signal.aborted
-  }
-
-  async #round(task: BackgroundTask): Promise<void> {
-    const { signal } = this.#stopped
+  /** Creates no promise for a synchronous run, because that costs more than most runs do. */
+  #run(task: BackgroundTask): void {
     try {
-      await task.run(signal)
+      const result = task.run(this.#stopped.signal)
+      if (result !== undefined) this.#running.set(task, this.#finish(task, result))
+      else this.#failing.delete(task)
+    } catch (err) {
+      this.#failed(task, err)
+    }
+  }
+
+  async #finish(task: BackgroundTask, result: Promise<void>): Promise<void> {
+    try {
+      await result
       this.#failing.delete(task)
     } catch (err) {
-      if (signal.aborted) return
-      // Leader changes and unreachable brokers are routine, so they and repeated failures are logged at debug level.
-      const isExpected = err instanceof BrokerError || err instanceof RpcError
-      const level = isExpected || this.#failing.has(task) ? 'debug' : 'warn'
-      this.#failing.add(task)
-      this.#logger[level]({ err, task: task.name }, 'a background task failed; retrying')
+      this.#failed(task, err)
     }
+    this.#running.delete(task)
+  }
+
+  #failed(task: BackgroundTask, err: unknown): void {
+    if (this.#stopped.signal.aborted) return
+    // Leader changes and unreachable brokers are routine, so they and repeated failures are logged at debug level.
+    const isExpected = err instanceof BrokerError || err instanceof RpcError
+    const level = isExpected || this.#failing.has(task) ? 'debug' : 'warn'
+    this.#failing.add(task)
+    this.#logger[level]({ err, task: task.name }, 'a background task failed; retrying')
   }
 }

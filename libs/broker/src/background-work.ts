@@ -12,6 +12,7 @@ import { LEADERSHIP_ROUND_MS, LeadershipBalancer } from './placement/leadership-
 import type { Placement } from './placement/open-placement.js'
 import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './background-tasks.js'
+import { ChangeGate } from './change-gate.js'
 import { truncateLogs } from './retention/log-truncation.js'
 import type { Upkeep } from './open-upkeep.js'
 import type { AckedRetention } from './work-queues/acked-retention.js'
@@ -42,6 +43,9 @@ export interface BackgroundWorkParts extends Pick<
   readonly kafka: Pick<KafkaServer, 'addresses'>
 }
 
+/** A multiple of the Raft tick, so that these tasks cause no wake-ups of their own. */
+const FREQUENT_MS = 200
+
 export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundTask[] {
   const { config, clock, placement, metadata, upkeep, schedulers, forced, kafka } = parts
   const { replica, source, activity, balancer } = metadata
@@ -62,12 +66,16 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
         signal,
       )
   }
+  // Every change to a partition or to the metadata keeps its Raft group awake for at least a second.
+  const isIdle = (): boolean => parts.host.awakeCount === 0
+  const obsoleteIndexes = new ChangeGate()
   const leadership = leadershipBalancer(parts)
   return [
     // Starts immediately, because other brokers need this broker's address.
     {
       name: 'registration',
-      everyMs: 250,
+      everyMs: FREQUENT_MS,
+      isIdle,
       runsImmediately: true,
       run: () =>
         registerBroker(
@@ -86,12 +94,22 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
         if (known?.state !== 'joining' || known.rack === config.rack) await source.reportAlive()
       }),
     },
-    { name: 'first metadata refresh', everyMs: 250, run: () => metadata.firstRefresh.attempt() },
-    { name: 'failure detector for forced recovery', everyMs: 250, run: () => forced.observe() },
-    { name: 'replica moves', everyMs: 250, run: whenReady(() => mover.round(replicas.moved())) },
-    { name: 'closing partitions', everyMs: 250, run: whenReady(() => closer.round()) },
-    { name: 'reports of dropped replicas', everyMs: 250, run: whenReady(placement.reportDropped) },
-    { name: 'scheduled messages', everyMs: 250, run: () => schedulers.wakeAll() },
+    { name: 'first metadata refresh', everyMs: FREQUENT_MS, run: () => metadata.firstRefresh.attempt() },
+    { name: 'failure detector for forced recovery', everyMs: FREQUENT_MS, run: () => forced.observe() },
+    {
+      name: 'replica moves',
+      everyMs: FREQUENT_MS,
+      isIdle,
+      run: whenReady(() => mover.round(replicas.moved())),
+    },
+    { name: 'closing partitions', everyMs: FREQUENT_MS, isIdle, run: whenReady(() => closer.round()) },
+    {
+      name: 'reports of dropped replicas',
+      everyMs: FREQUENT_MS,
+      isIdle,
+      run: whenReady(placement.reportDropped),
+    },
+    { name: 'scheduled messages', everyMs: FREQUENT_MS, run: () => schedulers.wakeAll() },
     {
       name: 'preferred leaders',
       everyMs: LEADERSHIP_ROUND_MS,
@@ -104,7 +122,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     },
     { name: 'cluster rebalancing', everyMs: 1000, run: whenBootstrapped(() => balancer.round(replica)) },
     { name: 'log truncation', everyMs: 1000, run: sweeping((some) => freeLog(parts, some)) },
-    { name: 'log recovery', everyMs: 1000, run: () => recoverLog(parts) },
+    { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
     {
       name: 'retention',
@@ -138,7 +156,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     {
       name: 'cleanup of obsolete schedule indexes',
       everyMs: 10_000,
-      run: (signal) => schedulers.deleteObsolete(parts.brokerId, signal),
+      run: (signal) =>
+        obsoleteIndexes.run(`${upkeep.storedVersion()} ${source.state.topicsVersion}`, async () => {
+          await schedulers.deleteObsolete(parts.brokerId, signal)
+          return true
+        }),
     },
     {
       name: 'cleanup of deregistered consumers',

@@ -73,8 +73,9 @@ export interface BrokerConfig {
   readonly deadAfterMs: ClusterSettings['deadAfterMs']
   /** How long a closed, fully consumed partition is kept, so that clients can retry after a lost response. */
   readonly closedPartitionGraceMs: number
-  /** A shorter interval finds corruption sooner but reads more data. */
   readonly replicaCheckMs: number
+  /** A shorter interval finds corruption sooner but reads more data. */
+  readonly replicaScrubMs: number
   /** How long a Raft group must be leaderless, and a broker unreachable, before an operator may force a recovery. */
   readonly recoveryQuietMs: number
   readonly replicationFactor: number
@@ -184,7 +185,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
       // Matches the time for which a partition remembers idempotency keys.
       fallback: 600_000,
     }),
-    replicaCheckMs: reader.integer('BROKER_REPLICA_CHECK_MS', { min: 10, max: 3_600_000, fallback: 5000 }),
+    ...readReplicaChecks(reader),
     recoveryQuietMs: reader.integer('BROKER_RECOVERY_QUIET_MS', {
       min: 1000,
       max: 3_600_000,
@@ -226,6 +227,16 @@ function readThresholds(reader: EnvReader): ClusterSettings['deadAfterMs'] {
     producer: reader.integer('SLUICE_PRODUCER_DEAD_AFTER_MS', { ...bounds, fallback }),
     consumer: reader.integer('SLUICE_CONSUMER_DEAD_AFTER_MS', { ...bounds, fallback }),
   }
+}
+
+function readReplicaChecks(reader: EnvReader): Pick<BrokerConfig, 'replicaCheckMs' | 'replicaScrubMs'> {
+  const replicaCheckMs = reader.integer('BROKER_REPLICA_CHECK_MS', {
+    min: 10,
+    max: 3_600_000,
+    fallback: 5000,
+  })
+  const bounds = { min: 10, max: 86_400_000, fallback: 12 * replicaCheckMs }
+  return { replicaCheckMs, replicaScrubMs: reader.integer('BROKER_REPLICA_SCRUB_MS', bounds) }
 }
 
 /** Parses a comma-separated list such as `fsync,full_page_writes`. */

@@ -1,12 +1,12 @@
 import type { TopicSettings } from '@sluice/domain'
 import { hasRetention, type MetadataState } from '@sluice/metadata'
-import { appliedChecksum, crashSafetyOff, ensureDatabase, migrate, retentionStart } from '@sluice/persistence'
+import { ensureDatabase, migrate, probeDatabase, retentionStart } from '@sluice/persistence'
 import type { RangeCalls } from './copying/range-calls.js'
 import type { MemberParts } from './member-parts.js'
 import { GroupSweep } from './replica/group-sweep.js'
 import type { Partitions } from './replica/open-partitions.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
-import { DatabaseWatch } from './health/database-watch.js'
+import { DatabaseWatch, type DatabaseWatchParts } from './health/database-watch.js'
 import { DepartedConsumers } from './retention/departed-consumers.js'
 import { ReplicaCheck } from './verification/replica-check.js'
 import { ReplicaCheckRounds } from './verification/replica-check-rounds.js'
@@ -20,19 +20,21 @@ const DATABASE_TIMEOUT_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
-  'brokerId' | 'config' | 'database' | 'batches' | 'featureLevel' | 'clock' | 'logger'
+  'brokerId' | 'config' | 'database' | 'batches' | 'featureLevel' | 'clock' | 'random' | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'store' | 'flushSeconds'>
   readonly ranges: RangeCalls
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
-    readonly checkDatabase: () => Promise<void>
+    readonly flusher: DatabaseWatchParts['metadata']
   }
   readonly reopen: (replica: PartitionReplica) => void
 }
 
 export interface Upkeep {
   readonly databaseWatch: DatabaseWatch
+  /** Changes when the partitions in the database change. */
+  readonly storedVersion: () => string
   readonly retention: Retention
   readonly compaction: TopicCompaction
   readonly batchJoining: BatchJoining
@@ -52,7 +54,10 @@ export function openUpkeep(needs: Needs): Upkeep {
     now: () => clock.now(),
     logger: logger.child({ part: 'replica-check' }),
   })
-  const reclamation = new SpaceReclamation(needs)
+  const databaseWatch = openDatabaseWatch(needs)
+  const storedVersion = (): string =>
+    `${partitions.flushSeconds.counts.reduce((sum, count) => sum + count, 0)} ${databaseWatch.appliedChecksum}`
+  const reclamation = new SpaceReclamation({ config: needs.config, database, storedVersion })
   const settingsOf = (topic: string): TopicSettings =>
     needs.metadata.source.state.topic(topic)?.settings ?? {}
   const retained = new ReplicasBySetting(partitions.replicas, hasRetention)
@@ -75,7 +80,8 @@ export function openUpkeep(needs: Needs): Upkeep {
     logger: logger.child({ part: 'retention' }),
   })
   return {
-    databaseWatch: openDatabaseWatch(needs),
+    databaseWatch,
+    storedVersion,
     retention,
     compaction: new TopicCompaction({
       replicas: () => compacted.of(needs.metadata.source.state),
@@ -96,7 +102,14 @@ export function openUpkeep(needs: Needs): Upkeep {
     }),
     reclamation,
     departedConsumers: new DepartedConsumers({ metadata: () => needs.metadata.source.state }),
-    replicaChecks: new ReplicaCheckRounds({ check, replicas, logger }),
+    replicaChecks: new ReplicaCheckRounds({
+      check,
+      ranges,
+      replicas,
+      config: needs.config,
+      random: needs.random,
+      logger,
+    }),
     check,
   }
 }
@@ -105,18 +118,15 @@ function openDatabaseWatch({ config, database, partitions, metadata, reopen, log
   const { replicas, store } = partitions
   return new DatabaseWatch({
     replicas: () => replicas.values(),
-    appliedChecksum: () => appliedChecksum(database),
+    probe: () => probeDatabase(database),
     appliedIndexes: () => store.appliedIndexes(database),
-    unsafeSettings: async () => {
-      const off = await crashSafetyOff(database)
-      return off.filter((name) => !config.databaseMayBeOff.includes(name))
-    },
+    mayBeOff: config.databaseMayBeOff,
     repairSchema: async () => {
       await ensureDatabase(config.databaseUrl)
       await migrate(database)
     },
     lost: reopen,
-    checkMetadata: metadata.checkDatabase,
+    metadata: metadata.flusher,
     timeoutMs: DATABASE_TIMEOUT_MS,
     logger: logger.child({ part: 'database-watch' }),
   })

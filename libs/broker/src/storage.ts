@@ -146,7 +146,14 @@ async function watchDisk(needs: Needs, changed: () => void): Promise<DiskWatch> 
   })
   await disk.check()
   const tasks = new BackgroundTasks(
-    [{ name: 'disk watch', everyMs: DISK_CHECK_MS, run: () => disk.check() }],
+    [
+      {
+        name: 'disk watch',
+        everyMs: DISK_CHECK_MS,
+        isIdle: () => disk.hasAmpleSpace,
+        run: () => disk.check(),
+      },
+    ],
     logger,
   )
   tasks.start()

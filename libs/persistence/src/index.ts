@@ -1,9 +1,9 @@
-export { appliedChecksum, appliedChecksumOf } from './partition-state/applied-checksum.js'
+export { appliedChecksumOf, type DatabaseProbe, probeDatabase } from './database-probe.js'
 export { type BatchRange, BatchRanges, isComparable, type RangeDigest } from './batches/batch-ranges.js'
 export { type Compression, COMPRESSIONS, setCompression } from './batches/batch-compression.js'
 export { BatchReader } from './batches/batch-reader.js'
 export { CopiedBatches } from './batches/copied-batches.js'
-export { CRASH_SAFETY_SETTINGS, crashSafetyOff, type CrashSafetySetting } from './connection/crash-safety.js'
+export { CRASH_SAFETY_SETTINGS, type CrashSafetySetting } from './connection/crash-safety.js'
 export {
   type Database,
   DatabaseError,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from '@jest/globals'
 import type { BrokerId } from '@sluice/domain'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState, parseMetadataCommand } from '@sluice/metadata'
-import { MetadataLostError, MetadataStore } from '@sluice/persistence'
+import { MetadataLostError, MetadataStore, probeDatabase } from '@sluice/persistence'
 import { sql } from 'kysely'
 import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
@@ -317,10 +317,10 @@ test('tables that have lost an earlier flush are detected, and rewritten in full
   const first = { appliedIndex: 100_000, appliedTerm: 1, changes: { ...changes, brokers: [broker] } }
   await store.flush(database.db, { ...first, whole: true, snapshot: new MetadataState(100_000).snapshot() })
   expect(await countOf('brokers')).toBe(1)
-  expect(await store.appliedIndex(database.db)).toBe(100_000)
+  expect((await probeDatabase(database.db)).metadataIndex).toBe(100_000)
   const next = { appliedIndex: 100_005, appliedTerm: 1, changes, previousIndex: 100_001 }
   await expect(store.flush(database.db, next)).rejects.toThrow(MetadataLostError)
-  expect(await store.appliedIndex(database.db)).toBe(100_000)
+  expect((await probeDatabase(database.db)).metadataIndex).toBe(100_000)
   const other = { ...broker, id: 8 as BrokerId }
   const whole = { ...first, appliedIndex: 50, changes: { ...changes, brokers: [other] }, whole: true }
   await store.flush(database.db, { ...whole, snapshot: new MetadataState(50).snapshot() })

@@ -158,6 +158,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     },
     serve: ({ app, service, browsers }) => {
       const relay = relayedConsume({
+        isReady: () => cluster.metadata.ready,
         nodeId: config.id,
         credentials: config.credentials,
         consumeService,

@@ -21,6 +21,7 @@ export function relayedConsume(
       readonly consumeService: ConsumeService
       readonly service: HttpServiceOptions
       readonly access: AccessControl
+      readonly isReady: () => boolean
     },
 ): RelayServer {
   const { nodeId, credentials, consumeService, service, access } = parts
@@ -62,6 +63,7 @@ export function relayedConsume(
     credentials,
     handle,
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
+    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),
   })

@@ -5,9 +5,9 @@ import {
   type RelayedRequest,
 } from '@sluice/contracts'
 import type { Random } from '@sluice/foundation'
-import { type RpcCredentials, type RpcError, RpcLink } from '@sluice/rpc'
+import { type RpcCredentials, RpcError, RpcLink } from '@sluice/rpc'
 import { FRAME_LIMITS } from './frame-limits.js'
-import { RelayMethod } from './relay-method.js'
+import { type ManagerHealth, RelayMethod } from './relay-method.js'
 
 export interface RelayLinkOptions {
   readonly host: string
@@ -57,6 +57,16 @@ export class RelayLink {
     const payload = new Uint8Array(8)
     new DataView(payload.buffer).setFloat64(0, attempt, true)
     this.#link.send(RelayMethod.CALLER_LEFT, payload)
+  }
+
+  /** Returns `unknown` if the connection fails, or the manager's version has no such check. */
+  async health(timeoutMs: number): Promise<ManagerHealth | 'timeout' | 'unknown'> {
+    try {
+      const response = await this.#link.request(RelayMethod.HEALTH, new Uint8Array(0), { timeoutMs })
+      return { isReady: response[0] === 1, hasAccessControl: response[1] === 1 }
+    } catch (error) {
+      return error instanceof RpcError && error.code === 'TIMEOUT' ? 'timeout' : 'unknown'
+    }
   }
 
   /** Lets the manager enforce its share of each rate limit. */

@@ -9,7 +9,7 @@ import {
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { arrivalsSeen, type ByteParts, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
 import { FRAME_LIMITS } from './frame-limits.js'
-import { RelayMethod } from './relay-method.js'
+import { type ManagerHealth, RelayMethod } from './relay-method.js'
 
 /** The client of a relayed request. */
 export interface RelayedCaller {
@@ -32,6 +32,8 @@ export interface RelayServerOptions {
   readonly undelivered: (receipt: Uint8Array) => void
   /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void
+  /** Without it, load balancers check this manager only over HTTP. */
+  readonly health?: () => ManagerHealth
   readonly onError?: (error: Error, peer: RpcPeer) => void
   /** Called when a peer is rejected because it did not prove that it knows the cluster secret. */
   readonly onUntrusted?: (peer: RpcPeer) => void
@@ -117,6 +119,10 @@ export class RelayServer {
       const forget = (): void => void this.#responding.delete(number)
       response.then(forget, forget)
       return response
+    }
+    if (method === RelayMethod.HEALTH && this.#options.health !== undefined) {
+      const { isReady, hasAccessControl } = this.#options.health()
+      return Uint8Array.of(Number(isReady && !this.#isClosing), Number(hasAccessControl))
     }
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)

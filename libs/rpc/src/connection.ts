@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import type { ByteParts } from '@sluice/foundation'
+import { type ByteParts, sharedInterval } from '@sluice/foundation'
 import { readDirectly } from './direct-reads.js'
 import { EMPTY, type Frame, FrameKind, FrameParser, frameSizeBytes, packFrames } from './frame.js'
 import type { RpcLimits } from './limits.js'
@@ -22,7 +22,9 @@ export class Connection {
   #flushing: NodeJS.Immediate | undefined
   #lastHeard = performance.now()
   #lastWatched = this.#lastHeard
-  #timer: NodeJS.Timeout
+  /** True if a frame was queued since the start of the last check. */
+  #hasSent = false
+  readonly #stopWatching: () => void
   #closed = false
 
   constructor(parts: {
@@ -59,8 +61,7 @@ export class Connection {
     this.#socket.on('error', (error) => this.close(error))
     this.#socket.on('end', () => this.close(new Error('the peer ended the connection')))
     this.#socket.on('close', () => this.close(new Error('the connection closed')))
-    this.#timer = setInterval(() => this.#watch(), parts.limits.pingMs)
-    this.#timer.unref()
+    this.#stopWatching = sharedInterval(parts.limits.pingMs, () => this.#watch())
   }
 
   /** Bytes that are waiting to be sent. */
@@ -75,6 +76,7 @@ export class Connection {
   send(frame: Frame<ByteParts>): boolean {
     const size = frameSizeBytes(frame.payload)
     if (this.#closed || this.bufferedBytes + size > this.#limits.writeBufferBytesMax) return false
+    this.#hasSent = true
     this.#queue.push(frame)
     this.#queuedBytes += size
     this.#flushing ??= setImmediate(this.#flush)
@@ -102,7 +104,7 @@ export class Connection {
   close(error: Error): void {
     if (this.#closed) return
     this.#closed = true
-    clearInterval(this.#timer)
+    this.#stopWatching()
     this.#queue = []
     this.#queuedBytes = 0
     if (!this.#socket.writableEnded) this.#socket.destroy()
@@ -128,6 +130,9 @@ export class Connection {
 
   #watch(): void {
     const now = performance.now()
+    // Traffic in both directions already shows each side that the other is alive.
+    const needsPing = !this.#hasSent || this.#lastHeard <= this.#lastWatched
+    this.#hasSent = false
     // If this process was stalled, it could not receive anything, so the silence does not count against the peer.
     if (now - this.#lastWatched > this.#limits.silentMs / 2) this.#lastHeard = now
     this.#lastWatched = now
@@ -138,7 +143,7 @@ export class Connection {
           outcome: 'unknown',
         }),
       )
-    } else {
+    } else if (needsPing) {
       this.send({ kind: FrameKind.PING, method: 0, id: 0, payload: EMPTY })
     }
   }

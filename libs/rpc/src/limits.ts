@@ -5,6 +5,7 @@ export interface RpcLimits {
   /** Maximum bytes waiting to be sent. Beyond it, requests are rejected and one-way messages are dropped. */
   readonly writeBufferBytesMax: number
   readonly connectTimeoutMs: number
+  /** A ping is sent after each such interval that had no traffic in one of the directions. */
   readonly pingMs: number
   /** A connection that receives nothing for this long is closed. */
   readonly silentMs: number

@@ -127,10 +127,10 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
       if (headers[ManagerHeader.PUBLISH_CHECK] === undefined) return true
       return (await publishCheck.run()) || 'no partition accepts messages'
     },
-    start: () => accumulators.start(),
     serve: ({ app, service }) => {
       const { messageBytesMax, topicPartitionsMax } = config
       const relay = relayedProduce({
+        isReady: () => cluster.metadata.ready,
         nodeId: config.id,
         credentials: config.credentials,
         publishing,

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { AccessControl } from '@sluice/access'
 import { type RateSharesCall, RPC } from '@sluice/contracts'
+import { sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { MetadataFollower } from '../metadata-follower.js'
 
@@ -33,8 +34,7 @@ export function shareRates({ component, limits, metadata, logger }: ShareParts):
     for (const [i, [keyId]] of call.demands.entries()) limits.setShare(keyId, shares[i])
   }
   let reporting: Promise<void> | undefined
-  const timer = setInterval(() => {
+  return sharedInterval(INTERVAL_MS, () => {
     reporting ??= report().finally(() => (reporting = undefined))
-  }, INTERVAL_MS)
-  return () => clearInterval(timer)
+  })
 }

@@ -48,7 +48,7 @@ export interface ManagerRole {
   /** Adds routes and protocols. Closers that it registers run before the server closes. */
   serve(server: ManagerServer): void
   /** Starts background work, just before the server listens. */
-  start(): void
+  start?(): void
 }
 
 interface ManagerServer {
@@ -97,7 +97,7 @@ export async function startManager(
     app.get('/access', async () => ({ openness: await askCluster() }))
     const accessProblem = await openAddressProblem(kind.settings.host, config.host, config.publicAccess)
     cluster.start()
-    role.start()
+    role.start?.()
     time.start((change) =>
       noteClock(change, {
         state: metadata.state,

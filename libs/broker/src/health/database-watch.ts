@@ -1,20 +1,21 @@
 import { messageOf } from '@sluice/foundation'
-import { appliedChecksumOf } from '@sluice/persistence'
+import { appliedChecksumOf, type DatabaseProbe } from '@sluice/persistence'
 import type { Logger } from 'pino'
+import type { MetadataFlusher } from '../metadata/metadata-flusher.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface DatabaseWatchParts {
   readonly replicas: () => Iterable<PartitionReplica>
   /** Returns each partition's applied index in the database, by Raft group id. */
   readonly appliedIndexes: () => Promise<ReadonlyMap<number, number>>
-  /** A checksum of `appliedIndexes`, which is much cheaper to query. */
-  readonly appliedChecksum: () => Promise<number>
-  readonly unsafeSettings: () => Promise<readonly string[]>
+  /** Much cheaper than `appliedIndexes`. */
+  readonly probe: () => Promise<DatabaseProbe>
+  readonly mayBeOff: readonly string[]
   /** Recreates the database and its tables if they are missing. */
   readonly repairSchema: () => Promise<void>
   /** Called for a replica whose data the database has lost, so that it is reopened. */
   readonly lost: (replica: PartitionReplica) => void
-  readonly checkMetadata: () => Promise<void>
+  readonly metadata: Pick<MetadataFlusher, 'writtenIndex' | 'rewrite'>
   readonly timeoutMs: number
   readonly logger: Logger
 }
@@ -30,6 +31,7 @@ export class DatabaseWatch {
   readonly #parts: DatabaseWatchParts
   #failure: string | undefined
   #unsafe: readonly string[] = []
+  #appliedChecksum = 0
 
   constructor(parts: DatabaseWatchParts) {
     this.#parts = parts
@@ -47,17 +49,25 @@ export class DatabaseWatch {
     return this.#unsafe.length === 0
   }
 
+  /** As of the last check. It changes when a partition is flushed, restored or removed. */
+  get appliedChecksum(): number {
+    return this.#appliedChecksum
+  }
+
   /** Checks once that the database responds, is crash-safe and has lost no data, and updates `failure`. */
   async check(): Promise<void> {
-    const { timeoutMs, logger } = this.#parts
+    const { probe, mayBeOff, metadata, timeoutMs, logger } = this.#parts
     const silence = setTimeout(() => {
       this.#failure = `PostgreSQL has not responded for ${timeoutMs} ms`
       logger.error('the database is not responding')
     }, timeoutMs)
     try {
-      await this.#checkSafety()
-      if (!(await this.#hasSameChecksum())) await this.#findLost()
-      await this.#parts.checkMetadata()
+      const { writtenIndex } = metadata
+      const { settingsOff, appliedChecksum, metadataIndex } = await probe()
+      this.#appliedChecksum = appliedChecksum
+      this.#noteUnsafe(settingsOff.filter((name) => !mayBeOff.includes(name)))
+      if (metadataIndex < writtenIndex) metadata.rewrite()
+      if (!this.#hasSameChecksum(appliedChecksum)) await this.#findLost()
       this.#failure = undefined
     } catch (err) {
       this.#failure = messageOf(err)
@@ -67,8 +77,7 @@ export class DatabaseWatch {
     }
   }
 
-  async #checkSafety(): Promise<void> {
-    const unsafe = await this.#parts.unsafeSettings()
+  #noteUnsafe(unsafe: readonly string[]): void {
     if (unsafe.length > 0 && this.isSafe)
       this.#parts.logger.error(
         { settings: unsafe },
@@ -81,8 +90,7 @@ export class DatabaseWatch {
    * A mismatch is only a hint of data loss: it also occurs while a flush commits, or while a partition is opened or
    * removed.
    */
-  async #hasSameChecksum(): Promise<boolean> {
-    const stored = await this.#parts.appliedChecksum()
+  #hasSameChecksum(stored: number): boolean {
     let confirmed = 0
     for (const { info, flushedIndex } of this.#parts.replicas())
       confirmed += appliedChecksumOf(info.groupId, flushedIndex)

@@ -16,6 +16,7 @@ export interface DiskWatchParts {
 }
 
 const MIB = 1024 * 1024
+const AMPLE_BYTES = 4096 * MIB
 /** Interval between checks while the log is being written. Producers can use up the margin between two periodic checks. */
 const BUSY_CHECK_MS = 50
 
@@ -41,6 +42,11 @@ export class DiskWatch {
 
   get shortage(): string | undefined {
     return this.#shortage
+  }
+
+  /** True if the disk is too far from full to need frequent periodic checks. */
+  get hasAmpleSpace(): boolean {
+    return !this.#isNearlyFull && this.#disk !== undefined && usableBytes(this.#disk) > AMPLE_BYTES
   }
 
   /** Like `shortage`, but a write that is given may use part of the remaining space. */

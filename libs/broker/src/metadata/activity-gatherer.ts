@@ -1,7 +1,7 @@
 import type { ActivityReport } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import type { MetadataCommand, Seen } from '@sluice/metadata'
+import type { MetadataState, Seen } from '@sluice/metadata'
 import { ClientExpiry } from './client-expiry.js'
 import type { MetadataReplica } from './metadata-replica.js'
 
@@ -10,9 +10,17 @@ const ACTORS_MAX = 500_000
 const SEEN_PER_COMMAND = 10_000
 /** A larger jump between two checks means that the wall clock was reset. */
 const CLOCK_SET_MS = 1000
+/** A broker's last-seen time may lag by this much, or by this share of the inactivity timeout if that is less. */
+const LAG_MS_MAX = 10_000
+const LAG_SHARE = 1 / 30
+/** A broker that has been silent for this long has missed a heartbeat. */
+const BROKER_SILENT_MS = 2500
 const TYPES = ['producers', 'consumers', 'brokers'] as const
 
-/** Batches activity reports on the metadata leader, so that the health table changes once a second, not once a request. */
+/**
+ * Batches activity reports on the metadata leader. Each commit costs every broker a disk sync and a database
+ * transaction, so routine broker heartbeats wait for a client's activity, or for up to `LAG_MS_MAX`.
+ */
 export class ActivityGatherer {
   readonly #clock: Clock
   /** The clocks at the last check, while this broker leads. */
@@ -51,19 +59,34 @@ export class ActivityGatherer {
     }
     const at = this.#clock.now()
     this.#watchClock(at)
-    const command: MetadataCommand = {
-      kind: 'activity',
-      at,
-      producers: this.#take('producers'),
-      consumers: this.#take('consumers'),
-      brokers: this.#take('brokers'),
-    }
-    if (command.producers.length + command.consumers.length + command.brokers.length > 0)
-      await replica.propose(command)
+    if (this.#isCommitDue(replica.state, at))
+      await replica.propose({
+        kind: 'activity',
+        at,
+        producers: this.#take('producers'),
+        consumers: this.#take('consumers'),
+        brokers: this.#take('brokers'),
+      })
     const marks = replica.state.silentActors(at, this.#heardSince)
     if (marks.length > 0) await replica.propose({ kind: 'mark', at, marks: marks.slice(0, SEEN_PER_COMMAND) })
     this.#expiry ??= new ClientExpiry(this.#heardSince)
     for (const removal of this.#expiry.round(replica.state, at)) await replica.propose(removal)
+  }
+
+  #isCommitDue(state: MetadataState, now: number): boolean {
+    const { producers, consumers, brokers } = this.#seen
+    if (producers.size + consumers.size > 0) return true
+    if (brokers.size === 0) return false
+    // The recorded times come from another leader, or from before a clock jump.
+    if (now - this.#heardSince <= BROKER_SILENT_MS) return true
+    const lagMs = Math.min(LAG_MS_MAX, state.settings.deadAfterMs.broker * LAG_SHARE)
+    return state.brokers().some((broker) => {
+      const check = state.healthCheck('broker', broker.id)
+      if (broker.state === 'joining' || check?.status !== 'alive') return true
+      // While a broker is silent, commits show the leader whether it has a quorum, and which members keep up.
+      const isSilent = now - (brokers.get(broker.id) ?? check.lastSeenAt) > BROKER_SILENT_MS
+      return isSilent || check.lastSeenAt > now || now - check.lastSeenAt >= lagMs
+    })
   }
 
   /** Restarts all inactivity timeouts after a clock jump, because earlier timestamps are no longer comparable. */

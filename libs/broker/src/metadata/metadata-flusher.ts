@@ -13,6 +13,8 @@ export interface MetadataDeltaStore {
 }
 
 const GATHER_MS = 100
+/** Active clients change their last-seen times every second, so up to this many such rows wait longer. */
+const LAST_SEEN = { gatherMs: 5000, rowsMax: 1000 }
 /**
  * A metadata snapshot is written after at least this many Raft log entries, and at least `SNAPSHOT_ENTRIES_PER_ROW`
  * entries per metadata row. This keeps the snapshot cost per change constant as the metadata grows.
@@ -44,6 +46,7 @@ export class MetadataFlusher {
   #lost = false
   #running: Promise<void> | undefined
   #progress: FlushProgress | undefined
+  #lastSeenTimer: NodeJS.Timeout | undefined
   #waiting = false
   #isSnapshotRequested = false
 
@@ -94,6 +97,7 @@ export class MetadataFlusher {
 
   async stop(): Promise<void> {
     this.#stopped.abort(new Error('the flusher is stopping'))
+    clearTimeout(this.#lastSeenTimer)
     await this.#running
   }
 
@@ -114,10 +118,14 @@ export class MetadataFlusher {
       this.#changes.removedBrokers.set(String(id), id)
     }
     for (const event of changes.auditEvents) this.#changes.auditEvents.set(String(event.id), event)
-    this.#wake()
+    if (hasOnlyLastSeenTimes(changes) && this.#changes.healthChecks.size <= LAST_SEEN.rowsMax)
+      this.#lastSeenTimer ??= setTimeout(() => this.#wake(), LAST_SEEN.gatherMs).unref()
+    else this.#wake()
   }
 
   #wake(): void {
+    clearTimeout(this.#lastSeenTimer)
+    this.#lastSeenTimer = undefined
     this.#waiting = true
     if (this.#running === undefined && !this.#stopped.signal.aborted)
       this.#running = this.#run().finally(() => {
@@ -196,6 +204,14 @@ export class MetadataFlusher {
   #isStopped(): boolean {
     return this.#stopped.signal.aborted
   }
+}
+
+function hasOnlyLastSeenTimes({ healthChecks, ...others }: MetadataChanges): boolean {
+  return (
+    healthChecks.length > 0 &&
+    healthChecks.every(({ status, since, lastSeenAt }) => status === 'alive' && since < lastSeenAt) &&
+    Object.values(others).every((rows) => rows.length === 0)
+  )
 }
 
 function empty(): Gathered {

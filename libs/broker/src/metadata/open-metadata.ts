@@ -37,8 +37,6 @@ export interface Metadata {
   readonly activity: ActivityGatherer
   readonly balancer: ClusterBalancer
   readonly flusher: MetadataFlusher
-  /** Rewrites all metadata if the database has lost any that it had confirmed. */
-  readonly checkDatabase: () => Promise<void>
   /** Returns the free disk space of each other broker in bytes, or `undefined` for a broker that does not respond. */
   readonly freeElsewhere: () => Promise<readonly (number | undefined)[]>
 }
@@ -75,10 +73,6 @@ export function openMetadata(needs: Needs): Metadata {
       logger,
     }),
     flusher,
-    checkDatabase: async () => {
-      const { writtenIndex } = flusher
-      if ((await store.appliedIndex(database)) < writtenIndex) flusher.rewrite()
-    },
     freeElsewhere: () =>
       Promise.all(
         otherBrokers().map((id) =>

@@ -1,56 +1,130 @@
+import type { Random } from '@sluice/foundation'
 import type { Logger } from 'pino'
+import type { BrokerConfig } from '../config.js'
+import type { RangeCalls } from '../copying/range-calls.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ReplicaCheck } from './replica-check.js'
 
+type CheckedReplica = Pick<PartitionReplica, 'info' | 'isLeading' | 'logStart' | 'flushedOffset'>
+
 export interface ReplicaCheckRoundsParts {
   readonly check: Pick<ReplicaCheck, 'check'>
-  readonly replicas: () => Iterable<PartitionReplica>
+  readonly ranges: Pick<RangeCalls, 'batchAt'>
+  readonly replicas: () => Iterable<CheckedReplica>
+  readonly config: Pick<BrokerConfig, 'replicaCheckMs' | 'replicaScrubMs'>
+  readonly random: Random
   readonly logger: Logger
 }
 
-/** Checks the partitions that this broker leads round-robin, one offset range at a time. */
+interface Progress {
+  /** The first new offset that has not been compared. */
+  newFrom: number
+  /** The flushed offset at the last comparison of new messages. The followers have had time to flush up to it. */
+  newTo: number
+  scrubFrom: number | undefined
+}
+
+/** Fewer new messages are not worth the queries of a comparison. */
+const NEW_MESSAGES_MIN = 1000
+/** Corruption seldom affects only one range, so after a difference this many rounds in a row scrub. */
+const SUSPICIOUS_ROUNDS = 720
+
+/**
+ * Chooses the offset ranges to compare, among the partitions that this broker leads. New messages are compared while a
+ * partition grows. A slower scrub cycles through all messages. It starts at a random partition and offset, so that
+ * frequent restarts cannot keep it from reaching any of them.
+ */
 export class ReplicaCheckRounds {
   readonly #parts: ReplicaCheckRoundsParts
-  /** The partitions that remain in the current cycle. */
-  #turns: PartitionReplica[] = []
-  /** The offset at which the next comparison starts, by Raft group id. */
-  readonly #next = new Map<number, number>()
+  readonly #progress = new WeakMap<CheckedReplica, Progress>()
+  /** The partitions that remain in the scrub's current cycle. */
+  #turns: CheckedReplica[] = []
+  #sinceScrubMs = 0
+  #suspiciousRounds = 0
 
   constructor(parts: ReplicaCheckRoundsParts) {
     this.#parts = parts
   }
 
+  /** Compares at most one range. Call it every `replicaCheckMs`. */
   async checkNext(): Promise<void> {
-    if (this.#turns.length === 0) this.#beginRound()
-    for (let replica = this.#turns.pop(); replica !== undefined; replica = this.#turns.pop()) {
-      if (!hasMessages(replica)) continue
-      this.#next.set(replica.info.groupId, await this.#checkRange(replica))
-      return
-    }
-  }
-
-  #beginRound(): void {
-    this.#turns = [...this.#parts.replicas()].filter(hasMessages).reverse()
-    const present = new Set(this.#turns.map(({ info }) => info.groupId as number))
-    for (const groupId of this.#next.keys()) if (!present.has(groupId)) this.#next.delete(groupId)
-  }
-
-  /** Returns the offset to continue from, or 0 at the end of the partition. */
-  async #checkRange(replica: PartitionReplica): Promise<number> {
-    const from = this.#next.get(replica.info.groupId) ?? 0
+    const { config, logger } = this.#parts
+    this.#sinceScrubMs += config.replicaCheckMs
+    const isScrub = this.#suspiciousRounds > 0 || this.#sinceScrubMs >= config.replicaScrubMs
+    if (isScrub) this.#sinceScrubMs = 0
+    this.#suspiciousRounds = Math.max(0, this.#suspiciousRounds - 1)
+    const replica = isScrub ? this.#nextTurn() : this.#mostGrown()
+    if (replica === undefined) return
     try {
-      const { to, end } = await this.#parts.check.check(replica, from, { awaitReplicas: false })
-      return to >= end ? 0 : to
+      await (isScrub ? this.#scrub(replica) : this.#checkNew(replica))
     } catch (err) {
-      this.#parts.logger.debug(
-        { err, partition: replica.info.name },
-        'could not compare an offset range across replicas',
-      )
-      return from
+      logger.debug({ err, partition: replica.info.name }, 'could not compare an offset range across replicas')
     }
+  }
+
+  #mostGrown(): CheckedReplica | undefined {
+    let found: CheckedReplica | undefined
+    let growthMin = NEW_MESSAGES_MIN
+    for (const replica of this.#parts.replicas()) {
+      if (!hasMessages(replica)) continue
+      const growth = replica.flushedOffset - this.#progressOf(replica).newTo
+      if (growth < growthMin) continue
+      found = replica
+      growthMin = growth
+    }
+    return found
+  }
+
+  async #checkNew(replica: CheckedReplica): Promise<void> {
+    const progress = this.#progressOf(replica)
+    const { newFrom, newTo } = progress
+    progress.newTo = replica.flushedOffset
+    if (newFrom < newTo) progress.newFrom = await this.#compare(replica, newFrom, newTo)
+  }
+
+  #nextTurn(): CheckedReplica | undefined {
+    const { replicas, random } = this.#parts
+    if (this.#turns.length === 0) {
+      const all = [...replicas()].filter(hasMessages)
+      const start = Math.floor(random.next() * all.length)
+      this.#turns = [...all.slice(start), ...all.slice(0, start)]
+    }
+    for (;;) {
+      const replica = this.#turns.pop()
+      if (replica === undefined || hasMessages(replica)) return replica
+    }
+  }
+
+  async #scrub(replica: CheckedReplica): Promise<void> {
+    const { logStart, flushedOffset } = replica
+    const progress = this.#progressOf(replica)
+    progress.scrubFrom ??= logStart + Math.floor(this.#parts.random.next() * (flushedOffset - logStart))
+    const to = await this.#compare(replica, progress.scrubFrom, flushedOffset)
+    progress.scrubFrom = to >= flushedOffset ? 0 : to
+  }
+
+  /** Returns the offset to continue from. */
+  async #compare({ info, logStart }: CheckedReplica, offset: number, end: number): Promise<number> {
+    const { ranges, check } = this.#parts
+    // Only a range that starts with a batch can be repaired.
+    const from = offset > logStart ? ((await ranges.batchAt(info.groupId, offset)) ?? offset) : logStart
+    const { to, different } = await check.check({ info, logStart, flushedOffset: end }, from, {
+      awaitReplicas: false,
+    })
+    if (different.length > 0) this.#suspiciousRounds = SUSPICIOUS_ROUNDS
+    return to
+  }
+
+  #progressOf(replica: CheckedReplica): Progress {
+    let progress = this.#progress.get(replica)
+    if (progress === undefined) {
+      progress = { newFrom: replica.flushedOffset, newTo: replica.flushedOffset, scrubFrom: undefined }
+      this.#progress.set(replica, progress)
+    }
+    return progress
   }
 }
 
-function hasMessages(replica: PartitionReplica): boolean {
+function hasMessages(replica: CheckedReplica): boolean {
   return replica.isLeading && replica.flushedOffset > replica.logStart
 }

@@ -154,7 +154,9 @@ export class ReplicaCheck {
     awaitReplicas: boolean,
   ): Promise<readonly Reply[]> {
     for (let attempt = 1; ; attempt++) {
-      const responses = await Promise.all(replicas.map((broker) => this.#ask(broker, range, awaitReplicas)))
+      const responses = awaitReplicas
+        ? await Promise.all(replicas.map((broker) => this.#ask(broker, range)))
+        : await this.#askInTurn(replicas, range)
       const own = responses.find(({ broker }) => broker === this.#brokerId)?.digest
       const isBehind = ({ digest }: Reply): boolean =>
         own !== undefined && digest !== undefined && !isComparable(own, digest)
@@ -169,10 +171,17 @@ export class ReplicaCheck {
     }
   }
 
-  async #ask(broker: number, range: BatchRange, awaitReplicas: boolean): Promise<Reply> {
+  /** One replica hashes at a time, so that the others can still commit without delay. */
+  async #askInTurn(replicas: readonly number[], range: BatchRange): Promise<readonly Reply[]> {
+    const responses: Reply[] = []
+    for (const broker of replicas) responses.push(await this.#askOnce(broker, range))
+    return responses
+  }
+
+  async #ask(broker: number, range: BatchRange): Promise<Reply> {
     for (let attempt = 1; ; attempt++) {
       const response = await this.#askOnce(broker, range)
-      if (response.isBehind !== true || !awaitReplicas || attempt === LAGGING_ATTEMPTS_MAX) return response
+      if (response.isBehind !== true || attempt === LAGGING_ATTEMPTS_MAX) return response
       await delay(RETRY_DELAY_MS)
     }
   }

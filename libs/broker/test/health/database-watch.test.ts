@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
-import { appliedChecksumOf } from '@sluice/persistence'
+import { appliedChecksumOf, type DatabaseProbe } from '@sluice/persistence'
 import { pino } from 'pino'
 import type { PartitionReplica } from '../../src/replica/partition-replica.js'
 import { BackgroundTasks } from '../../src/background-tasks.js'
@@ -10,16 +10,20 @@ let tasks: BackgroundTasks | undefined
 
 afterEach(() => tasks?.stop())
 
+function probed(found: Partial<DatabaseProbe>): Promise<DatabaseProbe> {
+  return Promise.resolve({ appliedChecksum: 1, metadataIndex: 0, settingsOff: [], ...found })
+}
+
 function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
   const logger = pino({ level: 'silent' })
   const watch = new DatabaseWatch({
     replicas: () => [],
     appliedIndexes: () => Promise.resolve(new Map()),
-    appliedChecksum: () => Promise.resolve(1),
-    unsafeSettings: () => Promise.resolve([]),
+    probe: () => probed({}),
+    mayBeOff: [],
     repairSchema: () => Promise.resolve(),
     lost: () => undefined,
-    checkMetadata: () => Promise.resolve(),
+    metadata: { writtenIndex: 0, rewrite: () => undefined },
     timeoutMs: 20,
     logger,
     ...parts,
@@ -46,8 +50,8 @@ test('a database error is reported as the reason for the failure', async () => {
 })
 
 test('a server whose fsync is turned off while it runs is not safe until it is on again', async () => {
-  let off = ['fsync']
-  const database = start({ unsafeSettings: () => Promise.resolve(off) })
+  let off: DatabaseProbe['settingsOff'] = ['fsync']
+  const database = start({ probe: () => probed({ settingsOff: off }) })
   expect(database.isSafe).toBe(true)
   await eventually(() => expect(database.isSafe).toBe(false))
   expect(database.failure).toBe('PostgreSQL runs with fsync off')
@@ -68,8 +72,8 @@ test('applied indexes are queried only if the checksum differs, and a partition 
   let listings = 0
   const database = start({
     replicas: () => replicas,
-    appliedChecksum: () =>
-      Promise.resolve([...stored].reduce((sum, row) => sum + appliedChecksumOf(...row), 0)),
+    probe: () =>
+      probed({ appliedChecksum: [...stored].reduce((sum, row) => sum + appliedChecksumOf(...row), 0) }),
     appliedIndexes: () => {
       listings++
       return Promise.resolve(stored)

@@ -68,6 +68,16 @@ beforeEach(async () => {
   await leader.second()
 })
 
+test.each([
+  ['every ten seconds while all brokers report', [2, 3], 3],
+  ['every second while a broker is silent', [2], 30],
+])('activity is committed %s', async (_name, heard, commitCount) => {
+  for (let i = 0; i < 3; i++) await leader.second(heard)
+  const { version } = leader.state
+  for (let i = 0; i < 30; i++) await leader.second(heard)
+  expect(leader.state.version - version).toBe(commitCount)
+})
+
 describe('an inactive actor', () => {
   test('is marked as dead after the threshold, and revived by its next activity', async () => {
     for (let i = 0; i < 300; i++) await leader.second([2])

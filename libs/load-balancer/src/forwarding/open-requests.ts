@@ -4,11 +4,12 @@ import type { ForwardedRequest } from './forwarded-request.js'
 /** The most by which a timeout fires late. */
 const sweepIntervalMs = 50
 
-/** One timer checks the deadlines of all requests in flight. */
+/** One timer checks the deadlines of all requests in flight. It is set for the earliest one. */
 export class OpenRequests {
   readonly #clock: Clock
   readonly #requests = new TurnoverMap<number, ForwardedRequest>()
   #timer: NodeJS.Timeout | undefined
+  #sweepAtMs = Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -20,7 +21,7 @@ export class OpenRequests {
 
   add(request: ForwardedRequest): void {
     this.#requests.set(request.number, request)
-    this.#timer ??= setInterval(() => this.#sweep(), sweepIntervalMs).unref()
+    this.#sweepBy(request.deadlineMs)
   }
 
   delete(request: ForwardedRequest): void {
@@ -32,12 +33,22 @@ export class OpenRequests {
   }
 
   close(): void {
-    clearInterval(this.#timer)
-    this.#timer = undefined
+    clearTimeout(this.#timer)
+  }
+
+  #sweepBy(deadlineMs: number): void {
+    if (deadlineMs + sweepIntervalMs >= this.#sweepAtMs) return
+    const now = this.#clock.monotonic()
+    const waitMs = Math.max(Math.ceil(deadlineMs - now), sweepIntervalMs)
+    clearTimeout(this.#timer)
+    this.#sweepAtMs = now + waitMs
+    this.#timer = setTimeout(() => this.#sweep(), waitMs).unref()
   }
 
   #sweep(): void {
+    this.#sweepAtMs = Infinity
     const now = this.#clock.monotonic()
     for (const request of [...this.#requests.values()]) if (request.deadlineMs <= now) request.expire()
+    for (const { deadlineMs } of this.#requests.values()) this.#sweepBy(deadlineMs)
   }
 }

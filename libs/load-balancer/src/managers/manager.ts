@@ -1,6 +1,6 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { delay, systemRandom, messageOf, TurnoverMap } from '@sluice/foundation'
+import { delay, systemRandom, messageOf, TurnoverMap, sharedInterval } from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
@@ -61,6 +61,8 @@ const READY = { method: 'GET', path: '/health/ready' } as const
  * local machine.
  */
 const slowChecksMax = 2
+/** Pause before a health check that was requested during the previous one. */
+const RECHECK_MS = 50
 /** How long to wait for the response headers of a stream from a manager. */
 const STREAM_BEGINS_MS = 15_000
 /** Idle timeout, far longer than the interval between the manager's keep-alive comments. */
@@ -90,8 +92,9 @@ export class Manager {
   readonly #single: RelayLink
   readonly #onChange: (manager: Manager, change: ManagerChange) => void
   readonly #closing = new AbortController()
-  #wake = new AbortController()
-  #watching: Promise<void> | undefined
+  #stopChecks: (() => void) | undefined
+  #checking: Promise<void> | undefined
+  #needsRecheck = false
   #managerCount: () => number = () => 1
   #up = false
   #reason = 'not checked yet'
@@ -191,11 +194,13 @@ export class Manager {
   /** Marks the manager down, and triggers an immediate health check. */
   suspect(reason: string): void {
     this.#set({ up: false, reason })
-    this.#wake.abort()
+    this.checkIfDown()
   }
 
   checkIfDown(): void {
-    if (!this.#up) this.#wake.abort()
+    if (this.#up || this.#stopChecks === undefined) return
+    this.#needsRecheck = true
+    this.#startCheck()
   }
 
   /** Resolves with true, or with the reason why this write manager cannot publish. */
@@ -253,18 +258,19 @@ export class Manager {
 
   /**
    * Starts the health checks, the first one immediately.
-   * @param managerCount how many managers share the requests; sent to the manager after each successful check
+   * @param managerCount how many managers share the requests; sent to the manager with each check
    */
   watch(managerCount: () => number): void {
     this.#managerCount = managerCount
-    this.#watching ??= this.#watch()
+    this.#stopChecks ??= sharedInterval(this.#limits.healthIntervalMs, () => this.#startCheck())
+    this.#startCheck()
   }
 
   async close(): Promise<void> {
     this.#closing.abort()
-    this.#wake.abort()
-    await this.#watching
+    this.#stopChecks?.()
     await Promise.all([
+      this.#checking,
       this.#bulk.close(),
       this.#single.close(),
       this.#ownRequests.destroy(),
@@ -273,21 +279,27 @@ export class Manager {
     ])
   }
 
-  async #watch(): Promise<void> {
-    while (!this.#closing.signal.aborted) {
-      this.#wake = new AbortController()
-      await this.#check()
-      // Check again soon if another health check was requested during this one.
-      const pauseMs = this.#wake.signal.aborted
-        ? Math.min(50, this.#limits.healthIntervalMs)
-        : this.#limits.healthIntervalMs
-      // `close()` aborts both signals, so either one ends the pause on shutdown.
-      const pause = this.#wake.signal.aborted ? this.#closing.signal : this.#wake.signal
-      await delay(pauseMs, pause).catch(() => undefined)
-    }
+  #startCheck(): void {
+    if (this.#checking !== undefined || this.#closing.signal.aborted) return
+    this.#needsRecheck = false
+    this.#checking = this.#check().then(async () => {
+      if (this.#needsRecheck) await delay(Math.min(RECHECK_MS, this.#limits.healthIntervalMs))
+      this.#checking = undefined
+      if (this.#needsRecheck) this.#startCheck()
+    })
   }
 
+  /** The relay connection is much cheaper, but only confirms that the manager is still up. HTTP decides every change. */
   async #check(): Promise<void> {
+    if (!this.#up || this.#slowChecks > 0 || !this.#single.connected) return this.#checkOverHttp()
+    this.#single.tellManagerCount(this.#managerCount())
+    const health = await this.#single.health(this.#limits.healthTimeoutMs)
+    if (health === 'timeout') this.#slowChecks++
+    else if (health !== 'unknown' && health.isReady) this.#hasAccessControl = health.hasAccessControl
+    else await this.#checkOverHttp()
+  }
+
+  async #checkOverHttp(): Promise<void> {
     // Avoids AbortSignal.any(), which leaks memory: a long-lived signal retains every signal derived from it.
     const check = new AbortController()
     const abort = (): void => check.abort()

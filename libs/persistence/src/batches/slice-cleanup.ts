@@ -55,6 +55,7 @@ export class BatchSlices {
   /** The round in which each slice that awaits a rewrite last changed. */
   readonly #waiting = new Map<number, { readonly fingerprint: string; readonly round: number }>()
   #round = 0
+  #isSettled = false
   /** The slice at which the last round ran out of scans. */
   #resumeAt = 0
   #opening: Promise<unknown> = Promise.resolve()
@@ -64,6 +65,11 @@ export class BatchSlices {
     this.#space = async () => (await space?.()) ?? UNLIMITED
   }
 
+  /** True if another round would do nothing, unless the batches or the free space change. */
+  get isSettled(): boolean {
+    return this.#isSettled
+  }
+
   /**
    * Runs one round of space reclamation: drops the empty slices, then rewrites the sparse ones by moving their retained
    * batches to the newest slice. Each slice is dropped before the next is rewritten, so the disk holds second copies of
@@ -71,6 +77,7 @@ export class BatchSlices {
    */
   async tidy(db: Database): Promise<{ readonly dropped: number }> {
     this.#round++
+    this.#isSettled = false
     await this.openNext(db)
     const newest = await newestSlice(db)
     const used: SliceUsage[] = []
@@ -116,6 +123,7 @@ export class BatchSlices {
     )
     const sparse: SliceShare[] = []
     let scannedRows = 0
+    let isWaiting = false
     for (const usage of [...used.slice(start), ...used.slice(0, start)]) {
       const { slice } = usage
       if (scannedRows >= ROUND_SCANNED_ROWS) {
@@ -127,9 +135,11 @@ export class BatchSlices {
       scannedRows += measured.scannedRows
       if (measured.share < STABLE_SHARE) {
         if (isDue(measured, { isNewest, mayWait: !this.#isStable(measured) && !isLow })) sparse.push(measured)
+        else isWaiting ||= isDue(measured, { isNewest, mayWait: false })
       } else if (isLow && measured.share <= measured.peakShare - LOW_SPACE_LOSS) sparse.push(measured)
       else if (!isNewest) this.#changed.settle(slice)
     }
+    this.#isSettled = sparse.length === 0 && !isWaiting && scannedRows < ROUND_SCANNED_ROWS
     return sparse.sort((a, b) => retainedBytesOf(a) - retainedBytesOf(b))
   }
 

@@ -6,13 +6,16 @@ export const CRASH_SAFETY_SETTINGS = ['fsync', 'full_page_writes'] as const
 
 export type CrashSafetySetting = (typeof CRASH_SAFETY_SETTINGS)[number]
 
-/** Returns the crash safety settings that are off on this server. They can change while the server runs. */
+/** SQL for the array of crash safety settings that are off. They can change while the server runs. */
+export const CRASH_SAFETY_OFF = `array_remove(ARRAY[${CRASH_SAFETY_SETTINGS.map(
+  (name) => `CASE current_setting('${name}') WHEN 'off' THEN '${name}' END`,
+).join(', ')}], NULL)`
+
 export async function crashSafetyOff(db: Kysely<Tables>): Promise<readonly CrashSafetySetting[]> {
-  const { rows } = await sql<{ name: CrashSafetySetting }>`
-    SELECT name FROM unnest(${[...CRASH_SAFETY_SETTINGS]}::text[]) AS name
-    WHERE current_setting(name) = 'off'
-    ORDER BY name`.execute(db)
-  return rows.map(({ name }) => name)
+  const { rows } = await sql<{
+    names: CrashSafetySetting[]
+  }>`SELECT ${sql.raw(CRASH_SAFETY_OFF)} AS names`.execute(db)
+  return rows[0]!.names
 }
 
 /**

@@ -14,6 +14,8 @@ const CONNECT_TIMEOUT_MS = 5_000
 const STATEMENT_TIMEOUT_MS = 60_000
 /** Idle time after which TCP keepalive probes start. */
 const KEEP_ALIVE_MS = 10_000
+/** Longer than the pauses of background work, because a new connection costs as much as dozens of queries. */
+const IDLE_TIMEOUT_MS = 90_000
 /** PostgreSQL 15, in the format of `server_version_num`. */
 const VERSION_MIN = 150_000
 const INT8_OID = 20
@@ -72,6 +74,7 @@ export function openPool(options: DatabaseOptions): { readonly pool: pg.Pool; re
     max: options.poolMax,
     application_name: options.applicationName,
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+    idleTimeoutMillis: IDLE_TIMEOUT_MS,
     keepAlive: true,
     keepAliveInitialDelayMillis: KEEP_ALIVE_MS,
     types,

@@ -45,12 +45,6 @@ export class MetadataStore {
     return loadSnapshot(db)
   }
 
-  /** Returns the Raft log index up to which the metadata tables are written, or 0 if they are empty. */
-  async appliedIndex(db: Database): Promise<number> {
-    const row = await db.selectFrom('metadata_state').select('applied_index').executeTakeFirst()
-    return row?.applied_index ?? 0
-  }
-
   /**
    * Writes in one transaction. Returns false, and skips the changes, if the tables have already reached their index, as
    * after a restart from an older snapshot.

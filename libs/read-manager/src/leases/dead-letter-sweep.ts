@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { LeaseClient, MetadataFollower } from '@sluice/broker-client'
 import type { DeadBacklog } from '@sluice/contracts'
 import { hasFeature } from '@sluice/domain'
-import { delay, endedWithin, messageOf, type Random } from '@sluice/foundation'
+import { endedWithin, messageOf, type Random, sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { DeadLetters } from './dead-letters.js'
 import { messagesOf } from './leased-message.js'
@@ -16,7 +16,7 @@ interface SweepParts {
   readonly logger: Logger
 }
 
-/** The mean time between two sweeps, and the timeout for the brokers' responses. */
+/** The time between two sweeps, and the timeout for the brokers' responses. */
 const SWEEP_MS = 1000
 /** How many backlogs are moved concurrently. A later sweep finds the others. */
 const BACKLOGS_MAX = 32
@@ -40,14 +40,14 @@ export class DeadLetterSweep {
   readonly #closing = new AbortController()
   /** By partition and consumer. `isStale` means that more messages may be due since the last batch was leased. */
   readonly #moves = new Map<string, { isStale: boolean; done: Promise<void> }>()
+  #stopSweeps: (() => void) | undefined
 
   constructor(parts: SweepParts) {
     this.#parts = parts
   }
 
   start(): void {
-    // The sweep ends when `close` aborts its delay.
-    this.#sweep().catch(() => undefined)
+    this.#stopSweeps ??= sharedInterval(SWEEP_MS, () => void this.#sweep())
   }
 
   /** Starts to move a backlog, and returns immediately. */
@@ -76,6 +76,7 @@ export class DeadLetterSweep {
 
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#stopSweeps?.()
     await endedWithin(
       Array.from(this.#moves.values(), ({ done }) => done),
       CLOSE_MS,
@@ -84,14 +85,11 @@ export class DeadLetterSweep {
 
   async #sweep(): Promise<void> {
     const { metadata, leaseClient, random } = this.#parts
-    for (;;) {
-      await delay(SWEEP_MS * (0.5 + random.next()), this.#closing.signal)
-      if (!hasFeature(metadata.state.settings.featureLevel, 'deliveryStates')) continue
-      const backlogs = await leaseClient.findDead({ timeoutMs: SWEEP_MS })
-      // A random start keeps backlogs that cannot be moved from starving the others.
-      const start = backlogs.length > BACKLOGS_MAX ? random.below(backlogs.length) : 0
-      for (const backlog of [...backlogs.slice(start), ...backlogs.slice(0, start)]) this.collect(backlog)
-    }
+    if (!hasFeature(metadata.state.settings.featureLevel, 'deliveryStates')) return
+    const backlogs = await leaseClient.findDead({ timeoutMs: SWEEP_MS })
+    // A random start keeps backlogs that cannot be moved from starving the others.
+    const start = backlogs.length > BACKLOGS_MAX ? random.below(backlogs.length) : 0
+    for (const backlog of [...backlogs.slice(start), ...backlogs.slice(0, start)]) this.collect(backlog)
   }
 
   /** Moves one batch. Returns false if there was nothing to move. */

@@ -1,4 +1,4 @@
-import { systemClock } from '@sluice/foundation'
+import { systemClock, sharedInterval } from '@sluice/foundation'
 import { Histogram } from './histogram.js'
 import type { Metrics } from './metrics.js'
 
@@ -39,12 +39,5 @@ export function measureProcess(metrics: Metrics): () => void {
     'Event loop delay, sampled twice per second',
     () => delays,
   )
-  let dueMs = systemClock.monotonic() + LOOK_MS
-  const timer = setInterval(() => {
-    const now = systemClock.monotonic()
-    delays.observe(Math.max(now - dueMs, 0) / 1000)
-    dueMs = now + LOOK_MS
-  }, LOOK_MS)
-  timer.unref()
-  return () => clearInterval(timer)
+  return sharedInterval(LOOK_MS, (lateMs) => delays.observe(lateMs / 1000))
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { PartitionClient } from '@sluice/broker-client'
 import { readBatchHeader } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, sharedInterval } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { BatchAccumulator, type AccumulatorLimits, type SendBatch } from './batch-accumulator.js'
 import { ByteBudget } from './byte-budget.js'
@@ -27,7 +27,7 @@ export class BatchAccumulators implements PartitionLoad {
   readonly #onFailed: () => void
   /** The producer id of this process's batches. After a restart, the brokers see a new producer. */
   readonly #producerId = randomBytes(8).readBigUInt64BE() & 0x7fff_ffff_ffff_ffffn
-  #timer: NodeJS.Timeout | undefined
+  #stopExpiry: (() => void) | undefined
 
   constructor(parts: {
     readonly client: Pick<PartitionClient, 'produce'>
@@ -50,12 +50,6 @@ export class BatchAccumulators implements PartitionLoad {
     return this.#budget
   }
 
-  start(): void {
-    this.#timer ??= setInterval(() => {
-      for (const accumulator of this.#accumulators.values()) accumulator.expire()
-    }, EXPIRE_MS)
-  }
-
   isStalled(partition: PartitionInfo): boolean {
     return this.#accumulators.get(partition.groupId)?.stalled ?? false
   }
@@ -68,7 +62,9 @@ export class BatchAccumulators implements PartitionLoad {
     return this.#accumulators.get(partition.groupId)?.isFailing ?? false
   }
 
+  /** Add the records in the same turn of the event loop, because timeouts are checked only until all queues are empty. */
   to(partition: PartitionInfo): BatchAccumulator {
+    this.#stopExpiry ??= sharedInterval(EXPIRE_MS, () => this.#expire())
     const known = this.#accumulators.get(partition.groupId)
     if (known !== undefined) return known
     const accumulator = new BatchAccumulator({
@@ -114,8 +110,18 @@ export class BatchAccumulators implements PartitionLoad {
   }
 
   close(): void {
-    clearInterval(this.#timer)
-    this.#timer = undefined
+    this.#stopExpiry?.()
     for (const accumulator of this.#accumulators.values()) accumulator.close()
+  }
+
+  #expire(): void {
+    let isBusy = false
+    for (const accumulator of this.#accumulators.values()) {
+      accumulator.expire()
+      isBusy ||= accumulator.isBusy
+    }
+    if (isBusy) return
+    this.#stopExpiry?.()
+    this.#stopExpiry = undefined
   }
 }

@@ -36,6 +36,7 @@ export function relayedProduce(
     Pick<RelayServerOptions, 'nodeId' | 'credentials'> & {
       readonly service: HttpServiceOptions
       readonly access: AccessControl
+      readonly isReady: () => boolean
     },
 ): RelayServer {
   const handle = relayedRequests(
@@ -63,6 +64,7 @@ export function relayedProduce(
     handle,
     // Stored messages stay stored, whether or not the producer receives the response.
     undelivered: () => undefined,
+    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),
   })

@@ -1,6 +1,6 @@
 import { groupLogPartitionOf } from '@sluice/contracts'
 import { GROUP_LOG } from '@sluice/domain'
-import { delay, endedWithin } from '@sluice/foundation'
+import { delay, endedWithin, sharedInterval } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
@@ -28,7 +28,7 @@ export class Coordinators {
   readonly #parts: Parts
   /** By Raft group id. */
   readonly #leaderships = new Map<number, Leadership>()
-  readonly #timer = setInterval(() => this.#tick(), TICK_MS).unref()
+  readonly #stopTicks = sharedInterval(TICK_MS, () => this.#tick())
   #isClosed = false
 
   constructor(parts: Parts) {
@@ -73,7 +73,7 @@ export class Coordinators {
 
   close(): void {
     this.#isClosed = true
-    clearInterval(this.#timer)
+    this.#stopTicks()
     for (const { coordinator } of this.#leaderships.values()) coordinator?.close()
     this.#leaderships.clear()
   }

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
-import { appliedChecksum, appliedChecksumOf, PartitionStore } from '@sluice/persistence'
+import { appliedChecksumOf, PartitionStore, probeDatabase } from '@sluice/persistence'
 import { delta } from './delta.js'
 import { createTestDatabase, type TestDatabase } from '../src/testing/test-database.js'
 
@@ -13,8 +13,10 @@ beforeEach(async () => {
 afterEach(() => database.drop())
 
 test('the database and the broker compute the same checksum, even for the largest numbers', async () => {
-  expect(await appliedChecksum(database.db)).toBe(0)
+  expect((await probeDatabase(database.db)).appliedChecksum).toBe(0)
   const large = { groupId: 2 ** 31 - 1000, number: 2, appliedIndex: Number.MAX_SAFE_INTEGER - 1000 }
   await store.flush(database.db, [delta({ groupId: 2, appliedIndex: 7 }), delta(large)])
-  expect(await appliedChecksum(database.db)).toBe(14 + appliedChecksumOf(large.groupId, large.appliedIndex))
+  expect((await probeDatabase(database.db)).appliedChecksum).toBe(
+    14 + appliedChecksumOf(large.groupId, large.appliedIndex),
+  )
 })

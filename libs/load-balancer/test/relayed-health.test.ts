@@ -1,0 +1,70 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { afterEach, expect, test } from '@jest/globals'
+import { Closers } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { RelayServer } from '@sluice/relay'
+import type { ManagerAddress } from '../src/managers/address.js'
+import { Manager } from '../src/managers/manager.js'
+
+let closers: Closers
+let served: { isReady: boolean; hasAccessControl: boolean; isHung: boolean; relayed: number; http: number }
+let sockets: Duplex[]
+
+afterEach(() => closers.closeAll())
+
+async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<Manager> {
+  closers = new Closers()
+  served = { isReady: true, hasAccessControl: false, isHung: false, relayed: 0, http: 0 }
+  sockets = []
+  const relay = new RelayServer({
+    nodeId: 'manager-1',
+    handle: () => Promise.reject(new Error('unexpected request')),
+    undelivered: () => undefined,
+    onManagerCount: () => void served.relayed++,
+    ...(isOld ? {} : { health: () => served }),
+  })
+  const http = createServer((_request, response) => {
+    served.http++
+    if (!served.isHung) response.writeHead(served.isReady ? 200 : 503).end()
+  })
+  relay.attach(http)
+  http.on('upgrade', (_request, socket) => sockets.push(socket))
+  await once(http.listen(0, '127.0.0.1'), 'listening')
+  closers.add('HTTP server', () => http.close().closeAllConnections())
+  closers.add('relay', () => relay.close())
+  const address = { origin: `http://127.0.0.1:${(http.address() as AddressInfo).port}` } as ManagerAddress
+  const limits = { connectionsMax: 1, connectTimeoutMs: 10_000, healthIntervalMs: 5, healthTimeoutMs }
+  const manager = new Manager(address, limits, () => undefined, {})
+  closers.add('manager', () => manager.close())
+  manager.watch(() => 1)
+  await eventually(() => expect(served.relayed).toBeGreaterThan(3))
+  return manager
+}
+
+test('a manager that is up is checked without HTTP requests', async () => {
+  const manager = await watch()
+  const { http } = served
+  served.hasAccessControl = true
+  await eventually(() => expect(manager.hasAccessControl).toBe(true))
+  expect(served.http).toBe(http)
+})
+
+test.each([false, true])(
+  'a manager that is no longer ready is marked down (older version: %s)',
+  async (isOld) => {
+    const manager = await watch({ isOld })
+    expect(manager.up).toBe(true)
+    served.isReady = false
+    await eventually(() => expect(manager.reason).toContain('is not ready'))
+  },
+)
+
+test('a manager that hangs is marked down', async () => {
+  const manager = await watch({ healthTimeoutMs: 100 })
+  served.isHung = true
+  for (const socket of sockets) socket.pause()
+  await eventually(() => expect(manager.reason).toContain('timeout'))
+})

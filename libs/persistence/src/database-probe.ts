@@ -1,0 +1,31 @@
+import { CompiledQuery } from 'kysely'
+import { CRASH_SAFETY_OFF, type CrashSafetySetting } from './connection/crash-safety.js'
+import type { Database } from './connection/database.js'
+
+/** Below 2^26, so that the product of two remainders is a safe integer. */
+const PRIME = 67_108_859
+
+/** One partition's term of the checksum: 0 if nothing is stored for it. */
+export function appliedChecksumOf(groupId: number, appliedIndex: number): number {
+  return ((groupId % PRIME) * (appliedIndex % PRIME)) % PRIME
+}
+
+export interface DatabaseProbe {
+  /** The sum of `appliedChecksumOf` over all partitions, which changes with any applied index. */
+  readonly appliedChecksum: number
+  /** The Raft log index up to which the metadata tables are written. */
+  readonly metadataIndex: number
+  readonly settingsOff: readonly CrashSafetySetting[]
+}
+
+const PROBE = CompiledQuery.raw(`
+  SELECT coalesce(sum((group_id % ${PRIME}) * (applied_index % ${PRIME}) % ${PRIME}), 0)::bigint AS "appliedChecksum",
+    coalesce((SELECT applied_index FROM metadata_state), 0) AS "metadataIndex",
+    ${CRASH_SAFETY_OFF} AS "settingsOff"
+  FROM partition_state`)
+
+/** Reads with one query what a broker needs to tell whether its database has lost data, or could lose it. */
+export async function probeDatabase(db: Database): Promise<DatabaseProbe> {
+  const { rows } = await db.executeQuery<DatabaseProbe>(PROBE)
+  return rows[0]!
+}

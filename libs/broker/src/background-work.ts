@@ -6,7 +6,7 @@ import { registerBroker } from './joining/registration.js'
 import type { KafkaServer } from './kafka/kafka-server.js'
 import type { MemberParts } from './member-parts.js'
 import type { Metadata } from './metadata/open-metadata.js'
-import { GroupSweep } from './replica/group-sweep.js'
+import { GROUPS_PER_ROUND, GroupSweep } from './replica/group-sweep.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
 import { LEADERSHIP_ROUND_MS, LeadershipBalancer } from './placement/leadership-balancer.js'
 import type { Placement } from './placement/open-placement.js'
@@ -68,6 +68,8 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   }
   // Every change to a partition or to the metadata keeps its Raft group awake for at least a second.
   const isIdle = (): boolean => parts.host.awakeCount === 0
+  // A sweep that needs several runs to visit all Raft groups keeps its pace.
+  const isSweepIdle = (): boolean => isIdle() && replicas.count < GROUPS_PER_ROUND
   const obsoleteIndexes = new ChangeGate()
   const leadership = leadershipBalancer(parts)
   return [
@@ -113,6 +115,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     {
       name: 'preferred leaders',
       everyMs: LEADERSHIP_ROUND_MS,
+      isIdle: isSweepIdle,
       run: sweeping((some) => leadership.round(some)),
     },
     {
@@ -121,7 +124,12 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       run: whenBootstrapped(() => activity.decide(replica)),
     },
     { name: 'cluster rebalancing', everyMs: 1000, run: whenBootstrapped(() => balancer.round(replica)) },
-    { name: 'log truncation', everyMs: 1000, run: sweeping((some) => freeLog(parts, some)) },
+    {
+      name: 'log truncation',
+      everyMs: 1000,
+      isIdle: isSweepIdle,
+      run: sweeping((some) => freeLog(parts, some)),
+    },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
     {

@@ -59,6 +59,15 @@ test('a task can run immediately, before its first interval', async () => {
   expect(rounds).toEqual({ now: 1, later: 0 })
 })
 
+test('an idle task runs seldom', async () => {
+  const rounds = { idle: 0, busy: 0 }
+  tasksOf([
+    { name: 'idle', everyMs: 20, isIdle: () => true, run: () => void (rounds.idle ||= rounds.busy) },
+    { name: 'busy', everyMs: 20, isIdle: () => false, run: () => void rounds.busy++ },
+  ]).start()
+  await eventually(() => expect(rounds.idle).toBe(99))
+})
+
 test('a failing or hanging task does not block the others', async () => {
   const rounds = { failing: 0, working: 0 }
   const hanging = deferred<undefined>()

@@ -65,6 +65,6 @@ test.each([false, true])(
 test('a manager that hangs is marked down', async () => {
   const manager = await watch({ healthTimeoutMs: 100 })
   served.isHung = true
-  for (const socket of sockets) socket.pause()
+  for (const socket of sockets) socket.cork()
   await eventually(() => expect(manager.reason).toContain('timeout'))
 })

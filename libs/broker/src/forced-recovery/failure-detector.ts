@@ -11,6 +11,10 @@ export class FailureDetector {
     this.#clock = clock
   }
 
+  get isClear(): boolean {
+    return this.#leaderless.size + this.#silent.size === 0
+  }
+
   get leaderlessIds(): readonly RaftGroupId[] {
     return [...this.#leaderless.keys()]
   }

@@ -75,7 +75,10 @@ export class ForcedRecovery {
     const { host, metadata, peers, brokerId } = this.#parts
     const isConnected = (id: number): boolean => peers.link(id)?.connected === true
     const brokers = metadata.state.brokers().flatMap(({ id }) => ((id as number) === brokerId ? [] : [id]))
-    const groups = brokers.every(isConnected) ? this.#sweep.nextRound() : [...host.groups()]
+    const isWhole = brokers.every(isConnected)
+    // A Raft group cannot lose its leader without waking.
+    if (isWhole && host.awakeCount === 0 && this.#detector.isClear) return
+    const groups = isWhole ? this.#sweep.nextRound() : [...host.groups()]
     // A quiesced leader does not notice that it has lost its quorum, so it is woken up.
     for (const group of groups) {
       if (!group.isLeader || !group.isQuiesced) continue

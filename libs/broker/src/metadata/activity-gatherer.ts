@@ -11,8 +11,8 @@ const SEEN_PER_COMMAND = 10_000
 /** A larger jump between two checks means that the wall clock was reset. */
 const CLOCK_SET_MS = 1000
 /** A broker's last-seen time may lag by this much, or by this share of the inactivity timeout if that is less. */
-const LAG_MS_MAX = 10_000
-const LAG_SHARE = 1 / 30
+const LAG_MS_MAX = 30_000
+const LAG_SHARE = 0.1
 /** A broker that has been silent for this long has missed a heartbeat. */
 const BROKER_SILENT_MS = 2500
 const TYPES = ['producers', 'consumers', 'brokers'] as const

@@ -86,6 +86,10 @@ export class ReplicaSet {
     return this.#toOpen.has(groupId)
   }
 
+  get count(): number {
+    return this.#replicas.size
+  }
+
   get unconfirmed(): ReadonlySet<number> {
     return this.#unconfirmed
   }

@@ -4,7 +4,7 @@ interface SweptHost<Group> {
 }
 
 /** Each run visits this many Raft groups in rotation, in addition to all active ones. */
-const GROUPS_PER_ROUND = 256
+export const GROUPS_PER_ROUND = 256
 
 /**
  * Selects the Raft groups for each run of a background task: all active groups, plus a rotating share of the idle ones.

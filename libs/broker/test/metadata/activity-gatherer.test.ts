@@ -69,7 +69,7 @@ beforeEach(async () => {
 })
 
 test.each([
-  ['every ten seconds while all brokers report', [2, 3], 3],
+  ['every 30 seconds while all brokers report', [2, 3], 1],
   ['every second while a broker is silent', [2], 30],
 ])('activity is committed %s', async (_name, heard, commitCount) => {
   for (let i = 0; i < 3; i++) await leader.second(heard)

@@ -1,15 +1,17 @@
-import { type Clock, TurnoverMap } from '@sluice/foundation'
+import { type Clock, TurnoverMap, sharedInterval } from '@sluice/foundation'
 import type { ForwardedRequest } from './forwarded-request.js'
 
 /** The most by which a timeout fires late. */
 const sweepIntervalMs = 50
+const HORIZON_MS = 500
 
-/** One timer checks the deadlines of all requests in flight. It is set for the earliest one. */
+/** Checks the deadlines of all requests in flight every `HORIZON_MS`, and sets a timer for the earliest one in between. */
 export class OpenRequests {
   readonly #clock: Clock
   readonly #requests = new TurnoverMap<number, ForwardedRequest>()
   #timer: NodeJS.Timeout | undefined
   #sweepAtMs = Infinity
+  #stopSweeps: (() => void) | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -21,6 +23,7 @@ export class OpenRequests {
 
   add(request: ForwardedRequest): void {
     this.#requests.set(request.number, request)
+    this.#stopSweeps ??= sharedInterval(HORIZON_MS, () => this.#sweep())
     this.#sweepBy(request.deadlineMs)
   }
 
@@ -33,6 +36,7 @@ export class OpenRequests {
   }
 
   close(): void {
+    this.#stopSweeps?.()
     clearTimeout(this.#timer)
   }
 
@@ -40,6 +44,7 @@ export class OpenRequests {
     if (deadlineMs + sweepIntervalMs >= this.#sweepAtMs) return
     const now = this.#clock.monotonic()
     const waitMs = Math.max(Math.ceil(deadlineMs - now), sweepIntervalMs)
+    if (waitMs > HORIZON_MS) return
     clearTimeout(this.#timer)
     this.#sweepAtMs = now + waitMs
     this.#timer = setTimeout(() => this.#sweep(), waitMs).unref()

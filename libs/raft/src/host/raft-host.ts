@@ -327,6 +327,7 @@ export class RaftHost implements GroupHost {
       this.#ticksToBeat = 0
       for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
       this.#respondToUnknownPeers()
+      if (!this.#scheduled) this.#options.transport.flush?.()
     } catch (error) {
       this.fatal(toError(error))
     }

@@ -1,7 +1,6 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import type { Duplex } from 'node:stream'
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net'
 import { afterEach, expect, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -11,14 +10,12 @@ import { Manager } from '../src/managers/manager.js'
 
 let closers: Closers
 let served: { isReady: boolean; hasAccessControl: boolean; isHung: boolean; relayed: number; http: number }
-let sockets: Duplex[]
 
 afterEach(() => closers.closeAll())
 
 async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<Manager> {
   closers = new Closers()
   served = { isReady: true, hasAccessControl: false, isHung: false, relayed: 0, http: 0 }
-  sockets = []
   const relay = new RelayServer({
     nodeId: 'manager-1',
     handle: () => Promise.reject(new Error('unexpected request')),
@@ -28,14 +25,21 @@ async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<
   })
   const http = createServer((_request, response) => {
     served.http++
-    if (!served.isHung) response.writeHead(served.isReady ? 200 : 503).end()
+    response.writeHead(served.isReady ? 200 : 503).end()
   })
   relay.attach(http)
-  http.on('upgrade', (_request, socket) => sockets.push(socket))
   await once(http.listen(0, '127.0.0.1'), 'listening')
   closers.add('HTTP server', () => http.close().closeAllConnections())
   closers.add('relay', () => relay.close())
-  const address = { origin: `http://127.0.0.1:${(http.address() as AddressInfo).port}` } as ManagerAddress
+  const proxy = createTcpServer((client) => {
+    const server = connect((http.address() as AddressInfo).port, '127.0.0.1')
+    client.pipe(server).on('data', (chunk) => served.isHung || client.write(chunk))
+    client.on('error', () => undefined).on('close', () => server.destroy())
+    server.on('error', () => undefined).on('close', () => client.destroy())
+  })
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  closers.add('proxy', () => void proxy.close())
+  const address = { origin: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` } as ManagerAddress
   const limits = { connectionsMax: 1, connectTimeoutMs: 10_000, healthIntervalMs: 5, healthTimeoutMs }
   const manager = new Manager(address, limits, () => undefined, {})
   closers.add('manager', () => manager.close())
@@ -65,6 +69,5 @@ test.each([false, true])(
 test('a manager that hangs is marked down', async () => {
   const manager = await watch({ healthTimeoutMs: 100 })
   served.isHung = true
-  for (const socket of sockets) socket.cork()
   await eventually(() => expect(manager.reason).toContain('timeout'))
 })

@@ -169,8 +169,8 @@ describe('the handshake', () => {
     await Promise.all(
       broken.map(async (bytes) => {
         const client = await network.socket(node.port)
-        client.socket.end(bytes)
-        await eventually(() => expect(client.closed).toBe(true))
+        // Polling would starve the server, which accepts only one connection per event loop iteration.
+        await new Promise((resolve) => client.socket.end(bytes).once('close', resolve))
         expect(client.received).toHaveLength(0)
       }),
     )

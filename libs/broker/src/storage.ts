@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises'
 import path from 'node:path'
+import { crc32 } from '@node-rs/crc32'
 import { BrokerError } from '@sluice/domain'
 import { type Closers, systemClock } from '@sluice/foundation'
 import {
@@ -119,6 +120,7 @@ async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
     nodeUuid: new Uint8Array(Buffer.from(identity.nodeUuid, 'hex')),
     segmentBytes: segmentBytesOn(logDisk, config.segmentBytes),
     cacheBytesMax: config.logCacheBytesMax,
+    crc32,
     mayReserve: () => disk.shortage === undefined,
     onWritten: (tookMs) => {
       syncSeconds.observe(tookMs / 1000)

@@ -1,6 +1,14 @@
 import { invariant } from '@sluice/foundation'
 import type { Entry, HardState, LogIndex, RaftGroupId, SnapshotMeta, Term } from '../core/types.js'
-import { BATCH_BODY_BYTES_MAX, BATCH_HEADER_BYTES, BatchFlag, finishBatch, padded, putU64 } from './format.js'
+import {
+  BATCH_BODY_BYTES_MAX,
+  BATCH_HEADER_BYTES,
+  BatchFlag,
+  type Crc32,
+  finishBatch,
+  padded,
+  putU64,
+} from './format.js'
 import type { GroupDefinition, GroupSummary } from './group-definition.js'
 import {
   baseBytes,
@@ -201,18 +209,18 @@ export class Batch {
    * Writes the batch's header and padding, and returns the encoded batch with its CRC. No record can be added
    * afterwards.
    */
-  finish(prevCrc: number, salt: number): { readonly bytes: Uint8Array; readonly crc: number } {
+  finish(prevCrc: number, salt: number, crc32?: Crc32): { readonly bytes: Uint8Array; readonly crc: number } {
     const bytes = this.slab.bytes.subarray(0, this.sizeBytes)
     bytes.fill(0, this.#length)
-    const crc = finishBatch(bytes, this.slab.view, {
+    const header = {
       lsn: this.lsn,
       recordCount: this.#recordCount,
       prevCrc,
       flags: this.flags,
       bodyBytes: this.#length - BATCH_HEADER_BYTES,
       salt,
-    })
-    return { bytes, crc }
+    }
+    return { bytes, crc: finishBatch(bytes, this.slab.view, header, crc32) }
   }
 
   /** Writes a record header, and returns the offset of the record's payload in the batch's buffer. */

@@ -59,6 +59,14 @@ export interface BatchHeader {
   readonly sizeBytes: number
 }
 
+export type Crc32 = (bytes: Uint8Array, seed: number) => number
+
+/** Compares an implementation with zlib's on a sample. */
+export function isCrc32(checksum: Crc32): boolean {
+  const sample = Uint8Array.from({ length: 1000 }, (_, i) => i).subarray(1)
+  return checksum(sample, BATCH_MAGIC) === crc32(sample, BATCH_MAGIC)
+}
+
 export function isBatchFlag(flags: number): flags is BatchFlag {
   return FLAGS.has(flags)
 }
@@ -153,6 +161,7 @@ export function finishBatch(
   batch: Uint8Array,
   view: DataView,
   header: Omit<BatchHeader, 'crc' | 'sizeBytes'> & { readonly salt: number },
+  checksum: Crc32 = crc32,
 ): number {
   view.setUint32(0, BATCH_MAGIC, true)
   view.setUint32(4, header.bodyBytes, true)
@@ -161,7 +170,7 @@ export function finishBatch(
   view.setUint32(20, header.prevCrc, true)
   view.setUint32(CRC_AT, 0, true)
   view.setUint32(28, header.flags, true)
-  const crc = crc32(batch, header.salt)
+  const crc = checksum(batch, header.salt)
   view.setUint32(CRC_AT, crc, true)
   return crc
 }

@@ -9,6 +9,9 @@ export interface SegmentSizesOptions {
   readonly maxBytes: number
 }
 
+/** Allows for other logs and databases on the disk, which also grow between two measurements. */
+const AMPLE_SEGMENTS = 64
+
 /**
  * Chooses the size of each segment: twice the previous one, up to the maximum. The size is not stored anywhere. After a
  * restart it follows from the size of the newest segment's file.
@@ -24,6 +27,11 @@ export class SegmentSizes {
 
   constructor(options: SegmentSizesOptions) {
     this.#options = options
+  }
+
+  /** True if the disk is so far from full that a segment does not need to claim its space in advance. */
+  get hasAmpleSpace(): boolean {
+    return this.#freeBytes >= AMPLE_SEGMENTS * this.#options.maxBytes
   }
 
   async measureFreeSpace(): Promise<void> {

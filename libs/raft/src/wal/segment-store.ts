@@ -7,6 +7,8 @@ import { encodeSegmentHeader, segmentFileName } from './format.js'
 import type { SegmentSizes } from './segment-sizes.js'
 import { fillWithZeros } from './zero-fill.js'
 
+export type SegmentKind = 'preallocated' | 'bulk'
+
 export interface Segment {
   readonly seq: number
   readonly path: string
@@ -17,7 +19,9 @@ export interface Segment {
   sizeBytes: number
 }
 
-interface Spare {
+/** A segment's file under its temporary name. */
+interface Draft {
+  readonly path: string
   readonly file: WalFile
   readonly sizeBytes: number
 }
@@ -38,19 +42,21 @@ export interface SegmentStoreOptions {
 }
 
 const SPARE_FILE = 'wal-spare.tmp'
+const BULK_FILE = 'wal-bulk.tmp'
 
 /**
  * Manages the segment files of one directory, and keeps them all open. A segment gets its final name once its header
  * and checkpoint are durable, so a named segment without a valid start is corrupt.
  *
  * The next segment's file, the spare, is filled with zeros in advance. Appends then neither change the file size nor
- * allocate blocks, so an fsync only has to write the data.
+ * allocate blocks, so an fsync only has to write the data. A bulk segment starts empty instead, and leaves the spare
+ * for later.
  */
 export class SegmentStore {
   readonly #options: SegmentStoreOptions
   readonly #segments = new Map<number, HeldSegment>()
-  #spare: Promise<Spare | undefined> | undefined
-  /** Capacity of the segment that is being written, which determines the size of the next one. 0 in a new log. */
+  #spare: Promise<Draft | undefined> | undefined
+  /** Capacity of the newest preallocated segment, which determines the size of the spare. 0 in a new log. */
   #newestBytes = 0
   #isClosed = false
 
@@ -131,23 +137,36 @@ export class SegmentStore {
    * @param firstBatch encodes the segment's first batch with the given salt
    */
   async create(
+    kind: SegmentKind,
     start: { readonly seq: number; readonly prevSegmentLastLsn: number },
     firstBatch: (salt: number) => Uint8Array,
   ): Promise<Segment> {
-    // If preparing the spare failed, retry now, because disk space may have been freed.
-    const spare = (await this.#spare) ?? (await this.#fill())
-    this.#spare = undefined
-    invariant(spare !== undefined, 'the segment store must be open')
+    const draft = await (kind === 'bulk' ? this.#createEmpty() : this.#takeSpare())
     try {
-      return await this.#make(spare, start, firstBatch)
+      return await this.#make(draft, start, firstBatch)
     } catch (error) {
-      await spare.file.close()
+      await draft.file.close()
       throw error
     }
   }
 
+  async #takeSpare(): Promise<Draft> {
+    // If preparing the spare failed, retry now, because disk space may have been freed.
+    const spare = (await this.#spare) ?? (await this.#fill())
+    this.#spare = undefined
+    invariant(spare !== undefined, 'the segment store must be open')
+    return spare
+  }
+
+  async #createEmpty(): Promise<Draft> {
+    const { directory, files, sizes } = this.#options
+    await sizes.measureFreeSpace()
+    const path = join(directory, BULK_FILE)
+    return { path, file: await files.open(path, 'create'), sizeBytes: 0 }
+  }
+
   async #make(
-    { file, sizeBytes }: Spare,
+    { path: draftPath, file, sizeBytes }: Draft,
     start: { readonly seq: number; readonly prevSegmentLastLsn: number },
     firstBatch: (salt: number) => Uint8Array,
   ): Promise<Segment> {
@@ -162,7 +181,7 @@ export class SegmentStore {
     await writeWhole(file, head, 0)
     await file.sync()
     const path = join(directory, segmentFileName(start.seq))
-    await files.rename(join(directory, SPARE_FILE), path)
+    await files.rename(draftPath, path)
     await files.syncDirectory(directory)
     this.adopt({ seq: start.seq, path, file, salt: header.salt, sizeBytes: Math.max(sizeBytes, head.length) })
     return this.get(start.seq)
@@ -192,7 +211,7 @@ export class SegmentStore {
   }
 
   /** Preallocates the spare. Returns `undefined` if the store is closed in the meantime. */
-  async #fill(): Promise<Spare | undefined> {
+  async #fill(): Promise<Draft | undefined> {
     const { directory, files, sizes } = this.#options
     const path = join(directory, SPARE_FILE)
     const file = await files.open(path, 'create')
@@ -200,7 +219,7 @@ export class SegmentStore {
       // Measure free space only now, because opening the file has emptied any spare that an earlier process left.
       await sizes.measureFreeSpace()
       const sizeBytes = this.spareBytes
-      if (await fillWithZeros(file, sizeBytes, () => this.#isClosed)) return { file, sizeBytes }
+      if (await fillWithZeros(file, sizeBytes, () => this.#isClosed)) return { path, file, sizeBytes }
     } catch (error) {
       await file.close()
       await files.remove(path).catch(() => undefined) // frees the space on a full disk

@@ -71,6 +71,8 @@ export interface WalOptions {
    * Default: always true.
    */
   readonly mayReserve?: () => boolean
+  /** A faster replacement for `crc32` of `node:zlib`, with the same results. It checksums the written batches. */
+  readonly crc32?: (bytes: Uint8Array, seed: number) => number
   readonly files?: WalDisk
   readonly clock?: Clock
 }

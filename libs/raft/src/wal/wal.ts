@@ -9,6 +9,7 @@ import { EntryCache } from './entry-cache.js'
 import { WalClosedError, WalCorruptError, WalDiskFullError } from './errors.js'
 import { toFailure } from './failure.js'
 import { nodeFiles } from './files.js'
+import { isCrc32 } from './format.js'
 import { checkedDefinition, UUID_BYTES } from './group-definition.js'
 import { GroupLog } from './group-log.js'
 import type { DirectoryLock } from './lock.js'
@@ -58,6 +59,7 @@ export async function openWal(options: WalOptions): Promise<Wal> {
     'segmentBytes must be from 1 KiB to 1 GiB',
   )
   invariant(firstSegmentBytes >= FIRST_SEGMENT_BYTES_MIN, 'firstSegmentBytes must be at least 256')
+  invariant(options.crc32 === undefined || isCrc32(options.crc32), 'crc32 must match crc32 of node:zlib')
   const firstBytes = Math.min(firstSegmentBytes, segmentBytes)
   const isWanted = options.mayReserve ?? ((): boolean => true)
   const sizes = new SegmentSizes({ directory, files, firstBytes, maxBytes: segmentBytes })
@@ -181,6 +183,7 @@ export class Wal implements LogStore {
         sizes,
         segmentBytes,
         clock: options.clock ?? systemClock,
+        crc32: options.crc32,
         sealAfterMs: options.sealAfterMs ?? SEAL_AFTER_MS,
         summaries: () => [...this.#groups.values()].filter((log) => log.isDefined).map((log) => log.summary),
         onDurable: (lsn) => {

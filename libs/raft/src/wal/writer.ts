@@ -3,18 +3,20 @@ import { Batch, checkpointBatch, endBatch } from './batch.js'
 import { WalDiskFullError } from './errors.js'
 import { toFailure } from './failure.js'
 import { writeDurably, writeWhole } from './files.js'
-import { BATCH_HEADER_BYTES, BatchFlag, padded, SEGMENT_HEADER_BYTES } from './format.js'
+import { BATCH_HEADER_BYTES, BatchFlag, type Crc32, padded, SEGMENT_HEADER_BYTES } from './format.js'
 import type { GroupSummary } from './group-definition.js'
 import type { LogPosition } from './recovery.js'
 import type { SegmentSizes } from './segment-sizes.js'
-import type { Segment, SegmentStore } from './segment-store.js'
+import type { Segment, SegmentKind, SegmentStore } from './segment-store.js'
 import { SlabPool } from './slab.js'
+import { WriteLoad } from './write-load.js'
 
 export interface WriterOptions {
   readonly store: SegmentStore
   readonly sizes: SegmentSizes
   readonly segmentBytes: number
   readonly clock: Clock
+  readonly crc32: Crc32 | undefined
   readonly sealAfterMs: number
   /** Returns every group's state for a checkpoint, including all writes added so far. */
   readonly summaries: () => readonly GroupSummary[]
@@ -39,6 +41,7 @@ export interface WriterStats {
 
 /** A queued switch to a new segment. */
 interface Rollover {
+  readonly kind: SegmentKind
   readonly checkpoint: Batch
   /** The position of the old segment's END batch. */
   readonly oldEnd: number
@@ -56,11 +59,15 @@ const SEGMENT_RESERVE_BYTES = 2 * BATCH_HEADER_BYTES
 export class LogWriter {
   readonly #options: WriterOptions
   readonly #slabs: SlabPool
+  readonly #load: WriteLoad
 
   // The position of the next batch. The batches before it may not be written yet.
   #seq: number
   #offset: number
+  #kind: SegmentKind = 'preallocated'
   #capacityBytes: number
+  /** Capacity of the newest preallocated segment. */
+  #preallocatedBytes: number
   #nextLsn: number
   #isSegmentFresh: boolean
   #open: Batch | undefined
@@ -87,12 +94,14 @@ export class LogWriter {
   constructor(options: WriterOptions, position: LogPosition | undefined) {
     this.#options = options
     this.#slabs = new SlabPool(options.segmentBytes)
+    this.#load = new WriteLoad(options.clock)
     this.#seq = position?.segmentSeq ?? 0
     this.#offset = position?.offset ?? 0
     this.#nextLsn = (position?.lastLsn ?? 0) + 1
     this.#isSegmentFresh = position?.isSegmentFresh ?? false
     this.#segment = position === undefined ? undefined : options.store.get(position.segmentSeq)
     this.#capacityBytes = this.#segment === undefined ? 0 : options.sizes.capacityOf(this.#segment.sizeBytes)
+    this.#preallocatedBytes = this.#capacityBytes
     this.#lastCrc = position?.lastCrc ?? 0
     this.#durableLsn = position?.lastLsn ?? 0
     this.#isSealed = position?.isSealed ?? false
@@ -147,7 +156,8 @@ export class LogWriter {
     if (open !== undefined && open.fits(sizeBytes) && this.#segmentFits(open.sizeBytes + sizeBytes))
       return open
     this.#closeOpen()
-    if (!this.#segmentFits(BATCH_HEADER_BYTES + sizeBytes) && !this.#isSegmentFresh) this.#rollOver()
+    const isFull = !this.#segmentFits(BATCH_HEADER_BYTES + sizeBytes) && !this.#isSegmentFresh
+    if (isFull || (this.#kind === 'bulk' && !this.#wantsBulk())) this.#rollOver()
     return this.#openBatch(BATCH_HEADER_BYTES + sizeBytes, BatchFlag.NONE)
   }
 
@@ -197,6 +207,10 @@ export class LogWriter {
     await this.#telling
   }
 
+  #wantsBulk(): boolean {
+    return this.#load.isBulk && this.#options.sizes.hasAmpleSpace
+  }
+
   #segmentFits(sizeBytes: number): boolean {
     return this.#offset + padded(sizeBytes) + SEGMENT_RESERVE_BYTES <= this.#capacityBytes
   }
@@ -214,6 +228,7 @@ export class LogWriter {
     this.#open = undefined
     this.#isWanted = false
     this.#offset = batch.offset + batch.sizeBytes
+    this.#load.addBatch(batch.sizeBytes)
     this.#queue.push(batch)
   }
 
@@ -221,8 +236,12 @@ export class LogWriter {
     this.#seq += 1
     const place = { segmentSeq: this.#seq, offset: SEGMENT_HEADER_BYTES, lsn: this.#nextLsn++ }
     const checkpoint = checkpointBatch(this.#options.summaries(), place)
-    this.#capacityBytes = this.#options.sizes.after(this.#capacityBytes)
-    this.#queue.push({ checkpoint, oldEnd: this.#offset, capacityBytes: this.#capacityBytes })
+    const { sizes } = this.#options
+    const kind = this.#wantsBulk() ? 'bulk' : 'preallocated'
+    this.#kind = kind
+    this.#capacityBytes = sizes.after(kind === 'bulk' ? this.#capacityBytes : this.#preallocatedBytes)
+    if (kind === 'preallocated') this.#preallocatedBytes = this.#capacityBytes
+    this.#queue.push({ kind, checkpoint, oldEnd: this.#offset, capacityBytes: this.#capacityBytes })
     this.#offset = SEGMENT_HEADER_BYTES + checkpoint.sizeBytes
     this.#isSegmentFresh = true
   }
@@ -288,7 +307,7 @@ export class LogWriter {
       segment?.seq === batch.segmentSeq,
       'a batch must be written to the segment that it was opened for',
     )
-    const { bytes, crc } = batch.finish(this.#lastCrc, segment.salt)
+    const { bytes, crc } = batch.finish(this.#lastCrc, segment.salt, this.#options.crc32)
     this.#lastCrc = crc
     await writeDurably(segment.file, bytes, batch.offset)
     segment.sizeBytes = Math.max(segment.sizeBytes, batch.offset + bytes.length)
@@ -300,12 +319,12 @@ export class LogWriter {
    * next segment exists. That END batch is durable before anything in the new segment is acknowledged. The loss of the
    * new segment is therefore always detected.
    */
-  async #switchSegment({ checkpoint, oldEnd, capacityBytes }: Rollover): Promise<void> {
+  async #switchSegment({ kind, checkpoint, oldEnd, capacityBytes }: Rollover): Promise<void> {
     const { store } = this.#options
     const old = this.#segment
     const prevCrc = this.#lastCrc
     const { segmentSeq: seq, lsn } = checkpoint
-    this.#segment = await store.create({ seq, prevSegmentLastLsn: lsn - 1 }, (salt) => {
+    this.#segment = await store.create(kind, { seq, prevSegmentLastLsn: lsn - 1 }, (salt) => {
       const { bytes, crc } = checkpoint.finish(prevCrc, salt)
       this.#lastCrc = crc
       return bytes
@@ -320,7 +339,7 @@ export class LogWriter {
     }
     this.#durableLsn = lsn
     this.#isSealed = false
-    store.prepareSpare(capacityBytes)
+    if (kind === 'preallocated') store.prepareSpare(capacityBytes)
   }
 
   #count(bytes: number): void {

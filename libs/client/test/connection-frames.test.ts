@@ -11,8 +11,6 @@ import {
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Random, SeededRandom } from '@sluice/foundation'
-import { Delivery, type DeliveryOwner } from '../src/consume/delivery.js'
-import type { MessageFields } from '../src/consume/received-message.js'
 import { encodeMessage } from '../src/publish/outgoing-message.js'
 import { produceBody, publishedOf } from '../src/publish/produce-body.js'
 import {
@@ -141,20 +139,6 @@ test.each(SEEDS)('seed %i: a consume response yields strings for UTF-8, and byte
     expect(decodeBody(consumeBody(values))).toEqual({ messages })
   }
 })
-
-test.each(['a', 'ü', 0xff])(
-  'a large value of %j is independent of its response once its handler starts',
-  (fill) => {
-    const values = [Buffer.from('small'), Buffer.alloc(5000, fill), Buffer.alloc(3000, 'z')]
-    const body = consumeBody(values)
-    const deliveries = (decodeBody(body)!['messages'] as MessageFields[]).map(
-      (fields) => new Delivery({ topic: 'a' } as DeliveryOwner, fields, false),
-    )
-    for (const delivery of deliveries) delivery.start()
-    body.fill(0)
-    expect(deliveries.map(({ message }) => message.bytes)).toEqual(values)
-  },
-)
 
 test.each(SEEDS)('seed %i: every truncation of a frame or a body is rejected', (seed) => {
   const random = new SeededRandom(seed)

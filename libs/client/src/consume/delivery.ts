@@ -34,8 +34,6 @@ export class Delivery implements MessageDelivery {
   readonly isLastAttempt: boolean
   /** When the lease may expire, in monotonic milliseconds. */
   expiresAt = Number.POSITIVE_INFINITY
-  /** When a handler should have started it, in monotonic milliseconds. */
-  dueAt = Number.POSITIVE_INFINITY
   /** The extension in flight. It never rejects. */
   extension: Promise<void> | undefined
   wasStarted = false
@@ -67,12 +65,6 @@ export class Delivery implements MessageDelivery {
   /** Whether user code has accessed `message.signal`, and so may notice when it aborts. */
   get isWatched(): boolean {
     return this.#controller !== undefined
-  }
-
-  start(): void {
-    this.state = 'running'
-    this.wasStarted = true
-    ReceivedMessage.decode(this.message)
   }
 
   ack(): void {

@@ -27,11 +27,6 @@ export class HeldDeliveries {
     return this.#prefetched.length
   }
 
-  /** The earliest `dueAt` of the prefetched deliveries. */
-  get nextDueAt(): number {
-    return this.#prefetched.reduce((earliest, { dueAt }) => Math.min(earliest, dueAt), Infinity)
-  }
-
   /** The running batches, each with the monotonic time at which it started. */
   get running(): ReadonlyMap<Batch, number> {
     return this.#running
@@ -65,7 +60,8 @@ export class HeldDeliveries {
       else {
         if (at === 0) this.#prefetched.shift()
         else this.#prefetched.splice(at, 1)
-        delivery.start()
+        delivery.state = 'running'
+        delivery.wasStarted = true
         batch.push(delivery)
         if (delivery.isLastAttempt) break
       }

@@ -4,15 +4,13 @@ import { markRejectedCall } from './failure.js'
 import type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from './message.js'
 import { checkNoTransaction, leaseMsOf, nackDelayOf, releaseDelayOf } from './message-options.js'
 
-type Payload = string | Uint8Array
-
 /** A message in a response of the API. */
 export interface MessageFields {
   readonly partition: string
   readonly offset: number
   readonly timestamp: number
-  /** The value. Only over the WebSocket connection, it is bytes if it is not UTF-8, and a function if it is large. */
-  readonly message?: Payload | (() => Payload)
+  /** The value. It is bytes only if it is not UTF-8, and arrived over the WebSocket connection. */
+  readonly message?: string | Uint8Array
   readonly message_base64?: string
   readonly tombstone?: boolean
   readonly key?: string
@@ -53,7 +51,7 @@ export class ReceivedMessage implements Message {
   readonly deliveryCount: number
   readonly isLate: boolean
   readonly isTombstone: boolean
-  #payload: Payload | (() => Payload)
+  readonly #value: string | Uint8Array
   readonly #headerList: MessageFields['header_list']
   readonly #delivery: MessageDelivery
 
@@ -70,17 +68,8 @@ export class ReceivedMessage implements Message {
     this.isLate = fields.late === true
     this.isTombstone = fields.tombstone === true
     this.#headerList = fields.header_list
-    this.#payload = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
+    this.#value = fields.message ?? Buffer.from(fields.message_base64 ?? '', 'base64')
     this.#delivery = delivery
-  }
-
-  /** Call it before user code receives a message, which would otherwise keep its whole response in memory. */
-  static decode(message: ReceivedMessage): void {
-    message.#payload = message.#value
-  }
-
-  get #value(): Payload {
-    return typeof this.#payload === 'function' ? this.#payload() : this.#payload
   }
 
   get headerList(): readonly MessageHeader[] {

@@ -28,9 +28,7 @@ const NOT_POSTPONED =
   'Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt.'
 const UPGRADE = 'Upgrade the cluster and raise its feature level.'
 
-/** All that an ack needs. Unlike a delivery, it does not keep the message's value in memory. */
-type Receipt = Pick<Delivery, 'ackId'>
-type Send<Item = Delivery> = (items: readonly Item[]) => Promise<void>
+type Send = (deliveries: readonly Delivery[]) => Promise<void>
 
 /**
  * Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight are batched into the
@@ -39,7 +37,7 @@ type Send<Item = Delivery> = (items: readonly Item[]) => Promise<void>
 export class Settlements {
   readonly #parts: SettlementsParts
   /** One queue for acks, and one for each distinct release or nack. A queue exists until its last request has completed. */
-  readonly #queues = new Map<string, unknown[]>()
+  readonly #queues = new Map<string, Delivery[]>()
 
   constructor(parts: SettlementsParts) {
     this.#parts = parts
@@ -49,13 +47,12 @@ export class Settlements {
     return this.#queues.size === 0
   }
 
-  ack({ ackId, isAckDeferred, logEpoch }: Delivery): void {
-    if (!isAckDeferred || logEpoch === undefined) this.#enqueue('ack', { ackId }, this.#sendAck)
+  ack(delivery: Delivery): void {
+    const { isAckDeferred, logEpoch } = delivery
+    if (!isAckDeferred || logEpoch === undefined) this.#enqueue('ack', delivery, this.#sendAck)
     // The cluster remembers an inbox's last ack.
     else
-      this.#enqueue(`ack ${logEpoch}`, { ackId }, (all) =>
-        this.#post('ack', all, {}, { log_epoch: logEpoch }),
-      )
+      this.#enqueue(`ack ${logEpoch}`, delivery, (all) => this.#post('ack', all, {}, { log_epoch: logEpoch }))
   }
 
   release(delivery: Delivery, delayMs = 0): void {
@@ -88,7 +85,7 @@ export class Settlements {
     })
   }
 
-  readonly #sendAck: Send<Receipt> = (receipts) => this.#post('ack', receipts)
+  readonly #sendAck: Send = (deliveries) => this.#post('ack', deliveries)
 
   readonly #sendRelease: Send = async (deliveries) => {
     await extensionsOf(deliveries)
@@ -116,13 +113,13 @@ export class Settlements {
     })
   }
 
-  #enqueue<Item>(kind: string, item: Item, send: Send<Item>): void {
+  #enqueue(kind: string, delivery: Delivery, send: Send): void {
     const queue = this.#queues.get(kind)
-    if (queue === undefined) void this.#drain(kind, [item], send)
-    else queue.push(item)
+    if (queue === undefined) void this.#drain(kind, [delivery], send)
+    else queue.push(delivery)
   }
 
-  async #drain<Item>(kind: string, queue: Item[], send: Send<Item>): Promise<void> {
+  async #drain(kind: string, queue: Delivery[], send: Send): Promise<void> {
     this.#queues.set(kind, queue)
     await nextTurn()
     while (queue.length > 0)
@@ -133,9 +130,9 @@ export class Settlements {
     if (this.isIdle) this.#parts.onIdle()
   }
 
-  async #post(action: string, receipts: readonly Receipt[], more = {}, newer = {}): Promise<void> {
+  async #post(action: string, deliveries: readonly Delivery[], more = {}, newer = {}): Promise<void> {
     const { registration, signal } = this.#parts
-    const fields = { ack_ids: receipts.map(({ ackId }) => ackId), ...more }
+    const fields = { ack_ids: deliveries.map(({ ackId }) => ackId), ...more }
     const deadline = performance.now() + registration.timeoutMs
     await postWithNewerFields(registration, `consumer/${action}`, { fields, newer }, { deadline, signal })
   }

@@ -23,7 +23,7 @@ export interface SurplusParts extends SettlementsParts {
  */
 export class Surplus {
   readonly #parts: SurplusParts
-  readonly #deadlines: PrefetchDeadlines
+  readonly #deadlines = new PrefetchDeadlines(() => this.releaseUnneeded())
   /** Separate from the consumer's other requests, because its next fetch has to wait only for these. */
   readonly #releases: Settlements
   /** The deliveries that are being released, and may still be handled if that is rejected. */
@@ -32,7 +32,6 @@ export class Surplus {
 
   constructor(parts: SurplusParts) {
     this.#parts = parts
-    this.#deadlines = new PrefetchDeadlines(parts.held, () => this.releaseUnneeded())
     this.#releases = new Settlements({
       ...parts,
       onUnreleased: (deliveries) => {

@@ -21,9 +21,6 @@ const HEAD_BYTES = 9
 const REQUEST_HEAD_BYTES = HEAD_BYTES + 18
 const RESPONSE_HEAD_BYTES = HEAD_BYTES + 6
 
-/** Strings of this size are expensive for the garbage collector to move while their messages wait for a handler. */
-const DEFERRED_BYTES_MIN = 2048
-
 export interface RequestFrame {
   readonly id: number
   readonly path: string
@@ -101,8 +98,7 @@ export function decodeServerFrames(message: Buffer): readonly ServerFrame[] | un
 
 /**
  * Parses a binary response body, and puts each message's value into its `message` field: a string if the value is
- * UTF-8, and otherwise a copy of its bytes. For a large value, the field is a function that returns this, and that
- * keeps `body` in memory. Returns `undefined` if the body is malformed.
+ * UTF-8, and otherwise a copy of its bytes. Returns `undefined` if the body is malformed.
  */
 export function decodeBody(body: Buffer): Reply | undefined {
   const end = body.indexOf(0)
@@ -116,17 +112,14 @@ export function decodeBody(body: Buffer): Reply | undefined {
     const length = fields?.message
     if (typeof length !== 'number' || !Number.isInteger(length) || length < 0 || length > body.length - at)
       return undefined
-    fields!.message =
-      length < DEFERRED_BYTES_MIN
-        ? valueOf(body, at, at + length, isAllAscii)
-        : valueOf.bind(undefined, body, at, at + length, isAllAscii)
+    fields!.message = isAllAscii
+      ? body.toString('latin1', at, at + length)
+      : valueOf(body.subarray(at, at + length))
     at += length
   }
   return at === body.length ? reply : undefined
 }
 
-function valueOf(body: Buffer, from: number, to: number, isAllAscii: boolean): string | Buffer {
-  if (isAllAscii) return body.toString('latin1', from, to)
-  const bytes = body.subarray(from, to)
+function valueOf(bytes: Buffer): string | Buffer {
   return isUtf8(bytes) ? bytes.toString('utf8') : Buffer.from(bytes)
 }

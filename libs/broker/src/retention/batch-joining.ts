@@ -35,7 +35,7 @@ export interface BatchJoiningParts {
 
 /** A larger batch compresses well enough alone, and its row adds little. */
 const SMALL_BYTES = 4096
-const PAGE_BATCHES_MAX = 256
+const PAGE_BATCHES_MAX = 128
 /** Limits the rows of one partition that a flush replaces. It exceeds the parts of one joined batch. */
 const TURN_BATCHES = 8192
 /** A run starts no further turn after this time, because compaction waits for it. */

@@ -182,9 +182,9 @@ test('single events of 365 bytes take at most 200 bytes of disk space each, even
   const slices = new BatchSlices()
   for (let round = 0; round < 7; round++) await slices.tidy(one.database)
   const { rows } = await sql<{ bytes: number }>`
-    SELECT sum(pg_total_relation_size('record_batches_' || slice))::bigint AS bytes FROM batch_slices`.execute(
-    one.database,
-  )
+    SELECT sum(pg_total_relation_size('record_batches_' || slice))::bigint
+      + pg_total_relation_size('compressing_batches') AS bytes
+    FROM batch_slices`.execute(one.database)
   expect(rows[0]!.bytes / count).toBeLessThanOrEqual(200)
   expect(await one.messagesInDatabase()).toHaveLength(count)
 })

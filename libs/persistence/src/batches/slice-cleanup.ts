@@ -77,6 +77,7 @@ export class BatchSlices {
    */
   async tidy(db: Database): Promise<{ readonly dropped: number }> {
     this.#round++
+    await truncateCompressing(db)
     this.#isSettled = false
     await this.openNext(db)
     const newest = await newestSlice(db)
@@ -193,6 +194,20 @@ export class BatchSlices {
       if ((error as { code?: unknown }).code === LOCK_NOT_AVAILABLE) return false
       throw error
     }
+  }
+}
+
+/** Frees the dead rows that joined batches leave behind. No transaction commits a live row to this table. */
+async function truncateCompressing(db: Database): Promise<void> {
+  const { rows } = await sql`SELECT WHERE pg_relation_size('compressing_batches') > 0`.execute(db)
+  if (rows.length === 0) return
+  try {
+    await db.transaction().execute(async (transaction) => {
+      await lock(transaction, 'compressing_batches', LOCK_TIMEOUT_MS)
+      await sql`TRUNCATE compressing_batches`.execute(transaction)
+    })
+  } catch (error) {
+    if ((error as { code?: unknown }).code !== LOCK_NOT_AVAILABLE) throw error
   }
 }
 

@@ -17,11 +17,12 @@ const TRANSACTION_BYTES = 8 * 1024 * 1024
 const GATHER_MS = 100
 /**
  * The time between flushes under continuous traffic, because a transaction costs about the same for few batches as for
- * many. The wait ends early once `GATHERED_BYTES` are pending.
+ * many.
  */
 const GATHER_WHILE_BUSY_MS = 500
-const GATHERED_BYTES = 512 * 1024
-/** With this backlog, one flush follows another without a wait. */
+/** A burst of this size is flushed as soon as it ends. */
+const BURST_BYTES = 512 * 1024
+/** This backlog is flushed without further waiting. */
 const BACKLOG_BYTES = TRANSACTION_BYTES / 2
 /** The wait when only cursors and other state are pending, which are durable in the Raft log meanwhile. */
 const GATHER_WITHOUT_BATCHES_MS = 5000
@@ -153,11 +154,13 @@ export class PartitionFlusher {
 
   async #run(): Promise<void> {
     let hasBacklog = false
+    let flushedBytes = 0
     while (this.#dirty.size + this.#rejected.size > 0 && !this.#isStopped()) {
-      if (!hasBacklog) await this.#awaitMoreEntries()
+      if (!hasBacklog) await this.#awaitMoreEntries(flushedBytes)
       const shares = this.#gather()
       await this.#start(shares)
-      if (shares.some(({ bytes }) => bytes > 0)) this.#flushedMs = this.#clock.monotonic()
+      flushedBytes = shares.reduce((sum, { bytes }) => sum + bytes, 0)
+      if (flushedBytes > 0) this.#flushedMs = this.#clock.monotonic()
       hasBacklog = shares.length > 0 && this.backlogBytes() >= BACKLOG_BYTES
       if (this.#clock.monotonic() - this.#retriedMs >= RETRY_MS_MAX) await this.#retryRejected()
     }
@@ -182,16 +185,19 @@ export class PartitionFlusher {
     return this.#written
   }
 
-  async #awaitMoreEntries(): Promise<void> {
+  /** @param flushedBytes the size of the flush that has just ended, if any */
+  async #awaitMoreEntries(flushedBytes: number): Promise<void> {
     const gatherMs = Math.max(GATHER_MS, this.#flushedMs + GATHER_WHILE_BUSY_MS - this.#clock.monotonic())
     for (
       let waitedMs = 0;
       waitedMs < GATHER_WITHOUT_BATCHES_MS && !this.#isStopped();
       waitedMs += GATHER_MS
     ) {
-      const hasWaited = waitedMs >= gatherMs || (waitedMs > 0 && this.#bytes >= GATHERED_BYTES)
-      if (hasWaited && this.#bytes > 0) return
+      const bytesBefore = this.#bytes
       await this.#linger(GATHER_MS, this.#stopped.signal).catch(() => undefined)
+      const hasBurstEnded = this.#bytes === bytesBefore && flushedBytes + this.#bytes >= BURST_BYTES
+      const isDue = waitedMs + GATHER_MS >= gatherMs || hasBurstEnded || this.#bytes >= BACKLOG_BYTES
+      if (isDue && this.#bytes > 0) return
     }
   }
 

@@ -86,6 +86,17 @@ test('a trickle of messages is flushed twice a second', async () => {
   expect(transactions).toBe(10)
 })
 
+test('a burst is flushed every 4 MiB, and its rest as soon as it ends', async () => {
+  for (let mib = 0; mib < 10; mib++) {
+    await jest.advanceTimersByTimeAsync(50)
+    replica.apply(2 ** 20)
+    await jest.advanceTimersByTimeAsync(50)
+  }
+  expect(transactions).toBeLessThanOrEqual(3)
+  await jest.advanceTimersByTimeAsync(200)
+  expect(flusher.unflushedBytes).toBe(0)
+})
+
 test('a backlog is flushed without a wait between transactions', async () => {
   for (let groupId = 1; groupId <= 5; groupId++) new AppliedReplica(flusher, groupId).apply(8 * 2 ** 20)
   await jest.advanceTimersByTimeAsync(100)

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { type Command, Option } from 'commander'
 import { loadEnvFile } from '../settings/env-file.js'
-import { ALLOCATOR, nodeArguments } from '../supervisor/process-settings.js'
+import { allocatorSettings, nodeArguments } from '../supervisor/process-settings.js'
 import { installedScripts } from '../supervisor/scripts.js'
 
 interface RunContext {
@@ -47,7 +47,7 @@ export function addRunCommand(program: Command, { env, notice, guarded }: RunCon
         )
       await guarded(async () => {
         loadSettingsFiles(settings, env, notice)
-        process.exitCode = await runProgram(installedScripts()[key], nodeArguments(name), env)
+        process.exitCode = await runProgram(installedScripts()[key], name, env)
       })
     })
 }
@@ -70,12 +70,12 @@ export function loadSettingsFiles(
  * Runs a service with inherited stdio. It needs a child process, because V8 flags can be set only at startup.
  * @returns the child's exit code
  */
-async function runProgram(
-  script: string,
-  execArgv: readonly string[],
-  env: NodeJS.ProcessEnv,
-): Promise<number> {
-  const child = fork(script, { env: { ...ALLOCATOR, ...env }, execArgv: [...execArgv], stdio: 'inherit' })
+async function runProgram(script: string, kind: string, env: NodeJS.ProcessEnv): Promise<number> {
+  const child = fork(script, {
+    env: { ...allocatorSettings(kind), ...env },
+    execArgv: [...nodeArguments(kind)],
+    stdio: 'inherit',
+  })
   // Stop the child by closing the IPC channel. A forwarded signal would arrive twice if a terminal or systemd signals
   // both processes.
   const stop = (): void => {

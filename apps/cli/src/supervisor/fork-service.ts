@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { deferred, messageOf } from '@sluice/foundation'
 import type { Launcher } from './launcher.js'
 import { LineSplitter } from './line-splitter.js'
-import { ALLOCATOR, nodeArguments } from './process-settings.js'
+import { allocatorSettings, nodeArguments } from './process-settings.js'
 
 /**
  * Runs a service as a child process. The child stops when its IPC channel disconnects, so it cannot outlive the
@@ -14,7 +14,7 @@ export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
   let child: ChildProcess | undefined
   try {
     child = fork(script, [...args], {
-      env: { ...ALLOCATOR, ...env },
+      env: { ...allocatorSettings(kind), ...env },
       execArgv: [...nodeArguments(kind)],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,

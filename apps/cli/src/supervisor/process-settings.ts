@@ -1,13 +1,18 @@
+const MIB = 1024 * 1024
+
 /**
- * Environment variables that reduce the memory overhead of glibc's allocator. Other C libraries ignore them. By default
+ * Returns the environment variables that tune glibc's allocator for a service. Other C libraries ignore them. By default
  * glibc keeps a separate arena for each thread and retains ever larger freed blocks, so a broker under full write load
- * occupies a sixth more memory than it uses. The mmap threshold is set below the size of the largest messages, so that
- * their buffers are returned to the operating system when freed, instead of fragmenting the heap.
+ * occupies a sixth more memory than it uses. A broker returns large buffers to the operating system, because its caches
+ * would fragment the heap. The other services only pass buffers on, and reuse them to save a page fault for every 4 KiB.
  */
-export const ALLOCATOR = {
-  MALLOC_MMAP_THRESHOLD_: '524288',
-  MALLOC_TRIM_THRESHOLD_: '8388608',
-  MALLOC_ARENA_MAX: '2',
+export function allocatorSettings(kind: string): Readonly<Record<string, string>> {
+  const isBroker = kind === 'broker'
+  return {
+    MALLOC_MMAP_THRESHOLD_: String(isBroker ? MIB / 2 : 8 * MIB),
+    MALLOC_TRIM_THRESHOLD_: String(isBroker ? 8 * MIB : 48 * MIB),
+    MALLOC_ARENA_MAX: '2',
+  }
 }
 
 export function nodeArguments(kind: string, v8Version = process.versions.v8): readonly string[] {

@@ -63,7 +63,14 @@ test('an idle task runs seldom', async () => {
   const rounds = { idle: 0, busy: 0 }
   tasksOf([
     { name: 'idle', everyMs: 20, isIdle: () => true, run: () => void (rounds.idle ||= rounds.busy) },
-    { name: 'busy', everyMs: 20, isIdle: () => false, run: () => void rounds.busy++ },
+    {
+      name: 'busy',
+      everyMs: 20,
+      isIdle: () => false,
+      run: () => {
+        rounds.busy++
+      },
+    },
   ]).start()
   await eventually(() => expect(rounds.idle).toBe(99))
 })

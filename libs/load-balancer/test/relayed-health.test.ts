@@ -20,7 +20,9 @@ async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<
     nodeId: 'manager-1',
     handle: () => Promise.reject(new Error('unexpected request')),
     undelivered: () => undefined,
-    onManagerCount: () => void served.relayed++,
+    onManagerCount: () => {
+      served.relayed++
+    },
     ...(isOld ? {} : { health: () => served }),
   })
   const http = createServer((_request, response) => {

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { encodeJson, type RelayedResponse, type RelayedRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { type ByteParts, partsOf } from '@sluice/foundation'
 import { createLogger, Metrics, relayedRequests } from '@sluice/service'
 
 const TRACE = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01'
@@ -12,7 +13,7 @@ const parts = {
   bodyLimitBytes: 1000,
 } as const
 const handle = relayedRequests(
-  new Map([
+  new Map<string, (input: unknown) => Promise<{ body: Uint8Array }>>([
     ['/echo', (input: unknown) => Promise.resolve({ body: encodeJson({ got: input ?? null }) })],
     ['/refuse', () => Promise.reject(new BrokerError('NO_MESSAGES', 'nothing left'))],
     ['/bug', () => Promise.reject(new Error('a secret'))],
@@ -30,7 +31,7 @@ const handle = relayedRequests(
 
 const ask = async (
   fields: Partial<RelayedRequest>,
-): Promise<{ status: number; response: RelayedResponse; body: unknown }> => {
+): Promise<{ status: number; response: RelayedResponse<ByteParts>; body: unknown }> => {
   const request: RelayedRequest = {
     path: '/echo',
     requestId: 'ab'.repeat(16),
@@ -49,7 +50,7 @@ const ask = async (
   return {
     status: response.status,
     response,
-    body: JSON.parse(Buffer.from(response.body).toString()) as unknown,
+    body: JSON.parse(Buffer.concat(partsOf(response.body)).toString()) as unknown,
   }
 }
 

@@ -9,7 +9,7 @@ import {
   withAppendTime,
   withDedupEntries,
 } from '@sluice/domain'
-import { systemClock } from '@sluice/foundation'
+import { type ByteParts, partsOf, systemClock } from '@sluice/foundation'
 import { DedupKeys } from '@sluice/partition'
 import { CopiedBatches } from '@sluice/persistence'
 import type { SnapshotSource } from '@sluice/raft'
@@ -83,8 +83,8 @@ function catchUp(): PartitionCatchUp {
   return new PartitionCatchUp({ database: to.database, ranges, rate, logger: pino({ level: 'silent' }) })
 }
 
-async function respond(ranges: RangeCalls, method: number, payload: Uint8Array): Promise<Uint8Array> {
-  const range = RPC.RANGE_READ.request.decode(payload)
+async function respond(ranges: RangeCalls, method: number, payload: ByteParts): Promise<Uint8Array> {
+  const range = RPC.RANGE_READ.request.decode(Buffer.concat(partsOf(payload)))
   return method === RpcMethod.RANGE_READ
     ? RPC.RANGE_READ.response.encode(await ranges.read(range))
     : RPC.RANGE_DIGEST.response.encode({ found: (await ranges.digest(range)) ?? null })

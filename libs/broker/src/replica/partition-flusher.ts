@@ -66,6 +66,8 @@ export class PartitionFlusher {
   #retriedMs = -Infinity
   /** Monotonic time at which the last flush of batches ended. */
   #flushedMs = -Infinity
+  /** The same for the last flush of at least `BURST_BYTES`. */
+  #burstMs = -Infinity
   #bytes = 0
   #failing = false
   #onStale: (replica: PartitionReplica) => void = () => undefined
@@ -154,13 +156,13 @@ export class PartitionFlusher {
 
   async #run(): Promise<void> {
     let hasBacklog = false
-    let flushedBytes = 0
     while (this.#dirty.size + this.#rejected.size > 0 && !this.#isStopped()) {
-      if (!hasBacklog) await this.#awaitMoreEntries(flushedBytes)
+      if (!hasBacklog) await this.#awaitMoreEntries()
       const shares = this.#gather()
       await this.#start(shares)
-      flushedBytes = shares.reduce((sum, { bytes }) => sum + bytes, 0)
+      const flushedBytes = shares.reduce((sum, { bytes }) => sum + bytes, 0)
       if (flushedBytes > 0) this.#flushedMs = this.#clock.monotonic()
+      if (flushedBytes >= BURST_BYTES) this.#burstMs = this.#flushedMs
       hasBacklog = shares.length > 0 && this.backlogBytes() >= BACKLOG_BYTES
       if (this.#clock.monotonic() - this.#retriedMs >= RETRY_MS_MAX) await this.#retryRejected()
     }
@@ -185,8 +187,7 @@ export class PartitionFlusher {
     return this.#written
   }
 
-  /** @param flushedBytes the size of the flush that has just ended, if any */
-  async #awaitMoreEntries(flushedBytes: number): Promise<void> {
+  async #awaitMoreEntries(): Promise<void> {
     const gatherMs = Math.max(GATHER_MS, this.#flushedMs + GATHER_WHILE_BUSY_MS - this.#clock.monotonic())
     for (
       let waitedMs = 0;
@@ -195,7 +196,10 @@ export class PartitionFlusher {
     ) {
       const bytesBefore = this.#bytes
       await this.#linger(GATHER_MS, this.#stopped.signal).catch(() => undefined)
-      const hasBurstEnded = this.#bytes === bytesBefore && flushedBytes + this.#bytes >= BURST_BYTES
+      // A follower learns that a burst's last batch is committed only from the next heartbeat.
+      const isBurst =
+        this.#bytes >= BURST_BYTES || this.#clock.monotonic() - this.#burstMs < GATHER_WHILE_BUSY_MS
+      const hasBurstEnded = isBurst && this.#bytes === bytesBefore
       const isDue = waitedMs + GATHER_MS >= gatherMs || hasBurstEnded || this.#bytes >= BACKLOG_BYTES
       if (isDue && this.#bytes > 0) return
     }

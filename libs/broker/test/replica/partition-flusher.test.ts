@@ -87,10 +87,9 @@ test('a trickle of messages is flushed twice a second', async () => {
 })
 
 test('a burst is flushed every 4 MiB, and its rest as soon as it ends', async () => {
-  for (let mib = 0; mib < 10; mib++) {
-    await jest.advanceTimersByTimeAsync(50)
-    replica.apply(2 ** 20)
-    await jest.advanceTimersByTimeAsync(50)
+  for (let ms = 0; ms < 1000; ms += 25) {
+    replica.apply(256 * 1024)
+    await jest.advanceTimersByTimeAsync(25)
   }
   expect(transactions).toBeLessThanOrEqual(3)
   await jest.advanceTimersByTimeAsync(200)

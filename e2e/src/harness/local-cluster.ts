@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { chmod, mkdtemp, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { processState } from '@sluice/foundation'
@@ -40,6 +40,8 @@ const ELECTION_LIMIT_MS = 30_000
 const READY_LINE = 'Sluice is ready'
 
 export interface ClusterOptions {
+  /** Lets other users enter the data directory. Otherwise root gets the embedded PostgreSQL instead of an installed 15. */
+  readonly isReadable?: boolean
   readonly brokers?: number
   /** Runs all services in one process, for tests that do not kill or pause any of them. */
   readonly single?: boolean
@@ -68,6 +70,7 @@ export class LocalCluster {
 
   static async start(options: ClusterOptions = {}): Promise<LocalCluster> {
     const dataDirectory = await mkdtemp(path.join(os.tmpdir(), 'sluice-e2e-'))
+    if (options.isReadable === true) await chmod(dataDirectory, 0o755)
     const cluster = new LocalCluster(dataDirectory, options.port ?? (await freePort()), options)
     try {
       if (options.backup !== undefined) await cluster.#restore(options.backup)

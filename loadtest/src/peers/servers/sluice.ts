@@ -42,7 +42,7 @@ async function start(
   const { LocalCluster } = (await import(workspaceUrl(checkout, 'e2e'))) as typeof E2e
   // Always use the cluster's own PostgreSQL server, even if this process has database settings.
   const env = { DATABASE_URL: undefined, SLUICE_DATABASE_URLS: undefined }
-  const cluster = await LocalCluster.start({ ...shape, env })
+  const cluster = await LocalCluster.start({ ...shape, env, isReadable: true })
   closers.add('the cluster', () => cluster.destroy())
   const supervisor = { name: 'supervisor', pid: cluster.supervisorPid }
   return {

@@ -15,7 +15,7 @@ export default async () => {
     'Settings are environment variables. `sluice`, `npm start` and `docker compose` also read them from a `.env` file in the ' +
       'working directory, for which [`.env.example`](../../.env.example) is a template. A [CLI flag](cli.md) overrides the ' +
       'environment, and the environment overrides the file. An empty variable counts as unset. Sizes are in bytes and times ' +
-      'in milliseconds.',
+      'in milliseconds. In a project that has installed the package, only names that begin with `SLUICE_` are read from the file.',
     ...sections.flatMap(section),
   ]
   return { 'docs/reference/settings.md': page.join('\n\n') }

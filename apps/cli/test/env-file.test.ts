@@ -99,6 +99,15 @@ describe('a settings file', () => {
     expect(env).toEqual({ SLUICE_PORT: '8090', SLUICE_PROT: '1' })
   })
 
+  test('that is shared names the broker settings that it does not supply', () => {
+    writeFileSync(path, 'BROKER_COMPRESSION=off\n')
+    const env = {}
+    expect(loadEnvFile(path, env, true).notices).toEqual([
+      expect.stringContaining('line 1: BROKER_COMPRESSION is not read'),
+    ])
+    expect(env).toEqual({})
+  })
+
   test('that is a folder is ignored with a notice', () => {
     mkdirSync(path)
     expect(loadEnvFile(path, {})).toEqual({

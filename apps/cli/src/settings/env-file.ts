@@ -12,6 +12,8 @@ const STATEMENT =
 const EXAMPLE = installedPath('.env.example')
 
 const PREFIX = /^(SLUICE|BROKER|WRITE_MANAGER|READ_MANAGER|LOAD_BALANCER)_/
+/** Settings whose names an application may also use for its own purposes. */
+const COMMON_NAME = /_(HOST|PORT|URLS?|ID)$/
 
 /** Maximum edit distance at which an unknown name is treated as a misspelt setting. */
 const misspellingMax = 2
@@ -76,7 +78,11 @@ function parseEnvFile(path: string, text: string, known: ReadonlySet<string>, is
   const ignored: string[] = []
   const lineOf = (index: number): string => `${path}, line ${text.slice(0, index).split('\n').length}`
   const rest = text.replace(STATEMENT, (statement: string, name: string, value: string, index: number) => {
-    if (isShared && !/^SLUICE_/i.test(name)) return statement.replace(/[^\n]/g, '')
+    if (isShared && !/^SLUICE_/i.test(name)) {
+      if (known.has(name) && PREFIX.test(name) && !COMMON_NAME.test(name))
+        ignored.push(`${lineOf(index)}: ${name} is not read from a project's file; set it in the environment`)
+      return statement.replace(/[^\n]/g, '')
+    }
     // Replace the typographic quotes that some editors put around a value.
     const plain = value.replace(/^\s*[“”„‘’](.*?)[“”’](?=\s*(?:#|$))/, '"$1"')
     const parsed = parseEnv(`VALUE=${plain}`)['VALUE'] ?? ''

@@ -1,3 +1,4 @@
+import { ChangeGate } from '@sluice/foundation'
 import { isLeaving } from '@sluice/metadata'
 import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
@@ -12,7 +13,6 @@ import { LEADERSHIP_ROUND_MS, LeadershipBalancer } from './placement/leadership-
 import type { Placement } from './placement/open-placement.js'
 import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './background-tasks.js'
-import { ChangeGate } from './change-gate.js'
 import { truncateLogs } from './retention/log-truncation.js'
 import type { Upkeep } from './open-upkeep.js'
 import type { AckedRetention } from './work-queues/acked-retention.js'

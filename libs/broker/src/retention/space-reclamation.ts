@@ -1,6 +1,6 @@
+import { ChangeGate } from '@sluice/foundation'
 import { BatchSlices, LeftoverBatches } from '@sluice/persistence'
 import type { MemberParts } from '../member-parts.js'
-import { ChangeGate } from '../change-gate.js'
 import { sliceSpace } from '../health/disk-space.js'
 
 interface Needs extends Pick<MemberParts, 'config' | 'database'> {

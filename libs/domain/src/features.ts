@@ -57,6 +57,9 @@ export const FEATURE_LEVELS = {
 
   /** A release can have a delay, and a lease records its `isolation`. */
   postponing: 6,
+  /** Keys can take turns, and have a concurrency limit and a rate limit. */
+  fairOrder: 6,
+  resultRetention: 6,
   /** A partition remembers the message that a group's inbox acknowledged last. */
   lastAck: 6,
   /** A worker can receive last attempts together with other messages. */

@@ -58,8 +58,10 @@ export { type LeaseChange, withLeaseChange } from './lease-change.js'
 export {
   LEASE_ORDERS,
   isLastDelivery,
+  type KeyLimits,
   type LeaseOrder,
   type LeaseTerms,
+  RESULT_RETENTION_MS_DEFAULT,
   retryDelayMs,
   type RetryTerms,
 } from './lease-terms.js'

@@ -15,13 +15,20 @@ export interface LeaseChange {
   readonly retryJitter?: boolean | undefined
   readonly windowMs?: number | undefined
   readonly parksDead?: boolean | undefined
-  /** 0 removes the rate limit. */
+  readonly resultRetentionMs?: number | undefined
+  // 0 removes a limit.
   readonly rateLimit?: number | undefined
+  readonly keyConcurrency?: number | undefined
+  readonly keyRateLimit?: number | undefined
 }
 
 export function withLeaseChange(terms: LeaseTerms, change: LeaseChange): LeaseTerms {
-  const { parksDead = false, rateLimit: previousLimit = 0, retry, ...rest } = terms
-  const rateLimit = change.rateLimit ?? previousLimit
+  const { parksDead = false, rateLimit = 0, keyConcurrency = 0, keyRateLimit = 0, retry, ...rest } = terms
+  const limits = {
+    rateLimit: change.rateLimit ?? rateLimit,
+    keyConcurrency: change.keyConcurrency ?? keyConcurrency,
+    keyRateLimit: change.keyRateLimit ?? keyRateLimit,
+  }
   return {
     ...rest,
     leaseMs: change.leaseMs ?? terms.leaseMs,
@@ -35,6 +42,7 @@ export function withLeaseChange(terms: LeaseTerms, change: LeaseChange): LeaseTe
     },
     ...(change.windowMs === undefined ? {} : { windowMs: change.windowMs }),
     ...((change.parksDead ?? parksDead) ? { parksDead: true } : {}),
-    ...(rateLimit > 0 ? { rateLimit } : {}),
+    ...Object.fromEntries(Object.entries(limits).filter(([, limit]) => limit > 0)),
+    ...(change.resultRetentionMs === undefined ? {} : { resultRetentionMs: change.resultRetentionMs }),
   }
 }

@@ -1,7 +1,17 @@
 import type { TopicName } from './ids.js'
 
+export const RESULT_RETENTION_MS_DEFAULT = 24 * 3_600_000
+
+/** Limits that apply to each key, across all workers. */
+export interface KeyLimits {
+  /** With order `fair`: the maximum number of unexpired leases. */
+  readonly keyConcurrency?: number
+  /** With order `fair` or `key`: the maximum number of deliveries per second. */
+  readonly keyRateLimit?: number
+}
+
 /** The delivery settings of a consumer with per-message acknowledgement. */
-export interface LeaseTerms {
+export interface LeaseTerms extends KeyLimits {
   readonly leaseMs: number
   /** Maximum number of deliveries, after which an unacknowledged message goes to the dead-letter topic. */
   readonly deliveriesMax: number
@@ -15,6 +25,8 @@ export interface LeaseTerms {
   readonly parksDead?: true
   /** The maximum number of deliveries per second to all workers together. */
   readonly rateLimit?: number
+  /** How long the outcome of a job is kept. Defaults to `RESULT_RETENTION_MS_DEFAULT`. */
+  readonly resultRetentionMs?: number
 }
 
 /**
@@ -23,8 +35,9 @@ export interface LeaseTerms {
  * - `key`: a message waits until earlier messages with the same key are finished.
  * - `partition`: a message waits for earlier messages of its partition, so a partition has one worker at a time.
  * - `time`: messages of all partitions wait until those with earlier timestamps have had time to arrive.
+ * - `fair`: the keys of a partition take turns, starting with the one that has the fewest leased messages.
  */
-export const LEASE_ORDERS = ['any', 'key', 'partition', 'time'] as const
+export const LEASE_ORDERS = ['any', 'key', 'partition', 'time', 'fair'] as const
 export type LeaseOrder = (typeof LEASE_ORDERS)[number]
 
 /**

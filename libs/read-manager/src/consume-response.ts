@@ -19,7 +19,7 @@ export function consumeResponse(
       ? ''
       : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}${waited}`
   const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
-  const limit = leases?.rateLimit === undefined ? '' : `,"rate_limit":${leases.rateLimit}`
+  const limit = limitField('rate_limit', leases?.rateLimit) + limitField('key_concurrency', leases?.keyConcurrency) + limitField('key_rate_limit', leases?.keyRateLimit)
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,
@@ -37,4 +37,8 @@ export function consumeResponse(
     )
   // The message's fields are at the top level of the response, next to `status`.
   return messages.finishFields('{"status":"success",', `${lease}${lost}}`)
+}
+
+function limitField(name: string, limit: number | undefined): string {
+  return limit === undefined ? '' : `,"${name}":${limit}`
 }

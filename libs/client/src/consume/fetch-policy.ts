@@ -1,3 +1,4 @@
+import { FairPrefetch } from './fair-prefetch.js'
 import type { Fetched } from './fetcher.js'
 import { MESSAGES_MAX } from './options.js'
 import { PrefetchWindow } from './prefetch-window.js'
@@ -50,14 +51,17 @@ export class FetchPolicy {
   readonly #isTimeOrdered: boolean
   readonly #isGroup: boolean
   readonly #window: PrefetchWindow
+  readonly #fair: FairPrefetch | undefined
   readonly #mayGrow: boolean
   /** Whether the last fetch returned as many messages as it asked for, so that more are probably waiting. */
   #hasBacklog: boolean
   #isRateLimited: boolean
+  #hasKeyLimits: boolean
   /** The size of the prefetch window when the last fetch was sent. */
   #askedWith = 0
   /** The time between two deliveries at the group's rate limit. */
   #permitMs = 0
+  #keyPermitMs = 0
   /**
    * Set while a topic of a busy pool does not long-poll, because it is exclusive, or because each message that it had to
    * release would waste a permit of its rate limit. From this monotonic time on, it fetches when it is its turn.
@@ -80,6 +84,8 @@ export class FetchPolicy {
     this.#isTimeOrdered = isTimeOrdered
     this.#isGroup = isGroup
     this.#isRateLimited = leases?.isRateLimited === true
+    this.#hasKeyLimits = leases?.hasKeyLimits === true
+    this.#fair = leases?.isFair === true && prefetch !== 'fixed' ? new FairPrefetch(capacity.concurrency * capacity.batchSize) : undefined
     // Until its first fetch returns, a topic must not lose its turn.
     this.#hasBacklog = capacity.isPooled === true
   }
@@ -104,7 +110,7 @@ export class FetchPolicy {
     // Only this member receives the messages of its partitions.
     if (this.#isPartitionOrdered && this.#askedWith > 0) return Infinity
     // No other worker could receive them before the next permit.
-    if (this.#isRateLimited) return Math.max(this.#permitMs, PREFETCHED_MS_MAX)
+    if (this.#isRateLimited || this.#keyPermitMs > 0) return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
   }
 
@@ -133,12 +139,12 @@ export class FetchPolicy {
     if (this.#probeAt !== undefined && !this.isAwaited) return 0
     // With a single attempt nothing is prefetched, because a crash would dead-letter every message that the process holds.
     if (this.#isSingleAttempt && load.isSettling) return 0
-    // Prefetched messages could all start at once, and exceed the rate limit.
-    const isOff = prefetch === 'off' || this.#isSingleAttempt || this.#isRateLimited
+    // Prefetched messages could all start at once, and exceed a rate limit. They would also occupy their keys' slots.
+    const isOff = prefetch === 'off' || this.#isSingleAttempt || this.#isRateLimited || this.#hasKeyLimits
     const { limit } = this.#window
     // Fast handlers take this path for most messages, and it does not read the clock.
     if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
-    const aheadMax = (this.#askedWith = isOff ? 0 : this.#window.size)
+    const aheadMax = (this.#askedWith = isOff ? 0 : Math.min(this.#window.size, this.#fair?.countMax ?? Infinity))
     if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
     if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved), limit)
     // Handlers that sustain the whole window also get through a single partition's messages in time.
@@ -161,7 +167,10 @@ export class FetchPolicy {
    * Adapts to a fetch response, and undoes `fetchWhenIdle` and `pollForRest`.
    * @param load the consumer's work before the response's messages are added
    */
-  fetched({ messages, max_deliveries, rate_limit }: Fetched, countMax: number, load: Load): void {
+  fetched(fetched: Fetched, countMax: number, load: Load): void {
+    const { messages, max_deliveries, rate_limit, key_concurrency, key_rate_limit } = fetched
+    this.#hasKeyLimits = (key_concurrency ?? key_rate_limit) !== undefined
+    this.#keyPermitMs = 1000 / (key_rate_limit ?? Infinity)
     const wasStarved = this.#hasBacklog && load.prefetched === 0 && load.freeCount > 0
     this.#hasBacklog = messages.length >= countMax
     if (wasStarved && this.#hasBacklog && !load.isRunning) this.#window.resume()
@@ -182,6 +191,7 @@ export class FetchPolicy {
 
   finished(count: number, startedAt: number): void {
     this.#window.finished(count, startedAt)
+    this.#fair?.finished(performance.now() - startedAt)
   }
 
   surplusReleased(): void {

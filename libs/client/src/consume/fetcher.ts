@@ -25,6 +25,8 @@ export interface Fetched {
   readonly held?: boolean
   readonly paused?: boolean
   readonly rate_limit?: number
+  readonly key_concurrency?: number
+  readonly key_rate_limit?: number
 }
 
 /**

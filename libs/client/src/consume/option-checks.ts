@@ -53,7 +53,7 @@ const CONSUMER = {
     // Kafka's 'latest' is ignored with a warning, because programs written for earlier releases may pass it.
     (value) => value === 'earliest' || value === 'none' || value === 'latest',
   ),
-  order: oneOf('any', 'key', 'partition', 'time'),
+  order: oneOf('any', 'key', 'partition', 'time', 'fair'),
   windowMs: integerOrDigits(1, 60_000),
   leaseMs: integerOrDigits(1000, DAY_MS),
   maxDeliveries: attempts,
@@ -66,6 +66,9 @@ const CONSUMER = {
   retryDelayMaxMs: delay,
   retryJitter: mustBe('true or false', (value) => ['true', 'false'].includes(String(value))),
   rateLimit: number(0, 1_000_000),
+  keyConcurrency: integer(0, 10_000),
+  keyRateLimit: number(0, 1_000_000),
+  resultRetentionMs: integer(1000, 30 * DAY_MS),
   signal: mustBe('an AbortSignal', (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean'),
   prefetch,
   onSkipped: callback,
@@ -101,6 +104,7 @@ const CONSUMER_HINTS = hintsFor({
   '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
   '"from"': ['fromBeginning', 'start', 'offset'],
   '"order"': ['fifo', 'ordered'],
+  '"keyConcurrency"': ['groupConcurrency'],
   '"rateLimit", in deliveries per second': ['limiter', 'rate', 'throttle'],
 })
 const WORK_HINTS = {

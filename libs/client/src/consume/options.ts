@@ -10,9 +10,9 @@ export interface GroupOptions {
    * The ordering guarantee. `any` (default): a redelivered message may arrive after later messages. `key`: messages
    * with the same key are handled one at a time, in order. `partition`: each partition is assigned to one member, which
    * handles its messages in order. `time`: the messages of all partitions are delivered in timestamp order, each after
-   * a delay of `windowMs`.
+   * a delay of `windowMs`. `fair`: keys take turns, so that the backlog of one key does not delay the others.
    */
-  readonly order?: 'any' | 'key' | 'partition' | 'time' | undefined
+  readonly order?: 'any' | 'key' | 'partition' | 'time' | 'fair' | undefined
   /**
    * With `order: 'time'`: how long a message is held back in case one with an earlier timestamp arrives, 1 to 60,000
    * milliseconds. Default 1000.
@@ -53,6 +53,15 @@ export interface GroupOptions {
    * spaced evenly, and the number may be a fraction, such as `100 / 60`. 0 removes the group's limit. Default: no limit.
    */
   readonly rateLimit?: number | undefined
+  /**
+   * With `order: 'fair'`: the maximum number of messages with the same key that all members together handle at once, up
+   * to 10,000. 0 removes the group's limit. Default: no limit.
+   */
+  readonly keyConcurrency?: number | undefined
+  /** With `order: 'fair'` or `'key'`: like `rateLimit`, for each key. Messages without a key share one limit. */
+  readonly keyRateLimit?: number | undefined
+  /** How long a job's result, failure or cancellation is kept. 1 second to 30 days, in milliseconds. Default: one day. */
+  readonly resultRetentionMs?: number | undefined
 }
 
 /** The options that `subscribe()`, `work()` and `workBatch()` have in common. */

@@ -21,6 +21,8 @@ interface LeaseSettings {
    */
   readonly isLegacy: boolean
   readonly isRateLimited: boolean
+  readonly isFair?: boolean
+  readonly hasKeyLimits?: boolean
 }
 
 export interface Registration {
@@ -62,7 +64,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const { requests, timeoutMs, topic, options } = request
   const { group } = options
   const from = options.from ?? undefined
-  const hasLeases = group !== undefined || options.order !== undefined || Boolean(options.rateLimit)
+  const hasLeases = group !== undefined || options.order !== undefined || [options.rateLimit, options.keyConcurrency, options.keyRateLimit].some(Boolean)
   const body = {
     topic_name: topic,
     start: from === undefined ? undefined : startOf(from),
@@ -75,7 +77,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
       ? registerStandalone(requests, { fields: body, hasLeases }, requestOptions)
       : requests.post('consumer/register', body, requestOptions)
   const response = await post().catch(async (error: unknown) => {
-    if (from === 'kafka') throw kafkaStartError(error)
+    checkSupported(error, options)
+    if (from === 'kafka') throw error
     // A group may start before the first publish. Without a group, the name is more likely misspelt.
     if (group === undefined || !isCode(error, 'TOPIC_NOT_FOUND')) throw error
     await createTopic(requests, { topic_name: topic }, requestOptions).catch((cause: unknown) => {
@@ -132,12 +135,15 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   return registration
 }
 
-/** Clusters before 0.5.0 reject `start: kafka` as an invalid value. */
-function kafkaStartError(error: unknown): unknown {
-  if (!isCode(error, 'INVALID_REQUEST') || (error as SluiceError).response['field'] !== 'start') return error
-  const text =
-    "Starting at a Kafka group's offsets needs Sluice 0.5.0 and feature level 6. Upgrade the cluster."
-  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause: error })
+/** @throws SluiceError UNSUPPORTED_VERSION if a cluster before 0.5.0 has rejected a newer option as invalid */
+function checkSupported(error: unknown, { from, order }: ConsumerOptions): void {
+  if (!isCode(error, 'INVALID_REQUEST')) return
+  const { field } = (error as SluiceError).response
+  const isKafkaStart = field === 'start' && from === 'kafka'
+  if (!isKafkaStart && !(field === 'order' && order === 'fair')) return
+  const subject = isKafkaStart ? "Starting at a Kafka group's offsets" : 'Fair order'
+  const text = `${subject} needs Sluice 0.5.0 and feature level 6. Upgrade the cluster.`
+  throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause: error })
 }
 
 function emitWarnings(response: Reply): void {
@@ -192,6 +198,8 @@ interface ReportedSettings {
   readonly deliveries_max: number
   readonly order: string
   readonly rate_limit?: number
+  readonly key_concurrency?: number
+  readonly key_rate_limit?: number
 }
 
 function leaseSettingsOf(reported: ReportedSettings | undefined, options: ConsumerOptions): LeaseSettings {
@@ -203,6 +211,8 @@ function leaseSettingsOf(reported: ReportedSettings | undefined, options: Consum
     deliveriesMax: Number(reported?.deliveries_max ?? deliveriesMax ?? LEGACY_DEFAULTS.deliveriesMax),
     isLegacy: reported === undefined,
     isRateLimited: reported?.rate_limit !== undefined,
+    isFair: reported?.order === 'fair',
+    hasKeyLimits: (reported?.key_concurrency ?? reported?.key_rate_limit) !== undefined,
   }
 }
 
@@ -223,6 +233,9 @@ function groupFields(options: ConsumerOptions): object {
     retry_delay_max_ms: options.retryDelayMaxMs,
     retry_jitter: options.retryJitter ?? (hasBackoff ? true : undefined),
     rate_limit: options.rateLimit,
+    key_concurrency: options.keyConcurrency,
+    key_rate_limit: options.keyRateLimit,
+    result_retention_ms: options.resultRetentionMs,
   }
 }
 

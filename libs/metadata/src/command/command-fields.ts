@@ -80,6 +80,9 @@ export const leaseTerms: Reader<LeaseTerms> = object({
   windowMs: optional(positive),
   parksDead: trueOrAbsent,
   rateLimit: optional(rate),
+  keyConcurrency: optional(positive),
+  keyRateLimit: optional(rate),
+  resultRetentionMs: optional(positive),
 })
 
 export const consumerChange: Reader<ConsumerChange> = object({
@@ -94,6 +97,9 @@ export const consumerChange: Reader<ConsumerChange> = object({
   windowMs: optional(positive),
   parksDead: optional(isTrue),
   rateLimit: optional(rate),
+  keyConcurrency: optional(natural),
+  keyRateLimit: optional(rate),
+  resultRetentionMs: optional(positive),
 })
 
 export const clusterSettings: Reader<ClusterSettings> = object({

@@ -35,6 +35,9 @@ export function settingsOf({
     order: leases.order ?? 'any',
     ...(leases.windowMs === undefined ? {} : { window_ms: leases.windowMs }),
     ...(leases.rateLimit === undefined ? {} : { rate_limit: leases.rateLimit }),
+    ...(leases.keyConcurrency === undefined ? {} : { key_concurrency: leases.keyConcurrency }),
+    ...(leases.keyRateLimit === undefined ? {} : { key_rate_limit: leases.keyRateLimit }),
+    ...(leases.resultRetentionMs === undefined ? {} : { result_retention_ms: leases.resultRetentionMs }),
   }
 }
 

@@ -12,6 +12,9 @@ export interface GroupSettingsFlags {
   readonly retryJitter?: 'on' | 'off'
   readonly window?: number
   readonly rateLimit?: number
+  readonly keyConcurrency?: number
+  readonly keyRateLimit?: number
+  readonly resultRetention?: number
   readonly autoOffsetReset?: string
 }
 
@@ -60,6 +63,9 @@ export function withGroupSettings(command: Command): Command {
       'maximum deliveries per second to all workers together; "none" removes the limit',
       parseRateLimit,
     )
+    .option('--key-concurrency <number>', 'in fair order, maximum messages of one key that are handled at once; "none" removes the limit', (text) => (text === 'none' ? 0 : parseWhole(text)))
+    .option('--key-rate-limit <number>', 'in fair or key order, maximum deliveries per second for each key; "none" removes the limit', parseRateLimit)
+    .option('--result-retention <time>', 'how long the outcome of a job is kept, such as 7d', parseDuration)
     .option(
       '--window <time>',
       'reordering window of a group that consumes in timestamp order, such as 2s',
@@ -93,6 +99,9 @@ export function settingsFields(flags: GroupSettingsFlags): object {
     retry_jitter: flags.retryJitter === undefined ? undefined : flags.retryJitter === 'on',
     window_ms: flags.window,
     rate_limit: flags.rateLimit,
+    key_concurrency: flags.keyConcurrency,
+    key_rate_limit: flags.keyRateLimit,
+    result_retention_ms: flags.resultRetention,
     auto_offset_reset: flags.autoOffsetReset,
   }
   if (Object.values(fields).some((value) => value !== undefined)) return fields

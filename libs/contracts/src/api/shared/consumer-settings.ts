@@ -3,6 +3,7 @@ import {
   type LeaseChange,
   type LeaseOrder,
   type LeaseTerms,
+  RESULT_RETENTION_MS_DEFAULT,
   type TopicName,
   toTopicName,
   withLeaseChange,
@@ -89,7 +90,7 @@ export const consumerSettingFields = {
   ),
   order: optional(
     choice(LEASE_ORDERS),
-    'With `ack: each`: the delivery order. `key`: a message waits until all earlier messages with its key are finished. `partition`: a message waits for all earlier messages of its partition. `time`: all partitions are merged in timestamp order. The default is `any`. The order of a group cannot change.',
+    'With `ack: each`: the delivery order. `key`: a message waits until all earlier messages with its key are finished. `partition`: a message waits for all earlier messages of its partition. `time`: all partitions are merged in timestamp order. `fair`: keys take turns, so that the backlog of one key does not delay the others. The default is `any`. The order of a group cannot change.',
   ),
   window_ms: optional(
     integer({ min: 1, max: 60_000 }),
@@ -98,6 +99,18 @@ export const consumerSettingFields = {
   rate_limit: optional(
     RATE,
     'With `ack: each`: the maximum number of deliveries per second to all workers together, including redeliveries. It may be a fraction. 0 removes the limit.',
+  ),
+  key_concurrency: optional(
+    integer({ min: 0, max: 10_000 }),
+    'With `order: fair`: the maximum number of messages with the same key that all workers together hold at once. 0 removes the limit.',
+  ),
+  key_rate_limit: optional(
+    RATE,
+    'With `order: fair` or `order: key`: like `rate_limit`, for each key. Messages without a key share one limit. 0 removes the limit.',
+  ),
+  result_retention_ms: optional(
+    integer({ min: 1000, max: 30 * 24 * HOUR_MS }),
+    `With \`ack: each\`: how long the result, failure or cancellation of a job is kept, in milliseconds. The default is ${RESULT_RETENTION_MS_DEFAULT}.`,
   ),
 }
 
@@ -115,7 +128,17 @@ export function namedSettingsOf(values: ValuesOf<typeof consumerSettingFields>):
     order: values.order,
     windowMs: values.window_ms,
     rateLimit: values.rate_limit,
+    keyConcurrency: values.key_concurrency,
+    keyRateLimit: values.key_rate_limit,
+    resultRetentionMs: values.result_retention_ms,
   }
+}
+
+export const keyLimitFields = {
+  key_concurrency: Type.Optional(Count('Maximum number of leased messages for each key. Absent if there is no limit.')),
+  key_rate_limit: Type.Optional(
+    Type.Number({ description: 'Maximum deliveries per second for each key. Absent if there is no limit.' }),
+  ),
 }
 
 export const EffectiveSettings = Strict(
@@ -129,11 +152,13 @@ export const EffectiveSettings = Strict(
     retry_backoff: Type.Optional(Text('`fixed` or `exponential`.')),
     retry_delay_max_ms: Type.Optional(Count('Upper limit of exponential backoff, in milliseconds.')),
     retry_jitter: Type.Optional(Flag('Whether retry delays are randomised.')),
-    order: Type.Optional(Text('`any`, `key`, `partition` or `time`.')),
+    order: Type.Optional(Text('`any`, `key`, `partition`, `time` or `fair`.')),
     window_ms: Type.Optional(Count('With `order: time`: the reordering window, in milliseconds.')),
     rate_limit: Type.Optional(
       Type.Number({ description: 'Maximum deliveries per second. Absent if there is no limit.' }),
     ),
+    ...keyLimitFields,
+    result_retention_ms: Type.Optional(Count('How long the outcome of a job is kept, in milliseconds. Absent if it is the default of one day.')),
   },
   {
     description:
@@ -154,6 +179,9 @@ const LEASE_FIELDS = {
   order: 'order',
   windowMs: 'window_ms',
   rateLimit: 'rate_limit',
+  keyConcurrency: 'key_concurrency',
+  keyRateLimit: 'key_rate_limit',
+  resultRetentionMs: 'result_retention_ms',
 } as const satisfies Record<Exclude<keyof NamedSettings, 'autoOffsetReset'>, string>
 
 /**
@@ -191,6 +219,10 @@ export function checkSettings(
     throw invalidField('window_ms', 'needs "order": "time"')
   if (settings.parksDead === true && order !== 'key' && order !== 'partition')
     throw invalidField('on_dead_letter', 'can be "block" only with "order": "key" or "partition"')
+  if ((settings.keyConcurrency ?? 0) > 0 && order !== 'fair')
+    throw invalidField('key_concurrency', 'needs "order": "fair"')
+  if ((settings.keyRateLimit ?? 0) > 0 && order !== 'fair' && order !== 'key')
+    throw invalidField('key_rate_limit', 'needs "order": "fair" or "key"')
   // Version 0.3.0 accepted this, so the members of such a group can still join.
   if (settings.deadLetterTopic === topic && leases.deadLetterTopic !== topic)
     throw invalidField(

@@ -2,6 +2,7 @@ import { ChangeGate } from '@sluice/foundation'
 import { isLeaving } from '@sluice/metadata'
 import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
+import type { KeyQueues } from './delivery/key-queues.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { registerBroker } from './joining/registration.js'
 import type { KafkaServer } from './kafka/kafka-server.js'
@@ -39,6 +40,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly upkeep: Upkeep
   readonly ackedRetention: AckedRetention
   readonly schedulers: Schedulers
+  readonly keyQueues: KeyQueues
   readonly forced: Pick<ForcedRecovery, 'observe'>
   readonly kafka: Pick<KafkaServer, 'addresses'>
 }
@@ -129,6 +131,14 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 1000,
       isIdle: isSweepIdle,
       run: sweeping((some) => freeLog(parts, some)),
+    },
+    {
+      name: 'key queues',
+      everyMs: 1000,
+      isIdle: isSweepIdle,
+      run: sweeping((some) => {
+        for (const one of some) parts.keyQueues.maintain(one)
+      }),
     },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },

@@ -105,6 +105,7 @@ export class ClusterMember {
     const fetches = openDelivery({
       ...parts,
       store: partitions.store,
+      termsOf: (consumerId) => source.state.consumer(consumerId)?.leases,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
     })
     this.#scheduling = openScheduling({
@@ -141,6 +142,7 @@ export class ClusterMember {
         upkeep: this.upkeep,
         ackedRetention,
         schedulers,
+        keyQueues: fetches.keyQueues,
         forced: this.forced,
         kafka: this.#kafka.server,
       }),

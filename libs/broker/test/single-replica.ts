@@ -1,7 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
-import { encodeRecordBatch, type GroupId, type BrokerId, type TopicName } from '@sluice/domain'
+import {
+  encodeRecordBatch,
+  type GroupId,
+  type BrokerId,
+  type TopicName,
+  type LeaseTerms,
+} from '@sluice/domain'
 import { delay, invariant, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { FEATURES, type PartitionInfo, topicRulesOf } from '@sluice/metadata'
@@ -73,6 +79,7 @@ export class SingleReplica {
   inOrder!: TimeOrderedLeases
   /** The clock for leases and append times. */
   readonly clock = new ManualClock()
+  readonly terms = new Map<number, LeaseTerms>()
   readonly deregistered = new Set<number>()
   flusher!: PartitionFlusher
   #host!: RaftHost
@@ -153,10 +160,11 @@ export class SingleReplica {
         offsetAtTime: (groupId, ms) => this.store.offsetAtTime(this.database, groupId, ms),
       }),
       (consumerId) => this.deregistered.has(consumerId),
+      (consumerId) => this.terms.get(consumerId),
     )
     this.fetches = fetches.of(this.replica)
-    const { reader, fences, delivered } = fetches
-    const parts = { reader, fences, clock: this.clock }
+    const { reader, fences, delivered, keyQueues } = fetches
+    const parts = { reader, fences, keyQueues, clock: this.clock }
     this.leases = new MessageLeases(this.replica, parts)
     this.inOrder = new TimeOrderedLeases(this.replica, parts, delivered)
     const group = this.#host.openGroup({

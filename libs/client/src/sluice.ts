@@ -78,6 +78,7 @@ import { topicFieldsOf, type TopicChange, type TopicOptions } from './topic-opti
 import type { OptionNames } from './unknown-options.js'
 import { schemaCodec, withTombstones } from './topic-codec.js'
 import { checkTypedTopicOptions, type Topic, typedTopic, type TypedTopicOptions } from './topic.js'
+import { type KeyBacklogOptions, type KeyBacklogs, listKeyBacklogs } from './requests/key-backlogs.js'
 
 const TIMEOUT_MS = 60_000
 const BATCH_MESSAGES_MAX = 1000
@@ -199,6 +200,11 @@ export class Sluice {
    */
   schedule(topic: string, id: string, options: ScheduleOptions, value: unknown = ''): Promise<Schedule> {
     return setSchedule(this.#requests, { topic, id }, { options, value }, this.#edits)
+  }
+
+  /** Lists the keys for which a group has the most waiting messages. @throws SluiceError TOPIC_NOT_FOUND, GROUP_NOT_FOUND */
+  keyBacklogs(topic: string, options: KeyBacklogOptions = {}): Promise<KeyBacklogs> {
+    return listKeyBacklogs((path) => this.request('GET', path), topic, options)
   }
 
   /** Lists a topic's schedules, ordered by id. @throws SluiceError TOPIC_NOT_FOUND */

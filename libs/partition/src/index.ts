@@ -41,6 +41,7 @@ export { checkEntryLevel } from './entries/entry-level.js'
 export { GROUP_MEMBERS_MAX, GroupMembers } from './consumer/group-members.js'
 export {
   type Available,
+  availableOf,
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
   isDead,
@@ -50,6 +51,9 @@ export {
 export { encodeLease, joinLeases } from './entries/lease-entry.js'
 export type { KeyBacklog, LeaseOperation, LoggedSettlement } from './consumer/lease-operation.js'
 export { type DeliveryHistory, type Lease, LEASE_MS_MAX } from './consumer/lease.js'
+export { fairKeyOf, leaseKeyOf } from './consumer/fair-keys.js'
+export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotation.js'
+export { largestBacklogs } from './consumer/key-backlogs.js'
 export { NewestOfKeys } from './newest-of-keys.js'
 export { type BatchIdentity } from './dedup/producer-sequence.js'
 export { type AppendPlan, type EarlierDelivery, LeaderProjection } from './projection.js'

@@ -60,6 +60,8 @@ interface Ahead<T> {
  * command at proposal time, and are still correct when each replica applies it.
  */
 export class LeaderProjection {
+  /** When an earlier leader last appended or leased messages, in milliseconds since the epoch. */
+  readonly inheritedAt: number
   readonly #state: PartitionState
   #nextOffset: number
   #logStart: number
@@ -82,6 +84,7 @@ export class LeaderProjection {
 
   constructor(state: PartitionState) {
     this.#state = state
+    this.inheritedAt = state.appendedAt
     this.#nextOffset = state.nextOffset
     this.#logStart = state.logStart
     this.#isClosed = state.isClosed

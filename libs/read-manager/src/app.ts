@@ -25,6 +25,7 @@ import { KafkaNamesakes } from './kafka-namesakes.js'
 import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
 import { RatePermits } from './leases/rate-permits.js'
+import { KeyBacklogs } from './leases/key-backlogs.js'
 import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
 import { PushWaits } from './modes/push-waits.js'
@@ -179,6 +180,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         consumeService,
         offsets,
         groups,
+        keyBacklogs: new KeyBacklogs({ metadata, directory, partitions, clock, timeoutMs }),
         kafkaChanges: new KafkaGroupChanges({ metadata, directory, partitions, timeoutMs }),
         kafkaGroups: new KafkaGroups({ metadata, partitions }),
         stats,

@@ -19,7 +19,10 @@ export function consumeResponse(
       ? ''
       : `,"lease_ms":${leases.leaseMs},"max_deliveries":${leases.deliveriesMax}${waited}`
   const waits = leased?.lastWaits === true ? ',"last_attempt_waits":true' : ''
-  const limit = limitField('rate_limit', leases?.rateLimit) + limitField('key_concurrency', leases?.keyConcurrency) + limitField('key_rate_limit', leases?.keyRateLimit)
+  const limit =
+    limitField('rate_limit', leases?.rateLimit) +
+    limitField('key_concurrency', leases?.keyConcurrency) +
+    limitField('key_rate_limit', leases?.keyRateLimit)
   if (request.messagesMax !== undefined)
     return messages.finishList(
       `{"status":"success","count":${count},"messages":[`,

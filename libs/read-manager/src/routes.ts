@@ -20,6 +20,7 @@ import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
 import type { KafkaGroupChanges } from './kafka-group-changes.js'
 import type { KafkaGroups } from './kafka-groups.js'
+import type { KeyBacklogs } from './leases/key-backlogs.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 import type { Redrive } from './redrive/redrive.js'
@@ -32,6 +33,7 @@ export interface RouteParts {
   readonly consumeService: ConsumeService
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
+  readonly keyBacklogs: KeyBacklogs
   readonly kafkaGroups: KafkaGroups
   readonly kafkaChanges: KafkaGroupChanges
   readonly stats: ClusterStats
@@ -256,7 +258,9 @@ function membersView(
   }
 }
 
-function addBrowseRoutes(app: FastifyInstance, { browser }: RouteParts): void {
+function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RouteParts): void {
+  serve(app, API.listKeys, ({ topic, group, countMax }) => keyBacklogs.largest(topic, group, countMax))
+
   serve(app, API.listPartitions, async ({ topic }) => ({
     topic,
     partitions: await browser.places(topic),

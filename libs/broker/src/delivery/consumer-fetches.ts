@@ -22,6 +22,7 @@ import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './parti
 import { AttemptOutcomes } from './attempt-outcomes.js'
 import { RateLimits } from './rate-limits.js'
 import { RecentAcks } from './recent-acks.js'
+import { KeyQueues, type TermsOf } from './key-queues.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 type RequestAttempt = Pick<RequeueRequest, 'consumerId' | 'requestId' | 'attempt'>
@@ -30,6 +31,7 @@ type RequestAttempt = Pick<RequeueRequest, 'consumerId' | 'requestId' | 'attempt
 export class ConsumerFetches {
   readonly reader: PartitionReader
   readonly fences: FetchFences
+  readonly keyQueues: KeyQueues
   readonly forgotten = new ForgottenDeliveries()
   readonly delivered = new DeliveredTimes()
   readonly memberships = new GroupMemberships()
@@ -37,8 +39,9 @@ export class ConsumerFetches {
   readonly acks = new RecentAcks()
   readonly rateLimits = new RateLimits()
 
-  constructor(reader: PartitionReader, wasDeregistered: (consumerId: number) => boolean) {
+  constructor(reader: PartitionReader, wasDeregistered: (consumerId: number) => boolean, termsOf: TermsOf) {
     this.reader = reader
+    this.keyQueues = new KeyQueues(reader, termsOf)
     this.fences = new FetchFences(wasDeregistered)
   }
 

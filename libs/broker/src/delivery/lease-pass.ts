@@ -5,11 +5,14 @@ import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
 import { dropAbandoned } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
+import type { KeyQueues } from './key-queues.js'
 import { KeyRuns } from './key-runs.js'
 import { lastAttemptOf } from './last-attempts.js'
+import type { Next, Step } from './lease-step.js'
 import { LeasedMessages } from './leased-messages.js'
 import { deletedUnleased } from './offset-errors.js'
 import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
+import { TurnPass } from './turn-pass.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The limits of one read that finds the keys of messages. */
@@ -31,9 +34,6 @@ const DEAD_MAX = 100
 /** How often one request skips messages whose last attempt must run alone. */
 const DEFERRED_MAX = 1000
 
-type Step = Next | Promise<Next>
-type Next = 'continue' | 'done'
-
 interface Run {
   readonly to: number
   readonly keys?: readonly number[]
@@ -50,6 +50,7 @@ export class LeasePass {
   readonly #fences: FetchFences
   readonly #request: LeaseRequest
   readonly #leased: LeasedMessages
+  readonly #turns: TurnPass | undefined
   #keys: KeyRuns | undefined
   #loads = 0
   #deferred = 0
@@ -61,7 +62,7 @@ export class LeasePass {
 
   constructor(
     replica: PartitionReplica,
-    parts: { readonly reader: PartitionReader; readonly fences: FetchFences },
+    parts: { readonly reader: PartitionReader; readonly fences: FetchFences; readonly keyQueues: KeyQueues },
     request: LeaseRequest,
   ) {
     this.#replica = replica
@@ -69,6 +70,17 @@ export class LeasePass {
     this.#fences = parts.fences
     this.#request = request
     this.#leased = new LeasedMessages(replica, request)
+    const queue = parts.keyQueues.of(replica, request)
+    this.#turns =
+      queue &&
+      new TurnPass({
+        replica,
+        reader: parts.reader,
+        queue,
+        request,
+        leased: this.#leased,
+        redeliver: (messages, leases, now) => this.#lease(messages, leases, now),
+      })
   }
 
   /** Includes any messages that are due for the dead-letter topic. */
@@ -111,8 +123,10 @@ export class LeasePass {
     if (dropping !== undefined) return dropping.then(() => 'continue')
     if (order === 'partition' && leases.isBusy(requestId))
       return isFirst ? this.#replica.barrier().then(() => 'done') : 'done'
+    if (this.#turns !== undefined && leases.skipped === 0) return this.#turns.step(now)
     const next = leases.next(this.#deferredTo)
-    const isEmpty = next.from >= this.#replica.projection().nextOffset
+    // If keys take turns, deleted messages are reported in a response of their own.
+    const isEmpty = this.#turns !== undefined || next.from >= this.#replica.projection().nextOffset
     if (isEmpty && this.#deferred > 0) return 'done'
     // Below feature level 5, deleted messages are reported only together with the next delivered messages.
     if (leases.skipped > 0 && (!isEmpty || this.#replica.hasLeaseTable)) {

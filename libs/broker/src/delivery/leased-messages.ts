@@ -10,7 +10,7 @@ import {
 } from '@sluice/partition'
 import { lastAttemptOf } from './last-attempts.js'
 import { settleGaps } from './lease-cleanup.js'
-import { gapsIn, type MessageRange } from './partition-reader.js'
+import { type Gap, gapsIn, type MessageRange } from './partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Offset ranges per response. The next request gets the remaining messages. */
@@ -112,6 +112,33 @@ export class LeasedMessages {
     })
     if (dead) this.deadCount += count
     else this.liveCount += count
+    this.#countBytes(batches)
+  }
+
+  /**
+   * Leases the oldest blocked messages of any number of keys in one operation.
+   * @returns the offsets that no longer have a message, which it acknowledges
+   */
+  leaseFiled(ranges: readonly MessageRange[], now: number): readonly Gap[] {
+    const { consumerId, requestId, attempt, leaseMs } = this.#request
+    const until = now + Math.min(leaseMs, LEASE_MS_MAX)
+    const offsets: number[] = []
+    for (const { from, to, batches, count } of ranges.toSorted((a, b) => a.from - b.from)) {
+      for (let offset = from; offset < to; offset++) offsets.push(offset)
+      if (count === 0) continue
+      this.expiresAt = Math.min(this.expiresAt, until)
+      this.#parts.push({ part: { from, to, deliveries: 1, deliveredAt: [now], error: '' }, batches })
+      this.liveCount += count
+      this.#countBytes(batches)
+    }
+    const [from, to] = [offsets[0]!, offsets.at(-1)! + 1]
+    this.propose({ kind: 'lease', consumerId, requestId, attempt, from, to, at: now, until, offsets })
+    const gaps = ranges.flatMap(gapsIn)
+    settleGaps(this.#replica, this.#request, gaps)
+    return gaps
+  }
+
+  #countBytes(batches: readonly Uint8Array[]): void {
     for (const batch of batches) {
       if (!this.#batches.has(batch)) this.bytes += batch.length
       this.#batches.add(batch)

@@ -15,10 +15,11 @@ import type {
 } from '@sluice/contracts'
 import { type LeaseTerms, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, type LoggedSettlement } from '@sluice/partition'
+import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, leaseKeyOf, type LoggedSettlement } from '@sluice/partition'
 import { confirmConsumer, confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
 import { requeueEarlier } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
+import type { KeyQueues } from './key-queues.js'
 import { KeyRuns } from './key-runs.js'
 import { LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
@@ -27,6 +28,7 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 export interface LeaseParts {
   readonly reader: PartitionReader
   readonly fences: FetchFences
+  readonly keyQueues: KeyQueues
   readonly clock: Clock
 }
 
@@ -75,20 +77,30 @@ export class MessageLeases {
   /** True if `lease` would neither return messages nor report deleted ones. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyResponse> {
     const replica = this.#replica
+    const hasTurn = this.#parts.keyQueues.of(replica, { consumerId })?.hasLeasable()
     const leases = proposedLeases(replica, consumerId)
     const hasNews =
-      leases.next().from < replica.nextOffset || leases.skipped > 0 || leases.abandoned().length > 0
-    return { isEmpty: !hasNews && (await confirmEmpty(replica, consumerId)), end: replica.nextOffset }
+      (hasTurn ?? leases.next().from < replica.nextOffset) ||
+      leases.skipped > 0 ||
+      leases.abandoned().length > 0
+    if (hasNews) return { isEmpty: false, end: replica.nextOffset }
+    if (hasTurn === undefined)
+      return { isEmpty: await confirmEmpty(replica, consumerId), end: replica.nextOffset }
+    await confirmConsumer(replica, consumerId)
+    return { isEmpty: true, end: replica.nextOffset }
   }
 
   /** @returns the messages that are no longer leased to the given requests. Finished ones count only for an extension. */
   async settle({ consumerId, settlement, messages }: SettleRequest): Promise<readonly LeasedRange[]> {
+    const queue =
+      settlement.kind === 'extend' ? this.#parts.keyQueues.of(this.#replica, { consumerId }) : undefined
+    const extensions = queue?.admitExtensions(messages)
     const { rejected = [] } = await this.#replica.updateConsumer({
       consumerId,
-      messages,
+      messages: extensions?.admitted ?? messages,
       ...this.#toOperation(settlement),
     })
-    return rejected
+    return extensions === undefined ? rejected : [...rejected, ...extensions.displaced]
   }
 
   /**
@@ -97,7 +109,7 @@ export class MessageLeases {
    */
   async resolveDead(
     { consumerId, action, offsets }: ResolveDeadRequest,
-    { order, deliveriesMax }: Pick<LeaseTerms, 'order' | 'deliveriesMax'>,
+    terms: Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax'>,
   ): Promise<readonly ResolveDeadOutcome[]> {
     const replica = this.#replica
     requireFeature(replica.featureLevel, 'leaseTable', `A ${action} of one group's dead letters`)
@@ -105,20 +117,20 @@ export class MessageLeases {
     const keys = new Map<number, number | undefined>()
     for (const offset of offsets.filter((one) => one < replica.nextOffset)) {
       const range = await this.#parts.reader.readExactly(replica, offset, offset + 1)
-      if (range?.count === 1) keys.set(offset, order === 'key' ? new KeyRuns(range).keyAt(offset) : undefined)
+      if (range?.count === 1) keys.set(offset, new KeyRuns(range).keyAt(offset))
     }
     const proposed: Promise<unknown>[] = []
     const resolve = (offset: number): ResolveDeadOutcome => {
       const projection = replica.projection()
       const leases = projection.leases(consumerId, replica.appendTime)
-      const key = keys.get(offset)
-      const lease = leases.find(offset, key)
+      const key = leaseKeyOf(terms, keys.get(offset))
+      const lease = leases.find(offset, keys.get(offset))
       // A message can be in the dead-letter topic before its lease is acknowledged. One with attempts left is being
       // retried.
       const isDead =
         lease !== undefined &&
         lease.state !== 'blocked' &&
-        (lease.isDead === true || lease.deliveries > deliveriesMax)
+        (lease.isDead === true || lease.deliveries > terms.deliveriesMax)
       if (action === 'discard') {
         if (!isDead) return 'done'
         const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
@@ -155,13 +167,18 @@ export class MessageLeases {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs
     for (;;) {
-      this.#replica.projection()
+      const queue = this.#parts.keyQueues.of(this.#replica, { consumerId })
       const leases = this.#replica.consumers.leases(consumerId)
       if (leases.abandoned().length > 0) return true
-      if (!(isOrdered && leases.isBusy()) && leases.next().from < this.#replica.nextOffset) return true
+      if (
+        queue?.hasLeasable() ??
+        (!(isOrdered && leases.isBusy()) && leases.next().from < this.#replica.nextOffset)
+      )
+        return true
       const leftMs = deadline - clock.monotonic()
       if (leftMs <= 0) return false
-      const expiresInMs = (leases.nextExpiry() ?? Infinity) - this.#replica.appendTime
+      const expiresInMs =
+        Math.min(leases.nextExpiry() ?? Infinity, queue?.wakeAt ?? Infinity) - this.#replica.appendTime
       await this.#replica.awaitNews(consumerId, Math.min(leftMs, Math.max(expiresInMs, 1)))
     }
   }

@@ -53,7 +53,7 @@ export class Subscriptions {
     const raftGroupIds: number[] = []
     for (const raftGroupId of call.raftGroupIds) {
       const replica = this.#replicaOf(raftGroupId)
-      if (replica?.isLeading === true && !hasNews(replica, call.request)) empty.push(replica)
+      if (replica?.isLeading === true && !hasNews(replica, call.request, this.#parts)) empty.push(replica)
       else raftGroupIds.push(raftGroupId)
     }
     if (raftGroupIds.length === 0 && !connection.isClosed) return this.#wait(call, empty, connection)
@@ -136,10 +136,11 @@ export class Subscriptions {
       await Promise.resolve()
       for (let next = nextOf(queue); next !== undefined; next = nextOf(queue)) {
         const { request } = next
-        if (hasNews(replica, request)) next.end(this.#lease(replica, request))
+        if (hasNews(replica, request, this.#parts)) next.end(this.#lease(replica, request))
         else {
           const expiry = proposedLeases(replica, request.consumerId).nextExpiry() ?? Infinity
-          const waitMs = Math.min(Math.max(expiry - replica.appendTime, 1), SLEEP_MS_MAX)
+          const wakeAt = Math.min(expiry, this.#parts.keyQueues.of(replica, request)?.wakeAt ?? Infinity)
+          const waitMs = Math.min(Math.max(wakeAt - replica.appendTime, 1), SLEEP_MS_MAX)
           await replica.awaitNews(request.consumerId, waitMs)
         }
       }
@@ -176,11 +177,13 @@ export class Subscriptions {
  * committed.
  * @throws BrokerError NOT_LEADER
  */
-function hasNews(replica: PartitionReplica, { consumerId, order }: LeaseRequest): boolean {
+function hasNews(replica: PartitionReplica, request: LeaseRequest, { keyQueues }: LeaseParts): boolean {
+  const { consumerId, order } = request
   const leases = proposedLeases(replica, consumerId)
   if (leases.abandoned().length > 0) return true
   if (order === 'partition' && leases.isBusy()) return false
-  return leases.skipped > 0 || leases.next().from < replica.projection().nextOffset
+  if (leases.skipped > 0) return true
+  return keyQueues.of(replica, request)?.hasLeasable() ?? leases.next().from < replica.projection().nextOffset
 }
 
 /** Idle workers come before busy ones, and then the one that has waited longest. */

@@ -17,6 +17,7 @@ import {
   PARTITION_LEASE_BYTES_MAX,
   REMEMBERED_DELIVERIES_MAX,
   REMEMBERED_PRODUCERS_MAX,
+  ROTATING_KEYS_MAX,
   SOURCES_MAX,
 } from '@sluice/partition'
 import { AUDIT_EVENTS_MAX, OLDER_AUDIT_EVENTS_MAX, STABLE_SHARE } from '@sluice/persistence'
@@ -216,6 +217,12 @@ const CONSUMING: readonly Limit[] = [
       kind: 'partition',
       read: (replica) => sum(leaseBytes(replica)),
     },
+  },
+  {
+    what: 'Keys that wait for a turn or a permit per group and partition, with `order: fair` or `key_rate_limit`',
+    max: ROTATING_KEYS_MAX,
+    removedBy: "The delivery of the key's last message, and then its next permit",
+    atLimit: 'Newer messages wait in offset order until there is room.',
   },
   {
     what: 'Named members per group',

@@ -1,5 +1,7 @@
 import { type DeadBacklog, type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { largestBacklogs } from '@sluice/partition'
+import { confirmedLeases } from '../delivery/consumer-state.js'
 import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, handlers, reading, replicaOf } from './call-parts.js'
@@ -48,6 +50,16 @@ export const LEASE_HANDLERS = handlers({
     const response = await reading(() => timeOrderedOf(parts, raftGroupId).lease(request))
     countLeased(parts, raftGroupId, response)
     return response
+  },
+
+  async KEY_BACKLOGS(parts, { raftGroupId, request: { consumerId, countMax } }) {
+    const replica = replicaOf(parts, raftGroupId)
+    await reading(async () => parts.fetches.keyQueues.of(replica, { consumerId })?.file())
+    const { keyed, cursor } = await confirmedLeases(replica, consumerId)
+    return {
+      keys: largestBacklogs(keyed, { countMax, now: replica.appendTime }),
+      uncounted: replica.nextOffset - cursor,
+    }
   },
 
   FIND_DEAD: findDead,
@@ -116,5 +128,5 @@ function timeOrderedOf(parts: CallParts, raftGroupId: number): TimeOrderedLeases
 }
 
 export function leaseParts({ fetches, clock }: Pick<CallParts, 'fetches' | 'clock'>): LeaseParts {
-  return { reader: fetches.reader, fences: fetches.fences, clock }
+  return { reader: fetches.reader, fences: fetches.fences, keyQueues: fetches.keyQueues, clock }
 }

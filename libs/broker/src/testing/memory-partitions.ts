@@ -53,7 +53,11 @@ export class MemoryPartitions {
         get: (groupId: number) => this.get(groupId)?.replica,
         all: () => Array.from(this.#partitions.values(), ({ replica }) => replica).values(),
       },
-      fetches: new ConsumerFetches(reader, (consumerId) => state.wasDeregistered(consumerId)),
+      fetches: new ConsumerFetches(
+        reader,
+        (consumerId) => state.wasDeregistered(consumerId),
+        (consumerId) => state.consumer(consumerId)?.leases,
+      ),
       clock: systemClock,
       metadata: { state },
       isGone: (groupId: number) => state.wasRemoved(groupId),

@@ -21,6 +21,7 @@ import { Subscriptions } from '../../src/delivery/subscriptions.js'
 import { MemoryPartition } from '../../src/testing/memory-partitions.js'
 import { TestCluster } from '../../src/testing/test-cluster.js'
 import { requestId as id } from '../single-replica.js'
+import { KeyQueues } from '../../src/delivery/key-queues.js'
 
 const CONSUMER = 1
 const NODES = [1, 2, 3] as NodeId[]
@@ -89,7 +90,12 @@ beforeEach(async () => {
     readBatches: () => Promise.resolve([]),
     offsetAtTime: () => Promise.resolve(undefined),
   })
-  parts = { reader, fences: new FetchFences(() => false), clock: systemClock }
+  parts = {
+    reader,
+    fences: new FetchFences(() => false),
+    keyQueues: new KeyQueues(reader, () => undefined),
+    clock: systemClock,
+  }
   subscriptions = new Subscriptions(parts, () => partition.replica)
   closeListeners = []
   const onClose = (listener: () => void): void => void closeListeners.push(listener)

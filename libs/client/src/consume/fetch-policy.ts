@@ -85,7 +85,10 @@ export class FetchPolicy {
     this.#isGroup = isGroup
     this.#isRateLimited = leases?.isRateLimited === true
     this.#hasKeyLimits = leases?.hasKeyLimits === true
-    this.#fair = leases?.isFair === true && prefetch !== 'fixed' ? new FairPrefetch(capacity.concurrency * capacity.batchSize) : undefined
+    this.#fair =
+      leases?.isFair === true && prefetch !== 'fixed'
+        ? new FairPrefetch(capacity.concurrency * capacity.batchSize)
+        : undefined
     // Until its first fetch returns, a topic must not lose its turn.
     this.#hasBacklog = capacity.isPooled === true
   }
@@ -110,7 +113,8 @@ export class FetchPolicy {
     // Only this member receives the messages of its partitions.
     if (this.#isPartitionOrdered && this.#askedWith > 0) return Infinity
     // No other worker could receive them before the next permit.
-    if (this.#isRateLimited || this.#keyPermitMs > 0) return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
+    if (this.#isRateLimited || this.#keyPermitMs > 0)
+      return Math.max(this.#permitMs, this.#keyPermitMs, PREFETCHED_MS_MAX)
     return this.#askedWith > 0 ? PREFETCHED_MS_MAX : DISPLACED_MS_MAX
   }
 
@@ -144,7 +148,9 @@ export class FetchPolicy {
     const { limit } = this.#window
     // Fast handlers take this path for most messages, and it does not read the clock.
     if (!isStarved && load.prefetched - load.freeCount * batchSize > limit / 2) return 0
-    const aheadMax = (this.#askedWith = isOff ? 0 : Math.min(this.#window.size, this.#fair?.countMax ?? Infinity))
+    const aheadMax = (this.#askedWith = isOff
+      ? 0
+      : Math.min(this.#window.size, this.#fair?.countMax ?? Infinity))
     if (isOff) return Math.min(this.#neededCount(load, isStarved), MESSAGES_MAX)
     if (aheadMax === 0) return Math.min(this.#neededCount(load, isStarved), limit)
     // Handlers that sustain the whole window also get through a single partition's messages in time.

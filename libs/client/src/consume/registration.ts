@@ -64,7 +64,10 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
   const { requests, timeoutMs, topic, options } = request
   const { group } = options
   const from = options.from ?? undefined
-  const hasLeases = group !== undefined || options.order !== undefined || [options.rateLimit, options.keyConcurrency, options.keyRateLimit].some(Boolean)
+  const hasLeases =
+    group !== undefined ||
+    options.order !== undefined ||
+    [options.rateLimit, options.keyConcurrency, options.keyRateLimit].some(Boolean)
   const body = {
     topic_name: topic,
     start: from === undefined ? undefined : startOf(from),

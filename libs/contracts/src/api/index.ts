@@ -39,6 +39,7 @@ import { listGroupStats } from './list-group-stats.js'
 import { listGroups } from './list-groups.js'
 import { listHealthChecks } from './list-health-checks.js'
 import { listKeySchedules } from './list-key-schedules.js'
+import { listKeys } from './list-keys.js'
 import { listPartitions } from './list-partitions.js'
 import { listScheduled } from './list-scheduled.js'
 import { listSchedules } from './list-schedules.js'
@@ -80,6 +81,7 @@ export const API = {
   deleteTopic,
   addPartition,
   listPartitions,
+  listKeys,
   browseMessages,
   registerProducer,
   produce,

@@ -1,4 +1,4 @@
-import type { LeaseOrder } from '@sluice/domain'
+import type { KeyLimits, LeaseOrder } from '@sluice/domain'
 import { malformed } from '../calls/binary.js'
 import {
   bool,
@@ -12,7 +12,6 @@ import {
   struct,
   text,
   trailing,
-  trailingFlag,
   u32,
   u8,
   unused,
@@ -44,19 +43,21 @@ export interface LeaseFlags {
 const BIT = {
   lookupOnly: 1,
   skipDeleted: 2,
-  key: 4,
-  partition: 8,
+  order: 12,
   hasOthers: 16,
   readsDetails: 32,
   parksDead: 64,
   defersLast: 128,
 }
 
+const ORDER_BITS: Record<LeaseOrder, number> = { any: 0, time: 0, key: 4, partition: 8, fair: 12 }
+const ORDERS = ['any', 'key', 'partition', 'fair'] as const
+
 const leaseFlags = u8.map<LeaseFlags>(
   (byte) => ({
     lookupOnly: (byte & BIT.lookupOnly) !== 0,
     skipDeleted: (byte & BIT.skipDeleted) !== 0,
-    order: (byte & BIT.key) !== 0 ? 'key' : (byte & BIT.partition) !== 0 ? 'partition' : 'any',
+    order: ORDERS[(byte & BIT.order) >> 2]!,
     hasOthers: (byte & BIT.hasOthers) !== 0,
     ...((byte & BIT.readsDetails) === 0 && { isLegacy: true }),
     ...((byte & BIT.parksDead) !== 0 && { parksDead: true }),
@@ -65,20 +66,52 @@ const leaseFlags = u8.map<LeaseFlags>(
   ({ lookupOnly, skipDeleted, order, hasOthers, isLegacy, parksDead, defersLast }) =>
     (lookupOnly ? BIT.lookupOnly : 0) |
     (skipDeleted ? BIT.skipDeleted : 0) |
-    (order === 'key' || order === 'partition' ? BIT[order] : 0) |
+    ORDER_BITS[order] |
     (hasOthers ? BIT.hasOthers : 0) |
     (isLegacy === true ? 0 : BIT.readsDetails) |
     (parksDead === true ? BIT.parksDead : 0) |
     (defersLast === true ? BIT.defersLast : 0),
 )
 
+/** A rate is sent as its decimal digits. 0 means no limit. */
+const keyLimits = struct({ concurrency: u32, rate: text.map<number>(Number, String) }).map<KeyLimits>(
+  ({ concurrency, rate }) => ({
+    ...(concurrency > 0 && { keyConcurrency: concurrency }),
+    ...(rate > 0 && { keyRateLimit: rate }),
+  }),
+  ({ keyConcurrency = 0, keyRateLimit = 0 }) => ({ concurrency: keyConcurrency, rate: keyRateLimit }),
+)
+
+export interface LeaseExtras {
+  /** A final attempt is delivered alone only after an expired lease. Needs the feature `sharedLastAttempts`. */
+  readonly sharesLast?: boolean | undefined
+  /** Names the worker in the status of its jobs. Needs the feature `jobs`. */
+  readonly worker?: string | undefined
+  /** Set if the consumer has any, because the broker's metadata may be stale. */
+  readonly keyLimits?: KeyLimits | undefined
+}
+
+const workerName = text.map<string | undefined>(
+  (name) => (name === '' ? undefined : name),
+  (name) => name ?? '',
+)
+
+const leaseExtras = struct({
+  sharesLast: trailing(bool),
+  worker: trailing(workerName),
+  keyLimits: trailing(keyLimits),
+}).map<LeaseExtras>(
+  (extras) => extras,
+  ({ sharesLast = false, worker, keyLimits: limits }) => {
+    if (limits !== undefined) return { sharesLast, worker: worker ?? '', keyLimits: limits }
+    return sharesLast || worker !== undefined ? { sharesLast, worker } : {}
+  },
+)
+
 export const leaseRequest = merged(
   struct({ ...ATTEMPT, messagesMax: u32, bytesMax: u32, leaseMs: u32, deliveriesMax: u32 }),
   leaseFlags,
-  struct({
-    /** A final attempt is delivered alone only after an expired lease. Needs the feature `sharedLastAttempts`. */
-    sharesLast: trailingFlag,
-  }),
+  leaseExtras,
 )
 export type LeaseRequest = Decoded<typeof leaseRequest>
 

@@ -213,6 +213,16 @@ export const LEASE_RPCS = {
     request: leaseChosenRequest,
     response: leaseResponse,
   }),
+  /** Returns a consumer's keys with the most waiting messages. Each key is identified by the offset of one of its messages. */
+  KEY_BACKLOGS: partitionRpc({
+    method: 200,
+    retry: 'query',
+    request: struct({ consumerId: u32, countMax: u32 }),
+    response: struct({
+      keys: list(struct({ offset: natural, waiting: u32, active: u32 })),
+      uncounted: natural,
+    }),
+  }),
   /** Lists where a leader has messages to dead-letter, or dead letters that should no longer block. */
   FIND_DEAD: brokerRpc({ method: 42, retry: 'query', request: noBytes, response: json.array(deadBacklog) }),
   /** Leases only messages that have exhausted their attempts. Since version 0.4.0. */

@@ -162,7 +162,15 @@ export const COMMAND_SCHEMAS = {
     topic,
     groupName: named('group', toConsumerGroupName),
   }),
-  'alter-consumer': command(LEVELS.consumerChanges, { id: positive, topic, change: consumerChange }, ({ change }) => Math.max(ifSet(change.keyConcurrency ?? change.keyRateLimit, LEVELS.fairOrder), ifSet(change.resultRetentionMs, LEVELS.resultRetention))),
+  'alter-consumer': command(
+    LEVELS.consumerChanges,
+    { id: positive, topic, change: consumerChange },
+    ({ change }) =>
+      Math.max(
+        ifSet(change.keyConcurrency ?? change.keyRateLimit, LEVELS.fairOrder),
+        ifSet(change.resultRetentionMs, LEVELS.resultRetention),
+      ),
+  ),
   'pause-consumer': command(LEVELS.pausedConsumers, { id: positive, topic, isPaused: isTrue }),
   'note-member-host': command(LEVELS.clientHosts, { id: positive, host: text }),
   deregister: command(LEVELS.deregistration, { actor: oneOf(CLIENT_TYPES), id: positive, topic }),

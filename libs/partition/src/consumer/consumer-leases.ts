@@ -1,4 +1,5 @@
-import type { LeaseIndex } from './lease-index.js'
+import { fairKeyOf } from './fair-keys.js'
+import type { KeyedLeases, LeaseIndex } from './lease-index.js'
 import type { LeasedMessages } from './lease-operation.js'
 import { LeaseTable } from './lease-table.js'
 import { countOf, type DeliveryHistory, historyOf, isExpired, type Lease, type LeaseRange } from './lease.js'
@@ -72,6 +73,10 @@ export class ConsumerLeases {
     return this.#index.counts
   }
 
+  get keyed(): KeyedLeases {
+    return this.#index
+  }
+
   /** How many more new messages the consumer may lease or set aside. */
   get room(): number {
     const { ready, leased, blocked, parked, bytes, 'backing-off': backingOff } = this.counts
@@ -94,6 +99,11 @@ export class ConsumerLeases {
     const from = Math.max(this.cursor, start)
     const to = this.cursor + this.room
     return from < to ? { from, to, earlier: undefined } : { from: Infinity, to: Infinity, earlier: undefined }
+  }
+
+  /** Returns a due redelivery that belongs to no key, because it was first delivered before its group had a limit per key. */
+  nextUnkeyed(): Lease | undefined {
+    return this.#index.nextUnkeyed(this.#parts.logStart)
   }
 
   /** Returns the next messages that are due for the dead-letter topic and are not being moved there yet. */
@@ -123,11 +133,18 @@ export class ConsumerLeases {
 
   /**
    * Returns `undefined` if the message is finished or not reached yet.
-   * @param key the key's hash, for a consumer that is ordered by key
+   * @param key the hash of the message's key, which a consumer in key or fair order needs
    */
   find(offset: number, key: number | undefined): Lease | undefined {
     const [lease] = this.#index.within(offset, offset + 1)
-    if (lease !== undefined || key === undefined) return lease
+    if (lease !== undefined) return lease
+    return (
+      this.#blockedAt(offset, fairKeyOf(key)) ??
+      (key === undefined ? undefined : this.#blockedAt(offset, key))
+    )
+  }
+
+  #blockedAt(offset: number, key: number): Lease | undefined {
     const earlier = this.#index.lastOfKey(key, offset)
     return earlier?.state === 'blocked' && earlier.offsets.includes(offset) ? earlier : undefined
   }
@@ -195,6 +212,10 @@ export class ConsumerLeases {
 /** True if the message has used up its attempts, or a worker rejected it. */
 export function isDead(history: DeliveryHistory | undefined, deliveriesMax: number): boolean {
   return history !== undefined && (history.isDead === true || history.deliveries >= deliveriesMax)
+}
+
+export function availableOf(lease: Lease): Available {
+  return { from: lease.from, to: endOf(lease), earlier: historyOf(lease) }
 }
 
 function endOf(lease: Lease): number {

@@ -1,4 +1,7 @@
 import sortedBTree from 'sorted-btree'
+import { ChangedKeys } from './changed-keys.js'
+import { FairIndex } from './fair-index.js'
+import { isFairKey } from './fair-keys.js'
 import { afterExpiry, countOf, isExpired, type Lease, type LeaseRange, NO_REQUEST, sizeOf } from './lease.js'
 
 const BTree = sortedBTree.default
@@ -36,6 +39,19 @@ function probe(state: LeaseRange['state'], from: number, key: number, requestId 
   return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: NEVER, key }
 }
 
+/** The queries with which a leader chooses among keys. */
+export type KeyedLeases = Pick<
+  LeaseIndex,
+  | 'activeCount'
+  | 'activeOf'
+  | 'changedKeys'
+  | 'failed'
+  | 'hasFairKeys'
+  | 'isAvailable'
+  | 'nextOfKey'
+  | 'within'
+>
+
 /**
  * Indexes the leases of one consumer in one partition. Every lookup and change takes logarithmic time, and a copy takes
  * constant time.
@@ -43,8 +59,11 @@ function probe(state: LeaseRange['state'], from: number, key: number, requestId 
  * Messages can be delivered unless they are dead letters (`parked`) or wait for an earlier message with the same key.
  * Deliverable messages are `waiting` until their lease or backoff expires, and `available` afterwards. That split
  * depends on the clock and is not replicated, so applying a Raft log entry must never depend on it.
+ *
+ * The messages of a fair key never wait for each other. Its blocked lists are reached only through `nextOfKey`.
  */
 export class LeaseIndex {
+  readonly changedKeys: ChangedKeys
   readonly #all: Tree<number, Lease>
   readonly #keyed: Sorted<Lease>
   readonly #leased: Sorted<LeaseRange>
@@ -56,8 +75,11 @@ export class LeaseIndex {
   #multiKeyed: readonly LeaseRange[] = []
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
   #advancedTo: number
+  #fair: FairIndex | undefined
+  #unkeyedAvailableCount = 0
 
   constructor(source?: LeaseIndex) {
+    this.changedKeys = source?.changedKeys ?? new ChangedKeys()
     if (source === undefined) {
       this.#all = new BTree(undefined, byOffset)
       this.#keyed = new BTree(undefined, byKey)
@@ -78,6 +100,8 @@ export class LeaseIndex {
     this.#multiKeyed = source.#multiKeyed
     this.#counts = { ...source.#counts }
     this.#advancedTo = source.#advancedTo
+    this.#fair = source.#fair && new FairIndex(source.#fair)
+    this.#unkeyedAvailableCount = source.#unkeyedAvailableCount
   }
 
   /** `untried` counts the messages that have had no attempt and are not postponed. `bytes` is an estimate. */
@@ -141,6 +165,38 @@ export class LeaseIndex {
     return last?.key === key && last.state !== 'leased' ? last : undefined
   }
 
+  /** Whether any blocked list has a fair key. Those sort last. */
+  get hasFairKeys(): boolean {
+    return isFairKey(this.#keyed.maxKey()?.key)
+  }
+
+  /** The number of unexpired leases with a fair key. */
+  get activeCount(): number {
+    return this.#fair?.activeCount ?? 0
+  }
+
+  activeOf(key: number): number {
+    return this.#fair?.activeOf(key) ?? 0
+  }
+
+  /** Iterates over a key's deliverable messages: redeliveries first, and then the blocked lists. */
+  nextOfKey(key: number, previous?: Lease): Lease | undefined {
+    if (!isFairKey(key)) {
+      const first = previous === undefined ? this.#firstOfKey(key) : undefined
+      return first !== undefined && this.isAvailable(first) ? first : undefined
+    }
+    if (previous?.state !== 'blocked')
+      return this.#fair?.dueAfter(key, previous?.from ?? -1) ?? this.#firstOfKey(key)
+    const next = this.#keyed.nextHigherKey(previous)
+    return next?.key === key ? next : undefined
+  }
+
+  nextUnkeyed(offset: number): Lease | undefined {
+    if (this.#unkeyedAvailableCount === 0) return undefined
+    for (const lease of this.#available.values(offset)) if (lease.key === undefined) return lease
+    return undefined
+  }
+
   /** Makes the messages whose lease or backoff has expired by `now` available for redelivery. */
   advance(now: number): void {
     // A new leader's clock may be behind the one that this replica used in an earlier term.
@@ -148,13 +204,15 @@ export class LeaseIndex {
       for (const lease of this.#available.valuesArray()) {
         this.#unschedule(lease)
         this.#schedule(lease)
+        this.changedKeys.add(lease.key)
       }
     this.#advancedTo = now
     for (let count = 0; count < ADVANCED_MAX && !this.#waiting.isEmpty; count++) {
       const first = this.#waiting.minKey()!
       const lease = first.until <= now ? first : this.#waiting.maxKey()!
       if (!isExpired(lease.until, now)) return
-      this.#waiting.delete(lease)
+      this.#stopWaiting(lease)
+      this.changedKeys.add(lease.key)
       this.#makeAvailable(lease)
     }
   }
@@ -185,7 +243,14 @@ export class LeaseIndex {
     this.#count(lease, 1)
     if (lease.state === 'leased') this.#leased.set(lease, undefined)
     if (lease.state === 'leased' && lease.keys !== undefined) this.#multiKeyed = [...this.#multiKeyed, lease]
-    if (lease.key !== undefined) {
+    this.changedKeys.add(lease.key)
+    if (isFairKey(lease.key)) {
+      this.#fair ??= new FairIndex()
+      if (lease.state === 'blocked') {
+        this.#keyed.set(lease, undefined)
+        return
+      }
+    } else if (lease.key !== undefined) {
       const first = this.#firstOfKey(lease.key)
       this.#keyed.set(lease, undefined)
       if (first !== undefined && byKey(first, lease) < 0) return
@@ -200,8 +265,11 @@ export class LeaseIndex {
     if (lease.state === 'leased') this.#leased.delete(lease)
     if (lease.state === 'leased' && lease.keys !== undefined)
       this.#multiKeyed = this.#multiKeyed.filter((other) => other !== lease)
-    this.#unschedule(lease)
-    if (lease.key === undefined) return
+    this.changedKeys.add(lease.key)
+    const isFair = isFairKey(lease.key)
+    if (isFair && lease.state === 'blocked') this.#keyed.delete(lease)
+    else this.#unschedule(lease)
+    if (lease.key === undefined || isFair) return
     this.#keyed.delete(lease)
     const first = this.#firstOfKey(lease.key)
     if (first !== undefined && byKey(lease, first) < 0) this.#schedule(first)
@@ -209,17 +277,36 @@ export class LeaseIndex {
 
   #schedule(lease: Lease): void {
     if (lease.state === 'blocked' || lease.state === 'ready') this.#makeAvailable(lease)
-    else if (lease.state !== 'parked') this.#waiting.set(lease, undefined)
+    else if (lease.state !== 'parked') {
+      this.#waiting.set(lease, undefined)
+      this.#fairIndexOf(lease)?.countActive(lease, 1)
+    }
+  }
+
+  #stopWaiting(lease: LeaseRange): void {
+    if (this.#waiting.delete(lease)) this.#fairIndexOf(lease)?.countActive(lease, -1)
+  }
+
+  #fairIndexOf({ key }: LeaseRange): FairIndex | undefined {
+    return isFairKey(key) ? this.#fair : undefined
   }
 
   #makeAvailable(lease: Lease): void {
     this.#available.set(lease.from, lease)
-    if (lease.state !== 'blocked' && attemptsOf(lease) > 0) this.#failed.set(lease, undefined)
+    if (lease.state === 'blocked') return
+    if (attemptsOf(lease) > 0) this.#failed.set(lease, undefined)
+    if (lease.key === undefined) this.#unkeyedAvailableCount++
+    this.#fairIndexOf(lease)?.addDue(lease)
   }
 
   #unschedule(lease: Lease): void {
     const wasAvailable = this.#available.delete(lease.from)
-    if (lease.state !== 'blocked') (wasAvailable ? this.#failed : this.#waiting).delete(lease)
+    if (lease.state === 'blocked') return
+    if (wasAvailable) {
+      this.#failed.delete(lease)
+      if (lease.key === undefined) this.#unkeyedAvailableCount--
+      this.#fairIndexOf(lease)?.removeDue(lease)
+    } else this.#stopWaiting(lease)
   }
 
   #count(lease: Lease, sign: 1 | -1): void {

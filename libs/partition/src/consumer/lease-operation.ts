@@ -44,6 +44,8 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly key?: number
       /** In place of `key`, for several new messages. All are different. */
       readonly keys?: readonly number[]
+      /** Leases only these blocked messages of [from, to), in ascending order. They are the oldest of their keys. */
+      readonly offsets?: readonly number[]
       /** Set if the lease is for moving the messages to the dead-letter topic, which does not count as an attempt. */
       readonly isDead?: true
       /** Only for a redelivery. */

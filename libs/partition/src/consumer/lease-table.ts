@@ -103,8 +103,9 @@ export class LeaseTable {
 
   /** Returns false, without a change, if any of the messages is not in the table. */
   leaseAgain(operation: LeaseOf): boolean {
-    const { from, to } = operation
+    const { from, to, offsets } = operation
     this.#splitByKey()
+    if (offsets !== undefined) return this.#leaseBlocked(offsets, operation)
     const found = this.#index.within(from, to)
     const [first] = found
     if (first?.state === 'blocked') {
@@ -117,6 +118,38 @@ export class LeaseTable {
     const count = ranges.reduce((sum, range) => sum + Math.min(range.to, to) - Math.max(range.from, from), 0)
     if (count !== to - from) return false
     for (const range of ranges) this.add(leased(afterExpiry(this.#cutOut(range, from, to)), operation))
+    return true
+  }
+
+  #leaseBlocked(offsets: readonly number[], { requestId, attempt, at, until }: LeaseOf): boolean {
+    const left = new Set(offsets)
+    const taken = []
+    for (const offset of left) {
+      const list = this.#index.at(offset)
+      if (list?.state !== 'blocked') return false
+      let count = 1
+      while (count < list.offsets.length && left.delete(list.offsets[count]!)) count++
+      taken.push({ list, count })
+    }
+    const deliveredAt = [at]
+    for (const { list, count } of taken) {
+      const { key } = list
+      this.#keepBlocked(list, list.offsets.slice(count))
+      for (let i = 0; i < count; i++) {
+        const from = list.offsets[i]!
+        this.add({
+          state: 'leased',
+          from,
+          to: from + 1,
+          requestId,
+          until,
+          deliveries: 1,
+          deliveredAt,
+          key,
+          attempt,
+        })
+      }
+    }
     return true
   }
 
@@ -271,7 +304,7 @@ export class LeaseTable {
 
   #keepBlocked(lease: Lease & { readonly state: 'blocked' }, offsets: readonly number[]): void {
     this.#remove(lease)
-    if (offsets.length > 0) this.add({ ...lease, from: offsets[0]!, offsets })
+    if (offsets.length > 0) this.add({ state: 'blocked', from: offsets[0]!, key: lease.key, offsets })
   }
 
   #remove(lease: Lease): void {

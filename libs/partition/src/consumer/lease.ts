@@ -59,7 +59,7 @@ export interface LeaseRange extends DeliveryHistory {
   readonly attempt?: number
   /** When the lease or backoff expires on the leader's clock, in milliseconds since the epoch. 0 in other states. */
   readonly until: number
-  /** The hash of the message's key, for a consumer that is ordered by key. Such a range has exactly one message. */
+  /** The hash of the message's key, in key order, or its fair key. Such a range has exactly one message. */
   readonly key?: number
   /**
    * In place of `key`, for new messages that were leased together: the hash of each one's key. The hashes are all
@@ -70,7 +70,7 @@ export interface LeaseRange extends DeliveryHistory {
 }
 
 /**
- * Undelivered messages that wait for an earlier message with the same key. Only the offset of each is stored, so even a
+ * Undelivered messages that wait for an earlier message with the same key, or for their key's turn. Only the offset of each is stored, so even a
  * long backlog takes little memory.
  */
 interface BlockedMessages {

@@ -32,6 +32,7 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     19 isolation required  as 1
  *     20 isolation waived    as 1
  *     21 ack with an epoch   log epoch | messages
+ *     40 lease from lists    as 1 | count × distance from the previous offset, at first from `from`
  *
  * Every number is a varint, a request id is 16 bytes, and a string is its length and UTF-8.
  * `messages` is count × (request | from | to).
@@ -61,6 +62,7 @@ const Op = {
   LEASE_ISOLATION_REQUIRED: 19,
   LEASE_ISOLATION_WAIVED: 20,
   ACKNOWLEDGE_EPOCH: 21,
+  LEASE_OFFSETS: 40,
 } as const
 
 type Field = number | string | { readonly requestId: string }
@@ -110,6 +112,8 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
       if (isDead === true) return [Op.LEASE_DEAD, ...fields]
       if (isolation === 'required') return [Op.LEASE_ISOLATION_REQUIRED, ...fields]
       if (isolation === 'waived') return [Op.LEASE_ISOLATION_WAIVED, ...fields]
+      const gaps = operation.offsets?.map((offset, i, all) => offset - (all[i - 1] ?? from))
+      if (gaps !== undefined) return [Op.LEASE_OFFSETS, ...fields, gaps.length, ...gaps]
       if (keys !== undefined) return [Op.LEASE_KEYS, ...fields, ...keys]
       return key === undefined ? [Op.LEASE, ...fields] : [Op.LEASE_KEY, ...fields, key]
     }
@@ -190,6 +194,7 @@ function readOperation(reader: FieldReader): LeaseOperation {
     case Op.LEASE:
     case Op.LEASE_KEY:
     case Op.LEASE_KEYS:
+    case Op.LEASE_OFFSETS:
     case Op.LEASE_ISOLATION_REQUIRED:
     case Op.LEASE_ISOLATION_WAIVED:
     case Op.LEASE_DEAD: {
@@ -205,6 +210,7 @@ function readOperation(reader: FieldReader): LeaseOperation {
       if (op === Op.LEASE) return lease
       if (op === Op.LEASE_ISOLATION_REQUIRED) return { ...lease, isolation: 'required' }
       if (op === Op.LEASE_ISOLATION_WAIVED) return { ...lease, isolation: 'waived' }
+      if (op === Op.LEASE_OFFSETS) return { ...lease, offsets: readOffsets(reader, from) }
       if (op === Op.LEASE_KEYS) return { ...lease, keys: reader.list(() => reader.number(), to - from) }
       return op === Op.LEASE_KEY ? { ...lease, key: reader.number() } : { ...lease, isDead: true }
     }
@@ -267,8 +273,12 @@ function readOperation(reader: FieldReader): LeaseOperation {
 }
 
 function readBacklog(reader: FieldReader, from: number): KeyBacklog {
+  return { key: reader.number(), offsets: readOffsets(reader, from) }
+}
+
+function readOffsets(reader: FieldReader, from: number): readonly number[] {
   let offset = from
-  return { key: reader.number(), offsets: reader.list(() => (offset += reader.number())) }
+  return reader.list(() => (offset += reader.number()))
 }
 
 class FieldReader extends VarintReader {

@@ -6,7 +6,8 @@ type Room = Pick<LeaseRequest, 'messagesMax' | 'bytesMax'> &
   Partial<Pick<LeaseRequest, 'hasOthers' | 'lookupOnly'>>
 
 export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
-  const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = request.consumer.leases!
+  const terms = request.consumer.leases!
+  const { leaseMs, deliveriesMax, order = 'any', parksDead = false } = terms
   const { consumerId, requestId, attempt, skipDeleted } = identityOf(request)
   return {
     consumerId,
@@ -23,5 +24,6 @@ export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
     deliveriesMax,
     order,
     parksDead,
+    keyLimits: (terms.keyConcurrency ?? terms.keyRateLimit) === undefined ? undefined : terms,
   }
 }

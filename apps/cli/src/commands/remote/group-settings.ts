@@ -63,8 +63,16 @@ export function withGroupSettings(command: Command): Command {
       'maximum deliveries per second to all workers together; "none" removes the limit',
       parseRateLimit,
     )
-    .option('--key-concurrency <number>', 'in fair order, maximum messages of one key that are handled at once; "none" removes the limit', (text) => (text === 'none' ? 0 : parseWhole(text)))
-    .option('--key-rate-limit <number>', 'in fair or key order, maximum deliveries per second for each key; "none" removes the limit', parseRateLimit)
+    .option(
+      '--key-concurrency <number>',
+      'in fair order, maximum messages of one key that are handled at once; "none" removes the limit',
+      (text) => (text === 'none' ? 0 : parseWhole(text)),
+    )
+    .option(
+      '--key-rate-limit <number>',
+      'in fair or key order, maximum deliveries per second for each key; "none" removes the limit',
+      parseRateLimit,
+    )
     .option('--result-retention <time>', 'how long the outcome of a job is kept, such as 7d', parseDuration)
     .option(
       '--window <time>',

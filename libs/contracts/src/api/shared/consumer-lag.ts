@@ -10,7 +10,9 @@ const leaseCounts = {
   undelivered: LeaseCount('messages that no worker has attempted, including blocked ones.'),
   leased: LeaseCount('messages that are leased to workers.'),
   backing_off: LeaseCount('nacked messages that are waiting for a retry.'),
-  blocked: LeaseCount('messages that are waiting for an earlier message with the same key.'),
+  blocked: LeaseCount(
+    "messages that are waiting for an earlier message with the same key, or for their key's turn.",
+  ),
   parked: LeaseCount('dead letters that block their key or partition.'),
 }
 

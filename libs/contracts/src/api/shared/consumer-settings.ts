@@ -135,7 +135,9 @@ export function namedSettingsOf(values: ValuesOf<typeof consumerSettingFields>):
 }
 
 export const keyLimitFields = {
-  key_concurrency: Type.Optional(Count('Maximum number of leased messages for each key. Absent if there is no limit.')),
+  key_concurrency: Type.Optional(
+    Count('Maximum number of leased messages for each key. Absent if there is no limit.'),
+  ),
   key_rate_limit: Type.Optional(
     Type.Number({ description: 'Maximum deliveries per second for each key. Absent if there is no limit.' }),
   ),
@@ -158,7 +160,11 @@ export const EffectiveSettings = Strict(
       Type.Number({ description: 'Maximum deliveries per second. Absent if there is no limit.' }),
     ),
     ...keyLimitFields,
-    result_retention_ms: Type.Optional(Count('How long the outcome of a job is kept, in milliseconds. Absent if it is the default of one day.')),
+    result_retention_ms: Type.Optional(
+      Count(
+        'How long the outcome of a job is kept, in milliseconds. Absent if it is the default of one day.',
+      ),
+    ),
   },
   {
     description:

@@ -70,7 +70,7 @@ function explainTo(consumer: ConsumerRecord, offset: number, now: number): reado
     return [`${who} postponed the message until ${timeText(lease.until)}.`, ...pause]
   if (lease.deliveries === 0)
     return [
-      `${who} is waiting for the message: it was released unprocessed, or it is blocked by earlier messages with the same key.`,
+      `${who} is waiting for the message: it was released unprocessed, its key is waiting for a turn, or it is blocked by earlier messages with the same key.`,
       ...pause,
     ]
   const times = lease.deliveredAt.map(timeText).join(', ')

@@ -1,0 +1,162 @@
+import type { LeasedRange } from '@sluice/contracts'
+import type { KeyLimits, LeaseTerms } from '@sluice/domain'
+import { type ConsumerLeases, fairKeyOf, KeyRotation, ROTATING_KEYS_MAX } from '@sluice/partition'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { proposedLeases } from './consumer-state.js'
+import { KeyRuns } from './key-runs.js'
+import { gapsIn, type MessageRange, type PartitionReader } from './partition-reader.js'
+
+/** The limits of one filing operation. */
+const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 1024 * 1024, isWhole: true, withProposed: true }
+/** How long the limits in a lease request apply, and how soon a waiting request notices a raised limit. */
+const LIMITS_MS = 1000
+
+export interface KeyQueueParts {
+  readonly replica: PartitionReplica
+  readonly reader: PartitionReader
+  readonly consumerId: number
+  readonly isFair: boolean
+  /** From this broker's metadata, which may not have a new consumer yet. */
+  readonly terms: () => LeaseTerms | undefined
+}
+
+/**
+ * A leader's state for a consumer whose keys take turns, in one partition and Raft term. Such a consumer's messages are
+ * first filed: the cursor passes them, and their offsets join their keys' lists in the lease table.
+ */
+export class KeyQueue {
+  readonly rotation: KeyRotation
+  readonly #parts: KeyQueueParts
+  #requested: { readonly limits: KeyLimits; readonly until: number } | undefined
+  #catchingUp: Promise<void> | undefined
+
+  constructor(parts: KeyQueueParts) {
+    this.#parts = parts
+    this.rotation = new KeyRotation(parts.replica.projection().inheritedAt)
+  }
+
+  /** The stricter of this broker's and the read managers' limits, because either may have stale metadata. */
+  get limits(): KeyLimits {
+    const own: KeyLimits = this.#parts.terms() ?? {}
+    if (!this.isRequested) return own
+    const lower = (name: keyof KeyLimits): number =>
+      Math.min(own[name] ?? Infinity, this.#requested!.limits[name] ?? Infinity)
+    return { keyConcurrency: lower('keyConcurrency'), keyRateLimit: lower('keyRateLimit') }
+  }
+
+  /** Whether a lease request has recently brought limits. */
+  get isRequested(): boolean {
+    return this.#requested !== undefined && this.#parts.replica.appendTime < this.#requested.until
+  }
+
+  /** The time at which a waiting request must check again, even if no lease has changed or expired. */
+  get wakeAt(): number {
+    if (this.rotation.size === 0) return Infinity
+    return Math.min(this.rotation.nextPermitAt, this.#parts.replica.appendTime + LIMITS_MS)
+  }
+
+  requested(limits: KeyLimits): void {
+    this.#requested = { limits, until: this.#parts.replica.appendTime + LIMITS_MS }
+  }
+
+  /** Brings the rotation up to date, and returns the leases that it is based on. */
+  update(now = this.#parts.replica.appendTime): ConsumerLeases {
+    const leases = this.#parts.replica.projection().leases(this.#parts.consumerId, now)
+    this.rotation.update(leases.keyed, this.limits, now)
+    return leases
+  }
+
+  /** Whether a lease request may find a message. Files new messages first, so that those of a saturated key wake no worker. */
+  hasLeasable(): boolean {
+    // After a failure the messages are still unfiled, and the lease request reports the error.
+    this.file()?.catch(() => undefined)
+    if (this.unfiledCount > 0) return true
+    const leases = this.update()
+    return (
+      leases.nextUnkeyed() !== undefined ||
+      this.rotation.turns(leases.keyed, () => false).next().done !== true
+    )
+  }
+
+  /** The number of offsets that can be filed now. */
+  get unfiledCount(): number {
+    const { replica, consumerId } = this.#parts
+    if (this.rotation.size >= ROTATING_KEYS_MAX) return 0
+    const leases = proposedLeases(replica, consumerId)
+    const count = replica.projection().nextOffset - leases.cursor
+    return count <= 0 ? 0 : Math.min(count, leases.room)
+  }
+
+  /** Synchronously proposes to file the next messages, or else loads them. Returns `undefined` if there are none. */
+  file(): Promise<unknown> | undefined {
+    const { replica, reader, consumerId } = this.#parts
+    const count = this.unfiledCount
+    if (count === 0) return undefined
+    const from = proposedLeases(replica, consumerId).cursor
+    const { range, missing } = reader.peek(replica, from, { ...FILED_AT_ONCE, end: from + count })
+    if (range === undefined) return reader.load(replica, missing!)
+    const keys = Array.from(this.#offsetsByKey(range), ([key, offsets]) => ({ key, offsets }))
+    return replica.updateConsumer({ kind: 'block', consumerId, from, to: range.to, keys })
+  }
+
+  /** Files messages until fewer than `countMin` remain, so that no lease request has to file a backlog first. */
+  catchUp(countMin: number): Promise<void> {
+    return (this.#catchingUp ??= this.#fileAll(countMin).finally(() => (this.#catchingUp = undefined)))
+  }
+
+  /** Splits off the expired leases whose slots other messages have taken. Extending those would exceed the concurrency limit. */
+  admitExtensions(
+    messages: readonly LeasedRange[],
+  ): Record<'admitted' | 'displaced', readonly LeasedRange[]> {
+    const { keyConcurrency = Infinity } = this.limits
+    const { keyed } = proposedLeases(this.#parts.replica, this.#parts.consumerId)
+    const admitted: LeasedRange[] = []
+    const displaced: LeasedRange[] = []
+    const activeCounts = new Map<number, number>()
+    for (const { requestId, from, to } of messages) {
+      let next = from
+      for (const lease of keyed.within(from, to)) {
+        if (lease.state !== 'leased' || lease.requestId !== requestId) continue
+        if (lease.key === undefined || !keyed.isAvailable(lease)) continue
+        const active = (activeCounts.get(lease.key) ?? keyed.activeOf(lease.key)) + 1
+        activeCounts.set(lease.key, active)
+        if (active <= keyConcurrency) continue
+        if (next < lease.from) admitted.push({ requestId, from: next, to: lease.from })
+        displaced.push({ requestId, from: lease.from, to: lease.to })
+        next = lease.to
+      }
+      if (next < to) admitted.push({ requestId, from: next, to })
+    }
+    return { admitted, displaced }
+  }
+
+  async #fileAll(countMin: number): Promise<void> {
+    const { replica, terms } = this.#parts
+    const projection = replica.projection()
+    // The caller may be applying log entries, and must not propose any meanwhile.
+    await Promise.resolve()
+    while (replica.projection() === projection && terms() !== undefined && this.unfiledCount >= countMin) {
+      const filed = this.file()
+      this.update()
+      await filed
+    }
+  }
+
+  /** Leaves out the offsets that compaction has removed, which finishes them. */
+  #offsetsByKey(range: MessageRange): ReadonlyMap<number, readonly number[]> {
+    const hashes = new KeyRuns(range)
+    const byKey = new Map<number, number[]>()
+    let offset = range.from
+    for (const gap of [...gapsIn(range), { from: range.to, to: range.to }]) {
+      for (; offset < gap.from; offset++) {
+        const hash = hashes.keyAt(offset)
+        const key = this.#parts.isFair || hash === undefined ? fairKeyOf(hash) : hash
+        const offsets = byKey.get(key)
+        if (offsets === undefined) byKey.set(key, [offset])
+        else offsets.push(offset)
+      }
+      offset = gap.to
+    }
+    return byKey
+  }
+}

@@ -1,0 +1,83 @@
+import type { LeaseRequest } from '@sluice/contracts'
+import type { LeaseTerms } from '@sluice/domain'
+import type { LeaderProjection } from '@sluice/partition'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { proposedLeases } from './consumer-state.js'
+import { KeyQueue } from './key-queue.js'
+import type { PartitionReader } from './partition-reader.js'
+
+/** Fewer new messages are left to the next lease request, which files them in the log entry of its lease. */
+const FILED_AHEAD_MIN = 256
+
+export type TermsOf = (consumerId: number) => LeaseTerms | undefined
+type Asker = Pick<LeaseRequest, 'consumerId'> & Partial<Pick<LeaseRequest, 'order' | 'keyLimits'>>
+
+/** The key queues of the partitions that a broker leads. They end with the Raft term. */
+export class KeyQueues {
+  readonly #reader: PartitionReader
+  readonly #termsOf: TermsOf
+  readonly #byTerm = new WeakMap<LeaderProjection, Map<number, KeyQueue>>()
+
+  constructor(reader: PartitionReader, termsOf: TermsOf) {
+    this.#reader = reader
+    this.#termsOf = termsOf
+  }
+
+  /**
+   * Returns `undefined` unless the consumer has fair order or a rate limit per key.
+   * @throws BrokerError NOT_LEADER
+   */
+  of(replica: PartitionReplica, asker: Asker): KeyQueue | undefined {
+    const known = this.#byTerm.get(replica.projection())?.get(asker.consumerId)
+    const queue = known ?? (this.#isNeeded(replica, asker) ? this.#open(replica, asker) : undefined)
+    if (asker.keyLimits !== undefined) queue?.requested(asker.keyLimits)
+    return queue
+  }
+
+  /** Resumes filing after a failover or a seek, and frees the queues and permits that are no longer needed. */
+  maintain(replica: PartitionReplica): void {
+    if (!replica.isLeading) return
+    for (const consumerId of replica.consumers.leasingIds()) this.of(replica, { consumerId })
+    const queues = this.#byTerm.get(replica.projection())
+    if (queues === undefined) return
+    for (const [consumerId, queue] of queues)
+      if (queue.isRequested || this.#isNeeded(replica, { consumerId })) {
+        queue.update()
+        fileAhead(queue)
+      } else queues.delete(consumerId)
+  }
+
+  #isNeeded(replica: PartitionReplica, asker: Asker): boolean {
+    const terms = this.#termsOf(asker.consumerId)
+    const order = terms?.order ?? asker.order
+    if (order !== 'key') return order === 'fair'
+    if ((terms?.keyRateLimit ?? asker.keyLimits) !== undefined) return true
+    // Messages without a key stay filed under a fair key when the rate limit is removed.
+    return proposedLeases(replica, asker.consumerId).keyed.hasFairKeys
+  }
+
+  #open(replica: PartitionReplica, { consumerId, order }: Asker): KeyQueue {
+    const terms = (): LeaseTerms | undefined => this.#termsOf(consumerId)
+    const isFair = (terms()?.order ?? order) === 'fair'
+    const queue = new KeyQueue({ replica, reader: this.#reader, consumerId, isFair, terms })
+    const queues = this.#byTerm.get(replica.projection()) ?? this.#watch(replica)
+    queues.set(consumerId, queue)
+    return queue
+  }
+
+  #watch(replica: PartitionReplica): Map<number, KeyQueue> {
+    const projection = replica.projection()
+    const queues = new Map<number, KeyQueue>()
+    this.#byTerm.set(projection, queues)
+    const stop = replica.onAdvance(() => {
+      if (replica.isLeading && replica.projection() === projection) queues.forEach(fileAhead)
+      else stop()
+    })
+    return queues
+  }
+}
+
+function fileAhead(queue: KeyQueue): void {
+  // `maintain` retries after a failure, and lease requests report it.
+  if (queue.unfiledCount >= FILED_AHEAD_MIN) queue.catchUp(FILED_AHEAD_MIN).catch(() => undefined)
+}

@@ -1,0 +1,181 @@
+import type { LeaseRequest } from '@sluice/contracts'
+import { type Available, availableOf, type ConsumerLeases, type Lease, type Turn } from '@sluice/partition'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { confirmConsumer } from './consumer-state.js'
+import type { KeyQueue } from './key-queue.js'
+import { lastAttemptOf } from './last-attempts.js'
+import type { Step } from './lease-step.js'
+import type { LeasedMessages } from './leased-messages.js'
+import type { MessageRange, PartitionReader } from './partition-reader.js'
+
+/** How often one request waits for filing. It then chooses among the keys that are known so far. */
+const FILINGS_MAX = 16
+/** Messages per lease operation. */
+const TURNS_MAX = 1000
+/** Keys read from distant offsets, so a request loads several pages at once. After these rounds it returns what it has. */
+const LOADS = { atOnce: 8, roundsMax: 4 } as const
+/** How many lease operations of one request may find only offsets that compaction has removed. */
+const EMPTY_LEASES_MAX = 100
+
+export interface TurnPassParts {
+  readonly replica: PartitionReplica
+  readonly reader: PartitionReader
+  readonly queue: KeyQueue
+  readonly request: LeaseRequest
+  readonly leased: LeasedMessages
+  /** Leases messages that were delivered before, with the rules for last attempts and dead letters. */
+  readonly redeliver: (messages: Available, leases: ConsumerLeases, now: number) => Step
+}
+
+/** Consecutive offsets. `rank` is the position of the earliest turn among them. */
+interface Run {
+  readonly from: number
+  to: number
+  rank: number
+}
+
+/** The steps of a lease request whose consumer's keys take turns. */
+export class TurnPass {
+  readonly #parts: TurnPassParts
+  /** The offsets of the redeliveries that this request has leased or deferred. */
+  readonly #tried = new Set<number>()
+  #filings = 0
+  #loadRounds = 0
+  #emptyLeases = 0
+
+  constructor(parts: TurnPassParts) {
+    this.#parts = parts
+  }
+
+  step(now: number): Step {
+    const { queue, request, leased, redeliver } = this.#parts
+    if (leased.liveCount >= request.messagesMax) return 'done'
+    const filed = leased.count === 0 && this.#filings < FILINGS_MAX ? queue.file() : undefined
+    if (filed !== undefined && queue.unfiledCount > 0) {
+      this.#filings++
+      return filed.then(() => 'continue')
+    }
+    // The lease, or the confirmation that there is none, follows it in the log and fails with it.
+    filed?.catch(() => undefined)
+    const leases = queue.update(now)
+    const dead = leases.nextDead(request.deliveriesMax)
+    if (dead !== undefined) return redeliver(dead, leases, now)
+    const outOfTurn = leases.nextUnkeyed() ?? this.#isolated(leases)
+    if (outOfTurn !== undefined && !this.#tried.has(outOfTurn.from))
+      return this.#redeliver(outOfTurn, leases, now)
+    const turns: Turn[] = []
+    const countMax = Math.min(request.messagesMax - leased.liveCount, TURNS_MAX)
+    for (const turn of queue.rotation.turns(leases.keyed, (lease) => this.#isSkipped(lease))) {
+      if (turn.lease.state !== 'blocked' && turns.length === 0)
+        return this.#redeliver(turn.lease, leases, now)
+      if (turn.lease.state !== 'blocked' || turns.push(turn) === countMax) break
+    }
+    return turns.length > 0 ? this.#leaseFiled(turns, leases, now) : this.#end()
+  }
+
+  #isSkipped({ from }: Lease): boolean {
+    return this.#tried.has(from) || from < this.#parts.replica.projection().logStart
+  }
+
+  /** An idle worker may have drained for a last attempt that must run alone, so it receives that out of turn. */
+  #isolated(leases: ConsumerLeases): Lease | undefined {
+    const { replica, queue, request, leased } = this.#parts
+    if (request.hasOthers || leased.count > 0) return undefined
+    let count = 0
+    for (const lease of leases.keyed.failed()) {
+      const attempt = lastAttemptOf(replica, request, availableOf(lease).earlier)
+      if (attempt === undefined || ++count > TURNS_MAX) break
+      if (attempt === 'alone' && !this.#isSkipped(lease) && queue.rotation.allows(lease.key!)) return lease
+    }
+    return undefined
+  }
+
+  #redeliver(lease: Lease, leases: ConsumerLeases, now: number): Step {
+    const { queue, leased, redeliver } = this.#parts
+    const countBefore = leased.liveCount
+    const step = redeliver(availableOf(lease), leases, now)
+    if (typeof step === 'string') this.#tried.add(lease.from)
+    if (leased.liveCount > countBefore && lease.key !== undefined)
+      queue.rotation.served(lease.key, leases.keyed)
+    return step
+  }
+
+  /** Leases as long a prefix of the turns as is in memory and fits into the response. */
+  #leaseFiled(turns: readonly Turn[], leases: ConsumerLeases, now: number): Step {
+    const { replica, reader, request, leased } = this.#parts
+    const runs = runsOf(turns)
+    const ranges: MessageRange[] = []
+    const batches = new Set<Uint8Array>()
+    let bytesLeft = request.bytesMax - leased.bytes
+    for (const { from, to, rank } of runs) {
+      const bounds = { messagesMax: to - from, bytesMax: bytesLeft, end: to, withProposed: true }
+      const { range, missing } = reader.peek(replica, from, bounds)
+      const isOnly = turns.length === 1 && leased.count === 0
+      if (missing !== undefined && (isOnly || this.#loadRounds < LOADS.roundsMax))
+        return this.#load(runs.slice(ranges.length))
+      for (const batch of range?.batches ?? []) {
+        if (!batches.has(batch)) bytesLeft -= batch.length
+        batches.add(batch)
+      }
+      if (range?.to === to && (bytesLeft >= 0 || isOnly)) ranges.push(range)
+      else if (turns.length === 1) return 'done'
+      else return this.#leaseFiled(turns.slice(0, rank > 0 ? rank : turns.length >> 1), leases, now)
+    }
+    return this.#lease(turns, ranges, leases, now)
+  }
+
+  #lease(turns: readonly Turn[], ranges: readonly MessageRange[], leases: ConsumerLeases, now: number): Step {
+    const { queue, leased } = this.#parts
+    const countBefore = leased.count
+    const gaps = leased.leaseFiled(ranges, now)
+    for (const { key, offset } of turns)
+      if (!gaps.some(({ from, to }) => from <= offset && offset < to))
+        queue.rotation.served(key, leases.keyed)
+    if (leased.count > countBefore) return 'continue'
+    if (++this.#emptyLeases < EMPTY_LEASES_MAX) return leased.committed().then(() => 'continue')
+    leased.hasMore = leased.count === 0
+    return 'done'
+  }
+
+  async #load(runs: readonly Run[]): Promise<'continue'> {
+    const { replica, reader, request } = this.#parts
+    const loads: Promise<void>[] = []
+    this.#loadRounds++
+    for (const { from, to } of runs) {
+      const bounds = {
+        messagesMax: to - from,
+        bytesMax: request.bytesMax,
+        end: to,
+        isWhole: true,
+        withProposed: true,
+      }
+      const { missing } = reader.peek(replica, from, bounds)
+      if (missing !== undefined && loads.push(reader.load(replica, missing)) === LOADS.atOnce) break
+    }
+    await Promise.all(loads)
+    return 'continue'
+  }
+
+  #end(): Step {
+    const { replica, queue, request, leased } = this.#parts
+    if (leased.count > 0 || leased.lastWaits) return 'done'
+    leased.hasMore = queue.unfiledCount > 0
+    // No message was available once the operations in flight, which this waits for, were committed.
+    return leased.hasMore ? 'done' : confirmConsumer(replica, request.consumerId).then(() => 'done')
+  }
+}
+
+/** Sorted by rank, so that all turns before a run's rank are in earlier runs. */
+function runsOf(turns: readonly Turn[]): readonly Run[] {
+  const runs: Run[] = []
+  const singles = turns.map(({ offset }, rank) => ({ from: offset, to: offset + 1, rank }))
+  for (const single of singles.sort((a, b) => a.from - b.from)) {
+    const last = runs.at(-1)
+    if (last?.to !== single.from) runs.push(single)
+    else {
+      last.to = single.to
+      last.rank = Math.min(last.rank, single.rank)
+    }
+  }
+  return runs.sort((a, b) => a.rank - b.rank)
+}

@@ -1,0 +1,21 @@
+/** Above this, the reader has probably lost its leadership, and recording stops. */
+const KEYS_MAX = 100_000
+
+/** Records for one reader which keys' leases have changed. All copies of a lease index share one. */
+export class ChangedKeys {
+  #reader: symbol | undefined
+  #keys: Set<number> | undefined
+
+  add(key: number | undefined): void {
+    if (this.#keys === undefined || key === undefined) return
+    if (this.#keys.add(key).size > KEYS_MAX) this.#keys = undefined
+  }
+
+  /** Returns the changes since the reader's previous call, or `undefined` if any key may have changed. */
+  take(reader: symbol): ReadonlySet<number> | undefined {
+    const keys = reader === this.#reader ? this.#keys : undefined
+    this.#reader = reader
+    if (keys?.size !== 0) this.#keys = new Set()
+    return keys
+  }
+}

@@ -1,0 +1,27 @@
+/*
+ * A lease's `key` is a 32-bit hash if the messages of that key are delivered one at a time. A fair key is a larger number,
+ * and its messages do not wait for each other. Log entries and stored leases therefore need no record of a consumer's order.
+ */
+import type { LeaseTerms } from '@sluice/domain'
+
+const FAIR_KEY_MIN = 2 ** 32
+/** All messages without a key share it. */
+const NO_KEY = 2 ** 33
+
+export function isFairKey(key: number | undefined): boolean {
+  return key !== undefined && key >= FAIR_KEY_MIN
+}
+
+export function fairKeyOf(hash: number | undefined): number {
+  return hash === undefined ? NO_KEY : FAIR_KEY_MIN + hash
+}
+
+/** Returns the `key` of a message's lease, given the hash of the message's key. */
+export function leaseKeyOf(
+  { order, keyRateLimit }: Pick<LeaseTerms, 'order' | 'keyRateLimit'>,
+  hash: number | undefined,
+): number | undefined {
+  if (order === 'fair') return fairKeyOf(hash)
+  if (order !== 'key') return undefined
+  return keyRateLimit === undefined ? hash : (hash ?? NO_KEY)
+}

@@ -131,7 +131,7 @@ describe('a delayed message', () => {
     [{ delay_ms: 1, deliver_at: 0 }, 'cannot be combined with delay_ms'],
     [{ schedule_id: 'x' }, 'schedule_id needs delay_ms or deliver_at'],
     [{ delay_ms: 1, schedule_id: 'a\nb' }, 'without control characters'],
-    [{ delay_ms: 1, dedup_key: 'x' }, 'Use schedule_id'],
+    [{ delay_ms: 1, dedup_key: 'x', schedule_id: 'x' }, 'cannot be combined with schedule_id'],
     [{ delay_ms: 1, partition: 2 }, 'can go only to the 1 partitions'],
   ])('with %j fails its whole request', async (fields, text) => {
     const body = {

@@ -130,7 +130,13 @@ describe('the outbox', () => {
       )
     expect(() => sluice.outbox(transaction)).toThrow('must be a connection pool')
     await transaction.query('BEGIN')
-    for (const options of [{ dedupKey: 'x' }, { headers: { h: '\0' } }, { key: '\ud83d' }, { delayMs: 1e11 }])
+    for (const options of [
+      { id: 'x' },
+      { dedupKey: '\0' },
+      { headers: { h: '\0' } },
+      { key: '\ud83d' },
+      { delayMs: 1e11 },
+    ])
       await expect(sluice.publish('t', 'v', { ...options, transaction })).rejects.toMatchObject({
         code: 'INVALID_MESSAGE',
       })

@@ -174,6 +174,7 @@ const TABLES = [
   'producer_sequences',
   'fenced_keys',
   'dedup_keys',
+  'held_keys',
   'source_positions',
 ]
 

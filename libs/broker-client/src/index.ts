@@ -9,6 +9,7 @@ export { NodeCalls, type NodeInfo } from './node-calls.js'
 export { type PartitionClient, partitionClient } from './partition-client.js'
 export { PartitionLeaders } from './partition-leaders.js'
 export { SharedRun } from './shared-run.js'
+export { sendSourceBatch } from './source-batch.js'
 export { topicNotFound } from './topic-names.js'
 export { type ManagerConfig, type ManagerKind, readManagerConfig } from './manager/manager-config.js'
 export {

@@ -26,6 +26,7 @@ import { type Metadata, openMetadata, openMetadataGroup } from './metadata/open-
 import { handOver } from './placement/hand-over.js'
 import { openPlacement, type Placement } from './placement/open-placement.js'
 import { openPartitions, type Partitions } from './replica/open-partitions.js'
+import { bindNewGroups } from './replica/keyed-jobs.js'
 import { replicaRulesOf } from './replica/replica-rules.js'
 import { BrokerCalls } from './rpc/broker-calls.js'
 import { SqlCalls } from './rpc/sql-calls.js'
@@ -63,6 +64,7 @@ export class ClusterMember {
     const partitions = openPartitions({
       ...parts,
       rulesOf: (name) => replicaRulesOf(source.state, name),
+      metadata: () => source.state,
       dedupWindowMsOf: (name) => {
         const topic = source.state.topic(name)
         return topic === undefined ? undefined : dedupWindowMsOf(topic.settings)
@@ -77,6 +79,7 @@ export class ClusterMember {
       })
     const metadata = openMetadata({ ...parts, loaded, peers, status })
     const { source, firstRefresh } = metadata
+    source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
     const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp })

@@ -10,7 +10,7 @@ import {
 } from '@sluice/domain'
 import { delay, invariant, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
-import { FEATURES, type PartitionInfo, topicRulesOf } from '@sluice/metadata'
+import { MetadataState, FEATURES, type PartitionInfo, topicRulesOf } from '@sluice/metadata'
 import { DuplicateBudget, type PartitionDelta, RecentBudget } from '@sluice/partition'
 import { type BatchReader, type Database, type LoadBatches, PartitionStore } from '@sluice/persistence'
 import { createTestDatabase, type TestDatabase } from '@sluice/persistence/testing'
@@ -144,7 +144,11 @@ export class SingleReplica {
         ...limits,
         clock: this.clock,
         duplicates: new DuplicateBudget(),
-        dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
+        dedupKeyPolicy: new DedupKeyPolicy({
+          windowMsOf: () => undefined,
+          metadata: () => new MetadataState(),
+          replicas: () => [],
+        }),
         pages: new PageCache({ bytesMax: limits.pagesBytesMax }),
         earlyResponses: new EarlyResponses({ bytesMax: 1_000_000 }),
         counts: new LeaderCounts(),

@@ -30,7 +30,7 @@ export type {
   TransactionOptions,
 } from './publish/publish-options.js'
 export type { ScheduleInfo } from './publish/schedule-list.js'
-export type { Schedule, ScheduleOptions } from './publish/schedules.js'
+export type { Schedule, ScheduleOptions, ScheduleRun } from './publish/schedules.js'
 export type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 export type { StandardSchema } from './standard-schema.js'
 export type { Messages } from './publish/publish-all.js'

@@ -64,8 +64,10 @@ import { registerProducer } from './publish/batch-sender.js'
 import {
   editOf,
   removeScheduled,
+  runSchedule,
   type Schedule,
   type ScheduleOptions,
+  type ScheduleRun,
   setSchedule,
 } from './publish/schedules.js'
 import { listSchedules, type ScheduleInfo } from './publish/schedule-list.js'
@@ -205,6 +207,15 @@ export class Sluice {
   /** Lists the keys for which a group has the most waiting messages. @throws SluiceError TOPIC_NOT_FOUND, GROUP_NOT_FOUND */
   keyBacklogs(topic: string, options: KeyBacklogOptions = {}): Promise<KeyBacklogs> {
     return listKeyBacklogs((path) => this.request('GET', path), topic, options)
+  }
+
+  /**
+   * Publishes a schedule's message now, exactly once even if the request is retried. The next tick does not change.
+   *
+   * @throws SluiceError TOPIC_NOT_FOUND, SCHEDULE_NOT_FOUND
+   */
+  runSchedule(topic: string, id: string): Promise<ScheduleRun> {
+    return runSchedule(this.#requests, { topic, id }, this.#edits)
   }
 
   /** Lists a topic's schedules, ordered by id. @throws SluiceError TOPIC_NOT_FOUND */

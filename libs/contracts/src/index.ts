@@ -159,7 +159,7 @@ export type {
 } from './rpc/leases.js'
 export type { ActivityReport, MetadataChunk, MetadataChunkCall, RateSharesCall } from './rpc/metadata.js'
 export type { NodeInfoResponse, NodeJoinCall } from './rpc/node.js'
-export type { ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
+export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
 export type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from './rpc/schedules.js'
 export {
   type AttemptStats,

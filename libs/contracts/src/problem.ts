@@ -60,6 +60,7 @@ export const PROBLEMS = {
   OUT_OF_ORDER: { status: 409, title: 'The previous request is not stored' },
   SOURCE_BEHIND: { status: 409, title: 'The source position is already stored' },
   SOURCE_LIMIT: { status: 409, title: 'The partition has too many sources' },
+  SCHEDULE_NOT_FOUND: { status: 404, title: 'Schedule not found' },
   SCHEDULE_LIMIT: { status: 409, title: 'Too many messages are scheduled' },
   UNSUPPORTED_VERSION: { status: 501, title: 'Not supported by this version' },
   CORRUPT_BATCH: { status: 400, title: 'The record batch is corrupt' },

@@ -1,4 +1,5 @@
 import { corrupt, ByteReader } from './byte-reader.js'
+import type { KeyHold } from './key-hold.js'
 import { BATCH_HEADER_BYTES, readBatchHeader, type RecordData, viewOf } from './record-batch.js'
 
 /*
@@ -9,6 +10,7 @@ import { BATCH_HEADER_BYTES, readBatchHeader, type RecordData, viewOf } from './
  *   version u8 = 1 | entries, each: id 16 bytes | at f64 | first u32 | count u32          little endian
  *
  * A batch with a dedup key has version 2 (feature level 5), in which each entry ends with the hash of its key, or 16 zeros.
+ * If any entry has a hold (feature level 6), a second header has a JSON array with each entry's hold, or null.
  */
 const VERSION = 1
 const ENTRY_BYTES = 32
@@ -22,6 +24,7 @@ export const NO_IDEMPOTENCY_KEY = '0'.repeat(32)
 /** The name prefix of Sluice's internal message headers. Clients cannot set these headers and never see them. */
 export const OWN_HEADER_PREFIX = 'sluice.'
 const ENTRIES_HEADER = 'sluice.runs'
+const HOLDS_HEADER = 'sluice.holds'
 
 /** Byte position of the first entry's timestamp (f64), for reading it without decoding the entries. */
 export const FIRST_ENTRY_TIME_AT = 17
@@ -37,6 +40,7 @@ export interface DedupEntry {
   readonly count: number
   /** The hash of the message's dedup key, as 32 hex digits. If it is set, the entry covers exactly one message. */
   readonly keyHash?: string | undefined
+  readonly hold?: KeyHold | undefined
 }
 
 /** Adds the entries as a header of the first record. */
@@ -47,6 +51,8 @@ export function withDedupEntries(
   const first = records[0]
   if (entries.length === 0 || first === undefined) return records
   const headers = [...first.headers, { key: ENTRIES_HEADER, value: encodeDedupEntries(entries) }]
+  if (entries.some(({ hold }) => hold !== undefined))
+    headers.push({ key: HOLDS_HEADER, value: Buffer.from(JSON.stringify(entries.map(({ hold }) => hold))) })
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
@@ -64,7 +70,12 @@ export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 /** @throws BrokerError CORRUPT_BATCH */
 export function readDedupEntries(batch: Uint8Array): readonly DedupEntry[] {
   const packed = packedDedupEntries(batch)
-  return packed === null ? [] : decodeDedupEntries(packed, readBatchHeader(batch).recordCount)
+  if (packed === null) return []
+  const entries = decodeDedupEntries(packed, readBatchHeader(batch).recordCount)
+  const json = packed[0] === KEYED_VERSION ? batchHeader(batch, HOLDS_HEADER) : null
+  if (json === null) return entries
+  const holds = JSON.parse(Buffer.from(json).toString()) as readonly (KeyHold | null)[]
+  return entries.map((entry, i) => ({ ...entry, hold: holds[i] ?? undefined }))
 }
 
 /**

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
 /**
@@ -13,4 +14,17 @@ export function dedupKeyHeader(dedupKey: string): RecordHeader {
 export function dedupKeyOf({ headers }: Pick<RecordData, 'headers'>): string | undefined {
   const header = headers.find(({ key }) => key === DEDUP_KEY_HEADER)
   return header === undefined ? undefined : Buffer.from(header.value ?? []).toString()
+}
+
+export function dedupKeyHash(dedupKey: string): string {
+  return hashOf(`d/${dedupKey}`)
+}
+
+/** Returns the hash that the ticks of a schedule share if they must not overlap. No dedup key has it. */
+export function tickKeyHash(scheduleId: string): string {
+  return hashOf(`r/${scheduleId}`)
+}
+
+function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 32)
 }

@@ -142,6 +142,7 @@ export const ERROR_CODES = {
     retriable: false,
     summary: 'the partition has reached its maximum number of sources; delete those that are no longer used',
   },
+  SCHEDULE_NOT_FOUND: { retriable: false, summary: 'the topic has no schedule with this id' },
   SCHEDULE_LIMIT: {
     retriable: false,
     summary: 'the topic has reached its maximum number of delayed messages and schedules',

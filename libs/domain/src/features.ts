@@ -75,6 +75,8 @@ export const FEATURE_LEVELS = {
   delayedTombstones: 6,
   /** A schedule records the credential that set it. */
   scheduleKeys: 6,
+  /** A dedup key can have a delay or a source, or last until its job has finished. A release round names its messages. */
+  heldKeys: 6,
   /** A topic can raise its size limit, which applies to a Kafka batch as it was sent. */
   largeMessages: 6,
   /** A broker's database holds the metadata snapshot in compressed chunks. */

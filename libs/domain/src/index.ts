@@ -51,7 +51,10 @@ export {
   originOf,
 } from './dead-letter-origin.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
-export { dedupKeyHeader, dedupKeyOf } from './dedup-key.js'
+export { dedupKeyHash, dedupKeyHeader, dedupKeyOf, tickKeyHash } from './dedup-key.js'
+export { type FreedKeys, freedKeysOf, withFreedKeys } from './freed-keys.js'
+export type { KeyHold } from './key-hold.js'
+export { releasedRecord } from './released-record.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'
 export { type LeaseChange, withLeaseChange } from './lease-change.js'
@@ -117,6 +120,7 @@ export {
   type ScheduledDetails,
   type ScheduledKind,
   type ScheduledMessage,
+  keyHashOfName,
   scheduledBytes,
   scheduledName,
   SCHEDULER_SOURCE,
@@ -124,7 +128,12 @@ export {
   scheduleLogOf,
   topicOfScheduleLog,
 } from './scheduled-message.js'
-export { encodeSourceBatch, type SourcePosition, sourcePositionOf } from './source-position.js'
+export {
+  encodeSourceBatch,
+  type SourcePosition,
+  sourcePositionOf,
+  type SourceRecord,
+} from './source-position.js'
 export {
   InvalidRecords,
   isGzipBatch,

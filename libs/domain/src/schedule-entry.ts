@@ -7,7 +7,7 @@ import type { ScheduledDetails, ScheduledMessage } from './scheduled-message.js'
  *
  *   { dueAt, name?, sequence?, details? }     add the message whose key and value the record has
  *   { cancel: name }                          remove the message with this name
- *   { round: { position, token, at, keys } }  release these messages; the previous round is complete
+ *   { round: { position, token, at, … } }     release these messages; the previous round is complete
  */
 const ENTRY_HEADER = 'sluice.schedule'
 
@@ -22,6 +22,8 @@ export interface ReleaseRound {
   /** The time of the release, in milliseconds since the epoch. */
   readonly at: number
   readonly keys: readonly ScheduledKey[]
+  /** The names of the ticks and of the messages with a dedup key, by sequence, because the index no longer has them. */
+  readonly names?: Readonly<Record<number, string>> | undefined
 }
 
 export type ScheduleEntry =

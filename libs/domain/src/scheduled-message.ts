@@ -28,6 +28,9 @@ export interface ScheduledDetails {
   readonly clockOffsetMs?: number | undefined
   /** Set if the message is released with a null value. Its `value` is empty while it waits. */
   readonly isTombstone?: true | undefined
+  readonly dedupKey?: string | undefined
+  /** The group that must finish the message before its dedup key is free, or before its schedule ticks again. */
+  readonly dedupGroup?: string | undefined
   /** Set if the message is the next occurrence of a recurring schedule. */
   readonly recurrence?: Recurrence | undefined
   /** The credential that last set a recurring schedule. Only an access key has the optional fields. */
@@ -40,12 +43,19 @@ export function scheduledBytes({ key, value, details }: ScheduledMessage): numbe
   return (key?.length ?? 0) + value.length + Buffer.byteLength(JSON.stringify(details))
 }
 
-/** Delayed messages and recurring schedules have separate ids. */
-export type ScheduledKind = 'delayed' | 'recurring'
+/** Each kind has its own ids. The id of a `keyed` message is the hash of its dedup key. */
+export type ScheduledKind = 'delayed' | 'keyed' | 'recurring'
+
+/** Lists of schedules rely on `r` sorting last. */
+const PREFIXES = { delayed: 'd', keyed: 'k', recurring: 'r' }
 
 /** Returns the name under which a delayed message or a schedule is replaced and cancelled. */
 export function scheduledName(kind: ScheduledKind, id: string): string {
-  return (kind === 'delayed' ? 'd' : 'r') + id
+  return PREFIXES[kind] + id
+}
+
+export function keyHashOfName(name: string): string | undefined {
+  return name.startsWith(PREFIXES.keyed) ? scheduleIdOf(name) : undefined
 }
 
 export function scheduleIdOf(name: string): string {

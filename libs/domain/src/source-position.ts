@@ -1,6 +1,12 @@
 import { withAppendTime } from './append-time.js'
 import { corrupt } from './byte-reader.js'
-import { batchHeader, withArrivalTime } from './dedup-entries.js'
+import {
+  batchHeader,
+  type DedupEntry,
+  NO_IDEMPOTENCY_KEY,
+  withArrivalTime,
+  withDedupEntries,
+} from './dedup-entries.js'
 import type { RecordData } from './record-batch.js'
 import { encodeRecordBatch } from './record-encoder.js'
 
@@ -18,16 +24,25 @@ export interface SourcePosition {
   readonly token: string
 }
 
+export type SourceRecord = RecordData & Pick<DedupEntry, 'keyHash' | 'hold'>
+
 /**
  * Encodes a record batch that is deduplicated by its source position.
  * @param now the arrival time, in milliseconds since the epoch
  */
 export function encodeSourceBatch(
-  records: readonly RecordData[],
+  records: readonly SourceRecord[],
   { id, position, token }: SourcePosition,
   now: number,
 ): Uint8Array {
-  const [first, ...rest] = withAppendTime(withArrivalTime(records, now))
+  const entries: DedupEntry[] = []
+  records.forEach(({ keyHash, hold }, i) => {
+    if (keyHash !== undefined)
+      entries.push({ id: NO_IDEMPOTENCY_KEY, at: now, first: i, count: 1, keyHash, hold })
+  })
+  const [first, ...rest] = withAppendTime(
+    entries.length === 0 ? withArrivalTime(records, now) : withDedupEntries(records, entries),
+  )
   const header = { key: SOURCE_HEADER, value: Buffer.from(JSON.stringify([id, position, token])) }
   return encodeRecordBatch({ records: [{ ...first!, headers: [...first!.headers, header] }, ...rest] })
 }

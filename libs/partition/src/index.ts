@@ -8,6 +8,8 @@ export {
   encodeClose,
   encodeCompacted,
   encodeCursors,
+  encodeAdvanceSource,
+  encodeHeldKeys,
   encodeRemoveSource,
   encodeTrim,
   encodeFence,
@@ -72,6 +74,13 @@ export type {
   StoredDedupEntries,
 } from './rows.js'
 export { type Applied, PartitionState, REMEMBERED_PRODUCERS_MAX } from './state.js'
+export {
+  HELD_KEYS_PER_PARTITION_MAX,
+  type HeldKey,
+  HeldKeys,
+  type HeldKeysChange,
+} from './dedup/held-keys.js'
+export { unpackIds } from './entries/request-id.js'
 export { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 export { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from './schedule-changes.js'
 export type { StrictSequence } from './dedup/producer-sequence.js'

@@ -175,8 +175,11 @@ export class LeaderProjection {
       this.#sequences.set(batch.producerId, { index, row })
     }
     const ids: string[] = []
-    for (const { id, keyHash, at, first } of entries) {
-      const ahead = { index, known: { kind: 'stored', baseOffset: baseOffset + first, at } } as const
+    for (const { id, keyHash, at, first, hold } of entries) {
+      const ahead = {
+        index,
+        known: { kind: 'stored', baseOffset: baseOffset + first, at: hold?.dueAt ?? at },
+      } as const
       this.#keys.set(id, ahead)
       ids.push(id)
       if (keyHash === undefined) continue

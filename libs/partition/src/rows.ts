@@ -1,5 +1,6 @@
 import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup/dedup-keys.js'
+import type { HeldKey, HeldKeysDelta } from './dedup/held-keys.js'
 import type { SourceRow, SourcesDelta } from './dedup/source-positions.js'
 import type { LastAck, Lease } from './consumer/lease.js'
 
@@ -115,6 +116,7 @@ export interface PartitionDelta {
   readonly sequences: readonly SequenceRow[]
   readonly expiredSequences: readonly bigint[]
   readonly dedupKeys?: DedupKeysDelta
+  readonly heldKeys?: HeldKeysDelta
   readonly sources?: SourcesDelta
   readonly fenced?: readonly FencedKey[]
   /** The encoded membership of the partition's Raft group, if it changed since the previous flush. */
@@ -135,6 +137,7 @@ export interface PartitionSnapshot {
   readonly dedupEntries?: readonly StoredDedupEntries[]
   /** Packed, oldest first. */
   readonly dedupKeys?: Uint8Array
+  readonly heldKeys?: readonly HeldKey[]
   readonly sources?: readonly SourceRow[]
   /** Oldest first. */
   readonly fenced?: readonly FencedKey[]

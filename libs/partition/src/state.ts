@@ -1,6 +1,8 @@
 import {
   appendTimeOf,
   type DedupEntry,
+  freedKeysOf,
+  NO_IDEMPOTENCY_KEY,
   offsetsIn,
   readBatchHeader,
   readDedupEntries,
@@ -15,6 +17,7 @@ import { Consumer, type ConsumerOutcome } from './consumer/consumer.js'
 import type { CursorOperation } from './consumer/cursor-operation.js'
 import { blankCursor, type Unread } from './consumer/cursor.js'
 import { DedupKeys } from './dedup/dedup-keys.js'
+import { HeldKeys } from './dedup/held-keys.js'
 import type { DuplicateBudget } from './dedup/duplicate-budget.js'
 import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from './dedup/duplicate-window.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
@@ -46,7 +49,7 @@ export type Applied =
   | { readonly kind: 'compacted' }
   | { readonly kind: 'trimmed'; readonly logStart: number }
   | { readonly kind: 'fenced' }
-  | { readonly kind: 'source-removed' }
+  | { readonly kind: 'source-removed' | 'source-advanced' | 'keys-changed' }
   | { readonly kind: 'closed' }
 
 /** The shared, read-only state of consumers that have not read from the partition yet. */
@@ -58,6 +61,7 @@ const NEW_CONSUMER = new Consumer(blankCursor(0))
  */
 export class PartitionState {
   readonly dedupKeys: DedupKeys
+  readonly heldKeys: HeldKeys
   readonly sources: SourcePositions
   #appliedIndex: number
   #appliedTerm: number
@@ -90,6 +94,7 @@ export class PartitionState {
   constructor(snapshot?: PartitionSnapshot, budget?: DuplicateBudget) {
     this.#duplicates = new DuplicateWindow(budget)
     this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
+    this.heldKeys = new HeldKeys(snapshot?.heldKeys)
     this.sources = new SourcePositions(snapshot?.sources)
     this.#appliedIndex = snapshot?.appliedIndex ?? 0
     this.#appliedTerm = snapshot?.appliedTerm ?? 0
@@ -236,6 +241,12 @@ export class PartitionState {
       case 'remove-source':
         this.sources.remove(command.id)
         return { kind: 'source-removed' }
+      case 'advance-source':
+        this.sources.set({ ...command.source, baseOffset: this.#nextOffset })
+        return { kind: 'source-advanced' }
+      case 'held-keys':
+        this.heldKeys.apply(command.change)
+        return { kind: 'keys-changed' }
       case 'close':
         this.#isClosed = true
         return { kind: 'closed' }
@@ -252,6 +263,7 @@ export class PartitionState {
   }): PartitionDelta | undefined {
     if (this.#appliedIndex === this.#drainedIndex) return undefined
     const dedupKeys = this.dedupKeys.drain()
+    const heldKeys = this.heldKeys.drain()
     const sources = this.sources.drain()
     const delta: PartitionDelta = {
       ...partition,
@@ -271,6 +283,7 @@ export class PartitionState {
       sequences: Array.from(this.#movedSequences, (id) => this.#sequences.get(id)!),
       expiredSequences: [...this.#expiredSequences],
       ...(dedupKeys === undefined ? {} : { dedupKeys }),
+      ...(heldKeys === undefined ? {} : { heldKeys }),
       ...(sources === undefined ? {} : { sources }),
       ...(this.#fenced.length > 0 ? { fenced: this.#fenced.slice(-DUPLICATE_WINDOW_CALLS) } : {}),
       ...(this.#configuration === undefined ? {} : { configuration: this.#configuration }),
@@ -305,6 +318,7 @@ export class PartitionState {
       cursors: [],
       ...this.#sequencesAndSources(),
       dedupKeys: this.dedupKeys.packed(),
+      ...(this.heldKeys.size > 0 ? { heldKeys: [...this.heldKeys.all()] } : {}),
       fenced: this.#duplicates.fencedIds().map((id) => ({ id, end: this.#nextOffset })),
     }
   }
@@ -363,6 +377,7 @@ export class PartitionState {
     this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
     this.#remember(entries, header.baseOffset)
     this.dedupKeys.add(entries, header.baseOffset, this.#appendedAt)
+    this.heldKeys.add(entries, batch, this.#appendedAt)
     this.#batches.push(batch)
     this.#batchBytes += bytes.length
     if (header.producerId >= 0n) {
@@ -375,6 +390,8 @@ export class PartitionState {
       this.#expiredSequences.delete(header.producerId)
       if (this.#sequences.size > REMEMBERED_PRODUCERS_MAX) this.#forgetOldestProducer()
     } else {
+      const freed = this.heldKeys.size === 0 ? undefined : freedKeysOf(bytes)
+      if (freed !== undefined) this.heldKeys.free(freed)
       const source = sourcePositionOf(bytes)
       if (source !== undefined) this.sources.set({ ...source, baseOffset: header.baseOffset })
     }
@@ -423,8 +440,9 @@ export class PartitionState {
   }
 
   #remember(entries: readonly DedupEntry[], baseOffset: number): void {
-    for (const { id, at, first } of entries)
-      this.#duplicates.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
+    for (const { id, at, first, keyHash } of entries)
+      if (keyHash === undefined || id !== NO_IDEMPOTENCY_KEY)
+        this.#duplicates.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
   }
 
   /**

@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterAll(() => database.drop())
 
 beforeEach(async () => {
-  await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, source_positions, consumer_cursors, producer_sequences`.execute(
+  await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, held_keys, source_positions, consumer_cursors, producer_sequences`.execute(
     database.db,
   )
 })

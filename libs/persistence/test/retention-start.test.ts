@@ -20,7 +20,7 @@ let batchBytes = 0
 
 /** Twenty batches of five messages, one second apart. */
 beforeEach(async () => {
-  await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, source_positions`.execute(
+  await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, held_keys, source_positions`.execute(
     database.db,
   )
   const batches = Array.from({ length: COUNT }, (_, i) =>
@@ -114,7 +114,7 @@ describe('the start of the log', () => {
 
     /** Batches of one message, each with its client's timestamp and the time at which it arrived. */
     async function arrived(messages: readonly (readonly [timestamp: number, at: number])[]): Promise<void> {
-      await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, source_positions`.execute(
+      await sql`TRUNCATE record_batches, batch_ranges, partition_state, fenced_keys, dedup_keys, held_keys, source_positions`.execute(
         database.db,
       )
       const batches = messages.map(([timestamp, at], i) =>

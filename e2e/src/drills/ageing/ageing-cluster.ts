@@ -38,6 +38,7 @@ const LEFTOVERS = [
   "topics WHERE name LIKE 'round-%'",
   'partition_state WHERE group_id NOT IN (SELECT group_id FROM partitions)',
   "source_positions JOIN partitions USING (group_id) WHERE topic = 'prices'",
+  'held_keys',
   "scheduled WHERE topic = 'events'",
 ]
 

@@ -77,12 +77,13 @@ async function deletedThings({ sluice, name, size }: Round): Promise<void> {
   await repeat(size, 4, async (index) => {
     const id = `${name}-${index}`
     await sluice.createTopic(id, { partitions: 2 })
-    await sluice.publish(id, text(10_000))
+    await sluice.publish(id, text(10_000), { dedupKey: id, dedupUntil: 'finished' })
     await sluice.request('DELETE', `/topics/${id}`)
     const { key_id } = await sluice.request('POST', '/access-keys', { scopes: [`publish:${id}`] })
     await sluice.request('DELETE', `/access-keys/${String(key_id)}`)
     await sluice.schedule('events', id, { cron: '* * * * * *' }, text(1000))
     await sluice.publish('events', text(1000), { delayMs: 200 })
+    await sluice.publish('events', text(1000), { delayMs: 200, dedupKey: id })
     await sluice.publish('events', text(1000), { delayMs: 3_600_000, scheduleId: `cancelled-${id}` })
     await sluice.cancel('events', `cancelled-${id}`)
     await sluice.unschedule('events', id)

@@ -5,6 +5,7 @@ import { jsonPieces, LargeJsonParser } from '@sluice/metadata'
 import {
   type CursorRow,
   type FencedKey,
+  type HeldKey,
   PACKED_DEDUP_KEY_BYTES,
   type PartitionSnapshot,
   type SequenceRow,
@@ -267,6 +268,7 @@ async function encodeHead(version: number, state: PartitionSnapshot): Promise<Bu
     sequences,
     fenced,
     sources: state.sources,
+    heldKeys: state.heldKeys,
     dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
   })
   const parts = [Buffer.alloc(HEAD_BYTES)]
@@ -296,7 +298,8 @@ function toState(parsed: unknown, meta: SnapshotMeta | undefined): PartitionSnap
   // Version 0.2.0 does not send fenced keys.
   const { fenced = [] } = state
   if (!Array.isArray(fenced) || !fenced.every(isFencedKey)) throw corrupt('has a malformed idempotency key')
-  const { sources = [] } = state
+  const { sources = [], heldKeys = [] } = state
+  if (!Array.isArray(heldKeys) || !heldKeys.every(isHeldKey)) throw corrupt('has a malformed dedup key')
   if (!Array.isArray(sources) || !sources.every(isSourceRow)) throw corrupt('has a malformed source position')
   const sequences = state.sequences as (Omit<SequenceRow, 'producerId'> & { readonly producerId: string })[]
   return {
@@ -315,6 +318,10 @@ function parseDedupKeys(base64: unknown): Uint8Array {
 
 function isSourceRow({ id, position, token, baseOffset }: SourceRow): boolean {
   return typeof id === 'string' && typeof token === 'string' && isNatural(position) && isNatural(baseOffset)
+}
+
+function isHeldKey({ hash, offset, at, appendedAt }: HeldKey): boolean {
+  return /^[0-9a-f]{32}$/.test(hash) && [offset, at, appendedAt].every(isNatural)
 }
 
 function isFencedKey({ id, end }: FencedKey): boolean {

@@ -10,6 +10,7 @@ import {
 import {
   CONSUMER_LEASE_BYTES_MAX,
   DEDUP_KEYS_PER_PARTITION_MAX,
+  HELD_KEYS_PER_PARTITION_MAX,
   DUPLICATE_WINDOW_CALLS,
   GROUP_MEMBERS_MAX,
   IDEMPOTENCY_KEYS_PER_BROKER_MAX,
@@ -23,6 +24,7 @@ import {
 import { AUDIT_EVENTS_MAX, OLDER_AUDIT_EVENTS_MAX, STABLE_SHARE } from '@sluice/persistence'
 import { CONSUMER_SERIES_MAX } from '../metrics/describe-member.js'
 import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
+import { HELD_KEYS_PER_BROKER_MAX } from '../replica/key-holds.js'
 import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { INDEXED_LETTERS_MAX } from '../work-queues/dead-letter-index.js'
@@ -106,6 +108,12 @@ const DEDUP_KEYS = {
   atLimit: 'Batches that contain a dedup key fail with `OVERLOADED`.',
 }
 
+const HELD_KEYS = {
+  removedBy:
+    'The release of a delayed message, or `dedup_window_ms` after the key became free. Above half the limit, free keys are evicted sooner.',
+  atLimit: 'Batches that contain such a key fail with `OVERLOADED`, and releases wait.',
+}
+
 const PUBLISHING: readonly Limit[] = [
   {
     what: 'Messages and dead letters',
@@ -141,6 +149,22 @@ const PUBLISHING: readonly Limit[] = [
       name: 'dedup_keys_per_broker',
       kind: 'broker',
       read: ({ replicas }) => sum(Array.from(replicas.values(), ({ dedupKeys }) => dedupKeys.size)),
+    },
+  },
+  {
+    what: 'Dedup keys of delayed messages per topic, and of unique jobs per partition',
+    max: HELD_KEYS_PER_PARTITION_MAX,
+    ...HELD_KEYS,
+    meter: { name: 'held_keys_per_partition', kind: 'partition', read: ({ heldKeys }) => heldKeys.size },
+  },
+  {
+    what: 'Dedup keys of delayed messages and unique jobs per broker',
+    max: HELD_KEYS_PER_BROKER_MAX,
+    ...HELD_KEYS,
+    meter: {
+      name: 'held_keys_per_broker',
+      kind: 'broker',
+      read: ({ replicas }) => sum(Array.from(replicas.values(), ({ heldKeys }) => heldKeys.size)),
     },
   },
   {

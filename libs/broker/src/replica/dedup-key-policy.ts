@@ -1,20 +1,26 @@
 import { BrokerError } from '@sluice/domain'
-import type { PartitionInfo } from '@sluice/metadata'
-import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys } from '@sluice/partition'
+import type { MetadataState, PartitionInfo } from '@sluice/metadata'
+import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys, type HeldKeys } from '@sluice/partition'
+import type { CommittedConsumers } from './committed-consumers.js'
 
 /** At this limit, the keys take 200 to 400 MB of memory. */
 export const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
 /** Expired dedup keys stay in memory for this many more milliseconds, in case the next leader's clock is behind. */
 const CLOCK_SKEW_MS = 60_000
+/** Up to these numbers of keys, an expired key is kept while its job is unfinished, so that the job can be found. */
+const FINDABLE_MAX = { partition: 100_000, broker: 1_000_000 }
 
 interface KeyHolder {
   readonly info: PartitionInfo
   readonly dedupKeys: DedupKeys
+  readonly heldKeys: HeldKeys
+  readonly consumers: Pick<CommittedConsumers, 'unread'>
 }
 
 export interface DedupKeyPolicyParts {
   /** Returns the topic's deduplication window, or `undefined` while this broker does not know the topic. */
   readonly windowMsOf: (topic: string) => number | undefined
+  readonly metadata: () => MetadataState
   readonly replicas: () => Iterable<KeyHolder>
 }
 
@@ -33,8 +39,27 @@ export class DedupKeyPolicy {
     return now - (this.#parts.windowMsOf(topic) ?? Infinity)
   }
 
-  removeExpired({ info, dedupKeys }: KeyHolder, now: number): void {
-    dedupKeys.expire(this.expiredAt(info, now) - CLOCK_SKEW_MS)
+  get metadata(): MetadataState {
+    return this.#parts.metadata()
+  }
+
+  total(table: 'dedupKeys' | 'heldKeys'): number {
+    let total = 0
+    for (const replica of this.#parts.replicas()) total += replica[table].size
+    return total
+  }
+
+  removeExpired({ info, dedupKeys, consumers }: KeyHolder, now: number): void {
+    let from = Infinity
+    for (const id of dedupKeys.size === 0 ? [] : this.metadata.consumersOf(info.topic)) {
+      const { ack, groupName } = this.metadata.consumer(id)!
+      if (ack === 'each' && groupName !== undefined) from = Math.min(from, consumers.unread(id).from)
+    }
+    const hasRoom = from < Infinity && this.total('dedupKeys') <= FINDABLE_MAX.broker
+    dedupKeys.expire(this.expiredAt(info, now) - CLOCK_SKEW_MS, {
+      from,
+      sizeMax: hasRoom ? FINDABLE_MAX.partition : 0,
+    })
   }
 
   /**
@@ -57,9 +82,7 @@ export class DedupKeyPolicy {
   #exceededBound({ name }: PartitionInfo, dedupKeys: DedupKeys, count: number): string | undefined {
     if (dedupKeys.size + count > DEDUP_KEYS_PER_PARTITION_MAX)
       return `${name} has reached its limit of ${DEDUP_KEYS_PER_PARTITION_MAX} dedup keys`
-    let total = count
-    for (const replica of this.#parts.replicas()) total += replica.dedupKeys.size
-    return total > this.#brokerKeysMax
+    return this.total('dedupKeys') + count > this.#brokerKeysMax
       ? `the broker that leads ${name} has reached its limit of ${this.#brokerKeysMax} dedup keys`
       : undefined
   }

@@ -20,6 +20,7 @@ interface Needs extends Pick<
   'config' | 'database' | 'featureLevel' | 'diskShortage' | 'clock' | 'logger'
 > {
   readonly dedupWindowMsOf: DedupKeyPolicyParts['windowMsOf']
+  readonly metadata: DedupKeyPolicyParts['metadata']
   readonly rulesOf: ReplicaLimits['rulesOf']
 }
 
@@ -49,6 +50,7 @@ export function openPartitions(needs: Needs): Partitions {
       duplicates: new DuplicateBudget(),
       dedupKeyPolicy: new DedupKeyPolicy({
         windowMsOf: needs.dedupWindowMsOf,
+        metadata: needs.metadata,
         replicas: () => replicas.values(),
       }),
       pages: new PageCache({ bytesMax: config.readCacheBytesMax }),

@@ -7,6 +7,7 @@ import {
   type KeyOutcome,
   newLogEpoch,
   readDedupEntries,
+  SCHEDULER_SOURCE,
   type SourcePosition,
   sourcePositionOf,
   stampAppendTime,
@@ -20,16 +21,21 @@ import type { PartitionInfo, TopicRules } from '@sluice/metadata'
 import {
   batchOf,
   type DedupKeys,
+  encodeAdvanceSource,
   encodeAppend,
   encodeFence,
   encodeRemoveSource,
+  type HeldKeys,
   type LeaderProjection,
   SOURCES_MAX,
   type StrictSequence,
+  unpackIds,
 } from '@sluice/partition'
 import type { RaftGroup } from '@sluice/raft'
 import type { EssentialWrite } from '../disk-budget.js'
+import type { CommittedConsumers } from './committed-consumers.js'
 import { DelayedReplication } from './delayed-replication.js'
+import type { KeyHolds } from './key-holds.js'
 import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'
 
@@ -60,6 +66,9 @@ interface Replica {
   readonly appendTime: number
   readonly shortage: string | undefined
   readonly dedupKeys: DedupKeys
+  readonly heldKeys: HeldKeys
+  readonly holds: KeyHolds
+  readonly consumers: CommittedConsumers
   shortageFor(write: EssentialWrite): string | undefined
   projection(): LeaderProjection
   batchProposed(): void
@@ -67,6 +76,8 @@ interface Replica {
   appliedTo(index: number): Promise<void>
 }
 
+type Plan = ReturnType<LeaderProjection['planAppend' | 'planSourceAppend']>
+type Known = ReturnType<LeaderProjection['keyOutcome']>
 type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy' | 'earlyResponses'>
 
 /** Serves produce requests on a partition's leader: rejects duplicates, assigns offsets, and proposes batches to Raft. */
@@ -118,51 +129,20 @@ export class PartitionAppends {
     const source = header.producerId < 0n ? sourcePositionOf(batch) : undefined
     const plan =
       source === undefined ? projection.planAppend(header, strict) : projection.planSourceAppend(source)
-    if (plan.kind === 'behind') {
-      await this.#replica.appliedTo(plan.index)
-      throw this.#behind(plan.known)
-    }
-    if (plan.kind === 'too-many-sources')
-      throw new BrokerError(
-        'SOURCE_LIMIT',
-        `partition ${this.#replica.info.name} already has ${SOURCES_MAX} sources; delete those that are no longer used`,
-        { component: 'broker', field: 'source' },
-      )
-    if (plan.kind === 'stale')
-      throw new BrokerError(
-        'STALE_SEQUENCE',
-        'the batch is out of sequence: a newer batch from this producer is already stored',
-        {
-          component: 'broker',
-        },
-      )
-    if (plan.kind === 'closed')
-      throw new BrokerError(
-        'PARTITION_CLOSED',
-        `partition ${this.#replica.info.name} is closed and no longer accepts messages`,
-        {
-          component: 'broker',
-          outcome: 'no',
-        },
-      )
-    if (plan.kind === 'duplicate') {
-      await this.#replica.appliedTo(plan.index)
-      return this.#produced(plan.baseOffset, header.recordCount, { duplicate: true })
-    }
+    if (plan.kind !== 'append') return this.#decline(plan, header.recordCount)
     const { appendTime } = this.#replica
     const logAppendTime = this.#replica.rules.hasLogAppendTime ? appendTime : undefined
     const stored = logAppendTime === undefined ? batch : toLogAppendTime(batch, logAppendTime)
     const entries = readDedupEntries(stored)
-    const repeated =
-      source === undefined && strict === undefined ? this.#repeated(projection, entries) : undefined
+    const repeated = strict === undefined ? this.#repeated(projection, entries, source) : undefined
     if (repeated !== undefined) {
       await this.#replica.appliedTo(repeated.index)
+      // A deposed leader would not know that a key has become free.
+      if (this.#replica.heldKeys.size > 0) await this.#replica.barrier()
       return { repeated: repeated.known }
     }
-    if (entries.some(({ keyHash }) => keyHash !== undefined)) {
-      const uncommittedCount = plan.baseOffset - this.#replica.nextOffset
-      this.#limits.dedupKeyPolicy.checkRoom(this.#replica, uncommittedCount + entries.length, appendTime)
-    }
+    const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
+    if (isKeyed) this.#checkRoom(entries, plan.baseOffset - this.#replica.nextOffset, source)
     const command = encodeAppend(stored)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#replica.term)
     stampAppendTime(batchOf(command), appendTime, this.#logEpoch())
@@ -185,6 +165,7 @@ export class PartitionAppends {
     }
     const applied = await decided
     invariant(applied.kind === 'appended', 'the log entry of a produced batch is applied as an append')
+    if (isKeyed) this.#bindGroups(entries)
     return this.#produced(applied.batch.baseOffset, header.recordCount, { duplicate: false, logAppendTime })
   }
 
@@ -215,7 +196,9 @@ export class PartitionAppends {
   findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyOutcome[]> {
     return this.#find(() => {
       const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
-      return this.#replica.projection().dedupKeyOutcomes(keyHashes, expiredAt)
+      const found = this.#replica.projection().dedupKeyOutcomes(keyHashes, expiredAt)
+      if (this.#replica.heldKeys.size === 0) return found
+      return unpackIds(keyHashes).map((hash, i) => found[i] ?? this.#holderOf(hash))
     })
   }
 
@@ -247,8 +230,55 @@ export class PartitionAppends {
     await decided
   }
 
+  /**
+   * Stores the position of a source's batch whose messages were all duplicates.
+   * @throws BrokerError NOT_LEADER, OVERLOADED, SOURCE_BEHIND, SOURCE_LIMIT
+   */
+  async advanceSource(source: SourcePosition): Promise<ProduceResult> {
+    const projection = this.#replica.projection()
+    const plan = projection.planSourceAppend(source)
+    if (plan.kind !== 'append') return this.#decline(plan, 0)
+    const { index, decided } = this.#proposals.propose(encodeAdvanceSource(source))
+    projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
+    await decided
+    return this.#produced(plan.baseOffset, 0, { duplicate: false })
+  }
+
   close(): void {
     this.#replication.cancel()
+  }
+
+  /** Returns the position of a batch that is already stored, and rejects any other. */
+  async #decline(plan: Exclude<Plan, { readonly kind: 'append' }>, count: number): Promise<ProduceResult> {
+    if (plan.kind === 'behind') {
+      await this.#replica.appliedTo(plan.index)
+      throw this.#behind(plan.known)
+    }
+    if (plan.kind === 'too-many-sources')
+      throw new BrokerError(
+        'SOURCE_LIMIT',
+        `partition ${this.#replica.info.name} already has ${SOURCES_MAX} sources; delete those that are no longer used`,
+        { component: 'broker', field: 'source' },
+      )
+    if (plan.kind === 'stale')
+      throw new BrokerError(
+        'STALE_SEQUENCE',
+        'the batch is out of sequence: a newer batch from this producer is already stored',
+        {
+          component: 'broker',
+        },
+      )
+    if (plan.kind === 'closed')
+      throw new BrokerError(
+        'PARTITION_CLOSED',
+        `partition ${this.#replica.info.name} is closed and no longer accepts messages`,
+        {
+          component: 'broker',
+          outcome: 'no',
+        },
+      )
+    await this.#replica.appliedTo(plan.index)
+    return this.#produced(plan.baseOffset, count, { duplicate: true })
   }
 
   #behind({ id, position }: SourcePosition): BrokerError {
@@ -262,15 +292,20 @@ export class PartitionAppends {
   #repeated(
     projection: LeaderProjection,
     entries: readonly DedupEntry[],
+    source: SourcePosition | undefined,
   ): { readonly known: ReadonlyMap<number, KeyOutcome>; readonly index: number } | undefined {
     let repeated: Map<number, KeyOutcome> | undefined
     let last = 0
     let expiredAt: number | undefined
-    for (const [i, { id, keyHash }] of entries.entries()) {
-      let found = projection.keyOutcome(id)
+    for (const [i, { id, keyHash, hold }] of entries.entries()) {
+      // A delayed message has been acknowledged to its producer, so its release is never a duplicate.
+      if (isRelease(source) && hold?.isTick !== true) continue
+      let found = source === undefined ? projection.keyOutcome(id) : undefined
+      // Only the held key has the due time of a delayed message.
+      if (found !== undefined && hold?.dueAt !== undefined) found = this.#holderOf(keyHash!) ?? found
       if (found === undefined && keyHash !== undefined) {
         expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
-        found = projection.dedupKeyOutcome(keyHash, expiredAt)
+        found = projection.dedupKeyOutcome(keyHash, expiredAt) ?? this.#holderOf(keyHash)
       }
       if (found === undefined) continue
       repeated ??= new Map()
@@ -278,6 +313,34 @@ export class PartitionAppends {
       last = Math.max(last, found.index)
     }
     return repeated === undefined ? undefined : { known: repeated, index: last }
+  }
+
+  #holderOf(hash: string): Known {
+    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#replica.holds.holderOf(hash)
+    return known && { known, index: 0 }
+  }
+
+  #checkRoom(
+    entries: readonly DedupEntry[],
+    uncommittedCount: number,
+    source: SourcePosition | undefined,
+  ): void {
+    const heldCount = entries.filter(({ hold }) => hold !== undefined).length
+    if (heldCount > 0) this.#replica.holds.checkRoom(uncommittedCount + heldCount, isRelease(source))
+    if (entries.some(({ keyHash, hold }) => keyHash !== undefined && hold === undefined))
+      this.#limits.dedupKeyPolicy.checkRoom(
+        this.#replica,
+        uncommittedCount + entries.length,
+        this.#replica.appendTime,
+      )
+  }
+
+  /** The sender of a batch may not have known a new group yet. */
+  #bindGroups(entries: readonly DedupEntry[]): void {
+    const groups = new Set<string>()
+    for (const { hold } of entries)
+      if (hold?.group !== undefined && hold.consumerId === undefined) groups.add(hold.group)
+    for (const group of groups) this.#replica.holds.bind(group)
   }
 
   #produced(
@@ -292,4 +355,8 @@ export class PartitionAppends {
     const endOffset = Math.max(this.#replica.nextOffset, baseOffset + count)
     return { baseOffset, endOffset, duplicate, durability, logAppendTime }
   }
+}
+
+function isRelease(source: SourcePosition | undefined): boolean {
+  return source?.id.startsWith(SCHEDULER_SOURCE) === true
 }

@@ -8,6 +8,7 @@ import {
   encodeClose,
   encodeCompacted,
   encodeTrim,
+  type HeldKeys,
   LeaderProjection,
   type ConsumerOutcome,
   type PartitionDelta,
@@ -33,6 +34,7 @@ import { AppendClock } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
 import { EndWaiters } from './end-waiters.js'
 import { InSyncReplicas } from './in-sync-replicas.js'
+import { KeyHolds } from './key-holds.js'
 import type { TopicTraffic } from './leader-counts.js'
 import { withBytes } from './logged-batches.js'
 import { PartitionPages } from './page-cache.js'
@@ -91,6 +93,7 @@ export class PartitionReplica implements StateMachine {
   #restoring: Promise<void> = Promise.resolve()
   #restoreCount = 0
   #inSync: InSyncReplicas | undefined
+  #holds: KeyHolds | undefined
   #group: RaftGroup | undefined
   #leader = 0
   #role: Role = Role.FOLLOWER
@@ -263,10 +266,19 @@ export class PartitionReplica implements StateMachine {
     return this.#state.dedupKeys
   }
 
+  get heldKeys(): HeldKeys {
+    return this.#state.heldKeys
+  }
+
+  get holds(): KeyHolds {
+    return (this.#holds ??= new KeyHolds(this, this.#proposals, this.#limits))
+  }
+
   /** Expires old idempotency keys and dedup keys. Call it once a minute. */
   growOlder(): void {
     this.#state.growOlder()
     this.#limits.dedupKeyPolicy.removeExpired(this, this.#limits.clock.now())
+    if (this.isLeading && this.heldKeys.size > 0) this.holds.sweep()
   }
 
   /** True while this replica is a leader that has applied all entries of earlier terms. */

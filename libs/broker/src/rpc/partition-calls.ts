@@ -1,9 +1,11 @@
 import type { RpcRequest, RpcResponse } from '@sluice/contracts'
 import { type Durability, type KeyOutcome, topicOfScheduleLog } from '@sluice/domain'
+import { unpackIds } from '@sluice/partition'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
+import { keyedJobsOf } from '../replica/keyed-jobs.js'
 import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
-import { type CallParts, handlers, replicaOf } from './call-parts.js'
+import { type CallParts, handlers, reading, replicaOf } from './call-parts.js'
 
 export const PARTITION_HANDLERS = handlers({
   PRODUCE: (parts, call) => produce(parts, call, 'quorum'),
@@ -25,7 +27,23 @@ export const PARTITION_HANDLERS = handlers({
 
   async FIND_DEDUP_KEYS(parts, { raftGroupId, request }) {
     const replica = replicaOf(parts, raftGroupId)
+    if (hasDelayedKeys(replica))
+      await reading(() => parts.schedulers.of(replica).awaitRelease(unpackIds(request)))
     return confirmOutcomes(replica, await replica.appends.findDedupKeys(request))
+  },
+
+  async FIND_KEYED_JOBS(parts, { raftGroupId, request }) {
+    const replica = replicaOf(parts, raftGroupId)
+    if (hasDelayedKeys(replica)) await reading(() => parts.schedulers.of(replica).awaitRelease(request))
+    replica.projection()
+    await replica.barrier()
+    return keyedJobsOf(replica, request)
+  },
+
+  async ADVANCE_SOURCE(parts, { raftGroupId, request }) {
+    const replica = replicaOf(parts, raftGroupId)
+    const { baseOffset, duplicate } = await replica.inSync.guard(() => replica.appends.advanceSource(request))
+    return { baseOffset, duplicate }
   },
 
   async FIND_IDEMPOTENCY_KEYS(parts, { raftGroupId, request }) {
@@ -39,6 +57,10 @@ export const PARTITION_HANDLERS = handlers({
       return { leader, term }
     }),
 })
+
+function hasDelayedKeys({ heldKeys, info }: PartitionReplica): boolean {
+  return heldKeys.size > 0 && topicOfScheduleLog(info.topic) !== undefined
+}
 
 async function produce(
   parts: CallParts,

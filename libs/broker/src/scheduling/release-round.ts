@@ -1,14 +1,14 @@
+import { sendSourceBatch } from '@sluice/broker-client'
 import {
   BrokerError,
-  clockOffsetHeader,
-  encodeSourceBatch,
+  hasFeature,
   nextTick,
-  type RecordData,
   type Recurrence,
   type ReleaseRound,
-  type ScheduledMessage,
+  releasedRecord,
   type ScheduleEntry,
   SCHEDULER_SOURCE,
+  type SourceRecord,
   topicOfScheduleLog,
 } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -49,7 +49,11 @@ export async function beginRound(
     if (isSent) messages.push(message)
     if (nextTicks.push({ kind: 'add', message: { ...message, dueAt: nextAt } }) === TICKS_MAX) break
   }
-  const round = turn.nextRound(messages.map(scheduledKeyOf), now)
+  // This broker may learn of a raised feature level later than the write manager that accepted a dedup key.
+  const hasNames =
+    hasFeature(turn.replica.featureLevel, 'heldKeys') ||
+    messages.some(({ details }) => (details.dedupKey ?? details.dedupGroup) !== undefined)
+  const round = turn.nextRound(messages.map(scheduledKeyOf), now, hasNames ? namesOf(messages) : undefined)
   await turn.append([{ kind: 'round', round }, ...nextTicks])
   return { round, messages }
 }
@@ -73,7 +77,7 @@ export function planTick(
  * @throws BrokerError
  */
 export async function sendRound(
-  { client, metadata, restoredAt = -Infinity }: SchedulingParts,
+  { client, metadata, restoredAt }: SchedulingParts,
   log: PartitionInfo,
   { round, messages }: OpenRound,
 ): Promise<void> {
@@ -82,42 +86,30 @@ export async function sendRound(
   // A deleted topic may have been created again, with a new schedule log.
   if (topic === undefined || state.scheduleLog(topic.name)?.groupId !== log.groupId)
     throw new BrokerError('TOPIC_NOT_FOUND', `the topic of ${log.name} was deleted`)
-  const byPartition = new Map<number, RecordData[]>()
+  const idOf = (group: string): number | undefined => state.consumerOfGroup(topic.name, group)?.id
+  const release = { now: round.at, restoredAt, idOf }
+  const byPartition = new Map<number, SourceRecord[]>()
   for (const message of messages) {
     // Only the topic's original partitions are used, because they are never closed.
     const number = message.details.partition ?? (round.position % topic.keyPartitions) + 1
     const records = byPartition.get(number) ?? []
-    records.push(recordOf(message, round.at, restoredAt))
+    records.push(releasedRecord({ ...message, name: round.names?.[message.sequence] }, release))
     byPartition.set(number, records)
   }
   const source = { id: `${SCHEDULER_SOURCE}${log.groupId}`, position: round.position, token: round.token }
   const results = await Promise.allSettled(
     Array.from(byPartition, ([number, records]) =>
-      client.produce(topic.partitions[number - 1]!.groupId, encodeSourceBatch(records, source, round.at), {
-        timeoutMs: SEND_TIMEOUT_MS,
-      }),
+      sendSourceBatch(records, { source, now: round.at }, (batch) =>
+        client.produce(topic.partitions[number - 1]!.groupId, batch, { timeoutMs: SEND_TIMEOUT_MS }),
+      ),
     ),
   )
   for (const result of results) if (result.status === 'rejected') throw result.reason
 }
 
-function recordOf(
-  { dueAt, key, value, details }: ScheduledMessage,
-  now: number,
-  restoredAt: number,
-): RecordData {
-  const { timestamp = now, clockOffsetMs, recurrence } = details
-  const tick = recurrence === undefined ? {} : { 'scheduled-at': new Date(dueAt).toISOString() }
-  // The original cluster may have released this message after the backup.
-  const warning = dueAt <= restoredAt ? { 'possible-duplicate': 'restore' } : {}
-  const headers = Object.entries({ ...details.headers, ...tick, ...warning }).map(([name, text]) => ({
-    key: name,
-    value: Buffer.from(text),
-  }))
-  return {
-    timestamp,
-    key,
-    value: details.isTombstone ? null : value,
-    headers: clockOffsetMs === undefined ? headers : [...headers, clockOffsetHeader(clockOffsetMs)],
-  }
+function namesOf(messages: readonly IndexedMessage[]): ReleaseRound['names'] {
+  const named = messages.filter(({ details }) => (details.recurrence ?? details.dedupKey) !== undefined)
+  return named.length === 0
+    ? undefined
+    : Object.fromEntries(named.map(({ sequence, name }) => [sequence, name!]))
 }

@@ -3,6 +3,8 @@ import {
   BrokerError,
   decodeRecords,
   encodeRecordBatch,
+  type FreedKeys,
+  keyHashOfName,
   type ReleaseRound,
   type ScheduledKey,
   type ScheduledMessage,
@@ -11,6 +13,7 @@ import {
   scheduleRecord,
   withAppendTime,
   withDedupEntries,
+  withFreedKeys,
 } from '@sluice/domain'
 import type { LeaderProjection } from '@sluice/partition'
 import type { ScheduleIndexState } from '@sluice/persistence'
@@ -89,10 +92,10 @@ export class ScheduleTurn {
   }
 
   /** Returns the round that follows the newest one. Appending it also declares the newest one complete. */
-  nextRound(keys: readonly ScheduledKey[], at: number): ReleaseRound {
+  nextRound(keys: readonly ScheduledKey[], at: number, names?: ReleaseRound['names']): ReleaseRound {
     // Following the clock keeps positions rising even if a forced recovery has lost the log's last rounds.
     const position = Math.max((this.state.round?.position ?? 0) + 1, at)
-    return { position, token: randomBytes(8).toString('hex'), at, keys }
+    return { position, token: randomBytes(8).toString('hex'), at, keys, names }
   }
 
   /**
@@ -103,14 +106,34 @@ export class ScheduleTurn {
   async append(entries: readonly ScheduleEntry[], requestIds?: ReadonlyMap<string, number>): Promise<void> {
     this.#checkLeadership()
     const now = this.#parts.clock.now()
-    const records = entries.map((entry) => scheduleRecord(entry, now))
+    const records = withFreedKeys(
+      entries.map((entry) => scheduleRecord(entry, now)),
+      this.#freedBy(entries),
+    )
     const keys = Array.from(requestIds ?? [], ([id, first]) => ({ id, at: now, first, count: 1 }))
     await this.replica.appends.produce(
       encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) }),
     )
   }
 
+  #freedBy(entries: readonly ScheduleEntry[]): FreedKeys {
+    const released = entries.flatMap((entry) => {
+      if (entry.kind !== 'round') return []
+      const repeated = new Set(keyHashesOf(entry.round))
+      return keyHashesOf(this.state.round).filter((hash) => !repeated.has(hash))
+    })
+    const cancelled = entries.flatMap((entry) =>
+      entry.kind === 'cancel' ? (keyHashOfName(entry.name) ?? []) : [],
+    )
+    return { released, cancelled }
+  }
+
   #checkLeadership(): void {
     if (this.replica.projection() !== this.#projection) throw this.replica.notLeader()
   }
+}
+
+/** Returns the hashes of the dedup keys that the schedule log holds until the round is complete. */
+export function keyHashesOf(round: ReleaseRound | undefined): readonly string[] {
+  return Object.values(round?.names ?? {}).flatMap((name) => keyHashOfName(name) ?? [])
 }

@@ -9,7 +9,7 @@ import { cleanLog, needsCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
 import { commitEdits } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
-import { ScheduleTurn } from './schedule-turn.js'
+import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 const ROUND_MESSAGES_MAX = 1000
@@ -23,6 +23,7 @@ const CLEANING_GAP_MS = 200
 /** Producers wait while this many entries are not indexed, because an unindexed message cannot be released on time. */
 const INDEX_LAG_MAX = 10_000
 const INDEX_WAIT_MS = 2000
+const RELEASE_WAIT_MS = 2000
 
 /**
  * Runs one replica of a schedule log. Every replica keeps an index by due time, so that any can take over at once. The
@@ -113,6 +114,30 @@ export class Scheduler {
       )
     const full = this.#limitError(0)
     if (full !== undefined) throw full
+  }
+
+  /**
+   * Waits for the round in flight if it has one of these dedup keys. Such a message may already be in the topic, or even
+   * finished, so the schedule log cannot speak for it.
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
+  async awaitRelease(hashes: readonly string[]): Promise<void> {
+    const { replica } = this
+    const { clock } = this.#parts
+    const rows = hashes.flatMap((hash) => replica.heldKeys.get(hash) ?? [])
+    if (rows.length === 0) return
+    const inFlight = new Set(await this.#turn(({ state }) => Promise.resolve(keyHashesOf(state.round))))
+    const deadline = clock.monotonic() + RELEASE_WAIT_MS
+    while (rows.some((row) => inFlight.has(row.hash) && replica.heldKeys.get(row.hash) === row)) {
+      const waitMs = Math.ceil(deadline - clock.monotonic())
+      if (waitMs <= 0)
+        throw new BrokerError(
+          'OVERLOADED',
+          `${replica.info.name} is still releasing the message with this dedup key; retry with backoff`,
+          { component: 'broker', outcome: 'no' },
+        )
+      await replica.awaitEnd(replica.nextOffset, waitMs)
+    }
   }
 
   /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. */
@@ -224,7 +249,9 @@ export class Scheduler {
    */
   async #repeatRound(turn: ScheduleTurn, { round }: OpenRound): Promise<void> {
     if (turn.state.round?.token === round.token)
-      await turn.append([{ kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now()) }])
+      await turn.append([
+        { kind: 'round', round: turn.nextRound(round.keys, this.#parts.clock.now(), round.names) },
+      ])
   }
 
   #isUnsent(round: OpenRound['round'] | undefined): boolean {
@@ -232,7 +259,9 @@ export class Scheduler {
   }
 
   #shouldComplete(now: number): boolean {
-    return (this.index.state?.round?.keys.length ?? 0) > 0 && this.index.earliestDueAt > now + IDLE_MS
+    const round = this.index.state?.round
+    if (keyHashesOf(round).length > 0) return true
+    return (round?.keys.length ?? 0) > 0 && this.index.earliestDueAt > now + IDLE_MS
   }
 
   #needsCleaning(): boolean {

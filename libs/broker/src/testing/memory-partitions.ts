@@ -12,6 +12,7 @@ import { EarlyResponses } from '../replica/early-responses.js'
 import { LeaderCounts } from '../replica/leader-counts.js'
 import { PageCache } from '../replica/page-cache.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
+import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
 import { PartitionReplica } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
 
@@ -114,6 +115,7 @@ export class MemoryPartition {
         duplicates: new DuplicateBudget(),
         dedupKeyPolicy: new DedupKeyPolicy({
           windowMsOf: (topic) => dedupWindowMsOf(state.topic(topic)!.settings),
+          metadata: () => state,
           replicas: () => [this.replica],
         }),
         pages: new PageCache({ bytesMax: BYTES_MAX }),
@@ -156,8 +158,8 @@ export class MemoryPartition {
     return this.replica.consumers.unread(consumerId).position
   }
 
-  async produce(batch: Uint8Array): Promise<void> {
-    await (await this.leader()).appends.produce(batch)
+  async produce(batch: Uint8Array): Promise<ProduceResult | RepeatedKeys> {
+    return (await this.leader()).appends.produce(batch)
   }
 
   /** Deletes everything before `logStart`, as retention does. */

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { BrokerId } from '@sluice/domain'
 import { SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { type PartitionInfo, topicRulesOf } from '@sluice/metadata'
+import { MetadataState, type PartitionInfo, topicRulesOf } from '@sluice/metadata'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
 import { pino } from 'pino'
@@ -75,7 +75,11 @@ function replicaSet(): ReplicaSet {
       recent: new RecentBudget({ bytesMax: 1000, heldBytesMax: 1000 }),
       duplicates: new DuplicateBudget(),
       rulesOf: () => topicRulesOf(undefined),
-      dedupKeyPolicy: new DedupKeyPolicy({ windowMsOf: () => undefined, replicas: () => [] }),
+      dedupKeyPolicy: new DedupKeyPolicy({
+        windowMsOf: () => undefined,
+        metadata: () => new MetadataState(),
+        replicas: () => [],
+      }),
       pages: new PageCache({ bytesMax: 1000 }),
       earlyResponses: new EarlyResponses({ bytesMax: 1000 }),
       counts: new LeaderCounts(),

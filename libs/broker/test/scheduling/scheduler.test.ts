@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import {
   BrokerError,
+  dedupKeyHash,
   encodeRecordBatch,
   encodeSourceBatch,
   type Recurrence,
@@ -142,6 +143,42 @@ test.each([false, true])(
     expect(await waiting()).toEqual(['two again'])
   },
 )
+
+test('a new leader releases a keyed message even if the topic has its key, and only then frees the key in the log', async () => {
+  const keyHash = dedupKeyHash('k')
+  const source = { id: 's', position: 1, token: 't' }
+  const details = { partition: 1, dedupKey: 'k', dedupGroup: 'workers' }
+  const record = scheduleRecord({ kind: 'add', message: messageOf('job', now, `k${keyHash}`, details) }, now)
+  const topic = cluster.partition('A')
+  await topic.produce(encodeSourceBatch([{ ...record, value: Buffer.from('rival'), keyHash }], source, now))
+  await log.produce(encodeSourceBatch([{ ...record, keyHash, hold: { dueAt: now } }], source, now))
+  onSend = () => Promise.reject(new BrokerError('NO_QUORUM', 'down'))
+  await until(async () => expect(await waiting()).toEqual([]))
+  expect([await cancel(`k${keyHash}`), log.replica.heldKeys.size]).toEqual([false, 1])
+  await failOver({ losesIndex: true })
+  onSend = (send) => send()
+  await until(() => scheduler.awaitRelease([keyHash]))
+  expect([released(), log.replica.heldKeys.size]).toEqual([['rival', 'job'], 0])
+  expect(topic.replica.holds.holderOf(keyHash)).toMatchObject({ baseOffset: 1 })
+})
+
+test('ticks keep their schedule id through a failover, and are skipped while the previous one is unfinished', async () => {
+  const recurrence = { cron: '@hourly', timeZone: 'UTC', missed: 'one' } as const
+  await add(messageOf('tick', now, 'rsync', { partition: 1, recurrence, dedupGroup: 'workers' }))
+  onSend = () => Promise.reject(new BrokerError('NO_QUORUM', 'down'))
+  await until(() => expect(scheduler.index.state?.round?.keys).toHaveLength(1))
+  await failOver()
+  onSend = (send) => send()
+  await until(() => expect(released()).toEqual(['tick']))
+  const topic = cluster.partition('A')
+  expect(textOf(topic.records()[0]!.headers.find(({ key }) => key === 'schedule-id')!)).toBe('sync')
+  await add(messageOf('other', now + HOUR_MS))
+  now += HOUR_MS
+  await until(() => expect(released()).toEqual(['tick', 'other']))
+  await topic.trim(2)
+  now += HOUR_MS
+  await until(() => expect(released()).toEqual(['tick']))
+})
 
 test('a message that replaces a due one while the leader reads its index wins', async () => {
   const read = parts.messages.waiting.bind(parts.messages)

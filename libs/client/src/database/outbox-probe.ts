@@ -1,4 +1,5 @@
 import { isCode } from '../sluice-error.js'
+import { DEDUP_HEADER } from './outbox-publish-schema.js'
 import type { Round, Row } from './outbox-table.js'
 
 type Send = (round: Round) => Promise<void>
@@ -51,7 +52,7 @@ export class RoundProbe {
 }
 
 /** Returns a string that is equal only for rows of a round that go to the same partition. */
-function destinationOf([, , key, , deliverAt, scheduleId]: Row): string {
+function destinationOf([, , key, headers, deliverAt, scheduleId]: Row): string {
   if (deliverAt !== null || scheduleId !== null) return 'delayed'
-  return key === null ? 'keyless' : `key ${key}`
+  return key === null ? `keyless ${JSON.stringify(headers?.[DEDUP_HEADER] ?? null)}` : `key ${key}`
 }

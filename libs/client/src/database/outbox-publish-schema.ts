@@ -5,13 +5,18 @@
 export const CANCEL_HEADER = 'sluice.cancel'
 /** Its value is null, which the cluster omits. A relay of version 0.4.0 therefore publishes an empty value. */
 export const TOMBSTONE_HEADER = 'sluice.tombstone'
+/** Its value is an object with the dedup fields of a produce request. */
+export const DEDUP_HEADER = 'sluice.dedup'
 
+const UNIQUE = `headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL,
+  dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL, outbox text DEFAULT NULL`
 const OPTIONAL =
   'headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL'
 
-export const PUBLISH_SCHEMA: string = `-- Validates and inserts a row. The kind is message, tombstone or cancel.
+export const PUBLISH_SCHEMA: string = `-- Validates and inserts a row. The kind is message, unique, tombstone or cancel.
 CREATE OR REPLACE FUNCTION sluice.outbox_add(
-  kind text, outbox text, topic text, value bytea, key bytea, headers jsonb, deliver_at timestamptz, schedule_id text
+  kind text, outbox text, topic text, value bytea, key bytea, headers jsonb, deliver_at timestamptz, schedule_id text,
+  dedup_key text DEFAULT NULL, dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL
 ) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   size_bytes bigint := octet_length(value) + coalesce(octet_length(key), 0);
@@ -43,6 +48,12 @@ BEGIN
     WHEN kind <> 'cancel' AND schedule_id IS NOT NULL AND deliver_at IS NULL THEN 'schedule_id needs deliver_at'
     WHEN octet_length(schedule_id) > 200 OR schedule_id IN ('', '.', '..') OR schedule_id ~ '[[:cntrl:]]'
       THEN 'schedule_id must have 1 to 200 bytes without control characters, and must not be . or ..'
+    WHEN kind <> 'unique' THEN problem
+    WHEN coalesce(length(dedup_key), 0) NOT BETWEEN 1 AND 200 THEN 'dedup_key must have 1 to 200 characters'
+    WHEN dedup_until NOT IN ('window', 'finished') THEN 'dedup_until must be window or finished'
+    WHEN dedup_group IS NOT NULL AND dedup_until IS DISTINCT FROM 'finished' THEN 'dedup_group needs dedup_until finished'
+    WHEN dedup_group COLLATE "C" !~ '^[A-Za-z0-9._-]{1,200}$' OR dedup_group IN ('.', '..')
+      THEN format('dedup_group must be 1 to 200 letters, digits, dots, underscores or hyphens, not %L', left(dedup_group, 60))
     ELSE problem
   END;
   IF problem IS NOT NULL THEN
@@ -51,6 +62,9 @@ BEGIN
   headers := CASE kind
     WHEN 'cancel' THEN '{"${CANCEL_HEADER}": true}'
     WHEN 'tombstone' THEN coalesce(headers, '{}') || '{"${TOMBSTONE_HEADER}": null}'
+    WHEN 'unique' THEN coalesce(headers, '{}') || jsonb_build_object('${DEDUP_HEADER}', jsonb_strip_nulls(
+      jsonb_build_object('dedup_key', dedup_key, 'dedup_until', dedup_until, 'dedup_group', dedup_group)
+    ))
     ELSE headers
   END;
   INSERT INTO sluice.outbox AS added (topic, key, value, headers, deliver_at, schedule_id)
@@ -72,6 +86,14 @@ CREATE OR REPLACE FUNCTION sluice.publish_bytes_to(
   SELECT sluice.outbox_add('message', coalesce(outbox, ''), topic, value, key, headers, deliver_at, schedule_id)
 $$;
 
+-- More parameters for sluice.publish would make its calls ambiguous once the script of version 0.4.0 has run again.
+CREATE OR REPLACE FUNCTION sluice.publish_unique_bytes(
+  topic text, value bytea, dedup_key text, key bytea DEFAULT NULL,
+  ${UNIQUE}
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.outbox_add('unique', outbox, topic, value, key, headers, deliver_at, NULL, dedup_key, dedup_until, dedup_group)
+$$;
+
 ${['text', 'json', 'jsonb']
   .map(
     (type) => `CREATE OR REPLACE FUNCTION sluice.publish(
@@ -86,6 +108,15 @@ CREATE OR REPLACE FUNCTION sluice.publish_to(
   ${OPTIONAL}
 ) RETURNS bigint LANGUAGE sql AS $$
   SELECT sluice.publish_bytes_to(outbox, topic, convert_to(value::text, 'UTF8'), convert_to(key, 'UTF8'), headers, deliver_at, schedule_id)
+$$;
+
+CREATE OR REPLACE FUNCTION sluice.publish_unique(
+  topic text, value ${type}, dedup_key text, key text DEFAULT NULL,
+  ${UNIQUE}
+) RETURNS bigint LANGUAGE sql AS $$
+  SELECT sluice.publish_unique_bytes(
+    topic, convert_to(value::text, 'UTF8'), dedup_key, convert_to(key, 'UTF8'), headers, deliver_at, dedup_until, dedup_group, outbox
+  )
 $$;`,
   )
   .join('\n\n')}

@@ -15,10 +15,13 @@ interface OutboxFields {
   readonly delay_ms?: number
   readonly deliver_at?: number | string
   readonly schedule_id?: string
+  readonly dedup_key?: string | null
+  readonly dedup_until?: string
+  readonly dedup_group?: string
 }
 
 /** The publish options that the outbox does not store. */
-const UNSUPPORTED = ['timestamp', 'partition', 'id', 'dedupKey', 'acks']
+const UNSUPPORTED = ['timestamp', 'partition', 'id', 'acks']
 /** The number of messages, and the length of their SQL, at which `publishAll` sends a statement. */
 const STATEMENT_MAX = { count: 500, length: 1024 * 1024 }
 /** The two times are equal only in the first statement of a transaction, which is BEGIN in an explicit one. */
@@ -78,20 +81,29 @@ export class OutboxWriter {
 
   #insertOf(message: EncodedMessage, options: object): Insert {
     const fields = fieldsOf(message, options)
-    const { key, key_base64, headers, schedule_id, tombstone } = fields
-    const parameters = [
-      sqlText(this.#topic),
-      sqlBytes(message.value),
+    const { key, key_base64, headers, schedule_id, tombstone, dedup_key, dedup_until, dedup_group } = fields
+    const required = [sqlText(this.#topic), sqlBytes(message.value)]
+    const optional = [
       sqlBytes(key_base64 === undefined ? key : Buffer.from(key_base64, 'base64')),
       `${sqlText(headers && JSON.stringify(headers))}::jsonb`,
       dueTime(fields),
-      sqlText(schedule_id),
-    ].join(', ')
+    ]
+    const isTombstone = tombstone === true
+    if (typeof dedup_key === 'string') {
+      const all = [
+        ...required,
+        sqlText(dedup_key),
+        ...optional,
+        ...[dedup_until, dedup_group, this.#outbox].map(sqlText),
+      ]
+      return { call: `sluice.publish_unique_bytes(${all.join(', ')})`, isTombstone }
+    }
+    const parameters = [...required, ...optional, sqlText(schedule_id)].join(', ')
     const call =
       this.#outbox === undefined
         ? `sluice.publish_bytes(${parameters})`
         : `sluice.publish_bytes_to(${sqlText(this.#outbox)}, ${parameters})`
-    return { call, isTombstone: tombstone === true }
+    return { call, isTombstone }
   }
 
   /** Inserts the rows with one statement, and awaits nothing before it, so that a later call cannot overtake this one. */
@@ -125,21 +137,23 @@ function fieldsOf(message: EncodedMessage, options: object): OutboxFields {
   )
   if (unsupported !== undefined) throw invalidMessage(`${unsupported} cannot be combined with transaction`)
   const fields = JSON.parse(`{${message.fields.slice(1)}}`) as OutboxFields
-  const { key, headers, schedule_id } = fields
+  const { key, headers, schedule_id, dedup_key, dedup_group } = fields
   const headerTexts = Object.entries(headers ?? {}).flat()
   if (
-    [message.value, key, schedule_id, ...headerTexts].some(
+    [message.value, key, schedule_id, dedup_key, ...headerTexts].some(
       (text) => typeof text === 'string' && !text.isWellFormed(),
     )
   )
     throw invalidMessage('the message contains half of a surrogate pair, which is not valid Unicode')
-  checkStorable([schedule_id, ...headerTexts])
+  checkStorable([schedule_id, dedup_key, dedup_group, ...headerTexts])
   return fields
 }
 
 function checkStorable(texts: readonly (string | null | undefined)[]): void {
   if (texts.some((text) => text?.includes('\0') === true))
-    throw invalidMessage('PostgreSQL cannot store the character U+0000 in a topic, a header or a scheduleId')
+    throw invalidMessage(
+      'PostgreSQL cannot store the character U+0000 in a topic, a header, a dedupKey or a scheduleId',
+    )
 }
 
 function dueTime({ delay_ms, deliver_at }: OutboxFields): string {

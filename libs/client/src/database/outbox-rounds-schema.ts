@@ -1,9 +1,10 @@
-import { CANCEL_HEADER } from './outbox-publish-schema.js'
+import { CANCEL_HEADER, DEDUP_HEADER } from './outbox-publish-schema.js'
 
 const LEASE_END = `clock_timestamp() + interval '3 seconds'`
 /** The size of a row, including an allowance for the JSON around it. */
 const ROW_BYTES = `40 + octet_length(value) + coalesce(octet_length(key), 0) + octet_length(concat(headers, schedule_id))`
-const IS_CANCEL = `headers @> '{"${CANCEL_HEADER}": true}'`
+/** Relays of version 0.4.0 cannot publish such a row. */
+const NEEDS_NEW_RELAY = `coalesce(headers -> '${CANCEL_HEADER}', headers -> '${DEDUP_HEADER}') IS NOT NULL`
 const BY_INDEX = 'SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off'
 
 /** The SQL with which relays divide the outbox into rounds. */
@@ -92,13 +93,13 @@ BEGIN
       CASE WHEN deliver_at IS NOT NULL THEN ceil(extract(epoch FROM greatest(deliver_at, created_at)) * 1000) END, schedule_id
     ) ORDER BY id) AS messages,
     sum(${ROW_BYTES}) AS size_bytes,
-    bool_or(${IS_CANCEL}) AS cancels
+    bool_or(${NEEDS_NEW_RELAY}) AS needs_new_relay
   INTO content FROM (SELECT (message).* FROM sluice.outbox_rows(for_topic, remaining)) AS chosen;
   UPDATE sluice.outbox_rounds
   SET source = round.source, number = round.number, token = round.token, ids = remaining, relay = by_relay,
     held_until = round.held_until, positions = round.positions, origin = coalesce(round.origin, here),
     recovery = round.recovery, sent_token = round.sent_token,
-    leased_until = CASE WHEN content.cancels OR round.recovery IS NOT NULL THEN 'infinity' ELSE round.held_until END
+    leased_until = CASE WHEN content.needs_new_relay OR round.recovery IS NOT NULL THEN 'infinity' ELSE round.held_until END
   WHERE topic = for_topic;
   RETURN CASE WHEN content.messages IS NOT NULL THEN json_build_object(
     'source', round.source, 'number', round.number, 'token', round.token, 'messages', content.messages,
@@ -125,7 +126,7 @@ CREATE OR REPLACE FUNCTION sluice.outbox_release(for_topic text, by_relay uuid) 
   WHERE topic = for_topic AND relay = by_relay AND held_until > now() RETURNING true
 $$;
 
--- Keeps relays of version 0.4.0 from named outboxes and cancellations. Unlike a function, a trigger survives their script.
+-- Keeps relays of version 0.4.0 from named outboxes, cancellations and dedup keys. Unlike a function, a trigger survives their script.
 CREATE OR REPLACE FUNCTION sluice.outbox_guard() RETURNS trigger LANGUAGE plpgsql ${BY_INDEX} AS $$
 BEGIN
   IF NEW.source <> OLD.source THEN
@@ -137,9 +138,11 @@ BEGIN
     NEW.relay := coalesce(NEW.relay, gen_random_uuid());
     NEW.leased_until := 'infinity';
   ELSIF NEW.number > OLD.number AND NEW.held_until IS NOT DISTINCT FROM OLD.held_until THEN
-    IF EXISTS (SELECT FROM sluice.outbox_rows(NEW.topic, NEW.ids) WHERE (message).${IS_CANCEL}) THEN
+    IF EXISTS (
+      SELECT FROM (SELECT (message).headers FROM sluice.outbox_rows(NEW.topic, NEW.ids)) AS chosen WHERE ${NEEDS_NEW_RELAY}
+    ) THEN
       RAISE feature_not_supported USING MESSAGE = format(
-        'The outbox has a cancellation for topic %s, which waits for a relay of Sluice 0.5.0 or later.', NEW.topic
+        'The outbox has a cancellation or a dedup key for topic %s, which waits for a relay of Sluice 0.5.0 or later.', NEW.topic
       );
     END IF;
     NEW.held_until := NEW.leased_until;

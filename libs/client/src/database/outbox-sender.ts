@@ -2,7 +2,7 @@ import { ImplicitProducer } from '../publish/implicit-producer.js'
 import { rejectsTombstone } from '../publish/tombstone.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { isCode, SluiceError } from '../sluice-error.js'
-import { CANCEL_HEADER, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
+import { CANCEL_HEADER, DEDUP_HEADER, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
 import type { Round, Row } from './outbox-table.js'
 
 /** How long a request is retried before the relay gives way to others. */
@@ -12,6 +12,9 @@ const PERMANENT = new Set(['INVALID_REQUEST', 'MESSAGE_TOO_LARGE', 'PAYLOAD_TOO_
 const STALE_PRODUCER = ['PRODUCER_NOT_FOUND', 'PRODUCER_TOPIC_MISMATCH', 'TOPIC_NOT_FOUND']
 /** How a cluster of version 0.4.0, or a proxy that was set up for one, rejects a route that it lacks. */
 const NO_ROUTE = new Set(['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', 'FORBIDDEN', 'NOT_SLUICE'])
+/** How a cluster of version 0.4.0 rejects a cancellation or a dedup key. */
+const UNSUPPORTED_ROW =
+  /unknown field "(?:cancel_schedule_id|dedup_until|dedup_group)"|cannot be combined with (?:a delay|message_id or dedup_key)/
 
 /** The newest request that a partition has stored from a source. The entry for delayed messages has no partition. */
 interface StoredPosition {
@@ -115,24 +118,26 @@ function limited(signal: AbortSignal): RequestOptions {
 
 function messageOf([, value, key, headers, deliverAt, scheduleId]: Row): Record<string, unknown> {
   if (headers?.[CANCEL_HEADER] === true) return { cancel_schedule_id: scheduleId }
+  const dedup = headers?.[DEDUP_HEADER] as object | undefined
   return {
     // PostgreSQL breaks base64 into lines.
     message_base64: value.replaceAll('\n', ''),
     key_base64: key?.replaceAll('\n', ''),
     tombstone: headers?.[TOMBSTONE_HEADER] === null ? true : undefined,
-    headers: headers ?? undefined,
+    headers: dedup === undefined ? (headers ?? undefined) : { ...headers, [DEDUP_HEADER]: undefined },
     deliver_at: deliverAt ?? undefined,
     schedule_id: scheduleId ?? undefined,
+    ...dedup,
   }
 }
 
 /** Converts an error that names a row which the cluster cannot accept. */
 function explained(error: unknown, rows: readonly Row[]): unknown {
   if (!(error instanceof SluiceError) || !PERMANENT.has(error.code) || error.outcome !== 'no') return error
-  if (error.message.includes('unknown field "cancel_schedule_id"'))
+  if (UNSUPPORTED_ROW.test(error.message))
     return new SluiceError(
       'UNSUPPORTED_VERSION',
-      'A cancellation in the outbox requires feature level 6. Upgrade the cluster, or delete that row.',
+      'A cancellation or a dedup key in the outbox requires feature level 6. Upgrade the cluster, or delete that row.',
       { retriable: false, outcome: 'no', cause: error },
     )
   const [, index] = /^messages\[(\d+)\]/.exec(String(error.response['field'])) ?? []

@@ -144,7 +144,7 @@ export class BatchSender {
     producerId: number,
     { idempotencyKey, after, isRetry = false }: SendOptions,
   ): Promise<readonly PublishResult[]> {
-    const { requests } = this.#parts
+    const { requests, topic } = this.#parts
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
     const head = this.#headOf(batch, producerId)
@@ -152,11 +152,16 @@ export class BatchSender {
       return positionsOf(
         await requests.postBody(PRODUCE, produceBody(head, batch), { deadline, idempotencyKey, isRetry }),
         batch,
+        topic,
       )
     try {
       const body = produceBody(`${head},"after":"${after.idempotencyKey}"`, batch)
       // The deadline has passed, so there is one attempt.
-      return positionsOf(await requests.postBody(PRODUCE, body, { deadline: 0, idempotencyKey }), batch)
+      return positionsOf(
+        await requests.postBody(PRODUCE, body, { deadline: 0, idempotencyKey }),
+        batch,
+        topic,
+      )
     } catch (failure) {
       this.#pipelineAt = performance.now() + PIPELINE_PAUSE_MS
       await after.sent
@@ -167,7 +172,7 @@ export class BatchSender {
           const isInDoubt = !(failure instanceof SluiceError) || failure.outcome === 'unknown'
           throw isInDoubt && error instanceof SluiceError ? inDoubt(error) : error
         })
-      return positionsOf(response, batch)
+      return positionsOf(response, batch, topic)
     }
   }
 
@@ -181,8 +186,12 @@ export class BatchSender {
   }
 }
 
-function positionsOf(response: Reply, batch: readonly QueuedMessage[]): readonly PublishResult[] {
-  const published = publishedOf(response, batch.length)
+function positionsOf(
+  response: Reply,
+  batch: readonly QueuedMessage[],
+  topic: string,
+): readonly PublishResult[] {
+  const published = publishedOf(response, batch, topic)
   if (published !== undefined) return published
   throw new SluiceError('NOT_SLUICE', 'the response to a produce request lacks the offsets of the messages', {
     retriable: false,

@@ -19,7 +19,7 @@ export interface Published {
   readonly timestamp: number
   /**
    * Set if a message with this `id` or `dedupKey` was already stored. `partition` and `offset` then refer to the
-   * original.
+   * original. While the original is delayed, it has no position, and the result is a `Delayed` instead.
    */
   readonly duplicate?: true
   /**
@@ -35,6 +35,10 @@ export interface Delayed extends Pick<Published, 'duplicate' | 'durability'> {
   readonly deliverAt: number
   /** The `scheduleId` that was passed to `publish`. */
   readonly scheduleId?: string
+  /** The `dedupKey` that was passed to `publish`. With one, `job()` accepts this result. */
+  readonly dedupKey?: string
+  /** Set together with `dedupKey`. */
+  readonly topic?: string
 }
 
 export type PublishResult = Published | Delayed
@@ -49,6 +53,7 @@ export interface EncodedMessage {
   readonly sizeBytes: number
   readonly acks: PublishOptions['acks']
   readonly scheduleId?: string | undefined
+  readonly dedupKey?: string | undefined
 }
 
 const ENTRY_BYTES = '{"message":""}'.length
@@ -85,6 +90,7 @@ export function encodeMessage(
     sizeBytes,
     acks: options.acks,
     scheduleId: options.scheduleId ?? undefined,
+    dedupKey: options.dedupKey ?? undefined,
   }
 }
 
@@ -110,6 +116,9 @@ function fieldsOf(options: DelayOptions, commonHeaders: PublishOptions['headers'
     partition,
     message_id: id,
     dedup_key: dedupKey,
+    // Older clusters reject the field, so the default is omitted.
+    dedup_until: options.dedupUntil === 'finished' ? 'finished' : undefined,
+    dedup_group: options.dedupGroup ?? undefined,
     // Both are rounded up, so that the message is never early.
     delay_ms: delayMs === undefined ? undefined : Math.ceil(delayMs),
     deliver_at: deliverAt === undefined ? undefined : dueTimeOf(deliverAt),

@@ -1,5 +1,5 @@
 import type { Reply, RequestBody } from '../requests/request.js'
-import type { EncodedMessage, Published, PublishResult } from './outgoing-message.js'
+import type { Delayed, EncodedMessage, Published, PublishResult } from './outgoing-message.js'
 import { bytesOf } from './publish-options.js'
 
 /** A position in a produce response. Over the connection, it stands for `count` messages at consecutive offsets. */
@@ -42,8 +42,13 @@ export function entryOf({ value, fields }: EncodedMessage): string {
     : `{"message_base64":"${bytesOf(value)!.toString('base64')}"${fields}}`
 }
 
-/** Returns the position of each message from a produce response, or `undefined` unless there are `count` of them. */
-export function publishedOf(response: Reply, count: number): readonly PublishResult[] | undefined {
+/** Returns the position of each message from a produce response, or `undefined` unless it covers the batch. */
+export function publishedOf(
+  response: Reply,
+  batch: readonly EncodedMessage[],
+  topic: string,
+): readonly PublishResult[] | undefined {
+  const count = batch.length
   const runs = response['messages']
   if (!Array.isArray(runs)) return undefined
   // An older cluster does not report the durability, and always waits for a quorum.
@@ -65,6 +70,7 @@ export function publishedOf(response: Reply, count: number): readonly PublishRes
         deliverAt !== undefined
           ? {
               deliverAt,
+              ...jobKeyOf(batch[published.length]!, topic),
               ...(scheduleId !== undefined && { scheduleId }),
               ...(duplicate && { duplicate }),
               durability,
@@ -75,4 +81,8 @@ export function publishedOf(response: Reply, count: number): readonly PublishRes
       )
   }
   return published.length === count ? published : undefined
+}
+
+function jobKeyOf({ dedupKey }: EncodedMessage, topic: string): Pick<Delayed, 'topic' | 'dedupKey'> {
+  return dedupKey === undefined ? {} : { topic, dedupKey }
 }

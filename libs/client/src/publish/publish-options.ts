@@ -32,6 +32,13 @@ export interface PublishOptions {
    */
   readonly dedupKey?: string | undefined
   /**
+   * How long `dedupKey` rejects duplicates once the message is in the topic. `window` (default): for `dedupWindowMs`.
+   * `finished`: until the job has completed, failed or been cancelled in `dedupGroup`.
+   */
+  readonly dedupUntil?: 'window' | 'finished' | undefined
+  /** The group for `dedupUntil: 'finished'`. Default `workers`, as for `work()`. */
+  readonly dedupGroup?: string | undefined
+  /**
    * When the publish resolves. `quorum`: when a majority of the replicas has the message on disk. `leader`: as soon as
    * the partition's leader has it on disk, which is faster, but loses the message if the leader fails before
    * replicating it. Default: the topic's setting, or `quorum`. A batch uses the strictest setting among its messages.
@@ -59,11 +66,19 @@ export type WithDelay = DelayOptions & ({ readonly delayMs: number } | { readonl
 /** The options of `publish()` for a message that is published only if the application's transaction commits. */
 export interface TransactionOptions extends Pick<
   DelayOptions,
-  'key' | 'headers' | 'tombstone' | 'delayMs' | 'deliverAt' | 'scheduleId'
+  | 'key'
+  | 'headers'
+  | 'tombstone'
+  | 'dedupKey'
+  | 'dedupUntil'
+  | 'dedupGroup'
+  | 'delayMs'
+  | 'deliverAt'
+  | 'scheduleId'
 > {
   /**
    * An open transaction of node-postgres, postgres.js, Kysely, Knex, Drizzle or Prisma. The message is inserted into the
-   * outbox table, from which a relay publishes it. `key`, `headers`, `tombstone` and the delay options apply as usual.
+   * outbox table, from which a relay publishes it. `key`, `headers`, `tombstone` and the dedup and delay options apply as usual.
    */
   readonly transaction: object
 }
@@ -97,6 +112,8 @@ export const PUBLISH_OPTIONS: OptionNames = {
     'partition',
     'id',
     'dedupKey',
+    'dedupUntil',
+    'dedupGroup',
     'acks',
     'tombstone',
     'delayMs',
@@ -122,6 +139,7 @@ export const PUBLISH_OPTIONS: OptionNames = {
     idempotencyKey: USE_DEDUP_KEY,
     deduplication: USE_DEDUP_KEY,
     singletonKey: USE_DEDUP_KEY,
+    unique: `Use "dedupKey" with dedupUntil: 'finished'.`,
     groupId: USE_KEY,
     orderingKey: USE_KEY,
     partitionKey: USE_KEY,
@@ -150,22 +168,39 @@ export function checkPublishOptions(options: unknown, names: OptionNames): void 
       `${names.method} has no option "${misnamed}", so the message would not be delayed. ${USE_DELAY}`,
     )
   warnOfUnknownOptions(options, names)
-  const { key, headers, partition, id, dedupKey, acks, tombstone } = options as Record<
-    keyof PublishOptions,
-    unknown
-  >
+  const { key, headers, partition, id, dedupKey, dedupUntil, dedupGroup, acks, tombstone } =
+    options as Record<keyof PublishOptions, unknown>
   if (isGiven(key) && typeof key !== 'string' && bytesOf(key) === undefined)
     throw invalid('key', 'a string or bytes', key)
   if (isGiven(headers)) checkHeaders(headers)
   if (isGiven(partition) && typeof partition !== 'string' && !Number.isInteger(partition))
     throw invalid('partition', 'the number or the name of a partition', partition)
   if (isGiven(id) && typeof id !== 'string') throw invalid('id', 'a string', id)
-  if (isGiven(dedupKey) && typeof dedupKey !== 'string') throw invalid('dedupKey', 'a string', dedupKey)
+  if (isGiven(dedupKey ?? dedupUntil ?? dedupGroup)) checkDedup(options)
   if (isGiven(acks) && acks !== 'quorum' && acks !== 'leader')
     throw invalid('acks', "'quorum' or 'leader'", acks)
   if (isGiven(tombstone) && typeof tombstone !== 'boolean') throw invalid('tombstone', 'a boolean', tombstone)
   const { delayMs, deliverAt, scheduleId } = options as Record<keyof DelayOptions, unknown>
   if (isGiven(delayMs ?? deliverAt ?? scheduleId)) checkDelay({ delayMs, deliverAt, scheduleId })
+}
+
+function checkDedup({
+  dedupKey,
+  dedupUntil,
+  dedupGroup,
+  scheduleId,
+}: Partial<Record<keyof DelayOptions, unknown>>): void {
+  if (!isGiven(dedupKey)) throw invalidMessage('dedupUntil and dedupGroup need dedupKey')
+  if (typeof dedupKey !== 'string') throw invalid('dedupKey', 'a string', dedupKey)
+  if (isGiven(scheduleId))
+    throw invalidMessage(
+      'dedupKey cannot be combined with scheduleId: a dedup key keeps the waiting message, and scheduleId replaces it',
+    )
+  if (isGiven(dedupUntil) && dedupUntil !== 'window' && dedupUntil !== 'finished')
+    throw invalid('dedupUntil', "'window' or 'finished'", dedupUntil)
+  if (!isGiven(dedupGroup)) return
+  if (typeof dedupGroup !== 'string') throw invalid('dedupGroup', 'a string', dedupGroup)
+  if (dedupUntil !== 'finished') throw invalidMessage("dedupGroup needs dedupUntil: 'finished'")
 }
 
 function checkDelay({

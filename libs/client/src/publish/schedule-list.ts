@@ -7,6 +7,9 @@ export interface ScheduleInfo {
   readonly timeZone: string
   /** The time of the next tick, in milliseconds since the epoch. */
   readonly deliverAt: number
+  /** Set if a tick is dropped while `group` has not finished the previous one. */
+  readonly overlap?: 'skip'
+  readonly group?: string
   /** The credential that last set the schedule. Absent if it was set without access control, or below feature level 6. */
   readonly setBy?: {
     /** Its name in the audit trail, such as `key 3fa9c1d20b7e` or `admin key`. */
@@ -24,6 +27,7 @@ interface Entry {
   readonly cron: string
   readonly time_zone: string
   readonly deliver_at: number
+  readonly group?: string
   readonly set_by?: { readonly name: string; readonly key_id?: string; readonly status?: KeyStatus }
 }
 
@@ -42,12 +46,13 @@ export async function listSchedules(
   }
 }
 
-function infoOf({ schedule_id, cron, time_zone, deliver_at, set_by }: Entry): ScheduleInfo {
+function infoOf({ schedule_id, cron, time_zone, deliver_at, group, set_by }: Entry): ScheduleInfo {
   return {
     id: schedule_id,
     cron,
     timeZone: time_zone,
     deliverAt: deliver_at,
+    ...(group !== undefined && { overlap: 'skip', group }),
     ...(set_by && { setBy: { name: set_by.name, keyId: set_by.key_id, status: set_by.status } }),
   }
 }

@@ -5,7 +5,7 @@ import { isCode } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import { checker, oneOf, ofType } from '../value-checks.js'
 import type { Edit, EditQueue } from './edit-queue.js'
-import { type EncodedMessage, encodeMessage } from './outgoing-message.js'
+import { type EncodedMessage, encodeMessage, type Published } from './outgoing-message.js'
 import { entryOf } from './produce-body.js'
 import { checkPublishOptions, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.js'
 import { rejectsTombstone, withEmptyValues } from './tombstone.js'
@@ -21,6 +21,16 @@ export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'>
    * `all`: one message for each. `none`: nothing for a tick that is more than a minute late.
    */
   readonly missed?: 'one' | 'all' | 'none' | undefined
+  /** With `skip`, a tick is dropped while `group` has not finished the previous one. Default `allow`. */
+  readonly overlap?: 'allow' | 'skip' | undefined
+  /** The group for `overlap: 'skip'`. Default `workers`, as for `work()`. */
+  readonly group?: string | undefined
+}
+
+/** The result of `runSchedule()`, which `job()` accepts. */
+export interface ScheduleRun extends Omit<Published, 'duplicate'> {
+  /** True if `overlap: 'skip'` prevented the run. The position is then that of the unfinished previous run. */
+  readonly skipped: boolean
 }
 
 /** The result of `schedule()`. */
@@ -39,6 +49,8 @@ const checkScheduleOptions = checker(
     cron: ofType('string'),
     timeZone: ofType('string'),
     missed: oneOf('one', 'all', 'none'),
+    overlap: oneOf('allow', 'skip'),
+    group: ofType('string'),
     key: undefined,
     headers: undefined,
   },
@@ -62,7 +74,9 @@ export async function setSchedule(
   edits: EditQueue,
 ): Promise<Schedule> {
   checkScheduleOptions(options)
-  const { cron, timeZone, missed, key, headers } = options
+  const { cron, timeZone, missed, group, key, headers } = options
+  // Older clusters reject the field, so the default is omitted.
+  const overlap = options.overlap === 'skip' ? 'skip' : undefined
   // Unlike other unknown options, a misspelt time zone is an error, because the schedule would run at the wrong time.
   const misspelt = ['tz', 'timezone'].find((name) => name in options)
   if (misspelt !== undefined) throw new TypeError(`schedule() has no option "${misspelt}". Use "timeZone".`)
@@ -70,7 +84,14 @@ export async function setSchedule(
   const message = encodeMessage(value, { key, headers }, undefined)
   const path = pathOf('schedules', target)
   const put = (tick: EncodedMessage, deadline: number): Promise<Reply> => {
-    const body = { ...(JSON.parse(entryOf(tick)) as object), cron, time_zone: timeZone, missed }
+    const body = {
+      ...(JSON.parse(entryOf(tick)) as object),
+      cron,
+      time_zone: timeZone,
+      missed,
+      overlap,
+      group,
+    }
     return requests.send('PUT', path, body, { deadline })
   }
   const response = await edits.add(editOf('schedules', target), (deadline) =>
@@ -96,6 +117,20 @@ export async function setSchedule(
     changed: response['changed'] === true,
     ...(warnings && { warnings }),
   }
+}
+
+/** @throws SluiceError */
+export async function runSchedule(
+  requests: ClusterRequests,
+  target: ScheduledId,
+  edits: EditQueue,
+): Promise<ScheduleRun> {
+  const path = `${pathOf('schedules', target)}/run`
+  const response = await edits.add(editOf('schedules', target), (deadline) =>
+    requests.post(path, {}, { deadline }),
+  )
+  const { partition, offset, timestamp, skipped } = response as unknown as ScheduleRun
+  return { partition, offset, timestamp, durability: 'quorum', skipped }
 }
 
 /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. @throws SluiceError */

@@ -63,6 +63,7 @@ import { revokeAccessKey } from './revoke-access-key.js'
 import { seekKafkaGroup } from './seek-kafka-group.js'
 import { seek } from './seek.js'
 import { setMaintenance } from './set-maintenance.js'
+import { runSchedule } from './run-schedule.js'
 import { setSchedule } from './set-schedule.js'
 import { size } from './size.js'
 import { stream } from './stream.js'
@@ -93,6 +94,7 @@ export const API = {
   cancelScheduled,
   setSchedule,
   listSchedules,
+  runSchedule,
   deleteSchedule,
   registerConsumer,
   consumeByBody,

@@ -3,12 +3,13 @@ import Type from 'typebox'
 import { objectSchema, optional, required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { Count, List, Marker, Strict, Success } from '../definition/response.js'
-import { BASE64, BOOLEAN, list, PARTITION, STRING, TIME } from '../definition/value-types.js'
+import { BASE64, BOOLEAN, list, NAME, PARTITION, STRING, TIME } from '../definition/value-types.js'
 import { DELAY, DELIVER_AT, SCHEDULE_ID } from '../parsers/delay.js'
 import {
   ACKS,
   AFTER,
   CLOCK_OFFSET_MS_MAX,
+  DEDUP_UNTIL,
   HEADERS_MAX,
   MESSAGE_ID,
   MESSAGES_PER_REQUEST_MAX,
@@ -54,6 +55,11 @@ export const messageFields = {
     MESSAGE_ID,
     'A deduplication key. The topic stores one message with this key within its `dedup_window_ms`, whichever producer sends it.',
   ),
+  dedup_until: optional(
+    DEDUP_UNTIL,
+    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message.',
+  ),
+  dedup_group: optional(NAME, 'The consumer group for `dedup_until: finished`. The default is `workers`.'),
   delay_ms: optional(
     DELAY,
     'Appends the message to the topic after this many milliseconds, at most 366 days.',
@@ -120,6 +126,12 @@ const delayedMessage = {
   duplicate: Marker('An earlier request already stored the message.'),
 }
 
+/** A resent request cannot tell which messages its first attempt left out, so it could not compute their offsets. */
+const sourcedMessage = {
+  partition: messagePosition.partition,
+  duplicate: Marker('An earlier request already stored the message, or its dedup key.'),
+}
+
 const durability = Type.Enum(DURABILITIES, {
   description:
     "`quorum`: a majority of the replicas has every message on disk. `leader`: some messages may so far be only on their partition's leader.",
@@ -140,14 +152,15 @@ export const produce = defineOperation({
   request: { bodies: [{ fields: body }], parse: (parts) => parts.body },
   response: Type.Union([
     Success({ ...storedMessage, durability }, 'One message'),
-    Success({ ...delayedMessage, durability }, 'One delayed message'),
+    Success({ ...delayedMessage, durability }, 'One delayed message, or a duplicate of one'),
+    Success({ ...sourcedMessage, durability }, 'One message with source and dedup_key'),
     Success(
       {
         count: Count('Number of messages in the request.'),
         durability,
         messages: List(
-          Type.Union([Strict(storedMessage), Strict(delayedMessage)]),
-          'The position of each message, or its due time if it is delayed, in request order.',
+          Type.Union([Strict(storedMessage), Strict(delayedMessage), Strict(sourcedMessage)]),
+          'The position of each message, or its due time if it is delayed, in request order. With `source`, a partition that receives a dedup key reports no offsets.',
         ),
       },
       'With messages',

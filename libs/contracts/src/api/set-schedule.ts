@@ -1,11 +1,12 @@
 import { MISSED_TICKS, type Recurrence } from '@sluice/domain'
 import Type from 'typebox'
-import { required, withDefault } from '../definition/fields.js'
+import { optional, required, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Flag, List, Success } from '../definition/response.js'
-import { choice, nonEmptyString } from '../definition/value-types.js'
-import { type MessageInput, parseMessage } from '../parsers/produce-request.js'
+import { choice, NAME, nonEmptyString } from '../definition/value-types.js'
+import { DEFAULT_GROUP, type MessageInput, parseMessage } from '../parsers/produce-request.js'
+import { invalidField } from '../request-fields.js'
 import { messageFields } from './produce.js'
 import { DeliverAt, type ScheduledIdRequest, scheduledParams } from './shared/scheduled.js'
 
@@ -44,6 +45,12 @@ export const setSchedule = defineOperation({
           'one',
           'What is sent for the ticks that an outage made the schedule miss: one message, one for each tick, or none for ticks that are over a minute late.',
         ),
+        overlap: withDefault(
+          choice(['allow', 'skip']),
+          'allow',
+          'With `skip`, a tick is dropped while `group` has not finished the previous one.',
+        ),
+        group: optional(NAME, 'The consumer group for `overlap: skip`. The default is `workers`.'),
         message,
         message_base64,
         tombstone,
@@ -52,13 +59,22 @@ export const setSchedule = defineOperation({
         headers,
       },
     },
-    ({ topic, schedule_id, cron, time_zone, missed }, input): SetScheduleRequest => ({
-      topic,
-      scheduleId: schedule_id,
-      recurrence: { cron: cron.trim(), timeZone: time_zone, missed },
-      // The write manager checks the size, because it knows the limits.
-      message: parseMessage(input, topic, ''),
-    }),
+    ({ topic, schedule_id, cron, time_zone, missed, overlap, group }, input): SetScheduleRequest => {
+      if (overlap === 'allow' && group !== undefined) throw invalidField('group', 'needs overlap "skip"')
+      if (overlap === 'skip' && missed === 'all')
+        throw invalidField(
+          'overlap',
+          'cannot be "skip" with missed "all", because it would skip the missed ticks',
+        )
+      const dedupGroup = overlap === 'skip' ? (group ?? DEFAULT_GROUP) : undefined
+      return {
+        topic,
+        scheduleId: schedule_id,
+        recurrence: { cron: cron.trim(), timeZone: time_zone, missed },
+        // The write manager checks the size, because it knows the limits.
+        message: { ...parseMessage(input, topic, ''), dedupGroup },
+      }
+    },
   ),
   response: Success({
     deliver_at: DeliverAt,

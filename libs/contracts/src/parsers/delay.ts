@@ -57,10 +57,10 @@ export function parseDelay(fields: RequestFields, path: string): DelayInput | un
   }
   if (delayMs !== undefined && deliverAt !== undefined)
     throw invalidField(`${path}deliver_at`, 'cannot be combined with delay_ms')
-  if (fields.value('dedup_key') !== undefined)
+  if (id !== undefined && fields.value('dedup_key') !== undefined)
     throw invalidField(
       `${path}dedup_key`,
-      'cannot be combined with a delay. Use schedule_id to replace a waiting message.',
+      'cannot be combined with schedule_id: a dedup key keeps the waiting message, and schedule_id replaces it',
     )
   const scheduleId = id === undefined ? undefined : SCHEDULE_ID.parse(id, `${path}schedule_id`)
   if (deliverAt !== undefined)

@@ -36,6 +36,8 @@ export interface MessageInput {
   readonly messageId: string | undefined
   /** The topic stores only one message with this key within its deduplication window, whichever producer sends it. */
   readonly dedupKey: string | undefined
+  /** Set if the dedup key lasts until this group has finished the message, instead of for the window. */
+  readonly dedupGroup?: string | undefined
   /** Set if the message waits in the topic's schedule log until it is due. */
   readonly delay: DelayInput | undefined
 }
@@ -72,6 +74,8 @@ export const SOURCE = object({
     'A random value that is the same only in retries of this request. By default, the content of the messages is compared.',
   ),
 })
+export const DEDUP_UNTIL = choice(['window', 'finished'])
+export const DEFAULT_GROUP = 'workers'
 export const ACKS = choice(DURABILITIES)
 
 const MESSAGE_FIELDS = [
@@ -85,6 +89,8 @@ const MESSAGE_FIELDS = [
   'partition',
   'message_id',
   'dedup_key',
+  'dedup_until',
+  'dedup_group',
   'delay_ms',
   'deliver_at',
   'schedule_id',
@@ -126,10 +132,10 @@ export function parseProduceRequest(body: unknown): ProduceRequest {
 
 function parseSource(value: unknown, messages: readonly MessageInput[]): ProduceRequest['source'] {
   if (value === undefined) return undefined
-  if (messages.some(({ messageId, dedupKey }) => messageId !== undefined || dedupKey !== undefined))
+  if (messages.some(({ messageId }) => messageId !== undefined))
     throw invalidField(
       'source',
-      'cannot be combined with message_id or dedup_key, because it deduplicates the whole request',
+      'cannot be combined with message_id, because it deduplicates the whole request',
     )
   return at('source', () => SOURCE.parse(value, 'source'))
 }
@@ -171,6 +177,7 @@ function parseValue(value: string | Uint8Array): MessageInput {
     partition: undefined,
     messageId: undefined,
     dedupKey: undefined,
+    dedupGroup: undefined,
     delay: undefined,
   }
 }
@@ -212,8 +219,20 @@ export function parseMessage(fields: RequestFields, topic: string, path: string)
     partition: partition === undefined ? undefined : toPartitionNumber(partition, topic, `${path}partition`),
     messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
+    dedupGroup: parseDedupGroup(fields, path),
     delay: parseDelay(fields, path),
   }
+}
+
+function parseDedupGroup(fields: RequestFields, path: string): string | undefined {
+  const until = fields.value('dedup_until')
+  const group = fields.value('dedup_group')
+  if (until !== undefined && fields.value('dedup_key') === undefined)
+    throw invalidField(`${path}dedup_until`, 'needs dedup_key')
+  if (until !== undefined && DEDUP_UNTIL.parse(until, `${path}dedup_until`) === 'finished')
+    return NAME.parse(group ?? DEFAULT_GROUP, `${path}dedup_group`)
+  if (group !== undefined) throw invalidField(`${path}dedup_group`, 'needs dedup_until "finished"')
+  return undefined
 }
 
 function valueOf(fields: RequestFields, path: string): MessageInput['value'] {

@@ -101,6 +101,19 @@ const tracedBatch = json.object({
 })
 export type TracedBatch = json.Of<typeof tracedBatch>
 
+const sourcePosition = json.object({ id: json.string, position: json.number, token: json.string })
+
+/** A message that a partition remembers by its dedup key. In a schedule log, `at` is its due time. */
+const keyedJob = json.object({
+  hash: json.string,
+  offset: json.number,
+  at: json.number,
+  appendedAt: json.number,
+  /** True while the message is delayed, or keeps its key because it is unfinished. */
+  isHeld: json.boolean,
+})
+export type KeyedJob = json.Of<typeof keyedJob>
+
 export const PARTITION_RPCS = {
   /** Appends a record batch, whose sequence number makes a retry safe. */
   PRODUCE: partitionRpc({
@@ -142,13 +155,27 @@ export const PARTITION_RPCS = {
     request: list(hexId),
     response: list(keyOutcome),
   }),
+  /** Looks up the hashes of dedup keys, including keys that no longer reject duplicates. */
+  FIND_KEYED_JOBS: partitionRpc({
+    method: 205,
+    retry: 'query',
+    request: list(hexId),
+    response: json.array(keyedJob),
+  }),
+  /** Like PRODUCE, for a source's batch without messages. */
+  ADVANCE_SOURCE: partitionRpc({
+    method: 206,
+    retry: 'idempotent',
+    request: sourcePosition,
+    response: json.object({ baseOffset: json.number, duplicate: json.boolean }),
+  }),
   /** Deletes the messages before an offset. */
   TRIM: partitionRpc({ method: 15, retry: 'idempotent', request: natural, response: emptyJson }),
   SOURCES: partitionRpc({
     method: 54,
     retry: 'query',
     request: emptyJson,
-    response: json.array(json.object({ id: json.string, position: json.number, token: json.string })),
+    response: json.array(sourcePosition),
   }),
   REMOVE_SOURCE: partitionRpc({ method: 55, retry: 'idempotent', request: json.string, response: emptyJson }),
   /** Returns what a broker knows about each Raft group, or zeros if it has no replica. */

@@ -37,6 +37,8 @@ export class DedupKeys {
   #addedCount = 0
   #hasRemoved = false
   #keptFrom = 0
+  /** The number of oldest keys that have expired, and are kept only for `locate`. */
+  #expiredCount = 0
 
   constructor(packed: Uint8Array = new Uint8Array(0)) {
     const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
@@ -59,21 +61,43 @@ export class DedupKeys {
   find(keyHash: string, expiredAt: number): KeyOutcome | undefined {
     const ring = this.#ring
     const position = ring.find(keyHash)
-    if (position === undefined || ring.field(position, APPENDED_AT) <= expiredAt) return undefined
+    if (
+      position === undefined ||
+      position < this.#expiredCount ||
+      ring.field(position, APPENDED_AT) <= expiredAt
+    )
+      return undefined
     return { kind: 'stored', baseOffset: ring.field(position, OFFSET), at: ring.field(position, AT) }
+  }
+
+  /** Returns the newest message with a key, even if the key has expired. */
+  locate(keyHash: string): Readonly<Record<'offset' | 'at' | 'appendedAt', number>> | undefined {
+    const ring = this.#ring
+    const position = ring.find(keyHash)
+    if (position === undefined) return undefined
+    return {
+      offset: ring.field(position, OFFSET),
+      at: ring.field(position, AT),
+      appendedAt: ring.field(position, APPENDED_AT),
+    }
   }
 
   /** @param appendedAt must never decrease */
   add(entries: readonly DedupEntry[], baseOffset: number, appendedAt: number): void {
-    for (const { keyHash, at, first } of entries) {
-      if (keyHash === undefined) continue
+    for (const { keyHash, at, first, hold } of entries) {
+      if (keyHash === undefined || hold !== undefined) continue
       this.#push(keyHash, [baseOffset + first, at, appendedAt])
       this.#addedCount++
     }
   }
 
-  expire(expiredAt: number): void {
-    while (this.size > 0 && this.#ring.field(0, APPENDED_AT) <= expiredAt) this.#removeOldest()
+  /** @param kept expired keys from this offset on remain, while the partition has at most `sizeMax` keys */
+  expire(expiredAt: number, kept = { from: Infinity, sizeMax: 0 }): void {
+    const ring = this.#ring
+    while (this.#expiredCount < this.size && ring.field(this.#expiredCount, APPENDED_AT) <= expiredAt)
+      this.#expiredCount++
+    while (this.#expiredCount > 0 && (this.size > kept.sizeMax || ring.field(0, OFFSET) < kept.from))
+      this.#removeOldest()
     this.#ring.shrink()
   }
 
@@ -108,6 +132,7 @@ export class DedupKeys {
   #removeOldest(): void {
     this.#keptFrom = this.#ring.field(0, OFFSET) + 1
     this.#hasRemoved = true
+    this.#expiredCount = Math.max(this.#expiredCount - 1, 0)
     this.#ring.removeOldest()
   }
 }

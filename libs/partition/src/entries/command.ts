@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, type SourcePosition } from '@sluice/domain'
 import { BUILD_VERSION, unreachable, unwrittenBytes } from '@sluice/foundation'
 import {
   COMPACT_CURSORS,
@@ -7,8 +7,9 @@ import {
   REQUEUE_RANGE,
 } from './compact-cursors.js'
 import type { CursorOperation, FirstCursorOperation } from '../consumer/cursor-operation.js'
+import type { HeldKeysChange } from '../dedup/held-keys.js'
 import { decodeLeases, LEASE, LEASES } from './lease-entry.js'
-import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './request-id.js'
+import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, unpackIds, writeRequestId } from './request-id.js'
 
 /**
  * A command in a partition's Raft log. The first byte is the kind:
@@ -26,6 +27,8 @@ import { readRequestId, REQUEST_ID_BYTES as ID_BYTES, writeRequestId } from './r
  *     compact : 9 | one record batch, which replaces all batches in its offset range
  *     leases  : 10 | several lease operations
  *     source  : 11 | the id of a source whose position is removed, UTF-8
+ *     keys    : 12 | a change to the held dedup keys, JSON
+ *     source  : 13 | the position of a source's batch that had only duplicates, JSON
  *     close   : 16 | no fields
  *
  * Numbers are little endian. `entry-level.ts` lists the feature level that each kind requires.
@@ -40,6 +43,8 @@ export type PartitionCommand =
   /** A message with one of these idempotency keys that is not stored yet will never be stored in this partition. */
   | { readonly kind: 'fence'; readonly ids: readonly string[] }
   | { readonly kind: 'remove-source'; readonly id: string }
+  | { readonly kind: 'advance-source'; readonly source: SourcePosition }
+  | { readonly kind: 'held-keys'; readonly change: HeldKeysChange }
   /** Permanently closes the partition to new messages. */
   | { readonly kind: 'close' }
 
@@ -50,6 +55,8 @@ const CURSORS = 4
 const FENCE = 5
 const COMPACT = 9
 const REMOVE_SOURCE = 11
+const HELD_KEYS = 12
+const ADVANCE_SOURCE = 13
 const CLOSE = 16
 const DELIVER = 1
 const SET = 2
@@ -144,6 +151,26 @@ export function encodeRemoveSource(id: string): Uint8Array {
   return Buffer.concat([Uint8Array.of(REMOVE_SOURCE), Buffer.from(id)])
 }
 
+export function encodeAdvanceSource({ id, position, token }: SourcePosition): Uint8Array {
+  return encodeJson(ADVANCE_SOURCE, { id, position, token })
+}
+
+export function encodeHeldKeys(change: HeldKeysChange): Uint8Array {
+  return encodeJson(HELD_KEYS, change)
+}
+
+function encodeJson(kind: number, fields: object): Uint8Array {
+  return Buffer.concat([Uint8Array.of(kind), Buffer.from(JSON.stringify(fields))])
+}
+
+function decodeJson(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(Buffer.from(bytes.subarray(1)).toString())
+  } catch (cause) {
+    throw new BrokerError('CORRUPT_BATCH', `a partition command of kind ${bytes[0]!} is not JSON`, { cause })
+  }
+}
+
 export function encodeClose(): Uint8Array {
   return Uint8Array.of(CLOSE)
 }
@@ -159,15 +186,15 @@ export function decodePartitionCommand(bytes: Uint8Array): PartitionCommand {
   if (bytes[0] === LEASE || bytes[0] === LEASES) return { kind: 'cursors', operations: decodeLeases(bytes) }
   if (bytes[0] === REMOVE_SOURCE)
     return { kind: 'remove-source', id: Buffer.from(bytes.subarray(1)).toString() }
+  if (bytes[0] === HELD_KEYS) return { kind: 'held-keys', change: decodeJson(bytes) as HeldKeysChange }
+  if (bytes[0] === ADVANCE_SOURCE)
+    return { kind: 'advance-source', source: decodeJson(bytes) as SourcePosition }
   // The frequent kinds are handled above, because creating a DataView on a small array makes V8 move it off the heap.
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes[0] === TRIM && bytes.length === TRIM_BYTES)
     return { kind: 'trim', logStart: position(view.getFloat64(1, true)) }
-  if (bytes[0] === FENCE && bytes.length % ID_BYTES === 1) {
-    const ids: string[] = []
-    for (let at = 1; at < bytes.length; at += ID_BYTES) ids.push(readRequestId(bytes, at))
-    return { kind: 'fence', ids }
-  }
+  if (bytes[0] === FENCE && bytes.length % ID_BYTES === 1)
+    return { kind: 'fence', ids: unpackIds(bytes.subarray(1)) }
   const hasAttempts = bytes[0] === CURSORS
   if ((!hasAttempts && bytes[0] !== CURSORS_WITHOUT_ATTEMPT) || bytes.length < CURSORS_HEADER_BYTES)
     throw unreadable(bytes[0]!)

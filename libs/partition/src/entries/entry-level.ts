@@ -13,6 +13,8 @@ const LEVELS: ReadonlyMap<number, number> = new Map([
   [9, FEATURE_LEVELS.compactedTopics],
   [10, FEATURE_LEVELS.leaseTable],
   [11, 5],
+  [12, FEATURE_LEVELS.heldKeys],
+  [13, FEATURE_LEVELS.heldKeys],
   [16, 2],
 ])
 

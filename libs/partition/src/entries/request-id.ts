@@ -26,3 +26,9 @@ export function readRequestId(from: Uint8Array, at: number): string {
   }
   return String.fromCharCode(...codes)
 }
+
+export function unpackIds(packed: Uint8Array): readonly string[] {
+  return Array.from({ length: packed.length / REQUEST_ID_BYTES }, (_, i) =>
+    readRequestId(packed, i * REQUEST_ID_BYTES),
+  )
+}

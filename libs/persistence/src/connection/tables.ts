@@ -55,6 +55,17 @@ export interface Tables {
     log_configuration: Buffer | null
   }
   dedup_keys: { group_id: number; last_offset: number; keys: Buffer }
+  held_keys: {
+    group_id: number
+    hash: string
+    message_offset: number
+    message_at: number
+    appended_at: number
+    group_name: string | null
+    consumer_id: number | null
+    key_hash: number | null
+    is_cancelled: true | null
+  }
   source_positions: {
     group_id: number
     source_id: string

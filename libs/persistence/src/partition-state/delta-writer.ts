@@ -10,6 +10,7 @@ import { writeCursors } from './consumer-cursors.js'
 import { writeFencedKeys } from './fenced-keys.js'
 import { writeSources } from './source-positions.js'
 import { writeDedupKeys } from './stored-dedup-keys.js'
+import { writeHeldKeys } from './stored-held-keys.js'
 import type { Tables } from '../connection/tables.js'
 
 /**
@@ -106,6 +107,7 @@ export async function writeDeltas(
   await writeSequences(transaction, fresh)
   await writeFencedKeys(transaction, fresh)
   await writeDedupKeys(transaction, fresh)
+  await writeHeldKeys(transaction, fresh)
   await writeSources(transaction, fresh)
 }
 

@@ -166,6 +166,7 @@ class Restore {
           ...(appendedAt === undefined ? {} : { appendedAt }),
           ...(isClosed === true ? { isClosed } : {}),
           ...(state.dedupKeys === undefined ? {} : { dedupKeys: { added: state.dedupKeys, keptFrom: 0 } }),
+          ...(state.heldKeys === undefined ? {} : { heldKeys: { changed: state.heldKeys, removed: [] } }),
           ...(state.sources === undefined ? {} : { sources: { changed: state.sources, removed: [] } }),
         },
       ])
@@ -228,6 +229,7 @@ async function markRestoring(
     'producer_sequences',
     'fenced_keys',
     'dedup_keys',
+    'held_keys',
     'source_positions',
   ] as const)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()

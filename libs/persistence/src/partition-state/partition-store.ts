@@ -11,6 +11,7 @@ import { isRestoring } from './partition-restore.js'
 import { readSources } from './source-positions.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
 import { readDedupKeys } from './stored-dedup-keys.js'
+import { readHeldKeys } from './stored-held-keys.js'
 
 const copied = new CopiedBatches()
 
@@ -58,11 +59,13 @@ export class PartitionStore {
         const sequences = byGroup(await readSequences(transaction, ids))
         const fenced = await readFencedKeys(transaction, ids)
         const dedupKeys = await readDedupKeys(transaction, ids)
+        const heldKeys = await readHeldKeys(transaction, ids)
         const sources = await readSources(transaction, ids)
         for (const state of states)
           found.set(state.group_id, {
             dedupEntries: await readStoredDedupEntries(transaction, state.group_id),
             ...(dedupKeys.has(state.group_id) ? { dedupKeys: dedupKeys.get(state.group_id)! } : {}),
+            ...(heldKeys.has(state.group_id) ? { heldKeys: heldKeys.get(state.group_id)! } : {}),
             ...(fenced.has(state.group_id) ? { fenced: fenced.get(state.group_id)! } : {}),
             ...(sources.has(state.group_id) ? { sources: sources.get(state.group_id)! } : {}),
             appliedIndex: state.applied_index,

@@ -6,6 +6,7 @@ import {
   type RecordData,
   withAppendTime,
   withDedupEntries,
+  type KeyHold,
   type KeyOutcome,
 } from '@sluice/domain'
 import { type Clock, invariant, toError } from '@sluice/foundation'
@@ -42,6 +43,7 @@ export interface PartIdentity {
    * `DedupKeyGuard` keeps two records with the same hash out of one batch.
    */
   readonly keyHash?: string | undefined
+  readonly hold?: KeyHold | undefined
 }
 
 export interface Stored {
@@ -309,6 +311,7 @@ export class BatchAccumulator {
           first: records.length,
           count: own.length,
           keyHash: identity.keyHash,
+          hold: identity.hold,
         })
       for (const record of own) records.push(record)
     }

@@ -11,6 +11,9 @@ export interface DedupKeyGuardParts {
   readonly timeoutMs: number
 }
 
+/** The partition of the first message with each dedup key, by the key's hash. */
+type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition'>>
+
 /** Each dedup key is looked up in each partition. Larger searches run in steps, so that other requests can run too. */
 const LOOKUPS_AT_ONCE = 64_000
 
@@ -37,7 +40,7 @@ export class DedupKeyGuard {
    * @returns once every part is stored or has failed
    * @throws BrokerError if the search for duplicates fails, in which case nothing was sent
    */
-  async store(
+  store(
     placing: Placing,
     parts: readonly PlacedPart[],
     send: (part: PlacedPart) => Promise<StoredPart>,
@@ -47,18 +50,31 @@ export class DedupKeyGuard {
       const { keyHash } = part.identity
       if (keyHash !== undefined && !firstOfKey.has(keyHash)) firstOfKey.set(keyHash, part)
     }
+    return this.withKeys(placing, firstOfKey, (known) =>
+      parts.map((part) => {
+        const { keyHash } = part.identity
+        if (keyHash === undefined) return { part, stored: send(part) }
+        const { at, hold } = firstOfKey.get(keyHash)!.identity
+        const original = known.get(keyHash)
+        if (original !== undefined)
+          return { part, stored: original.then((one) => asDuplicate(one, hold?.dueAt ?? at)) }
+        const stored = send(part)
+        known.set(keyHash, stored)
+        return { part, stored }
+      }),
+    )
+  }
+
+  /** Locks dedup keys, and calls `store` with those that other partitions have. Returns and throws like `store`. */
+  async withKeys(
+    placing: Placing,
+    firstOfKey: Homes,
+    store: (known: Map<string, Promise<StoredPart>>) => readonly Storing[],
+  ): Promise<readonly Storing[]> {
     const unlock = await this.#lock(Array.from(firstOfKey.keys(), (hash) => `${placing.topic.name}/${hash}`))
     try {
-      const known = await this.#findElsewhere(placing, firstOfKey)
-      const storing = parts.map((part) => {
-        const { keyHash, at } = part.identity
-        const original = keyHash === undefined ? undefined : known.get(keyHash)
-        if (original !== undefined) return { part, stored: original.then((one) => asDuplicate(one, at)) }
-        const stored = send(part)
-        if (keyHash !== undefined) known.set(keyHash, stored)
-        return { part, stored }
-      })
-      await Promise.allSettled(storing.map(({ stored }) => stored))
+      const storing = store(await this.#findElsewhere(placing, firstOfKey))
+      await Promise.allSettled(storing.map(({ stored }) => Promise.resolve(stored)))
       return storing
     } finally {
       unlock()
@@ -90,15 +106,17 @@ export class DedupKeyGuard {
     }
   }
 
-  /** Searches the partitions other than each message's own. Returns the stored positions by key hash. */
+  /** Searches the schedule log, and the partitions other than each message's own. Returns the stored positions by key hash. */
   async #findElsewhere(
-    { topic, identity }: Placing,
-    firstOfKey: ReadonlyMap<string, PlacedPart>,
+    { topic, identity, scheduleLog }: Placing,
+    firstOfKey: Homes,
   ): Promise<Map<string, Promise<StoredPart>>> {
     const { client, timeoutMs } = this.#parts
     const found = new Map<string, Promise<StoredPart>>()
     const hashes = [...firstOfKey.keys()]
-    const homes = Array.from(firstOfKey.values(), ({ partition }) => partition)
+    const homes = Array.from(firstOfKey.values(), ({ partition }) =>
+      partition === scheduleLog ? undefined : partition,
+    )
     // Encoding the hashes once is much cheaper than omitting each partition's own.
     const packed = Buffer.from(hashes.join(''), 'hex')
     const search = async (partition: PartitionInfo): Promise<void> => {
@@ -110,6 +128,8 @@ export class DedupKeyGuard {
       })
     }
     try {
+      // A key leaves the schedule log only after its message is in the topic, so this order cannot miss it.
+      if (scheduleLog !== undefined) await search(scheduleLog)
       const partitions = topic.partitions.slice(0, topic.keyPartitions)
       const atOnce = Math.ceil(LOOKUPS_AT_ONCE / firstOfKey.size)
       while (partitions.length > 0) await Promise.all(partitions.splice(0, atOnce).map(search))

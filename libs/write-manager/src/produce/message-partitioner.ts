@@ -1,10 +1,9 @@
-import type { MessageInput, ProduceRequest } from '@sluice/contracts'
-import { BrokerError, DEDUP_ENTRY_BYTES, type RecordData } from '@sluice/domain'
-import { openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
+import { dueTimeOf, type MessageInput, type ProduceRequest } from '@sluice/contracts'
+import { BrokerError, DEDUP_ENTRY_BYTES, dedupKeyHash, type KeyHold, type RecordData } from '@sluice/domain'
+import { type MetadataState, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
 import type { PartIdentity } from './batch-accumulator.js'
 import {
   type RequestIdentity,
-  dedupKeyHash,
   messageIdempotencyKey,
   ownIdempotencyKey,
   partIdempotencyKey,
@@ -43,7 +42,8 @@ export interface Placing {
   readonly request: ProduceRequest
   readonly identity: RequestIdentity
   readonly topic: TopicInfo
-  /** The partition for the request's delayed messages. Undefined if it has none. */
+  readonly groups: Pick<MetadataState, 'consumerOfGroup'>
+  /** The partition for delayed messages, if the request has any, or if they may hold its dedup keys. */
   readonly scheduleLog: PartitionInfo | undefined
   /** The timestamp of messages that have none. */
   readonly now: number
@@ -166,11 +166,12 @@ export class MessagePartitioner {
         : ownIdempotencyKey(requestIdentity.originalId ?? request.producerId, message.messageId)
     const record = storedRecordOf(message, placing)
     const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
-    if (message.dedupKey !== undefined) {
-      const keyHash = dedupKeyHash(message.dedupKey)
+    const keyed = keyIdentityOf(message, placing)
+    if (keyed !== undefined) {
+      const { keyHash, hold } = keyed
       const wish = { partition: message.partition, key: record.key, id: keyHash, sizeBytes, now }
-      const partition = this.#chooseForDedupKey(topic, wish)
-      const identity = { id, at: now, keyHash }
+      const partition = logOf(message, placing) ?? this.#chooseForDedupKey(topic, wish)
+      const identity = { id, at: now, keyHash, hold }
       return { partition, records: [record], places: [place], sizeBytes, identity, earlier: [] }
     }
     // The messages of a request stay together. A message with its own id may be retried in another request.
@@ -301,6 +302,17 @@ export function storedRecordOf(
   return message.delay === undefined
     ? recordOf(message, { now, clockOffsetMs })
     : delayedRecordOf(message, { topic, now, clockOffsetMs })
+}
+
+export function keyIdentityOf(
+  { dedupKey, dedupGroup: group, delay }: MessageInput,
+  { topic, groups, now }: Placing,
+): { readonly keyHash: string; readonly hold?: KeyHold } | undefined {
+  if (dedupKey === undefined) return undefined
+  const keyHash = dedupKeyHash(dedupKey)
+  if (delay !== undefined) return { keyHash, hold: { dueAt: dueTimeOf(delay, now) } }
+  if (group === undefined) return { keyHash }
+  return { keyHash, hold: { group, consumerId: groups.consumerOfGroup(topic.name, group)?.id } }
 }
 
 function logOf({ delay }: MessageInput, { scheduleLog }: Placing): PartitionInfo | undefined {

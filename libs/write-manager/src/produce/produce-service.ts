@@ -44,7 +44,7 @@ export interface PublishingLimits extends PartLimits {
   readonly messageBytesMax: number
 }
 
-type KeyLookup = 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys'
+type KeyLookup = 'advanceSource' | 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys'
 type Turn = ReturnType<RequestOrder['turnOf']>
 
 interface StoreOptions {
@@ -121,7 +121,7 @@ export class Publishing {
     const identity = originalId === undefined ? sent : { ...sent, originalId }
     if (request.clockOffsetMs !== undefined)
       await checkLevel(this.#metadata, 'clock_offset_ms', 'appendTimes')
-    if (hasDedupKey(request)) await checkLevel(this.#metadata, 'dedup_key', 'dedupKeys')
+    if (hasDedupKey(request)) await this.#checkDedupLevel(request)
     if (request.source !== undefined) await checkLevel(this.#metadata, 'source', 'sources')
     if (request.messages.some(({ value }) => value === null)) {
       const isDelayed = request.messages.some(({ value, delay }) => value === null && delay !== undefined)
@@ -154,13 +154,26 @@ export class Publishing {
     turn: Turn,
   ): Promise<PublishResult> {
     const isDelayed = request.messages.some(({ delay }) => delay !== undefined)
-    const scheduleLog = isDelayed ? await this.#scheduleLogFor(request) : undefined
-    const placing = { request, identity, topic, scheduleLog, now: this.#clock.now() }
+    const scheduleLog = isDelayed ? await this.#scheduleLogFor(request) : this.#logWithKeys(request)
+    const placing = {
+      request,
+      identity,
+      topic,
+      groups: this.#metadata.state,
+      scheduleLog,
+      now: this.#clock.now(),
+    }
     const untimely = timestampRejection(request, topicRulesOf(topic), placing.now)
     if (untimely !== undefined) return this.#resultOf(request, await this.#findAged(placing, untimely))
     if (request.source !== undefined) {
       await turn?.()
-      return this.#resultOf(request, storeFromSource(placing, this.#accumulators, this.#timeoutMs))
+      const senders = {
+        accumulators: this.#accumulators,
+        client: this.#client,
+        guard: this.#dedupKeys,
+        timeoutMs: this.#timeoutMs,
+      }
+      return this.#resultOf(request, await storeFromSource(placing, senders))
     }
     const sharesIds = this.#sharesIds(placing)
     const found =
@@ -183,6 +196,24 @@ export class Publishing {
       ? await this.#dedupKeys.store(placing, parts, store)
       : parts.map((part) => ({ part, stored: store(part) }))
     return this.#resultOf(request, found.length === 0 ? storing : [...found, ...storing])
+  }
+
+  async #checkDedupLevel({ messages, source }: ProduceRequest): Promise<void> {
+    if (messages.some(({ dedupGroup }) => dedupGroup !== undefined))
+      await checkLevel(this.#metadata, 'dedup_until', 'heldKeys')
+    else if (
+      messages.some(({ dedupKey, delay }) => dedupKey !== undefined && (delay ?? source) !== undefined)
+    )
+      await checkLevel(this.#metadata, 'dedup_key', 'heldKeys', 'dedup_key with a delay or a source')
+    else await checkLevel(this.#metadata, 'dedup_key', 'dedupKeys')
+  }
+
+  /** Returns the topic's schedule log if it may hold one of the request's dedup keys. */
+  #logWithKeys(request: ProduceRequest): PartitionInfo | undefined {
+    const { state } = this.#metadata
+    return hasDedupKey(request) && hasFeature(state.settings.featureLevel, 'heldKeys')
+      ? state.scheduleLog(request.topic)
+      : undefined
   }
 
   async #findAged(placing: Placing, rejection: BrokerError): Promise<readonly Storing[]> {

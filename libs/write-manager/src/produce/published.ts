@@ -1,4 +1,5 @@
 import { dueTimeOf, type ProduceRequest } from '@sluice/contracts'
+import { topicOfScheduleLog } from '@sluice/domain'
 import type { TopicRules } from '@sluice/metadata'
 import type { PlacedPart } from './message-partitioner.js'
 import type { StoredPart } from './stored-part.js'
@@ -17,18 +18,32 @@ interface Delayed {
 }
 
 /** `duplicate` is set if an earlier request stored the message. */
-export type Published = (Position | Delayed) & { readonly duplicate?: true }
+export type Published = (Position | Delayed | Pick<Position, 'partition'>) & { readonly duplicate?: true }
 
 export function publishedOf(
   request: ProduceRequest,
   { records, places }: PlacedPart,
-  { partition, stored }: StoredPart,
+  { partition, stored, added }: StoredPart,
   { hasLogAppendTime }: TopicRules,
 ): readonly Published[] {
   const { baseOffset, earlierAt, logAppendTime } = stored
   return records.map((record, i) => {
     const offset = baseOffset + i
-    const { delay, timestamp } = request.messages[places[i]!]!
+    const { delay, timestamp, dedupKey } = request.messages[places[i]!]!
+    if (added !== undefined) {
+      const target =
+        delay === undefined
+          ? { partition: partition.name }
+          : { deliver_at: dueTimeOf(delay, record.timestamp), schedule_id: delay.scheduleId }
+      return added.has(record) ? target : { ...target, duplicate: true }
+    }
+    // The original's time is its due time while it waits, and afterwards the time at which it was appended.
+    if (
+      dedupKey !== undefined &&
+      earlierAt !== undefined &&
+      (delay ?? topicOfScheduleLog(partition.topic)) !== undefined
+    )
+      return { deliver_at: earlierAt, schedule_id: undefined, duplicate: true }
     if (delay !== undefined) {
       const delayed = {
         deliver_at: dueTimeOf(delay, earlierAt ?? record.timestamp),

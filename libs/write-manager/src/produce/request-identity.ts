@@ -62,8 +62,8 @@ export function cancelIdempotencyKey(requestId: string, name: string): string {
   return digest(`x/${requestId}/`, name)
 }
 
-export function dedupKeyHash(dedupKey: string): string {
-  return digest('d/', dedupKey)
+export function runIdempotencyKey(requestId: string, scheduleId: string): string {
+  return digest(`n/${requestId}/`, scheduleId)
 }
 
 /**
@@ -84,7 +84,10 @@ export function sharedIdempotencyKey(
   }
   for (let i = 0, at = 0; i < records.length; i++, at += LAYOUT_BYTES) {
     const message = messages[places[i]!]!
-    const fields = (message.headers === undefined ? '' : JSON.stringify(message.headers)) + delayText(message)
+    const fields =
+      (message.headers === undefined ? '' : JSON.stringify(message.headers)) +
+      delayText(message) +
+      (message.dedupKey ?? '')
     layout.setInt32(at, places[i]!)
     add(at + 4, records[i]!.key)
     add(at + 8, records[i]!.value)

@@ -1,6 +1,7 @@
 import { dueTimeOf, type MessageInput } from '@sluice/contracts'
 import {
   BrokerError,
+  dedupKeyHash,
   type RecordData,
   type ScheduledMessage,
   scheduledName,
@@ -9,6 +10,7 @@ import {
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
 import { bytesOf } from './message-record.js'
 import { partitionIndexOfKey } from './murmur2.js'
+import { indexOfId } from './partition-chooser.js'
 
 /** Converts a delayed message or a cancellation to a record of its topic's schedule log. */
 export function delayedRecordOf(
@@ -20,9 +22,15 @@ export function delayedRecordOf(
   }: { readonly topic: TopicInfo; readonly now: number; readonly clockOffsetMs: number | undefined },
 ): RecordData {
   const { scheduleId, cancels } = message.delay!
-  const name = scheduleId === undefined ? undefined : scheduledName('delayed', scheduleId)
+  const keyHash = message.dedupKey === undefined ? undefined : dedupKeyHash(message.dedupKey)
+  const id = keyHash ?? scheduleId
+  const name = id === undefined ? undefined : scheduledName(keyHash === undefined ? 'delayed' : 'keyed', id)
   if (cancels === true) return scheduleRecord({ kind: 'cancel', name: name! }, now)
-  const scheduled = scheduledMessageOf(message, topic, { dueAt: dueTimeOf(message.delay!, now), name })
+  const scheduled = scheduledMessageOf(message, topic, {
+    dueAt: dueTimeOf(message.delay!, now),
+    name,
+    keyHash,
+  })
   const details =
     message.timestamp === undefined ? scheduled.details : { ...scheduled.details, clockOffsetMs }
   return scheduleRecord({ kind: 'add', message: { ...scheduled, details } }, now)
@@ -32,31 +40,39 @@ export function delayedRecordOf(
 export function scheduledMessageOf(
   message: MessageInput,
   topic: TopicInfo,
-  { dueAt, name }: Pick<ScheduledMessage, 'dueAt' | 'name'>,
+  {
+    dueAt,
+    name,
+    keyHash,
+  }: Pick<ScheduledMessage, 'dueAt' | 'name'> & { readonly keyHash: string | undefined },
 ): ScheduledMessage {
-  const { value, headers, timestamp } = message
+  const { value, headers, timestamp, dedupKey, dedupGroup } = message
   const key = message.key === undefined ? null : bytesOf(message.key)
-  const partition = permanentPartitionOf(topic, message.partition, key)?.number
+  const partition = permanentPartitionOf(topic, message.partition, key, keyHash)?.number
   const isTombstone = value === null || undefined
   return {
     dueAt,
     name,
     key,
     value: bytesOf(value ?? ''),
-    details: { partition, headers, timestamp, isTombstone },
+    details: { partition, headers, timestamp, isTombstone, dedupKey, dedupGroup },
   }
 }
 
 /**
  * Returns the partition for a message that is stored or resent much later, or `undefined` if any will do. It must be one
  * of the topic's original partitions, because only those are never closed.
+ * @param keyHash the hash of the message's dedup key
  * @throws BrokerError INVALID_REQUEST
  */
 export function permanentPartitionOf(
   topic: TopicInfo,
   number: number | undefined,
   key: Uint8Array | null,
+  keyHash: string | undefined,
 ): PartitionInfo | undefined {
+  if (number === undefined && key === null && keyHash !== undefined)
+    return topic.partitions[indexOfId(keyHash, topic.keyPartitions)]
   if (number === undefined)
     return key === null ? undefined : topic.partitions[partitionIndexOfKey(key, topic.keyPartitions)]
   if (number <= topic.keyPartitions) return topic.partitions[number - 1]

@@ -1,41 +1,68 @@
-import { BrokerError, encodeSourceBatch, type RecordData } from '@sluice/domain'
-import { invariant } from '@sluice/foundation'
+import { type PartitionClient, sendSourceBatch } from '@sluice/broker-client'
+import { BrokerError, type SourceRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
-import { type PlacedPart, type Placing, storedRecordOf } from './message-partitioner.js'
+import type { DedupKeyGuard } from './dedup-key-guard.js'
+import { keyIdentityOf, type PlacedPart, type Placing, storedRecordOf } from './message-partitioner.js'
 import { sizeOfRecord } from './message-record.js'
 import { sharedIdempotencyKey } from './request-identity.js'
 import { permanentPartitionOf } from './scheduled-record.js'
-import type { Storing } from './stored-part.js'
+import type { StoredPart, Storing } from './stored-part.js'
 
 /** The maximum size of a request with a source position and several messages, because it cannot be split. */
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024
 
+interface Senders {
+  readonly accumulators: Pick<BatchAccumulators, 'send'>
+  readonly client: Pick<PartitionClient, 'advanceSource'>
+  readonly guard: DedupKeyGuard
+  readonly timeoutMs: number
+}
+
+interface SourcePart extends PlacedPart {
+  readonly records: readonly SourceRecord[]
+}
+
+/** The first message of a request with a dedup key. */
+type Firsts = ReadonlyMap<string, { readonly partition: PartitionInfo; readonly record: SourceRecord }>
+
 /**
  * Stores a request that has a source position, as one batch for each partition. The division depends only on the request,
- * so every write manager forms the same batches from a retry, however much later it comes.
+ * so every write manager sends a retry to the same partitions, however much later it comes.
  * @throws BrokerError INVALID_REQUEST or PAYLOAD_TOO_LARGE, before anything is sent
  */
-export function storeFromSource(
-  placing: Placing,
-  accumulators: Pick<BatchAccumulators, 'send'>,
-  timeoutMs: number,
-): readonly Storing[] {
+export async function storeFromSource(placing: Placing, senders: Senders): Promise<readonly Storing[]> {
+  const { parts, firsts } = divide(placing)
+  if (firsts.size === 0)
+    return parts.map((part) => ({ part, stored: store(placing, part, part.records, senders) }))
+  return senders.guard.withKeys(placing, firsts, (known) => {
+    const isNew = (record: SourceRecord): boolean =>
+      record.keyHash === undefined ||
+      (!known.has(record.keyHash) && firsts.get(record.keyHash)!.record === record)
+    return parts.map((part) => ({ part, stored: store(placing, part, part.records.filter(isNew), senders) }))
+  })
+}
+
+function divide(placing: Placing): { readonly parts: readonly SourcePart[]; readonly firsts: Firsts } {
   const { request, topic, now } = placing
   const source = request.source!
-  const parts = new Map<PartitionInfo, { records: RecordData[]; places: number[] }>()
+  const contents = new Map<PartitionInfo, { records: SourceRecord[]; places: number[] }>()
+  const firsts = new Map<string, { partition: PartitionInfo; record: SourceRecord }>()
   let sizeBytes = 0
   for (const [place, message] of request.messages.entries()) {
-    const record = storedRecordOf(message, placing)
+    const keyed = keyIdentityOf(message, placing)
+    const plain = storedRecordOf(message, placing)
+    const record = keyed === undefined ? plain : { ...plain, ...keyed }
     const partition =
       message.delay === undefined
-        ? (permanentPartitionOf(topic, message.partition, record.key) ??
+        ? (permanentPartitionOf(topic, message.partition, record.key, keyed?.keyHash) ??
           topic.partitions[source.position % topic.keyPartitions]!)
         : placing.scheduleLog!
-    const part = parts.get(partition) ?? { records: [], places: [] }
-    parts.set(partition, part)
-    part.records.push(record)
-    part.places.push(place)
+    if (keyed !== undefined && !firsts.has(keyed.keyHash)) firsts.set(keyed.keyHash, { partition, record })
+    const content = contents.get(partition) ?? { records: [], places: [] }
+    contents.set(partition, content)
+    content.records.push(record)
+    content.places.push(place)
     sizeBytes += sizeOfRecord(record)
   }
   if (sizeBytes > SOURCE_BYTES_MAX && request.messages.length > 1)
@@ -44,24 +71,33 @@ export function storeFromSource(
       `the messages of a request with a source may have ${SOURCE_BYTES_MAX} bytes, not ${sizeBytes}`,
       { field: 'messages' },
     )
-  return Array.from(parts, ([partition, content]) => {
-    const token = source.token ?? sharedIdempotencyKey('', request.messages, content)
-    const part: PlacedPart = {
-      ...content,
-      partition,
-      sizeBytes,
-      identity: { id: token, at: now },
-      earlier: [],
-    }
-    const batch = encodeSourceBatch(content.records, { ...source, token }, now)
-    const stored = accumulators.send(partition, batch, { timeoutMs, acks: 'quorum' }).then((response) => {
-      invariant('baseOffset' in response, 'a batch with a source position has no idempotency keys')
-      const { baseOffset, durability, duplicate, logAppendTime } = response
-      return {
-        partition,
-        stored: { baseOffset, durability, logAppendTime, ...(duplicate ? { earlierAt: now } : {}) },
-      }
-    })
-    return { part, stored }
+  const parts = Array.from(contents, ([partition, content]) => {
+    const id = source.token ?? sharedIdempotencyKey('', request.messages, content)
+    return { ...content, partition, sizeBytes, identity: { id, at: now }, earlier: [] }
   })
+  return { parts, firsts }
+}
+
+/** @param candidates the part's records, without the known duplicates */
+async function store(
+  { request, now }: Placing,
+  { partition, identity, records }: SourcePart,
+  candidates: readonly SourceRecord[],
+  { accumulators, client, timeoutMs }: Senders,
+): Promise<StoredPart> {
+  const source = { ...request.source!, token: identity.id }
+  const { sent, response } = await sendSourceBatch(candidates, { source, now }, (batch) =>
+    accumulators.send(partition, batch, { timeoutMs, acks: 'quorum' }),
+  )
+  // Without the position, a resent request would store the duplicates once their keys are free.
+  const { baseOffset, duplicate } =
+    response ?? (await client.advanceSource(partition.groupId, source, { timeoutMs }))
+  const stored = {
+    baseOffset,
+    durability: 'quorum' as const,
+    logAppendTime: response?.logAppendTime,
+    ...(duplicate ? { earlierAt: now } : {}),
+  }
+  const isKeyed = records.some(({ keyHash }) => keyHash !== undefined)
+  return isKeyed ? { partition, stored, added: new Set(duplicate ? [] : sent) } : { partition, stored }
 }

@@ -1,4 +1,4 @@
-import type { KeyOutcome } from '@sluice/domain'
+import type { KeyOutcome, RecordData } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { Stored } from './batch-accumulator.js'
 import type { PlacedPart } from './message-partitioner.js'
@@ -6,6 +6,8 @@ import type { PlacedPart } from './message-partitioner.js'
 export interface StoredPart {
   readonly partition: PartitionInfo
   readonly stored: Stored
+  /** Set for a source's batch with dedup keys: the records that this request has stored. */
+  readonly added?: ReadonlySet<RecordData>
 }
 
 export interface Storing {

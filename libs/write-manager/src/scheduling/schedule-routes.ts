@@ -22,16 +22,18 @@ import {
   scheduleIdOf,
   encodeRecordBatch,
   scheduleRecord,
+  tickKeyHash,
 } from '@sluice/domain'
 import { asBuffer, type Clock, endedWithin } from '@sluice/foundation'
 import { accessKeyStatus, messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { checkLevel } from '../produce/feature-check.js'
-import { cancelIdempotencyKey, requestIdentityOf } from '../produce/request-identity.js'
+import { cancelIdempotencyKey, requestIdentityOf, runIdempotencyKey } from '../produce/request-identity.js'
 import type { ScheduleLogs } from '../produce/schedule-logs.js'
 import { scheduledMessageOf } from '../produce/scheduled-record.js'
 import { lastOfFullPage } from './schedule-page.js'
+import { runSchedule } from './schedule-run.js'
 
 export interface ScheduleRouteParts {
   readonly cluster: Pick<ClusterClient, 'metadata' | 'partitions'>
@@ -52,6 +54,8 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     await metadata.refresh()
     await checkLevel(metadata, 'cron', 'sources')
     if (message.value === null) await checkLevel(metadata, 'tombstone', 'delayedTombstones')
+    const skips = message.dedupGroup !== undefined
+    if (skips) await checkLevel(metadata, 'overlap', 'heldKeys')
     const { featureLevel } = metadata.state.settings
     const bytesMax = messageBytesMaxOf(
       metadata.state.topic(topic)?.settings,
@@ -63,7 +67,11 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const log = await parts.scheduleLogs.open(topic, askerOf(http))
     const info = metadata.state.topic(topic)
     if (info === undefined) throw topicNotFound(topic, 'topic')
-    const tick = scheduledMessageOf(message, info, { dueAt, name: scheduledName('recurring', scheduleId) })
+    const tick = scheduledMessageOf(message, info, {
+      dueAt,
+      name: scheduledName('recurring', scheduleId),
+      keyHash: skips ? tickKeyHash(scheduleId) : undefined,
+    })
     const caller = hasFeature(metadata.state.settings.featureLevel, 'scheduleKeys')
       ? callerOf(http)
       : undefined
@@ -77,6 +85,18 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
       ...(warnings.length > 0 && { warnings: [...warnings] }),
       message: `The next tick of schedule ${scheduleId} is at ${new Date(set.dueAt).toISOString()}`,
     }
+  })
+
+  serve(app, API.runSchedule, async ({ topic, scheduleId }, http) => {
+    await checkLevel(metadata, 'schedule_id', 'heldKeys', 'running a schedule')
+    const [tick] = (await list(parts, topic, { kind: 'named', name: scheduledName('recurring', scheduleId) }))
+      .messages
+    const id = runIdempotencyKey(requestIdentityOf(http).requestId, scheduleId)
+    const run = await runSchedule(parts.cluster, { topic, scheduleId, tick, id, now: parts.clock.now() })
+    const message = run.skipped
+      ? `Skipped schedule ${scheduleId}, because its previous run is unfinished`
+      : `Ran schedule ${scheduleId}`
+    return { ...run, message }
   })
 
   serve(app, API.cancelScheduled, async (request, http) => {
@@ -178,10 +198,13 @@ function viewOf({
   value,
   details,
 }: ScheduledMessage): ResponseOf<'listScheduled'>['messages'][number] {
-  const { recurrence, headers, isTombstone } = details
+  const { recurrence, headers, isTombstone, dedupKey, dedupGroup } = details
   return {
     deliver_at: dueAt,
-    ...(name !== undefined && { schedule_id: scheduleIdOf(name) }),
+    ...(dedupKey === undefined
+      ? name !== undefined && { schedule_id: scheduleIdOf(name) }
+      : { dedup_key: dedupKey }),
+    ...(dedupGroup !== undefined && { group: dedupGroup, ...(recurrence && { overlap: 'skip' as const }) }),
     ...(recurrence && { cron: recurrence.cron, time_zone: recurrence.timeZone, missed: recurrence.missed }),
     ...textOrBase64('message', value),
     ...(isTombstone && { tombstone: true }),

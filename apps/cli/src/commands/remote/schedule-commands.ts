@@ -11,6 +11,8 @@ interface SetFlags {
   readonly cron: string
   readonly timeZone?: string
   readonly missed?: 'one' | 'all' | 'none'
+  readonly overlap?: 'allow' | 'skip'
+  readonly group?: string
   readonly key?: string
 }
 
@@ -32,7 +34,7 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
     .option('--limit <number>', 'maximum number of messages to list', parseWhole, 100)
   remoteCommand<{ readonly limit: number }, [string]>(waiting, context, async (sluice, flags, topic) => {
     const { entries: messages, count } = await readPages(sluice, topic, 'scheduled', flags.limit)
-    const rows = messages.map((one) => [timeOf(one), one.schedule_id ?? '-', one.key ?? '-', valueOf(one)])
+    const rows = messages.map((one) => [timeOf(one), idOf(one), one.key ?? '-', valueOf(one)])
     printRows(context, flags, {
       rows: [['deliver at', 'id', 'key', 'value'], ...rows],
       response: { count, messages },
@@ -52,7 +54,7 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
     report(flags, { cancelled: true }, `Cancelled ${id}.`)
   })
 
-  const schedule = program.command('schedule').description('set, list and delete recurring schedules')
+  const schedule = program.command('schedule').description('set, list, run and delete recurring schedules')
   const set = schedule
     .command('set')
     .description(
@@ -69,16 +71,23 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
         'what to publish for ticks that an outage made the schedule miss (default: one)',
       ).choices(['one', 'all', 'none']),
     )
+    .addOption(
+      new Option(
+        '--overlap <policy>',
+        'whether to publish a tick while the previous one is unfinished (default: allow)',
+      ).choices(['allow', 'skip']),
+    )
+    .option('--group <name>', 'consumer group for --overlap skip (default: workers)')
     .option('--key <text>', 'key of each message')
   remoteCommand<SetFlags, [string, string, string]>(
     set,
     context,
     async (sluice, flags, topic, id, message) => {
-      const { cron, timeZone, missed, key } = flags
+      const { cron, timeZone, missed, overlap, group, key } = flags
       const { deliverAt, changed, warnings } = await sluice.schedule(
         topic,
         id,
-        { cron, timeZone, missed, key },
+        { cron, timeZone, missed, overlap, group, key },
         message,
       )
       report(
@@ -105,6 +114,18 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
       rows: [['id', 'cron', 'time zone', 'next tick', 'value', setBy], ...rows],
       response: { schedules },
     })
+  })
+
+  const run = schedule
+    .command('run')
+    .description("publish a schedule's message now; the next tick does not change")
+    .argument('<topic>')
+    .argument('<id>')
+  remoteCommand<object, [string, string]>(run, context, async (sluice, flags, topic, id) => {
+    const { partition, offset, timestamp, skipped } = await sluice.runSchedule(topic, id)
+    const job = `job ${partition}:${offset}:${timestamp}`
+    if (skipped) throw new Error(printable(`schedule ${id} was skipped, because ${job} is unfinished`))
+    report(flags, { partition, offset, timestamp }, `Published ${job}.`)
   })
 
   const remove = schedule
@@ -135,6 +156,10 @@ async function readPages(
     if (typeof next !== 'string' || entries.length >= limit) return { entries, count: Number(count) }
     after = `&after=${encodeURIComponent(next)}`
   }
+}
+
+function idOf({ schedule_id = '-', dedup_key }: Waiting): string {
+  return dedup_key === undefined ? schedule_id : `key:${dedup_key}`
 }
 
 function timeOf({ deliver_at }: Waiting): string {

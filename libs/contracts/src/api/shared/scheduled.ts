@@ -43,6 +43,13 @@ export const scheduledMessage = {
   missed: Type.Optional(
     Type.Enum(MISSED_TICKS, { description: 'What the schedule sends for missed ticks.' }),
   ),
+  overlap: Type.Optional(
+    Type.Literal('skip', {
+      description: 'Set if the schedule skips a tick while the previous one is unfinished.',
+    }),
+  ),
+  dedup_key: Type.Optional(Text('The dedup key of the delayed message.')),
+  group: Type.Optional(Text('The consumer group of `overlap: skip` or `dedup_until: finished`.')),
   set_by: Type.Optional(
     Strict(
       {

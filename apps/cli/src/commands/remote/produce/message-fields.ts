@@ -6,8 +6,13 @@ interface DelayFields {
   readonly schedule_id?: string | undefined
 }
 
+interface DedupFields {
+  readonly dedup_until?: 'finished'
+  readonly dedup_group?: string | undefined
+}
+
 /** A message in the format of a produce request. */
-export interface MessageFields extends DelayFields {
+export interface MessageFields extends DelayFields, DedupFields {
   readonly message?: string
   readonly message_base64?: string
   readonly tombstone?: true
@@ -22,6 +27,7 @@ export interface LineFormat {
   readonly key?: string | undefined
   /** Allowed only if the input is a single message. */
   readonly dedupKey?: string | undefined
+  readonly dedup?: DedupFields | undefined
   readonly delay?: DelayFields | undefined
   /** If set, each line is a key, this separator and a value. */
   readonly keySeparator?: string | undefined
@@ -42,8 +48,9 @@ const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g
 /** Throws if the line is invalid. */
 export function messageOfLine(text: string, format: LineFormat): MessageFields {
   const fields = format.isJson ? messageOfJson(text, format) : messageOfText(text, format)
-  if (format.delay !== undefined) return { ...fields, ...format.delay }
-  return format.dedupKey === undefined ? fields : { dedup_key: format.dedupKey, ...fields }
+  const { dedupKey, dedup, delay } = format
+  if ((dedupKey ?? dedup ?? delay) === undefined) return fields
+  return { ...(dedupKey !== undefined && { dedup_key: dedupKey }), ...fields, ...dedup, ...delay }
 }
 
 function messageOfText(text: string, { key, keySeparator, headers }: LineFormat): MessageFields {

@@ -19,6 +19,8 @@ interface ProduceFlags extends RemoteFlags, ResumeFlags {
   readonly key?: string
   readonly keySeparator?: string
   readonly dedupKey?: string
+  readonly dedupUntil?: 'window' | 'finished'
+  readonly dedupGroup?: string
   readonly delay?: number
   readonly deliverAt?: number
   readonly scheduleId?: string
@@ -50,17 +52,22 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
       'deduplication key for a single message; the message is skipped if the topic has a recent message with this dedup key',
     )
     .addOption(
+      new Option(
+        '--dedup-until <end>',
+        'how long a dedup key lasts: for the deduplication window, or until its job has finished (default: window)',
+      ).choices(['window', 'finished']),
+    )
+    .option('--dedup-group <name>', 'consumer group for --dedup-until finished (default: workers)')
+    .addOption(
       new Option('--delay <time>', 'deliver each message after this delay, such as 10m')
         .argParser(parseDuration)
-        .conflicts(['deliverAt', 'dedupKey']),
+        .conflicts('deliverAt'),
     )
     .addOption(
       new Option(
         '--deliver-at <time>',
         'deliver the messages at this time, such as "2027-02-28 09:30" (local time)',
-      )
-        .argParser((text) => parseTime(text, context.clock.now()))
-        .conflicts('dedupKey'),
+      ).argParser((text) => parseTime(text, context.clock.now())),
     )
     .option('--schedule-id <id>', 'id of a single delayed message, by which it can be replaced or cancelled')
     .addOption(
@@ -157,10 +164,18 @@ function formatOf(flags: ProduceFlags): LineFormat {
   if (scheduleId !== undefined && !isDelayed) throw new Error('--schedule-id needs --delay or --deliver-at')
   if (keySeparator !== undefined && (key !== undefined || json === true))
     throw new Error('--key-separator cannot be combined with --key or --json')
+  if (flags.dedupUntil !== undefined && dedupKey === undefined && json !== true)
+    throw new Error('--dedup-until needs --dedup-key, or --json with a dedup_key in each line')
+  const dedup =
+    flags.dedupUntil === 'finished'
+      ? { dedup_until: flags.dedupUntil, dedup_group: flags.dedupGroup }
+      : undefined
+  if (flags.dedupGroup !== undefined && dedup === undefined)
+    throw new Error('--dedup-group needs --dedup-until finished')
   const delayFields = isDelayed
     ? { delay_ms: delay, deliver_at: deliverAt, schedule_id: scheduleId }
     : undefined
-  return { key, keySeparator, dedupKey, delay: delayFields, headers: header, isJson: json === true }
+  return { key, keySeparator, dedupKey, dedup, delay: delayFields, headers: header, isJson: json === true }
 }
 
 function inputOf(

@@ -1,0 +1,163 @@
+import { BrokerError, type KeyOutcome } from '@sluice/domain'
+import type { MetadataState, PartitionInfo } from '@sluice/metadata'
+import {
+  encodeHeldKeys,
+  HELD_KEYS_PER_PARTITION_MAX,
+  type HeldKey,
+  type HeldKeys,
+  type HeldKeysChange,
+} from '@sluice/partition'
+import type { CommittedConsumers } from './committed-consumers.js'
+import type { PartitionProposals } from './partition-proposals.js'
+import type { ReplicaLimits } from './replica-limits.js'
+
+export const HELD_KEYS_PER_BROKER_MAX = 1_000_000
+const REMOVED_AT_ONCE = 10_000
+/** The pause after a search that found few keys to evict. */
+const EVICTION_GAP_MS = 1000
+
+/** Documented in `PartitionReplica`. */
+interface Replica {
+  readonly info: PartitionInfo
+  readonly heldKeys: HeldKeys
+  readonly consumers: CommittedConsumers
+  readonly logStart: number
+  readonly appliedIndex: number
+  readonly isLeading: boolean
+}
+
+type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy'>
+
+/**
+ * Decides, on a partition's leader, which of its `HeldKeys` still reject duplicates. A free key stays in the table for
+ * one more deduplication window, so that its job can be found, unless the table is more than half full.
+ */
+export class KeyHolds {
+  readonly #replica: Replica
+  readonly #proposals: PartitionProposals
+  readonly #limits: Limits
+  /** When a sweep first found each key free. A new leader starts again, and so keeps them longer. */
+  readonly #freeSince = new WeakMap<HeldKey, number>()
+  /** The state in which the last sweep found nothing to do. */
+  #idleIn: string | undefined
+  /** On the monotonic clock. */
+  #evictAt = 0
+
+  constructor(replica: Replica, proposals: PartitionProposals, limits: Limits) {
+    this.#replica = replica
+    this.#proposals = proposals
+    this.#limits = limits
+  }
+
+  /** Returns the committed message that holds a key, if any. */
+  holderOf(hash: string): KeyOutcome | undefined {
+    const row = this.#replica.heldKeys.get(hash)
+    return row !== undefined && this.isHeld(row)
+      ? { kind: 'stored', baseOffset: row.offset, at: row.at }
+      : undefined
+  }
+
+  isHeld({ group, consumerId, offset, key, isCancelled }: HeldKey): boolean {
+    if (group === undefined) return isCancelled !== true
+    const id = consumerId ?? this.#idOf(group)
+    if (id === undefined) return offset >= this.#replica.logStart
+    return !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key)
+  }
+
+  /**
+   * @param count the number of new keys, plus the keys that uncommitted batches may contain
+   * @param isRelease exempts the keys from the broker's limit, which delayed messages could otherwise fill permanently
+   * @throws BrokerError OVERLOADED
+   */
+  checkRoom(count: number, isRelease = false): void {
+    const { heldKeys, info } = this.#replica
+    const usage = this.#usage(count)
+    if (usage > 0.5) void this.#evict()
+    const isFull = heldKeys.size + count > HELD_KEYS_PER_PARTITION_MAX
+    if (!isFull && (usage <= 1 || isRelease)) return
+    const bound = isFull
+      ? `${info.name} has reached its limit of ${HELD_KEYS_PER_PARTITION_MAX}`
+      : `the broker that leads ${info.name} has reached its limit of ${HELD_KEYS_PER_BROKER_MAX}`
+    throw new BrokerError(
+      'OVERLOADED',
+      `${bound} dedup keys of delayed or unfinished jobs. Retry when some have finished, or cancel some`,
+      { component: 'broker', outcome: 'no' },
+    )
+  }
+
+  /** Logs the id of a group for the keys that lack it, so that deleting the group frees them. */
+  bind(group: string, consumerId = this.#idOf(group)): void {
+    if (consumerId === undefined) return
+    for (const row of this.#replica.heldKeys.all())
+      if (row.group === group && row.consumerId === undefined) return void this.#log({ group, consumerId })
+  }
+
+  /** Removes the keys that have been free for the deduplication window. */
+  sweep(): void {
+    const { heldKeys, info, appliedIndex } = this.#replica
+    const state = `${appliedIndex}/${this.#metadata.topicsVersion}`
+    if (state === this.#idleIn) return
+    const { clock, dedupKeyPolicy } = this.#limits
+    const now = clock.now()
+    const expiredAt = dedupKeyPolicy.expiredAt(info, now)
+    const unbound = new Set<string>()
+    const expired: HeldKey[] = []
+    let freeCount = 0
+    for (const row of heldKeys.all()) {
+      if (row.group !== undefined && row.consumerId === undefined) unbound.add(row.group)
+      if (this.isHeld(row)) {
+        this.#freeSince.delete(row)
+        continue
+      }
+      freeCount++
+      const since = this.#freeSince.get(row)
+      if (since === undefined) this.#freeSince.set(row, now)
+      else if (since <= expiredAt) expired.push(row)
+    }
+    const created = [...unbound].filter((group) => this.#idOf(group) !== undefined)
+    this.#idleIn = freeCount + created.length === 0 ? state : undefined
+    for (const group of created) this.bind(group)
+    if (expired.length === 0 && freeCount > 0 && this.#usage(0) > 0.5) void this.#evict()
+    while (expired.length > 0) void this.#remove(expired.splice(0, REMOVED_AT_ONCE))
+  }
+
+  async #evict(): Promise<void> {
+    const { clock } = this.#limits
+    if (clock.monotonic() < this.#evictAt) return
+    this.#evictAt = Infinity
+    const free: HeldKey[] = []
+    for (const row of this.#replica.heldKeys.all())
+      if (!this.isHeld(row) && free.push(row) === REMOVED_AT_ONCE) break
+    if (free.length > 0) await this.#remove(free)
+    this.#evictAt = free.length === REMOVED_AT_ONCE ? 0 : clock.monotonic() + EVICTION_GAP_MS
+  }
+
+  #remove(rows: readonly HeldKey[]): Promise<void> {
+    return this.#log({ removed: rows.map(({ hash, offset }) => [hash, offset]) })
+  }
+
+  /** If the change is not committed, a later sweep repeats it. */
+  async #log(change: HeldKeysChange): Promise<void> {
+    try {
+      if (this.#replica.isLeading) await this.#proposals.propose(encodeHeldKeys(change)).decided
+    } catch (error) {
+      if (!(error instanceof BrokerError)) throw error
+    }
+  }
+
+  /** Returns the used fraction of the tighter limit. */
+  #usage(addedCount: number): number {
+    return Math.max(
+      (this.#replica.heldKeys.size + addedCount) / HELD_KEYS_PER_PARTITION_MAX,
+      (this.#limits.dedupKeyPolicy.total('heldKeys') + addedCount) / HELD_KEYS_PER_BROKER_MAX,
+    )
+  }
+
+  #idOf(group: string): number | undefined {
+    return this.#metadata.consumerOfGroup(this.#replica.info.topic, group)?.id
+  }
+
+  get #metadata(): MetadataState {
+    return this.#limits.dedupKeyPolicy.metadata
+  }
+}

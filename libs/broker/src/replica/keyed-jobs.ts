@@ -1,0 +1,32 @@
+import type { KeyedJob } from '@sluice/contracts'
+import type { MetadataChanges, MetadataState } from '@sluice/metadata'
+import type { PartitionReplica } from './partition-replica.js'
+
+/** Returns the committed messages that a partition remembers under these hashes of dedup keys. */
+export function keyedJobsOf(replica: PartitionReplica, hashes: readonly string[]): readonly KeyedJob[] {
+  const jobs: KeyedJob[] = []
+  for (const hash of hashes) {
+    const windowed = replica.dedupKeys.locate(hash)
+    if (windowed !== undefined) jobs.push({ hash, ...windowed, isHeld: false })
+    const row = replica.heldKeys.get(hash)
+    if (row === undefined) continue
+    const { offset, at, appendedAt } = row
+    jobs.push({ hash, offset, at, appendedAt, isHeld: replica.holds.isHeld(row) })
+  }
+  return jobs
+}
+
+/** Tells partitions about new groups immediately, because a group can be deleted again before the next sweep. */
+export function bindNewGroups(
+  changes: readonly MetadataChanges[],
+  state: MetadataState,
+  replicas: ReadonlyMap<number, PartitionReplica>,
+): void {
+  for (const { id, topic, groupName } of changes.flatMap(({ consumers }) => consumers)) {
+    if (groupName === undefined) continue
+    for (const { groupId } of state.partitionsOf(topic)) {
+      const replica = replicas.get(groupId)
+      if (replica?.isLeading === true && replica.heldKeys.size > 0) replica.holds.bind(groupName, id)
+    }
+  }
+}

@@ -1,0 +1,11 @@
+/** Keeps a dedup key beyond the deduplication window: while its message is delayed, or until its job has finished. */
+export interface KeyHold {
+  /** Set in a schedule log: when the message is due, in milliseconds since the epoch. */
+  readonly dueAt?: number | undefined
+  /** Set in a topic: the group that must finish the message. */
+  readonly group?: string | undefined
+  /** The group's id, if it exists. It distinguishes a deleted group from one that has not been created yet. */
+  readonly consumerId?: number | undefined
+  /** Set for a schedule's tick, which is skipped while the key is held. Other released messages never are. */
+  readonly isTick?: true | undefined
+}

@@ -1,0 +1,38 @@
+import { clockOffsetHeader } from './clock-offset.js'
+import { dedupKeyHash, dedupKeyHeader, tickKeyHash } from './dedup-key.js'
+import { type ScheduledMessage, scheduleIdOf } from './scheduled-message.js'
+import type { SourceRecord } from './source-position.js'
+
+interface Release {
+  readonly now: number
+  /** When the cluster was last restored from a backup. */
+  readonly restoredAt?: number | undefined
+  /** Returns the consumer id of one of the topic's groups. */
+  readonly idOf: (group: string) => number | undefined
+}
+
+/** Converts a delayed message or a tick to the record that is appended to its topic. */
+export function releasedRecord(
+  { dueAt, name, key, value, details }: ScheduledMessage,
+  { now, restoredAt = -Infinity, idOf }: Release,
+): SourceRecord {
+  const { timestamp = now, clockOffsetMs, recurrence, dedupKey, dedupGroup: group } = details
+  const scheduleId = recurrence === undefined || name === undefined ? undefined : scheduleIdOf(name)
+  const texts = {
+    ...(scheduleId !== undefined && { 'schedule-id': scheduleId }),
+    ...details.headers,
+    ...(recurrence && { 'scheduled-at': new Date(dueAt).toISOString() }),
+    // The original cluster may have released this message after the backup.
+    ...(dueAt <= restoredAt && { 'possible-duplicate': 'restore' }),
+  }
+  const headers = [
+    ...Object.entries(texts).map(([header, text]) => ({ key: header, value: Buffer.from(text) })),
+    ...(clockOffsetMs === undefined ? [] : [clockOffsetHeader(clockOffsetMs)]),
+    ...(dedupKey === undefined ? [] : [dedupKeyHeader(dedupKey)]),
+  ]
+  const record = { timestamp, key, value: details.isTombstone ? null : value, headers }
+  const hold = group === undefined ? undefined : { group, consumerId: idOf(group) }
+  if (dedupKey !== undefined) return { ...record, keyHash: dedupKeyHash(dedupKey), hold }
+  if (scheduleId === undefined || hold === undefined) return record
+  return { ...record, keyHash: tickKeyHash(scheduleId), hold: { ...hold, isTick: true } }
+}

@@ -1,0 +1,96 @@
+import { randomBytes } from 'node:crypto'
+import { setImmediate } from 'node:timers/promises'
+import { type MetadataFollower, type PartitionClient, topicNotFound } from '@sluice/broker-client'
+import type { KeyedJob } from '@sluice/contracts'
+import { dedupKeyHash, scheduledName } from '@sluice/domain'
+import type { PartitionInfo } from '@sluice/metadata'
+
+export type KeyTarget =
+  | { readonly kind: 'stored'; readonly partition: number; readonly offset: number }
+  | { readonly kind: 'delayed'; readonly deliverAt: number }
+  | { readonly kind: 'cancelled' }
+  | { readonly kind: 'unknown' }
+
+interface JobKeysParts {
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  readonly partitions: Pick<PartitionClient, 'findKeyedJobs' | 'cancelScheduled'>
+}
+
+type Found = ReadonlyMap<string, KeyedJob & { readonly target: KeyTarget }>
+
+const TIME = { timeoutMs: 10_000 }
+const KEYS_AT_ONCE = 1000
+
+/** Finds jobs by their dedup keys. Lookups that start in one turn of the event loop share their RPCs. */
+export class JobKeys {
+  readonly #parts: JobKeysParts
+  /** The search of each topic that has not started yet. */
+  readonly #pending = new Map<string, { readonly hashes: Set<string>; readonly found: Promise<Found> }>()
+
+  constructor(parts: JobKeysParts) {
+    this.#parts = parts
+  }
+
+  /** Returns the job that holds the key, and otherwise the newest one that had it. @throws BrokerError */
+  async find(topic: string, key: string): Promise<KeyTarget> {
+    let search = this.#pending.get(topic)
+    if (search === undefined || search.hashes.size === KEYS_AT_ONCE) {
+      const hashes = new Set<string>()
+      const found = setImmediate().then(() => {
+        this.#pending.delete(topic)
+        return this.#search(topic, [...hashes])
+      })
+      this.#pending.set(topic, (search = { hashes, found }))
+    }
+    const hash = dedupKeyHash(key)
+    search.hashes.add(hash)
+    return (await search.found).get(hash)?.target ?? { kind: 'unknown' }
+  }
+
+  /** Like `find`, but first cancels the message, for all groups, if it is delayed. */
+  async cancel(topic: string, key: string): Promise<KeyTarget> {
+    const log = await this.#scheduleLog(topic)
+    const call = {
+      name: scheduledName('keyed', dedupKeyHash(key)),
+      requestId: randomBytes(16).toString('hex'),
+    }
+    const isCancelled =
+      log !== undefined && (await this.#parts.partitions.cancelScheduled(log.groupId, call, TIME))
+    return isCancelled ? { kind: 'cancelled' } : this.find(topic, key)
+  }
+
+  async #search(name: string, hashes: readonly string[]): Promise<Found> {
+    const { metadata, partitions } = this.#parts
+    const log = await this.#scheduleLog(name)
+    const topic = metadata.state.topic(name)
+    if (topic === undefined) throw topicNotFound(name, 'topic')
+    // A key leaves the schedule log only after its message is in the topic, so this order cannot miss it.
+    const delayed = log === undefined ? [] : await partitions.findKeyedJobs(log.groupId, hashes, TIME)
+    const waiting = new Set(delayed.filter(({ isHeld }) => isHeld).map(({ hash }) => hash))
+    const others = hashes.filter((hash) => !waiting.has(hash))
+    const stored = await Promise.all(
+      topic.partitions
+        .slice(0, others.length === 0 ? 0 : topic.keyPartitions)
+        .map(async ({ groupId, number }) =>
+          (await partitions.findKeyedJobs(groupId, others, TIME)).map((job) => ({
+            ...job,
+            target: { kind: 'stored', partition: number, offset: job.offset } as const,
+          })),
+        ),
+    )
+    const jobs = [...delayed.map((job) => ({ ...job, target: delayedTarget(job) })), ...stored.flat()]
+    jobs.sort((a, b) => Number(a.isHeld) - Number(b.isHeld) || a.appendedAt - b.appendedAt)
+    return new Map(jobs.map((job) => [job.hash, job]))
+  }
+
+  /** The topic's first delayed message may just have created the log. */
+  async #scheduleLog(topic: string): Promise<PartitionInfo | undefined> {
+    const { metadata } = this.#parts
+    if (metadata.state.scheduleLog(topic) === undefined) await metadata.refresh()
+    return metadata.state.scheduleLog(topic)
+  }
+}
+
+function delayedTarget({ isHeld, at }: KeyedJob): KeyTarget {
+  return isHeld ? { kind: 'delayed', deliverAt: at } : { kind: 'cancelled' }
+}

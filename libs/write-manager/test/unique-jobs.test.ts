@@ -1,0 +1,121 @@
+import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import { TestCluster } from '@sluice/broker/testing'
+import { dedupKeyHash, encodeSourceBatch } from '@sluice/domain'
+import { eventually } from '@sluice/foundation/testing'
+import { HELD_KEYS_PER_PARTITION_MAX } from '@sluice/partition'
+import { type Running, runWriteManager } from './running-write-manager.js'
+
+const UNIQUE = { message: 'job', dedup_key: 'k', dedup_until: 'finished' }
+const DAY_MS = 86_400_000
+
+let manager: Running
+let producer_id: number
+
+async function start(featureLevel: number): Promise<void> {
+  manager = await runWriteManager({}, await TestCluster.start(1, { featureLevel }))
+  producer_id = await manager.register('A')
+}
+async function stop(): Promise<void> {
+  await manager.stop()
+  await manager.cluster.close()
+}
+beforeEach(() => start(6))
+afterEach(stop)
+
+const produce = async (fields: object, topic = 'A') =>
+  (await manager.request('POST', '/producer/produce', { producer_id, topic, ...fields })).body
+const partition = () => manager.cluster.partition('A')
+
+async function passDays(count: number): Promise<void> {
+  for (let day = 0; day < count; day++) {
+    partition().aheadMs += DAY_MS
+    partition().replica.growOlder()
+    // It commits after whatever the sweep has proposed.
+    await partition().replica.appends.removeSource('none')
+  }
+}
+
+test('a unique key outlasts the window, is free once retention deletes its job, and is then removed', async () => {
+  await produce(UNIQUE)
+  await passDays(3)
+  expect(await produce({ message: 'plain', dedup_key: 'k' })).toMatchObject({ offset: 0, duplicate: true })
+  await partition().trim(1)
+  expect(await produce(UNIQUE)).toMatchObject({ offset: 1 })
+  await partition().trim(2)
+  await passDays(1)
+  expect(partition().replica.heldKeys.size).toBe(1)
+  await passDays(1)
+  expect(partition().replica.heldKeys.size).toBe(0)
+})
+
+test('a full table rejects new keys, and evicts only free ones', async () => {
+  const job = { timestamp: 1, key: null, value: null, headers: [], hold: { group: 'workers' } }
+  for (let position = 0; position < HELD_KEYS_PER_PARTITION_MAX; position += 10_000) {
+    const records = Array.from({ length: 10_000 }, (_, i) => ({
+      ...job,
+      keyHash: position + i === 1 ? dedupKeyHash('held') : String(position + i).padStart(32, 'f'),
+    }))
+    await partition().produce(encodeSourceBatch(records, { id: 's', position, token: 't' }, 1))
+  }
+  const { replica } = partition()
+  expect(() => replica.holds.checkRoom(1)).toThrow('A.1 has reached its limit of 200000')
+  await partition().trim(1)
+  await eventually(
+    async () => expect(await produce(UNIQUE)).toMatchObject({ offset: HELD_KEYS_PER_PARTITION_MAX }),
+    30_000,
+  )
+  expect(await produce({ ...UNIQUE, dedup_key: 'held' })).toMatchObject({ offset: 1, duplicate: true })
+  expect(replica.heldKeys.size).toBe(HELD_KEYS_PER_PARTITION_MAX)
+}, 60_000)
+
+test.each([[[UNIQUE]], [['before', UNIQUE, 'after']]])(
+  'a resent source request does not store the duplicate in %j once its key is free',
+  async (messages) => {
+    await produce(UNIQUE)
+    const request = { source: { id: 's', position: 1 }, messages }
+    expect((await produce(request))['messages']).toEqual(
+      messages.map((one) => ({ partition: 'A.1', duplicate: one === UNIQUE || undefined })),
+    )
+    await partition().trim(1)
+    expect((await produce(request))['messages']).toMatchObject(messages.map(() => ({ duplicate: true })))
+    expect(partition().end).toBe(messages.length)
+  },
+)
+
+test("a source's dedup keys apply across partitions and within a request", async () => {
+  await manager.request('POST', '/topics', { topic_name: 'B', partitions: 2 })
+  producer_id = await manager.register('B')
+  const to = (number: number, dedup_key: string) => ({ message: '', partition: number, dedup_key })
+  await produce(to(1, 'a'), 'B')
+  await produce(
+    { source: { id: 's', position: 1 }, messages: [to(2, 'a'), to(1, 'b'), to(2, 'b'), to(1, 'b')] },
+    'B',
+  )
+  expect([1, 2].map((number) => manager.cluster.partition('B', number).end)).toEqual([2, 0])
+})
+
+test.each([
+  [{ dedup_key: undefined }, 'dedup_until'],
+  [{ dedup_until: 'forever' }, 'dedup_until'],
+  [{ dedup_until: 'window', dedup_group: 'g' }, 'dedup_group'],
+  [{ dedup_group: 'a b' }, 'dedup_group'],
+  [{ delay_ms: 1, schedule_id: 'x' }, 'dedup_key'],
+])('%j is rejected', async (fields, field) => {
+  expect(await produce({ ...UNIQUE, ...fields })).toMatchObject({ code: 'INVALID_REQUEST', field })
+})
+
+test('below feature level 6, only plain dedup keys are accepted', async () => {
+  await stop()
+  await start(5)
+  const plain = { message: '', dedup_key: 'k' }
+  const responses = [
+    await produce(UNIQUE),
+    await produce({ ...plain, delay_ms: 1 }),
+    await produce({ ...plain, source: { id: 's', position: 1 } }),
+    (await manager.request('PUT', '/topics/A/schedules/x', { cron: '@daily', message: '', overlap: 'skip' }))
+      .body,
+    (await manager.request('POST', '/topics/A/schedules/x/run', {})).body,
+  ]
+  expect(responses).toMatchObject(responses.map(() => ({ code: 'UNSUPPORTED_VERSION' })))
+  expect(await produce(plain)).toMatchObject({ offset: 0 })
+})

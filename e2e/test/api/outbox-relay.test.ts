@@ -94,10 +94,11 @@ const transact = (body: (options: { transaction: object }) => Promise<unknown>, 
   })
 
 /** Commits messages with keys, without keys and with delays, and returns their values. */
-async function commit(prefix: string, count = 24): Promise<string[]> {
+async function commit(prefix: string, count = 24, hasDedupKeys = false): Promise<string[]> {
   const messages = Array.from({ length: count }, (_, n) => ({
     value: `${prefix}-${100 + n}`,
     ...(n % 6 === 4 ? {} : n % 6 === 5 ? LATER : { key: `key-${n % 7}` }),
+    ...(hasDedupKeys && { dedupKey: `${prefix}-${n}` }),
   }))
   await transact((options) => sluice.publishAll(topic, messages, options))
   return messages.map(({ value }) => value)
@@ -280,6 +281,16 @@ describe('a round that is too large for a proxy', () => {
     expect([await stored(), codes()]).toEqual([values, []])
   })
 
+  test('is split without losing a row that shares its partition with a duplicate', async () => {
+    for (const n of [0, 4, 5]) await sluice.publish(topic, `a-${100 + n}`, { dedupKey: `a-${n}` })
+    const values = await commit('a', 24, true)
+    const stalled = await openRound()
+    await produce({ ...stalled, messages: stalled.messages.filter((message) => 'deliver_at' in message) })
+    await relayAll(client(await smallProxy()))
+    await Promise.allSettled([produce(stalled)])
+    expect([await stored(), codes()]).toEqual([values, []])
+  })
+
   test('loses only a row that is too large alone, which drained() reports', async () => {
     await pool.query("SELECT sluice.publish($1, repeat('x', 5000))", [topic])
     const values = await commit('a')
@@ -348,6 +359,34 @@ test('cancellations commit in order with publishes, and wait for a relay that kn
   expect(await stored()).toEqual(['1', '6', '7'])
 })
 
+test('dedup keys apply across transactions, SQL and delays, and wait for a relay that knows them', async () => {
+  await transact(async (options) => {
+    await sluice.publish(topic, 'a', {
+      ...options,
+      dedupKey: 'a',
+      dedupUntil: 'finished',
+      headers: { h: 'v' },
+    })
+    await sluice.publish(topic, 'b', { ...options, dedupKey: 'b', ...LATER })
+  })
+  const old = await startRelay(client(url, {}, released.Sluice))
+  await eventually(() => expect(errors[0]?.message).toContain('or a dedup key'), WAIT.timeoutMs)
+  await old.stop()
+  errors = []
+  for (const keys of ['{a,b,c}', '{a,b}', '{c,d}']) {
+    await pool.query("SELECT sluice.publish_unique($1, 'sql ' || k, k) FROM unnest($2::text[]) AS k", [
+      topic,
+      keys,
+    ])
+    await relayAll()
+  }
+  expect([await stored(), codes()]).toEqual([['a', 'b', 'sql c', 'sql d'], []])
+  for (const invalid of ['NULL', "''", "'k', dedup_until => 'x'", "'k', dedup_group => 'g'"])
+    await expect(pool.query(`SELECT sluice.publish_unique('t', 'v', ${invalid})`)).rejects.toThrow(
+      'publish: dedup_',
+    )
+})
+
 test('publishAll inserts a long iterable in order, and needs a transaction', async () => {
   const values = Array.from({ length: 1200 }, (_, n) => String(1000 + n))
   await transact(async (options) => {
@@ -376,6 +415,9 @@ test('the schema of 0.4.0 carries messages and tombstones, and is upgraded under
   const missing = { code: 'SCHEMA_MISSING' }
   await expect(startRelay(client(url, { outbox: 'billing' }))).rejects.toMatchObject(missing)
   await expect(transact((options) => sluice.cancel(topic, 'a', options))).rejects.toMatchObject(missing)
+  await expect(
+    transact((options) => sluice.publish(topic, '', { ...options, dedupKey: 'a' })),
+  ).rejects.toMatchObject(missing)
   const tombstones = new Set<string>()
   const address = await proxy(({ messages }) => {
     for (const message of messages)

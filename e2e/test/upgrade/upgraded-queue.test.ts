@@ -98,6 +98,11 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   await stores('jobs.dead', jobs.slice(1, 4))
   const enable = () => sluice.alterTopic('jobs', { retentionAckedMs: 100 })
   await expect(enable()).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+  await sluice.publish('unique', 'old', { dedupKey: 'old' })
+  await sluice.schedule('unique', 'leap', { cron: '0 0 29 2 *' }, 'tick')
+  const publishUnique = (dedupKey = 'new') =>
+    sluice.publish('unique', dedupKey, { dedupKey, dedupUntil: 'finished' })
+  await expect(publishUnique()).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
 
   await eventually(async () => {
     for (const id of [1, 2, 3])
@@ -112,10 +117,12 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   await findsByTime(kafka)
   const defaults = { default_retention: { retention_acked_ms: 5000 } }
   const setDefaults = () => sluice.request('PATCH', '/settings', defaults)
-  for (const change of [enable, setDefaults])
+  for (const change of [enable, setDefaults, publishUnique])
     await expect(change()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 6 }), WAIT_MS)
   await setDefaults()
+  for (const key of ['old', 'new']) await publishUnique(key)
+  await sluice.runSchedule('unique', 'leap')
   await enable()
   await stores('jobs', jobs.slice(1))
 
@@ -133,6 +140,8 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   const restored = await LocalCluster.start({ single: true, backup, env })
   closers.add('restored cluster', () => restored.destroy())
   connect(restored.port)
+  await publishUnique()
+  await stores('unique', ['old', 'new', 'tick'])
   await findsByTime(restored.kafkaBrokers)
   expect(await sluice.request('GET', '/settings')).toMatchObject(defaults)
   expect(await sluice.describeTopic('jobs')).toMatchObject({ retentionAckedMs: 100 })

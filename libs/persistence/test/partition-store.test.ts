@@ -410,3 +410,19 @@ test('dedup keys are appended, and their rows are deleted once they have expired
     'stored',
   ])
 })
+
+test('held keys are replaced and removed, and load oldest first', async () => {
+  const delayed = (digit: string, offset: number) => ({
+    hash: digit.repeat(32),
+    offset,
+    at: 2e12,
+    appendedAt: 1e12,
+  })
+  const changed = [
+    { ...delayed('c', 2), isCancelled: true as const },
+    { ...delayed('a', 3), group: 'workers', consumerId: 7, key: 2 ** 32 - 1 },
+  ]
+  await flush(delta({ previousIndex: 0, heldKeys: { changed: ['a', 'b', 'c'].map(delayed), removed: [] } }))
+  await flush(delta({ previousIndex: 1, heldKeys: { changed, removed: ['b'.repeat(32)] } }))
+  expect((await store.load(database.db, 2))!.heldKeys).toEqual(changed)
+})

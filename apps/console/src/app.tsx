@@ -8,14 +8,16 @@ import { Partitions } from './pages/partitions.js'
 import { Sql } from './pages/sql.js'
 import { TopicPage } from './pages/topic.js'
 import { Topics } from './pages/topics.js'
+import { SOME_TOPIC, useMay } from './permissions.js'
 
+/** The path and title of each page, and the operation without which it is useless. */
 const PLACES = [
-  ['', 'Overview'],
-  ['topics', 'Topics'],
-  ['groups', 'Groups'],
-  ['clients', 'Clients'],
-  ['audit', 'Audit trail'],
-  ['sql', 'SQL'],
+  ['', 'Overview', 'getOverview'],
+  ['topics', 'Topics', 'listTopicStats'],
+  ['groups', 'Groups', 'listGroupStats'],
+  ['clients', 'Clients', 'listHealthChecks'],
+  ['audit', 'Audit trail', 'listAuditEvents'],
+  ['sql', 'SQL', 'querySql'],
 ] as const
 
 function partsOf(hash: string): readonly string[] {
@@ -32,6 +34,7 @@ function partsOf(hash: string): readonly string[] {
 }
 
 export function App() {
+  const may = useMay()
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
     const follow = (): void => {
@@ -49,7 +52,7 @@ export function App() {
           Sluice
         </a>
         <nav aria-label="Pages">
-          {PLACES.map(([path, text]) => (
+          {PLACES.filter(([, , operation]) => may(operation, SOME_TOPIC)).map(([path, text]) => (
             <a key={path} href={`#/${path}`} aria-current={path === place ? 'page' : undefined}>
               {text}
             </a>

@@ -1,4 +1,10 @@
 import { render } from 'preact'
 import { App } from './app.js'
+import { Permissions } from './permissions.js'
 
-render(<App />, document.body)
+render(
+  <Permissions>
+    <App />
+  </Permissions>,
+  document.body,
+)

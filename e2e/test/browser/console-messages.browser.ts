@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import http from 'node:http'
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
 import type { ResponseOf } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
 import type { Browser, Locator, Page } from 'playwright-core'
@@ -64,6 +64,18 @@ async function confirm(page: Page, label: string): Promise<string> {
   const text = `${String(await outcome.getAttribute('role'))}: ${await outcome.innerText()}`
   await click(dialog, 'Close')
   return text
+}
+
+const keyFor = (...scopes: readonly string[]): Promise<ResponseOf<'createAccessKey'>> =>
+  call('POST', '/access-keys', { scopes })
+
+/** Returns the buttons and panels that a key sees on a page, once the page shows the text `loaded`. */
+async function controlsOf(path: string, loaded: string, ...scopes: readonly string[]): Promise<string> {
+  const page = await open(path, (await keyFor('view', ...scopes)).key)
+  // This link appears when the permissions have been loaded.
+  await page.getByRole('link', { name: 'Audit trail' }).waitFor()
+  await page.locator('main').getByText(loaded).first().waitFor()
+  return [...new Set(await page.locator('button:not(.sorts), .panel > summary').allInnerTexts())].join(', ')
 }
 
 async function publish(topic: string, messages: readonly (string | object)[]): Promise<void> {
@@ -142,16 +154,52 @@ test('a selection reports a dead letter that was already gone as a failure, and 
   expect([await stored('graveyard'), await take()]).toEqual([[], []])
 })
 
-test('a key that may only consume sees dead letters, and its retry is reported as rejected', async () => {
+test('a retry with a key that has just been revoked is reported as rejected', async () => {
   await fail('guarded', ['a', 'b'])
-  const { key } = await call<ResponseOf<'createAccessKey'>>('POST', '/access-keys', { scopes: ['consume:*'] })
+  const { key, key_id } = await keyFor('admin:guarded*')
   const page = await open('topics/guarded.dead', key)
   await page.getByRole('checkbox', { name: 'Select all' }).check()
   await click(page, 'Retry selected')
+  await call('DELETE', `/access-keys/${key_id}`)
+  await eventually(async () => {
+    const headers = { authorization: `Bearer ${key}` }
+    expect((await cluster.api.raw('GET', '/topics/guarded/messages', undefined, headers)).status).toBe(401)
+  })
   expect(await confirm(page, 'Retry')).toMatch(
-    /^alert: Retried 0 of 2 dead letters\. Not attempted: 1\..*FORBIDDEN/,
+    /^alert: Retried 0 of 2 dead letters\. Not attempted: 1\..*UNAUTHENTICATED/,
   )
   expect(await stored('guarded.dead')).toEqual(['m0', 'm1'])
+})
+
+describe('a key sees only the controls that it may use', () => {
+  const READING = 'Refresh, Search or tail the raw messages'
+  beforeAll(async () => {
+    await fail('shop.eu', ['declined'])
+    await join('shop.eu', 'packers')
+    await publish('shop.eu', [{ message: 'm', delay_ms: 3_600_000, schedule_id: 'reminder' }])
+  })
+
+  test.each([
+    ['', 'admin:shop.*', 'No rebalance has run', ''],
+    ['clients', 'admin:shop.*', 'Registered producers', 'First, Next'],
+    ['sql', 'admin:shop.*', 'read-only', ''],
+    ['topics', 'consume:*', 'shop.eu', ''],
+    ['topics', 'admin:shop.*', 'shop.eu', 'Create'],
+    ['topics/shop.eu', 'admin:shop', 'Retention', ''],
+    ['topics/shop.eu', 'publish:shop.*', 'Retention', 'Publish a message'],
+    ['topics/shop.eu', 'consume:shop.eu', 'reminder', 'Search, Live tail'],
+    ['topics/shop.eu.dead', 'consume:*', 'declined', READING],
+    [
+      'topics/shop.eu.dead',
+      'admin:shop.eu.dead',
+      'declined',
+      `Publish a message, Edit settings, ${READING}, Delete topic`,
+    ],
+    ['groups/packers', 'publish:*', 'Offsets in', ''],
+    ['groups/packers', 'consume:shop.eu', 'Offsets in', 'Pause, Edit settings, Move to an offset or time'],
+  ])('on the page /%s with %s', async (path, scope, loaded, controls) => {
+    expect(await controlsOf(path, loaded, scope)).toBe(controls)
+  })
 })
 
 test('a message is published with headers, and its JSON unfolds exactly as it was written', async () => {

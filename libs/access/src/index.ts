@@ -5,3 +5,4 @@ export { admitRelayedRequest, askerOf, callerOf, guardHttp } from './guarded-req
 export { GuardedStreams } from './guarded-streams.js'
 export { hashOfKey, newKey } from './key-text.js'
 export { opennessOf } from './openness.js'
+export { permissionsOf } from './permissions.js'

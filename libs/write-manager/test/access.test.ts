@@ -3,7 +3,14 @@ import { mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test } from '@jest/globals'
-import { decodeJson, encodeJson, type RateSharesCall, RpcMethod } from '@sluice/contracts'
+import {
+  decodeJson,
+  encodeJson,
+  OPERATIONS,
+  type RateSharesCall,
+  type ResponseOf,
+  RpcMethod,
+} from '@sluice/contracts'
 import { guardedRequests } from '@sluice/contracts/testing'
 import { eventually } from '@sluice/foundation/testing'
 import type { LightMyRequestResponse } from 'fastify'
@@ -47,6 +54,29 @@ test('every operation requires a key with its scope, and a rejected request chan
     const { status } = await running.request(method, url, body, await keyFor(scope))
     expect([method, url, [401, 403].includes(status)]).toEqual([method, url, false])
   }
+})
+
+test('every valid key can list its own permissions, and no other operation is open to every key', async () => {
+  running = await runWriteManager({ SLUICE_ADMIN_KEY: ADMIN_KEY })
+  const permissionsOf = async (key: Record<string, string>) => {
+    const { body } = await running.request('GET', '/permissions', undefined, key)
+    const permissions = body['permissions'] as ResponseOf<'getPermissions'>['permissions']
+    return Object.fromEntries(permissions.map(({ operation, topics }) => [operation, topics ?? 'always']))
+  }
+  expect(OPERATIONS.filter(({ scopes }) => scopes.includes('any'))).toMatchObject([{ id: 'getPermissions' }])
+  expect((await running.request('GET', '/permissions')).status).toBe(401)
+  expect(Object.keys(await permissionsOf(admin))).toEqual(OPERATIONS.map(({ id }) => id))
+
+  const tenant = await permissionsOf(await keyFor('publish:a', 'consume:*', 'admin:c.*'))
+  expect(tenant).toMatchObject({
+    produce: ['a', 'c.*'],
+    deleteKafkaGroup: ['*', 'c.*'],
+    deleteTopic: ['c.*'],
+  })
+  expect(Object.keys(tenant).filter((id) => tenant[id] === 'always')).toEqual(['getPermissions'])
+  const viewer = await permissionsOf(await keyFor('view'))
+  expect(viewer).toMatchObject({ getTopic: 'always', listBrokers: 'always' })
+  expect(viewer).not.toHaveProperty('browseMessages')
 })
 
 test('a key is created, shown once, listed without its secret and revoked, and each change is audited', async () => {

@@ -10,6 +10,7 @@ import type { Verb } from './resolve.js'
 const STACK_LINES = 3
 
 export interface Controls {
+  readonly mayResolve: (letter: Letter) => boolean
   readonly selected: ReadonlySet<string>
   readonly select: (letters: readonly Letter[], isSelected: boolean) => void
   readonly ask: (verb: Verb, letters: readonly Letter[]) => void
@@ -56,13 +57,14 @@ export function ErrorList({ letters, controls }: ListParts) {
 }
 
 export function Checkbox({ label, letters, controls }: ListParts & { readonly label: string }) {
-  const real = letters.filter(({ origin }) => origin !== undefined)
+  const real = letters.filter(controls.mayResolve)
+  // The placeholder keeps the columns of the row's grid.
+  if (real.length === 0) return <span />
   const size = real.filter(({ id }) => controls.selected.has(id)).length
   return (
     <input
       type="checkbox"
       aria-label={label}
-      disabled={real.length === 0}
       checked={size > 0 && size === real.length}
       indeterminate={size > 0 && size < real.length}
       onChange={(event) => controls.select(real, event.currentTarget.checked)}
@@ -71,7 +73,7 @@ export function Checkbox({ label, letters, controls }: ListParts & { readonly la
 }
 
 function OneLetter({ letter, controls }: { readonly letter: Letter; readonly controls: Controls }) {
-  const { message, group, consumer, error, stack, origin } = letter
+  const { message, group, consumer, error, stack } = letter
   const name = `${message.partition} offset ${message.offset}`
   return (
     <article class="letter" aria-label={name}>
@@ -85,7 +87,7 @@ function OneLetter({ letter, controls }: { readonly letter: Letter; readonly con
         <Facts letter={letter} />
         <Value message={message} />
       </div>
-      {origin !== undefined && (
+      {controls.mayResolve(letter) && (
         <div class="toolbar">
           <button type="button" onClick={() => controls.ask('Retry', [letter])}>
             Retry

@@ -9,6 +9,7 @@ import { LoadMore } from '../messages/load-more.js'
 import { type Browsed, useBrowse } from '../messages/use-browse.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
+import { useMay } from '../permissions.js'
 import { count } from '../text.js'
 
 const NEWEST: Search = {}
@@ -23,10 +24,14 @@ interface DeadLettersParts {
 
 /** The list changes only when the user acts. */
 export function DeadLetters({ topic, published = 0 }: DeadLettersParts) {
+  const may = useMay()
   const browsed = useBrowse(topic, NEWEST, PAGE_SIZE)
   const [selected, setSelected] = useState<ReadonlySet<string>>(new Set())
   const [asked, setAsked] = useState<{ readonly verb: Verb; readonly letters: readonly Letter[] }>()
   const controls: Controls = {
+    // Besides their own scope, both operations need the right to publish to the original topic.
+    mayResolve: ({ origin }) =>
+      origin !== undefined && may('redrive', topic) && may('discard', topic) && may('produce', origin.topic),
     selected,
     select: (letters, isSelected) => {
       const ids = new Set(letters.map(({ id }) => id))
@@ -35,6 +40,8 @@ export function DeadLetters({ topic, published = 0 }: DeadLettersParts) {
     ask: (verb, letters) => setAsked({ verb, letters }),
   }
   const letters = browsed.messages?.map(letterOf).sort((a, b) => (b.deliveredAt ?? 0) - (a.deliveredAt ?? 0))
+  // An empty list keeps the button, because its dialog shows the outcome.
+  const mayRetryAll = may('redrive', topic) && !isOnlyForbidden(letters ?? [], controls)
   const hasNew = letters !== undefined && published > browsed.ranges.reduce((sum, { end }) => sum + end, 0)
   return (
     <section aria-label="Dead letters">
@@ -46,7 +53,7 @@ export function DeadLetters({ topic, published = 0 }: DeadLettersParts) {
         <button type="button" class={hasNew ? 'main' : ''} disabled={browsed.isBusy} onClick={browsed.reload}>
           Refresh
         </button>
-        <RetryAll topic={topic} onDone={browsed.reload} />
+        {mayRetryAll && <RetryAll topic={topic} onDone={browsed.reload} />}
       </div>
       <Failure failure={browsed.failure} />
       {letters !== undefined && letters.length > 0 && <Letters letters={letters} controls={controls} />}
@@ -56,6 +63,10 @@ export function DeadLetters({ topic, published = 0 }: DeadLettersParts) {
       )}
     </section>
   )
+}
+
+function isOnlyForbidden(letters: readonly Letter[], { mayResolve }: Controls): boolean {
+  return letters.some(({ origin }) => origin !== undefined) && !letters.some(mayResolve)
 }
 
 function extentOf({ messages, hasMore, isBusy }: Browsed): string {
@@ -82,21 +93,29 @@ function Letters({
   return (
     <>
       <div class="toolbar selection">
-        <label>
-          <Checkbox label="Select all" letters={listed} controls={controls} />
-          {chosen.length === 0 ? 'Select all' : `${count(chosen.length)} selected`}
-        </label>
-        <button type="button" disabled={chosen.length === 0} onClick={() => controls.ask('Retry', chosen)}>
-          Retry selected
-        </button>
-        <button
-          type="button"
-          class="dangerous"
-          disabled={chosen.length === 0}
-          onClick={() => controls.ask('Discard', chosen)}
-        >
-          Discard selected
-        </button>
+        {listed.some(controls.mayResolve) && (
+          <>
+            <label>
+              <Checkbox label="Select all" letters={listed} controls={controls} />
+              {chosen.length === 0 ? 'Select all' : `${count(chosen.length)} selected`}
+            </label>
+            <button
+              type="button"
+              disabled={chosen.length === 0}
+              onClick={() => controls.ask('Retry', chosen)}
+            >
+              Retry selected
+            </button>
+            <button
+              type="button"
+              class="dangerous"
+              disabled={chosen.length === 0}
+              onClick={() => controls.ask('Discard', chosen)}
+            >
+              Discard selected
+            </button>
+          </>
+        )}
         <label class="last">
           <input type="checkbox" checked={isGrouped} onChange={() => setGrouped(!isGrouped)} />
           Group by error

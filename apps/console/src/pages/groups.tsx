@@ -7,6 +7,7 @@ import { GROUP_COLUMNS, groupKey, GroupSummary, TopicLink } from '../parts/group
 import { KafkaGroupSection } from '../parts/kafka-group.js'
 import { Search } from '../parts/search.js'
 import { type Column, Table } from '../parts/table.js'
+import { Allowed } from '../permissions.js'
 import { GroupControls } from '../settings/group-controls.js'
 import { count } from '../text.js'
 import { useResponse } from '../use-response.js'
@@ -125,7 +126,9 @@ export function GroupPage({ name }: { readonly name: string }) {
             keyOf={({ partition }) => partition}
             nothing="No partitions."
           />
-          <Pause topic={topic} onDone={reload} />
+          <Allowed to={topic.paused ? 'resumeConsumer' : 'pauseConsumer'} topic={topic.topic}>
+            <Pause topic={topic} onDone={reload} />
+          </Allowed>
           <GroupControls group={name} topic={topic} onDone={reload} />
         </section>
       ))}

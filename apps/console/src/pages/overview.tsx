@@ -6,6 +6,7 @@ import { BrokerTable, isAlive } from '../parts/broker-table.js'
 import { Chart } from '../parts/chart.js'
 import { Failure } from '../parts/failure.js'
 import { Problems, problemsOf } from '../parts/problems.js'
+import { Allowed } from '../permissions.js'
 import { count, rate } from '../text.js'
 import { useResponse } from '../use-response.js'
 
@@ -139,17 +140,21 @@ function PlanOfMoves() {
         </p>
       )}
       {plan?.state === 'running' ? (
-        <Action
-          label="Cancel rebalance"
-          question={<p>Cancel the rebalance? Replica moves in progress are rolled back.</p>}
-          run={change('DELETE')}
-        />
+        <Allowed to="cancelRebalance">
+          <Action
+            label="Cancel rebalance"
+            question={<p>Cancel the rebalance? Replica moves in progress are rolled back.</p>}
+            run={change('DELETE')}
+          />
+        </Allowed>
       ) : (
-        <Action
-          label="Rebalance"
-          question={<p>Spread replicas and partition leaders evenly across the brokers?</p>}
-          run={change('POST')}
-        />
+        <Allowed to="rebalance">
+          <Action
+            label="Rebalance"
+            question={<p>Spread replicas and partition leaders evenly across the brokers?</p>}
+            run={change('POST')}
+          />
+        </Allowed>
       )}
     </section>
   )

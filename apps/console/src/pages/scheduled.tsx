@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks'
 import { at, request } from '../api.js'
 import { Confirmation } from '../parts/confirmation.js'
 import { type Column, Table } from '../parts/table.js'
+import { Allowed } from '../permissions.js'
 import { count, moment } from '../text.js'
 import { useResponse } from '../use-response.js'
 
@@ -41,14 +42,14 @@ const SET_BY: Column<Waiting> = {
   },
 }
 
-/** Lists a topic's earliest delayed messages and schedules. It is hidden if there are none, or the user may not read them. */
+/** Lists a topic's earliest delayed messages and schedules. It is hidden if there are none. */
 export function Scheduled({ topic }: { readonly topic: string }) {
   const { data, reload } = useResponse<Page>(`${at('topics', topic)}/scheduled?limit=${SHOWN_MAX}`, 5000)
   // The dialog is outside the table, so that its outcome stays visible after the row is gone.
   const [removing, setRemoving] = useState<Waiting>()
   return (
     <>
-      {data !== undefined && data.count > 0 && <List page={data} onRemove={setRemoving} />}
+      {data !== undefined && data.count > 0 && <List topic={topic} page={data} onRemove={setRemoving} />}
       {removing && (
         <Remove topic={topic} waiting={removing} onDone={reload} onClose={() => setRemoving(undefined)} />
       )}
@@ -56,14 +57,24 @@ export function Scheduled({ topic }: { readonly topic: string }) {
   )
 }
 
-function List({ page, onRemove }: { readonly page: Page; readonly onRemove: (waiting: Waiting) => void }) {
+function List({
+  topic,
+  page,
+  onRemove,
+}: {
+  readonly topic: string
+  readonly page: Page
+  readonly onRemove: (waiting: Waiting) => void
+}) {
   const action: Column<Waiting> = {
     name: 'Action',
     cell: (waiting) =>
       waiting.schedule_id !== undefined && (
-        <button type="button" class="dangerous" onClick={() => onRemove(waiting)}>
-          {labelOf(waiting)}
-        </button>
+        <Allowed to={waiting.cron === undefined ? 'cancelScheduled' : 'deleteSchedule'} topic={topic}>
+          <button type="button" class="dangerous" onClick={() => onRemove(waiting)}>
+            {labelOf(waiting)}
+          </button>
+        </Allowed>
       ),
   }
   const more =

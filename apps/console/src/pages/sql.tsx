@@ -3,6 +3,7 @@ import type { Broker } from '../responses.js'
 import { ApiFailure, at, request } from '../api.js'
 import { Failure } from '../parts/failure.js'
 import { Table } from '../parts/table.js'
+import { Allowed } from '../permissions.js'
 import { useResponse } from '../use-response.js'
 
 interface Rows {
@@ -43,36 +44,38 @@ export function Sql() {
       <h1>SQL</h1>
       <p>
         Each broker stores its replicas in its own PostgreSQL database. Queries are read-only and time out
-        after 10 seconds.
+        after 10 seconds. With access control, they need the scope <code>admin:*</code>.
       </p>
       <Failure failure={listFailure} />
-      <form
-        class="fields"
-        onSubmit={(event) => {
-          event.preventDefault()
-          void run(event.currentTarget)
-        }}
-      >
-        <label class="wide">
-          Query
-          <textarea name="query" rows={6} required spellcheck={false} defaultValue={EXAMPLE} />
-        </label>
-        <label>
-          Broker
-          <select name="broker" required>
-            {data?.brokers.map(({ broker_id }) => (
-              <option key={broker_id}>{broker_id}</option>
-            ))}
-          </select>
-        </label>
-        <label>
-          Row limit
-          <input name="rows" type="number" min={1} max={1000} defaultValue={100} required />
-        </label>
-        <button class="main" disabled={isBusy}>
-          Run
-        </button>
-      </form>
+      <Allowed to="querySql">
+        <form
+          class="fields"
+          onSubmit={(event) => {
+            event.preventDefault()
+            void run(event.currentTarget)
+          }}
+        >
+          <label class="wide">
+            Query
+            <textarea name="query" rows={6} required spellcheck={false} defaultValue={EXAMPLE} />
+          </label>
+          <label>
+            Broker
+            <select name="broker" required>
+              {data?.brokers.map(({ broker_id }) => (
+                <option key={broker_id}>{broker_id}</option>
+              ))}
+            </select>
+          </label>
+          <label>
+            Row limit
+            <input name="rows" type="number" min={1} max={1000} defaultValue={100} required />
+          </label>
+          <button class="main" disabled={isBusy}>
+            Run
+          </button>
+        </form>
+      </Allowed>
       <Failure failure={failure} />
       <p role="status">{isBusy ? 'Running…' : found?.message}</p>
       {found === undefined ? null : <Found {...found} />}

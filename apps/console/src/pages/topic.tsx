@@ -6,6 +6,7 @@ import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { Fold } from '../parts/fold.js'
 import { type Column, Table } from '../parts/table.js'
+import { Allowed } from '../permissions.js'
 import { TopicSettings } from '../settings/topic-settings.js'
 import { bytes, count, duration, moment } from '../text.js'
 import { useResponse } from '../use-response.js'
@@ -68,7 +69,9 @@ export function TopicPage({ name }: { readonly name: string }) {
           {isLeaderless && table}
           <Contents topic={topic} published={total} onChanged={reload} />
           {!isLeaderless && table}
-          <DeleteTopic topic={name} />
+          <Allowed to="deleteTopic" topic={name}>
+            <DeleteTopic topic={name} />
+          </Allowed>
         </>
       )}
     </>
@@ -100,40 +103,56 @@ interface ContentsParts {
   readonly onChanged: () => void
 }
 
-/** Shows the forms and the messages of a topic. A dead-letter topic shows its dead letters first. */
 function Contents({ topic, published, onChanged }: ContentsParts) {
-  const { name, partitions, closing } = topic
+  const { name, partitions } = topic
   const [revision, setRevision] = useState(0)
-  const newest = useResponse<Looked>(`${at('topics', name)}/messages?max_messages=${SAMPLED_MESSAGES}`)
-  const hasDeadLetters = name.endsWith('.dead') || newest.data?.messages.some(isDeadLetter) === true
-  const messages = <Messages topic={name} partitions={[...partitions, ...closing]} revision={revision} />
   return (
     <>
       <div class="panels">
-        <Fold kind="panel" summary="Publish a message">
-          <Publish
-            topic={name}
-            partitions={partitions}
-            onPublished={() => setRevision((before) => before + 1)}
-          />
-        </Fold>
-        <Fold kind="panel" summary="Edit settings">
-          <TopicSettings topic={topic} onSaved={onChanged} />
+        <Allowed to="produce" topic={name}>
+          <Fold kind="panel" summary="Publish a message">
+            <Publish
+              topic={name}
+              partitions={partitions}
+              onPublished={() => setRevision((before) => before + 1)}
+            />
+          </Fold>
+        </Allowed>
+        <Allowed to="alterTopic" topic={name}>
+          <Fold kind="panel" summary="Edit settings">
+            <TopicSettings topic={topic} onSaved={onChanged} />
+          </Fold>
+        </Allowed>
+      </div>
+      <Allowed to="browseMessages" topic={name}>
+        <Stored topic={topic} published={published} revision={revision} />
+      </Allowed>
+      <Allowed to="listScheduled" topic={name}>
+        <Scheduled topic={name} />
+      </Allowed>
+    </>
+  )
+}
+
+/** Shows the messages of a topic. A dead-letter topic shows its dead letters first. */
+function Stored({
+  topic,
+  published,
+  revision,
+}: Omit<ContentsParts, 'onChanged'> & { readonly revision: number }) {
+  const { name, partitions, closing } = topic
+  const newest = useResponse<Looked>(`${at('topics', name)}/messages?max_messages=${SAMPLED_MESSAGES}`)
+  const hasDeadLetters = name.endsWith('.dead') || newest.data?.messages.some(isDeadLetter) === true
+  const messages = <Messages topic={name} partitions={[...partitions, ...closing]} revision={revision} />
+  if (!hasDeadLetters) return messages
+  return (
+    <>
+      <DeadLetters topic={name} published={published} />
+      <div class="panels">
+        <Fold kind="panel" summary="Search or tail the raw messages">
+          {messages}
         </Fold>
       </div>
-      {hasDeadLetters ? (
-        <>
-          <DeadLetters topic={name} published={published} />
-          <div class="panels">
-            <Fold kind="panel" summary="Search or tail the raw messages">
-              {messages}
-            </Fold>
-          </div>
-        </>
-      ) : (
-        messages
-      )}
-      <Scheduled topic={name} />
     </>
   )
 }

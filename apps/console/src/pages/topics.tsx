@@ -5,6 +5,7 @@ import { Failure } from '../parts/failure.js'
 import { Fold } from '../parts/fold.js'
 import { Search } from '../parts/search.js'
 import { type Column, numberColumn, Table } from '../parts/table.js'
+import { Allowed, SOME_TOPIC } from '../permissions.js'
 import { DefaultRetention } from '../settings/retention-settings.js'
 import { bytes, rate } from '../text.js'
 import { useResponse } from '../use-response.js'
@@ -57,12 +58,16 @@ export function Topics() {
             keyOf={({ topic }) => topic}
             pageSize={50}
             sortedBy="Topic"
-            nothing={all.length === 0 ? 'No topics yet. Create one below.' : 'No topics match your search.'}
+            nothing={all.length === 0 ? 'No topics yet.' : 'No topics match your search.'}
           />
-          <NewTopic onMade={reload} />
-          <Fold kind="panel" summary="Edit the default retention">
-            <DefaultRetention />
-          </Fold>
+          <Allowed to="createTopic" topic={SOME_TOPIC}>
+            <NewTopic onMade={reload} />
+          </Allowed>
+          <Allowed to="changeSettings">
+            <Fold kind="panel" summary="Edit the default retention">
+              <DefaultRetention />
+            </Fold>
+          </Allowed>
         </>
       )}
     </>

@@ -1,4 +1,5 @@
 import { request } from '../api.js'
+import { useMay } from '../permissions.js'
 import type { Broker } from '../responses.js'
 import { bytes, count } from '../text.js'
 import { Action } from './action.js'
@@ -11,10 +12,11 @@ interface BrokerTableParts {
 }
 
 export function BrokerTable({ caption, brokers, onChange }: BrokerTableParts) {
+  const may = useMay()
   return (
     <Table
       caption={caption}
-      columns={brokerColumns(onChange)}
+      columns={may('setMaintenance') ? [...COLUMNS, maintenanceColumn(onChange)] : COLUMNS}
       rows={brokers}
       keyOf={({ broker_id }) => broker_id}
       isAlarm={(broker) => !isAlive(broker) || broker.flush_stall !== undefined}
@@ -34,45 +36,46 @@ function stateOf(broker: Broker): string {
   return broker.state === 'active' ? failure : `${failure}, ${broker.state}`
 }
 
-function brokerColumns(reload: () => void): readonly Column<Broker>[] {
-  return [
-    { name: 'Broker', cell: ({ broker_id: id }) => <a href={`#/brokers/${id}`}>Broker {id}</a> },
-    { name: 'State', cell: stateOf },
-    { name: 'Address', cell: ({ host, port }) => `${host}:${port}` },
-    { name: 'Rack', cell: ({ rack }) => rack || '–' },
-    { name: 'Partitions led', isNumber: true, cell: ({ leads }) => count(leads) },
-    { name: 'Replicas', isNumber: true, cell: ({ replicas }) => count(replicas) },
-    { name: 'Replica lag', isNumber: true, cell: ({ lag }) => count(lag) },
-    { name: 'Disk free', isNumber: true, cell: ({ disk }) => (disk === null ? '–' : bytes(disk.free_bytes)) },
-    { name: 'Version', cell: ({ version }) => version ?? '–' },
-    {
-      name: 'Maintenance',
-      cell: ({ broker_id: id, state }) => {
-        const isOn = state === 'maintenance'
-        return (
-          <Action
-            label={isOn ? 'Disable' : 'Enable'}
-            question={
-              <p>
-                {isOn
-                  ? `Take broker ${id} out of maintenance mode? It can then lead partitions again.`
-                  : `Put broker ${id} in maintenance mode? It transfers leadership of its partitions to other brokers and receives no new replicas. You can then stop it.`}
-              </p>
-            }
-            run={async () => {
-              const { message } = await request<{ readonly message: string }>(
-                'POST',
-                `broker/${id}/maintenance`,
-                {
-                  enabled: !isOn,
-                },
-              )
-              reload()
-              return message
-            }}
-          />
-        )
-      },
+const COLUMNS: readonly Column<Broker>[] = [
+  { name: 'Broker', cell: ({ broker_id: id }) => <a href={`#/brokers/${id}`}>Broker {id}</a> },
+  { name: 'State', cell: stateOf },
+  { name: 'Address', cell: ({ host, port }) => `${host}:${port}` },
+  { name: 'Rack', cell: ({ rack }) => rack || '–' },
+  { name: 'Partitions led', isNumber: true, cell: ({ leads }) => count(leads) },
+  { name: 'Replicas', isNumber: true, cell: ({ replicas }) => count(replicas) },
+  { name: 'Replica lag', isNumber: true, cell: ({ lag }) => count(lag) },
+  { name: 'Disk free', isNumber: true, cell: ({ disk }) => (disk === null ? '–' : bytes(disk.free_bytes)) },
+  { name: 'Version', cell: ({ version }) => version ?? '–' },
+]
+
+function maintenanceColumn(reload: () => void): Column<Broker> {
+  return {
+    name: 'Maintenance',
+    cell: ({ broker_id: id, state }) => {
+      const isOn = state === 'maintenance'
+      return (
+        <Action
+          label={isOn ? 'Disable' : 'Enable'}
+          question={
+            <p>
+              {isOn
+                ? `Take broker ${id} out of maintenance mode? It can then lead partitions again.`
+                : `Put broker ${id} in maintenance mode? It transfers leadership of its partitions to other brokers and receives no new replicas. You can then stop it.`}
+            </p>
+          }
+          run={async () => {
+            const { message } = await request<{ readonly message: string }>(
+              'POST',
+              `broker/${id}/maintenance`,
+              {
+                enabled: !isOn,
+              },
+            )
+            reload()
+            return message
+          }}
+        />
+      )
     },
-  ]
+  }
 }

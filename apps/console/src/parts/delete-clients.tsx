@@ -1,6 +1,7 @@
 import type { ResponseOf } from '@sluice/contracts'
 import { useRef } from 'preact/hooks'
 import { request } from '../api.js'
+import { Allowed } from '../permissions.js'
 import { Action } from './action.js'
 import { type ClientFilter, INACTIVE_PERIODS } from './client-filters.js'
 
@@ -31,12 +32,14 @@ export function DeleteClients({ type, filter: { topic, inactive_ms }, onDeleted 
     </p>
   )
   return (
-    <Action
-      label={`Delete dead ${type}s`}
-      isDangerous
-      question={question}
-      run={() => run().finally(onDeleted)}
-      onStop={() => stopping.current?.abort()}
-    />
+    <Allowed to="deleteClients">
+      <Action
+        label={`Delete dead ${type}s`}
+        isDangerous
+        question={question}
+        run={() => run().finally(onDeleted)}
+        onStop={() => stopping.current?.abort()}
+      />
+    </Allowed>
   )
 }

@@ -1,4 +1,5 @@
 import { at, request } from '../api.js'
+import { Allowed } from '../permissions.js'
 import type { KafkaGroup } from '../responses.js'
 import { MoveGroup } from '../settings/move-group.js'
 import { count } from '../text.js'
@@ -57,16 +58,20 @@ export function KafkaGroupSection({
             nothing="No partitions."
           />
           {isEmpty && (
-            <div class="panels">
-              <Fold kind="panel" summary="Move the Kafka group to an offset or time">
-                <MoveGroup group={group.group} topic={{ topic, partitions }} onDone={onDone} />
-              </Fold>
-            </div>
+            <Allowed to="seekKafkaGroup" topic={topic}>
+              <div class="panels">
+                <Fold kind="panel" summary="Move the Kafka group to an offset or time">
+                  <MoveGroup group={group.group} topic={{ topic, partitions }} onDone={onDone} />
+                </Fold>
+              </div>
+            </Allowed>
           )}
         </section>
       ))}
       {isEmpty ? (
-        <Delete name={group.group} />
+        <Allowed to="deleteKafkaGroup">
+          <Delete name={group.group} />
+        </Allowed>
       ) : (
         <p>To move or delete this group, stop its consumers first.</p>
       )}

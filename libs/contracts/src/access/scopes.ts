@@ -8,8 +8,9 @@ type Verb = (typeof VERBS)[number]
 /**
  * The scope that an operation requires: `view`, an action on the topic that the request names, or `admin` on the whole
  * cluster. A key's scopes have the same form, with a topic name or a prefix followed by `*` in place of `{topic}`.
+ * Every valid key satisfies `any`.
  */
-export type Need = 'view' | 'admin:*' | `${Verb}:{topic}`
+export type Need = 'any' | 'view' | 'admin:*' | `${Verb}:{topic}`
 
 const SCOPE = /^(?:view|(publish|consume|admin):(\*|[A-Za-z0-9._-]{1,200}\*?))$/
 
@@ -42,6 +43,10 @@ class TopicSet {
     return this.#names.has(topic) || this.#starts.some((start) => topic.startsWith(start))
   }
 
+  get patterns(): readonly string[] {
+    return [...this.#names, ...this.#starts.map((start) => `${start}*`)]
+  }
+
   get hasAll(): boolean {
     return this.#starts.includes('')
   }
@@ -64,6 +69,8 @@ export class Grants {
   /** @param topics the topics that the request names. A topic scope needs at least one, and must allow all of them. */
   allow(need: Need, topics: readonly string[]): boolean {
     switch (need) {
+      case 'any':
+        return true
       case 'view':
         return this.#views
       case 'admin:*':
@@ -75,6 +82,12 @@ export class Grants {
       case 'admin:{topic}':
         return topics.length > 0 && topics.every((topic) => this.#topics.admin.has(topic))
     }
+  }
+
+  /** Returns the topic names and prefixes that satisfy a topic scope, and none for any other scope. */
+  topicPatterns(need: Need): readonly string[] {
+    const verb = VERBS.find((one) => need === `${one}:{topic}`)
+    return verb === undefined ? [] : [...this.#topics[verb].patterns, ...this.#topics.admin.patterns]
   }
 
   mayPublish(topic: string): boolean {

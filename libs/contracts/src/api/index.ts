@@ -27,6 +27,7 @@ import { getBackupMetadataChunk } from './get-backup-metadata-chunk.js'
 import { getBackupState } from './get-backup-state.js'
 import { getGroup } from './get-group.js'
 import { getOverview } from './get-overview.js'
+import { getPermissions } from './get-permissions.js'
 import { getRebalance } from './get-rebalance.js'
 import { getSettings } from './get-settings.js'
 import { getTopic } from './get-topic.js'
@@ -139,6 +140,7 @@ export const API = {
   listAccessKeys,
   revokeAccessKey,
   listKeySchedules,
+  getPermissions,
   getBackupMetadata,
   getBackupMetadataChunk,
   getBackupBatches,

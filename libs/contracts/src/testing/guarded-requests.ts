@@ -38,15 +38,16 @@ const PARAMETERS: Readonly<Record<string, string>> = { broker_id: '77', group: '
 /** A topic that the test's under-privileged access key may use, unlike the topic under test. */
 const OWN_TOPIC = 'other.mine'
 
-/** Returns a request about `topic` for every operation of the OpenAPI document. */
+/** Returns a request about `topic` for every operation of the OpenAPI document that needs a particular scope. */
 export function guardedRequests(topic: string): readonly GuardedRequest[] {
   const paths = openApiDocument('0')['paths'] as Record<string, Record<string, Operation>>
   return Object.entries(paths).flatMap(([template, operations]) =>
-    Object.entries(operations).map(([method, { security, requestBody }]) => {
+    Object.entries(operations).flatMap(([method, { security, requestBody }]) => {
       const needs = security?.flatMap(({ key = [] }) => key) ?? []
       const scopes = needs.map((need) => need.replace('{topic}', topic))
       const [scope] = scopes
       if (scope === undefined) throw new Error(`${method} ${template} declares no scope`)
+      if (scope === 'any') return []
       const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => PARAMETERS[name] ?? topic)
       const isForTopic = needs.some((need) => need.endsWith('{topic}'))
       const hasTopicField = isForTopic && !template.includes('{topic}')

@@ -1,4 +1,4 @@
-import { askerOf } from '@sluice/access'
+import { askerOf, callerOf, permissionsOf } from '@sluice/access'
 import { API, creationCursor, pageOf, type ResponseOf } from '@sluice/contracts'
 import type { AccessKey } from '@sluice/metadata'
 import { serve } from '@sluice/service'
@@ -29,6 +29,11 @@ export function addKeyRoutes(app: FastifyInstance, keys: KeyAdministration, part
   serve(app, API.listKeySchedules, async (request) => {
     await parts.cluster.metadata.refresh()
     return keySchedules(parts, request)
+  })
+
+  serve(app, API.getPermissions, (_request, http) => {
+    const permissions = permissionsOf(callerOf(http))
+    return { permissions, message: `${permissions.length} operations are allowed` }
   })
 }
 

@@ -62,6 +62,8 @@ export const FEATURE_LEVELS = {
   resultRetention: 6,
   /** A partition remembers the message that a group's inbox acknowledged last. */
   lastAck: 6,
+  /** A partition stores the outcomes, progress and workers of jobs, and can cancel them. */
+  jobs: 6,
   /** A worker can receive last attempts together with other messages. */
   sharedLastAttempts: 6,
   /** A request with a source position can cancel delayed messages. */

@@ -2,6 +2,7 @@ import type { Decoded } from '../calls/field.js'
 import { COPY_RPCS } from './copies.js'
 import { CURSOR_RPCS } from './cursors.js'
 import { GROUP_RPCS } from './groups.js'
+import { JOB_RPCS } from './jobs.js'
 import { LEASE_RPCS } from './leases.js'
 import { METADATA_RPCS } from './metadata.js'
 import { NODE_RPCS } from './node.js'
@@ -14,6 +15,7 @@ export const RPC = {
   ...PARTITION_RPCS,
   ...CURSOR_RPCS,
   ...LEASE_RPCS,
+  ...JOB_RPCS,
   ...GROUP_RPCS,
   ...SCHEDULE_RPCS,
   ...METADATA_RPCS,

@@ -187,6 +187,11 @@ export const leaseResponse = gathered(leaseResponseFields, ({ batches }) => batc
 const noDuration = unused(u32, 0)
 const noError = unused(text, '')
 
+/** `text` is JSON, empty for a job that returned nothing, or with `isError` the reason why there is no result. */
+const results = list(struct({ offset: natural, isError: bool, text }))
+/** `text` is JSON. */
+const progress = list(struct({ offset: natural, text }))
+
 const wireSettlement = variants({
   acknowledge: merged(noDuration, noError),
   /** The leases expire `forMs` from now. */
@@ -202,16 +207,34 @@ const wireSettlement = variants({
   postpone: merged(struct({ afterMs: u32 }), noError),
   /** Needs the feature `lastAck`. */
   acknowledgeEpoch: merged(noDuration, noError, struct({ logEpoch: natural })),
+  /** Like `extendProgress`, it needs the feature `jobs`. */
+  acknowledgeResults: merged(noDuration, noError, struct({ logEpochs: list(natural, 1), results })),
+  extendProgress: merged(struct({ forMs: u32 }), noError, struct({ progress })),
 })
 
-export type Settlement =
-  | { readonly kind: 'acknowledge'; readonly logEpoch?: number }
-  | Exclude<Decoded<typeof wireSettlement>, { kind: 'acknowledge' | 'acknowledgeEpoch' }>
+type WireSettlement = Decoded<typeof wireSettlement>
 
-export const settlement = wireSettlement.map<Settlement>(
-  (wire) => (wire.kind === 'acknowledgeEpoch' ? { kind: 'acknowledge', logEpoch: wire.logEpoch } : wire),
-  (value) =>
-    value.kind === 'acknowledge' && value.logEpoch !== undefined
-      ? { kind: 'acknowledgeEpoch', logEpoch: value.logEpoch }
-      : value,
-)
+/** `results` and `progress` refer to some of the settled messages. An extension with `progress` never shortens a lease. */
+export type Settlement =
+  | { readonly kind: 'acknowledge'; readonly logEpoch?: number; readonly results?: Decoded<typeof results> }
+  | { readonly kind: 'extend'; readonly forMs: number; readonly progress?: Decoded<typeof progress> }
+  | Exclude<WireSettlement, { kind: `acknowledge${string}` | `extend${string}` }>
+
+export const settlement = wireSettlement.map<Settlement>(fromWire, toWire)
+
+function fromWire(wire: WireSettlement): Settlement {
+  if (wire.kind === 'acknowledgeEpoch') return { kind: 'acknowledge', logEpoch: wire.logEpoch }
+  if (wire.kind === 'extendProgress') return { ...wire, kind: 'extend' }
+  if (wire.kind !== 'acknowledgeResults') return wire
+  const [logEpoch] = wire.logEpochs
+  return { kind: 'acknowledge', results: wire.results, ...(logEpoch !== undefined && { logEpoch }) }
+}
+
+function toWire(value: Settlement): WireSettlement {
+  if (value.kind === 'extend' && value.progress !== undefined)
+    return { kind: 'extendProgress', forMs: value.forMs, progress: value.progress }
+  if (value.kind !== 'acknowledge') return value
+  const { logEpoch } = value
+  if (value.results === undefined) return logEpoch === undefined ? value : { kind: 'acknowledgeEpoch', logEpoch }
+  return { kind: 'acknowledgeResults', logEpochs: logEpoch === undefined ? [] : [logEpoch], results: value.results }
+}

@@ -9,6 +9,8 @@ import {
   natural,
   oneOf,
   struct,
+  text,
+  trailing,
   trailingFlag,
   u32,
   unused,
@@ -126,6 +128,8 @@ const leaseChosenRequest = merged(
     newest: natural,
     /** In offset order. */
     ranges: list(struct(RANGE)),
+    /** Needs the feature `jobs`. */
+    worker: trailing(text),
   }),
 )
 export type LeaseChosenRequest = Decoded<typeof leaseChosenRequest>

@@ -171,6 +171,7 @@ const TABLES = [
   'record_batches',
   'consumer_cursors',
   'consumer_leases',
+  'job_outcomes',
   'producer_sequences',
   'fenced_keys',
   'dedup_keys',

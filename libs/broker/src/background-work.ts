@@ -153,6 +153,12 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       run: (signal) => parts.ackedRetention.enforce(signal),
     },
     {
+      name: 'retention of job outcomes',
+      everyMs: 1000,
+      isIdle,
+      run: sweeping((some) => upkeep.outcomeRetention.enforce(some)),
+    },
+    {
       name: 'topic compaction and batch joining',
       everyMs: config.retentionCheckMs,
       run: async (signal) => {

@@ -54,6 +54,8 @@ export interface BrokerConfig {
   readonly readCacheBytesMax: number
   /** Unflushed batches beyond this size are kept only in the WAL. */
   readonly heldBytesMax: number
+  /** Memory for the results, failures and cancellations of jobs. */
+  readonly jobOutcomeBytesMax: number
   /** Above this backlog, produce requests fail with OVERLOADED. */
   readonly unflushedBytesMax: number
   /** Rate limit for copying from other brokers' databases, shared by all partitions. */
@@ -145,6 +147,11 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
       min: 0,
       max: 64 * 1024 * MIB,
       fallback: 32 * MIB,
+    }),
+    jobOutcomeBytesMax: reader.integer('BROKER_JOB_OUTCOME_BYTES', {
+      min: MIB,
+      max: 1024 * MIB,
+      fallback: 48 * MIB,
     }),
     heldBytesMax: reader.integer('BROKER_UNMATERIALISED_MEMORY_BYTES', {
       min: 0,

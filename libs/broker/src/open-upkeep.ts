@@ -1,7 +1,8 @@
-import type { TopicSettings } from '@sluice/domain'
+import { RESULT_RETENTION_MS_DEFAULT, type TopicSettings } from '@sluice/domain'
 import { hasRetention, type MetadataState } from '@sluice/metadata'
 import { ensureDatabase, migrate, probeDatabase, retentionStart } from '@sluice/persistence'
 import type { RangeCalls } from './copying/range-calls.js'
+import { OutcomeRetention } from './jobs/outcome-retention.js'
 import type { MemberParts } from './member-parts.js'
 import { GroupSweep } from './replica/group-sweep.js'
 import type { Partitions } from './replica/open-partitions.js'
@@ -40,6 +41,7 @@ export interface Upkeep {
   readonly batchJoining: BatchJoining
   readonly reclamation: SpaceReclamation
   readonly departedConsumers: DepartedConsumers
+  readonly outcomeRetention: OutcomeRetention
   readonly replicaChecks: ReplicaCheckRounds
   /** Compares a partition's replicas, both in the background and on an operator's request. */
   readonly check: ReplicaCheck
@@ -102,6 +104,14 @@ export function openUpkeep(needs: Needs): Upkeep {
     }),
     reclamation,
     departedConsumers: new DepartedConsumers({ metadata: () => needs.metadata.source.state }),
+    outcomeRetention: new OutcomeRetention({
+      bytesMax: needs.config.jobOutcomeBytesMax,
+      isOpen: (replica) => partitions.replicas.get(replica.info.groupId) === replica,
+      retentionMsOf(consumerId) {
+        const terms = needs.metadata.source.state.consumer(consumerId)?.leases
+        return terms && (terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT)
+      },
+    }),
     replicaChecks: new ReplicaCheckRounds({
       check,
       ranges,

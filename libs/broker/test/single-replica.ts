@@ -23,6 +23,7 @@ import { LeaderCounts } from '../src/replica/leader-counts.js'
 import { ConsumerFetches, type PartitionFetches } from '../src/delivery/consumer-fetches.js'
 import { PartitionFlusher } from '../src/replica/partition-flusher.js'
 import { MessageLeases } from '../src/delivery/message-leases.js'
+import { PartitionJobs } from '../src/jobs/partition-jobs.js'
 import { PageCache } from '../src/replica/page-cache.js'
 import { PartitionReader } from '../src/delivery/partition-reader.js'
 import { PartitionReplica } from '../src/replica/partition-replica.js'
@@ -77,6 +78,7 @@ export class SingleReplica {
   fetches!: PartitionFetches
   leases!: MessageLeases
   inOrder!: TimeOrderedLeases
+  jobs!: () => PartitionJobs
   /** The clock for leases and append times. */
   readonly clock = new ManualClock()
   readonly terms = new Map<number, LeaseTerms>()
@@ -171,6 +173,7 @@ export class SingleReplica {
     const parts = { reader, fences, keyQueues, clock: this.clock }
     this.leases = new MessageLeases(this.replica, parts)
     this.inOrder = new TimeOrderedLeases(this.replica, parts, delivered)
+    this.jobs = () => new PartitionJobs(this.replica, parts)
     const group = this.#host.openGroup({
       id: this.info.groupId as number as RaftGroupId,
       uuid: new Uint8Array(16).fill(9),

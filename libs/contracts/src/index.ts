@@ -157,7 +157,16 @@ export type {
   SubscribeResponse,
   SubscriptionId,
 } from './rpc/leases.js'
-export type { ChangedJob, JobPage, JobReport, JobRequest, JobStatusRequest, ListJobsRequest, RetriedJob, RetryJobRequest } from './rpc/jobs.js'
+export type {
+  ChangedJob,
+  JobPage,
+  JobReport,
+  JobRequest,
+  JobStatusRequest,
+  ListJobsRequest,
+  RetriedJob,
+  RetryJobRequest,
+} from './rpc/jobs.js'
 export type { ActivityReport, MetadataChunk, MetadataChunkCall, RateSharesCall } from './rpc/metadata.js'
 export type { NodeInfoResponse, NodeJoinCall } from './rpc/node.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'

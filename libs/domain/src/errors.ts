@@ -138,6 +138,11 @@ export const ERROR_CODES = {
     summary:
       'the partition has stored a higher position of this source, or other messages at the same position',
   },
+  JOB_LIMIT: {
+    retriable: false,
+    summary:
+      'a group has reached its limit of cancelled or unfinished jobs in a partition; let its workers catch up',
+  },
   SOURCE_LIMIT: {
     retriable: false,
     summary: 'the partition has reached its maximum number of sources; delete those that are no longer used',

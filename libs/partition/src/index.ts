@@ -51,7 +51,10 @@ export {
   PARTITION_LEASE_BYTES_MAX,
 } from './consumer/consumer-leases.js'
 export { encodeLease, joinLeases } from './entries/lease-entry.js'
-export type { KeyBacklog, LeaseOperation, LoggedSettlement } from './consumer/lease-operation.js'
+export { isFailure } from './consumer/job-endings.js'
+export type { OutcomePage } from './consumer/job-outcomes.js'
+export { type JobMessage, type JobStatus, jobStatusOf, stateOfLease } from './consumer/job-status.js'
+export type { FinishedJob, KeyBacklog, LeaseOperation, LoggedSettlement } from './consumer/lease-operation.js'
 export { type DeliveryHistory, type Lease, LEASE_MS_MAX } from './consumer/lease.js'
 export { fairKeyOf, leaseKeyOf } from './consumer/fair-keys.js'
 export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotation.js'

@@ -263,6 +263,10 @@ export class LeaderProjection {
     })
   }
 
+  keepsOutcomes(consumerId: number): boolean {
+    return this.#consumer(consumerId)?.table?.outcomes !== undefined
+  }
+
   /** The newest unapplied entry, or 0. */
   get newestIndex(): number {
     return this.#pending.at(-1)?.index ?? 0

@@ -2,6 +2,7 @@ import type { DedupEntry } from '@sluice/domain'
 import type { DedupKeysDelta } from './dedup/dedup-keys.js'
 import type { HeldKey, HeldKeysDelta } from './dedup/held-keys.js'
 import type { SourceRow, SourcesDelta } from './dedup/source-positions.js'
+import type { OutcomePage } from './consumer/job-outcomes.js'
 import type { LastAck, Lease } from './consumer/lease.js'
 
 /** A lease in the storage format of feature level 4. */
@@ -48,6 +49,10 @@ export interface CursorRow {
   /** From feature level 5 on: all leases in a snapshot, and only the changed ones in a flush. */
   readonly leases?: readonly Lease[]
   readonly lastAcked?: LastAck
+  /** See `JobOutcomes`. Absent if the consumer keeps no outcomes. */
+  readonly knownFrom?: number
+  /** All pages in a snapshot, and the changed ones in a flush. `removedLeases: 'all'` also deletes the stored pages. */
+  readonly outcomes?: readonly OutcomePage[]
   /** In a flush to the database: the first offsets of the stored leases to delete before `leases` are written. */
   readonly removedLeases?: readonly number[] | 'all'
 }

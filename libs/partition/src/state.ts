@@ -54,6 +54,7 @@ export type Applied =
 
 /** The shared, read-only state of consumers that have not read from the partition yet. */
 const NEW_CONSUMER = new Consumer(blankCursor(0))
+const NO_CONSUMERS: ReadonlyMap<number, Consumer> = new Map()
 
 /**
  * The deterministic state machine of one partition: the same Raft log entries produce the same state on every replica.
@@ -71,6 +72,7 @@ export class PartitionState {
   #appendedAt: number
   readonly #consumers = new Map<number, Consumer>()
   readonly #leasing = new Map<number, Consumer>()
+  #withJobs: Map<number, Consumer> | undefined
   /**
    * True once each lease has its own database row: when such rows are loaded, or a lease entry of feature level 5 is
    * applied. By then no broker runs version 0.3.0, which cannot read them.
@@ -109,7 +111,7 @@ export class PartitionState {
       // A row of feature level 4 may list messages that retention has deleted.
       consumer.trim(this.#logStart)
       this.#keep(consumer)
-      this.#hasLeaseRows ||= (stored.leases ?? []).length > 0
+      this.#hasLeaseRows ||= (stored.leases ?? []).length > 0 || stored.knownFrom !== undefined
     }
     for (const row of snapshot?.sequences ?? []) this.#sequences.set(row.producerId, row)
     this.#recall(snapshot)
@@ -172,9 +174,14 @@ export class PartitionState {
     return this.#consumers.size
   }
 
-  /** The consumers that have unacknowledged messages, by id. */
+  /** The consumers that have unacknowledged messages, or cancelled ones after their cursor, by id. */
   get leasingConsumers(): ReadonlyMap<number, Consumer> {
     return this.#leasing
+  }
+
+  /** The consumers that have outcomes, or jobs that are being cancelled, by id. */
+  get jobConsumers(): ReadonlyMap<number, Consumer> {
+    return this.#withJobs ?? NO_CONSUMERS
   }
 
   /** Estimates the size of all leases. Infinite while a consumer's leases share one row, which cannot hold many. */
@@ -496,7 +503,11 @@ export class PartitionState {
     const { row, table } = consumer
     this.#consumers.set(row.consumerId, consumer)
     if (table === undefined) return
-    if (table.index.isEmpty) this.#leasing.delete(row.consumerId)
+    const { index, outcomes } = table
+    if ((outcomes?.bytes ?? 0) > 0 || index.hasCancelling)
+      (this.#withJobs ??= new Map()).set(row.consumerId, consumer)
+    else this.#withJobs?.delete(row.consumerId)
+    if (index.isEmpty && (outcomes?.aheadCount ?? 0) === 0) this.#leasing.delete(row.consumerId)
     else this.#leasing.set(row.consumerId, consumer)
   }
 

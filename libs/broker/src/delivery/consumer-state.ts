@@ -19,6 +19,13 @@ export async function confirmConsumer(replica: PartitionReplica, consumerId: num
   await replica.appliedTo(inFlight)
 }
 
+/** Like `confirmConsumer`, but also waits for batches, because `acks: leader` returns an offset before its commit. */
+export async function confirmAll(replica: PartitionReplica): Promise<void> {
+  const inFlight = replica.projection().newestIndex
+  await replica.barrier()
+  await replica.appliedTo(inFlight)
+}
+
 export async function confirmedLeases(
   replica: PartitionReplica,
   consumerId: number,

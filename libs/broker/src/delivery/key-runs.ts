@@ -17,7 +17,7 @@ interface BatchKeys {
 /** Caches key hashes while the batch is in memory, so that each key is hashed only once. */
 const keysOfBatches = new WeakMap<Uint8Array, BatchKeys>()
 
-function keysOf(batch: Uint8Array): BatchKeys {
+export function keysOf(batch: Uint8Array): BatchKeys {
   const known = keysOfBatches.get(batch)
   if (known !== undefined) return known
   const hashed = { first: readBatchHeader(batch).baseOffset, keys: keyHashes(batch) }

@@ -6,18 +6,23 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Acknowledges leased offsets that compaction has removed. If that fails, they are found again when the lease expires. */
 export function settleGaps(
-  replica: Pick<PartitionReplica, 'updateConsumer'>,
+  replica: PartitionReplica,
   { consumerId, requestId }: { readonly consumerId: number; readonly requestId: string },
   gaps: readonly Gap[],
 ): void {
   if (gaps.length === 0) return
   const messages = gaps.map(({ from, to }) => ({ requestId, from, to }))
+  if (replica.hasJobs) {
+    // Another leader or a backup may still have these messages, and must not report them as completed.
+    const knownFrom = gaps.reduce((end, { to }) => Math.max(end, to), 0)
+    replica.updateConsumer({ kind: 'track', consumerId, knownFrom }).catch(() => undefined)
+  }
   replica.updateConsumer({ kind: 'acknowledge', consumerId, messages }).catch(() => undefined)
 }
 
 /** Moves a consumer past offsets that compaction has removed, by leasing and immediately acknowledging them. */
 export async function passGaps(
-  replica: Pick<PartitionReplica, 'updateConsumer'>,
+  replica: PartitionReplica,
   { consumerId, now }: { readonly consumerId: number; readonly now: number },
   gaps: readonly Gap[],
 ): Promise<void> {
@@ -38,7 +43,7 @@ export async function passGaps(
   await Promise.all(leased)
 }
 
-/** Ends the expired leases of deleted messages, so that they count as skipped. Returns `undefined` if there are none. */
+/** Ends the expired leases of deleted or cancelled messages. Returns `undefined` if there are none. */
 export function dropAbandoned(replica: PartitionReplica, consumerId: number): Promise<unknown> | undefined {
   const messages = proposedLeases(replica, consumerId).abandoned()
   if (messages.length === 0) return undefined

@@ -191,7 +191,7 @@ export class LeasePass {
       messagesMax: Math.min(isAlone ? 1 : room, to - from),
       bytesMax: this.#request.bytesMax - leased.bytes,
       // At the cursor, the limit counts messages rather than offsets, because compaction leaves gaps.
-      end: earlier === undefined ? (run?.to ?? Infinity) : to,
+      end: earlier === undefined ? (run?.to ?? leases.nextCancelled) : to,
       withProposed: true,
     }
     const { range, missing } = this.#reader.peek(this.#replica, from, bounds)

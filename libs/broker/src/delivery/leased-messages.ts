@@ -1,4 +1,5 @@
 import type { LeaseResponse, LeasedPart, LeaseRequest } from '@sluice/contracts'
+import { WORKER_NAME_MAX } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import {
   type ConsumerLeases,
@@ -18,7 +19,7 @@ const PARTS_MAX = 256
 
 type Request = Pick<
   LeaseRequest,
-  'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'deliveriesMax' | 'sharesLast'
+  'consumerId' | 'requestId' | 'attempt' | 'leaseMs' | 'deliveriesMax' | 'sharesLast' | 'worker'
 >
 
 interface Offsets {
@@ -52,11 +53,13 @@ export class LeasedMessages {
   readonly #planned: (Offsets & { readonly decided: Promise<ConsumerOutcome> })[] = []
   readonly #replica: PartitionReplica
   readonly #request: Request
+  readonly #worker: string | undefined
   #skipped = 0
 
   constructor(replica: PartitionReplica, request: Request) {
     this.#replica = replica
     this.#request = request
+    this.#worker = replica.hasJobs ? request.worker?.slice(0, WORKER_NAME_MAX) : undefined
   }
 
   get count(): number {
@@ -89,6 +92,7 @@ export class LeasedMessages {
       ...(keys === undefined ? {} : to - from === 1 ? { key: keys[0]! } : { keys: keys.slice(0, to - from) }),
       ...(isMove ? { isDead: true } : {}),
       ...(isolation !== undefined && !isMove && this.#replica.refundsAttempts ? { isolation } : {}),
+      worker: isMove ? undefined : this.#worker,
     })
     settleGaps(this.#replica, this.#request, gapsIn(range))
     if (!isMove) this.#skipped += skipped
@@ -132,7 +136,18 @@ export class LeasedMessages {
       this.#countBytes(batches)
     }
     const [from, to] = [offsets[0]!, offsets.at(-1)! + 1]
-    this.propose({ kind: 'lease', consumerId, requestId, attempt, from, to, at: now, until, offsets })
+    this.propose({
+      kind: 'lease',
+      consumerId,
+      requestId,
+      attempt,
+      from,
+      to,
+      at: now,
+      until,
+      offsets,
+      worker: this.#worker,
+    })
     const gaps = ranges.flatMap(gapsIn)
     settleGaps(this.#replica, this.#request, gaps)
     return gaps

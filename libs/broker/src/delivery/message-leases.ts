@@ -13,7 +13,7 @@ import type {
   Settlement,
   SettleRequest,
 } from '@sluice/contracts'
-import { type LeaseTerms, requireFeature } from '@sluice/domain'
+import { BrokerError, JOB_PROGRESS_BYTES_MAX, type LeaseTerms, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, leaseKeyOf, type LoggedSettlement } from '@sluice/partition'
 import { confirmConsumer, confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
@@ -23,6 +23,7 @@ import type { KeyQueues } from './key-queues.js'
 import { KeyRuns } from './key-runs.js'
 import { LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
+import { acknowledge, type AckRules } from '../jobs/job-acks.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface LeaseParts {
@@ -71,7 +72,7 @@ export class MessageLeases {
   /** Acknowledges the parked messages. Call it once the consumer's settings no longer ask for parking. */
   async unpark(consumerId: number): Promise<void> {
     const messages = proposedLeases(this.#replica, consumerId).parked().slice(0, UNPARKED_AT_ONCE)
-    if (messages.length > 0) await this.#replica.updateConsumer({ kind: 'acknowledge', consumerId, messages })
+    if (messages.length > 0) await acknowledge(this.#replica, this.#parts.reader, { consumerId, messages })
   }
 
   /** True if `lease` would neither return messages nor report deleted ones. */
@@ -91,7 +92,14 @@ export class MessageLeases {
   }
 
   /** @returns the messages that are no longer leased to the given requests. Finished ones count only for an extension. */
-  async settle({ consumerId, settlement, messages }: SettleRequest): Promise<readonly LeasedRange[]> {
+  async settle(
+    { consumerId, settlement, messages }: SettleRequest,
+    rules?: AckRules,
+  ): Promise<readonly LeasedRange[]> {
+    if (settlement.kind === 'acknowledge') {
+      const ack = { consumerId, messages, ...settlement }
+      return (await acknowledge(this.#replica, this.#parts.reader, ack, rules)).rejected ?? []
+    }
     const queue =
       settlement.kind === 'extend' ? this.#parts.keyQueues.of(this.#replica, { consumerId }) : undefined
     const extensions = queue?.admitExtensions(messages)
@@ -134,11 +142,13 @@ export class MessageLeases {
       if (action === 'discard') {
         if (!isDead) return 'done'
         const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
-        proposed.push(replica.updateConsumer({ kind: 'acknowledge', consumerId, messages }))
+        proposed.push(acknowledge(replica, this.#parts.reader, { consumerId, messages }))
         return 'done'
       }
       if (!keys.has(offset) || offset < projection.logStart) return 'deleted'
       if (offset >= leases.cursor || (lease !== undefined && !isDead)) return 'done'
+      // The job was redriven before, and then cancelled.
+      if (leases.outcomes?.get(offset)?.state === 'cancelled') return 'done'
       if (lease === undefined && leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX) return 'full'
       proposed.push(
         replica.updateConsumer({
@@ -156,9 +166,12 @@ export class MessageLeases {
   }
 
   async counts(consumerId: number): Promise<LeaseCounts> {
-    const { counts, cursor, lastAcked } = await confirmedLeases(this.#replica, consumerId)
+    const { counts, cursor, lastAcked, cancelledAheadCount } = await confirmedLeases(
+      this.#replica,
+      consumerId,
+    )
     const { untried, leased, blocked, parked, 'backing-off': backingOff } = counts
-    const undelivered = untried + this.#replica.nextOffset - cursor
+    const undelivered = untried + this.#replica.nextOffset - cursor - cancelledAheadCount
     return { undelivered, leased, backingOff, blocked, parked, ...(lastAcked && { lastAcked }) }
   }
 
@@ -202,17 +215,22 @@ export class MessageLeases {
     }
   }
 
-  #toOperation(settlement: Settlement): LoggedSettlement {
+  #toOperation(settlement: Exclude<Settlement, { kind: 'acknowledge' }>): LoggedSettlement {
     const after = (ms: number): number => this.#replica.appendTime + Math.min(ms, LEASE_MS_MAX)
     switch (settlement.kind) {
-      case 'extend':
-        return { kind: 'extend', until: after(settlement.forMs) }
+      case 'extend': {
+        const { forMs, progress } = settlement
+        if (progress === undefined) return { kind: 'extend', until: after(forMs) }
+        requireFeature(this.#replica.featureLevel, 'jobs', 'Reporting progress')
+        if (progress.some(({ text }) => Buffer.byteLength(text) > JOB_PROGRESS_BYTES_MAX))
+          throw new BrokerError('INVALID_REQUEST', `progress is limited to ${JOB_PROGRESS_BYTES_MAX} bytes`)
+        return { kind: 'extend', until: after(forMs), progress }
+      }
       case 'nack':
         return { kind: 'nack', until: after(settlement.afterMs), error: settlement.error }
       case 'postpone':
         requireFeature(this.#replica.featureLevel, 'postponing', 'Postponing a message')
         return { kind: 'postpone', until: after(settlement.afterMs) }
-      case 'acknowledge':
       case 'release':
       case 'reject':
       case 'park':

@@ -119,9 +119,12 @@ export class TimeOrderedLeases {
       next.from < Infinity;
       next = this.#leases(consumerId).next(next.to)
     ) {
+      // New messages continue after a cancelled one.
+      const isLast =
+        next.earlier === undefined && this.#leases(consumerId).outcomes?.get(next.to) === undefined
       // Rejected messages are leased only by the dead-letter mover.
       if (next.earlier?.isDead !== true) yield next
-      if (next.earlier === undefined) return
+      if (isLast) return
     }
   }
 
@@ -155,7 +158,7 @@ export class TimeOrderedLeases {
           for (let place = placeOf(offsets, at); at < end; place++) {
             const offset = offsets[place] ?? batch.lastOffset + 1
             // Undelivered offsets must be skipped in order, so a gap among them counts only if it is at the cursor.
-            if (offset > at && (earlier !== undefined || at === from))
+            if (offset > at && (earlier !== undefined || at === this.#leases(request.consumerId).cursor))
               gaps.push({ from: at, to: earlier === undefined ? offset : Math.min(offset, to) })
             at = offset + 1
             if (offset >= end) break

@@ -26,6 +26,9 @@ import { CONSUMER_SERIES_MAX } from '../metrics/describe-member.js'
 import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../replica/key-holds.js'
 import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
+import { CONSUMER_OUTCOME_BYTES_MAX } from '../jobs/outcome-retention.js'
+import { CANCELLED_AHEAD_MAX } from '../jobs/partition-jobs.js'
+import { WATCHED_JOBS_MAX } from '../replica/job-watchers.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { INDEXED_LETTERS_MAX } from '../work-queues/dead-letter-index.js'
 import { CLUSTER_LIMITS } from '../cluster-limits.js'
@@ -247,6 +250,34 @@ const CONSUMING: readonly Limit[] = [
     max: ROTATING_KEYS_MAX,
     removedBy: "The delivery of the key's last message, and then its next permit",
     atLimit: 'Newer messages wait in offset order until there is room.',
+  },
+  {
+    what: 'Job outcomes (results, failures and cancellations) per group and partition',
+    max: CONSUMER_OUTCOME_BYTES_MAX,
+    unit: 'bytes',
+    removedBy: '`result_retention_ms` or a seek',
+    atLimit: 'The oldest outcomes are evicted, and their jobs become `unknown`.',
+  },
+  {
+    what: 'Job outcomes per broker',
+    max: ({ config }) => config.jobOutcomeBytesMax,
+    unit: 'bytes',
+    setting: 'BROKER_JOB_OUTCOME_BYTES',
+    removedBy: '`result_retention_ms` or a seek',
+    atLimit:
+      'In the partitions that the broker leads, the groups with the most outcomes lose their oldest ones.',
+  },
+  {
+    what: 'Cancelled jobs that a group has not reached, per partition',
+    max: CANCELLED_AHEAD_MAX,
+    removedBy: 'Delivery of the earlier jobs, a seek or retention',
+    atLimit: 'Cancelling another such job fails with `JOB_LIMIT`.',
+  },
+  {
+    what: 'Jobs that long polls wait for, per partition',
+    max: WATCHED_JOBS_MAX,
+    removedBy: 'The end of a long poll',
+    atLimit: 'Status requests fail with `OVERLOADED`.',
   },
   {
     what: 'Named members per group',

@@ -35,6 +35,7 @@ import { CommittedConsumers } from './committed-consumers.js'
 import { EndWaiters } from './end-waiters.js'
 import { InSyncReplicas } from './in-sync-replicas.js'
 import { KeyHolds } from './key-holds.js'
+import { JobWatchers } from './job-watchers.js'
 import type { TopicTraffic } from './leader-counts.js'
 import { withBytes } from './logged-batches.js'
 import { PartitionPages } from './page-cache.js'
@@ -69,6 +70,8 @@ const FREES_MESSAGES: ReadonlySet<CursorOperation['kind']> = new Set([
   'reject',
   'park',
   'redrive',
+  'cancel',
+  'end-backoff',
   'requeue',
   'set',
 ])
@@ -92,6 +95,7 @@ export class PartitionReplica implements StateMachine {
   #appendClock: AppendClock
   #restoring: Promise<void> = Promise.resolve()
   #restoreCount = 0
+  #jobWatchers: JobWatchers | undefined
   #inSync: InSyncReplicas | undefined
   #holds: KeyHolds | undefined
   #group: RaftGroup | undefined
@@ -209,6 +213,10 @@ export class PartitionReplica implements StateMachine {
     return (this.#inSync ??= new InSyncReplicas(this, this.#limits.clock))
   }
 
+  get jobWatchers(): JobWatchers {
+    return (this.#jobWatchers ??= new JobWatchers())
+  }
+
   get recent(): RecentBatches {
     return this.#recent
   }
@@ -242,6 +250,7 @@ export class PartitionReplica implements StateMachine {
     }
     this.#projection = undefined
     this.#proposals.leadershipLost(leader)
+    this.#jobWatchers?.wakeBefore(Infinity)
     if (role !== Role.LEADER) this.#waiters.reject(this.notLeader())
   }
 
@@ -257,7 +266,7 @@ export class PartitionReplica implements StateMachine {
   /** The state without uncommitted proposals. */
   get committed(): Pick<
     PartitionState,
-    'consumerSnapshot' | 'producerSnapshot' | 'sources' | 'leasingConsumers'
+    'consumerSnapshot' | 'producerSnapshot' | 'sources' | 'leasingConsumers' | 'jobConsumers'
   > {
     return this.#state
   }
@@ -318,6 +327,10 @@ export class PartitionReplica implements StateMachine {
     return hasFeature(this.featureLevel, 'postponing')
   }
 
+  get hasJobs(): boolean {
+    return hasFeature(this.featureLevel, 'jobs')
+  }
+
   get featureLevel(): number {
     return this.#limits.featureLevel()
   }
@@ -325,10 +338,15 @@ export class PartitionReplica implements StateMachine {
   /** Proposes a cursor or lease operation, and resolves with its outcome once it is committed. */
   async updateConsumer(operation: CursorOperation): Promise<ConsumerOutcome> {
     const projection = this.projection()
+    const { kind, consumerId } = operation
+    const passesMessages = kind === 'lease' || kind === 'block' || kind === 'set-aside'
+    // If this fails, the consumer's acks store outcomes until it succeeds.
+    if (passesMessages && !projection.keepsOutcomes(consumerId) && this.hasJobs)
+      this.updateConsumer({ kind: 'track', consumerId, knownFrom: 0 }).catch(() => undefined)
     const { index, place, decided } = this.#proposals.move(operation)
     projection.moved(index, [operation])
     // A subscription can lease the freed messages in the same log entry.
-    if (FREES_MESSAGES.has(operation.kind)) this.#waiters.settled(operation.consumerId)
+    if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
     const applied = await decided
     invariant(
       applied.kind === 'cursors',
@@ -506,6 +524,7 @@ export class PartitionReplica implements StateMachine {
     this.#recent.close()
     this.#pages.close()
     this.#proposals.leadershipLost(0)
+    this.#jobWatchers?.wakeBefore(Infinity)
     this.#waiters.reject(this.notLeader())
   }
 
@@ -516,8 +535,10 @@ export class PartitionReplica implements StateMachine {
       else if (applied.kind === 'compacted') this.#compactedIndex = entry.index
       else if (applied.kind === 'trimmed') this.#trimmed(applied.logStart)
       else if (applied.kind === 'cursors')
-        for (const { kind, consumerId } of applied.operations)
-          if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
+        for (const operation of applied.operations) {
+          if (FREES_MESSAGES.has(operation.kind)) this.#waiters.settled(operation.consumerId)
+          this.#jobWatchers?.applied(operation)
+        }
       this.#proposals.applied(entry, applied)
       return
     }
@@ -530,6 +551,7 @@ export class PartitionReplica implements StateMachine {
 
   #trimmed(logStart: number): void {
     this.#recent.trim(logStart)
+    this.#jobWatchers?.wakeBefore(logStart)
     // A deleted message no longer blocks its key or partition.
     for (const consumerId of this.#state.consumerIds()) this.#waiters.settled(consumerId)
   }

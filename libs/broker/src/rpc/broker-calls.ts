@@ -8,6 +8,7 @@ import { RateShares } from '../metadata/rate-shares.js'
 import { type CallParts, type Handler, type Handlers, reading, replicaOf } from './call-parts.js'
 import { CURSOR_HANDLERS } from './cursor-calls.js'
 import { GROUP_HANDLERS } from './group-calls.js'
+import { JOB_HANDLERS } from './job-calls.js'
 import { LEASE_HANDLERS, leaseParts } from './lease-calls.js'
 import { METADATA_HANDLERS } from './metadata-calls.js'
 import { PARTITION_HANDLERS } from './partition-calls.js'
@@ -18,6 +19,7 @@ const HANDLERS: Handlers = {
   ...SCHEDULE_HANDLERS,
   ...CURSOR_HANDLERS,
   ...LEASE_HANDLERS,
+  ...JOB_HANDLERS,
   ...GROUP_HANDLERS,
   ...METADATA_HANDLERS,
 

@@ -1,5 +1,5 @@
 import { type DeadBacklog, type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, type LeaseTerms } from '@sluice/domain'
 import { largestBacklogs } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
 import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
@@ -29,10 +29,15 @@ export const LEASE_HANDLERS = handlers({
 
   async SETTLE(parts, { raftGroupId, request: { consumerId, settlement, messages } }) {
     const call = { raftGroupId, consumerId, settlement, messages }
-    const { consumers, appendTime } = replicaOf(parts, raftGroupId)
+    const { consumers, appendTime, info } = replicaOf(parts, raftGroupId)
     const { acks, outcomes } = parts.fetches
     outcomes.record(call, consumers.leases(consumerId), appendTime)
-    const rejected = await leasesOf(parts, raftGroupId).settle(call)
+    const { state } = parts.metadata
+    const rules = {
+      deliveriesMax: state.consumer(consumerId)?.leases?.deliveriesMax,
+      isCompacted: state.topic(info.topic)?.settings.retentionByKey,
+    }
+    const rejected = await reading(() => leasesOf(parts, raftGroupId).settle(call, rules))
     if (settlement.kind === 'acknowledge' && rejected.length === 0) acks.record(call, messages)
     return settlement.kind === 'extend' ? acks.unacknowledged(call, rejected) : rejected
   },
@@ -76,17 +81,21 @@ export const LEASE_HANDLERS = handlers({
   },
 
   RESOLVE_DEAD(parts, { raftGroupId, request }) {
-    const { consumerId } = request
-    const { info } = replicaOf(parts, raftGroupId)
-    const consumer = parts.metadata.state.consumer(consumerId)
-    if (consumer?.leases === undefined || consumer.topic !== info.topic)
-      throw new BrokerError('CONSUMER_NOT_FOUND', `Consumer ${consumerId} has no leases in ${info.name}.`, {
-        outcome: 'no',
-      })
-    const terms = consumer.leases
+    const terms = termsOf(parts, raftGroupId, request.consumerId)
     return reading(() => leasesOf(parts, raftGroupId).resolveDead(request, terms))
   },
 })
+
+/** @throws BrokerError CONSUMER_NOT_FOUND */
+export function termsOf(parts: CallParts, raftGroupId: number, consumerId: number): LeaseTerms {
+  const { info } = replicaOf(parts, raftGroupId)
+  const consumer = parts.metadata.state.consumer(consumerId)
+  if (consumer?.leases === undefined || consumer.topic !== info.topic)
+    throw new BrokerError('CONSUMER_NOT_FOUND', `Consumer ${consumerId} has no leases in ${info.name}.`, {
+      outcome: 'no',
+    })
+  return consumer.leases
+}
 
 function findDead({ replicas, metadata }: CallParts): readonly DeadBacklog[] {
   const found: DeadBacklog[] = []
@@ -104,7 +113,7 @@ function findDead({ replicas, metadata }: CallParts): readonly DeadBacklog[] {
   return found
 }
 
-function withBoundedWait<Request extends { readonly waitMs: number }>(request: Request): Request {
+export function withBoundedWait<Request extends { readonly waitMs: number }>(request: Request): Request {
   return request.waitMs <= WAIT_MS_MAX ? request : { ...request, waitMs: WAIT_MS_MAX }
 }
 

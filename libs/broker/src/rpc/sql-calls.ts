@@ -19,6 +19,7 @@ const TABLES = [
   'partition_state',
   'consumer_cursors',
   'consumer_leases',
+  'job_outcomes',
   'producer_sequences',
   'fenced_keys',
   'dedup_keys',

@@ -30,7 +30,16 @@ const jobReport = json.object({
   offset: json.natural,
   /** The message's timestamp. Absent in state `unknown`. */
   timestamp: json.optional(json.number),
-  state: json.oneOf('waiting', 'active', 'retrying', 'cancelling', 'completed', 'failed', 'cancelled', 'unknown'),
+  state: json.oneOf(
+    'waiting',
+    'active',
+    'retrying',
+    'cancelling',
+    'completed',
+    'failed',
+    'cancelled',
+    'unknown',
+  ),
   /** Includes a running attempt. 0 after an ordinary ack, which stores nothing. */
   attempts: json.natural,
   /** As UTF-8, while the message is stored. */
@@ -88,6 +97,11 @@ export const JOB_RPCS = {
   /** Leaves a job in a final state unchanged. */
   CANCEL_JOB: partitionRpc({ method: 192, retry: 'idempotent', request: jobRequest, response: jobReport }),
   /** Ends a backoff. */
-  RETRY_JOB: partitionRpc({ method: 193, retry: 'idempotent', request: retryJobRequest, response: retriedJob }),
+  RETRY_JOB: partitionRpc({
+    method: 193,
+    retry: 'idempotent',
+    request: retryJobRequest,
+    response: retriedJob,
+  }),
   LIST_JOBS: partitionRpc({ method: 194, retry: 'query', request: listJobsRequest, response: jobPage }),
 }

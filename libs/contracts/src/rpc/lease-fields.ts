@@ -235,6 +235,11 @@ function toWire(value: Settlement): WireSettlement {
     return { kind: 'extendProgress', forMs: value.forMs, progress: value.progress }
   if (value.kind !== 'acknowledge') return value
   const { logEpoch } = value
-  if (value.results === undefined) return logEpoch === undefined ? value : { kind: 'acknowledgeEpoch', logEpoch }
-  return { kind: 'acknowledgeResults', logEpochs: logEpoch === undefined ? [] : [logEpoch], results: value.results }
+  if (value.results === undefined)
+    return logEpoch === undefined ? value : { kind: 'acknowledgeEpoch', logEpoch }
+  return {
+    kind: 'acknowledgeResults',
+    logEpochs: logEpoch === undefined ? [] : [logEpoch],
+    results: value.results,
+  }
 }

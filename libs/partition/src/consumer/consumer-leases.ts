@@ -1,5 +1,6 @@
 import { fairKeyOf } from './fair-keys.js'
 import type { KeyedLeases, LeaseIndex } from './lease-index.js'
+import type { JobOutcomes } from './job-outcomes.js'
 import type { LeasedMessages } from './lease-operation.js'
 import { LeaseTable } from './lease-table.js'
 import { countOf, type DeliveryHistory, historyOf, isExpired, type Lease, type LeaseRange } from './lease.js'
@@ -60,6 +61,35 @@ export class ConsumerLeases {
     return this.#table.lastAcked
   }
 
+  get now(): number {
+    return this.#parts.now
+  }
+
+  get logStart(): number {
+    return this.#parts.logStart
+  }
+
+  get outcomes(): Pick<JobOutcomes, 'get' | 'offsetsOf' | 'bytes' | 'oldestAt'> | undefined {
+    return this.#table.outcomes
+  }
+
+  get knownFrom(): number {
+    return this.#table.outcomes?.knownFrom ?? Infinity
+  }
+
+  /** The first cancelled offset after the cursor, or infinity. A lease of new messages must end there. */
+  get nextCancelled(): number {
+    return this.#cancelledFrom(0)
+  }
+
+  get cancelledAheadCount(): number {
+    return this.#table.outcomes?.aheadCount ?? 0
+  }
+
+  get hasDead(): boolean {
+    return this.#index.hasDead
+  }
+
   get cursor(): number {
     return Math.max(this.#parts.cursor, this.#parts.logStart)
   }
@@ -96,8 +126,9 @@ export class ConsumerLeases {
       around !== undefined && this.#index.isAvailable(around) ? around : this.#index.nextAvailable(start)
     if (lease !== undefined)
       return { from: Math.max(lease.from, start), to: endOf(lease), earlier: historyOf(lease) }
-    const from = Math.max(this.cursor, start)
-    const to = this.cursor + this.room
+    let from = Math.max(this.cursor, start)
+    while (from < Infinity && this.#cancelledFrom(from) === from) from++
+    const to = Math.min(this.cursor + this.room, this.#cancelledFrom(from))
     return from < to ? { from, to, earlier: undefined } : { from: Infinity, to: Infinity, earlier: undefined }
   }
 
@@ -122,13 +153,36 @@ export class ConsumerLeases {
     return this.#index.within(0, Infinity).flatMap((lease) => (lease.state === 'parked' ? [lease] : []))
   }
 
-  /** Returns the expired leases of messages that retention has deleted. */
+  /** Returns the expired leases of messages that were cancelled, or that retention has deleted. */
   abandoned(): readonly LeaseRange[] {
     const { logStart, now } = this.#parts
-    if ((this.#index.firstOffset ?? logStart) >= logStart) return []
+    if ((this.#index.firstOffset ?? logStart) >= logStart) return this.#index.lapsed()
     return this.#index
       .within(0, logStart)
       .flatMap((lease) => (lease.state === 'leased' && isExpired(lease.until, now) ? [lease] : []))
+      .concat(this.#index.lapsed())
+  }
+
+  within(from: number, to: number): readonly Lease[] {
+    return this.#index.within(from, to)
+  }
+
+  startingAt(from: number): Iterable<Lease> {
+    return this.#index.startingAt(from)
+  }
+
+  /**
+   * True if the message was acknowledged, dead-lettered, cancelled, skipped or deleted.
+   * @param key the hash of the message's key, if it has one
+   */
+  isFinished(offset: number, key: number | undefined): boolean {
+    if (offset >= this.cursor) return this.#cancelledFrom(offset) === offset
+    const lease = this.find(offset, key)
+    return lease === undefined || lease.state === 'parked'
+  }
+
+  #cancelledFrom(offset: number): number {
+    return this.#table.outcomes?.nextAhead(offset) ?? Infinity
   }
 
   /**

@@ -9,9 +9,10 @@ import {
   type Unread,
   unreadOf,
 } from './cursor.js'
+import { cancelled } from './job-endings.js'
 import type { LeasedMessages, LeaseOperation } from './lease-operation.js'
 import { LeaseTable } from './lease-table.js'
-import { countOf } from './lease.js'
+import { countOf, NO_HISTORY } from './lease.js'
 import type { CursorRow } from '../rows.js'
 
 export interface ConsumerOutcome extends Omit<CursorOutcome, 'row'> {
@@ -52,16 +53,20 @@ export class Consumer {
   countUnread(bounds: { readonly logStart: number; readonly end: number }): number {
     const unread = countUnread(this.#row, bounds)
     if (this.#table === undefined) return unread
-    const { index } = this.#table
+    const { index, outcomes } = this.#table
     const { ready, leased, blocked, parked, 'backing-off': backingOff } = index.counts
     const deleted = index.within(0, bounds.logStart).reduce((sum, lease) => sum + countOf(lease), 0)
-    return unread + ready + leased + backingOff + blocked + parked - deleted
+    return unread + ready + leased + backingOff + blocked + parked - deleted - (outcomes?.aheadCount ?? 0)
   }
 
-  /** Drops the leases of deleted messages, unless a worker holds them. Returns true if any lease was before `logStart`. */
+  /** Drops the leases of deleted messages, unless a worker holds them. Returns true if anything may have changed. */
   trim(logStart: number): boolean {
-    if (this.#table === undefined || (this.#table.index.firstOffset ?? logStart) >= logStart) return false
-    this.#table.skipped += this.#table.dropBefore(logStart)
+    const table = this.#table
+    if (table === undefined) return false
+    const hasPassed = this.#passCancelled(logStart)
+    if ((table.index.firstOffset ?? logStart) >= logStart) return hasPassed
+    table.skipped += table.dropBefore(logStart)
+    table.outcomes?.raiseKnownFrom(logStart)
     return true
   }
 
@@ -77,9 +82,11 @@ export class Consumer {
         if (operation.kind === 'requeue' && this.#table?.requeue(operation, isOwnAttempt, logStart) === true)
           return this.#outcome(true)
         const outcome = moveCursor(this.#row, operation, logStart)
+        if (outcome.row.cursor > this.#row.cursor) this.#table?.outcomes?.raiseKnownFrom(outcome.row.cursor)
         this.#row = outcome.row
         // Read managers reject cumulative acknowledgements of a consumer with leases, so this is a seek.
         if (operation.kind === 'set' && outcome.changed && !operation.forwardOnly) this.#table?.clear()
+        this.#passCancelled(logStart)
         return outcome
       }
       default:
@@ -98,9 +105,11 @@ export class Consumer {
     switch (operation.kind) {
       case 'lease': {
         const { from, to } = operation
+        if (operation.attempt > 0 && (table.outcomes?.nextAhead(from) ?? to) < to) return this.#outcome(false)
         if (from >= cursor ? !this.#pass(operation, logStart) : from >= to || !table.leaseAgain(operation))
           return this.#outcome(false)
         if (from >= cursor) table.leaseNew(operation)
+        this.#passCancelled(logStart)
         const isForClient = operation.attempt > 0 && operation.isDead !== true
         return { changed: true, from, to, skipped: isForClient ? table.report(operation) : 0 }
       }
@@ -110,6 +119,17 @@ export class Consumer {
         if (!this.#pass(operation, logStart)) return this.#outcome(false)
         if (operation.kind === 'set-aside') table.setAside(from, to, operation.key)
         else for (const backlog of operation.keys) table.block(backlog)
+        // Offsets that compaction has removed can be left out.
+        if (
+          operation.kind === 'block' &&
+          operation.keys.reduce((sum, { offsets }) => sum + offsets.length, 0) < to - from
+        )
+          table.outcomes?.raiseKnownFrom(to)
+        this.#passCancelled(logStart, (offset) =>
+          operation.kind === 'block'
+            ? operation.keys.find(({ offsets }) => offsets.includes(offset))?.key
+            : operation.key,
+        )
         return { changed: true, from, to, skipped: 0 }
       }
       case 'report-skipped':
@@ -119,6 +139,24 @@ export class Consumer {
         if (operation.offset < logStart || operation.offset >= cursor) return this.#outcome(false)
         table.redrive(operation.offset, operation.key)
         return this.#outcome(true)
+      case 'track':
+        table.track(cursor).raiseKnownFrom(operation.knownFrom)
+        return this.#outcome(true)
+      case 'cancel': {
+        const { offset } = operation
+        const outcomes = table.track(cursor)
+        if (offset < cursor) table.cancel(operation)
+        else if (outcomes.nextAhead(offset) > offset)
+          outcomes.add(cancelled(NO_HISTORY, offset, operation), true)
+        this.#passCancelled(logStart)
+        return this.#outcome(true)
+      }
+      case 'end-backoff':
+        table.endBackoff(operation.offset)
+        return this.#outcome(true)
+      case 'evict':
+        table.outcomes?.evict(operation)
+        return this.#outcome(true)
       case 'extend':
         return { ...this.#outcome(true), rejected: table.settle(operation, operation.messages, logStart) }
       case 'acknowledge':
@@ -127,6 +165,7 @@ export class Consumer {
       case 'postpone':
       case 'reject':
       case 'park': {
+        if (operation.kind === 'acknowledge' && operation.finished !== undefined) table.track(cursor)
         const rejected = table.settle(operation, operation.messages, logStart)
         for (const one of operation.messages)
           if (one.to > cursor) rejected.push({ ...one, from: Math.max(one.from, cursor) })
@@ -144,7 +183,28 @@ export class Consumer {
     return true
   }
 
+  /**
+   * Drops the cancelled messages that the cursor has just passed, and moves it past those that come next.
+   * @returns false if there were none
+   */
+  #passCancelled(logStart: number, keyAt?: (offset: number) => number | undefined): boolean {
+    const outcomes = this.#table?.outcomes
+    if (outcomes === undefined) return false
+    const count = outcomes.aheadCount
+    for (
+      let next = outcomes.nextAhead();
+      next <= Math.max(this.#row.cursor, logStart);
+      next = outcomes.nextAhead()
+    ) {
+      if (next < this.#row.cursor) this.#table!.take(next, keyAt?.(next))
+      else this.#moveTo(next + 1, Math.min(next, logStart))
+      outcomes.pass(next)
+    }
+    return outcomes.aheadCount < count
+  }
+
   #moveTo(cursor: number, logStart: number): void {
+    if (this.#row.cursor < logStart) this.#table!.outcomes?.raiseKnownFrom(logStart)
     this.#table!.skipped += Math.max(logStart - this.#row.cursor, 0)
     this.#row = { consumerId: this.#row.consumerId, cursor, grants: this.#row.grants }
   }

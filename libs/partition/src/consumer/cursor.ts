@@ -13,8 +13,8 @@ export function blankCursor(consumerId: number): CursorRow {
   return { consumerId, cursor: 0, grants: [] }
 }
 
-export function isBlank({ cursor, grants: deliveries }: CursorRow): boolean {
-  return cursor === 0 && deliveries.length === 0
+export function isBlank({ cursor, grants: deliveries, knownFrom }: CursorRow): boolean {
+  return cursor === 0 && deliveries.length === 0 && knownFrom === undefined
 }
 
 export interface CursorOutcome {

@@ -71,6 +71,10 @@ export class LeaseIndex {
   readonly #available: Tree<number, Lease>
   /** The failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
   readonly #failed: Sorted<LeaseRange>
+  /** The expired leases of cancelled messages, which never become available. */
+  #lapsed: Tree<number, LeaseRange> | undefined
+  #cancellingCount = 0
+  #deadCount = 0
   /** Replaced instead of changed, because copies of the index share it. */
   #multiKeyed: readonly LeaseRange[] = []
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
@@ -97,6 +101,9 @@ export class LeaseIndex {
     this.#waiting = source.#waiting.clone()
     this.#available = source.#available.clone()
     this.#failed = source.#failed.clone()
+    this.#lapsed = source.#lapsed?.clone()
+    this.#cancellingCount = source.#cancellingCount
+    this.#deadCount = source.#deadCount
     this.#multiKeyed = source.#multiKeyed
     this.#counts = { ...source.#counts }
     this.#advancedTo = source.#advancedTo
@@ -115,6 +122,23 @@ export class LeaseIndex {
 
   get firstOffset(): number | undefined {
     return this.#all.minKey()
+  }
+
+  get hasCancelling(): boolean {
+    return this.#cancellingCount > 0
+  }
+
+  get hasDead(): boolean {
+    return this.#deadCount > 0
+  }
+
+  lapsed(): readonly LeaseRange[] {
+    return this.#lapsed?.valuesArray() ?? []
+  }
+
+  /** Like `within` without an end, but lazy. */
+  startingAt(from: number): Iterable<Lease> {
+    return this.#all.values(this.within(from, from + 1)[0]?.from ?? from)
   }
 
   at(from: number): Lease | undefined {
@@ -201,7 +225,7 @@ export class LeaseIndex {
   advance(now: number): void {
     // A new leader's clock may be behind the one that this replica used in an earlier term.
     if (now < this.#advancedTo)
-      for (const lease of this.#available.valuesArray()) {
+      for (const lease of [...this.#available.values(), ...this.lapsed()]) {
         this.#unschedule(lease)
         this.#schedule(lease)
         this.changedKeys.add(lease.key)
@@ -213,7 +237,8 @@ export class LeaseIndex {
       if (!isExpired(lease.until, now)) return
       this.#stopWaiting(lease)
       this.changedKeys.add(lease.key)
-      this.#makeAvailable(lease)
+      if (lease.cancellation === undefined) this.#makeAvailable(lease)
+      else (this.#lapsed ??= new BTree(undefined, byOffset)).set(lease.from, lease)
     }
   }
 
@@ -300,6 +325,7 @@ export class LeaseIndex {
   }
 
   #unschedule(lease: Lease): void {
+    this.#lapsed?.delete(lease.from)
     const wasAvailable = this.#available.delete(lease.from)
     if (lease.state === 'blocked') return
     if (wasAvailable) {
@@ -315,5 +341,8 @@ export class LeaseIndex {
     if (lease.state === 'blocked' || (lease.deliveries === 0 && lease.state !== 'backing-off'))
       this.#counts.untried += count
     this.#counts.bytes += sign * sizeOf(lease)
+    if (lease.state === 'blocked') return
+    if (lease.isDead === true) this.#deadCount += sign
+    if (lease.cancellation !== undefined) this.#cancellingCount += sign
   }
 }

@@ -1,4 +1,4 @@
-import type { Isolation } from './lease.js'
+import type { Cancellation, Isolation } from './lease.js'
 
 export interface LeasedMessages {
   /** 32 hex digits. */
@@ -7,11 +7,29 @@ export interface LeasedMessages {
   readonly to: number
 }
 
+/** An acknowledged message whose outcome is stored. Its lease decides whether it has completed or failed. */
+export interface FinishedJob {
+  readonly offset: number
+  readonly timestamp: number
+  /** `text` is not a result, but the reason why there is none. */
+  readonly isError: boolean
+  readonly text: string
+}
+
 /** A settlement as the Raft log stores it: durations have become times on the leader's clock. */
 export type LoggedSettlement =
   /** With `logEpoch`, the last acknowledged message is remembered. */
-  | { readonly kind: 'acknowledge'; readonly logEpoch?: number }
-  | { readonly kind: 'extend'; readonly until: number }
+  | {
+      readonly kind: 'acknowledge'
+      readonly logEpoch?: number
+      readonly finished?: { readonly at: number; readonly jobs: readonly FinishedJob[] }
+    }
+  /** With `progress`, it shortens no lease. */
+  | {
+      readonly kind: 'extend'
+      readonly until: number
+      readonly progress?: readonly { readonly offset: number; readonly text: string }[]
+    }
   /** The attempt failed, and the messages back off until `until`. */
   | { readonly kind: 'nack'; readonly until: number; readonly error: string }
   /** The messages never reached a handler, so the delivery does not count as an attempt. */
@@ -50,6 +68,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly isDead?: true
       /** Only for a redelivery. */
       readonly isolation?: Isolation
+      readonly worker?: string | undefined
     })
   /** Advances the cursor without delivering. The messages are blocked if `key` is set, and otherwise ready. */
   | { readonly kind: 'set-aside'; readonly from: number; readonly to: number; readonly key?: number }
@@ -64,6 +83,12 @@ export type LeaseOperation = { readonly consumerId: number } & (
   | { readonly kind: 'report-skipped'; readonly requestId: string; readonly attempt: number }
   /** Makes a message that the consumer has already received deliverable again, with its attempt count reset. */
   | { readonly kind: 'redrive'; readonly offset: number; readonly key?: number }
+  /** Starts to keep outcomes, if the consumer has none yet, and raises `knownFrom`. */
+  | { readonly kind: 'track'; readonly knownFrom: number }
+  /** `key` finds a blocked message. */
+  | (Cancellation & { readonly kind: 'cancel'; readonly offset: number; readonly key?: number })
+  | { readonly kind: 'end-backoff'; readonly offset: number }
+  | { readonly kind: 'evict'; readonly before: number; readonly bytesMax: number }
   /** Deletes the cursor and leases of a deregistered consumer. */
   | { readonly kind: 'forget' }
 )

@@ -1,9 +1,12 @@
 import { unreachable } from '@sluice/foundation'
+import { acknowledged, cancelled, isFailure } from './job-endings.js'
+import { JobOutcomes } from './job-outcomes.js'
 import { LeaseIndex } from './lease-index.js'
 import type { KeyBacklog, LeasedMessages, LeaseOperation, LoggedSettlement } from './lease-operation.js'
 import {
   afterExpiry,
   countOf,
+  isExpired,
   type LastAck,
   type Lease,
   LEASE_ERROR_MAX,
@@ -46,6 +49,8 @@ export class LeaseTable {
   /** Oldest first. */
   reports: readonly SkipReport[]
   lastAcked: LastAck | undefined
+  /** `undefined` until the first lease at feature level 6, and again after a seek. */
+  outcomes: JobOutcomes | undefined
   #index: LeaseIndex
   /** Whether the database has a row for each changed lease, by first offset. `undefined` if all must be rewritten. */
   #changed: Map<number, boolean> | undefined
@@ -56,6 +61,7 @@ export class LeaseTable {
     this.skipped = source?.skipped ?? 0
     this.reports = source?.reports ?? []
     this.lastAcked = source?.lastAcked
+    this.outcomes = source?.outcomes && new JobOutcomes(source.outcomes)
   }
 
   get index(): LeaseIndex {
@@ -88,6 +94,13 @@ export class LeaseTable {
     this.skipped = 0
     this.reports = []
     this.lastAcked = undefined
+    this.outcomes = undefined
+  }
+
+  /** Starts to keep outcomes, unless it already does. How the messages before `cursor` have ended is not known. */
+  track(cursor: number): JobOutcomes {
+    if (this.outcomes === undefined) (this.outcomes = new JobOutcomes()).raiseKnownFrom(cursor)
+    return this.outcomes
   }
 
   leaseNew(operation: LeaseOf): void {
@@ -97,7 +110,7 @@ export class LeaseTable {
       key === undefined && isDead === undefined && isolation === undefined
         ? { state: 'leased', from, to, requestId, until, deliveries: 1, deliveredAt: [at], attempt }
         : leased(ready(from, to, key), operation)
-    this.add(keys === undefined ? range : { ...range, keys })
+    this.add(named(keys === undefined ? range : { ...range, keys }, operation.worker))
     this.#splitByKey(MULTI_KEYED_MAX)
   }
 
@@ -115,13 +128,14 @@ export class LeaseTable {
       return true
     }
     const ranges = found.filter((lease) => lease.state !== 'blocked')
+    if (ranges.some((range) => range.cancellation !== undefined)) return false
     const count = ranges.reduce((sum, range) => sum + Math.min(range.to, to) - Math.max(range.from, from), 0)
     if (count !== to - from) return false
     for (const range of ranges) this.add(leased(afterExpiry(this.#cutOut(range, from, to)), operation))
     return true
   }
 
-  #leaseBlocked(offsets: readonly number[], { requestId, attempt, at, until }: LeaseOf): boolean {
+  #leaseBlocked(offsets: readonly number[], { requestId, attempt, at, until, worker }: LeaseOf): boolean {
     const left = new Set(offsets)
     const taken = []
     for (const offset of left) {
@@ -137,7 +151,7 @@ export class LeaseTable {
       this.#keepBlocked(list, list.offsets.slice(count))
       for (let i = 0; i < count; i++) {
         const from = list.offsets[i]!
-        this.add({
+        const lease: LeaseRange = {
           state: 'leased',
           from,
           to: from + 1,
@@ -147,7 +161,8 @@ export class LeaseTable {
           deliveredAt,
           key,
           attempt,
-        })
+        }
+        this.add(named(lease, worker))
       }
     }
     return true
@@ -187,8 +202,8 @@ export class LeaseTable {
   }
 
   /**
-   * Returns the rejected messages: those that another request has leased since, and for an extension also finished
-   * ones.
+   * Returns the rejected messages: those that another request has leased since, for an ack also cancelled ones,
+   * and for an extension all finished ones.
    */
   settle(
     settlement: LoggedSettlement,
@@ -198,20 +213,21 @@ export class LeaseTable {
     const rejected: LeasedMessages[] = []
     const logEpoch = settlement.kind === 'acknowledge' ? settlement.logEpoch : undefined
     if (settlement.kind !== 'acknowledge') this.#splitByKey()
+    const settle = this.#settler(settlement, logStart)
     for (const { requestId, from, to } of messages) {
       let next = from
       for (const lease of this.#index.within(from, to)) {
         const end = lease.state === 'blocked' ? lease.from + 1 : lease.to
-        if (settlement.kind === 'extend' && next < lease.from)
-          rejected.push({ requestId, from: next, to: lease.from })
+        if (next < lease.from)
+          this.#rejectFinished(settlement, { requestId, from: next, to: lease.from }, rejected)
         next = end
         if (logEpoch !== undefined && lease.state !== 'blocked' && lease.requestId === requestId)
           this.lastAcked = { offset: Math.min(to, end) - 1, logEpoch }
         if (lease.state !== 'blocked' && lease.requestId === requestId && maySettle(lease, settlement))
-          this.#put(settled(this.#cutOut(lease, from, to), settlement), logStart)
+          settle(this.#cutOut(lease, from, to))
         else rejected.push({ requestId, from: Math.max(from, lease.from), to: Math.min(to, end) })
       }
-      if (settlement.kind === 'extend' && next < to) rejected.push({ requestId, from: next, to })
+      if (next < to) this.#rejectFinished(settlement, { requestId, from: next, to }, rejected)
       this.#splitByKey(MULTI_KEYED_MAX)
     }
     return rejected
@@ -243,7 +259,47 @@ export class LeaseTable {
       if (lease.state === 'blocked') return
       this.#cutOut(lease, offset, offset + 1)
     }
+    // A blocked message is found through the lease of its key that precedes it, so no list may span the new lease.
+    const around = key === undefined ? undefined : this.#index.lastOfKey(key, offset)
+    if (around?.state === 'blocked' && around.offsets.at(-1)! > offset) {
+      const later = around.offsets.filter((one) => one > offset)
+      this.#keepBlocked(
+        around,
+        around.offsets.filter((one) => one < offset),
+      )
+      this.add({ ...around, from: later[0]!, offsets: later })
+    }
+    this.outcomes?.remove(offset)
     this.add(ready(offset, offset + 1, key))
+  }
+
+  /** Cancels a message that the cursor has passed, unless it is finished. */
+  cancel({ offset, key, at, timestamp }: Extract<LeaseOperation, { readonly kind: 'cancel' }>): void {
+    const lease = this.take(offset, key)
+    const cancellation = { at, timestamp }
+    if (lease?.state === 'parked') this.add(lease)
+    else if (lease?.state === 'leased' && !isExpired(lease.until, at)) this.add({ ...lease, cancellation })
+    else if (lease !== undefined) this.outcomes!.add(cancelled(lease, offset, cancellation))
+  }
+
+  endBackoff(offset: number): void {
+    const [lease] = this.#index.within(offset, offset + 1)
+    if (lease?.state === 'backing-off')
+      this.add({ ...this.#cutOut(lease, offset, offset + 1), state: 'ready', until: 0 })
+  }
+
+  /** Removes and returns one message. `key` finds a blocked one. */
+  take(offset: number, key: number | undefined): LeaseRange | undefined {
+    this.#splitByKey()
+    const [found] = this.#index.within(offset, offset + 1)
+    if (found !== undefined && found.state !== 'blocked') return this.#cutOut(found, offset, offset + 1)
+    const list = found ?? (key === undefined ? undefined : this.#index.lastOfKey(key, offset))
+    if (list?.state !== 'blocked' || !list.offsets.includes(offset)) return undefined
+    this.#keepBlocked(
+      list,
+      list.offsets.filter((one) => one !== offset),
+    )
+    return ready(offset, offset + 1, list.key)
   }
 
   /** Returns the number of dropped messages. Leased ones stay, because the worker may still acknowledge them. */
@@ -260,10 +316,47 @@ export class LeaseTable {
     return count
   }
 
+  /** Returns a function that settles a range, which has been removed from the table. */
+  #settler(settlement: LoggedSettlement, logStart: number): (range: LeaseRange) => void {
+    if (settlement.kind === 'acknowledge') {
+      const { finished } = settlement
+      const jobs = finished && new Map(finished.jobs.map((job) => [job.offset, job]))
+      return (range) => {
+        if (jobs === undefined && !isFailure(range)) return
+        for (let offset = range.from; offset < range.to; offset++) {
+          const job = jobs?.get(offset)
+          if (job !== undefined) this.outcomes!.add(acknowledged(range, job, finished!.at))
+          // A failure without an outcome must not look like an ordinary ack.
+          else if (isFailure(range)) this.outcomes?.raiseKnownFrom(offset + 1)
+        }
+      }
+    }
+    if (settlement.kind !== 'extend' || settlement.progress === undefined)
+      return (range) => this.#put(settled(range, settlement), logStart)
+    const texts = new Map(settlement.progress.map(({ offset, text }) => [offset, text]))
+    return (range) => {
+      this.add({ ...range, until: Math.max(range.until, settlement.until) })
+      for (let offset = range.from; offset < range.to; offset++) {
+        const progress = texts.get(offset)
+        if (progress !== undefined) this.add({ ...this.take(offset, undefined)!, progress })
+      }
+    }
+  }
+
+  #rejectFinished({ kind }: LoggedSettlement, messages: LeasedMessages, rejected: LeasedMessages[]): void {
+    if (kind === 'extend') rejected.push(messages)
+    if (kind !== 'acknowledge') return
+    for (const from of this.outcomes?.offsetsOf('cancelled', messages.from, messages.to) ?? [])
+      rejected.push({ requestId: messages.requestId, from, to: from + 1 })
+  }
+
   /** Deleted messages that no worker holds cannot be redelivered, so they count as skipped instead. */
-  #put(range: LeaseRange | undefined, logStart: number): void {
-    if (range === undefined) return
-    if (range.state !== 'leased' && range.from < logStart) this.skipped += countOf(range)
+  #put(range: LeaseRange, logStart: number): void {
+    if (range.cancellation !== undefined) {
+      const { cancellation, ...rest } = range
+      if (range.state === 'parked') this.#put(rest, logStart)
+      else this.outcomes!.add(cancelled(range, range.from, cancellation))
+    } else if (range.state !== 'leased' && range.from < logStart) this.skipped += countOf(range)
     else this.add(range)
   }
 
@@ -287,17 +380,22 @@ export class LeaseTable {
       // A literal is much faster than a spread.
       for (const [i, key] of range.keys!.entries()) {
         const from = range.from + i
-        this.add({
-          state: 'leased',
-          from,
-          to: from + 1,
-          requestId,
-          until,
-          deliveries,
-          deliveredAt,
-          key,
-          attempt,
-        })
+        this.add(
+          named(
+            {
+              state: 'leased',
+              from,
+              to: from + 1,
+              requestId,
+              until,
+              deliveries,
+              deliveredAt,
+              key,
+              attempt,
+            },
+            range.worker,
+          ),
+        )
       }
     }
   }
@@ -318,6 +416,15 @@ export class LeaseTable {
   }
 }
 
+/** Changes a range that was just created, because a copy would slow down every delivery. */
+function named(
+  range: Omit<LeaseRange, 'worker'> & { worker?: string },
+  worker: string | undefined,
+): LeaseRange {
+  if (worker !== undefined) range.worker = worker
+  return range
+}
+
 function partOf(range: LeaseRange, from: number, to: number): LeaseRange {
   if (range.keys === undefined) return { ...range, from, to }
   return { ...range, from, to, keys: range.keys.slice(from - range.from, to - range.from) }
@@ -330,30 +437,36 @@ function ready(from: number, to: number, key: number | undefined): LeaseRange {
 
 function leased(
   range: LeaseRange,
-  { requestId, attempt, at, until, isDead, isolation }: LeaseOf,
+  { requestId, attempt, at, until, isDead, isolation, worker }: LeaseOf,
 ): LeaseRange {
   if (isDead === true) return { ...range, state: 'leased', requestId, attempt, until, isDead }
   const deliveredAt = [...range.deliveredAt.slice(1 - TIMES_MAX), at]
-  return {
-    ...range,
-    state: 'leased',
-    requestId,
-    attempt,
-    until,
-    deliveries: range.deliveries + 1,
-    deliveredAt,
-    ...(isolation && { isolation }),
-  }
+  return named(
+    {
+      ...range,
+      state: 'leased',
+      requestId,
+      attempt,
+      until,
+      deliveries: range.deliveries + 1,
+      deliveredAt,
+      ...(isolation && { isolation }),
+      ...(range.progress !== undefined && { progress: '' }),
+    },
+    worker ?? (range.worker === undefined ? undefined : ''),
+  )
 }
 
-/** An extension that arrives after a nack or release would delay the redelivery. */
-function maySettle({ state }: LeaseRange, { kind }: LoggedSettlement): boolean {
-  return kind !== 'extend' || state === 'leased'
+/** An extension that arrives after a nack or release would delay the redelivery. Rejecting one stops a cancelled job. */
+function maySettle({ state, cancellation }: LeaseRange, { kind }: LoggedSettlement): boolean {
+  return kind !== 'extend' || (state === 'leased' && cancellation === undefined)
 }
 
-/** Returns the range's next state, or `undefined` if it is acknowledged. Idempotent. */
-function settled(range: LeaseRange, settlement: LoggedSettlement): LeaseRange | undefined {
-  if (settlement.kind === 'acknowledge') return undefined
+/** Returns the range's next state. Idempotent. */
+function settled(
+  range: LeaseRange,
+  settlement: Exclude<LoggedSettlement, { kind: 'acknowledge' }>,
+): LeaseRange {
   if (settlement.kind === 'extend') return { ...range, until: settlement.until }
   const { attempt, isolation, ...unheld } = range
   switch (settlement.kind) {

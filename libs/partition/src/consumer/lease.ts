@@ -11,6 +11,7 @@
  *                                 ▼ │  ▼                              leased ────────▶ parked ── discard ──▶ finished
  *          redrive ──▶  ready ── lease ── backing-off                                    ╰─ redrive ──▶ ready
  *
+ * A cancellation finishes a message in any state but `parked`. A leased one is finished when its lease ends.
  * A seek drops every state. Retention drops every state but `leased`, and counts the messages as skipped.
  */
 
@@ -44,6 +45,16 @@ export interface DeliveryHistory {
   /** The message gets no further attempt. It is leased only for the move to the dead-letter topic. */
   readonly isDead?: true
   readonly isolation?: Isolation
+  /** The worker of the latest attempt, and the progress that it reported as JSON. Either can be empty. */
+  readonly worker?: string
+  readonly progress?: string
+}
+
+export interface Cancellation {
+  /** The leader's time, in milliseconds since the epoch. */
+  readonly at: number
+  /** The message's timestamp. */
+  readonly timestamp: number
 }
 
 export const NO_HISTORY: DeliveryHistory = { deliveries: 0, deliveredAt: [] }
@@ -67,6 +78,8 @@ export interface LeaseRange extends DeliveryHistory {
    * It is split into single messages before that could change, and before any update other than an ack.
    */
   readonly keys?: readonly number[]
+  /** Only for a single leased message. Unless it is acknowledged, it is cancelled when its lease ends. */
+  readonly cancellation?: Cancellation
 }
 
 /**
@@ -114,6 +127,8 @@ export function sizeOf(lease: Lease): number {
     14 * lease.deliveredAt.length +
     11 * (lease.keys?.length ?? 0) +
     (lease.error?.length ?? 0) +
+    (lease.worker?.length ?? 0) +
+    (lease.progress?.length ?? 0) +
     (lease.stack?.length ?? 0)
   )
 }

@@ -11,17 +11,20 @@ export function loadRow(stored: CursorRow): {
   readonly row: CursorRow
   readonly table: LeaseTable | undefined
 } {
-  const { consumerId, cursor, leases = [], lastAcked } = stored
+  const { consumerId, cursor, leases = [], lastAcked, knownFrom, outcomes = [] } = stored
   const deliveries = stored.grants.filter(
     (delivery) => delivery.lease === undefined && !isSkipCount(delivery),
   )
   const row = { consumerId, cursor, grants: deliveries }
-  if (leases.length === 0 && lastAcked === undefined && deliveries.length === stored.grants.length)
+  const hasRows = leases.length > 0 || knownFrom !== undefined
+  if (!hasRows && lastAcked === undefined && deliveries.length === stored.grants.length)
     return { row, table: undefined }
   const table = new LeaseTable()
   table.lastAcked = lastAcked
   for (const lease of leases) table.add(lease)
-  if (leases.length > 0) table.takeChanges()
+  if (knownFrom !== undefined) table.track(knownFrom).load(outcomes, cursor)
+  if (hasRows) table.takeChanges()
+  table.outcomes?.takeChanges()
   for (const delivery of stored.grants) addDelivery(table, delivery)
   return { row, table }
 }
@@ -34,6 +37,7 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
     leases: written,
     removedLeases: removed,
     ...lastAckOf(table),
+    ...(table.outcomes && { knownFrom: table.outcomes.knownFrom, outcomes: table.outcomes.takeChanges() }),
   }
 }
 
@@ -41,7 +45,8 @@ export function rowWithChanges(row: CursorRow, table: LeaseTable): CursorRow {
 export function wholeRow(row: CursorRow, table: LeaseTable, asDeliveries: boolean): CursorRow {
   const deliveries = [...row.grants, ...skipCounts(table)]
   const leases = table.index.within(0, Infinity)
-  if (!asDeliveries) return { ...row, grants: deliveries, leases, ...lastAckOf(table) }
+  const jobs = table.outcomes && { knownFrom: table.outcomes.knownFrom, outcomes: table.outcomes.pages() }
+  if (!asDeliveries) return { ...row, grants: deliveries, leases, ...lastAckOf(table), ...jobs }
   return {
     ...row,
     grants: [...deliveries, ...joined(leases.flatMap(deliveriesOf).sort((a, b) => a.from - b.from))],

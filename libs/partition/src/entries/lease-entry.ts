@@ -32,10 +32,17 @@ import type { KeyBacklog, LeasedMessages, LeaseOperation } from '../consumer/lea
  *     19 isolation required  as 1
  *     20 isolation waived    as 1
  *     21 ack with an epoch   log epoch | messages
+ *     22 ack with outcomes   log epoch? | at | count × (offset | timestamp | is error | text) | messages
+ *     23 progress            until | count × (offset | text) | messages
+ *     24 named worker        worker | op | the fields of that lease op
+ *     25 track               known from
+ *     26 cancel              offset | timestamp | at | key?
+ *     27 end backoff         offset
+ *     28 evict               before | maximum bytes
  *     40 lease from lists    as 1 | count × distance from the previous offset, at first from `from`
  *
  * Every number is a varint, a request id is 16 bytes, and a string is its length and UTF-8.
- * `messages` is count × (request | from | to).
+ * `messages` is count × (request | from | to). A field with a question mark follows a count of 0 or 1.
  */
 export const LEASE = 8
 export const LEASES = 10
@@ -62,6 +69,13 @@ const Op = {
   LEASE_ISOLATION_REQUIRED: 19,
   LEASE_ISOLATION_WAIVED: 20,
   ACKNOWLEDGE_EPOCH: 21,
+  FINISH: 22,
+  PROGRESS: 23,
+  WORKER: 24,
+  TRACK: 25,
+  CANCEL: 26,
+  END_BACKOFF: 27,
+  EVICT: 28,
   LEASE_OFFSETS: 40,
 } as const
 
@@ -69,7 +83,9 @@ type Field = number | string | { readonly requestId: string }
 
 /** Uses the format of feature level 4 unless the operation needs level 5. */
 export function encodeLease(operation: LeaseOperation): Uint8Array {
-  const all = fieldsOf(operation)
+  const own = fieldsOf(operation)
+  const worker = operation.kind === 'lease' ? operation.worker : undefined
+  const all: typeof own = worker === undefined ? own : [Op.WORKER, worker, ...own]
   const [op] = all
   const fields = all.with(0, operation.consumerId)
   const bytes = Buffer.allocUnsafe(fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2))
@@ -79,10 +95,8 @@ export function encodeLease(operation: LeaseOperation): Uint8Array {
   for (const field of fields)
     if (typeof field === 'number') at = writeVarint(bytes, at, field)
     else if (typeof field === 'string') {
-      const text = Buffer.from(field)
-      at = writeVarint(bytes, at, text.length)
-      bytes.set(text, at)
-      at += text.length
+      at = writeVarint(bytes, at, Buffer.byteLength(field))
+      at += bytes.write(field, at)
     } else {
       writeRequestId(bytes, at, field.requestId)
       at += REQUEST_ID_BYTES
@@ -142,11 +156,31 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
         : [Op.REDRIVE_KEY, operation.offset, operation.key]
     case 'forget':
       return [Op.FORGET]
+    case 'track':
+      return [Op.TRACK, operation.knownFrom]
+    case 'cancel':
+      return [Op.CANCEL, operation.offset, operation.timestamp, operation.at, ...optional(operation.key)]
+    case 'end-backoff':
+      return [Op.END_BACKOFF, operation.offset]
+    case 'evict':
+      return [Op.EVICT, operation.before, operation.bytesMax]
     case 'acknowledge':
+      if (operation.finished !== undefined) {
+        const { at, jobs } = operation.finished
+        const fields: Field[] = [...optional(operation.logEpoch), at, jobs.length]
+        for (const { offset, timestamp, isError, text } of jobs)
+          fields.push(offset, timestamp, Number(isError), text)
+        return [Op.FINISH, ...fields, ...messageFields(operation.messages)]
+      }
       if (operation.logEpoch !== undefined)
         return [Op.ACKNOWLEDGE_EPOCH, operation.logEpoch, ...messageFields(operation.messages)]
       return [Op.ACKNOWLEDGE, ...messageFields(operation.messages)]
     case 'extend':
+      if (operation.progress !== undefined) {
+        const { until, progress, messages } = operation
+        const fields = progress.flatMap(({ offset, text }) => [offset, text])
+        return [Op.PROGRESS, until, progress.length, ...fields, ...messageFields(messages)]
+      }
       return [Op.EXTEND, operation.until, ...messageFields(operation.messages)]
     case 'nack':
       return [Op.NACK, operation.until, operation.error, ...messageFields(operation.messages)]
@@ -161,6 +195,10 @@ function fieldsOf(operation: LeaseOperation): readonly [op: number, ...fields: F
     default:
       return unreachable(operation)
   }
+}
+
+function optional(field: number | undefined): readonly number[] {
+  return field === undefined ? [0] : [1, field]
 }
 
 function messageFields(messages: readonly LeasedMessages[]): readonly Field[] {
@@ -190,6 +228,15 @@ export function decodeLeases(bytes: Uint8Array): readonly LeaseOperation[] {
 function readOperation(reader: FieldReader): LeaseOperation {
   const op = reader.u8()
   const consumerId = reader.number()
+  if (op !== Op.WORKER) return readFields(reader, op, consumerId)
+  const worker = reader.text()
+  const lease = readFields(reader, reader.u8(), consumerId)
+  if (lease.kind !== 'lease')
+    throw new BrokerError('CORRUPT_BATCH', 'a partition log entry names a worker without a lease')
+  return Object.assign(lease, { worker })
+}
+
+function readFields(reader: FieldReader, op: number, consumerId: number): LeaseOperation {
   switch (op) {
     case Op.LEASE:
     case Op.LEASE_KEY:
@@ -264,6 +311,46 @@ function readOperation(reader: FieldReader): LeaseOperation {
       }
     case Op.PARK:
       return { kind: 'park', consumerId, messages: reader.messages() }
+    default:
+      return readJobFields(reader, op, consumerId)
+  }
+}
+
+function readJobFields(reader: FieldReader, op: number, consumerId: number): LeaseOperation {
+  switch (op) {
+    case Op.FINISH: {
+      const [logEpoch] = reader.list(() => reader.number())
+      const at = reader.number()
+      const jobs = reader.list(() => ({
+        offset: reader.number(),
+        timestamp: reader.number(),
+        isError: reader.number() > 0,
+        text: reader.text(),
+      }))
+      const ack = {
+        kind: 'acknowledge',
+        consumerId,
+        messages: reader.messages(),
+        finished: { at, jobs },
+      } as const
+      return logEpoch === undefined ? ack : { ...ack, logEpoch }
+    }
+    case Op.PROGRESS: {
+      const until = reader.number()
+      const progress = reader.list(() => ({ offset: reader.number(), text: reader.text() }))
+      return { kind: 'extend', consumerId, until, progress, messages: reader.messages() }
+    }
+    case Op.TRACK:
+      return { kind: 'track', consumerId, knownFrom: reader.number() }
+    case Op.CANCEL: {
+      const [offset, timestamp, at] = [reader.number(), reader.number(), reader.number()]
+      const [key] = reader.list(() => reader.number())
+      return { kind: 'cancel', consumerId, offset, timestamp, at, ...(key !== undefined && { key }) }
+    }
+    case Op.END_BACKOFF:
+      return { kind: 'end-backoff', consumerId, offset: reader.number() }
+    case Op.EVICT:
+      return { kind: 'evict', consumerId, before: reader.number(), bytesMax: reader.number() }
     default:
       throw new BrokerError(
         'CORRUPT_BATCH',

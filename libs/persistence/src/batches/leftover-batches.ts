@@ -44,6 +44,7 @@ export async function removePartition(transaction: Transaction<Tables>, groupId:
   for (const table of [
     'consumer_cursors',
     'consumer_leases',
+    'job_outcomes',
     'producer_sequences',
     'partition_state',
   ] as const)

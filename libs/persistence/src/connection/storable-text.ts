@@ -1,3 +1,4 @@
+import { escapeNonAscii } from '@sluice/foundation'
 import { sql } from 'kysely'
 import type { Database } from './database.js'
 
@@ -40,8 +41,4 @@ export async function toStorableJson(db: Database, value: unknown): Promise<stri
 /** Serialises a value without loss for a `text` column of any encoding. */
 export function toAsciiJson(value: unknown): string {
   return escapeNonAscii(JSON.stringify(value))
-}
-
-export function escapeNonAscii(json: string): string {
-  return json.replace(NON_ASCII, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

@@ -90,6 +90,7 @@ export interface Tables {
     consumer_id: number
     cursor: number
     last_acked: object | null
+    known_from: number | null
     grants: unknown
   }
   consumer_leases: {
@@ -99,6 +100,7 @@ export interface Tables {
     state: string
     lease: string
   }
+  job_outcomes: { group_id: number; consumer_id: number; first_offset: number; outcomes: string }
   producer_sequences: {
     group_id: number
     /** Uses all 64 bits, so it must be selected as text. */

@@ -1,6 +1,7 @@
 import { constants } from 'node:buffer'
 import { setImmediate } from 'node:timers/promises'
 import { hasFeature } from '@sluice/domain'
+import { escapeNonAscii } from '@sluice/foundation'
 import {
   jsonPieces,
   type LazySnapshot,
@@ -11,7 +12,6 @@ import {
 } from '@sluice/metadata'
 import { sql, type Transaction } from 'kysely'
 import type { Database } from '../connection/database.js'
-import { escapeNonAscii } from '../connection/storable-text.js'
 import type { Tables } from '../connection/tables.js'
 
 /** The stored snapshot from which a broker starts its metadata replica. */

@@ -2,6 +2,7 @@ import { type CursorRow, isBlank, type PartitionDelta } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { readLeases, writeLeases } from './consumer-leases.js'
+import { readOutcomes, writeOutcomes } from './job-outcomes.js'
 import { forEachRow } from '../connection/paged-rows.js'
 import { decodeDeliveries, encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from '../connection/tables.js'
@@ -23,6 +24,7 @@ async function writeSome(
   moved: readonly (CursorRow & { readonly groupId: number })[],
 ): Promise<void> {
   await writeLeases(transaction, moved)
+  await writeOutcomes(transaction, moved)
   const blank = moved.filter(isBlank)
   if (blank.length > 0)
     await sql`
@@ -35,41 +37,45 @@ async function writeSome(
   const rows = moved.filter((row) => !isBlank(row))
   if (rows.length === 0) return
   await sql`
-    INSERT INTO consumer_cursors (group_id, consumer_id, cursor, last_acked, grants)
-    SELECT group_id, consumer_id, cursor, nullif(last_acked, '')::jsonb, grants::jsonb
+    INSERT INTO consumer_cursors (group_id, consumer_id, cursor, known_from, last_acked, grants)
+    SELECT group_id, consumer_id, cursor, nullif(known_from, '')::bigint, nullif(last_acked, '')::jsonb, grants::jsonb
     FROM unnest(
       ${int4Array(rows.map((row) => row.groupId))}::integer[],
       ${int8Array(rows.map((row) => row.consumerId))}::bigint[],
       ${int8Array(rows.map((row) => row.cursor))}::bigint[],
+      ${textArray(rows.map((row) => String(row.knownFrom ?? '')))}::text[],
       ${textArray(rows.map(({ lastAcked }) => (lastAcked === undefined ? '' : JSON.stringify(lastAcked))))}::text[],
       ${textArray(await encodeDeliveries(transaction, rows))}::text[]
-    ) AS row (group_id, consumer_id, cursor, last_acked, grants)
+    ) AS row (group_id, consumer_id, cursor, known_from, last_acked, grants)
     ON CONFLICT (group_id, consumer_id)
-    DO UPDATE SET cursor = excluded.cursor, last_acked = excluded.last_acked, grants = excluded.grants`.execute(
-    transaction,
-  )
+    DO UPDATE SET cursor = excluded.cursor, known_from = excluded.known_from,
+      last_acked = excluded.last_acked, grants = excluded.grants`.execute(transaction)
 }
 
-/** Returns the cursors of partitions, with their leases, by Raft group id. */
+/** Returns the cursors of partitions, with their leases and outcomes, by Raft group id. */
 export async function readCursors(
   transaction: Transaction<Tables>,
   groupIds: readonly number[],
 ): Promise<ReadonlyMap<number, readonly CursorRow[]>> {
   const leasesOf = await readLeases(transaction, groupIds)
+  const outcomesOf = await readOutcomes(transaction, groupIds)
   const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
   const query = sql<{
     group_id: number
     consumer_id: number
     cursor: number
+    known_from: number | null
     last_acked: NonNullable<CursorRow['lastAcked']> | null
     grants: unknown
   }>`
-    SELECT group_id, consumer_id, cursor, last_acked, grants FROM consumer_cursors
+    SELECT group_id, consumer_id, cursor, known_from, last_acked, grants FROM consumer_cursors
     WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
   await forEachRow(transaction, query, (stored) => {
     const { group_id: groupId, consumer_id: consumerId, cursor, last_acked: lastAcked, grants } = stored
     const leases = leasesOf(groupId, consumerId)
-    const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }) }
+    const knownFrom = stored.known_from
+    const jobs = knownFrom !== null && { knownFrom, outcomes: outcomesOf(groupId, consumerId) }
+    const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }), ...jobs }
     cursors.get(groupId)!.push(lastAcked === null ? row : { ...row, lastAcked })
   })
   return cursors

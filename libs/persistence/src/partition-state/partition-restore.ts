@@ -226,6 +226,7 @@ async function markRestoring(
   for (const table of [
     'consumer_cursors',
     'consumer_leases',
+    'job_outcomes',
     'producer_sequences',
     'fenced_keys',
     'dedup_keys',

@@ -1,0 +1,87 @@
+import type { LeasedRange, Settlement } from '@sluice/contracts'
+import { JOB_RESULT_BYTES_MAX, requireFeature } from '@sluice/domain'
+import { type ConsumerLeases, type ConsumerOutcome, type FinishedJob, isFailure } from '@sluice/partition'
+import { proposedLeases } from '../delivery/consumer-state.js'
+import type { PartitionReader } from '../delivery/partition-reader.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { JobMessages } from './job-messages.js'
+import { evictExcess } from './outcome-retention.js'
+
+export interface AckRules {
+  readonly deliveriesMax?: number | undefined
+  /** Every gap raises `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome. */
+  readonly isCompacted?: boolean | undefined
+}
+
+interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'> {
+  readonly consumerId: number
+  readonly messages: readonly LeasedRange[]
+}
+
+type Result = Pick<FinishedJob, 'isError' | 'text'>
+
+const NO_RESULT: Result = { isError: false, text: '' }
+const TOO_LARGE: Result = {
+  isError: true,
+  text: `The result exceeds the limit of ${JOB_RESULT_BYTES_MAX} bytes.`,
+}
+
+/**
+ * Acknowledges messages, and stores the outcomes that could not be inferred later. Unless one of their messages must be
+ * read from storage, the ack is proposed before this function returns.
+ */
+export function acknowledge(
+  replica: PartitionReplica,
+  reader: PartitionReader,
+  ack: Ack,
+  rules: AckRules = {},
+): Promise<ConsumerOutcome> {
+  const { consumerId, messages, logEpoch, results } = ack
+  if (results !== undefined) requireFeature(replica.featureLevel, 'jobs', 'Storing a result')
+  const plain = { kind: 'acknowledge', consumerId, messages } as const
+  const operation = logEpoch === undefined ? plain : { ...plain, logEpoch }
+  const stored = replica.hasJobs ? resultsToStore(proposedLeases(replica, consumerId), ack, rules) : undefined
+  if (stored === undefined || stored.size === 0) return replica.updateConsumer(operation)
+  const finish = async (): Promise<ConsumerOutcome> => {
+    const jobMessages = new JobMessages(replica, reader)
+    const jobs: FinishedJob[] = []
+    for (const [offset, { isError, text }] of stored) {
+      const loading = jobMessages.seek(offset)
+      try {
+        if (loading !== undefined) await loading
+      } catch (error) {
+        if (results !== undefined) throw error
+        // Acks must continue while the database is down. The remaining jobs become `unknown`.
+        break
+      }
+      const timestamp = jobMessages.timestampAt(offset)
+      if (timestamp !== undefined) jobs.push({ offset, timestamp, isError, text })
+    }
+    const decided = replica.updateConsumer({ ...operation, finished: { at: replica.appendTime, jobs } })
+    evictExcess(replica, consumerId)
+    return decided
+  }
+  return finish()
+}
+
+function resultsToStore(
+  leases: ConsumerLeases,
+  { messages, results }: Ack,
+  { deliveriesMax = Infinity, isCompacted = false }: AckRules,
+): ReadonlyMap<number, Result> | undefined {
+  const inferredFrom = isCompacted ? 0 : leases.knownFrom
+  const uncertain = leases.hasDead ? messages : messages.filter(({ from }) => from < inferredFrom)
+  if (uncertain.length === 0 && results === undefined) return undefined
+  const stored = new Map<number, Result>()
+  for (const { requestId, from, to } of uncertain)
+    for (const lease of leases.within(from, to)) {
+      if (lease.state === 'blocked' || lease.requestId !== requestId) continue
+      // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
+      if (!isFailure(lease) && lease.deliveries > deliveriesMax) continue
+      const end = Math.min(to, lease.to, isFailure(lease) ? Infinity : inferredFrom)
+      for (let offset = Math.max(from, lease.from); offset < end; offset++) stored.set(offset, NO_RESULT)
+    }
+  for (const result of results ?? [])
+    stored.set(result.offset, Buffer.byteLength(result.text) > JOB_RESULT_BYTES_MAX ? TOO_LARGE : result)
+  return stored
+}

@@ -1,0 +1,105 @@
+import type { ChangedJob, JobStatusRequest } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import { jobStatusOf } from '@sluice/partition'
+import { confirmAll } from '../delivery/consumer-state.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { JobMessages } from './job-messages.js'
+import { reportOf, RESPONSE_LIMITS, sizeOf, versionOf } from './job-report.js'
+
+const JOBS_MAX = 10_000
+/** No consumer has this id, so its cursor is at the start of the partition. */
+const NO_CONSUMER = -1
+
+/** One request for the status of jobs, which waits until one of them changes. It reports only committed state. */
+export class JobPoll {
+  readonly #replica: PartitionReplica
+  readonly #messages: JobMessages
+  readonly #request: JobStatusRequest
+  readonly #consumerId: number
+  /** The positions in the request, by offset. */
+  readonly #indexes = new Map<number, number[]>()
+  /** The offsets of the jobs that may have changed since they were checked. */
+  readonly #unchecked = new Set<number>()
+  /** When the next lease or backoff of a job ends, which changes its status without a log entry. */
+  #expiresAt = Infinity
+  #wake: (() => void) | undefined
+
+  constructor(replica: PartitionReplica, messages: JobMessages, request: JobStatusRequest) {
+    if (request.jobs.length > JOBS_MAX)
+      throw new BrokerError('INVALID_REQUEST', `a status request can name at most ${JOBS_MAX} jobs`)
+    this.#replica = replica
+    this.#messages = messages
+    this.#request = request
+    this.#consumerId = request.consumerId ?? NO_CONSUMER
+    for (const [index, { offset }] of request.jobs.entries()) {
+      if (!this.#indexes.has(offset)) this.#indexes.set(offset, [])
+      this.#indexes.get(offset)!.push(index)
+    }
+  }
+
+  /** @throws BrokerError NOT_LEADER, OVERLOADED */
+  async run(clock: Clock): Promise<readonly ChangedJob[]> {
+    const replica = this.#replica
+    const deadline = clock.monotonic() + this.#request.waitMs
+    await confirmAll(replica)
+    const unwatch = replica.jobWatchers.watch(this.#consumerId, new Set(this.#indexes.keys()), (offset) => {
+      this.#unchecked.add(offset)
+      this.#wake?.()
+    })
+    try {
+      this.#uncheckAll()
+      for (;;) {
+        replica.projection()
+        const changed = await this.#check()
+        const leftMs = deadline - clock.monotonic()
+        if (changed.length > 0 || leftMs <= 0) return changed
+        if (this.#unchecked.size === 0)
+          await this.#sleep(Math.min(leftMs, this.#expiresAt - replica.appendTime))
+        if (this.#expiresAt <= replica.appendTime) this.#uncheckAll()
+      }
+    } finally {
+      unwatch()
+    }
+  }
+
+  #uncheckAll(): void {
+    this.#expiresAt = Infinity
+    for (const offset of this.#indexes.keys()) this.#unchecked.add(offset)
+  }
+
+  async #check(): Promise<readonly ChangedJob[]> {
+    const changed: ChangedJob[] = []
+    const loadsMax = this.#messages.loadCount + RESPONSE_LIMITS.loadsMax
+    let bytes = 0
+    for (const offset of [...this.#unchecked].sort((a, b) => a - b)) {
+      this.#unchecked.delete(offset)
+      const message = await this.#messages.read(offset)
+      const leases = this.#replica.consumers.leases(this.#consumerId)
+      const [lease] = leases.within(offset, offset + 1)
+      if (lease !== undefined && lease.state !== 'blocked' && lease.until > leases.now)
+        this.#expiresAt = Math.min(this.#expiresAt, lease.until)
+      for (const index of this.#indexes.get(offset)!) {
+        const asked = this.#request.jobs[index]!
+        const status = jobStatusOf(leases, asked, message)
+        if (versionOf(status) === asked.version) continue
+        const job = reportOf(offset, status, message?.key)
+        changed.push({ index, job })
+        bytes += sizeOf(job)
+        if (bytes >= RESPONSE_LIMITS.bytesMax) return changed
+      }
+      if (changed.length > 0 && this.#messages.loadCount >= loadsMax) break
+    }
+    return changed
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, Math.max(Math.ceil(ms), 1))
+      this.#wake = () => {
+        clearTimeout(timer)
+        resolve()
+      }
+    })
+  }
+}

@@ -1,0 +1,21 @@
+import { createHash } from 'node:crypto'
+import type { JobReport } from '@sluice/contracts'
+import type { JobStatus } from '@sluice/partition'
+
+/** A response that has at least one job ends at either limit. */
+export const RESPONSE_LIMITS = { bytesMax: 1024 * 1024, loadsMax: 64 } as const
+
+export function versionOf({ state, attempts, progress, error, retryAt }: JobStatus): string {
+  if (progress === undefined && error === undefined && retryAt === undefined) return `${state}-${attempts}`
+  const hash = createHash('sha256').update(JSON.stringify([progress, error, retryAt]))
+  return `${state}-${attempts}-${hash.digest('hex').slice(0, 12)}`
+}
+
+export function reportOf(offset: number, status: JobStatus, key: string | undefined): JobReport {
+  return { ...status, offset, key: status.state === 'unknown' ? undefined : key, version: versionOf(status) }
+}
+
+/** An estimate. */
+export function sizeOf({ key, result, resultError, progress, error }: JobReport): number {
+  return [key, result, resultError, progress, error].reduce((sum, text) => sum + (text?.length ?? 0), 200)
+}

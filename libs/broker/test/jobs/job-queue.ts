@@ -1,0 +1,146 @@
+import type { JobReport, LeasedRange, LeaseRequest, LeaseResponse, Settlement } from '@sluice/contracts'
+import { encodeRecordBatch, type LeaseOrder } from '@sluice/domain'
+import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
+import { LIMITS, requestId, type SingleReplica } from '../single-replica.js'
+
+export const LEASE_MS = 1000
+export const DELIVERIES_MAX = 2
+export const ACK = { kind: 'acknowledge' } as const
+
+export interface Held extends LeasedRange {
+  readonly isDead: boolean
+}
+
+export const timestampOf = (offset: number): number => 1_700_000_000_000 + offset
+
+/** One group's requests to a partition, as a read manager sends them. */
+export class JobQueue {
+  readonly consumerId: number
+  readonly #partition: SingleReplica
+  readonly #order: LeaseOrder
+  #requestCount = 0
+
+  constructor(partition: SingleReplica, order: LeaseOrder = 'any', consumerId = 1) {
+    this.#partition = partition
+    this.#order = order
+    this.consumerId = consumerId
+  }
+
+  /** Publishes a message for each letter, which is its key. A dash stands for no key. */
+  async publish(keys: string): Promise<void> {
+    const { appends, nextOffset } = this.#partition.replica
+    const records = Array.from(keys, (key, i) => ({
+      timestamp: timestampOf(nextOffset + i),
+      key: key === '-' ? null : Buffer.from(key),
+      value: Buffer.from('job'),
+      headers: [],
+    }))
+    await appends.produce(encodeRecordBatch({ records }))
+  }
+
+  /** Includes the messages that are due for the dead-letter topic. */
+  async lease(messagesMax = 1): Promise<Held[]> {
+    const request = this.#request(messagesMax)
+    const { leases, inOrder } = this.#partition
+    if (this.#order !== 'time') return heldOf(request, await leases.lease(request))
+    const { arrivals } = await inOrder.arrivals({ ...request, windowMs: 0, isRetry: false })
+    // Taking the last ones makes the cursor pass the others.
+    const ranges = arrivals.slice(-messagesMax).map(({ offset }) => ({ from: offset, to: offset + 1 }))
+    return heldOf(request, await inOrder.lease({ ...request, ranges, newest: 1, isAlone: true }))
+  }
+
+  async leaseDead(): Promise<Held[]> {
+    const request = this.#request(100)
+    return heldOf(request, await this.#partition.leases.leaseDead(request))
+  }
+
+  /** Returns false if any message was rejected. */
+  async settle(settlement: Settlement, messages: readonly LeasedRange[]): Promise<boolean> {
+    const request = { consumerId: this.consumerId, settlement, messages }
+    return (await this.#partition.leases.settle(request, { deliveriesMax: DELIVERIES_MAX })).length === 0
+  }
+
+  complete(messages: readonly LeasedRange[], text: string): Promise<boolean> {
+    const results = messages.map(({ from }) => ({ offset: from, isError: false, text }))
+    return this.settle({ ...ACK, results }, messages)
+  }
+
+  async statuses(): Promise<JobReport[]> {
+    const jobs = Array.from({ length: this.#partition.replica.nextOffset }, (_, offset) => this.job(offset))
+    const changed = await this.#partition.jobs().status({ consumerId: this.consumerId, jobs, waitMs: 0 })
+    return changed.map(({ job }) => job)
+  }
+
+  async states(): Promise<string> {
+    return (await this.statuses()).map(({ state }) => state).join(' ')
+  }
+
+  async status(offset: number, fields: { version?: string; timestamp?: number } = {}): Promise<JobReport> {
+    const jobs = [{ ...this.job(offset), ...fields }]
+    return (await this.#partition.jobs().status({ consumerId: this.consumerId, jobs, waitMs: 60_000 }))[0]!
+      .job
+  }
+
+  cancel(offset: number): Promise<JobReport> {
+    return this.#partition.jobs().cancel(this.job(offset))
+  }
+
+  async retry(offset: number): Promise<boolean> {
+    const request = { ...this.job(offset), redrives: true }
+    return (await this.#partition.jobs().retry(request, { order: this.#order })).isRetried
+  }
+
+  async seek(offset: number): Promise<void> {
+    await this.#partition.replica.updateConsumer({
+      ...this.#request(1),
+      kind: 'set',
+      offset,
+      forwardOnly: false,
+    })
+  }
+
+  async enforceRetention({ bytesMax = Infinity, retentionMs = Infinity } = {}): Promise<void> {
+    const { replica } = this.#partition
+    new OutcomeRetention({ bytesMax, isOpen: () => true, retentionMsOf: () => retentionMs }).enforce([
+      replica,
+    ])
+    await replica.appliedTo(replica.projection().newestIndex)
+  }
+
+  async restart(limits = LIMITS): Promise<void> {
+    await this.#partition.close()
+    await this.#partition.open(limits)
+  }
+
+  job(offset: number): { consumerId: number; offset: number; timestamp: number } {
+    return { consumerId: this.consumerId, offset, timestamp: timestampOf(offset) }
+  }
+
+  #request(messagesMax: number): LeaseRequest {
+    return {
+      consumerId: this.consumerId,
+      requestId: requestId(++this.#requestCount),
+      attempt: 1,
+      messagesMax,
+      bytesMax: 1_000_000,
+      leaseMs: LEASE_MS,
+      deliveriesMax: DELIVERIES_MAX,
+      lookupOnly: false,
+      skipDeleted: true,
+      order: this.#order,
+      hasOthers: false,
+      worker: 'mill',
+    }
+  }
+}
+
+function heldOf(request: LeaseRequest, { parts }: LeaseResponse): Held[] {
+  return parts.flatMap(({ from, to, deliveries }) =>
+    Array.from({ length: to - from }, (_, i) => ({
+      requestId: request.requestId,
+      from: from + i,
+      to: from + i + 1,
+      isDead: deliveries > DELIVERIES_MAX,
+    })),
+  )
+}

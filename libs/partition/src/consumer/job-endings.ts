@@ -1,0 +1,26 @@
+import type { FinishedJob } from './lease-operation.js'
+import type { Cancellation, DeliveryHistory, LeaseRange } from './lease.js'
+import type { JobOutcome } from './outcome-line.js'
+
+/** The ack of a dead letter comes from the read manager that moved it, and not from a worker. */
+export function isFailure({ isDead, state }: LeaseRange): boolean {
+  return isDead === true || state === 'parked'
+}
+
+export function acknowledged(lease: LeaseRange, job: FinishedJob, at: number): JobOutcome {
+  const { offset, timestamp, isError, text } = job
+  if (isFailure(lease)) return { ...cancelled(lease, offset, { at, timestamp }), state: 'failed' }
+  const state = isError ? 'no-result' : 'completed'
+  const { deliveries: attempts, progress = '' } = lease
+  // The worker's name would be a third of a small result's line.
+  return { offset, at, timestamp, state, attempts, text, worker: '', progress }
+}
+
+export function cancelled(
+  history: DeliveryHistory,
+  offset: number,
+  { at, timestamp }: Cancellation,
+): JobOutcome {
+  const { deliveries: attempts, error: text = '', worker = '', progress = '' } = history
+  return { offset, at, timestamp, state: 'cancelled', attempts, text, worker, progress }
+}

@@ -1,0 +1,201 @@
+import sortedBTree from 'sorted-btree'
+import { findLine, headOf, type JobOutcome, lineOf, linesOf, parseLine } from './outcome-line.js'
+
+const BTree = sortedBTree.default
+type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
+
+/** Part of the stored format. */
+const PAGE_OFFSETS = 32
+/** The memory of a page apart from its text. Like `EVICTED_SHARE`, it must be the same on every replica. */
+const PAGE_BYTES = 160
+/** One step of an eviction by size visits the oldest pages that hold this share of the outcomes. */
+const EVICTED_SHARE = 1 / 16
+
+/** The outcomes of `PAGE_OFFSETS` consecutive offsets. One string takes much less memory than an object for each. */
+export interface OutcomePage {
+  readonly from: number
+  /** In a flush, an empty text deletes the page. */
+  readonly text: string
+}
+
+interface Page extends OutcomePage {
+  /** The time of the oldest outcome that can be evicted, or infinity. */
+  readonly oldestAt: number
+  /** Whether any job in the page has failed or was cancelled. */
+  readonly hasUnsuccessful: boolean
+}
+
+type Age = Pick<Page, 'from' | 'oldestAt'>
+
+const byOffset = (a: number, b: number): number => a - b
+const byAge = (a: Age, b: Age): number => a.oldestAt - b.oldestAt || a.from - b.from
+const pageStartOf = (offset: number): number => offset - (offset % PAGE_OFFSETS)
+const isUnsuccessful = (state: string): boolean => state === 'failed' || state === 'cancelled'
+const sizeOf = (page: Page | undefined): number => (page === undefined ? 0 : PAGE_BYTES + page.text.length)
+
+/** The results, failures and cancellations of one consumer in one partition. */
+export class JobOutcomes {
+  readonly #pages: Tree<number, Page>
+  readonly #ages: Tree<Age, undefined>
+  /** The cancelled offsets that the cursor has not passed. They cannot be evicted. */
+  readonly #ahead: Tree<number, undefined>
+  #knownFrom = 0
+  #bytes = 0
+  /** Whether the database has a row for each changed page. `undefined` until the first `takeChanges`. */
+  #changed: Map<number, boolean> | undefined
+
+  /** Copies `source` in constant time. */
+  constructor(source?: JobOutcomes) {
+    this.#pages = source ? source.#pages.clone() : new BTree(undefined, byOffset)
+    this.#ages = source ? source.#ages.clone() : new BTree(undefined, byAge)
+    this.#ahead = source ? source.#ahead.clone() : new BTree(undefined, byOffset)
+    if (source === undefined) return
+    this.#knownFrom = source.#knownFrom
+    this.#bytes = source.#bytes
+  }
+
+  /** From this offset on, a stored message that is finished and has no outcome was acknowledged by a worker. */
+  get knownFrom(): number {
+    return this.#knownFrom
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The time of the oldest outcome that can be evicted, or infinity. */
+  get oldestAt(): number {
+    return this.#ages.minKey()?.oldestAt ?? Infinity
+  }
+
+  get aheadCount(): number {
+    return this.#ahead.size
+  }
+
+  /** Returns the first cancelled offset at or after `offset` that the cursor has not passed, or infinity. */
+  nextAhead(offset = 0): number {
+    return this.#ahead.isEmpty ? Infinity : (this.#ahead.nextHigherKey(offset - 1) ?? Infinity)
+  }
+
+  get(offset: number): JobOutcome | undefined {
+    const page = this.#pages.get(pageStartOf(offset))
+    const line = page && findLine(page.text, offset)
+    return line === undefined ? undefined : parseLine(line)
+  }
+
+  /** Yields the offsets in [from, to) of the jobs in a state, in order. */
+  *offsetsOf(state: 'failed' | 'cancelled', from: number, to = Infinity): Generator<number> {
+    for (const page of this.#pages.values(pageStartOf(from))) {
+      if (page.from >= to) return
+      if (!page.hasUnsuccessful) continue
+      const heads = linesOf(page.text).map(headOf)
+      const found = heads.filter((head) => head.state === state && from <= head.offset && head.offset < to)
+      yield* found.map(({ offset }) => offset).sort(byOffset)
+    }
+  }
+
+  raiseKnownFrom(offset: number): void {
+    this.#knownFrom = Math.max(this.#knownFrom, offset)
+  }
+
+  /** The offset must not have an outcome yet. */
+  add(outcome: JobOutcome, isAhead = false): void {
+    const from = pageStartOf(outcome.offset)
+    const page = this.#pages.get(from)
+    if (isAhead) this.#ahead.set(outcome.offset, undefined)
+    this.#replace(page, {
+      from,
+      text: (page?.text ?? '') + lineOf(outcome),
+      oldestAt: Math.min(page?.oldestAt ?? Infinity, isAhead ? Infinity : outcome.at),
+      hasUnsuccessful: page?.hasUnsuccessful === true || isUnsuccessful(outcome.state),
+    })
+  }
+
+  /** Records that the cursor has passed a cancelled offset. */
+  pass(offset: number): void {
+    const page = this.#pages.get(pageStartOf(offset))!
+    this.#ahead.delete(offset)
+    const { at } = headOf(findLine(page.text, offset)!)
+    if (at < page.oldestAt) this.#replace(page, { ...page, oldestAt: at })
+  }
+
+  remove(offset: number): void {
+    const page = this.#pages.get(pageStartOf(offset))
+    if (page !== undefined) this.#rebuild(page, (other) => other !== offset)
+  }
+
+  /** Evicts the outcomes from before the time `before`, and then the oldest ones until `bytesMax` are left. */
+  evict({ before, bytesMax }: { readonly before: number; readonly bytesMax: number }): void {
+    while (this.oldestAt < before) this.#evictFrom(this.#pages.get(this.#ages.minKey()!.from)!, before)
+    while (this.#bytes > bytesMax && !this.#ages.isEmpty) {
+      const oldest: Page[] = []
+      let leftBytes = this.#bytes * EVICTED_SHARE
+      for (const { from } of this.#ages.keys()) {
+        oldest.push(this.#pages.get(from)!)
+        leftBytes -= sizeOf(oldest.at(-1))
+        if (leftBytes <= 0) break
+      }
+      for (const page of oldest) this.#evictFrom(page, oldest.at(-1)!.oldestAt + 1)
+    }
+  }
+
+  load(pages: readonly OutcomePage[], cursor: number): void {
+    for (const page of pages)
+      this.#rebuild(page, (offset) => {
+        if (offset >= cursor) this.#ahead.set(offset, undefined)
+        return true
+      })
+  }
+
+  pages(): readonly OutcomePage[] {
+    return this.#pages.valuesArray().map(({ from, text }) => ({ from, text }))
+  }
+
+  /** The first call returns all pages. */
+  takeChanges(): readonly OutcomePage[] {
+    const changed = this.#changed
+    this.#changed = new Map()
+    if (changed === undefined) return this.pages()
+    return Array.from(changed.keys(), (from) => ({ from, text: this.#pages.get(from)?.text ?? '' }))
+  }
+
+  #evictFrom(page: Page, before: number): void {
+    this.#rebuild(page, (offset, at) => {
+      if (at >= before || this.#ahead.has(offset)) return true
+      // A forgotten failure must not look like an ordinary ack.
+      this.raiseKnownFrom(offset + 1)
+      return false
+    })
+  }
+
+  #rebuild({ from, text }: OutcomePage, isKept: (offset: number, at: number) => boolean): void {
+    const kept = ['']
+    let oldestAt = Infinity
+    let hasUnsuccessful = false
+    for (const line of linesOf(text)) {
+      const { offset, at, state } = headOf(line)
+      if (!isKept(offset, at)) continue
+      kept.push(line)
+      hasUnsuccessful ||= isUnsuccessful(state)
+      if (at < oldestAt && !this.#ahead.has(offset)) oldestAt = at
+    }
+    this.#replace(this.#pages.get(from), { from, text: kept.join('\n'), oldestAt, hasUnsuccessful })
+  }
+
+  #replace(old: Page | undefined, page: Page): void {
+    const { from, text, oldestAt } = page
+    if (this.#changed?.has(from) === false) this.#changed.set(from, old !== undefined)
+    if (old?.oldestAt !== oldestAt) {
+      if (old !== undefined && old.oldestAt < Infinity) this.#ages.delete(old)
+      if (oldestAt < Infinity) this.#ages.set({ from, oldestAt }, undefined)
+    }
+    this.#bytes -= sizeOf(old)
+    if (text === '') {
+      this.#pages.delete(from)
+      if (this.#changed?.get(from) === false) this.#changed.delete(from)
+      return
+    }
+    this.#pages.set(from, page)
+    this.#bytes += sizeOf(page)
+  }
+}

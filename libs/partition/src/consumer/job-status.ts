@@ -1,0 +1,70 @@
+import type { ConsumerLeases } from './consumer-leases.js'
+import { historyOf, isExpired, type Lease } from './lease.js'
+import type { JobOutcome } from './outcome-line.js'
+
+export interface JobStatus {
+  readonly state:
+    'waiting' | 'active' | 'retrying' | 'cancelling' | 'completed' | 'failed' | 'cancelled' | 'unknown'
+  readonly attempts: number
+  readonly timestamp?: number
+  readonly progress?: string | undefined
+  readonly result?: string | undefined
+  readonly resultError?: string
+  readonly error?: string | undefined
+  readonly retryAt?: number
+  readonly worker?: string | undefined
+}
+
+export interface JobMessage {
+  readonly timestamp: number
+  readonly keyHash: number | undefined
+}
+
+const UNKNOWN: JobStatus = { state: 'unknown', attempts: 0 }
+
+/** @param message `undefined` if the partition has no message at the job's offset */
+export function jobStatusOf(
+  leases: ConsumerLeases,
+  job: { readonly offset: number; readonly timestamp?: number | undefined },
+  message: JobMessage | undefined,
+): JobStatus {
+  const { offset } = job
+  const outcome = leases.outcomes?.get(offset)
+  const timestamp = (outcome ?? message)?.timestamp
+  if (timestamp === undefined || timestamp !== Math.max(job.timestamp ?? timestamp, 0)) return UNKNOWN
+  if (outcome !== undefined) return statusOfOutcome(outcome)
+  if (offset < leases.logStart) return UNKNOWN
+  if (offset >= leases.cursor) return { state: 'waiting', attempts: 0, timestamp }
+  const lease = leases.find(offset, message!.keyHash)
+  if (lease !== undefined) return { ...statusOfLease(lease, leases.now), timestamp }
+  return offset < leases.knownFrom ? UNKNOWN : { state: 'completed', attempts: 0, timestamp }
+}
+
+export function stateOfLease(lease: Lease, now: number): JobStatus['state'] {
+  if (lease.state === 'blocked') return 'waiting'
+  if (lease.state === 'parked') return 'failed'
+  if (lease.cancellation !== undefined) return 'cancelling'
+  // A job fails only once its dead letter is stored, so that a client that sees the failure also finds the dead letter.
+  if (lease.isDead === true || (lease.state === 'leased' && !isExpired(lease.until, now))) return 'active'
+  return lease.state === 'ready' && lease.deliveries === 0 ? 'waiting' : 'retrying'
+}
+
+function statusOfLease(lease: Lease, now: number): JobStatus {
+  const state = stateOfLease(lease, now)
+  if (lease.state === 'blocked' || state === 'waiting') return { state, attempts: 0 }
+  const { deliveries: attempts, progress, error, worker } = state === 'retrying' ? historyOf(lease) : lease
+  const status = { state, attempts, progress: given(progress), error: given(error), worker: given(worker) }
+  return state === 'retrying' && !isExpired(lease.until, now) ? { ...status, retryAt: lease.until } : status
+}
+
+function statusOfOutcome({ state, attempts, timestamp, text, worker, progress }: JobOutcome): JobStatus {
+  const common = { attempts, timestamp, progress: given(progress), worker: given(worker) }
+  if (state === 'no-result') return { ...common, state: 'completed', resultError: text }
+  return state === 'completed'
+    ? { ...common, state, result: given(text) }
+    : { ...common, state, error: given(text) }
+}
+
+function given(text: string | undefined): string | undefined {
+  return text === '' ? undefined : text
+}

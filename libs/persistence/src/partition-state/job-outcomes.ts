@@ -1,0 +1,65 @@
+import { type CursorRow, isBlank, type OutcomePage } from '@sluice/partition'
+import { sql, type Transaction } from 'kysely'
+import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
+import { forEachRow } from '../connection/paged-rows.js'
+import type { Tables } from '../connection/tables.js'
+
+/** Each statement is serialised in one turn of the event loop. */
+const STATEMENT_BYTES = 1024 * 1024
+
+export async function writeOutcomes(
+  transaction: Transaction<Tables>,
+  rows: readonly (CursorRow & { readonly groupId: number })[],
+): Promise<void> {
+  const cleared = rows.filter((row) => row.removedLeases === 'all' || isBlank(row))
+  if (cleared.length > 0)
+    await sql`
+      DELETE FROM job_outcomes AS stored
+      USING unnest(
+        ${int4Array(cleared.map((row) => row.groupId))}::integer[],
+        ${int8Array(cleared.map((row) => row.consumerId))}::bigint[]
+      ) AS row (group_id, consumer_id)
+      WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
+  const pages = rows.flatMap(({ groupId, consumerId, outcomes = [] }) =>
+    outcomes.map(({ from, text }) => ({ groupId, consumerId, from, text })),
+  )
+  for (let at = 0; at < pages.length;) {
+    const start = at
+    for (let bytes = 0; bytes < STATEMENT_BYTES && at < pages.length; at++) bytes += pages[at]!.text.length
+    const some = pages.slice(start, at)
+    await sql`
+      WITH page (group_id, consumer_id, first_offset, outcomes) AS (
+        SELECT * FROM unnest(
+          ${int4Array(some.map((page) => page.groupId))}::integer[],
+          ${int8Array(some.map((page) => page.consumerId))}::bigint[],
+          ${int8Array(some.map((page) => page.from))}::bigint[],
+          ${textArray(some.map((page) => page.text))}::text[]
+        )
+      ), emptied AS (
+        DELETE FROM job_outcomes AS stored USING page
+        WHERE page.outcomes = ''
+          AND (stored.group_id, stored.consumer_id, stored.first_offset) = (page.group_id, page.consumer_id, page.first_offset)
+      )
+      INSERT INTO job_outcomes (group_id, consumer_id, first_offset, outcomes) SELECT * FROM page WHERE outcomes <> ''
+      ON CONFLICT (group_id, consumer_id, first_offset) DO UPDATE SET outcomes = excluded.outcomes`.execute(
+      transaction,
+    )
+  }
+}
+
+/** Returns a lookup of one consumer's outcomes in one partition. */
+export async function readOutcomes(
+  transaction: Transaction<Tables>,
+  groupIds: readonly number[],
+): Promise<(groupId: number, consumerId: number) => readonly OutcomePage[]> {
+  const query = sql<Tables['job_outcomes']>`
+    SELECT group_id, consumer_id, first_offset, outcomes FROM job_outcomes
+    WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id, first_offset`
+  const pages = new Map<string, OutcomePage[]>()
+  await forEachRow(transaction, query, (row) => {
+    const key = `${row.group_id}/${row.consumer_id}`
+    if (!pages.has(key)) pages.set(key, [])
+    pages.get(key)!.push({ from: row.first_offset, text: row.outcomes })
+  })
+  return (groupId, consumerId) => pages.get(`${groupId}/${consumerId}`) ?? []
+}

@@ -374,3 +374,16 @@ test('access control stays on when the cluster is started again without the flag
   expect((await call('GET', '/topics')).status).toBe(401)
   expect((await call('GET', '/topics', { key: adminKey })).status).toBe(200)
 }, 120_000)
+
+test('a shared rate limit needs the consume scope and the group in each of its topics', async () => {
+  const { key } = await keyFor('consume:paced*')
+  await call('POST', '/topics', { body: { topic: 'paced', partitions: 1 }, key: adminKey })
+  const { body } = await call('POST', '/consumer/register', { body: { topic: 'paced', group: 'g' }, key })
+  const fields = { topic: 'paced', consumer_id: body['consumer_id'], per_second: 0.001 }
+  const take = async (more: object): Promise<unknown> =>
+    (await call('POST', '/consumer/permits', { body: { ...fields, ...more }, key })).body
+  expect(await take({ other_topics: ['foreign'] })).toMatchObject({ code: 'FORBIDDEN' })
+  expect(await take({ other_topics: ['paced-too'] })).toMatchObject({ code: 'GROUP_NOT_FOUND' })
+  expect(await take({ per_second: 0 })).toMatchObject({ code: 'INVALID_REQUEST' })
+  expect([await take({}), await take({})]).toMatchObject([{ permits: 1 }, { permits: 0 }])
+})

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { type Message, Sluice, type WorkOptions } from '@sluice/client'
+import { type BatchOptions, type Message, Sluice, type WorkOptions } from '@sluice/client'
 import { deferred } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
@@ -122,6 +122,7 @@ describe('a crash', () => {
     ['batch', [['poison', 'flaky', 'healthy']], { batchSize: 10 }],
     ['pool', [['flaky'], ['poison'], ['healthy']], { batchSize: 1 }],
     ['limited-pool', [['flaky'], ['poison']], { batchSize: 1, rateLimit: 5 }],
+    ['paced-pool', [['flaky'], ['poison']], { batchSize: 1, sharedRateLimit: 5 }],
   ])(
     'dead-letters no other message, not even one on its own last attempt (%s)',
     async (group, contents, more) => {
@@ -160,4 +161,77 @@ describe('a crash', () => {
     },
     180_000,
   )
+})
+
+describe('under a shared rate limit', () => {
+  /** Runs three clients until they have handled `count` messages, checks the rate, and returns their batches. */
+  async function batchesOf(
+    topics: Readonly<Record<string, number>>,
+    options: BatchOptions & { sharedRateLimit: number; batchSize: number },
+    count: number,
+  ): Promise<Message[][]> {
+    const clients = numbers(3).map(() => new Sluice(url))
+    const batches: Message[][] = []
+    const excess: number[] = []
+    const done = deferred<undefined>()
+    const startedMs = performance.now()
+    const workers = clients.map((client) =>
+      client.workBatch(topics, { concurrency: 4, ...options }, (messages) => {
+        excess.push(
+          batches.flat().length - (options.sharedRateLimit * (performance.now() - startedMs)) / 1000,
+        )
+        batches.push(messages)
+        if (batches.flat().length >= count) done.resolve(undefined)
+      }),
+    )
+    await Promise.race([done.promise, ...workers])
+    await Promise.all(clients.map((client) => client.close()))
+    expect(Math.max(...excess)).toBeLessThanOrEqual(0)
+    expect(batches.flat().filter(({ deliveryCount }) => deliveryCount > 1)).toEqual([])
+    return batches
+  }
+
+  test.each<[string, WorkOptions]>([
+    ['paced', {}],
+    ['paced-once', { maxDeliveries: 1, concurrency: 1 }],
+  ])('strict priority holds across workers (%s)', async (name, more) => {
+    const topics = { [`${name}-high`]: 2, [`${name}-low`]: 1 }
+    for (const topic of Object.keys(topics)) await fill(topic, numbers(30))
+    const batches = await batchesOf(topics, { sharedRateLimit: 50, batchSize: 1, strict: true, ...more }, 60)
+    // Another worker's last messages may still be in transit when the first worker finds the topic empty.
+    const early = batches.slice(0, 30).filter(([first]) => first!.topic.endsWith('low'))
+    expect(early.length).toBeLessThanOrEqual(6)
+  })
+
+  test('topics get their weighted shares, in full batches', async () => {
+    const topics = { 'shares-high': 4, 'shares-low': 1 }
+    for (const topic of Object.keys(topics)) await fill(topic, numbers(2000))
+    const batches = await batchesOf(topics, { sharedRateLimit: 600, batchSize: 20 }, 1000)
+    expect(new Set(batches.map(({ length }) => length))).toEqual(new Set([20]))
+    const lowCount = batches.filter(([first]) => first!.topic === 'shares-low').length
+    // Each worker can be one turn ahead.
+    expect(Math.abs(lowCount - batches.length / 5)).toBeLessThanOrEqual(3)
+  })
+
+  test('a partial batch costs only its own messages', async () => {
+    const texts: string[] = []
+    void sluice.workBatch('trickle', { sharedRateLimit: 20, batchSize: 10_000 }, (messages) => {
+      texts.push(...messages.map(({ text }) => text))
+    })
+    for (const text of ['a', 'b', 'c']) {
+      await sluice.publish('trickle', text)
+      await eventually(() => expect(texts).toContain(text), WAIT_MS)
+    }
+  })
+
+  test('a worker that waits for a permit leaves its messages to others', async () => {
+    await fill('throttled', [0])
+    const first = deferred<Message>()
+    void sluice.work('throttled', { sharedRateLimit: 0.001, concurrency: 8 }, first.resolve)
+    await first.promise
+    await sluice.publish('throttled', 1)
+    const second = deferred<Message>()
+    void sluice.work('throttled', second.resolve)
+    expect(await second.promise).toMatchObject({ text: '1', deliveryCount: 1 })
+  })
 })

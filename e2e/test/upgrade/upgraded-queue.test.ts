@@ -110,6 +110,8 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
         TIMESTAMPS.length,
       )
   }, WAIT_MS)
+  const workPaced = () => sluice.work('dated', { sharedRateLimit: 1 }, () => undefined)
+  await expect(workPaced()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await Promise.all(cluster.processes().map((one) => one.stop('SIGKILL')))
   const kafka = await Promise.all(cluster.brokers.map(async () => `127.0.0.1:${await freePort()}`))
   const envs = kafka.map((address) => ({ ...env, BROKER_KAFKA_LISTENERS: `test://${address}` }))
@@ -117,7 +119,7 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   await findsByTime(kafka)
   const defaults = { default_retention: { retention_acked_ms: 5000 } }
   const setDefaults = () => sluice.request('PATCH', '/settings', defaults)
-  for (const change of [enable, setDefaults, publishUnique])
+  for (const change of [enable, setDefaults, publishUnique, workPaced])
     await expect(change()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 6 }), WAIT_MS)
   await setDefaults()

@@ -167,7 +167,13 @@ export type {
   RetriedJob,
   RetryJobRequest,
 } from './rpc/jobs.js'
-export type { ActivityReport, MetadataChunk, MetadataChunkCall, RateSharesCall } from './rpc/metadata.js'
+export type {
+  ActivityReport,
+  MetadataChunk,
+  MetadataChunkCall,
+  RateSharesCall,
+  SharedPermitsCall,
+} from './rpc/metadata.js'
 export type { NodeInfoResponse, NodeJoinCall } from './rpc/node.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
 export type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from './rpc/schedules.js'

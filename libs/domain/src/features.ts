@@ -66,6 +66,8 @@ export const FEATURE_LEVELS = {
   jobs: 6,
   /** A worker can receive last attempts together with other messages. */
   sharedLastAttempts: 6,
+  /** The metadata leader grants permits for rate limits that span topics. */
+  sharedRateLimits: 6,
   /** A request with a source position can cancel delayed messages. */
   sourceCancellations: 6,
   /** A full coordinator evicts idle Kafka groups, and the audit trail records removed ones. */

@@ -26,6 +26,7 @@ import { DeadLetterSweep } from './leases/dead-letter-sweep.js'
 import { DeadLetters } from './leases/dead-letters.js'
 import { RatePermits } from './leases/rate-permits.js'
 import { KeyBacklogs } from './leases/key-backlogs.js'
+import { SharedPermits } from './leases/shared-permits.js'
 import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
 import { PushWaits } from './modes/push-waits.js'
@@ -186,6 +187,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         stats,
         streams,
         guarded,
+        sharedPermits: new SharedPermits(metadata, partitionTimeoutMs),
         settlement,
         redrive,
         members,

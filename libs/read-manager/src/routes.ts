@@ -23,6 +23,7 @@ import type { KafkaGroups } from './kafka-groups.js'
 import type { KeyBacklogs } from './leases/key-backlogs.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
+import type { SharedPermits } from './leases/shared-permits.js'
 import type { Redrive } from './redrive/redrive.js'
 import { callerOf, requestFactsOf, streamClientOf } from './http-request.js'
 import { settlementHandlers } from './settlement-handlers.js'
@@ -39,6 +40,7 @@ export interface RouteParts {
   readonly stats: ClusterStats
   readonly streams: MessageStreams
   readonly guarded: GuardedStreams
+  readonly sharedPermits: SharedPermits
   readonly settlement: MessageSettlement
   readonly redrive: Redrive
   readonly members: MemberPartitions
@@ -50,6 +52,7 @@ export interface RouteParts {
 
 export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addConsumeRoutes(app, parts)
+  addPermitRoute(app, parts)
   addOffsetRoutes(app, parts)
   addLeaseRoutes(app, parts)
   addDeadLetterRoutes(app, parts)
@@ -273,6 +276,15 @@ function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RoutePa
       messages,
       Buffer.from(`],"partitions":${JSON.stringify(partitions)}}`),
     ])
+  })
+}
+
+function addPermitRoute(app: FastifyInstance, { sharedPermits, directory }: RouteParts): void {
+  serve(app, API.takePermits, async ({ otherTopics, demand, ...identity }, http) => {
+    for (const topic of otherTopics) checkScope('consume', topic, keyHolderOf(http))
+    const consumer = await directory.consumer(identity)
+    const { granted, retryAfterMs } = await sharedPermits.take(consumer, otherTopics, demand)
+    return { permits: granted, retry_after_ms: retryAfterMs, message: `${granted} permits` }
   })
 }
 

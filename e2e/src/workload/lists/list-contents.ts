@@ -38,6 +38,16 @@ function produced(messages: (count: number) => readonly unknown[], error?: Error
 
 const each = (message: (n: number) => unknown): Content => produced((count) => times(count, message))
 
+function otherTopics(topicCount: number): Content {
+  return {
+    build: async (target, count) => {
+      const consumers = await target.groupInTopics(topicCount)
+      const topics = times(count, (n) => consumers[n % topicCount]!.topic)
+      return { body: { ...consumers[0], per_second: 1, other_topics: topics } }
+    },
+  }
+}
+
 function headerContents(
   place: (target: ListTarget, headers: object) => ListRequest | Promise<ListRequest>,
   more: Readonly<Record<string, Content>> = {},
@@ -188,6 +198,11 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
   ),
   'release ack_ids': ackIdContents({ delay_ms: 60_000 }),
   'extend ack_ids': ackIdContents({}),
+  'takePermits other_topics': {
+    floodCount: 18_000,
+    responseBytesMax: KIB,
+    contents: { distinct: otherTopics(99), repeated: otherTopics(1) },
+  },
   'createAccessKey scopes': {
     floodCount: 35_000,
     responseBytesMax: 32 * KIB,

@@ -61,6 +61,19 @@ export class ListTarget {
     return { consumer, ackIds }
   }
 
+  /** Registers one group in `count` topics, and returns its consumer in each. */
+  groupInTopics(count: number): Promise<readonly Leases['consumer'][]> {
+    const register = async (n: number): Promise<Leases['consumer']> => {
+      const topic = await this.#topic(`grouped-${n}`, 1, () => [])
+      const { consumer_id } = await this.#sluice.request('POST', '/consumer/register', {
+        topic,
+        group: 'paced',
+      })
+      return { topic, consumer_id }
+    }
+    return Promise.all(times(count, register))
+  }
+
   close(): Promise<void> {
     return this.#sluice.close()
   }

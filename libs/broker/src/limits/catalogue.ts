@@ -68,6 +68,12 @@ const CLUSTER: readonly Limit[] = [
     meter: { name: 'registrations', kind: 'cluster', read: ({ counts }) => counts.registrations },
   },
   {
+    what: "Token buckets of shared rate limits, in the metadata leader's memory",
+    max: 'One per consumer',
+    removedBy: 'Deleting the consumer, once the number of buckets has doubled',
+    atLimit: 'The limits of groups and registrations apply.',
+  },
+  {
     what: 'Access keys',
     max: ({ config }) => config.clusterLimits.accessKeys,
     setting: CLUSTER_LIMITS.accessKeys.setting,

@@ -5,6 +5,7 @@ import type { RpcConnection } from '@sluice/rpc'
 import { BackupReads } from '../backup/backup-reads.js'
 import { Subscriptions } from '../delivery/subscriptions.js'
 import { RateShares } from '../metadata/rate-shares.js'
+import { SharedRateLimits } from '../metadata/shared-rate-limits.js'
 import { type CallParts, type Handler, type Handlers, reading, replicaOf } from './call-parts.js'
 import { CURSOR_HANDLERS } from './cursor-calls.js'
 import { GROUP_HANDLERS } from './group-calls.js'
@@ -51,12 +52,13 @@ const BY_METHOD = new Map(
 export class BrokerCalls {
   readonly #parts: CallParts
 
-  constructor(parts: Omit<CallParts, 'subscriptions' | 'rateShares' | 'backups'>) {
+  constructor(parts: Omit<CallParts, 'subscriptions' | 'rateShares' | 'sharedRateLimits' | 'backups'>) {
     const subscriptions = new Subscriptions(leaseParts(parts), (raftGroupId) =>
       parts.replicas.get(raftGroupId),
     )
     const backups = new BackupReads(parts.fetches.reader)
-    this.#parts = { ...parts, subscriptions, rateShares: new RateShares(), backups }
+    const sharedRateLimits = new SharedRateLimits((id) => parts.metadata.state.consumer(id) !== undefined)
+    this.#parts = { ...parts, subscriptions, rateShares: new RateShares(), sharedRateLimits, backups }
   }
 
   /** @throws BrokerError */

@@ -19,6 +19,7 @@ import type { Subscriptions } from '../delivery/subscriptions.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { RateShares } from '../metadata/rate-shares.js'
+import type { SharedRateLimits } from '../metadata/shared-rate-limits.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
@@ -38,6 +39,7 @@ export interface CallParts {
   readonly isGone: (raftGroupId: number) => boolean
   readonly activity: ActivityGatherer
   readonly rateShares: RateShares
+  readonly sharedRateLimits: SharedRateLimits
   readonly backups: BackupReads
   readonly copies: DatabaseCopies
   readonly status: () => Promise<BrokerStatus>

@@ -39,6 +39,11 @@ export const METADATA_HANDLERS = handlers({
     checkIsLeader(metadata)
     return rateShares.report(request, clock.monotonic())
   },
+
+  SHARED_PERMITS({ metadata, sharedRateLimits, clock }, request) {
+    checkIsLeader(metadata)
+    return sharedRateLimits.take(request, clock.monotonic())
+  },
 })
 
 /** Serves a process before version 0.5.0, whose retries would stall the broker if it encoded what it cannot send. */

@@ -23,6 +23,7 @@ export function isIdle({ held, isSettling }: Workload): boolean {
 export class Isolation {
   readonly #members: Workload[] = []
   readonly #onTimeout: () => void
+  readonly #isPooled: boolean
   /** The member that fetches next, once the worker has drained. */
   #next: Workload | undefined
   #isNextFetching = false
@@ -32,7 +33,8 @@ export class Isolation {
   #drainMs = FIRST_DRAIN_MS
   #timer: NodeJS.Timeout | undefined
 
-  constructor(onTimeout: () => void) {
+  constructor(onTimeout: () => void, { isPooled = false } = {}) {
+    this.#isPooled = isPooled
     this.#onTimeout = onTimeout
   }
 
@@ -62,11 +64,11 @@ export class Isolation {
   }
 
   /**
-   * Records the start of a fetch that `mayFetch` allowed, and returns whether it may receive a last attempt. With several
-   * topics, an idle worker's long poll may not: another topic could start a handler before the response arrives.
+   * Records the start of a fetch that `mayFetch` allowed, and returns whether it may receive a last attempt. In a
+   * pool, an idle worker's long poll may not: another topic could start a handler before the response arrives.
    */
   beginFetch(member: Workload): boolean {
-    if (this.#next !== member) return this.#members.length === 1 && isIdle(member)
+    if (this.#next !== member) return !this.#isPooled && isIdle(member)
     this.#drainMs = FIRST_DRAIN_MS
     this.#isNextFetching = true
     this.#resumeAfter(FETCH_MS_MAX)

@@ -76,6 +76,7 @@ const CONSUMER = {
 const WORK = {
   ...CONSUMER,
   concurrency: integer(1, Number.POSITIVE_INFINITY),
+  sharedRateLimit: number(0.0001, 1_000_000),
   aheadMax: integerOrDigits(1, MESSAGES_MAX),
   handlerTimeoutMs: integer(1, TIMER_MS_MAX),
   onError: callback,
@@ -142,6 +143,7 @@ export const checkSubscribeOptions = consumerChecker(
   'subscribe()',
   {
     ...CONSUMER,
+    sharedRateLimit: onlyInWork,
     database: onlyInWork,
     follow: mustBe(
       'true, false or a Date',

@@ -114,6 +114,11 @@ export interface WorkOptions extends ConsumerOptions {
   /** The number of handler calls that may run concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /**
+   * The maximum number of messages per second that the group's workers start from all these topics together, including
+   * retries. Unlike `rateLimit`, it keeps priorities and full batches, and every worker has to pass it. Default: no limit.
+   */
+  readonly sharedRateLimit?: number | undefined
+  /**
    * The maximum number of messages to prefetch, 1 to 10,000. A worker prefetches only while its handlers are fast:
    * first one message or batch per handler, and more while they wait for a backlog. By default, that growth ends at 1000.
    */

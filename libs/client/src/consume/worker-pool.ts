@@ -1,6 +1,7 @@
 import type { Consumer } from './consumer.js'
 import type { Batch } from './held-deliveries.js'
 import { Isolation } from './isolation.js'
+import { SharedRateLimit } from './shared-rate-limit.js'
 
 /** The topics of one worker, each with its share of the handlers when all have a backlog, such as `{ urgent: 8, mail: 1 }`. */
 export type WeightedTopics = Readonly<Record<string, number>>
@@ -8,6 +9,11 @@ export type WeightedTopics = Readonly<Record<string, number>>
 export interface Turn {
   readonly consumer: Consumer
   readonly batch: Batch
+}
+
+interface Polled {
+  readonly turn?: Turn
+  readonly waitMs?: number | undefined
 }
 
 interface Member {
@@ -29,11 +35,14 @@ const REFILL_MS_MAX = 1000
 /** How long a message waits for another topic to vacate the worker. That topic may be unavailable. */
 const VACATE_MS_MAX = 5000
 
-/** Shares one pool of handlers among the consumers of several topics, by weight or by strict priority. */
+/** Shares one pool of handlers, and any rate limit, among a worker's topics, by weight or by strict priority. */
 export class WorkerPool {
   readonly #members: Member[] = []
   readonly #concurrency: number
   readonly #isStrict: boolean
+  #limit: SharedRateLimit | undefined
+  /** Whether no batch could start despite a permit, and no consumer has changed since. */
+  #isDry = false
   #wake: (() => void) | undefined
 
   constructor(concurrency: number, isStrict: boolean) {
@@ -42,19 +51,33 @@ export class WorkerPool {
   }
 
   /** Every consumer of the pool must call this when its state changes. */
-  readonly onChange = (): void => this.#wake?.()
-  readonly isolation = new Isolation(this.onChange)
+  readonly onChange = (): void => {
+    this.#isDry = false
+    this.#wake?.()
+  }
+  readonly isolation = new Isolation(this.onChange, { isPooled: true })
 
   add(consumer: Consumer, weight: number): void {
     this.#members.push({ consumer, weight, time: 0 })
+  }
+
+  /** Call it after every consumer has been added. */
+  limitRate(perSecond: number, batchSize: number): void {
+    const consumers = this.#members.map(({ consumer }) => consumer)
+    this.#limit = new SharedRateLimit({ consumers, perSecond, batchSize, onChange: () => this.#wake?.() })
   }
 
   /** Returns the next batch as soon as a handler is free, or undefined once any consumer has ended. */
   async take(): Promise<Turn | undefined> {
     for (;;) {
       for (const { consumer } of this.#members) if (consumer.mustYield) await consumer.yield()
-      if (this.#members.some(({ consumer }) => consumer.hasEnded)) return undefined
-      const { turn, waitMs } = this.#poll()
+      if (this.#members.some(({ consumer }) => consumer.hasEnded)) break
+      const freeCount = this.#members.reduce(
+        (rest, { consumer }) => rest - consumer.runningCount,
+        this.#concurrency,
+      )
+      const { turn, waitMs } =
+        this.#limit === undefined ? this.#poll(freeCount) : this.#pollWithin(this.#limit, freeCount)
       if (turn !== undefined) return turn
       let timer: NodeJS.Timeout | undefined
       await new Promise<void>((resolve) => {
@@ -63,17 +86,37 @@ export class WorkerPool {
       })
       clearTimeout(timer)
     }
+    await this.#limit?.close()
+    return undefined
+  }
+
+  /**
+   * Counts a handler as free only while it has a permit. The topic is therefore chosen after the wait for the permit, and
+   * messages stay in the cluster meanwhile.
+   */
+  #pollWithin(limit: SharedRateLimit, freeCount: number): Polled {
+    if (limit.batchCount > 0) {
+      const polled = this.#poll(limit.batchCount)
+      if (polled.turn !== undefined) limit.startBatch(polled.turn.batch.length)
+      if (polled.turn !== undefined || polled.waitMs !== undefined) return polled
+      this.#isDry = true
+    }
+    const hasWork = !this.#isDry && this.#members.some(({ consumer }) => consumer.hasBacklog)
+    limit.request(hasWork ? freeCount : 0)
+    for (const { consumer } of this.#members)
+      if (freeCount === 0 || limit.isThrottled) consumer.refill(0, false)
+      else if (!hasWork) consumer.offerSpare(freeCount)
+    return {}
   }
 
   /**
    * Starts a batch of the topic whose turn it is. Until one can start, divides the free handlers among the topics, so that
    * together they fetch no more than the pool can start.
    */
-  #poll(): { readonly turn?: Turn; readonly waitMs?: number | undefined } {
+  #poll(freeCount: number): Polled {
     const members = this.#members.sort(
       (a, b) => (this.#isStrict ? 0 : a.time - b.time) || b.weight - a.weight,
     )
-    const freeCount = members.reduce((rest, { consumer }) => rest - consumer.runningCount, this.#concurrency)
     const totalWeight = members.reduce(
       (sum, { consumer, weight }) => sum + (consumer.hasBacklog ? weight : 0),
       0,

@@ -195,13 +195,16 @@ async function open(
   const concurrency = Math.min(options.concurrency ?? 1, inbox?.transactionsMax ?? Infinity)
   const aheadMax = Math.min(concurrency * batchSize, options.aheadMax ?? MESSAGES_MAX)
   const grownMax = options.aheadMax ?? GROWN_MAX
-  const pool = weights.size > 1 ? new WorkerPool(concurrency, options.strict === true) : undefined
+  const perSecond = options.sharedRateLimit ?? undefined
+  const isLimited = perSecond !== undefined
+  const pool =
+    weights.size > 1 || isLimited ? new WorkerPool(concurrency, options.strict === true) : undefined
   const capacity = {
     concurrency,
     batchSize,
     aheadMax,
     grownMax,
-    prefetch: options.prefetch === false ? 'off' : 'paced',
+    prefetch: options.prefetch === false || isLimited ? 'off' : 'paced',
     followsUntil: Number.POSITIVE_INFINITY,
     isPooled: pool !== undefined,
   } as const
@@ -223,6 +226,7 @@ async function open(
   )
   for (const result of results) if (result.status === 'rejected') throw result.reason
   if (opened.length < weights.size) return () => Promise.resolve(undefined)
+  if (isLimited) pool!.limitRate(perSecond, batchSize)
   if (pool !== undefined) return () => pool.take()
   const consumer = opened[0]!
   return () => consumer.take().then((batch) => batch && { consumer, batch })

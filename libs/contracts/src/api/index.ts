@@ -33,6 +33,7 @@ import { getSettings } from './get-settings.js'
 import { getTopic } from './get-topic.js'
 import { lag } from './lag.js'
 import { leave } from './leave.js'
+import { takePermits } from './take-permits.js'
 import { listAccessKeys } from './list-access-keys.js'
 import { listAuditEvents } from './list-audit-events.js'
 import { listBrokers } from './list-brokers.js'
@@ -118,6 +119,7 @@ export const API = {
   seekKafkaGroup,
   deleteKafkaGroup,
   leave,
+  takePermits,
   redrive,
   discard,
   listBrokers,

@@ -17,7 +17,7 @@ const membersResponse = json.object({
 })
 export type MembersResponse = json.Of<typeof membersResponse>
 
-const permits = json.object({ granted: json.number, retryAfterMs: json.figure })
+export const permits = json.object({ granted: json.number, retryAfterMs: json.figure })
 export type Permits = json.Of<typeof permits>
 
 export const KAFKA_GROUP = {

@@ -2,6 +2,7 @@ import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import type { Decoded } from '../calls/field.js'
 import * as json from '../calls/json-shape.js'
 import { chunkWith, SNAPSHOT_META } from './copies.js'
+import { permits } from './groups.js'
 
 const chunkCall = json.object({
   /** The snapshot to continue reading. If the broker does not have it, the response begins another one. */
@@ -35,6 +36,16 @@ const rateSharesCall = json.object({
   demands: json.array(json.pair(json.string, json.figure)),
 })
 export type RateSharesCall = json.Of<typeof rateSharesCall>
+
+const sharedPermitsCall = json.object({
+  consumerIds: json.array(json.natural),
+  perSecond: json.number,
+  count: json.natural,
+  batchSize: json.positive,
+  /** The number of permits to return first. */
+  unused: json.natural,
+})
+export type SharedPermitsCall = json.Of<typeof sharedPermitsCall>
 
 /** Commands and snapshots are opaque here, because this package cannot import `@sluice/metadata`, which parses them. */
 export const METADATA_RPCS = {
@@ -89,4 +100,5 @@ export const METADATA_RPCS = {
     request: rateSharesCall,
     response: json.array(json.figure),
   }),
+  SHARED_PERMITS: brokerRpc({ method: 213, retry: 'query', request: sharedPermitsCall, response: permits }),
 }

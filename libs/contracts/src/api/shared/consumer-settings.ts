@@ -30,7 +30,7 @@ export const RETRY_DELAY = integer({ min: 0, max: 24 * HOUR_MS })
 
 const RATE_MIN = 0.0001
 const RATE_MAX = 1_000_000
-const RATE: ValueType<number> = {
+export const RATE: ValueType<number> = {
   schema: {
     anyOf: [
       { type: 'number', minimum: 0, maximum: RATE_MAX },

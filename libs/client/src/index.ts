@@ -2,7 +2,14 @@ export { Sluice } from './sluice.js'
 export type { SluiceOptions } from './sluice-options.js'
 export { type ErrorCode, SluiceError } from './sluice-error.js'
 export { UnrecoverableError } from './consume/failure.js'
-export type { ExtendOptions, Message, MessageHeader, NackOptions, ReleaseOptions } from './consume/message.js'
+export type {
+  AckOptions,
+  ExtendOptions,
+  Message,
+  MessageHeader,
+  NackOptions,
+  ReleaseOptions,
+} from './consume/message.js'
 export type {
   BatchOptions,
   CloseOptions,
@@ -22,6 +29,10 @@ export type {
 export type { WeightedTopics } from './consume/worker-pool.js'
 export type { Outbox, OutboxOptions } from './database/outbox.js'
 export { DATABASE_SCHEMA } from './database/schema.js'
+export type { Job, JobListOptions, JobOptions } from './jobs/job.js'
+export type { JobKey, JobReceipt, JobReference } from './jobs/job-reference.js'
+export { JobError, type JobErrorCode, type JobState, type JobStatus } from './jobs/job-status.js'
+export type { ResultOptions } from './jobs/result-wait.js'
 export type { Delayed, OutgoingMessage, Published } from './publish/outgoing-message.js'
 export type {
   DelayOptions,
@@ -34,6 +45,12 @@ export type { Schedule, ScheduleOptions, ScheduleRun } from './publish/schedules
 export type { BrokerDescription, PartitionOffsets, TopicDescription } from './requests/cluster-info.js'
 export type { StandardSchema } from './standard-schema.js'
 export type { Messages } from './publish/publish-all.js'
-export type { Topic, TypedMessage, TypedSubscribeOptions, TypedTopicOptions } from './topic.js'
+export type {
+  ResultSchemaOptions,
+  Topic,
+  TypedMessage,
+  TypedSubscribeOptions,
+  TypedTopicOptions,
+} from './topic.js'
 export type { TopicChange, TopicOptions } from './topic-options.js'
 export type { KeyBacklog, KeyBacklogOptions, KeyBacklogs } from './requests/key-backlogs.js'

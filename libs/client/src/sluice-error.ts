@@ -103,6 +103,18 @@ type ClientErrorCode =
   | 'SOURCE_AHEAD'
   /** The outbox still has messages at the timeout of `drained()`, or the cluster has rejected some. */
   | 'NOT_DRAINED'
+  /** The job was dead-lettered. */
+  | 'JOB_FAILED'
+  /** The job was cancelled. */
+  | 'JOB_CANCELLED'
+  /** There is no such job, or its outcome is no longer stored. */
+  | 'JOB_UNKNOWN'
+  /** The job has not finished within the timeout of `job.result()`. */
+  | 'JOB_TIMEOUT'
+  /** A job completed, but its result is too large, is not JSON, or does not match the result schema. */
+  | 'INVALID_RESULT'
+  /** A progress value is too large, or is not JSON. */
+  | 'INVALID_PROGRESS'
   /** `close()` has already been called. */
   | 'CLOSED'
   /** A value cannot be published or decoded, or does not match the schema of its topic. */

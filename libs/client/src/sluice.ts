@@ -37,6 +37,10 @@ import type { Outbox, OutboxOptions } from './database/outbox.js'
 import { OutboxWriter } from './database/outbox-publish.js'
 import { OutboxRelay } from './database/outbox-relay.js'
 import { guardMethods } from './database/transaction-guard.js'
+import type { Job, JobListOptions, JobOptions } from './jobs/job.js'
+import { JobClient } from './jobs/job-client.js'
+import type { JobReference } from './jobs/job-reference.js'
+import type { JobStatus } from './jobs/job-status.js'
 import { EditQueue } from './publish/edit-queue.js'
 import {
   type Delayed,
@@ -79,8 +83,14 @@ import type { StandardSchema } from './standard-schema.js'
 import { topicFieldsOf, type TopicChange, type TopicOptions } from './topic-options.js'
 import type { OptionNames } from './unknown-options.js'
 import { schemaCodec, withTombstones } from './topic-codec.js'
-import { checkTypedTopicOptions, type Topic, typedTopic, type TypedTopicOptions } from './topic.js'
 import { type KeyBacklogOptions, type KeyBacklogs, listKeyBacklogs } from './requests/key-backlogs.js'
+import {
+  checkTypedTopicOptions,
+  type ResultSchemaOptions,
+  type Topic,
+  typedTopic,
+  type TypedTopicOptions,
+} from './topic.js'
 
 const TIMEOUT_MS = 60_000
 const BATCH_MESSAGES_MAX = 1000
@@ -104,6 +114,7 @@ export class Sluice {
   readonly #edits: EditQueue
   readonly #producers = new Map<string, TopicProducer>()
   readonly #consumers: OpenConsumers
+  readonly #jobs: JobClient
   readonly #relays = new Set<OutboxRelay>()
 
   static {
@@ -117,6 +128,8 @@ export class Sluice {
       subscribe: { throws: true },
       work: { data: 0, pool: 'database', throws: true },
       workBatch: { data: 0, pool: 'database', throws: true },
+      job: { data: 0, throws: true },
+      jobs: { throws: true },
       topic: { data: 1, throws: true },
     })
   }
@@ -133,6 +146,7 @@ export class Sluice {
     const fixedKey = typeof key === 'function' ? undefined : key
     this.#requests = new ClusterRequests(parseAddresses(addresses, fixedKey), this.#options)
     this.#queueBytes = new QueueBytes(queueBytesMax)
+    this.#jobs = new JobClient(this.#requests, timeoutMs)
     this.#edits = new EditQueue(timeoutMs)
     this.#consumers = new OpenConsumers(this.#requests, timeoutMs)
   }
@@ -329,20 +343,46 @@ export class Sluice {
   }
 
   /**
+   * Returns a handle for a job's status, result and cancellation. It does not contact the cluster.
+   * @throws SluiceError INVALID_REQUEST for a malformed id
+   */
+  job<Result = unknown>(reference: JobReference, options: JobOptions = {}): Job<Result> {
+    return this.#jobs.job(reference, options) as Job<Result>
+  }
+
+  /** Returns an async iterator over a group's active, retrying or failed jobs, ordered by partition and offset. */
+  jobs(topic: string, options: JobListOptions): AsyncGenerator<JobStatus, void, undefined> {
+    return this.#jobs.list(topic, options)
+  }
+
+  /** Returns a typed view of a topic whose workers store results that match a second schema. */
+  topic<Input, Output, Returned, Result>(
+    name: string,
+    schema: StandardSchema<Input, Output>,
+    options: ResultSchemaOptions<Returned, Result> & { readonly tombstones?: false },
+  ): Topic<Input, Output, Returned, Result>
+  /**
    * Returns a typed view of a topic whose values match a schema or, with `tombstones: true`, are `null` for a deleted key.
    * @throws TypeError for an invalid option
    */
-  topic<Input, Output = Input>(
+  topic<Input, Output = Input, Returned = unknown, Result = Returned>(
     name: string,
     schema: StandardSchema<Input, Output>,
-    options: TypedTopicOptions,
-  ): Topic<Input | null, Output | null>
+    options: TypedTopicOptions & Partial<ResultSchemaOptions<Returned, Result>>,
+  ): Topic<Input | null, Output | null, Returned, Result>
   /** Returns a typed view of a topic, which validates values against a schema when they are published and consumed. */
   topic<Input, Output = Input>(name: string, schema: StandardSchema<Input, Output>): Topic<Input, Output>
-  topic(name: string, schema: StandardSchema, options: Partial<TypedTopicOptions> = {}): Topic<unknown> {
+  topic(
+    name: string,
+    schema: StandardSchema,
+    options: Partial<TypedTopicOptions & ResultSchemaOptions> = {},
+  ): Topic<unknown> {
     checkTypedTopicOptions(options)
     const codec = schemaCodec(name, schema)
-    return typedTopic(this, name, options.tombstones === true ? withTombstones(name, codec) : codec)
+    return typedTopic(this, name, options.tombstones === true ? withTombstones(name, codec) : codec, {
+      jobs: this.#jobs,
+      result: options.result ?? undefined,
+    })
   }
 
   /**
@@ -429,6 +469,7 @@ export class Sluice {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     await this.#consumers.close(closeTimeoutOf(options))
+    this.#jobs.close(closed())
     await Promise.all(Array.from(this.#relays, (relay) => relay.stop()))
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.close()))
     await this.#edits.flush()

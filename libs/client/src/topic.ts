@@ -1,5 +1,6 @@
 import { type Result, resultsOf } from './consume/batch-results.js'
-import type { Message } from './consume/message.js'
+import { RESULT_SCHEMA } from './consume/job-values.js'
+import type { AckOptions, Message } from './consume/message.js'
 import type { BatchOptions, InboxOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
 import {
   type BatchHandler,
@@ -11,6 +12,9 @@ import {
   type WorkArguments,
 } from './consume/worker.js'
 import { guardMethods } from './database/transaction-guard.js'
+import type { Job, JobOptions } from './jobs/job.js'
+import type { JobClient } from './jobs/job-client.js'
+import type { JobKey, JobReceipt } from './jobs/job-reference.js'
 import type { Delayed, OutgoingMessage, Published, PublishResult } from './publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from './publish/publish-all.js'
 import type {
@@ -22,13 +26,16 @@ import type {
 } from './publish/publish-options.js'
 import type { Schedule, ScheduleOptions } from './publish/schedules.js'
 import { invalidMessage } from './sluice-error.js'
+import type { StandardSchema } from './standard-schema.js'
 import type { TopicCodec } from './topic-codec.js'
-import { checker, oneOf } from './value-checks.js'
+import { checker, mustBe, oneOf } from './value-checks.js'
 
 /** A message whose value has been validated against the schema of its topic. */
-export interface TypedMessage<Value> extends Message {
+export interface TypedMessage<Value, Returned = unknown> extends Message {
   /** The message's value, parsed as JSON and then validated and transformed by the topic's schema. */
   readonly value: Value
+  /** Acknowledges the message, optionally with a result that matches the topic's result schema. */
+  ack(options?: AckOptions<Returned>): void
 }
 
 /** The options of `sluice.topic()`. */
@@ -40,7 +47,26 @@ export interface TypedTopicOptions {
   readonly tombstones: boolean
 }
 
-export const checkTypedTopicOptions = checker('topic()', { tombstones: oneOf(true, false) }, {})
+/** The option of `sluice.topic()` for typed job results. */
+export interface ResultSchemaOptions<Returned = unknown, JobResult = Returned> {
+  /** The schema of what handlers return. Results are validated before they are stored, and again when they are read. */
+  readonly result: StandardSchema<Returned, JobResult>
+}
+
+/** A handler that has nacked or released its message returns `undefined`. */
+type Eventual<Value> = Value | undefined | PromiseLike<Value | undefined>
+type EventualBatch<Value> = unknown extends Value
+  ? unknown
+  : Eventual<readonly Eventual<Value | Error | PromiseSettledResult<Value>>[]>
+
+export const checkTypedTopicOptions = checker(
+  'topic()',
+  {
+    tombstones: oneOf(true, false),
+    result: mustBe('a Standard Schema', (value) => '~standard' in Object(value)),
+  },
+  {},
+)
 
 /** The options of `subscribe()` on a typed topic. */
 export interface TypedSubscribeOptions extends SubscribeOptions {
@@ -52,7 +78,7 @@ export interface TypedSubscribeOptions extends SubscribeOptions {
 }
 
 /** A topic whose values are JSON that matches a schema. `sluice.topic()` returns it. */
-export interface Topic<Input, Output = Input> {
+export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Returned> {
   /** The name of the topic. */
   readonly name: string
   /** Validates a value, and publishes it as JSON. */
@@ -67,28 +93,37 @@ export interface Topic<Input, Output = Input> {
   /** Cancels the delayed message that was published with this `scheduleId`. */
   cancel(scheduleId: string, options: InTransaction): Promise<void>
   cancel(scheduleId: string): Promise<boolean>
+  /** Returns a handle for one of the topic's jobs, whose result is validated against the `result` schema. */
+  job(reference: JobReceipt | JobKey, options?: JobOptions): Job<JobResult>
   /**
    * Returns an async iterator over the topic's messages. Each has a `value`, which is the output of the topic's schema.
    */
-  subscribe(options?: TypedSubscribeOptions): AsyncGenerator<TypedMessage<Output>, void, undefined>
+  subscribe(options?: TypedSubscribeOptions): AsyncGenerator<TypedMessage<Output, Returned>, void, undefined>
   /**
    * Starts a worker that calls a handler for every message. A message that does not match the topic's schema fails as
    * if its handler had thrown.
    */
   work<Transaction = SqlTransaction>(
     options: InboxOptions,
-    handler: InboxHandler<Transaction, TypedMessage<Output>>,
+    handler: InboxHandler<Transaction, TypedMessage<Output, Returned>, Eventual<Returned>>,
   ): Promise<void>
-  work(...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output>>>): Promise<void>
+  work(
+    ...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output, Returned>, Eventual<Returned>>>
+  ): Promise<void>
   /**
    * Starts a worker that calls a handler with batches of messages. A message that does not match the topic's schema
    * fails, and is left out of the batch.
    */
   workBatch<Transaction = SqlTransaction>(
     options: BatchOptions & InboxOptions,
-    handler: InboxBatchHandler<Transaction, TypedMessage<Output>>,
+    handler: InboxBatchHandler<Transaction, TypedMessage<Output, Returned>, EventualBatch<Returned>>,
   ): Promise<void>
-  workBatch(...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output>>>): Promise<void>
+  workBatch(
+    ...given: WorkArguments<
+      BatchOptions,
+      BatchHandler<TypedMessage<Output, Returned>, EventualBatch<Returned>>
+    >
+  ): Promise<void>
 }
 
 export interface TopicCalls {
@@ -107,7 +142,14 @@ export function typedTopic<Input, Output>(
   calls: TopicCalls,
   name: string,
   { encode, decode }: TopicCodec<Input, Output>,
+  { jobs, result }: { readonly jobs: JobClient; readonly result: StandardSchema | undefined },
 ): Topic<Input, Output> {
+  const withSchema = <Options extends object>(options: Options): Options => ({
+    ...options,
+    [RESULT_SCHEMA]: result,
+  })
+  const withResults = <Options extends WorkOptions>(options: Options): Options =>
+    result === undefined ? options : withSchema({ ...options, results: options.results ?? true })
   const topic: Topic<Input, Output> = {
     name,
     // Nothing is awaited before the publish, so that a later call cannot overtake this one.
@@ -117,17 +159,18 @@ export function typedTopic<Input, Output>(
     publishAll: (messages, options) => calls.publishAll(name, encodeAll(messages, encode), options),
     cancel: ((scheduleId: string, options?: InTransaction) =>
       calls.cancel(name, scheduleId, options)) as Topic<Input>['cancel'],
+    job: (reference, options = {}) => jobs.job(reference, options, { name, result }),
     subscribe: ({ onInvalid, ...options } = {}) =>
-      typedMessages(calls.subscribe(name, options), decode, onInvalid),
+      typedMessages(calls.subscribe(name, withSchema(options)), decode, onInvalid),
     work: (...given: WorkArguments<WorkOptions, InboxHandler<never, TypedMessage<Output>>>) => {
       const [options, handler] = optionsAndHandler(given)
-      return calls.work(name, options, (message, ...transaction) =>
+      return calls.work(name, withResults(options), (message, ...transaction) =>
         handler(typed(message, decode), ...(transaction as unknown as [never])),
       )
     },
     workBatch: (...given: WorkArguments<BatchOptions, InboxBatchHandler<never, TypedMessage<Output>>>) => {
       const [options, handler] = optionsAndHandler(given)
-      return calls.workBatch(name, options, (messages, ...transaction) =>
+      return calls.workBatch(name, withResults(options), (messages, ...transaction) =>
         typedResults(messages, decode, (fitting) => handler(fitting, ...(transaction as unknown as [never]))),
       )
     },
@@ -137,6 +180,7 @@ export function typedTopic<Input, Output>(
     publishAll: { data: 0, joins: 1 },
     cancel: { joins: 1 },
     schedule: { data: 2 },
+    job: { data: 0, throws: true },
     subscribe: { throws: true },
     work: { pool: 'database', throws: true },
     workBatch: { pool: 'database', throws: true },

@@ -10,6 +10,14 @@ export function mustBe(expected: string, isValid: (value: unknown) => boolean, F
   }
 }
 
+/** The longest delay that `setTimeout` supports. */
+export const TIMER_MS_MAX = 2 ** 31 - 1
+
+export const abortSignal = mustBe(
+  'an AbortSignal',
+  (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean',
+)
+
 export function number(min: number, max: number): Check {
   return inRange('a number', () => true, min, max)
 }

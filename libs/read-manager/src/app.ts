@@ -19,6 +19,8 @@ import { ServedPartitions } from './consume/served-partitions.js'
 import { SuspectPartitions } from './consume/suspect-partitions.js'
 import { ConsumerGroups } from './consumer-groups.js'
 import { ConsumerOffsets } from './consumer-offsets.js'
+import { JobPolls } from './jobs/job-polls.js'
+import { addJobRoutes } from './jobs/job-routes.js'
 import { KafkaGroupChanges } from './kafka-group-changes.js'
 import { KafkaGroups } from './kafka-groups.js'
 import { KafkaNamesakes } from './kafka-namesakes.js'
@@ -123,6 +125,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     clock,
     timeoutMs,
   })
+  const polls = new JobPolls(partitions, timeoutMs)
+  closers.add('job polls', () => polls.close())
   const reads = new SharedReads({ partitions, timeoutMs, clock })
   const streams = new MessageStreams({
     directory,
@@ -200,6 +204,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
           )
         },
       })
+      addJobRoutes(app, { cluster, clock, directory, longPoll, polls, timeoutMs })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     },
   }

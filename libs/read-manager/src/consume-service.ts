@@ -96,6 +96,7 @@ export class ConsumeService {
         hasOthers,
         defersLast,
         sharesLast: hasFeature(featureLevel, 'sharedLastAttempts') ? request.sharesLast : undefined,
+        worker: hasFeature(featureLevel, 'jobs') ? request.worker : undefined,
         member,
         requestId,
         isRetry,

@@ -37,6 +37,7 @@ export function relayedConsume(
             topic: request.topic,
             topicField: request.topicField,
             member: request.member,
+            worker: request.worker,
             hasOthers: request.hasOthers,
             defersLast: request.defersLast,
             sharesLast: request.sharesLast,

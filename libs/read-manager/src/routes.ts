@@ -13,6 +13,7 @@ import { BrokerError } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
+import { checkScope } from './check-scope.js'
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 import { type ConsumerGroups, groupNotFound } from './consumer-groups.js'
@@ -148,13 +149,6 @@ function checkDeadLetterTopic(
 ): void {
   if (deadLetterTopic !== undefined && deadLetterTopic !== `${topic}.dead`)
     checkScope('publish', deadLetterTopic, caller)
-}
-
-/** @throws BrokerError FORBIDDEN */
-function checkScope(verb: 'publish' | 'consume', topic: string, caller: Caller | undefined): void {
-  if (caller?.grants.allow(`${verb}:{topic}`, [topic]) !== false) return
-  const message = `${caller.name} does not allow this request, which needs the scope ${verb}:${topic}`
-  throw new BrokerError('FORBIDDEN', message, { outcome: 'no' })
 }
 
 function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts): void {

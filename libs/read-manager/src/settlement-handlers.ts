@@ -1,4 +1,4 @@
-import type { API, ResponseOf } from '@sluice/contracts'
+import { ackIdOf, type API, type ResponseOf, type SettleMessagesRequest } from '@sluice/contracts'
 import type { ConsumerOffsets } from './consumer-offsets.js'
 import type { MessageSettlement } from './leases/message-settlement.js'
 
@@ -22,7 +22,11 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
       if ('messages' in request) {
         await settlement.ack(request)
         const acknowledged = request.messages.length
-        return { acknowledged, message: `${acknowledged} messages were acknowledged` }
+        return {
+          acknowledged,
+          message: `${acknowledged} messages were acknowledged`,
+          ...resultErrorsOf(request),
+        }
       }
       const acknowledged = await offsets.acknowledge(request)
       const message = `Consumer ID ${request.consumerId} acknowledged ${acknowledged.partition} up to ${request.offset}`
@@ -44,4 +48,13 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
       return { extended, message: `${extended} leases were extended` }
     },
   }
+}
+
+function resultErrorsOf({
+  results,
+}: SettleMessagesRequest): { result_errors: Record<string, string> } | undefined {
+  let errors: Record<string, string> | undefined
+  for (const [message, { isError, text }] of results ?? [])
+    if (isError) (errors ??= {})[ackIdOf(message)] = text
+  return errors && { result_errors: errors }
 }

@@ -2,7 +2,8 @@ import { isError } from './failure.js'
 
 export type Result = PromiseSettledResult<unknown>
 
-const SUCCESS: Result = { status: 'fulfilled', value: undefined }
+/** The value of each message if a batch handler's return value cannot be matched to its messages. */
+export const UNMATCHED = Symbol('unmatched')
 
 /**
  * Calls a batch handler and returns one result for each message; it never throws. The handler reports per message by returning
@@ -16,18 +17,29 @@ export async function resultsOf<Item>(
     // A copy, so that a handler that sorts or empties its array cannot confuse the results.
     const given = [...messages]
     const returned = await handler(given)
-    if (!Array.isArray(returned) || !returned.some(isReport)) return messages.map(() => SUCCESS)
+    const isReordered = (): boolean =>
+      given.length === messages.length && given.some((message, i) => message !== messages[i])
+    if (!Array.isArray(returned) || !returned.some(isReport)) {
+      if (Array.isArray(returned) && returned.length === messages.length && !isReordered())
+        return Array.from(returned, success)
+      const shared = success(returned === undefined ? undefined : UNMATCHED)
+      return messages.map(() => shared)
+    }
     const results = await Promise.all(Array.from(returned, resultOf))
     if (results.length !== messages.length)
       throw new TypeError(
         `A batch handler returned ${results.length} results for ${messages.length} messages.`,
       )
-    if (given.length === messages.length && given.some((message, i) => message !== messages[i]))
+    if (isReordered())
       throw new TypeError('A batch handler that returns results must not reorder its array. Sort a copy.')
     return results
   } catch (reason) {
     return messages.map(() => ({ status: 'rejected', reason }))
   }
+}
+
+function success(value: unknown): Result {
+  return { status: 'fulfilled', value }
 }
 
 function isReport(entry: unknown): boolean {
@@ -51,7 +63,7 @@ async function resultOf(entry: unknown): Promise<Result> {
   try {
     const value: unknown = await entry
     if (isError(value)) return { status: 'rejected', reason: value }
-    return isSettled(value) ? value : SUCCESS
+    return isSettled(value) ? value : success(value)
   } catch (reason) {
     return { status: 'rejected', reason }
   }

@@ -9,6 +9,7 @@ import { type Capacity, FetchPolicy } from './fetch-policy.js'
 import type { Fetched, Skipped } from './fetcher.js'
 import { type Batch, HeldDeliveries } from './held-deliveries.js'
 import { Isolation, type Workload } from './isolation.js'
+import { type JobReportOptions, JobReports } from './job-reports.js'
 import { finalLeaseExpired, leaseExpired, Leases } from './leases.js'
 import type { NackOptions } from './message.js'
 import type { ConsumerOptions } from './options.js'
@@ -20,6 +21,7 @@ import { TimeSlice } from './time-slice.js'
 
 export interface ConsumerParts {
   readonly capacity: Capacity
+  readonly jobOptions: JobReportOptions
   readonly onSkipped: ConsumerOptions['onSkipped']
   /** Called when the cluster may redeliver messages that user code has finished with. */
   readonly onLost: ((error: SluiceError) => void) | undefined
@@ -37,6 +39,7 @@ export class Consumer implements DeliveryOwner {
   readonly topic: string
   readonly closed: Promise<void>
   readonly registration: Registration
+  readonly jobs: JobReports
   readonly #parts: ConsumerParts
   readonly #fetches: FetchLoop
   readonly #policy: FetchPolicy
@@ -81,15 +84,24 @@ export class Consumer implements DeliveryOwner {
     this.#isolation = pool?.isolation ?? new Isolation(() => this.#wake())
     this.#isolation.add(this.#workload)
     this.#fetches = this.#createFetchLoop()
+    const jobs = new JobReports({
+      registration,
+      signal,
+      options: parts.jobOptions,
+      report: (callback) => this.report(callback),
+    })
+    this.jobs = jobs
     this.#leases =
       registration.leases &&
       new Leases({
+        jobs,
         registration,
         signal,
         leaseMs: registration.leases.leaseMs,
         onExpired: (deliveries) => this.#expire(deliveries),
       })
     const settling: SettlementsParts = {
+      jobs,
       registration,
       signal,
       onLost: (error) => this.report(() => parts.onLost?.(error)),
@@ -206,7 +218,7 @@ export class Consumer implements DeliveryOwner {
     if (delivery.state === 'lost') {
       delivery.state = 'nacked'
       this.report(() => this.#parts.onLost?.(isFatal ? finalLeaseExpired(delivery) : leaseExpired(delivery)))
-    } else if (delivery.followsFailure) this.release(delivery)
+    } else if (delivery.followsFailure || mayHaveStopped(delivery)) this.release(delivery)
     else if (this.#settle(delivery, 'acked')) {
       this.#settlements.ack(delivery)
       // The cluster confirms the ack of a finished message, even if it finished as a dead letter.
@@ -233,7 +245,11 @@ export class Consumer implements DeliveryOwner {
 
   async extend(delivery: Delivery, leaseMs: number | undefined): Promise<void> {
     await this.#leases?.extend(delivery, leaseMs)
-    if (delivery.isWatched) delivery.signal.throwIfAborted()
+    if (delivery.isWatched || delivery.cancellation !== undefined) delivery.signal.throwIfAborted()
+  }
+
+  progress(delivery: Delivery, value: unknown): void {
+    this.#leases?.progress(delivery, value)
   }
 
   /** Runs a callback of the user. If it throws, the consumer stops and fails with that error. */
@@ -457,6 +473,11 @@ export class Consumer implements DeliveryOwner {
     this.#parts.pool?.onChange()
     if (this.#waiters.length > 0) for (const resolve of this.#waiters.splice(0)) resolve()
   }
+}
+
+/** A handler that has seen its job's cancellation may have returned early. An inbox's ack follows a commit, so it stands. */
+function mayHaveStopped(delivery: Delivery): boolean {
+  return delivery.cancellation !== undefined && delivery.isWatched && !delivery.isAckDeferred
 }
 
 function printSkipped(partition: string, count: number): void {

@@ -1,3 +1,4 @@
+import type { JobValue } from './job-values.js'
 import type { NackOptions } from './message.js'
 import { type MessageDelivery, type MessageFields, ReceivedMessage } from './received-message.js'
 
@@ -14,6 +15,8 @@ type DeliveryState = 'prefetched' | 'running' | 'acked' | 'nacked' | 'released' 
 
 export interface DeliveryOwner {
   readonly topic: string
+  readonly jobs: { setResult(delivery: Delivery, value: unknown): void }
+  progress(delivery: Delivery, value: unknown): void
   ack(delivery: Delivery): void
   nack(delivery: Delivery, options: NackOptions): void
   release(delivery: Delivery, delayMs: number): void
@@ -42,6 +45,10 @@ export class Delivery implements MessageDelivery {
   isAckDeferred = false
   /** An earlier message of the same batch and partition failed, so this message must be redelivered after it. */
   followsFailure = false
+  /** Stored with the ack. */
+  result: JobValue | undefined
+  /** Set once the job is known to be cancelled. The delivery keeps running until user code stops. */
+  cancellation: Error | undefined
   readonly #owner: DeliveryOwner
   /** Created on first use, because most handlers never read `message.signal`. */
   #controller: AbortController | undefined
@@ -59,12 +66,21 @@ export class Delivery implements MessageDelivery {
   }
 
   get signal(): AbortSignal {
+    if (this.cancellation !== undefined) this.abort(this.cancellation)
     return (this.#controller ??= new AbortController()).signal
   }
 
   /** Whether user code has accessed `message.signal`, and so may notice when it aborts. */
   get isWatched(): boolean {
     return this.#controller !== undefined
+  }
+
+  setResult(value: unknown): void {
+    this.#owner.jobs.setResult(this, value)
+  }
+
+  progress(value: unknown): void {
+    this.#owner.progress(this, value)
   }
 
   ack(): void {
@@ -81,6 +97,12 @@ export class Delivery implements MessageDelivery {
 
   extend(leaseMs: number | undefined): Promise<void> {
     return this.#owner.extend(this, leaseMs)
+  }
+
+  /** Unlike `abort`, it leaves `isWatched` unchanged. */
+  cancel(reason: Error): void {
+    this.cancellation = reason
+    this.#controller?.abort(reason)
   }
 
   abort(reason: Error): void {

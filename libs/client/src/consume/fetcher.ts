@@ -37,7 +37,7 @@ export interface Fetched {
 const RETRY_MS = 300_000
 /** A fetch that ends this long after its deadline, which is longer than any attempt, was in a suspended process. */
 const SUSPENDED_MS = 120_000
-/** How long `share_last_attempts` is omitted after a read manager older than 0.5.0 rejected it. */
+/** How long `share_last_attempts` and `worker` are omitted after a read manager older than 0.5.0 rejected the first. */
 const UNSHARED_MS = 60_000
 const NOTHING: Fetched = { messages: [] }
 
@@ -193,8 +193,9 @@ export class Fetcher {
     if (this.#registration.leases?.isLegacy !== false || performance.now() < this.#unsharedUntil)
       return this.#consume(fields, holding, options)
     try {
-      // It is not one of the newer fields, which are dropped together: 0.4.0 rejects it, but needs `holding`.
-      return await this.#consume({ share_last_attempts: true, ...fields }, holding, options)
+      // These are not among the newer fields, which are dropped together: 0.4.0 rejects them, but needs `holding`.
+      const worker = this.#registration.workerName
+      return await this.#consume({ share_last_attempts: true, worker, ...fields }, holding, options)
     } catch (error) {
       if (!(error instanceof SluiceError) || error.response['field'] !== 'share_last_attempts') throw error
       this.#unsharedUntil = performance.now() + UNSHARED_MS

@@ -1,10 +1,13 @@
 import { isCode, SluiceError } from '../sluice-error.js'
 import type { Delivery } from './delivery.js'
+import type { JobReports } from './job-reports.js'
+import type { JobValue } from './job-values.js'
 import { MESSAGES_MAX } from './options.js'
 import type { Registration } from './registration.js'
 
 export interface LeasesParts {
   readonly registration: Registration
+  readonly jobs: JobReports
   readonly leaseMs: number
   readonly signal: AbortSignal
   /** Called with deliveries whose leases have expired, or may have. */
@@ -17,11 +20,17 @@ const CHECKS_PER_LEASE = 10
  * same length of time.
  */
 const EXTEND_AFTER = 0.25
+const PROGRESS_INTERVAL_MS = 1000
+/** A job that finishes sooner sends no progress. */
+const PROGRESS_DELAY_MS = 20
 
 /** Extends the leases of prefetched and running messages, with one timer for all of them. */
 export class Leases {
   readonly #parts: LeasesParts
   readonly #held = new Set<Delivery>()
+  /** The newest unsent progress. */
+  readonly #progress = new Map<Delivery, JobValue>()
+  #progressTimer: NodeJS.Timeout | undefined
   #leaseMs: number
   #timer: NodeJS.Timeout
   /** The partition and offset of the previous response's first message, if its lease had expired on arrival. */
@@ -72,9 +81,21 @@ export class Leases {
 
   delete(delivery: Delivery): void {
     this.#held.delete(delivery)
+    if (this.#progress.size > 0) this.#progress.delete(delivery)
+  }
+
+  progress(delivery: Delivery, value: unknown): void {
+    const progress = this.#held.has(delivery) ? this.#parts.jobs.progressOf(delivery, value) : undefined
+    if (progress !== undefined) this.#queueProgress(delivery, progress)
+  }
+
+  #queueProgress(delivery: Delivery, progress: JobValue): void {
+    this.#progress.set(delivery, progress)
+    this.#progressTimer ??= setTimeout(() => this.#sendProgress(), PROGRESS_DELAY_MS).unref()
   }
 
   close(): void {
+    clearTimeout(this.#progressTimer)
     clearInterval(this.#timer)
   }
 
@@ -112,7 +133,29 @@ export class Leases {
   }
 
   #extend(deliveries: readonly Delivery[], leaseMs: number, retryMs: number): Promise<void> {
-    const request = this.#request(deliveries, leaseMs, retryMs)
+    return this.#inFlight(deliveries, this.#request(deliveries, leaseMs, retryMs))
+  }
+
+  #sendProgress(): void {
+    this.#progressTimer = undefined
+    if (this.#progress.size === 0) return
+    this.#progressTimer = setTimeout(() => this.#sendProgress(), PROGRESS_INTERVAL_MS).unref()
+    const { jobs, signal } = this.#parts
+    // One request at a time keeps a job's values in order.
+    const due = new Map([...this.#progress].filter(([{ extension }]) => extension === undefined))
+    for (const delivery of due.keys()) this.#progress.delete(delivery)
+    if (due.size === 0) return
+    const sent = jobs.sendProgress(due, { deadline: 0, signal }, async (error, part) => {
+      if (isCode(error, 'LEASE_EXPIRED')) await this.#lose(rejectedIn(error, part))
+      else
+        for (const delivery of part)
+          if (this.#held.has(delivery) && !this.#progress.has(delivery))
+            this.#queueProgress(delivery, due.get(delivery)!)
+    })
+    void this.#inFlight([...due.keys()], sent)
+  }
+
+  #inFlight(deliveries: readonly Delivery[], request: Promise<void>): Promise<void> {
     const extension = request
       .catch(() => undefined)
       .then(() => {
@@ -123,24 +166,52 @@ export class Leases {
   }
 
   async #request(deliveries: readonly Delivery[], leaseMs: number, retryMs: number): Promise<void> {
-    const { registration, signal, onExpired } = this.#parts
+    const { registration, signal } = this.#parts
     const { requests, identity, member } = registration
     const body = { ...identity, member, ack_ids: deliveries.map(({ ackId }) => ackId), lease_ms: leaseMs }
     const sentAt = performance.now()
     const rejected = await requests
       .post('consumer/extend', body, { deadline: sentAt + retryMs, signal })
       .then(
-        () => new Set(),
+        () => new Set<Delivery>(),
         (error: unknown) => {
           if (!isCode(error, 'LEASE_EXPIRED')) throw error
-          return new Set((error as SluiceError).response['ack_ids'] as readonly unknown[])
+          return new Set(rejectedIn(error, deliveries))
         },
       )
-    for (const delivery of deliveries)
-      delivery.expiresAt = rejected.has(delivery.ackId) ? 0 : sentAt + leaseMs
-    const expired = deliveries.filter((delivery) => rejected.has(delivery.ackId) && this.#held.has(delivery))
-    if (expired.length > 0) onExpired(expired)
+    for (const delivery of deliveries) if (!rejected.has(delivery)) delivery.expiresAt = sentAt + leaseMs
+    if (rejected.size > 0) await this.#lose([...rejected])
   }
+
+  /** Handles rejected extensions. The lease of a cancelled job is not lost, but can no longer be extended. */
+  async #lose(rejected: readonly Delivery[]): Promise<void> {
+    const running = rejected.filter(({ state }) => state === 'running')
+    this.#expire(rejected.filter(({ state }) => state !== 'running'))
+    for (const delivery of await this.#parts.jobs.findCancelled(running)) {
+      if (!this.#held.has(delivery)) continue
+      this.delete(delivery)
+      delivery.cancel(jobCancelled(delivery))
+    }
+    this.#expire(running.filter(({ cancellation }) => cancellation === undefined))
+  }
+
+  #expire(deliveries: readonly Delivery[]): void {
+    for (const delivery of deliveries) delivery.expiresAt = 0
+    const expired = deliveries.filter((delivery) => this.#held.has(delivery))
+    if (expired.length > 0) this.#parts.onExpired(expired)
+  }
+}
+
+function rejectedIn(error: unknown, deliveries: readonly Delivery[]): readonly Delivery[] {
+  const ackIds = new Set((error as SluiceError).response['ack_ids'] as readonly unknown[])
+  return deliveries.filter(({ ackId }) => ackIds.has(ackId))
+}
+
+function jobCancelled({ message }: Delivery): SluiceError {
+  return new SluiceError('JOB_CANCELLED', `Job ${message.jobId} was cancelled.`, {
+    retriable: false,
+    outcome: 'no',
+  })
 }
 
 /** Resolves when the extensions in flight have ended. */

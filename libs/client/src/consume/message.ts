@@ -1,3 +1,9 @@
+/** The options of `message.ack()`. */
+export interface AckOptions<Result = unknown> {
+  /** The job's result for `job.result()`, as JSON of up to 64 KiB. Requires a group. */
+  readonly result?: Result
+}
+
 /** The options of `message.nack()`. */
 export interface NackOptions {
   /** Delay before the message is redelivered, up to 24 hours, in milliseconds. Default: the group's retry delay. */
@@ -49,6 +55,8 @@ export interface Message {
   readonly offset: number
   /** The message's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number
+  /** The id for `sluice.job()`. It is the same in every attempt. */
+  readonly jobId: string
   /** The message key: a string, or bytes if it is not valid UTF-8. Absent if the message has no key. */
   readonly key?: string | Uint8Array
   /** The `dedupKey` that the message was published with. */
@@ -75,14 +83,20 @@ export interface Message {
   json<Value = unknown>(): Value
   /**
    * Aborts when the lease is lost, or when `handlerTimeoutMs` or the timeout of `close()` expires. The message is then
-   * not acknowledged, whatever the handler returns.
+   * not acknowledged, whatever the handler returns. It also aborts when the job is cancelled, with a reason whose `code` is
+   * `JOB_CANCELLED`.
    */
   readonly signal: AbortSignal
   /**
    * Acknowledges the message, so that it is not redelivered. This happens automatically when a handler returns or a
    * loop continues with the next message. In a loop, call it before `break` or `return`.
    */
-  ack(): void
+  ack(options?: AckOptions): void
+  /**
+   * Reports the job's progress, as JSON of up to 1 KiB. The newest value is sent once a second. An invalid value goes to
+   * `onError`, and does not fail the attempt. Requires a group.
+   */
+  progress(value: unknown): void
   /** Fails this attempt. The message is redelivered, or dead-lettered after its last attempt. Requires a group. */
   nack(options?: NackOptions): void
   /** Returns an unprocessed message to the group without using up an attempt, at once or after a delay. Requires a group. */

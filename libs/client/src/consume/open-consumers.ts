@@ -1,3 +1,4 @@
+import { onAbort } from '../on-abort.js'
 import type { ClusterRequests } from '../requests/cluster-requests.js'
 import { SluiceError } from '../sluice-error.js'
 import { Consumer, type ConsumerParts } from './consumer.js'
@@ -5,10 +6,11 @@ import { endsWithin } from './ends-within.js'
 import type { ConsumerOptions } from './options.js'
 import { register } from './registration.js'
 
-export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped'> {
+export interface OpenRequest extends Omit<ConsumerParts, 'onSkipped' | 'jobOptions'> {
   readonly kind: 'worker' | 'loop'
   readonly topic: string
-  readonly options: ConsumerOptions & { readonly signal?: AbortSignal | undefined }
+  readonly options: ConsumerOptions &
+    ConsumerParts['jobOptions'] & { readonly signal?: AbortSignal | undefined }
 }
 
 interface Entry {
@@ -24,13 +26,6 @@ interface Entry {
  * frameworks give a hook.
  */
 const LOOP_WAIT_MS = 4000
-
-interface Watch {
-  readonly callbacks: Set<() => void>
-  readonly listener: () => void
-}
-
-const watches = new WeakMap<AbortSignal, Watch>()
 
 /** Tracks the workers and `subscribe()` loops of one client, from their registration until they have closed. */
 export class OpenConsumers {
@@ -67,7 +62,14 @@ export class OpenConsumers {
       { requests: this.#requests, timeoutMs: this.#timeoutMs, topic, options },
       signal,
     ).then(
-      (registration) => new Consumer(registration, { capacity, onLost, pool, onSkipped: options.onSkipped }),
+      (registration) =>
+        new Consumer(registration, {
+          capacity,
+          onLost,
+          pool,
+          onSkipped: options.onSkipped,
+          jobOptions: options,
+        }),
     )
     const entry = { kind, stopping, consumer: opening.catch(() => undefined) }
     const remove = (): void => {
@@ -107,30 +109,4 @@ async function closeEntry(entry: Entry, timeoutMs: number | undefined): Promise<
   if (timeoutMs === undefined) return consumer.flush()
   const text = `The handler was still running ${timeoutMs} ms after close() was called.`
   await consumer.abort(new SluiceError('CLOSED', text, { retriable: false, outcome: 'no' }))
-}
-
-/**
- * Calls back when a signal aborts, or at once if it has. All callbacks share one listener, because Node warns of more than ten,
- * and many workers may share a signal.
- * @returns a function that removes the callback
- */
-function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  const { callbacks, listener } = watches.get(signal) ?? watch(signal)
-  callbacks.add(callback)
-  if (signal.aborted) callback()
-  return () => {
-    if (!callbacks.delete(callback) || callbacks.size > 0) return
-    signal.removeEventListener('abort', listener)
-    watches.delete(signal)
-  }
-}
-
-function watch(signal: AbortSignal): Watch {
-  const callbacks = new Set<() => void>()
-  const listener = (): void => {
-    for (const callback of callbacks) callback()
-  }
-  signal.addEventListener('abort', listener)
-  watches.set(signal, { callbacks, listener })
-  return { callbacks, listener }
 }

@@ -1,12 +1,22 @@
 import { types } from 'node:util'
 import { warnOnce } from '../unknown-options.js'
-import { type Check, checker, hintsFor, integer, mustBe, number, ofType, oneOf } from '../value-checks.js'
+import {
+  abortSignal,
+  type Check,
+  checker,
+  hintsFor,
+  integer,
+  mustBe,
+  number,
+  ofType,
+  oneOf,
+  TIMER_MS_MAX,
+} from '../value-checks.js'
 import { type CloseOptions, type ConsumerOptions, MESSAGES_MAX } from './options.js'
 
+const WORKER_NAME_MAX = 64
 const TOPICS_MAX = 100
 const DAY_MS = 86_400_000
-/** The longest delay that `setTimeout` supports. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
  * Validates an integer option that may also be a string of digits. The API accepts such strings, and existing programs
@@ -69,15 +79,20 @@ const CONSUMER = {
   keyConcurrency: integer(0, 10_000),
   keyRateLimit: number(0, 1_000_000),
   resultRetentionMs: integer(1000, 30 * DAY_MS),
-  signal: mustBe('an AbortSignal', (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean'),
+  signal: abortSignal,
   prefetch,
   onSkipped: callback,
+  workerName: mustBe(
+    `a string of 1 to ${WORKER_NAME_MAX} characters`,
+    (value) => typeof value === 'string' && value !== '' && value.length <= WORKER_NAME_MAX,
+  ),
 }
 const WORK = {
   ...CONSUMER,
   concurrency: integer(1, Number.POSITIVE_INFINITY),
   sharedRateLimit: number(0.0001, 1_000_000),
   aheadMax: integerOrDigits(1, MESSAGES_MAX),
+  results: oneOf(true, false),
   handlerTimeoutMs: integer(1, TIMER_MS_MAX),
   onError: callback,
   strict: oneOf(true, false),
@@ -145,6 +160,7 @@ export const checkSubscribeOptions = consumerChecker(
     ...CONSUMER,
     sharedRateLimit: onlyInWork,
     database: onlyInWork,
+    results: onlyInWork,
     follow: mustBe(
       'true, false or a Date',
       (value) => typeof value === 'boolean' || (types.isDate(value) && !Number.isNaN(value.getTime())),

@@ -85,6 +85,8 @@ export interface ConsumerOptions extends GroupOptions {
    * loop. Default `true`.
    */
   readonly prefetch?: boolean | undefined
+  /** The name that the status of this worker's jobs shows, up to 64 characters. Default: the host name and process id. */
+  readonly workerName?: string | undefined
   /** Called when retention deleted messages before they were handled. Default in a group: logs to standard error. */
   readonly onSkipped?: ((partition: string, count: number) => void) | undefined
 }
@@ -111,6 +113,11 @@ export interface SubscribeOptions extends ConsumerOptions {
 export interface WorkOptions extends ConsumerOptions {
   /** The consumer group to join. Default `workers`. */
   readonly group?: string | undefined
+  /**
+   * Stores the handler's return value, as JSON of up to 64 KiB, for `job.result()`. A batch handler returns an array with one
+   * result per message. Default `false`, or `true` on a typed topic with a `result` schema.
+   */
+  readonly results?: boolean | undefined
   /** The number of handler calls that may run concurrently. Default 1. */
   readonly concurrency?: number | undefined
   /**
@@ -134,8 +141,8 @@ export interface WorkOptions extends ConsumerOptions {
    */
   readonly signal?: AbortSignal | undefined
   /**
-   * Called for every message whose handler failed, and without a message when an acknowledgement or nack failed.
-   * Default: logs to standard error.
+   * Called for every message whose handler failed, or whose result or progress cannot be stored, and without a message
+   * when an acknowledgement or nack failed. Default: logs to standard error.
    */
   readonly onError?: ((error: unknown, message?: Message) => void) | undefined
   /** With several topics: a topic gets a free handler only if no topic with a higher weight has a message. Default `false`. */
@@ -169,5 +176,6 @@ export interface CloseOptions {
   readonly timeoutMs?: number | undefined
 }
 
+export const DEFAULT_GROUP = 'workers'
 /** The maximum number of messages that one request may publish, fetch, ack, nack or release. */
 export const MESSAGES_MAX = 10_000

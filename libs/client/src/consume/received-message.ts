@@ -34,6 +34,8 @@ export interface MessageDelivery {
   readonly signal: AbortSignal
   /** The last method that rejected its options. */
   rejectedCall: 'ack' | 'nack' | 'release' | 'extend' | undefined
+  setResult(value: unknown): void
+  progress(value: unknown): void
   ack(): void
   nack(options: NackOptions): void
   release(delayMs: number): void
@@ -72,6 +74,10 @@ export class ReceivedMessage implements Message {
     this.#delivery = delivery
   }
 
+  get jobId(): string {
+    return `${this.partition}:${this.offset}:${this.timestamp}`
+  }
+
   get headerList(): readonly MessageHeader[] {
     if (this.#headerList === undefined)
       return Object.entries(this.headers).map(([name, text]) => ({ name, value: Buffer.from(text) }))
@@ -106,7 +112,16 @@ export class ReceivedMessage implements Message {
 
   ack(options?: unknown): void {
     if (options !== undefined) this.#checked('ack', () => checkNoTransaction('message.ack()', options))
+    if (typeof options === 'object' && options !== null && 'result' in options) {
+      this.#requireJob('message.ack({ result })')
+      this.#delivery.setResult(options.result)
+    }
     this.#delivery.ack()
+  }
+
+  progress(value: unknown): void {
+    this.#requireJob('message.progress()')
+    this.#delivery.progress(value)
   }
 
   nack(options: NackOptions = {}): void {
@@ -147,6 +162,11 @@ export class ReceivedMessage implements Message {
   #requireLease(method: string): void {
     if (this.#delivery.ackId === undefined)
       throw new TypeError(`message.${method}() needs a group, because nothing is redelivered without one.`)
+  }
+
+  #requireJob(call: string): void {
+    if (this.#delivery.ackId === undefined)
+      throw new TypeError(`${call} needs a group, because a job's status belongs to one.`)
   }
 
   #unreadable(reason: string, cause?: unknown): SluiceError {

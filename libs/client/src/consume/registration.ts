@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
+import { JobRequests } from '../jobs/job-requests.js'
 import type { Reply } from '../requests/request.js'
 import type { RequestOptions, ClusterRequests } from '../requests/cluster-requests.js'
 import { createTopic } from '../requests/create-topic.js'
@@ -9,7 +10,7 @@ import { isCode, SluiceError } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import type { ConsumerIdentity } from './consumer-identity.js'
 import { type AbortableOptions, EphemeralConsumer, type EphemeralTerms } from './ephemeral-consumer.js'
-import type { ConsumerOptions } from './options.js'
+import type { ConsumerOptions, WorkOptions } from './options.js'
 import { startAtOffset } from './start-at-offset.js'
 
 interface LeaseSettings {
@@ -36,6 +37,8 @@ export interface Registration {
   /** The topic's creation time, a slash, and an id of the cluster's latest restore. Clusters before 0.5.0 do not report it. */
   readonly lineage?: string | undefined
   readonly isGroup: boolean
+  readonly group?: string | undefined
+  readonly workerName?: string | undefined
   /** Only a group with `order: 'partition'` has named members. */
   readonly member: string | undefined
   readonly isPartitionOrdered: boolean
@@ -48,7 +51,7 @@ export interface RegistrationRequest {
   readonly requests: ClusterRequests
   readonly timeoutMs: number
   readonly topic: string
-  readonly options: ConsumerOptions
+  readonly options: ConsumerOptions & Pick<WorkOptions, 'results'>
 }
 
 /** The timeout of a cleanup request after a consumer has stopped. */
@@ -75,6 +78,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     ...(hasLeases ? groupFields(options) : {}),
   }
   const requestOptions = { deadline: performance.now() + timeoutMs, signal }
+  if (options.results === true)
+    await requireJobs(new JobRequests(requests, { topic, group: group! }), requestOptions)
   const post = (): Promise<Reply> =>
     group === undefined
       ? registerStandalone(requests, { fields: body, hasLeases }, requestOptions)
@@ -122,6 +127,8 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     clusterId: response['cluster_id'] as string | undefined,
     lineage: response['topic_lineage'] as string | undefined,
     isGroup: group !== undefined,
+    group,
+    workerName: group === undefined ? undefined : (options.workerName ?? processName()),
     member: group !== undefined && isPartitionOrdered ? newMember() : undefined,
     isPartitionOrdered,
     isTimeOrdered: order === 'time',
@@ -147,6 +154,14 @@ function checkSupported(error: unknown, { from, order }: ConsumerOptions): void 
   const subject = isKafkaStart ? "Starting at a Kafka group's offsets" : 'Fair order'
   const text = `${subject} needs Sluice 0.5.0 and feature level 6. Upgrade the cluster.`
   throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause: error })
+}
+
+/** Fails before anything is registered if the cluster cannot store results. It checks that before it looks for the group. */
+async function requireJobs(jobs: JobRequests, options: RequestOptions): Promise<void> {
+  // No topic has this partition, so the response does not depend on a leader.
+  await jobs.status('999999999:0:0', options).catch((error: unknown) => {
+    if (!isCode(error, 'TOPIC_NOT_FOUND') && !isCode(error, 'GROUP_NOT_FOUND')) throw error
+  })
 }
 
 function emitWarnings(response: Reply): void {
@@ -254,10 +269,14 @@ function startOf(from: Start): string | number {
 }
 
 function newMember(): string {
+  return `${processName()}-${randomBytes(4).toString('hex')}`
+}
+
+function processName(): string {
   const host = hostname()
     .replaceAll(/[^A-Za-z0-9-]/g, '-')
-    .slice(0, 60)
-  return `${host}-${process.pid}-${randomBytes(4).toString('hex')}`
+    .slice(0, 53)
+  return `${host}-${process.pid}`
 }
 
 function offsetResetOf(value: string | undefined): string | undefined {

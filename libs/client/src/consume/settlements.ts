@@ -3,6 +3,7 @@ import { isCode, SluiceError } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import type { Delivery } from './delivery.js'
 import type { Failure } from './failure.js'
+import type { JobReports } from './job-reports.js'
 import { extensionsOf } from './leases.js'
 import { FALLBACK_DELAY_MS } from './message-options.js'
 import { postWithNewerFields } from './newer-fields.js'
@@ -11,6 +12,7 @@ import type { Registration } from './registration.js'
 
 export interface SettlementsParts {
   readonly registration: Registration
+  readonly jobs: JobReports
   readonly signal: AbortSignal
   /**
    * Called when an ack, nack or release request has failed permanently. Its messages are redelivered when their leases
@@ -48,9 +50,13 @@ export class Settlements {
   }
 
   ack(delivery: Delivery): void {
-    const { isAckDeferred, logEpoch } = delivery
-    if (!isAckDeferred || logEpoch === undefined) this.#enqueue('ack', delivery, this.#sendAck)
     // The cluster remembers an inbox's last ack.
+    const logEpoch = delivery.isAckDeferred ? delivery.logEpoch : undefined
+    if (delivery.result !== undefined)
+      this.#enqueue(logEpoch === undefined ? 'result' : `result ${logEpoch}`, delivery, (all) =>
+        this.#parts.jobs.ack(all, { log_epoch: logEpoch }, this.#lose),
+      )
+    else if (logEpoch === undefined) this.#enqueue('ack', delivery, this.#sendAck)
     else
       this.#enqueue(`ack ${logEpoch}`, delivery, (all) => this.#post('ack', all, {}, { log_epoch: logEpoch }))
   }
@@ -84,6 +90,8 @@ export class Settlements {
       if (failure?.isUnrecoverable !== true || !(await isSupported(nack({ dead_letter: true })))) await nack()
     })
   }
+
+  readonly #lose = (error: unknown): void => this.#parts.onLost(asSluiceError(error))
 
   readonly #sendAck: Send = (deliveries) => this.#post('ack', deliveries)
 
@@ -122,10 +130,7 @@ export class Settlements {
   async #drain(kind: string, queue: Delivery[], send: Send): Promise<void> {
     this.#queues.set(kind, queue)
     await nextTurn()
-    while (queue.length > 0)
-      await send(queue.splice(0, MESSAGES_MAX)).catch((error: unknown) =>
-        this.#parts.onLost(asSluiceError(error)),
-      )
+    while (queue.length > 0) await send(queue.splice(0, MESSAGES_MAX)).catch(this.#lose)
     this.#queues.delete(kind)
     if (this.isIdle) this.#parts.onIdle()
   }

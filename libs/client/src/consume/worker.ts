@@ -9,12 +9,18 @@ import { failureOf } from './failure.js'
 import type { Message } from './message.js'
 import type { OpenConsumers } from './open-consumers.js'
 import { checkBatchOptions, checkWorkOptions, weightsOf } from './option-checks.js'
-import { type BatchOptions, type InboxOptions, MESSAGES_MAX, type WorkOptions } from './options.js'
+import {
+  type BatchOptions,
+  DEFAULT_GROUP,
+  type InboxOptions,
+  MESSAGES_MAX,
+  type WorkOptions,
+} from './options.js'
 import { checkStart } from './registration.js'
 import { type Turn, type WeightedTopics, WorkerPool } from './worker-pool.js'
 
 /** Processes one message. Returning acknowledges the message, and throwing fails the attempt. */
-export type Handler<Received extends Message = Message> = (message: Received) => unknown
+export type Handler<Received extends Message = Message, Returned = unknown> = (message: Received) => Returned
 
 /** The transaction that a handler receives from a node-postgres pool. Annotate the parameter to use another type. */
 export interface SqlTransaction {
@@ -26,27 +32,30 @@ export interface SqlTransaction {
 }
 
 /** Processes one message in a database transaction. Returning commits it, and throwing rolls it back and fails the attempt. */
-export type InboxHandler<Transaction = SqlTransaction, Received extends Message = Message> = (
-  message: Received,
-  transaction: Transaction,
-) => unknown
+export type InboxHandler<
+  Transaction = SqlTransaction,
+  Received extends Message = Message,
+  Returned = unknown,
+> = (message: Received, transaction: Transaction) => Returned
 
 /**
  * Processes a batch of messages. Returning acknowledges the batch, and throwing fails it. For a result per message,
  * return an array in message order: of promises, from `Promise.allSettled`, or with an `Error` for each failure.
  */
-export type BatchHandler<Received extends Message = Message> = (messages: Received[]) => unknown
+export type BatchHandler<Received extends Message = Message, Returned = unknown> = (
+  messages: Received[],
+) => Returned
 
 /** Processes a batch in one database transaction, which is committed only if every message succeeds. */
-export type InboxBatchHandler<Transaction = SqlTransaction, Received extends Message = Message> = (
-  messages: Received[],
-  transaction: Transaction,
-) => unknown
+export type InboxBatchHandler<
+  Transaction = SqlTransaction,
+  Received extends Message = Message,
+  Returned = unknown,
+> = (messages: Received[], transaction: Transaction) => Returned
 
 /** The arguments of `work` and `workBatch` after the topic: a handler, or options and a handler. */
 export type WorkArguments<Options, Callback> = [handler: Callback] | [options: Options, handler: Callback]
 
-const GROUP = 'workers'
 const BATCH_SIZE = 100
 /** The number of messages to which a worker's prefetch may grow by default. */
 const GROWN_MAX = 1000
@@ -76,7 +85,7 @@ export function work(
     ])
   return start(consumers, { weights, options, batchSize: 1 }, async (consumer, [delivery]) => {
     try {
-      await (handler as Handler)(delivery!.message)
+      consumer.jobs.returned(delivery!, await (handler as Handler)(delivery!.message))
       consumer.ack(delivery!)
     } catch (error) {
       fail(consumer, delivery!, error, options)
@@ -104,8 +113,10 @@ export function workBatch(
       batch.map(({ message }) => message),
     )
     for (const [i, result] of results.entries())
-      if (result.status === 'fulfilled') consumer.ack(batch[i]!)
-      else fail(consumer, batch[i]!, result.reason, options)
+      if (result.status === 'fulfilled') {
+        consumer.jobs.returned(batch[i]!, result.value)
+        consumer.ack(batch[i]!)
+      } else fail(consumer, batch[i]!, result.reason, options)
   })
 }
 
@@ -127,7 +138,7 @@ function startWithInbox(
   job: Job & { readonly options: InboxOptions },
   handle: Handling['handle'],
 ): Promise<void> {
-  const { database, group = GROUP, onError = printDatabaseError } = job.options
+  const { database, group = DEFAULT_GROUP, onError = printDatabaseError } = job.options
   const inbox = new Inbox({ pool: SqlSession.ofPool(database, 'database'), group, onError })
   return start(consumers, { ...job, inbox }, (consumer, batch, startTimeout) =>
     inbox.apply(batch, {
@@ -140,7 +151,7 @@ function startWithInbox(
 }
 
 function start(consumers: OpenConsumers, job: Job, handle: Handle): Promise<void> {
-  const options = { ...job.options, group: job.options.group ?? GROUP }
+  const options = { ...job.options, group: job.options.group ?? DEFAULT_GROUP }
   checkStart(options)
   return run(consumers, { ...job, options }, handle)
 }
@@ -242,6 +253,8 @@ function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onEr
 
 function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {
   consumer.fail(delivery, failureOf(error))
+  // Throwing is how a handler stops a cancelled job.
+  if (delivery.cancellation !== undefined && delivery.isWatched) return
   consumer.report(() => (onError ?? printError)(error, delivery.message))
 }
 

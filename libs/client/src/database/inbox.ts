@@ -154,6 +154,9 @@ export class Inbox {
         this.#isDown = false
         runs = claimed.runs
         if (claimed.instance !== this.#instance) throw new Unchecked()
+        for (const delivery of part)
+          if (claimed.fresh.has(delivery)) delivery.result = undefined
+          else consumer.jobs.skipped(delivery)
         if (claimed.fresh.size === 0) return
         if (!part.every(isRunning)) throw new Abandoned()
         const fresh = claimed.fresh.size === part.length ? part : part.filter((one) => claimed.fresh.has(one))
@@ -169,6 +172,8 @@ export class Inbox {
         })
         for (const [i, result] of results.entries())
           if (result.status === 'rejected') attempt.failures.set(fresh[i]!, result.reason)
+          else if (fresh[i]!.cancellation === undefined) consumer.jobs.returned(fresh[i]!, result.value)
+          else consumer.release(fresh[i]!)
         if (attempt.failures.size === fresh.length || !fresh.some(isRunning)) throw new Abandoned()
         await endHandler()
         await prepareCommit(session, claimed.transactionId)

@@ -15,7 +15,10 @@ export interface RequestBody {
 }
 
 export function jsonBody(fields: object): RequestBody {
-  const json = JSON.stringify(fields)
+  return textBody(JSON.stringify(fields))
+}
+
+export function textBody(json: string): RequestBody {
   return { json: () => json, binary: () => ({ json, values: [], valuesBytes: 0 }) }
 }
 

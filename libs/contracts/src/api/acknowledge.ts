@@ -4,6 +4,7 @@ import { defineOperation } from '../definition/operation.js'
 import { Count, PartitionName, Success } from '../definition/response.js'
 import { OFFSET, PARTITION } from '../definition/value-types.js'
 import { parseAck, parseAckMessages } from '../parsers/ack-request.js'
+import { BY_ACK_ID } from '../parsers/job-values.js'
 import { Cursor } from './shared/consumer-lag.js'
 import { ackIdsField, consumerFields, EXAMPLE_CONSUMER, LEASE_ERRORS } from './shared/consumer.js'
 
@@ -18,6 +19,17 @@ const logEpoch = optional(
   'The `log_epoch` of all these messages. From feature level 6, their partition then reports the last of them as `last_acked` in its lag. The inbox uses it to detect a restored database.',
 )
 
+const resultFields = {
+  results: optional(
+    BY_ACK_ID,
+    'The result of each job by its ack id: any JSON of up to 64 KiB. A job with a larger one completes with a `result_error`.',
+  ),
+  result_errors: optional(
+    BY_ACK_ID,
+    'For jobs that completed without a usable result: the reason as a string, by ack id.',
+  ),
+}
+
 export const acknowledge = defineOperation({
   method: 'POST',
   path: '/consumer/ack',
@@ -31,14 +43,27 @@ export const acknowledge = defineOperation({
   request: {
     bodies: [
       { title: 'By offset', fields: position },
-      { title: 'By ack id', fields: { ...consumerFields, ack_ids: ackIdsField, log_epoch: logEpoch } },
+      {
+        title: 'By ack id',
+        fields: { ...consumerFields, ack_ids: ackIdsField, log_epoch: logEpoch, ...resultFields },
+      },
     ],
     // Acknowledging is a hot path, and has hand-written parsers.
     parse: ({ body }) => (hasAckIds(body) ? parseAckMessages(body) : parseAck(body)),
   },
   response: Type.Union([
     Success({ partition: PartitionName, cursor: Cursor }, 'By offset'),
-    Success({ acknowledged: Count('Number of messages that were acknowledged.') }, 'By ack id'),
+    Success(
+      {
+        acknowledged: Count('Number of messages that were acknowledged.'),
+        result_errors: Type.Optional(
+          Type.Record(Type.String(), Type.String(), {
+            description: 'Why results were not stored, by ack id.',
+          }),
+        ),
+      },
+      'By ack id',
+    ),
   ]),
   example: { body: { ...EXAMPLE_CONSUMER, partition: 'orders.1', offset: 17 } },
   errors: [...LEASE_ERRORS, 'OFFSET_OUT_OF_RANGE'],

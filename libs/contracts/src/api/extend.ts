@@ -1,8 +1,10 @@
+import type { DeliveredMessage } from '../ack-id.js'
 import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Count, Success } from '../definition/response.js'
 import type { SettleMessagesRequest } from '../parsers/ack-request.js'
+import { BY_ACK_ID, parseProgress } from '../parsers/job-values.js'
 import { LEASE_DURATION } from './shared/consumer-settings.js'
 import {
   ackIdsField,
@@ -17,6 +19,8 @@ export interface ExtendRequest extends SettleMessagesRequest {
   /** Counted from now. If absent, the consumer's setting applies. */
   readonly leaseMs: number | undefined
   readonly member: string | undefined
+  /** As JSON. */
+  readonly progress?: ReadonlyMap<DeliveredMessage, string>
 }
 
 export const extend = defineOperation({
@@ -28,7 +32,7 @@ export const extend = defineOperation({
   tag: 'Consumers',
   summary: 'Extend leases',
   description:
-    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered. Fails with `LEASE_EXPIRED` for messages that the worker no longer holds, including those that another worker has finished.',
+    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered. Fails with `LEASE_EXPIRED` for messages that the worker no longer holds, including those that another worker has finished, and cancelled jobs.',
   request: validated(
     {
       body: {
@@ -39,13 +43,18 @@ export const extend = defineOperation({
           "The new duration of the leases in milliseconds, counted from now. The default is the consumer's `lease_ms`.",
         ),
         member: memberField,
+        progress: optional(
+          BY_ACK_ID,
+          'The progress of each job by its ack id: any JSON of up to 1 KiB. A request with progress never shortens a lease.',
+        ),
       },
     },
-    (values): ExtendRequest => ({
+    (values, input): ExtendRequest => ({
       ...consumerOf(values),
       messages: values.ack_ids,
       leaseMs: values.lease_ms,
       member: values.member,
+      ...(values.progress !== undefined && { progress: parseProgress(input, values.ack_ids) }),
     }),
   ),
   response: Success({ extended: Count('Number of leases that were extended.') }),

@@ -5,6 +5,7 @@ import { addPartition } from './add-partition.js'
 import { alterGroup } from './alter-group.js'
 import { alterTopic } from './alter-topic.js'
 import { browseMessages } from './browse-messages.js'
+import { cancelJob } from './cancel-job.js'
 import { cancelRebalance } from './cancel-rebalance.js'
 import { cancelScheduled } from './cancel-scheduled.js'
 import { changeSettings } from './change-settings.js'
@@ -26,6 +27,7 @@ import { getBackupMetadata } from './get-backup-metadata.js'
 import { getBackupMetadataChunk } from './get-backup-metadata-chunk.js'
 import { getBackupState } from './get-backup-state.js'
 import { getGroup } from './get-group.js'
+import { getJob } from './get-job.js'
 import { getOverview } from './get-overview.js'
 import { getPermissions } from './get-permissions.js'
 import { getRebalance } from './get-rebalance.js'
@@ -40,6 +42,7 @@ import { listBrokers } from './list-brokers.js'
 import { listGroupStats } from './list-group-stats.js'
 import { listGroups } from './list-groups.js'
 import { listHealthChecks } from './list-health-checks.js'
+import { listJobs } from './list-jobs.js'
 import { listKeySchedules } from './list-key-schedules.js'
 import { listKeys } from './list-keys.js'
 import { listPartitions } from './list-partitions.js'
@@ -61,6 +64,7 @@ import { release } from './release.js'
 import { removeBroker } from './remove-broker.js'
 import { removeBrokerByBody } from './remove-broker-by-body.js'
 import { resumeConsumer } from './resume-consumer.js'
+import { retryJob } from './retry-job.js'
 import { revokeAccessKey } from './revoke-access-key.js'
 import { seekKafkaGroup } from './seek-kafka-group.js'
 import { seek } from './seek.js'
@@ -70,6 +74,7 @@ import { setSchedule } from './set-schedule.js'
 import { size } from './size.js'
 import { stream } from './stream.js'
 import { time } from './time.js'
+import { watchJobs } from './watch-jobs.js'
 
 /**
  * Every operation of the HTTP API by its id, in the order of the reference. Routing, access checks, validation, metrics and
@@ -120,6 +125,11 @@ export const API = {
   deleteKafkaGroup,
   leave,
   takePermits,
+  getJob,
+  watchJobs,
+  listJobs,
+  cancelJob,
+  retryJob,
   redrive,
   discard,
   listBrokers,

@@ -29,6 +29,7 @@ interface Definition<Request, Response extends TSchema> {
     | 'Delays and schedules'
     | 'Consumers'
     | 'Consumer groups'
+    | 'Jobs'
     | 'Dead letters'
     | 'Brokers'
     | 'Cluster'

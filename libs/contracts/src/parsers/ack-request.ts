@@ -3,6 +3,7 @@ import { list, OFFSETS, toPartitionNumber } from '../definition/value-types.js'
 import { invalidField, RequestFields } from '../request-fields.js'
 import { CONSUMED_MESSAGES_MAX } from './consume-request.js'
 import { CONSUMER_REQUEST_FIELDS, type ConsumerRequest, consumerRequestOf } from './consumer-request.js'
+import { type AckedResults, parseResults } from './job-values.js'
 
 /** Acknowledges the message at an offset and all earlier messages of its partition. */
 export interface AckRequest extends ConsumerRequest {
@@ -15,12 +16,20 @@ export interface SettleMessagesRequest extends ConsumerRequest {
   readonly messages: readonly DeliveredMessage[]
   /** Only in an ack. */
   readonly logEpoch?: number
+  /** Only in an ack. */
+  readonly results?: AckedResults
 }
 
 export const ACK_IDS = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
 
 const POSITION_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'partition', 'offset'])
-const MESSAGES_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'ack_ids', 'log_epoch'])
+const MESSAGES_FIELDS: ReadonlySet<string> = new Set([
+  ...CONSUMER_REQUEST_FIELDS,
+  'ack_ids',
+  'log_epoch',
+  'results',
+  'result_errors',
+])
 
 /** @throws BrokerError INVALID_REQUEST */
 export function parseAck(body: unknown): AckRequest {
@@ -39,5 +48,11 @@ export function parseAckMessages(body: unknown): SettleMessagesRequest {
   const fields = new RequestFields(body, MESSAGES_FIELDS)
   const messages = ACK_IDS.parse(fields.value('ack_ids'), 'ack_ids')
   const logEpoch = fields.integer('log_epoch', OFFSETS)
-  return { messages, ...consumerRequestOf(fields), ...(logEpoch !== undefined && { logEpoch }) }
+  const results = parseResults(fields, messages)
+  return {
+    messages,
+    ...consumerRequestOf(fields),
+    ...(logEpoch !== undefined && { logEpoch }),
+    ...(results !== undefined && { results }),
+  }
 }

@@ -1,4 +1,5 @@
-import { toConsumerGroupName } from '@sluice/domain'
+import { toConsumerGroupName, WORKER_NAME_MAX } from '@sluice/domain'
+import { nonEmptyString } from '../definition/value-types.js'
 import { RequestFields } from '../request-fields.js'
 import { CONSUMER_REQUEST_FIELDS, type ConsumerRequest, consumerRequestOf } from './consumer-request.js'
 
@@ -16,10 +17,12 @@ export interface ConsumeRequest extends ConsumerRequest {
   /** A last attempt is delivered alone only after an expired lease. */
   readonly sharesLast?: true
   readonly member: string | undefined
+  readonly worker?: string | undefined
 }
 
 export const CONSUMED_MESSAGES_MAX = 10_000
 export const WAIT_MS_MAX = 30_000
+export const WORKER_NAME = nonEmptyString(WORKER_NAME_MAX)
 
 const FIELDS: ReadonlySet<string> = new Set([
   ...CONSUMER_REQUEST_FIELDS,
@@ -29,6 +32,7 @@ const FIELDS: ReadonlySet<string> = new Set([
   'defer_last_attempts',
   'share_last_attempts',
   'member',
+  'worker',
 ])
 
 /** @throws BrokerError INVALID_REQUEST */
@@ -36,6 +40,7 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
   const fields = new RequestFields(input, FIELDS)
   const { consumerId, topic, topicField } = consumerRequestOf(fields)
   const member = fields.value('member')
+  const worker = fields.value('worker')
   return {
     consumerId,
     topic,
@@ -46,5 +51,6 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
     ...(fields.boolean('defer_last_attempts') ? { hasOthers: true, defersLast: true } : {}),
     ...(fields.boolean('share_last_attempts') ? { sharesLast: true } : {}),
     member: member === undefined ? undefined : toConsumerGroupName(member, 'member'),
+    worker: worker === undefined ? undefined : WORKER_NAME.parse(worker, 'worker'),
   }
 }

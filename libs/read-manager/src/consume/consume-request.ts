@@ -14,6 +14,7 @@ export interface ConsumeInFlight extends ConsumerIdentity {
   readonly sharesLast?: true | undefined
   /** Only used with `order: partition`. */
   readonly member: string | undefined
+  readonly worker?: string | undefined
   /** 32 hex digits, the same for all attempts of a request. */
   readonly requestId: string
   /** True when another read manager may have executed this request. */
@@ -27,7 +28,15 @@ export interface ConsumeInFlight extends ConsumerIdentity {
 
 export interface PassRequest extends Pick<
   ConsumeInFlight,
-  'messagesMax' | 'hasOthers' | 'defersLast' | 'sharesLast' | 'member' | 'requestId' | 'isRetry' | 'isBinary'
+  | 'messagesMax'
+  | 'hasOthers'
+  | 'defersLast'
+  | 'sharesLast'
+  | 'member'
+  | 'worker'
+  | 'requestId'
+  | 'isRetry'
+  | 'isBinary'
 > {
   readonly consumer: ConsumerInfo
   readonly attempt: number

@@ -26,6 +26,17 @@ export class LongPoll {
     for (const wake of this.#waiting) wake()
   }
 
+  /** Waits until the timeout expires, `event` resolves, or long polls are stopped. */
+  async pause(timeoutMs: number, event?: Promise<void>): Promise<void> {
+    let wake!: () => void
+    const woken = new Promise<void>((resolve) => (wake = resolve))
+    const timer = setTimeout(wake, timeoutMs)
+    const leave = this.#waiting.add(wake)
+    await Promise.race([woken, event ?? woken])
+    clearTimeout(timer)
+    leave()
+  }
+
   /**
    * Waits until there may be messages for a consumer, the consumer is paused, resumed, changed or removed, the number of
    * partitions changes, the client disconnects, or the timeout expires.

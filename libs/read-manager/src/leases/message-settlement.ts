@@ -55,9 +55,10 @@ export class MessageSettlement {
 
   async ack(request: SettleMessagesRequest): Promise<void> {
     const { consumer } = await this.#leased(request)
-    const { logEpoch } = request
+    const { logEpoch, results } = request
+    if (results !== undefined) await this.#checkLevel('An ack with results', 'jobs', 'ack')
     const isRemembered = logEpoch !== undefined && hasFeature(this.#featureLevel, 'lastAck')
-    await this.#settle(consumer, request.messages, () =>
+    await this.#settle(consumer, request, () =>
       isRemembered ? { kind: 'acknowledge', logEpoch } : { kind: 'acknowledge' },
     )
   }
@@ -69,7 +70,7 @@ export class MessageSettlement {
     const error = request.error === '' ? NACKED : request.error
     if (isDeadLetter) await this.#checkLevel('A nack with dead_letter', 'deliveryStates')
     const canReject = hasFeature(this.#featureLevel, 'deliveryStates')
-    await this.#settle(consumer, request.messages, (deliveries) =>
+    await this.#settle(consumer, request, (deliveries) =>
       canReject && (isDeadLetter || deliveries >= terms.deliveriesMax)
         ? { kind: 'reject', error, stack }
         : {
@@ -85,16 +86,17 @@ export class MessageSettlement {
     const { delayMs: afterMs } = request
     if (afterMs > 0) await this.#checkLevel('A release with delay_ms', 'postponing')
     else await this.#checkLevel('A release', 'deliveryStates')
-    await this.#settle(consumer, request.messages, () =>
+    await this.#settle(consumer, request, () =>
       afterMs > 0 ? { kind: 'postpone', afterMs } : { kind: 'release' },
     )
   }
 
   async extend(request: ExtendRequest): Promise<void> {
     const { consumer, terms } = await this.#leased(request)
+    if (request.progress !== undefined) await this.#checkLevel('Progress', 'jobs', 'extension')
     // An extension also counts as the member's heartbeat, so a busy member keeps its partitions.
     if (request.member !== undefined) await this.#parts.members.readBy(consumer, request.member)
-    await this.#settle(consumer, request.messages, () => ({
+    await this.#settle(consumer, request, () => ({
       kind: 'extend',
       forMs: request.leaseMs ?? terms.leaseMs,
     }))
@@ -108,10 +110,12 @@ export class MessageSettlement {
    * @param subject the start of the error message, such as "A release"
    * @throws BrokerError UNSUPPORTED_VERSION
    */
-  async #checkLevel(subject: string, feature: Feature): Promise<void> {
+  async #checkLevel(subject: string, feature: Feature, fallback = 'nack'): Promise<void> {
     // The level may have been raised a moment ago.
     if (!hasFeature(this.#featureLevel, feature)) await this.#parts.metadata.refresh()
-    requireFeature(this.#featureLevel, feature, subject, { remedy: 'raise the level, or send a plain nack' })
+    requireFeature(this.#featureLevel, feature, subject, {
+      remedy: `raise the level, or send a plain ${fallback}`,
+    })
   }
 
   async #leased(
@@ -131,9 +135,10 @@ export class MessageSettlement {
   /** Sends one request per partition, and for a nack one per delivery count, on which the backoff depends. */
   async #settle(
     consumer: ConsumerInfo,
-    messages: readonly DeliveredMessage[],
+    request: SettledMessages,
     settlementOf: (deliveries: number) => Settlement,
   ): Promise<void> {
+    const { messages } = request
     const shares = new Map<string, Share>()
     // Every partition is looked up before anything is changed.
     for (const run of runsOf(messages)) {
@@ -142,7 +147,9 @@ export class MessageSettlement {
       let share = shares.get(key)
       if (share === undefined) {
         const settlement = settlementOf(deliveries)
-        const commonKey = settlement.kind === 'nack' ? key : String(partition)
+        // Values are sent by offset, so those of an expired and a current delivery must not share a request.
+        const hasValues = (request.results ?? request.progress) !== undefined
+        const commonKey = settlement.kind === 'nack' || hasValues ? key : String(partition)
         share = shares.get(commonKey) ?? {
           partition: await this.#parts.directory.partition(consumer.topic, partition),
           settlement,
@@ -154,7 +161,9 @@ export class MessageSettlement {
     }
     const rejected: (readonly DeliveredMessage[])[] = []
     for (const left = [...new Set(shares.values())]; left.length > 0;) {
-      const settling = left.splice(0, SHARES_AT_ONCE).map((share) => this.#settleShare(consumer, share))
+      const settling = left
+        .splice(0, SHARES_AT_ONCE)
+        .map((share) => this.#settleShare(consumer, withValues(share, request)))
       rejected.push(...(await Promise.all(settling)))
     }
     const ackIds = rejected.flat().map(ackIdOf)
@@ -190,6 +199,22 @@ interface Share {
   readonly partition: PartitionInfo
   readonly settlement: Settlement
   readonly messages: DeliveredMessage[]
+}
+
+type SettledMessages = Pick<ExtendRequest, 'messages' | 'results' | 'progress'>
+
+/** Adds the results or the progress of a share's messages to its settlement. */
+function withValues(share: Share, { results, progress }: SettledMessages): Share {
+  const { settlement, messages } = share
+  if (settlement.kind === 'acknowledge' && results !== undefined) {
+    const values = messages.map((message) => ({ offset: message.offset, ...results.get(message)! }))
+    return { ...share, settlement: { ...settlement, results: values } }
+  }
+  if (settlement.kind !== 'extend' || progress === undefined) return share
+  const values = messages
+    .filter((message) => progress.has(message))
+    .map((message) => ({ offset: message.offset, text: progress.get(message)! }))
+  return { ...share, settlement: { ...settlement, progress: values } }
 }
 
 /** Splits messages wherever the partition or the delivery count changes. */

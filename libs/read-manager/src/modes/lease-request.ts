@@ -19,6 +19,7 @@ export function leaseRequestOf(request: PassRequest, room: Room): LeaseRequest {
     hasOthers: request.hasOthers === true || room.hasOthers === true,
     defersLast: request.defersLast === true,
     sharesLast: request.sharesLast === true,
+    worker: request.worker,
     lookupOnly: room.lookupOnly === true,
     leaseMs,
     deliveriesMax,

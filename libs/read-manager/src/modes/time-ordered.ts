@@ -152,7 +152,7 @@ class Merge {
     const asked = [...chosen.map(({ partition }) => partition), ...skipping]
     const offsets = new Map(asked.map((partition) => [partition, [] as number[]]))
     for (const { partition, offset } of chosen) offsets.get(partition)!.push(offset)
-    const { sharesLast = false } = pass.request
+    const { sharesLast = false, worker } = pass.request
     const isAlone =
       pass.request.hasOthers !== true &&
       chosen.filter(({ deliveries }) => deliveries < deliveriesMax).length === 1
@@ -161,7 +161,16 @@ class Merge {
     let count = 0
     const lease = async (partition: PartitionInfo): Promise<void> => {
       const ranges = rangesOf(offsets.get(partition)!)
-      const request = { ...pass.identity, ranges, newest, isAlone, sharesLast, leaseMs, deliveriesMax }
+      const request = {
+        ...pass.identity,
+        ranges,
+        newest,
+        isAlone,
+        sharesLast,
+        worker,
+        leaseMs,
+        deliveriesMax,
+      }
       const response = await this.#parts.leaseClient.leaseChosen(
         partition.groupId,
         request,

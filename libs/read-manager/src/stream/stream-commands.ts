@@ -14,10 +14,10 @@ interface StreamCommandsParts {
 
 /** The optional fields of each command. */
 const COMMANDS: Readonly<Record<string, readonly string[]>> = {
-  ack: [],
+  ack: ['results', 'result_errors'],
   nack: ['delay_ms', 'error', 'stack', 'dead_letter'],
   release: ['delay_ms'],
-  extend: ['lease_ms'],
+  extend: ['lease_ms', 'progress'],
 }
 
 type Fields = Readonly<Record<string, unknown>>
@@ -57,8 +57,9 @@ export class StreamCommands {
 
   async #execute(identity: Fields, { ack, nack, release, extend, ...more }: Fields): Promise<void> {
     const { settlement, offsets } = this.#parts
-    if (Array.isArray(ack)) await settlement.ack(parseAckMessages({ ...identity, ack_ids: ack }))
-    else if (ack !== undefined) await offsets.acknowledge(parseAck({ ...positionOf(ack), ...identity }))
+    if (Array.isArray(ack)) await settlement.ack(parseAckMessages({ ...more, ...identity, ack_ids: ack }))
+    else if (ack !== undefined)
+      await offsets.acknowledge(parseAck({ ...more, ...positionOf(ack), ...identity }))
     else if (nack !== undefined)
       await settlement.nack(API.nack.request.parse({ body: { ...more, ...identity, ack_ids: nack } }))
     else if (release !== undefined)

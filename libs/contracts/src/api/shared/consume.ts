@@ -8,6 +8,7 @@ import {
   type ConsumeRequest,
   parseConsumeRequest,
   WAIT_MS_MAX,
+  WORKER_NAME,
 } from '../../parsers/consume-request.js'
 import { CONSUMER_ERRORS, consumerFields, memberField } from './consumer.js'
 import { deliveredMessage } from './message.js'
@@ -41,6 +42,10 @@ export const consumeFields = {
     'With `ack: each`: allows a final attempt that follows a nack to be delivered with other messages, without `last_attempt`. If its lease expires, the attempt is repeated alone. Below feature level 6, every final attempt is delivered alone.',
   ),
   member: memberField,
+  worker: optional(
+    WORKER_NAME,
+    'With `ack: each`: a name for this worker, which the status of its jobs shows.',
+  ),
 }
 
 export const parseConsume = (parts: RequestParts): ConsumeRequest => parseConsumeRequest(bodyOrQuery(parts))

@@ -1,0 +1,184 @@
+import { JobRequests, jobsUnsupported, WATCHED_JOBS_MAX } from '../jobs/job-requests.js'
+import type { RequestOptions } from '../requests/cluster-requests.js'
+import { textBody } from '../requests/request.js'
+import { SluiceError } from '../sluice-error.js'
+import type { StandardSchema } from '../standard-schema.js'
+import type { Delivery } from './delivery.js'
+import {
+  encodeProgress,
+  encodeResult,
+  isUnsupported,
+  type JobValue,
+  jsonByAckId,
+  RESULT_SCHEMA,
+  sendValues,
+  unstorable,
+} from './job-values.js'
+import type { WorkOptions } from './options.js'
+import type { Registration } from './registration.js'
+
+export interface JobReportOptions extends Pick<WorkOptions, 'results' | 'onError'> {
+  readonly [RESULT_SCHEMA]?: StandardSchema | undefined
+}
+
+interface JobReportsParts {
+  readonly registration: Registration
+  readonly options: JobReportOptions
+  readonly signal: AbortSignal
+  /** Runs a callback of the user. */
+  readonly report: (callback: () => void) => void
+}
+
+/** How long the abort of a signal may wait for its reason. */
+const CANCELLED_CHECK_MS = 1000
+const APPLIED_EARLIER = unstorable('an earlier attempt committed its transaction, but was not acknowledged')
+
+/** Sends the results and progress of one consumer's jobs. A value that cannot be stored is reported, and fails no attempt. */
+export class JobReports {
+  readonly #parts: JobReportsParts
+  /** The deliveries with reported progress errors, because a handler may call `progress()` in a loop. */
+  readonly #warned = new WeakSet<Delivery>()
+
+  constructor(parts: JobReportsParts) {
+    this.#parts = parts
+  }
+
+  setResult(delivery: Delivery, value: unknown): void {
+    if (delivery.state === 'running')
+      delivery.result ??= encodeResult(value, this.#parts.options[RESULT_SCHEMA])
+  }
+
+  /** Keeps the return value of a handler, if the worker stores results. */
+  returned(delivery: Delivery, value: unknown): void {
+    if (this.#parts.options.results === true) this.setResult(delivery, value)
+  }
+
+  /** Records that the inbox acknowledges a message without calling the handler. */
+  skipped(delivery: Delivery): void {
+    if (this.#parts.options.results === true) delivery.result = APPLIED_EARLIER
+  }
+
+  /** Returns undefined for an invalid value. */
+  progressOf(delivery: Delivery, value: unknown): JobValue | undefined {
+    const progress = encodeProgress(value)
+    if (progress.problem === undefined) return progress
+    this.#rejectProgress(delivery, progress.problem)
+    return undefined
+  }
+
+  /** Acknowledges deliveries that have results. */
+  ack(deliveries: readonly Delivery[], fields: object, onLost: (error: unknown) => void): Promise<void> {
+    const { registration, signal } = this.#parts
+    const post = (part: readonly Delivery[], values: string): Promise<void> =>
+      this.#post(
+        'ack',
+        part,
+        { fields, values },
+        { deadline: performance.now() + registration.timeoutMs, signal },
+      )
+    for (const delivery of deliveries) this.#reportResult(delivery)
+    return sendValues(deliveries, {
+      bytesOf: ({ result }) => result!.bytes,
+      send: (part) => post(part, resultFields(part)),
+      onRejected: (delivery, problem) => {
+        delivery.result = unstorable(problem)
+        this.#reportResult(delivery)
+        return post([delivery], resultFields([delivery])).catch(onLost)
+      },
+      onError: async (error, part) => {
+        if (isUnsupported(error)) {
+          for (const delivery of part) this.#report(jobsUnsupported(error), delivery)
+          await post(part, '').catch(onLost)
+        } else onLost(error)
+      },
+    })
+  }
+
+  /** Sends progress in lease extensions, which never shorten a lease. */
+  sendProgress(
+    progress: ReadonlyMap<Delivery, JobValue>,
+    options: RequestOptions,
+    onError: (error: unknown, part: readonly Delivery[]) => Promise<void>,
+  ): Promise<void> {
+    return sendValues([...progress.keys()], {
+      bytesOf: (delivery) => progress.get(delivery)!.bytes,
+      send: (part) => {
+        const values = `,"progress":${jsonByAckId(part, (delivery) => progress.get(delivery)!.json)}`
+        return this.#post('extend', part, { fields: {}, values }, options)
+      },
+      onRejected: (delivery, problem) => this.#rejectProgress(delivery, problem),
+      onError: async (error, part) => {
+        if (isUnsupported(error))
+          for (const delivery of part) this.#reportOnce(jobsUnsupported(error), delivery)
+        else await onError(error, part)
+      },
+    })
+  }
+
+  /** Returns those of the deliveries whose jobs are known to be cancelled. An extension fails for them as for a lost lease. */
+  async findCancelled(deliveries: readonly Delivery[]): Promise<readonly Delivery[]> {
+    const { requests, identity, group, lineage } = this.#parts.registration
+    // Clusters before 0.5.0 report no lineage, and cannot cancel jobs.
+    if (group === undefined || lineage === undefined) return []
+    const jobs = new JobRequests(requests, { topic: identity.topic_name, group })
+    const options = {
+      deadline: performance.now() + CANCELLED_CHECK_MS,
+      signal: AbortSignal.timeout(CANCELLED_CHECK_MS),
+    }
+    const cancelled: Delivery[] = []
+    for (const left = new Set(deliveries); left.size > 0;) {
+      const part = [...left].slice(0, WATCHED_JOBS_MAX)
+      const ids = part.map(({ message }) => ({ id: message.jobId }))
+      const changes = await jobs.watch(ids, options).catch(() => [])
+      if (changes.length === 0) break
+      for (const { index, job } of changes) {
+        left.delete(part[index]!)
+        if (job.state === 'cancelling' || job.state === 'cancelled') cancelled.push(part[index]!)
+      }
+    }
+    return cancelled
+  }
+
+  /** `values` has further fields as JSON, each with a comma before it. */
+  async #post(
+    action: string,
+    deliveries: readonly Delivery[],
+    { fields, values }: { readonly fields: object; readonly values: string },
+    options: RequestOptions,
+  ): Promise<void> {
+    const { requests, identity } = this.#parts.registration
+    const json = JSON.stringify({ ack_ids: deliveries.map(({ ackId }) => ackId), ...identity, ...fields })
+    await requests.postBody(`consumer/${action}`, textBody(`${json.slice(0, -1)}${values}}`), options)
+  }
+
+  #reportResult(delivery: Delivery): void {
+    const { result, message } = delivery
+    if (result?.problem === undefined || result === APPLIED_EARLIER) return
+    const text = `Job ${message.jobId} completes without its result: ${result.problem}`
+    this.#report(new SluiceError('INVALID_RESULT', text, { retriable: false, outcome: 'no' }), delivery)
+  }
+
+  #rejectProgress(delivery: Delivery, problem: string): void {
+    const text = `The progress of job ${delivery.message.jobId} is not stored: ${problem}`
+    this.#reportOnce(new SluiceError('INVALID_PROGRESS', text, { retriable: false, outcome: 'no' }), delivery)
+  }
+
+  #reportOnce(error: SluiceError, delivery: Delivery): void {
+    if (!this.#warned.has(delivery)) this.#report(error, delivery)
+    this.#warned.add(delivery)
+  }
+
+  #report(error: SluiceError, { message }: Delivery): void {
+    const { options, report } = this.#parts
+    report(() =>
+      options.onError ? options.onError(error, message) : console.error(`Sluice: ${error.message}`),
+    )
+  }
+}
+
+function resultFields(deliveries: readonly Delivery[]): string {
+  const results = `,"results":${jsonByAckId(deliveries, ({ result }) => result!.json)}`
+  const failed = deliveries.filter(({ result }) => result!.problem !== undefined)
+  if (failed.length === 0) return results
+  return `${results},"result_errors":${jsonByAckId(failed, ({ result }) => JSON.stringify(result!.problem))}`
+}

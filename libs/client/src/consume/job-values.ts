@@ -1,0 +1,107 @@
+import { jsonOf } from '../publish/value-json.js'
+import { isCode, SluiceError } from '../sluice-error.js'
+import { type StandardSchema, validate } from '../standard-schema.js'
+import { UNMATCHED } from './batch-results.js'
+import { failureOf } from './failure.js'
+
+/** A result or progress value as JSON, which is empty for `undefined`, or else why it cannot be stored. */
+export type JobValue =
+  | { readonly json: string; readonly bytes: number; readonly problem?: undefined }
+  | { readonly json?: undefined; readonly bytes: number; readonly problem: string }
+
+/** The hidden option in which a typed topic passes its result schema to a consumer. */
+export const RESULT_SCHEMA = Symbol('result schema')
+
+const RESULT_BYTES_MAX = 64 * 1024
+const PROGRESS_BYTES_MAX = 1024
+/** Half of a read manager's limit for a request. */
+const REQUEST_BYTES_MAX = 512 * 1024
+/** An ack id appears twice in a request. */
+const ACK_ID_BYTES = 100
+
+/** It never throws, because that would repeat work that has succeeded. */
+export function encodeResult(value: unknown, schema: StandardSchema | undefined): JobValue {
+  if (value === UNMATCHED)
+    return unstorable(
+      'a batch handler must return an array with one result per message, and must not reorder its messages',
+    )
+  return encode(value, RESULT_BYTES_MAX, schema)
+}
+
+export function encodeProgress(value: unknown): JobValue {
+  return value === undefined ? unstorable('it is undefined') : encode(value, PROGRESS_BYTES_MAX, undefined)
+}
+
+export function unstorable(problem: string): JobValue {
+  return { problem: problem.toWellFormed(), bytes: Buffer.byteLength(problem) }
+}
+
+/** Returns a JSON object of the values by ack id, without serialising them again. */
+export function jsonByAckId<Item extends { readonly ackId: string | undefined }>(
+  items: readonly Item[],
+  jsonOfItem: (item: Item) => string | undefined,
+): string {
+  const entries: string[] = []
+  for (const item of items) {
+    const json = jsonOfItem(item) ?? ''
+    if (json !== '') entries.push(`"${item.ackId}":${json}`)
+  }
+  return `{${entries.join()}}`
+}
+
+interface Sender<Item> {
+  readonly bytesOf: (item: Item) => number
+  readonly send: (items: readonly Item[]) => Promise<void>
+  readonly onRejected: (item: Item, problem: string) => Promise<void> | void
+  readonly onError: (error: unknown, items: readonly Item[]) => Promise<void> | void
+}
+
+/**
+ * Sends values in as many requests as their size requires. The cluster or a proxy can have stricter limits, so a rejected
+ * request is halved until the value that causes the rejection is alone.
+ */
+export async function sendValues<Item>(items: readonly Item[], sender: Sender<Item>): Promise<void> {
+  const bytes = items.reduce((sum, item) => sum + ACK_ID_BYTES + sender.bytesOf(item), 0)
+  try {
+    if (bytes <= REQUEST_BYTES_MAX) {
+      await sender.send(items)
+      return
+    }
+  } catch (error) {
+    if (!isRejection(error)) return sender.onError(error, items)
+    if (items.length === 1) return sender.onRejected(items[0]!, failureOf(error).error)
+  }
+  const half = Math.ceil(items.length / 2)
+  await sendValues(items.slice(0, half), sender)
+  await sendValues(items.slice(half), sender)
+}
+
+/** Clusters before 0.5.0 do not know the fields. */
+export function isUnsupported(error: unknown): boolean {
+  if (!(error instanceof SluiceError)) return false
+  return (
+    error.code === 'UNSUPPORTED_VERSION' ||
+    (error.code === 'INVALID_REQUEST' && error.message.startsWith('unknown field'))
+  )
+}
+
+function isRejection(error: unknown): boolean {
+  return (
+    !isUnsupported(error) &&
+    ['INVALID_REQUEST', 'MALFORMED_JSON', 'PAYLOAD_TOO_LARGE'].some((code) => isCode(error, code))
+  )
+}
+
+function encode(value: unknown, bytesMax: number, schema: StandardSchema | undefined): JobValue {
+  try {
+    const json = value === undefined ? '' : jsonOf(value)
+    const bytes = Buffer.byteLength(json)
+    if (bytes > bytesMax) return unstorable(`its JSON has ${bytes} bytes, but the limit is ${bytesMax}`)
+    // The caller of `result()` validates the JSON form.
+    const checked = schema && validate(schema, json === '' ? undefined : JSON.parse(json))
+    if (checked === undefined || 'value' in checked) return { json, bytes }
+    return unstorable(failureOf(`it does not match the result schema: ${checked.problem}`).error)
+  } catch (error) {
+    return unstorable(failureOf(error).error)
+  }
+}

@@ -1,0 +1,112 @@
+import { DEFAULT_GROUP } from '../consume/options.js'
+import { guardMethods } from '../database/transaction-guard.js'
+import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
+import { type StandardSchema, validate } from '../standard-schema.js'
+import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
+import type { Job, JobListOptions, JobOptions } from './job.js'
+import { locateJob } from './job-reference.js'
+import { JobRequests } from './job-requests.js'
+import { type JobFields, type JobStatus, statusOf } from './job-status.js'
+import { JobWatcher } from './job-watcher.js'
+import { ResultWait } from './result-wait.js'
+
+interface TypedTopic {
+  readonly name: string
+  readonly result: StandardSchema | undefined
+}
+
+const checkJobOptions = checker('job()', { group: ofType('string') }, {})
+const checkListOptions = checker('jobs()', { group: ofType('string'), state: undefined }, {})
+const checkState = oneOf('active', 'retrying', 'failed')
+const checkResultOptions = checker(
+  'job.result()',
+  { timeoutMs: number(0, TIMER_MS_MAX), signal: abortSignal, onProgress: ofType('function') },
+  hintsFor({ '"timeoutMs"': ['timeout', 'ttl'] }),
+)
+
+/** Implements `sluice.job()` and `sluice.jobs()`. */
+export class JobClient {
+  readonly #requests: ClusterRequests
+  readonly #timeoutMs: number
+  readonly #watchers = new Map<string, JobWatcher>()
+  #closedError: Error | undefined
+
+  constructor(requests: ClusterRequests, timeoutMs: number) {
+    this.#requests = requests
+    this.#timeoutMs = timeoutMs
+  }
+
+  job(reference: unknown, options: JobOptions, typed?: TypedTopic): Job {
+    checkJobOptions(options)
+    const { topic, id } = locateJob(reference, typed?.name)
+    // A status from `jobs()` names its group.
+    const group = options.group ?? (reference as JobOptions).group ?? DEFAULT_GROUP
+    const requests = new JobRequests(this.#requests, { topic, group })
+    const decode = (job: JobFields): JobStatus => validated(statusOf(job), typed?.result)
+    return guardMethods<Job>({
+      id,
+      topic,
+      status: async () => decode(await requests.status(id, this.#options())),
+      cancel: async () => decode(await requests.cancel(id, this.#options())),
+      retry: async () => {
+        const { job, retried } = await requests.retry(id, this.#options())
+        return { ...decode(job), retried }
+      },
+      result: (given = {}) =>
+        new Promise((resolve, reject) => {
+          checkResultOptions(given)
+          given.signal?.throwIfAborted()
+          const watcher = this.#watcherOf(requests)
+          watcher.add(
+            new ResultWait(id, {
+              watcher,
+              options: given,
+              clientTimeoutMs: this.#timeoutMs,
+              decode,
+              resolve,
+              reject,
+            }),
+          )
+        }),
+    })
+  }
+
+  async *list(topic: string, options: JobListOptions): AsyncGenerator<JobStatus, void, undefined> {
+    checkListOptions(options)
+    const { state } = options
+    checkState(state, 'state')
+    const requests = new JobRequests(this.#requests, { topic, group: options.group ?? DEFAULT_GROUP })
+    let after: string | undefined
+    do {
+      const page = await requests.list(after === undefined ? { state } : { state, after }, this.#options())
+      yield* page.jobs.map(statusOf)
+      after = page.next
+    } while (after !== undefined)
+  }
+
+  /** Rejects every current and later `result()` with this error. */
+  close(error: Error): void {
+    this.#closedError = error
+    for (const watcher of this.#watchers.values()) watcher.failAll(error)
+  }
+
+  #watcherOf(requests: JobRequests): JobWatcher {
+    if (this.#closedError !== undefined) throw this.#closedError
+    const key = `${requests.topic}/${requests.group}`
+    const watcher = this.#watchers.get(key) ?? new JobWatcher(requests, () => this.#watchers.delete(key))
+    this.#watchers.set(key, watcher)
+    return watcher
+  }
+
+  #options(): RequestOptions {
+    return { deadline: performance.now() + this.#timeoutMs }
+  }
+}
+
+function validated(status: JobStatus, schema: StandardSchema | undefined): JobStatus {
+  if (schema === undefined || status.state !== 'completed' || status.resultError !== undefined) return status
+  const { result, ...rest } = status
+  const checked = validate(schema, result)
+  if ('value' in checked) return { ...rest, result: checked.value }
+  return { ...rest, resultError: `it does not match the result schema: ${checked.problem}` }
+}

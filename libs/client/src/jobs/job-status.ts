@@ -1,0 +1,96 @@
+import { SluiceError } from '../sluice-error.js'
+
+/**
+ * The state of a job. `retrying`: it waits for its backoff to end. `cancelling`: it was cancelled while a worker holds it.
+ * `failed`: it was dead-lettered. `unknown`: there is no such job, or its outcome is no longer stored.
+ */
+export type JobState =
+  | 'delayed'
+  | 'waiting'
+  | 'active'
+  | 'retrying'
+  | 'cancelling'
+  | 'completed'
+  | 'failed'
+  | 'cancelled'
+  | 'unknown'
+
+/** The status of one message in one consumer group. */
+export interface JobStatus<Result = unknown> {
+  /** The id of the job. A job that was found by its `dedupKey` has its permanent id here once it is in the topic. */
+  readonly id: string
+  /** The name of the job's topic. */
+  readonly topic: string
+  /** The name of the job's consumer group. */
+  readonly group: string
+  /** The current state. */
+  readonly state: JobState
+  /** The number of attempts, including a running one. It is 0 if a worker without `results` completed the job. */
+  readonly attempts: number
+  /** The message key. */
+  readonly key?: string
+  /** The latest value that the handler passed to `message.progress()`. */
+  readonly progress?: unknown
+  /** The result of a completed job. */
+  readonly result?: Result
+  /** Why a completed job has no valid result. */
+  readonly resultError?: string
+  /** The error of the latest failed attempt. */
+  readonly error?: string
+  /** When the backoff of a retrying job ends, in milliseconds since the epoch. */
+  readonly retryAt?: number
+  /** When a delayed job is due, in milliseconds since the epoch. */
+  readonly deliverAt?: number
+  /** The `workerName` of the latest attempt. */
+  readonly worker?: string
+}
+
+/** The codes of a `JobError`. */
+export type JobErrorCode = 'JOB_FAILED' | 'JOB_CANCELLED' | 'JOB_UNKNOWN' | 'JOB_TIMEOUT' | 'INVALID_RESULT'
+
+/** The error with which `job.result()` rejects when the job has no result. */
+export class JobError extends SluiceError {
+  /** Why there is no result. */
+  declare readonly code: JobErrorCode
+  /** The latest status of the job. It is undefined only after a timeout before the cluster's first response. */
+  readonly job: JobStatus | undefined
+
+  constructor(code: JobErrorCode, message: string, job: JobStatus | undefined) {
+    super(code, message, { retriable: code === 'JOB_TIMEOUT', outcome: 'unknown' })
+    this.job = job
+  }
+}
+
+/** A job in a response of the API. */
+export interface JobFields extends Omit<JobStatus, 'id' | 'resultError' | 'retryAt' | 'deliverAt'> {
+  readonly job_id: string
+  readonly result_error?: string
+  readonly retry_at?: number
+  readonly deliver_at?: number
+  readonly version: string
+}
+
+export function statusOf(fields: JobFields): JobStatus {
+  const { job_id, topic, group, state, attempts, key, progress, result, error, worker } = fields
+  const { result_error: resultError, retry_at: retryAt, deliver_at: deliverAt } = fields
+  const optional = Object.entries({ key, progress, result, resultError, error, retryAt, deliverAt, worker })
+  return {
+    id: job_id,
+    topic,
+    group,
+    state,
+    attempts,
+    ...Object.fromEntries(optional.filter(([, value]) => value !== undefined)),
+  }
+}
+
+/** Returns why a job that has ended has no result, or undefined if it has one or has not ended. */
+export function jobErrorOf(job: JobStatus): JobError | undefined {
+  const { id, state, error = 'its lease expired', resultError } = job
+  if (state === 'failed') return new JobError('JOB_FAILED', `Job ${id} failed: ${error}`, job)
+  if (state === 'cancelled') return new JobError('JOB_CANCELLED', `Job ${id} was cancelled.`, job)
+  if (state === 'unknown')
+    return new JobError('JOB_UNKNOWN', `Job ${id} does not exist, or its outcome is no longer stored.`, job)
+  if (resultError === undefined) return undefined
+  return new JobError('INVALID_RESULT', `Job ${id} completed, but has no valid result: ${resultError}`, job)
+}

@@ -1,0 +1,42 @@
+import type { JobStatus } from './job-status.js'
+import type { ResultOptions } from './result-wait.js'
+
+/** The options of `job()`. */
+export interface JobOptions {
+  /** The consumer group that handles the job. Default `workers`. */
+  readonly group?: string | undefined
+}
+
+/** The options of `jobs()`. */
+export interface JobListOptions extends JobOptions {
+  /** The jobs to list. `active` includes `cancelling`. */
+  readonly state: 'active' | 'retrying' | 'failed'
+}
+
+/** One message as seen by one consumer group. `sluice.job()` returns it. */
+export interface Job<Result = unknown> {
+  /** The id of the job, such as `reports.1:17:1767225600000`, or `key:` followed by its `dedupKey`. */
+  readonly id: string
+  /** The name of the job's topic. */
+  readonly topic: string
+  /**
+   * Returns the job's current status.
+   * @throws SluiceError GROUP_NOT_FOUND until the group's first worker has started
+   */
+  status(): Promise<JobStatus<Result>>
+  /**
+   * Waits until the job has completed, and returns its result. That is `undefined` unless the worker stores results.
+   * @throws JobError if the job has no result; SluiceError; or the abort reason of `signal`
+   */
+  result(options?: ResultOptions): Promise<Result>
+  /**
+   * Cancels the job, unless it has finished.
+   * @returns the resulting status. An active job is `cancelling`, and can still complete.
+   */
+  cancel(): Promise<JobStatus<Result>>
+  /**
+   * Ends the backoff of a retrying job, or redelivers a failed job with fresh attempts and removes its dead letter.
+   * @returns the resulting status, in which `retried` is false if the job was in another state
+   */
+  retry(): Promise<JobStatus<Result> & { readonly retried: boolean }>
+}

@@ -1,0 +1,94 @@
+import type { TopicName } from '@sluice/domain'
+import Type from 'typebox'
+import { required, withDefault } from '../../definition/fields.js'
+import type { ResponseBody } from '../../definition/operation.js'
+import { validated } from '../../definition/request.js'
+import { Count, Strict, Text } from '../../definition/response.js'
+import { integer, NAME, nonEmptyString, STRING } from '../../definition/value-types.js'
+import { type JobId, parseJobId } from '../../job-id.js'
+import { WAIT_MS_MAX } from '../../parsers/consume-request.js'
+import { mergedFields } from '../../request-fields.js'
+import { GroupName } from './group.js'
+import { topicParams } from './topic.js'
+
+/** The consumer group whose jobs a request is about. */
+export interface JobGroup {
+  readonly topic: TopicName
+  readonly group: string
+}
+
+export interface JobIdRequest extends JobGroup {
+  readonly id: JobId
+}
+
+export const jobIdField = required(
+  STRING,
+  '`<partition>:<offset>:<timestamp>` from the produce response, or `key:<dedup key>`.',
+)
+export const jobParams = { ...topicParams, job_id: jobIdField }
+export const jobGroupField = withDefault(NAME, 'workers', 'A consumer group with `ack: each`.')
+export const jobWaitField = withDefault(
+  integer({ min: 0, max: WAIT_MS_MAX }),
+  0,
+  'How long to wait (long polling), in milliseconds. The request also waits for a group that does not exist yet.',
+)
+export const JOB_VERSION = nonEmptyString(64)
+
+export const jobInPath = validated(
+  { params: jobParams, body: { group: jobGroupField }, input: ({ body, query }) => mergedInput(query, body) },
+  ({ topic, group, job_id }): JobIdRequest => ({ topic, group, id: parseJobId(job_id, topic) }),
+)
+
+/** Ignoring a `group` in the query would change the default group's job instead. */
+function mergedInput(query: unknown, body: unknown = {}): unknown {
+  return typeof body === 'object' && !Array.isArray(body) ? mergedFields(query, body) : body
+}
+
+const Json = (description: string) => Type.Optional(Type.Unknown({ title: 'JSON', description }))
+const Time = (description: string) =>
+  Type.Optional(Type.Integer({ description: `${description}, in milliseconds since the epoch.` }))
+
+export const Job = Strict(
+  {
+    job_id: Text(
+      'Id of the job. A job that was found by its key has its permanent id here once it is in the topic.',
+    ),
+    topic: Text('Name of the topic.'),
+    group: GroupName,
+    state: Type.Enum(
+      [
+        'delayed',
+        'waiting',
+        'active',
+        'retrying',
+        'cancelling',
+        'completed',
+        'failed',
+        'cancelled',
+        'unknown',
+      ],
+      { description: '`unknown` means that there is no such job, or that its outcome is no longer stored.' },
+    ),
+    attempts: Count('Number of attempts, including a running one. It is 0 after an ack without `results`.'),
+    key: Type.Optional(Text('The message key.')),
+    progress: Json('The latest progress that the worker reported.'),
+    result: Json('The result of a completed job.'),
+    result_error: Type.Optional(Text('Why the result of a completed job was not stored.')),
+    error: Type.Optional(Text('The error of the latest failed attempt.')),
+    retry_at: Time('When the backoff of a retrying job ends'),
+    deliver_at: Time('When a delayed job is due'),
+    worker: Type.Optional(Text('The worker of the latest attempt.')),
+    version: Text('An opaque token that changes with the status.'),
+  },
+  { description: 'The status of the job.' },
+)
+export type JobView = ResponseBody<typeof Job>
+
+export const EXAMPLE_JOB = { topic: 'orders', job_id: 'orders.1:17:1767225600000' }
+
+export const jobOperation = {
+  servedBy: 'read-manager',
+  scopes: ['consume:{topic}'],
+  tag: 'Jobs',
+  errors: ['TOPIC_NOT_FOUND', 'GROUP_NOT_FOUND', 'GROUP_MISMATCH'],
+} as const

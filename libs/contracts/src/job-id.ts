@@ -1,0 +1,35 @@
+import { parsePartitionName } from '@sluice/domain'
+import { invalidField, shown } from './request-fields.js'
+
+/** The timestamp tells apart the messages that have had the same offset, as in a topic that was recreated. */
+interface JobPosition {
+  readonly kind: 'stored'
+  /** Number of the partition. */
+  readonly partition: number
+  readonly offset: number
+  readonly timestamp: number
+}
+
+export type JobId = JobPosition | { readonly kind: 'key'; readonly key: string }
+
+/** A Kafka producer can send a negative timestamp. */
+const POSITION = /^([^:]+):([0-9]{1,15}):(-?[0-9]{1,16})$/
+const KEY = /^key:(.{1,200})$/s
+
+/** @throws BrokerError INVALID_REQUEST */
+export function parseJobId(text: string, topic: string): JobId {
+  const key = KEY.exec(text)?.[1]
+  if (key !== undefined) return { kind: 'key', key }
+  const [, name = '', offset, timestamp] = POSITION.exec(text) ?? []
+  const partition = parsePartitionName(name.includes('.') ? name : `${topic}.${name}`)
+  if (partition?.topic !== topic)
+    throw invalidField(
+      'job_id',
+      `must be <partition>:<offset>:<timestamp>, such as ${topic}.1:17:1767225600000, or key:<dedup key>, not ${shown(text)}`,
+    )
+  return { kind: 'stored', partition: partition.number, offset: Number(offset), timestamp: Number(timestamp) }
+}
+
+export function formatJobId(id: JobId, topic: string): string {
+  return id.kind === 'key' ? `key:${id.key}` : `${topic}.${id.partition}:${id.offset}:${id.timestamp}`
+}

@@ -1,0 +1,48 @@
+import { BrokerError } from '@sluice/domain'
+import type { ConsumerInfo } from '@sluice/metadata'
+import { DeadLetterLog } from '../redrive/dead-letter-log.js'
+import type { RedriveParts } from '../redrive/redrive-parts.js'
+import type { StoredJob } from './job-directory.js'
+
+const SCAN_MS = 5000
+const SCANNED_AT_ONCE = 10_000
+
+/**
+ * Finds the dead letters of a job, of which a seek can cause several, and returns a function to remove each. A redrive moves
+ * the dead letters that it skips, so their positions cannot be stored with the job.
+ * @throws BrokerError INVALID_REQUEST if there are too many to search, or one cannot be removed
+ */
+export async function findDeadLetters(
+  parts: RedriveParts,
+  consumer: ConsumerInfo,
+  { partition: { number }, position }: StoredJob,
+): Promise<readonly (() => Promise<void>)[]> {
+  const { deadLetterTopic } = consumer.leases!
+  const partitions = await parts.directory.freshPartitions(deadLetterTopic)
+  const deadline = parts.clock.monotonic() + SCAN_MS
+  const removals: (() => Promise<void>)[] = []
+  // They are in the first of these partitions, unless the dead-letter topic has grown.
+  for (let i = 0; i < partitions.length && removals.length === 0; i++) {
+    const log = await DeadLetterLog.open(parts, partitions[(number - 1 + i) % partitions.length]!)
+    for (let offset = log.from; offset < log.to;) {
+      if (parts.clock.monotonic() > deadline) {
+        if (removals.length > 0) break
+        throw new BrokerError(
+          'INVALID_REQUEST',
+          `${deadLetterTopic} has too many messages to find the job's dead letter. Redrive it by its offset.`,
+          { field: 'job_id' },
+        )
+      }
+      const { letters, next } = await log.read(offset, SCANNED_AT_ONCE)
+      for (const { origin, record } of letters)
+        if (
+          origin?.consumerId === consumer.id &&
+          origin.number === number &&
+          origin.offset === position.offset
+        )
+          removals.push((await log.find(record.offset)).remove)
+      offset = next
+    }
+  }
+  return removals
+}

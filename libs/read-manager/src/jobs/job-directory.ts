@@ -1,0 +1,73 @@
+import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
+import type { JobGroup, JobId } from '@sluice/contracts'
+import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
+import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import type { JobKeys } from './job-keys.js'
+
+export interface StoredJob {
+  readonly kind: 'stored'
+  readonly partition: PartitionInfo
+  readonly position: { readonly offset: number; readonly timestamp?: number }
+}
+
+type KeyedJob = Awaited<ReturnType<JobKeys['find']>>
+/** A job whose message is in no partition. */
+export type UnstoredJob = Exclude<KeyedJob, { kind: 'stored' }>
+export type LocatedJob = StoredJob | UnstoredJob
+
+/** Finds the group and the partition of a job. After a miss it refreshes the metadata and looks again. */
+export class JobDirectory {
+  readonly #metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  readonly #keys: JobKeys
+
+  constructor(metadata: Pick<MetadataFollower, 'state' | 'refresh'>, keys: JobKeys) {
+    this.#metadata = metadata
+    this.#keys = keys
+  }
+
+  isKnown({ topic, group }: JobGroup): boolean {
+    const { state } = this.#metadata
+    return (
+      hasFeature(state.settings.featureLevel, 'jobs') && state.consumerOfGroup(topic, group) !== undefined
+    )
+  }
+
+  /** @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH */
+  async consumer({ topic, group }: JobGroup): Promise<ConsumerInfo> {
+    if (!this.isKnown({ topic, group })) await this.#metadata.refresh()
+    const { state } = this.#metadata
+    requireFeature(state.settings.featureLevel, 'jobs', 'Job status')
+    if (state.topic(topic) === undefined) throw topicNotFound(topic, 'topic')
+    const consumer = state.consumerOfGroup(topic, group)
+    if (consumer === undefined)
+      throw new BrokerError(
+        'GROUP_NOT_FOUND',
+        `topic ${topic} has no group ${group}; check the name, or start the group's first worker`,
+        { field: 'group' },
+      )
+    if (consumer.leases === undefined)
+      throw new BrokerError(
+        'GROUP_MISMATCH',
+        `group ${group} has "ack": "${consumer.ack}" in topic ${topic}; jobs require "ack": "each"`,
+        { field: 'group' },
+      )
+    return consumer
+  }
+
+  async locate(topic: TopicName, id: JobId): Promise<LocatedJob> {
+    return this.#withPartition(topic, id.kind === 'key' ? await this.#keys.find(topic, id.key) : id)
+  }
+
+  /** Returns the stored job instead if it has become due. */
+  async cancelDelayed(topic: TopicName, key: string): Promise<LocatedJob> {
+    return this.#withPartition(topic, await this.#keys.cancel(topic, key))
+  }
+
+  async #withPartition(topic: TopicName, job: KeyedJob): Promise<LocatedJob> {
+    if (job.kind !== 'stored') return job
+    const { kind, partition: number, ...position } = job
+    if (this.#metadata.state.partition(topic, number) === undefined) await this.#metadata.refresh()
+    const partition = this.#metadata.state.partition(topic, number)
+    return partition === undefined ? { kind: 'unknown' } : { kind, partition, position }
+  }
+}

@@ -1,0 +1,45 @@
+import { callerOf as keyHolderOf } from '@sluice/access'
+import type { ManagerParts } from '@sluice/broker-client'
+import { API } from '@sluice/contracts'
+import { serve } from '@sluice/service'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { checkScope } from '../check-scope.js'
+import type { LongPoll } from '../consume/long-poll.js'
+import type { ConsumerDirectory } from '../consumer-directory.js'
+import { callerOf } from '../http-request.js'
+import { type CheckScope, JobCommands } from './job-commands.js'
+import { JobDirectory } from './job-directory.js'
+import { JobKeys } from './job-keys.js'
+import { listJobs } from './job-list.js'
+import type { JobPolls } from './job-polls.js'
+import { JobStatuses } from './job-statuses.js'
+
+interface JobRouteParts extends Pick<ManagerParts, 'cluster' | 'clock'> {
+  readonly directory: ConsumerDirectory
+  readonly longPoll: LongPoll
+  readonly polls: JobPolls
+  readonly timeoutMs: number
+}
+
+export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRouteParts): void {
+  const { metadata, partitions, leaseClient } = cluster
+  const jobDirectory = new JobDirectory(metadata, new JobKeys({ metadata, partitions }))
+  const parts = { metadata, partitions, leaseClient, jobDirectory, ...shared }
+  const statuses = new JobStatuses(parts)
+  const commands = new JobCommands(parts)
+  serve(app, API.listJobs, (request) => listJobs(parts, request))
+  serve(app, API.getJob, async (request, _http, reply) => ({
+    job: await statuses.status(request, callerOf(reply)),
+  }))
+  serve(app, API.watchJobs, async (request, _http, reply) => ({
+    changes: await statuses.watch(request, callerOf(reply)),
+  }))
+  serve(app, API.cancelJob, async (request, http) => ({
+    job: await commands.cancel(request, scopeCheckOf(http)),
+  }))
+  serve(app, API.retryJob, (request, http) => commands.retry(request, scopeCheckOf(http)))
+}
+
+function scopeCheckOf(http: FastifyRequest): CheckScope {
+  return (verb, topic) => checkScope(verb, topic, keyHolderOf(http))
+}

@@ -1,0 +1,131 @@
+import type { GetJobRequest, JobGroup, JobView, ResponseOf, WatchJobsRequest } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import { type Clock, endedWithin } from '@sluice/foundation'
+import type { ConsumerInfo } from '@sluice/metadata'
+import type { Caller } from '../consume/caller.js'
+import type { LongPoll } from '../consume/long-poll.js'
+import type { JobDirectory, LocatedJob } from './job-directory.js'
+import type { JobPolls } from './job-polls.js'
+import { storedJobView, unstoredJobView } from './job-view.js'
+
+interface JobStatusesParts {
+  readonly jobDirectory: JobDirectory
+  readonly polls: JobPolls
+  readonly longPoll: LongPoll
+  readonly clock: Clock
+}
+
+type Changes = ResponseOf<'watchJobs'>['changes']
+/** Returns how long a request may still wait, in milliseconds. */
+type TimeLeft = () => number
+
+const FINAL_STATES: readonly JobView['state'][] = ['completed', 'failed', 'cancelled', 'unknown']
+/** What no leader can watch, such as a missing group or a delayed message, is checked at intervals in this range. */
+const CHECK_MS_MIN = 50
+const CHECK_MS_MAX = 1000
+/** How long an unavailable partition delays the changes of the others. */
+const STRAGGLER_MS = 250
+
+/** Reads the status of jobs, and waits for it to change. */
+export class JobStatuses {
+  readonly #parts: JobStatusesParts
+
+  constructor(parts: JobStatusesParts) {
+    this.#parts = parts
+  }
+
+  /** Waits for a version other than the given one, or without one, for a final state. */
+  async status({ id, version, waitMs, ...group }: GetJobRequest, caller: Caller): Promise<JobView> {
+    const leftMs = this.#countDown(waitMs, caller)
+    let job: JobView | undefined
+    for (;;) {
+      const [change] = await this.#watch({ ...group, jobs: [{ id, version: job?.version }], waitMs }, leftMs)
+      job = change?.job ?? job
+      if (job === undefined)
+        throw new BrokerError('TIMEOUT', 'the leader did not report the job in time; retry the request')
+      const isAwaited = version === undefined ? FINAL_STATES.includes(job.state) : job.version !== version
+      if (isAwaited || leftMs() <= 0) return job
+    }
+  }
+
+  watch(request: WatchJobsRequest, caller: Caller): Promise<Changes> {
+    return this.#watch(request, this.#countDown(request.waitMs, caller))
+  }
+
+  #countDown(waitMs: number, caller: Caller): TimeLeft {
+    const { clock, longPoll } = this.#parts
+    const deadline = clock.monotonic() + waitMs
+    return () => (caller.gone || longPoll.isStopped ? 0 : deadline - clock.monotonic())
+  }
+
+  async #watch(request: WatchJobsRequest, leftMs: TimeLeft): Promise<Changes> {
+    const { jobDirectory, polls, longPoll } = this.#parts
+    const { topic, group, jobs } = request
+    for (let checkMs = CHECK_MS_MIN; ; checkMs = Math.min(2 * checkMs, CHECK_MS_MAX)) {
+      const consumer = await this.#awaitGroup(request, leftMs)
+      const located = await Promise.all(jobs.map(({ id }) => jobDirectory.locate(topic, id)))
+      const unstored = located.flatMap((job, index) =>
+        job.kind === 'stored'
+          ? []
+          : { index, job: unstoredJobView({ topic, group, id: jobs[index]!.id }, job) },
+      )
+      const changes = unstored.filter(({ index, job }) => job.version !== jobs[index]!.version)
+      const canPoll =
+        unstored.length === 0 && !polls.isFull && jobs.every(({ version }) => version !== undefined)
+      changes.push(...(await this.#storedChanges(request, consumer, located, canPoll ? leftMs() : 0)))
+      if (changes.length > 0 || leftMs() <= 0) return changes
+      if (!canPoll) await longPoll.pause(Math.min(checkMs, leftMs()))
+    }
+  }
+
+  async #awaitGroup(group: JobGroup, leftMs: TimeLeft): Promise<ConsumerInfo> {
+    const { jobDirectory, longPoll } = this.#parts
+    try {
+      return await jobDirectory.consumer(group)
+    } catch (error) {
+      if (!(error instanceof BrokerError) || error.code !== 'GROUP_NOT_FOUND') throw error
+      while (!jobDirectory.isKnown(group)) {
+        if (leftMs() <= 0) throw error
+        await longPoll.pause(CHECK_MS_MIN)
+      }
+      return jobDirectory.consumer(group)
+    }
+  }
+
+  /** @throws the error of a partition, unless another one has reported a change */
+  async #storedChanges(
+    { topic, group, jobs }: WatchJobsRequest,
+    consumer: ConsumerInfo,
+    located: readonly LocatedJob[],
+    waitMs: number,
+  ): Promise<Changes> {
+    const stored = located.flatMap((job, index) =>
+      job.kind === 'stored' ? { index, ...job, ...jobs[index]! } : [],
+    )
+    if (stored.length === 0) return []
+    const polled = stored.map(({ partition, position, version }) => ({
+      raftGroupId: partition.groupId,
+      job: { ...position, ...(version !== undefined && { version }) },
+    }))
+    const changes: Changes[number][] = []
+    let openCount = stored.length
+    const errors: unknown[] = []
+    const responses = this.#parts.polls
+      .changes(consumer.id, polled, { waits: waitMs > 0 })
+      .map(async (change, i) => {
+        const { index, id, partition } = stored[i]!
+        try {
+          const report = await change
+          if (report !== undefined)
+            changes.push({ index, job: storedJobView({ topic, group, id }, partition, report) })
+        } catch (error) {
+          errors.push(error)
+        }
+        openCount--
+      })
+    if (waitMs > 0) await this.#parts.longPoll.pause(waitMs, Promise.race(responses))
+    else while (openCount > 0 && changes.length === 0) await endedWithin(responses, STRAGGLER_MS)
+    if (changes.length === 0 && errors.length > 0) throw errors[0]
+    return changes
+  }
+}

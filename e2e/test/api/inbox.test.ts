@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import path from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
@@ -484,4 +485,22 @@ describe('a restore', () => {
       code: 'INBOX_BEHIND',
     })
   }, 300_000)
+})
+
+test('an inbox stores the result of a commit, rolls back a cancelled job, and invents no result for a duplicate', async () => {
+  const options = { ...optionsOf('results'), results: true, leaseMs: 4000, concurrency: 2 }
+  const add = async (n: number) => sluice.job(await sluice.publish('results', n), { group: 'results' })
+  const [applied, cancelled] = [await add(1), await add(2)]
+  void sluice.work('results', options, async (message, transaction) => {
+    await record(message, transaction)
+    if (message.text === '2') await Promise.all([once(message.signal, 'abort'), cancelled.cancel()])
+    return message.text
+  })
+  expect(await applied.result()).toBe('1')
+  await expect(cancelled.result()).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
+  expect(await effectsOf('results')).toEqual([1])
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic: 'results', group: 'results', ack: 'each' })
+  await sluice.request('POST', '/consumer/seek', { topic: 'results', consumer_id, to: 'earliest' })
+  await expect(applied.result()).rejects.toMatchObject({ code: 'INVALID_RESULT' })
+  await expect(cancelled.result()).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
 })

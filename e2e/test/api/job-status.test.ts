@@ -162,7 +162,7 @@ test('retry() ends a backoff, needs the scopes of a redrive for a failed job, an
   )
   const jobs = receipts.map((receipt) => sluice.job(receipt))
   const reader = connect(
-    (await sluice.request('POST', '/access/keys', { scopes: ['consume:retries'] }))['key'] as string,
+    (await sluice.request('POST', '/access-keys', { scopes: ['consume:retries'] }))['key'] as string,
   )
   let runs = 0
   void sluice.work('retries', { results: true, maxDeliveries: 2, retryDelayMs: 600_000, onError }, () => {
@@ -203,7 +203,7 @@ test('result() waits for a dedup key to appear and become due, and cancelling a 
   await sluice.publish('keyed', 'due', { dedupKey, delayMs: 300 })
   expect(await result).toBe('due')
   const reader = connect(
-    (await sluice.request('POST', '/access/keys', { scopes: ['consume:keyed'] }))['key'] as string,
+    (await sluice.request('POST', '/access-keys', { scopes: ['consume:keyed'] }))['key'] as string,
   )
   await expect(reader.job(later).cancel()).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(await reader.job(later).status()).toMatchObject({ state: 'delayed', deliverAt: later.deliverAt })

@@ -96,6 +96,8 @@ test('with LogAppendTime, all producers, retries, consumers and searches see the
   expect(await publish()).toMatchObject({ timestamp, duplicate: true })
   expect(await produce(topic, batch)).toMatchObject({ baseOffset: 0, logAppendTimeMs: time })
   expect(await timestampsOf(topic)).toEqual([time, time, timestamp])
+  await sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'each' })
+  expect(await sluice.job(await publish()).status()).toMatchObject({ state: 'waiting' })
 
   const { records } = await settled(async () => {
     const topics = [{ topic, partitions: [{ partitionMaxBytes: 1e6 }] }]

@@ -110,6 +110,34 @@ function settled(
   }
 }
 
+function jobValueContents(field: string): ListContents {
+  const of = (value: string, ackIdsOf: (ids: readonly string[]) => readonly string[], error?: ErrorCode): Content => ({
+    error,
+    async build(target, count) {
+      const { consumer, ackIds } = await target.leases()
+      const ack_ids = ackIdsOf(ackIds)
+      const values = Object.fromEntries(times(count, (n) => [ack_ids[n] ?? String(n), value]))
+      return { body: { ...consumer, ack_ids, [field]: values } }
+    },
+  })
+  return {
+    floodCount: 30_000,
+    responseBytesMax: 512 * KIB,
+    contents: {
+      distinct: of('x', (ids) => ids),
+      repeated: of('x'.repeat(60_000), (ids) => ids.map(() => ids[0]!), 'INVALID_REQUEST'),
+    },
+  }
+}
+
+function watched(jobId: (n: number) => string): Content {
+  return {
+    async build(target, count) {
+      return { params: { topic: await target.jobs() }, body: { jobs: times(count, (n) => ({ job_id: jobId(n) })) } }
+    },
+  }
+}
+
 function offsetContents(field: string, offset: number): ListContents {
   const of = (partitions: (count: number) => readonly number[], error?: ErrorCode): Content => ({
     error,
@@ -202,6 +230,18 @@ export const LIST_CONTENTS: Readonly<Record<string, ListContents>> = {
     floodCount: 18_000,
     responseBytesMax: KIB,
     contents: { distinct: otherTopics(99), repeated: otherTopics(1) },
+  },
+  'acknowledge results': jobValueContents('results'),
+  'acknowledge result_errors': jobValueContents('result_errors'),
+  'extend progress': jobValueContents('progress'),
+  'watchJobs jobs': {
+    floodCount: 40_000,
+    responseBytesMax: 64 * KIB,
+    contents: {
+      distinct: watched((n) => `${n + 1}:0:0`),
+      repeated: watched(() => '1:0:0'),
+      keyed: watched((n) => `key:${n}`),
+    },
   },
   'createAccessKey scopes': {
     floodCount: 35_000,

@@ -2,6 +2,7 @@ import { JOB_PROGRESS_BYTES_MAX, JOB_RESULT_BYTES_MAX } from '@sluice/domain'
 import type { DeliveredMessage } from '../ack-id.js'
 import { STRING, type ValueType } from '../definition/value-types.js'
 import { invalidField, type RequestFields, shown } from '../request-fields.js'
+import { CONSUMED_MESSAGES_MAX } from './consume-request.js'
 
 interface AckedResult {
   readonly isError: boolean
@@ -15,7 +16,7 @@ const ERROR_LENGTH_MAX = 200
 const NO_VALUE: AckedResult = { isError: false, text: '' }
 
 export const BY_ACK_ID: ValueType<Readonly<Record<string, unknown>>> = {
-  schema: { type: 'object' },
+  schema: { type: 'object', maxProperties: CONSUMED_MESSAGES_MAX },
   parse(value, field) {
     if (typeof value !== 'object' || value === null || Array.isArray(value))
       throw invalidField(field, `must be an object whose keys are ack ids, not ${shown(value)}`)

@@ -1,0 +1,61 @@
+import { afterEach, expect, test } from '@jest/globals'
+import { API } from '@sluice/contracts'
+import { SeededRandom } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { Sluice } from '../src/index.js'
+import { failure, StubCluster } from './stub-cluster.js'
+
+let stub: StubCluster
+let sluice: Sluice
+afterEach(async () => {
+  await sluice.close()
+  await stub.stop()
+})
+
+async function connect(respond: Parameters<typeof StubCluster.start>[0]): Promise<void> {
+  stub = await StubCluster.start(respond)
+  sluice = new Sluice(stub.url)
+}
+
+function codeOf(parse: () => unknown): unknown {
+  try {
+    parse()
+    return 'valid'
+  } catch (error) {
+    return (error as { code?: unknown }).code
+  }
+}
+
+test('the library and the cluster accept the same job ids', async () => {
+  await connect(() => 'silence')
+  const random = new SeededRandom(1)
+  const parts = ['key', 't.1', 't.0', 'u.1', '.1', '0', '1', '17', '-5', '', '\n', '1e3', '9'.repeat(16), 'é'.repeat(200)]
+  const codes = new Set<unknown>()
+  for (let i = 0; i < 3000; i++) {
+    const id = Array.from({ length: 2 + random.below(3) }, () => parts[random.below(parts.length)]).join(':')
+    const code = codeOf(() => API.getJob.request.parse({ params: { topic: 't', job_id: id } }))
+    expect([id, codeOf(() => sluice.job({ topic: 't', id }))]).toEqual([id, code])
+    codes.add(code)
+  }
+  expect(codes).toEqual(new Set(['valid', 'INVALID_REQUEST']))
+  expect(() => sluice.job({ deliverAt: 1, durability: 'quorum' })).toThrow('needs a dedupKey')
+})
+
+test('1,000 result() calls share ten requests, and small polls are merged', async () => {
+  await connect(() => 'silence')
+  const wait = (offset: number): void => void sluice.job(`t.1:${offset}:0`).result().catch(() => undefined)
+  for (let offset = 0; offset < 1000; offset++) wait(offset)
+  for (let count = 10; count <= 19; count++) {
+    if (count > 10) wait(1000 + count)
+    await eventually(() => expect(stub.requests).toHaveLength(count))
+  }
+  expect(stub.requests.at(-1)!.body['jobs']).toHaveLength(9)
+})
+
+test.each(['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'])('a worker with results does not register if job routes fail with %s', async (code) => {
+  await connect(() => failure(code))
+  const unsupported = { code: 'UNSUPPORTED_VERSION' }
+  await expect(sluice.work('t', { results: true }, () => 1)).rejects.toMatchObject(unsupported)
+  await expect(sluice.job('t.1:0:0').result()).rejects.toMatchObject(unsupported)
+  expect(stub.of('/consumer/register')).toEqual([])
+})

@@ -499,7 +499,11 @@ test('an inbox stores the result of a commit, rolls back a cancelled job, and in
   expect(await applied.result()).toBe('1')
   await expect(cancelled.result()).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
   expect(await effectsOf('results')).toEqual([1])
-  const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic: 'results', group: 'results', ack: 'each' })
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', {
+    topic: 'results',
+    group: 'results',
+    ack: 'each',
+  })
   await sluice.request('POST', '/consumer/seek', { topic: 'results', consumer_id, to: 'earliest' })
   await expect(applied.result()).rejects.toMatchObject({ code: 'INVALID_RESULT' })
   await expect(cancelled.result()).rejects.toMatchObject({ code: 'JOB_CANCELLED' })

@@ -22,9 +22,19 @@ test("1,000 concurrent result() calls resolve through a leader's kill, while the
   await sluice.createTopic('squares', { partitions: 3 })
   const leader = await cluster.leaderOf('squares.1')
   const numbers = Array.from({ length: 1300 }, (_, n) => n)
-  const receipts = await Promise.all(numbers.map((n) => sluice.publish('squares', n, { partition: (n % 3) + 1 })))
+  const receipts = await Promise.all(
+    numbers.map((n) => sluice.publish('squares', n, { partition: (n % 3) + 1 })),
+  )
   let resolvedCount = 0
-  const allResults = () => Promise.all(receipts.map((receipt) => sluice.job(receipt).result({ timeoutMs: WAIT_MS }).finally(() => resolvedCount++)))
+  const allResults = () =>
+    Promise.all(
+      receipts.map((receipt) =>
+        sluice
+          .job(receipt)
+          .result({ timeoutMs: WAIT_MS })
+          .finally(() => resolvedCount++),
+      ),
+    )
   const results = allResults()
   const killing = deferred<undefined>()
   void sluice.work('squares', { results: true, concurrency: 1400 }, async (message) => {

@@ -29,7 +29,22 @@ function codeOf(parse: () => unknown): unknown {
 test('the library and the cluster accept the same job ids', async () => {
   await connect(() => 'silence')
   const random = new SeededRandom(1)
-  const parts = ['key', 't.1', 't.0', 'u.1', '.1', '0', '1', '17', '-5', '', '\n', '1e3', '9'.repeat(16), 'é'.repeat(200)]
+  const parts = [
+    'key',
+    't.1',
+    't.0',
+    'u.1',
+    '.1',
+    '0',
+    '1',
+    '17',
+    '-5',
+    '',
+    '\n',
+    '1e3',
+    '9'.repeat(16),
+    'é'.repeat(200),
+  ]
   const codes = new Set<unknown>()
   for (let i = 0; i < 3000; i++) {
     const id = Array.from({ length: 2 + random.below(3) }, () => parts[random.below(parts.length)]).join(':')
@@ -43,7 +58,11 @@ test('the library and the cluster accept the same job ids', async () => {
 
 test('1,000 result() calls share ten requests, and small polls are merged', async () => {
   await connect(() => 'silence')
-  const wait = (offset: number): void => void sluice.job(`t.1:${offset}:0`).result().catch(() => undefined)
+  const wait = (offset: number): void =>
+    void sluice
+      .job(`t.1:${offset}:0`)
+      .result()
+      .catch(() => undefined)
   for (let offset = 0; offset < 1000; offset++) wait(offset)
   for (let count = 10; count <= 19; count++) {
     if (count > 10) wait(1000 + count)
@@ -52,10 +71,13 @@ test('1,000 result() calls share ten requests, and small polls are merged', asyn
   expect(stub.requests.at(-1)!.body['jobs']).toHaveLength(9)
 })
 
-test.each(['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'])('a worker with results does not register if job routes fail with %s', async (code) => {
-  await connect(() => failure(code))
-  const unsupported = { code: 'UNSUPPORTED_VERSION' }
-  await expect(sluice.work('t', { results: true }, () => 1)).rejects.toMatchObject(unsupported)
-  await expect(sluice.job('t.1:0:0').result()).rejects.toMatchObject(unsupported)
-  expect(stub.of('/consumer/register')).toEqual([])
-})
+test.each(['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'])(
+  'a worker with results does not register if job routes fail with %s',
+  async (code) => {
+    await connect(() => failure(code))
+    const unsupported = { code: 'UNSUPPORTED_VERSION' }
+    await expect(sluice.work('t', { results: true }, () => 1)).rejects.toMatchObject(unsupported)
+    await expect(sluice.job('t.1:0:0').result()).rejects.toMatchObject(unsupported)
+    expect(stub.of('/consumer/register')).toEqual([])
+  },
+)

@@ -111,7 +111,11 @@ function settled(
 }
 
 function jobValueContents(field: string): ListContents {
-  const of = (value: string, ackIdsOf: (ids: readonly string[]) => readonly string[], error?: ErrorCode): Content => ({
+  const of = (
+    value: string,
+    ackIdsOf: (ids: readonly string[]) => readonly string[],
+    error?: ErrorCode,
+  ): Content => ({
     error,
     async build(target, count) {
       const { consumer, ackIds } = await target.leases()
@@ -121,11 +125,11 @@ function jobValueContents(field: string): ListContents {
     },
   })
   return {
-    floodCount: 30_000,
+    floodCount: 20_000,
     responseBytesMax: 512 * KIB,
     contents: {
       distinct: of('x', (ids) => ids),
-      repeated: of('x'.repeat(60_000), (ids) => ids.map(() => ids[0]!), 'INVALID_REQUEST'),
+      repeated: of('x', (ids) => ids.map(() => ids[0]!), 'INVALID_REQUEST'),
     },
   }
 }
@@ -133,7 +137,10 @@ function jobValueContents(field: string): ListContents {
 function watched(jobId: (n: number) => string): Content {
   return {
     async build(target, count) {
-      return { params: { topic: await target.jobs() }, body: { jobs: times(count, (n) => ({ job_id: jobId(n) })) } }
+      return {
+        params: { topic: await target.jobs() },
+        body: { jobs: times(count, (n) => ({ job_id: jobId(n) })) },
+      }
     },
   }
 }

@@ -74,6 +74,13 @@ export class ListTarget {
     return Promise.all(times(count, register))
   }
 
+  /** Returns a topic that the group `workers` consumes. */
+  async jobs(): Promise<string> {
+    const topic = await this.#topic('produced', PARTITION_COUNT, () => [''])
+    await this.#sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'each' })
+    return topic
+  }
+
   close(): Promise<void> {
     return this.#sluice.close()
   }

@@ -25,6 +25,7 @@ import { partialFailure, type PartOutcome } from './partial-failure.js'
 import { type Published, publishedOf } from './published.js'
 import { oncePerId } from './repeated-ids.js'
 import { RequestOrder } from './request-order.js'
+import { withOriginalTimestamps } from './original-timestamps.js'
 import type { ScheduleLogs } from './schedule-logs.js'
 import { storeFromSource } from './source-parts.js'
 import type { StoredPart, Storing } from './stored-part.js'
@@ -44,7 +45,7 @@ export interface PublishingLimits extends PartLimits {
   readonly messageBytesMax: number
 }
 
-type KeyLookup = 'advanceSource' | 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys'
+type KeyLookup = 'advanceSource' | 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys' | 'jobStatus'
 type Turn = ReturnType<RequestOrder['turnOf']>
 
 interface StoreOptions {
@@ -113,7 +114,19 @@ export class Publishing {
   publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
     const published = this.#publish(request, identity, this.#order.turnOf(request))
     if (identity.isClients && !request.single) this.#order.remember(request, identity.requestId, published)
-    return published
+    return published.then((result) =>
+      result.messages.some(({ duplicate }) => duplicate === true)
+        ? this.#withOriginals(request, result)
+        : result,
+    )
+  }
+
+  async #withOriginals(
+    { topic }: ProduceRequest,
+    { messages, durability }: PublishResult,
+  ): Promise<PublishResult> {
+    const parts = { state: this.#metadata.state, client: this.#client, clock: this.#clock }
+    return { messages: await withOriginalTimestamps(parts, topic, messages), durability }
   }
 
   async #publish(request: ProduceRequest, sent: RequestIdentity, turn: Turn): Promise<PublishResult> {

@@ -13,4 +13,5 @@ export const cancelJob = defineOperation({
   request: jobInPath,
   response: BareSuccess({ job: Job }),
   example: { params: EXAMPLE_JOB, body: { group: 'workers' } },
+  errors: [...jobOperation.errors, 'JOB_LIMIT'],
 })

@@ -16,5 +16,5 @@ export const retryJob = defineOperation({
     job: Job,
   }),
   example: { params: EXAMPLE_JOB, body: { group: 'workers' } },
-  errors: [...jobOperation.errors, 'OFFSET_OUT_OF_RANGE'],
+  errors: [...jobOperation.errors, 'OFFSET_OUT_OF_RANGE', 'JOB_LIMIT'],
 })

@@ -2,7 +2,7 @@ import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { JobGroup, JobId } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
-import type { JobKeys } from './job-keys.js'
+import type { JobKeys, KeyTarget } from './job-keys.js'
 
 export interface StoredJob {
   readonly kind: 'stored'
@@ -10,9 +10,8 @@ export interface StoredJob {
   readonly position: { readonly offset: number; readonly timestamp?: number }
 }
 
-type KeyedJob = Awaited<ReturnType<JobKeys['find']>>
 /** A job whose message is in no partition. */
-export type UnstoredJob = Exclude<KeyedJob, { kind: 'stored' }>
+export type UnstoredJob = Exclude<KeyTarget, { kind: 'stored' }>
 export type LocatedJob = StoredJob | UnstoredJob
 
 /** Finds the group and the partition of a job. After a miss it refreshes the metadata and looks again. */
@@ -63,7 +62,7 @@ export class JobDirectory {
     return this.#withPartition(topic, await this.#keys.cancel(topic, key))
   }
 
-  async #withPartition(topic: TopicName, job: KeyedJob): Promise<LocatedJob> {
+  async #withPartition(topic: TopicName, job: KeyTarget): Promise<LocatedJob> {
     if (job.kind !== 'stored') return job
     const { kind, partition: number, ...position } = job
     if (this.#metadata.state.partition(topic, number) === undefined) await this.#metadata.refresh()

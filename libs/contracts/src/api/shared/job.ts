@@ -7,6 +7,7 @@ import { Count, Strict, Text } from '../../definition/response.js'
 import { integer, NAME, nonEmptyString, STRING } from '../../definition/value-types.js'
 import { type JobId, parseJobId } from '../../job-id.js'
 import { WAIT_MS_MAX } from '../../parsers/consume-request.js'
+import { DEFAULT_GROUP } from '../../parsers/produce-request.js'
 import { mergedFields } from '../../request-fields.js'
 import { GroupName } from './group.js'
 import { topicParams } from './topic.js'
@@ -26,7 +27,7 @@ export const jobIdField = required(
   '`<partition>:<offset>:<timestamp>` from the produce response, or `key:<dedup key>`.',
 )
 export const jobParams = { ...topicParams, job_id: jobIdField }
-export const jobGroupField = withDefault(NAME, 'workers', 'A consumer group with `ack: each`.')
+export const jobGroupField = withDefault(NAME, DEFAULT_GROUP, 'A consumer group with `ack: each`.')
 export const jobWaitField = withDefault(
   integer({ min: 0, max: WAIT_MS_MAX }),
   0,

@@ -2,9 +2,9 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
 import { dedupKeyHash, encodeSourceBatch } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
-import { HELD_KEYS_PER_PARTITION_MAX } from '@sluice/partition'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
+const KEYS_MAX = 200_000
 const UNIQUE = { message: 'job', dedup_key: 'k', dedup_until: 'finished' }
 const DAY_MS = 86_400_000
 
@@ -50,7 +50,7 @@ test('a unique key outlasts the window, is free once retention deletes its job, 
 
 test('a full table rejects new keys, and evicts only free ones', async () => {
   const job = { timestamp: 1, key: null, value: null, headers: [], hold: { group: 'workers' } }
-  for (let position = 0; position < HELD_KEYS_PER_PARTITION_MAX; position += 10_000) {
+  for (let position = 0; position < KEYS_MAX; position += 10_000) {
     const records = Array.from({ length: 10_000 }, (_, i) => ({
       ...job,
       keyHash: position + i === 1 ? dedupKeyHash('held') : String(position + i).padStart(32, 'f'),
@@ -60,12 +60,9 @@ test('a full table rejects new keys, and evicts only free ones', async () => {
   const { replica } = partition()
   expect(() => replica.holds.checkRoom(1)).toThrow('A.1 has reached its limit of 200000')
   await partition().trim(1)
-  await eventually(
-    async () => expect(await produce(UNIQUE)).toMatchObject({ offset: HELD_KEYS_PER_PARTITION_MAX }),
-    30_000,
-  )
+  await eventually(async () => expect(await produce(UNIQUE)).toMatchObject({ offset: KEYS_MAX }), 30_000)
   expect(await produce({ ...UNIQUE, dedup_key: 'held' })).toMatchObject({ offset: 1, duplicate: true })
-  expect(replica.heldKeys.size).toBe(HELD_KEYS_PER_PARTITION_MAX)
+  expect(replica.heldKeys.size).toBe(KEYS_MAX)
 }, 60_000)
 
 test.each([[[UNIQUE]], [['before', UNIQUE, 'after']]])(

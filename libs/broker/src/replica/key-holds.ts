@@ -61,9 +61,7 @@ export class KeyHolds {
     if (group === undefined) return isCancelled !== true
     const id = consumerId ?? this.#idOf(group)
     if (id === undefined) return offset >= this.#replica.logStart
-    if (this.#metadata.wasDeregistered(id)) return false
-    const leases = this.#replica.consumers.leases(id)
-    return offset >= leases.cursor || (leases.find(offset, key)?.state ?? 'parked') !== 'parked'
+    return !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key)
   }
 
   /**

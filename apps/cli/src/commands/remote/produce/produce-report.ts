@@ -46,9 +46,10 @@ export class ProduceReport {
 
   done({ storedCount, duplicateCount, doneCount, lastPlace }: Counts): string {
     if (doneCount === 0) return 'There were no messages.'
-    if (lastPlace?.deliver_at !== undefined)
-      return `${messages(doneCount)} scheduled in ${this.#topic}, ${doneCount === 1 ? '' : 'the last one '}for ${new Date(lastPlace.deliver_at).toISOString()}.`
-    if (doneCount === 1 && lastPlace !== undefined)
+    const dueAt = lastPlace?.deliver_at
+    if (dueAt !== undefined && duplicateCount === 0)
+      return `${messages(doneCount)} scheduled in ${this.#topic}, ${doneCount === 1 ? '' : 'the last one '}for ${new Date(dueAt).toISOString()}.`
+    if (doneCount === 1 && lastPlace !== undefined && dueAt === undefined)
       return `1 message ${duplicateCount === 0 ? 'is' : 'was already'} stored, in ${lastPlace.partition} at offset ${lastPlace.offset}.`
     const earlier = doneCount - storedCount
     const more = earlier === 0 ? '' : `, after ${earlier} from an earlier run`

@@ -5,9 +5,12 @@ const KEYS_MAX = 100_000
 export class ChangedKeys {
   #reader: symbol | undefined
   #keys: Set<number> | undefined
+  /** One operation changes the same key several times in a row. */
+  #newest: number | undefined
 
   add(key: number | undefined): void {
-    if (this.#keys === undefined || key === undefined) return
+    if (this.#keys === undefined || key === undefined || key === this.#newest) return
+    this.#newest = key
     if (this.#keys.add(key).size > KEYS_MAX) this.#keys = undefined
   }
 
@@ -15,6 +18,7 @@ export class ChangedKeys {
   take(reader: symbol): ReadonlySet<number> | undefined {
     const keys = reader === this.#reader ? this.#keys : undefined
     this.#reader = reader
+    this.#newest = undefined
     if (keys?.size !== 0) this.#keys = new Set()
     return keys
   }

@@ -1,23 +1,17 @@
-import sortedBTree from 'sorted-btree'
 import type { LeaseRange } from './lease.js'
-
-const BTree = sortedBTree.default
-type Place = Pick<LeaseRange, 'key' | 'from'>
-
-const byNumber = (a: number, b: number): number => a - b
-const byPlace = (a: Place, b: Place): number => a.key! - b.key! || a.from - b.from
+import { PairTree } from './pair-tree.js'
 
 /** The part of a lease index that only fair keys need. It depends on the clock, and a copy takes constant time. */
 export class FairIndex {
   /** The number of unexpired leases of each key that has any. */
-  readonly #active: InstanceType<typeof BTree<number, number>>
+  readonly #active: PairTree<number>
   /** The messages that are due for redelivery. */
-  readonly #due: InstanceType<typeof BTree<Place, LeaseRange>>
+  readonly #due: PairTree<LeaseRange>
   #activeCount: number
 
   constructor(source?: FairIndex) {
-    this.#active = source === undefined ? new BTree(undefined, byNumber) : source.#active.clone()
-    this.#due = source === undefined ? new BTree(undefined, byPlace) : source.#due.clone()
+    this.#active = source === undefined ? new PairTree() : source.#active.clone()
+    this.#due = source === undefined ? new PairTree() : source.#due.clone()
     this.#activeCount = source?.activeCount ?? 0
   }
 
@@ -26,28 +20,28 @@ export class FairIndex {
   }
 
   activeOf(key: number): number {
-    return this.#active.get(key) ?? 0
+    return this.#active.get(key, 0) ?? 0
   }
 
   /** Counts the start or the end of a lease. Backoff and the move to the dead-letter topic occupy no slot. */
   countActive({ state, isDead, key }: LeaseRange, sign: 1 | -1): void {
     if (state !== 'leased' || isDead === true) return
     const count = this.activeOf(key!) + sign
-    if (count === 0) this.#active.delete(key!)
-    else this.#active.set(key!, count)
+    if (count === 0) this.#active.delete(key!, 0)
+    else this.#active.set(key!, 0, count)
     this.#activeCount += sign
   }
 
   addDue(lease: LeaseRange): void {
-    this.#due.set(lease, lease)
+    this.#due.set(lease.key!, lease.from, lease)
   }
 
   removeDue(lease: LeaseRange): void {
-    this.#due.delete(lease)
+    this.#due.delete(lease.key!, lease.from)
   }
 
   dueAfter(key: number, from: number): LeaseRange | undefined {
-    const lease = this.#due.isEmpty ? undefined : this.#due.nextHigherPair({ key, from })?.[1]
+    const lease = this.#due.atOrAfter(key, from + 1)
     return lease?.key === key ? lease : undefined
   }
 }

@@ -1,11 +1,9 @@
 import type { KeyLimits } from '@sluice/domain'
-import sortedBTree from 'sorted-btree'
 import { LEASED_MESSAGES_MAX } from './consumer-leases.js'
 import { isFairKey } from './fair-keys.js'
 import type { KeyedLeases } from './lease-index.js'
 import type { Lease } from './lease.js'
-
-const BTree = sortedBTree.default
+import { PairTree } from './pair-tree.js'
 
 /** Per consumer and partition: the keys that have a deliverable message, or wait for their next permit. */
 export const ROTATING_KEYS_MAX = 200_000
@@ -18,7 +16,7 @@ interface KeyState {
   readonly key: number
   place: 'ready' | 'throttled' | 'none'
   active: number
-  /** Orders the keys that have the same number of active messages. */
+  /** Orders the keys that have the same number of active messages. 0 for a new key. */
   ticket: number
   /** When the last permit that the key has used was due. */
   permitAt: number | undefined
@@ -40,9 +38,6 @@ interface Planned {
   index: number
 }
 
-const byTurn = (a: KeyState, b: KeyState): number => a.active - b.active || a.ticket - b.ticket
-const byPermit = (a: KeyState, b: KeyState): number => a.permitAt! - b.permitAt! || a.key - b.key
-
 /**
  * Chooses, in logarithmic time, the key whose message a partition's leader delivers next: the one with the fewest active
  * messages, and among those the one that has had that number for longest. It exists only in the leader's memory. Active
@@ -51,8 +46,8 @@ const byPermit = (a: KeyState, b: KeyState): number => a.permitAt! - b.permitAt!
 export class KeyRotation {
   readonly #id = Symbol()
   readonly #keys = new Map<number, KeyState>()
-  readonly #ready = new BTree<KeyState, undefined>(undefined, byTurn)
-  readonly #throttled = new BTree<KeyState, undefined>(undefined, byPermit)
+  readonly #ready = new PairTree<KeyState>()
+  readonly #throttled = new PairTree<KeyState>()
   readonly #inheritedAt: number
   #tickets = 0
   #now = 0
@@ -72,7 +67,7 @@ export class KeyRotation {
   /** When the next rate-limited key receives a permit. */
   get nextPermitAt(): number {
     if (this.#now < this.#startsAt) return this.#startsAt
-    return (this.#throttled.minKey()?.permitAt ?? Infinity) + this.#permitMs
+    return (this.#throttled.first?.permitAt ?? Infinity) + this.#permitMs
   }
 
   /** Call it before any query, whenever the leases or the time may have changed. */
@@ -89,9 +84,9 @@ export class KeyRotation {
     }
     for (const state of known) if (state.place !== 'throttled') this.#place(state, leases)
     for (
-      let next = this.#throttled.minKey();
+      let next = this.#throttled.first;
       next !== undefined && this.#hasPermit(next);
-      next = this.#throttled.minKey()
+      next = this.#throttled.first
     )
       this.#place(next, leases)
   }
@@ -102,8 +97,8 @@ export class KeyRotation {
    */
   *turns(leases: KeyedLeases, isSkipped: (lease: Lease) => boolean): Generator<Turn, undefined> {
     if (this.#now < this.#startsAt) return
-    const waiting = this.#ready.keys()
-    let first = waiting.next().value as KeyState | undefined
+    const waiting = this.#ready.values()
+    let first = waiting.next().value
     // Keys are served in ascending order of `active`, so this queue stays sorted.
     const served: Planned[] = []
     for (let at = 0, room = LEASED_MESSAGES_MAX - leases.activeCount; room > 0;) {
@@ -116,7 +111,7 @@ export class KeyRotation {
           lease: undefined,
           index: 0,
         }
-        first = waiting.next().value as KeyState | undefined
+        first = waiting.next().value
       } else at++
       if (next === undefined || next.active >= this.#activeMax) return
       const turn = nextTurn(next, leases, isSkipped)
@@ -161,18 +156,19 @@ export class KeyRotation {
     this.#unplace(state)
     if (!this.#hasPermit(state)) {
       state.place = 'throttled'
-      this.#throttled.set(state, undefined)
+      this.#throttled.set(state.permitAt!, key, state)
     } else if (hasMessage) {
       state.place = 'ready'
       state.active = active
+      if (state.ticket === 0) this.#keys.set(key, state)
       state.ticket = ++this.#tickets
-      this.#ready.set(state, undefined)
-      this.#keys.set(key, state)
+      this.#ready.set(active, state.ticket, state)
     } else this.#keys.delete(key)
   }
 
   #unplace(state: KeyState): void {
-    if (state.place !== 'none') (state.place === 'ready' ? this.#ready : this.#throttled).delete(state)
+    if (state.place === 'ready') this.#ready.delete(state.active, state.ticket)
+    else if (state.place === 'throttled') this.#throttled.delete(state.permitAt!, state.key)
     state.place = 'none'
   }
 

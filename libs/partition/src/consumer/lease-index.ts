@@ -1,29 +1,17 @@
-import sortedBTree from 'sorted-btree'
 import { ChangedKeys } from './changed-keys.js'
 import { FairIndex } from './fair-index.js'
 import { isFairKey } from './fair-keys.js'
-import { afterExpiry, countOf, isExpired, type Lease, type LeaseRange, NO_REQUEST, sizeOf } from './lease.js'
-
-const BTree = sortedBTree.default
-type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
-type Sorted<Element> = Tree<Element, undefined>
+import { afterExpiry, countOf, isExpired, type Lease, type LeaseRange, sizeOf } from './lease.js'
+import { PairTree } from './pair-tree.js'
 
 /** Limits the expiries that one `advance` processes. */
 const ADVANCED_MAX = 10_000
 
-const NEVER: readonly number[] = []
-
-const byOffset = (a: number, b: number): number => a - b
-const byUntil = (a: LeaseRange, b: LeaseRange): number => a.until - b.until || a.from - b.from
-const byRequest = (a: LeaseRange, b: LeaseRange): number =>
-  a.requestId === b.requestId ? a.from - b.from : a.requestId < b.requestId ? -1 : 1
 /** Within a key, a leased message sorts first, so that an earlier message that was redriven waits for it. */
-const rankInKey = ({ state }: Lease): number => (state === 'leased' ? 0 : 1)
-const byKey = (a: Lease, b: Lease): number =>
-  a.key! - b.key! || rankInKey(a) - rankInKey(b) || a.from - b.from
+const keyRankOf = ({ key, state }: Lease): number => 2 * key! + (state === 'leased' ? 0 : 1)
+const byKey = (a: Lease, b: Lease): number => keyRankOf(a) - keyRankOf(b) || a.from - b.from
 const attemptsOf = (lease: LeaseRange): number =>
   lease.isDead === true ? Number.MAX_SAFE_INTEGER : afterExpiry(lease).deliveries
-const byAttempts = (a: LeaseRange, b: LeaseRange): number => attemptsOf(b) - attemptsOf(a) || a.from - b.from
 
 /** The `keys` of leases as sets. Only a partition's leader looks keys up, so they are built on first use. */
 const keySets = new WeakMap<readonly number[], ReadonlySet<number>>()
@@ -34,9 +22,15 @@ function keySetOf(keys: readonly number[]): ReadonlySet<number> {
   return set
 }
 
-/** Returns a search key for the B-trees. */
-function probe(state: LeaseRange['state'], from: number, key: number, requestId = NO_REQUEST): LeaseRange {
-  return { state, from, to: from, requestId, until: 0, deliveries: 0, deliveredAt: NEVER, key }
+/** Consecutive lookups are usually for the same request. */
+const lastHashed = { requestId: '', hash: 0 }
+
+function hashOf(requestId: string): number {
+  if (requestId === lastHashed.requestId) return lastHashed.hash
+  let hash = 0
+  for (let i = 0; i < requestId.length; i++) hash = (Math.imul(hash, 31) + requestId.charCodeAt(i)) | 0
+  lastHashed.requestId = requestId
+  return (lastHashed.hash = hash)
 }
 
 /** The queries with which a leader chooses among keys. */
@@ -64,15 +58,15 @@ export type KeyedLeases = Pick<
  */
 export class LeaseIndex {
   readonly changedKeys: ChangedKeys
-  readonly #all: Tree<number, Lease>
-  readonly #keyed: Sorted<Lease>
-  readonly #leased: Sorted<LeaseRange>
-  readonly #waiting: Sorted<LeaseRange>
-  readonly #available: Tree<number, Lease>
+  readonly #all: PairTree<Lease>
+  readonly #keyed: PairTree<Lease>
+  readonly #leased: PairTree<LeaseRange>
+  readonly #waiting: PairTree<LeaseRange>
+  readonly #available: PairTree<Lease>
   /** The failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
-  readonly #failed: Sorted<LeaseRange>
+  readonly #failed: PairTree<LeaseRange>
   /** The expired leases of cancelled messages, which never become available. */
-  #lapsed: Tree<number, LeaseRange> | undefined
+  #lapsed: PairTree<LeaseRange> | undefined
   #cancellingCount = 0
   #deadCount = 0
   /** Replaced instead of changed, because copies of the index share it. */
@@ -85,12 +79,12 @@ export class LeaseIndex {
   constructor(source?: LeaseIndex) {
     this.changedKeys = source?.changedKeys ?? new ChangedKeys()
     if (source === undefined) {
-      this.#all = new BTree(undefined, byOffset)
-      this.#keyed = new BTree(undefined, byKey)
-      this.#leased = new BTree(undefined, byRequest)
-      this.#waiting = new BTree(undefined, byUntil)
-      this.#available = new BTree(undefined, byOffset)
-      this.#failed = new BTree(undefined, byAttempts)
+      this.#all = new PairTree()
+      this.#keyed = new PairTree()
+      this.#leased = new PairTree()
+      this.#waiting = new PairTree()
+      this.#available = new PairTree()
+      this.#failed = new PairTree()
       this.#counts = { ready: 0, leased: 0, 'backing-off': 0, blocked: 0, parked: 0, untried: 0, bytes: 0 }
       this.#advancedTo = 0
       return
@@ -121,7 +115,7 @@ export class LeaseIndex {
   }
 
   get firstOffset(): number | undefined {
-    return this.#all.minKey()
+    return this.#all.first?.from
   }
 
   get hasCancelling(): boolean {
@@ -133,7 +127,7 @@ export class LeaseIndex {
   }
 
   lapsed(): readonly LeaseRange[] {
-    return this.#lapsed?.valuesArray() ?? []
+    return this.#lapsed?.collect(0, Infinity) ?? []
   }
 
   /** Like `within` without an end, but lazy. */
@@ -142,30 +136,26 @@ export class LeaseIndex {
   }
 
   at(from: number): Lease | undefined {
-    return this.#all.get(from)
+    return this.#all.get(from, 0)
   }
 
   /** Returns the leases that overlap [from, to), in offset order. A blocked list counts only by its first offset. */
   within(from: number, to: number): readonly Lease[] {
-    const before = this.#all.nextLowerPair(from)?.[1]
+    const before = this.#all.before(from, 0)
     const found = before !== undefined && before.state !== 'blocked' && before.to > from ? [before] : []
-    const leases: Lease[] = found
-    this.#all.forRange(from, to, false, (_from, lease) => void leases.push(lease))
-    return leases
+    return this.#all.collect(from, to, found)
   }
 
   /** In offset order. */
   heldBy(requestId: string): readonly LeaseRange[] {
-    const held: LeaseRange[] = []
-    if (this.#leased.isEmpty) return held
-    const [low, high] = [probe('leased', 0, 0, requestId), probe('leased', Infinity, 0, requestId)]
-    this.#leased.forRange(low, high, false, (lease) => void held.push(lease))
-    return held
+    if (this.#leased.isEmpty) return []
+    const hash = hashOf(requestId)
+    return this.#leased.collect(hash, hash + 1).filter((lease) => lease.requestId === requestId)
   }
 
   /** Includes expired leases. */
   held(): Iterable<LeaseRange> {
-    return this.#leased.keys()
+    return this.#leased.values()
   }
 
   get multiKeyed(): readonly LeaseRange[] {
@@ -179,19 +169,19 @@ export class LeaseIndex {
   }
 
   #firstOfKey(key: number): Lease | undefined {
-    const first = this.#keyed.nextHigherKey(probe('leased', -1, key))
+    const first = this.#keyed.atOrAfter(2 * key, 0)
     return first?.key === key ? first : undefined
   }
 
   /** Ignores leases in state `leased`, and those that start at or after `offset`. */
   lastOfKey(key: number, offset = Infinity): Lease | undefined {
-    const last = this.#keyed.nextLowerKey(probe('ready', offset, key))
+    const last = this.#keyed.before(2 * key + 1, offset)
     return last?.key === key && last.state !== 'leased' ? last : undefined
   }
 
   /** Whether any blocked list has a fair key. Those sort last. */
   get hasFairKeys(): boolean {
-    return isFairKey(this.#keyed.maxKey()?.key)
+    return isFairKey(this.#keyed.last?.key)
   }
 
   /** The number of unexpired leases with a fair key. */
@@ -211,7 +201,7 @@ export class LeaseIndex {
     }
     if (previous?.state !== 'blocked')
       return this.#fair?.dueAfter(key, previous?.from ?? -1) ?? this.#firstOfKey(key)
-    const next = this.#keyed.nextHigherKey(previous)
+    const next = this.#keyed.atOrAfter(keyRankOf(previous), previous.from + 1)
     return next?.key === key ? next : undefined
   }
 
@@ -232,52 +222,52 @@ export class LeaseIndex {
       }
     this.#advancedTo = now
     for (let count = 0; count < ADVANCED_MAX && !this.#waiting.isEmpty; count++) {
-      const first = this.#waiting.minKey()!
-      const lease = first.until <= now ? first : this.#waiting.maxKey()!
+      const first = this.#waiting.first!
+      const lease = first.until <= now ? first : this.#waiting.last!
       if (!isExpired(lease.until, now)) return
       this.#stopWaiting(lease)
       this.changedKeys.add(lease.key)
       if (lease.cancellation === undefined) this.#makeAvailable(lease)
-      else (this.#lapsed ??= new BTree(undefined, byOffset)).set(lease.from, lease)
+      else (this.#lapsed ??= new PairTree()).set(lease.from, 0, lease)
     }
   }
 
   nextAvailable(offset: number): Lease | undefined {
-    return this.#available.getPairOrNextHigher(offset)?.[1]
+    return this.#available.atOrAfter(offset, 0)
   }
 
   isAvailable(lease: Lease): boolean {
-    return this.#available.get(lease.from) === lease
+    return this.#available.get(lease.from, 0) === lease
   }
 
   failed(): Iterable<LeaseRange> {
-    return this.#failed.keys()
+    return this.#failed.isEmpty ? [] : this.#failed.values()
   }
 
   /** The leases and backoffs that have not ended, earliest end first. */
   waiting(): Iterable<LeaseRange> {
-    return this.#waiting.keys()
+    return this.#waiting.values()
   }
 
   get nextExpiry(): number | undefined {
-    return this.#waiting.minKey()?.until
+    return this.#waiting.first?.until
   }
 
   add(lease: Lease): void {
-    this.#all.set(lease.from, lease)
+    this.#all.set(lease.from, 0, lease)
     this.#count(lease, 1)
-    if (lease.state === 'leased') this.#leased.set(lease, undefined)
+    if (lease.state === 'leased') this.#leased.set(hashOf(lease.requestId), lease.from, lease)
     if (lease.state === 'leased' && lease.keys !== undefined) this.#multiKeyed = [...this.#multiKeyed, lease]
     this.changedKeys.add(lease.key)
     if (isFairKey(lease.key)) {
       this.#fair ??= new FairIndex()
       if (lease.state === 'blocked') {
-        this.#keyed.set(lease, undefined)
+        this.#keyed.set(keyRankOf(lease), lease.from, lease)
         return
       }
     } else if (lease.key !== undefined) {
       const first = this.#firstOfKey(lease.key)
-      this.#keyed.set(lease, undefined)
+      this.#keyed.set(keyRankOf(lease), lease.from, lease)
       if (first !== undefined && byKey(first, lease) < 0) return
       if (first !== undefined) this.#unschedule(first)
     }
@@ -285,17 +275,17 @@ export class LeaseIndex {
   }
 
   remove(lease: Lease): void {
-    this.#all.delete(lease.from)
+    this.#all.delete(lease.from, 0)
     this.#count(lease, -1)
-    if (lease.state === 'leased') this.#leased.delete(lease)
+    if (lease.state === 'leased') this.#leased.delete(hashOf(lease.requestId), lease.from)
     if (lease.state === 'leased' && lease.keys !== undefined)
       this.#multiKeyed = this.#multiKeyed.filter((other) => other !== lease)
     this.changedKeys.add(lease.key)
     const isFair = isFairKey(lease.key)
-    if (isFair && lease.state === 'blocked') this.#keyed.delete(lease)
+    if (isFair && lease.state === 'blocked') this.#keyed.delete(keyRankOf(lease), lease.from)
     else this.#unschedule(lease)
     if (lease.key === undefined || isFair) return
-    this.#keyed.delete(lease)
+    this.#keyed.delete(keyRankOf(lease), lease.from)
     const first = this.#firstOfKey(lease.key)
     if (first !== undefined && byKey(lease, first) < 0) this.#schedule(first)
   }
@@ -303,13 +293,13 @@ export class LeaseIndex {
   #schedule(lease: Lease): void {
     if (lease.state === 'blocked' || lease.state === 'ready') this.#makeAvailable(lease)
     else if (lease.state !== 'parked') {
-      this.#waiting.set(lease, undefined)
+      this.#waiting.set(lease.until, lease.from, lease)
       this.#fairIndexOf(lease)?.countActive(lease, 1)
     }
   }
 
   #stopWaiting(lease: LeaseRange): void {
-    if (this.#waiting.delete(lease)) this.#fairIndexOf(lease)?.countActive(lease, -1)
+    if (this.#waiting.delete(lease.until, lease.from)) this.#fairIndexOf(lease)?.countActive(lease, -1)
   }
 
   #fairIndexOf({ key }: LeaseRange): FairIndex | undefined {
@@ -317,19 +307,19 @@ export class LeaseIndex {
   }
 
   #makeAvailable(lease: Lease): void {
-    this.#available.set(lease.from, lease)
+    this.#available.set(lease.from, 0, lease)
     if (lease.state === 'blocked') return
-    if (attemptsOf(lease) > 0) this.#failed.set(lease, undefined)
+    if (attemptsOf(lease) > 0) this.#failed.set(-attemptsOf(lease), lease.from, lease)
     if (lease.key === undefined) this.#unkeyedAvailableCount++
     this.#fairIndexOf(lease)?.addDue(lease)
   }
 
   #unschedule(lease: Lease): void {
-    this.#lapsed?.delete(lease.from)
-    const wasAvailable = this.#available.delete(lease.from)
+    this.#lapsed?.delete(lease.from, 0)
+    const wasAvailable = this.#available.delete(lease.from, 0)
     if (lease.state === 'blocked') return
     if (wasAvailable) {
-      this.#failed.delete(lease)
+      this.#failed.delete(-attemptsOf(lease), lease.from)
       if (lease.key === undefined) this.#unkeyedAvailableCount--
       this.#fairIndexOf(lease)?.removeDue(lease)
     } else this.#stopWaiting(lease)

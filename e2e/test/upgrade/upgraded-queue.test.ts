@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { afterAll, expect, test } from '@jest/globals'
-import { Sluice } from '@sluice/client'
+import { type Published, Sluice } from '@sluice/client'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { LIST_OFFSETS } from '@sluice/kafka-protocol'
@@ -63,6 +63,30 @@ function stores(topic: string, texts: readonly string[]): Promise<void> {
   }, WAIT_MS)
 }
 
+/** Leaves jobs that completed, failed and were cancelled, and one that waits. The first one's message is deleted. */
+async function endJobs(): Promise<readonly Published[]> {
+  await sluice.createTopic('reports', { partitions: 1, retentionAckedMs: 100 })
+  const receipts = []
+  for (const text of ['completed', 'failed', 'waiting', 'cancelled'])
+    receipts.push(await sluice.publish('reports', text))
+  const terms = { topic: 'reports', group: 'workers', ack: 'each', deliveries_max: 1 }
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', terms)
+  const send = (route: string, body: object) =>
+    sluice.request('POST', `/consumer/${route}`, { consumer_id, topic: 'reports', ...body })
+  const next = async () => ((await send('consume', { max_messages: 1 }))['messages'] as Received[])[0]!.ack_id
+  const first = await next()
+  await send('ack', { ack_ids: [first], results: { [first]: { pages: 7 } } })
+  await send('nack', { ack_ids: [await next()] })
+  await expect(sluice.job(receipts[1]!).result()).rejects.toMatchObject({ code: 'JOB_FAILED' })
+  await sluice.job(receipts[3]!).cancel()
+  await stores('reports', ['failed', 'waiting', 'cancelled'])
+  return receipts
+}
+
+function statesOf(receipts: readonly Published[], group: string): Promise<readonly string[]> {
+  return Promise.all(receipts.map(async (receipt) => (await sluice.job(receipt, { group }).status()).state))
+}
+
 function findsByTime(kafkaAddresses: readonly string[]): Promise<void> {
   const searchAt = async (address: string): Promise<readonly number[]> => {
     const client = await WireClient.open(address)
@@ -88,10 +112,7 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   const url = connect(cluster.loadBalancer.plan.port)
   for (const timestamp of TIMESTAMPS) await sluice.publish('dated', 'v', { timestamp })
   const jobs = ['done', 'discarded', 'redriven', 'expired', 'retried', 'last']
-  await sluice.publishAll(
-    'jobs',
-    jobs.map((value) => ({ value })),
-  )
+  const receipts = await Promise.all(jobs.map((value) => sluice.publish('jobs', value)))
   const [mail, audit] = [await join('mail', 1), await join('audit', 5)]
   await mail(jobs.slice(1, 4))
   await audit(['retried'], { delay_ms: 600_000 })
@@ -125,6 +146,9 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   await setDefaults()
   for (const key of ['old', 'new']) await publishUnique(key)
   await sluice.runSchedule('unique', 'leap')
+  expect(await statesOf(receipts, 'mail')).toEqual(jobs.map(() => 'unknown'))
+  expect(await statesOf(receipts.slice(4), 'audit')).toEqual(['retrying', 'unknown'])
+  const reports = await endJobs()
   await enable()
   await stores('jobs', jobs.slice(1))
 
@@ -152,6 +176,9 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
     republished: 0,
   })
   expect([await mail(), await audit()]).toEqual([['redriven'], []])
+  expect(await statesOf(receipts.slice(1, 4), 'mail')).toEqual(['unknown', 'completed', 'unknown'])
+  expect(await statesOf(reports, 'workers')).toEqual(['completed', 'failed', 'waiting', 'cancelled'])
+  expect(await sluice.job(reports[0]!).result()).toEqual({ pages: 7 })
   await stores('jobs', jobs.slice(3))
   await sluice.alterTopic('jobs.dead', { retentionMs: 1 })
   await stores('jobs', ['retried', 'last'])

@@ -90,6 +90,25 @@ const LEASES_OF_LEVEL_6: typeof LEASES = [
   [`1203ac0201${ids.requestId}05ac02`, { kind: 'postpone', consumerId: 3, until: 300, messages: MESSAGES }],
   [`1303${ids.requestId}05060700ac02`, { ...REDELIVERY, isolation: 'required' }],
   [`1403${ids.requestId}05060700ac02`, { ...REDELIVERY, isolation: 'waived' }],
+  [
+    `160301020901050800013701${ids.requestId}05ac02`,
+    {
+      kind: 'acknowledge',
+      consumerId: 3,
+      logEpoch: 2,
+      finished: { at: 9, jobs: [{ offset: 5, timestamp: 8, isError: false, text: '7' }] },
+      messages: MESSAGES,
+    },
+  ],
+  [
+    `1703090105013701${ids.requestId}05ac02`,
+    { kind: 'extend', consumerId: 3, until: 9, progress: [{ offset: 5, text: '7' }], messages: MESSAGES },
+  ],
+  [`1803017701${ids.requestId}05060700ac02`, { ...REDELIVERY, worker: 'w' }],
+  ['190305', { kind: 'track', consumerId: 3, knownFrom: 5 }],
+  ['1a030508090104', { kind: 'cancel', consumerId: 3, offset: 5, timestamp: 8, at: 9, key: 4 }],
+  ['1b0305', { kind: 'end-backoff', consumerId: 3, offset: 5 }],
+  ['1c030907', { kind: 'evict', consumerId: 3, before: 9, bytesMax: 7 }],
 ]
 const ALL_LEASES = [...LEASES, ...LEASES_OF_LEVEL_5, ...LEASES_OF_LEVEL_6]
 const ID = ids.requestId
@@ -301,7 +320,7 @@ test('a requeue entry is CORRUPT_BATCH if it is truncated, has trailing bytes or
 })
 
 test('lease operations that are truncated, have trailing bytes or are of an unknown kind are CORRUPT_BATCH', () => {
-  for (const [, operation] of LEASES) {
+  for (const [, operation] of ALL_LEASES) {
     const whole = encodeLease(operation)
     const cut = Array.from({ length: whole.length - 1 }, (_, end) => whole.subarray(0, end + 1))
     for (const bytes of [...cut, Uint8Array.of(...whole, 1), Uint8Array.of(8, 9, ...whole.subarray(2))])

@@ -34,7 +34,7 @@ const LEFTOVERS = [
   "consumers WHERE group_name IS NULL OR topic = 'prices'",
   "health_checks WHERE actor_type = 'producer' AND actor_id NOT IN (SELECT id FROM producers)",
   'consumer_cursors WHERE consumer_id NOT IN (SELECT id FROM consumers)',
-  'job_outcomes WHERE consumer_id NOT IN (SELECT id FROM consumers)',
+  'job_outcomes',
   'consumer_leases WHERE consumer_id NOT IN (SELECT id FROM consumers)',
   "topics WHERE name LIKE 'round-%'",
   'partition_state WHERE group_id NOT IN (SELECT group_id FROM partitions)',

@@ -110,6 +110,8 @@ async function jobs({ sluice, name, size }: Round): Promise<void> {
     group: 'mail',
     concurrency: CONCURRENCY,
     retryDelayMs: 100,
+    results: true,
+    resultRetentionMs: 2000,
     signal: stop.signal,
     onError: () => undefined,
   }
@@ -118,6 +120,7 @@ async function jobs({ sluice, name, size }: Round): Promise<void> {
     if (job.index % 10 === 1 && message.deliveryCount === 1) throw new Error('the mail server is busy')
     if (job.name === name) finished.add(job.index)
     if (job.index % 50 === 0) throw new UnrecoverableError('the address does not exist')
+    return text(100)
   })
   const allFinished = until(
     () => finished.size === count,

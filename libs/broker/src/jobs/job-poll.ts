@@ -1,13 +1,14 @@
 import type { ChangedJob, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { jobStatusOf } from '@sluice/partition'
+import { type ConsumerLeases, jobStatusOf } from '@sluice/partition'
 import { confirmAll } from '../delivery/consumer-state.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { JobMessages } from './job-messages.js'
 import { reportOf, RESPONSE_LIMITS, sizeOf, versionOf } from './job-report.js'
 
 const JOBS_MAX = 10_000
+const UNFINISHED = new Set(['waiting', 'active', 'retrying', 'cancelling'])
 /** No consumer has this id, so its cursor is at the start of the partition. */
 const NO_CONSUMER = -1
 
@@ -74,11 +75,9 @@ export class JobPoll {
     let bytes = 0
     for (const offset of [...this.#unchecked].sort((a, b) => a - b)) {
       this.#unchecked.delete(offset)
+      if (this.#isUnchanged(offset)) continue
       const message = await this.#messages.read(offset)
-      const leases = this.#replica.consumers.leases(this.#consumerId)
-      const [lease] = leases.within(offset, offset + 1)
-      if (lease !== undefined && lease.state !== 'blocked' && lease.until > leases.now)
-        this.#expiresAt = Math.min(this.#expiresAt, lease.until)
+      const leases = this.#leasesFor(offset)
       for (const index of this.#indexes.get(offset)!) {
         const asked = this.#request.jobs[index]!
         const status = jobStatusOf(leases, asked, message)
@@ -91,6 +90,23 @@ export class JobPoll {
       if (changed.length > 0 && this.#messages.loadCount >= loadsMax) break
     }
     return changed
+  }
+
+  /** Usually avoids reading the message of an unfinished job, which the client's previous request has identified. */
+  #isUnchanged(offset: number): boolean {
+    const status = jobStatusOf(this.#leasesFor(offset), { offset }, { timestamp: 0, keyHash: undefined })
+    if (offset >= this.#replica.nextOffset || !UNFINISHED.has(status.state)) return false
+    const version = versionOf(status)
+    return this.#indexes.get(offset)!.every((index) => this.#request.jobs[index]!.version === version)
+  }
+
+  /** Also records when the job's lease or backoff ends. */
+  #leasesFor(offset: number): ConsumerLeases {
+    const leases = this.#replica.consumers.leases(this.#consumerId)
+    const [lease] = leases.within(offset, offset + 1)
+    if (lease !== undefined && lease.state !== 'blocked' && lease.until > leases.now)
+      this.#expiresAt = Math.min(this.#expiresAt, lease.until)
+    return leases
   }
 
   #sleep(ms: number): Promise<void> {

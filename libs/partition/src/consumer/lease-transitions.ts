@@ -1,0 +1,101 @@
+import { unreachable } from '@sluice/foundation'
+import type { LeaseOperation, LoggedSettlement } from './lease-operation.js'
+import {
+  LEASE_ERROR_MAX,
+  LEASE_STACK_MAX,
+  type LeaseRange,
+  NO_HISTORY,
+  NO_REQUEST,
+  withoutLastDelivery,
+} from './lease.js'
+
+/** Delivery times kept per message. */
+const TIMES_MAX = 16
+
+export type LeaseOf = Extract<LeaseOperation, { readonly kind: 'lease' }>
+
+/** Changes a range that was just created, because a copy would slow down every delivery. */
+export function named(
+  range: Omit<LeaseRange, 'worker'> & { worker?: string },
+  worker: string | undefined,
+): LeaseRange {
+  if (worker !== undefined) range.worker = worker
+  return range
+}
+
+export function partOf(range: LeaseRange, from: number, to: number): LeaseRange {
+  if (range.keys === undefined) return { ...range, from, to }
+  return { ...range, from, to, keys: range.keys.slice(from - range.from, to - range.from) }
+}
+
+export function ready(from: number, to: number, key: number | undefined): LeaseRange {
+  const range: LeaseRange = { state: 'ready', from, to, requestId: NO_REQUEST, until: 0, ...NO_HISTORY }
+  return key === undefined ? range : { ...range, key }
+}
+
+export function leased(
+  range: LeaseRange,
+  { requestId, attempt, at, until, isDead, isolation, worker }: LeaseOf,
+): LeaseRange {
+  if (isDead === true) return { ...range, state: 'leased', requestId, attempt, until, isDead }
+  const deliveredAt = [...range.deliveredAt.slice(1 - TIMES_MAX), at]
+  return named(
+    {
+      ...range,
+      state: 'leased',
+      requestId,
+      attempt,
+      until,
+      deliveries: range.deliveries + 1,
+      deliveredAt,
+      ...(isolation && { isolation }),
+      ...(range.progress !== undefined && { progress: '' }),
+    },
+    worker ?? (range.worker === undefined ? undefined : ''),
+  )
+}
+
+/** An extension that arrives after a nack or release would delay the redelivery. Rejecting one stops a cancelled job. */
+export function maySettle({ state, cancellation }: LeaseRange, { kind }: LoggedSettlement): boolean {
+  return kind !== 'extend' || (state === 'leased' && cancellation === undefined)
+}
+
+/** Returns the range's next state. Idempotent. */
+export function settled(
+  range: LeaseRange,
+  settlement: Exclude<LoggedSettlement, { kind: 'acknowledge' }>,
+): LeaseRange {
+  if (settlement.kind === 'extend') return { ...range, until: settlement.until }
+  const { attempt, isolation, ...unheld } = range
+  switch (settlement.kind) {
+    case 'nack':
+      return {
+        ...unheld,
+        state: 'backing-off',
+        until: settlement.until,
+        error: settlement.error.slice(0, LEASE_ERROR_MAX),
+      }
+    case 'release':
+    case 'postpone': {
+      if (attempt === undefined) return range
+      const free = { ...unheld, state: 'ready', until: 0 } as const
+      if (range.isDead === true) return free
+      // Like a nack, postponing shows that a handler has run without crashing its process.
+      if (settlement.kind === 'postpone')
+        return { ...withoutLastDelivery(free), state: 'backing-off', until: settlement.until }
+      return withoutLastDelivery(isolation === 'required' ? { ...free, isolation } : free)
+    }
+    case 'reject': {
+      const failure = {
+        error: settlement.error.slice(0, LEASE_ERROR_MAX),
+        stack: settlement.stack.slice(0, LEASE_STACK_MAX),
+      }
+      // With a spread, each result gets its own hidden class, which slows down every index.
+      return Object.assign(unheld, failure, { state: 'ready', until: 0, isDead: true } as const)
+    }
+    case 'park':
+      return { ...unheld, state: 'parked', until: 0, stack: '' }
+    default:
+      return unreachable(settlement)
+  }
+}

@@ -1,0 +1,40 @@
+import { expect, test } from '@jest/globals'
+import fc from 'fast-check'
+import { JobOutcomes } from '../src/consumer/job-outcomes.js'
+import type { JobOutcome } from '../src/consumer/outcome-line.js'
+
+const text = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('', 'failed', '\n[1,', '\0\ud800'))
+const outcome: fc.Arbitrary<JobOutcome> = fc.record({
+  offset: fc.nat(200),
+  at: fc.nat(20),
+  timestamp: fc.maxSafeNat(),
+  state: fc.constantFrom<JobOutcome['state']>('completed', 'no-result', 'failed', 'cancelled'),
+  attempts: fc.nat(),
+  text,
+  worker: text,
+  progress: text,
+})
+const outcomes = fc.uniqueArray(outcome, { selector: ({ offset }) => offset, size: 'medium' })
+const limits = fc.record({ before: fc.nat(10), bytesMax: fc.nat(20_000) })
+
+test('outcomes keep any text, and a copy and a reloaded replica evict the same ones, oldest first', () => {
+  const property = fc.property(outcomes, limits, (all, eviction) => {
+    const [original, reloaded] = [new JobOutcomes(), new JobOutcomes()]
+    for (const one of all) original.add(one)
+    reloaded.load(original.pages(), Infinity)
+    const copy = new JobOutcomes(original)
+    for (const replica of [copy, reloaded]) replica.evict(eviction)
+    expect(all.map(({ offset }) => original.get(offset))).toEqual(all)
+    expect([reloaded.pages(), reloaded.bytes]).toEqual([copy.pages(), copy.bytes])
+    expect(copy.bytes).toBeLessThanOrEqual(eviction.bytesMax)
+    const kept = all.filter(({ offset }) => copy.get(offset) !== undefined)
+    const evicted = all.filter((one) => !kept.includes(one))
+    expect(Math.min(...kept.map(({ at }) => at))).toBeGreaterThanOrEqual(
+      Math.max(eviction.before, ...evicted.map(({ at }) => at)),
+    )
+    expect(copy.knownFrom).toBe(Math.max(0, ...evicted.map(({ offset }) => offset + 1)))
+    const failed = kept.filter(({ state }) => state === 'failed').map(({ offset }) => offset)
+    expect([...copy.offsetsOf('failed', 0)]).toEqual(failed.sort((a, b) => a - b))
+  })
+  fc.assert(property, { seed: 1 })
+})

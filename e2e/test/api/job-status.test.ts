@@ -69,18 +69,12 @@ test('every receipt identifies its job, and result() waits for the first worker'
 })
 
 test('a result that cannot be stored repeats no work, and does not affect the others in its ack', async () => {
-  const valid = [
-    undefined,
-    null,
-    0,
-    '',
-    JSON.parse('{"__proto__":1}') as unknown,
-    ...Array<string>(40).fill('é'.repeat(32_767)),
-  ]
+  const valid = [undefined, null, 0, '', ...Array<string>(40).fill('é'.repeat(32_767))]
   const invalid = [
     'x'.repeat(65_535),
     1n,
     new Map(),
+    JSON.parse('{"__proto__":1}') as unknown,
     '\ud800',
     JSON.parse('['.repeat(99) + ']'.repeat(99)) as unknown,
   ]

@@ -190,10 +190,12 @@ test('a small request does not keep the large message in memory in which it arri
 test('runs of offsets are expanded, and must cover exactly the messages of the request', () => {
   const run = { partition: 't.1', offset: 5, timestamp: 1, count: 2 }
   const response = { messages: [run, { ...run, offset: 0, count: 1, duplicate: true }] }
-  expect(publishedOf(response, 3)).toMatchObject([
-    { offset: 5 },
-    { offset: 6 },
-    { offset: 0, duplicate: true },
-  ])
-  expect([publishedOf(response, 2), publishedOf(response, 4)]).toEqual([undefined, undefined])
+  const expand = (length: number) =>
+    publishedOf(
+      response,
+      Array.from({ length }, () => encodeMessage('', {}, undefined)),
+      't',
+    )
+  expect(expand(3)).toMatchObject([{ offset: 5 }, { offset: 6 }, { offset: 0, duplicate: true }])
+  expect([expand(2), expand(4)]).toEqual([undefined, undefined])
 })

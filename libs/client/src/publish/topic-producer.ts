@@ -65,6 +65,7 @@ export class TopicProducer {
     sizeBytes,
     acks,
     scheduleId,
+    dedupKey,
   }: EncodedMessage): Promise<PublishResult> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
@@ -78,6 +79,7 @@ export class TopicProducer {
         fields,
         fallbackFields,
         acks,
+        dedupKey,
         sizeBytes,
         deadline,
         resolve,

@@ -138,8 +138,13 @@ x-broker: &broker
   BROKER_UNMATERIALISED_MEMORY_BYTES: ${BROKER_UNMATERIALISED_MEMORY_BYTES:-}
   BROKER_UNMATERIALISED_BYTES: ${BROKER_UNMATERIALISED_BYTES:-}
 
+# The image's allocator settings suit brokers. The other services reuse large buffers, which saves page faults.
+x-allocator: &allocator
+  MALLOC_MMAP_THRESHOLD_: '8388608'
+  MALLOC_TRIM_THRESHOLD_: '50331648'
+
 x-manager: &manager
-  <<: [*cluster, *access]
+  <<: [*cluster, *access, *allocator]
   SLUICE_BROKERS: broker-1:7001,broker-2:7001,broker-3:7001
   SLUICE_BATCH_BYTES_MAX: ${SLUICE_BATCH_BYTES_MAX:-}
   SLUICE_BATCH_RECORDS_MAX: ${SLUICE_BATCH_RECORDS_MAX:-}
@@ -315,7 +320,7 @@ services:
       read-manager-2:
         condition: service_healthy
     environment:
-      <<: *cluster
+      <<: [*cluster, *allocator]
       LOAD_BALANCER_HOST: 0.0.0.0
       LOAD_BALANCER_PORT: '8080'
       LOAD_BALANCER_PUBLISHED_HOST: ${SLUICE_HOST:-127.0.0.1}

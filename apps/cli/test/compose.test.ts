@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from '@jest/globals'
 import { parse } from 'yaml'
+import { allocatorSettings } from '../src/supervisor/process-settings.js'
 
 const COMPOSE = fileURLToPath(new URL('../../../docker-compose.yml', import.meta.url))
 
@@ -63,3 +64,16 @@ test.each([
     ports: [{ host_ip, published, target: 19_092 }],
   })
 })
+
+test.each(['broker-1', 'write-manager', 'read-manager-1', 'load-balancer'])(
+  '%s has the allocator settings of a supervised process',
+  (name) => {
+    const dockerfile = readFileSync(new URL('../../../Dockerfile', import.meta.url), 'utf8')
+    const image = Object.fromEntries(
+      Array.from(dockerfile.matchAll(/(MALLOC_\w+)=(\d+)/g), ([, setting, value]) => [setting!, value]),
+    )
+    expect({ ...image, ...servicesWith({})[name]!.environment }).toMatchObject(
+      allocatorSettings(name.replace('-1', '')),
+    )
+  },
+)

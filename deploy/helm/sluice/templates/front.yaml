@@ -103,6 +103,9 @@ spec:
           env:
             {{- include "sluice.environment" $ | trim | nindent 12 }}
             - { name: {{ .prefix }}_HOST, value: 0.0.0.0 }
+            # The image's allocator settings suit brokers. These services reuse large buffers, which saves page faults.
+            - { name: MALLOC_MMAP_THRESHOLD_, value: '8388608' }
+            - { name: MALLOC_TRIM_THRESHOLD_, value: '50331648' }
             {{- if eq .program "load-balancer" }}
             - { name: LOAD_BALANCER_WRITE_MANAGERS, value: 'http://127.0.0.1:7101,http://{{ $managers }}:7101' }
             - { name: LOAD_BALANCER_READ_MANAGERS, value: 'http://127.0.0.1:7201,http://{{ $managers }}:7201' }

@@ -110,15 +110,17 @@ export class BatchJoining {
 
   /** Joins some of the batches that arrived before `cutoff`. Returns `undefined` if there may be more. */
   async #takeTurn(replica: PartitionReplica, cutoff: number, signal: AbortSignal): Promise<Wait | undefined> {
-    const { database, clock } = this.#parts
+    const { database, clock, logger } = this.#parts
     const { groupId } = replica.info
     const projection = replica.projection()
     const end = replica.flushedOffset
     const from = Math.max(await readJoinedTo(database, groupId), replica.logStart)
     const joiner = new BatchJoiner()
+    let joinedCount = 0
     const put = async (joined: Uint8Array): Promise<boolean> => {
       if (!this.#mayJoin(replica)) return false
       await replica.compact(joined, projection)
+      joinedCount++
       return true
     }
     let to = from
@@ -137,6 +139,8 @@ export class BatchJoining {
       to = batch.lastOffset + 1
     }
     to = joiner.openFrom ?? to
+    if (joinedCount > 0)
+      logger.info({ partition: replica.info.name, to, batches: joinedCount }, 'joined small batches')
     if (to <= from) return wait ?? { cutoff, end: 0 }
     await advanceJoinedTo(database, groupId, to)
     return wait

@@ -200,6 +200,16 @@ program
   .action(runs(() => import('./benchmarks/delays.js')))
 
 program
+  .command('fairness')
+  .summary("a tenant's latency during another tenant's flood")
+  .description(
+    'Measures a fair group with 10,000 tenants on three brokers. Exits with 1 if a goal is missed.',
+  )
+  .option('--jobs <count>', 'number of jobs in the flood', parseWhole(100_000), 1_000_000)
+  .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
+  .action(runs(() => import('./benchmarks/fairness.js')))
+
+program
   .command('footprint')
   .summary('startup time, memory and disk use')
   .description('Bundles the package, and measures an empty installation in each mode. Needs Linux.')
@@ -276,6 +286,15 @@ program
   .summary('time to plan a rebalance')
   .description('Measures the replica planner, which blocks the metadata leader while it runs.')
   .action(runs(() => import('./benchmarks/planner.js')))
+
+program
+  .command('results')
+  .summary('fair jobs with stored results, against BullMQ')
+  .description(
+    'Compares a single process with BullMQ. Needs redis-server. Exits with 1 if the goal is missed.',
+  )
+  .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1), 5)
+  .action(runs(() => import('./benchmarks/results.js')))
 
 program
   .command('steady')

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import {
   type ClusterProcess,
   httpListCases,
@@ -11,6 +11,7 @@ import {
 } from '@sluice/e2e'
 import { systemClock } from '@sluice/foundation'
 import { print } from '../output.js'
+import { peakMbOf } from '../peak-memory.js'
 import type { RunContext } from '../runner.js'
 
 interface Flags {
@@ -102,9 +103,4 @@ async function read({ name, port }: ClusterProcess, path: string): Promise<strin
   })
   if (!response.ok) throw new Error(`Could not read ${path} of ${name}: ${await response.text()}`)
   return response.text()
-}
-
-function peakMbOf({ pid }: ClusterProcess): number {
-  const kibibytes = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
-  return Math.round((kibibytes * 1024) / 1e6)
 }

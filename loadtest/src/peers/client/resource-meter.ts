@@ -1,5 +1,6 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { type NamedProcess, processorMsByName } from '../../cpu-meter.js'
+import { peakMbOf } from '../../peak-memory.js'
 import { BROKERS, CLIENT } from '../system.js'
 
 export interface ResourceUse {
@@ -23,9 +24,4 @@ export function startResourceMeter(servers: readonly NamedProcess[]): () => Reso
       brokerPeakMb: Math.max(0, ...servers.filter(({ name }) => name === BROKERS).map(peakMbOf)),
     }
   }
-}
-
-function peakMbOf({ pid }: NamedProcess): number {
-  const kibibytes = Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])
-  return (kibibytes * 1024) / 1e6
 }

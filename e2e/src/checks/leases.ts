@@ -1,14 +1,7 @@
 import { topicOf } from './copies.js'
 import { groupBy } from '../harness/grouping.js'
-import type {
-  Contents,
-  History,
-  LeasedDelivery,
-  LeasedHistory,
-  SentMessage,
-  Settlement,
-  Violation,
-} from '../workload/history.js'
+import { type Contents, type History, type LeasedDelivery, type LeasedHistory, placeOf, type SentMessage, type Settlement, type Violation } from '../workload/history.js'
+import { checkJobs } from './jobs.js'
 import type { FaultSpan } from './produce-gap.js'
 
 const SHOWN_MAX = 5
@@ -19,7 +12,7 @@ const CLOCKS_NOTICED_MS = 1000
 
 /**
  * Checks the guarantees of leased delivery:
- * - Every message is eventually acknowledged or dead-lettered.
+ * - Every message is eventually acknowledged, dead-lettered or cancelled.
  * - A request that starts after a successful ack never receives that message.
  * - A message is leased to one worker at a time, unless a clock jumps.
  * - With key order, a message is delivered only after the previous message with its key is finished.
@@ -40,14 +33,42 @@ export function checkLeases(
       ...(consumer.order === 'key'
         ? summed('lease-key-order', consumer, disorder(consumer, { sent, messages, dead }))
         : []),
+      ...checkJobsOf(consumer, { sent, dead, jumps }),
     ]
   })
 }
 
 type Deliveries = ReadonlyMap<string, readonly LeasedDelivery[]>
 
-function placeOf({ partition, offset }: { readonly partition: string; readonly offset: number }): string {
-  return `${partition}@${offset}`
+function checkJobsOf(
+  consumer: LeasedHistory,
+  { sent, dead, jumps }: { readonly sent: readonly SentMessage[]; readonly dead: ReadonlySet<string>; readonly jumps: readonly FaultSpan[] },
+): readonly Violation[] {
+  const { jobs, deliveries, leaseMs, keyConcurrency } = consumer
+  if (jobs === undefined) return []
+  const keys = new Map(sent.map(({ value, key }) => [value, key]))
+  const leases = deliveries.map((delivery) => {
+    const { partition, value, askedMs, atMs, settlements } = delivery
+    const settledMs = settlements.find(({ kind }) => kind !== 'extended')?.startedMs ?? Infinity
+    const untilMs = Math.min(settledMs, askedMs + leaseMs - CLOCK_MS)
+    const heldUntilMs = hasJump(jumps, askedMs, untilMs) ? 0 : untilMs
+    return { job: placeOf(delivery), key: `${partition} ${keys.get(value)}`, askedMs, atMs, heldUntilMs }
+  })
+  const completions = deliveries.flatMap((delivery) => {
+    const atMs = acknowledgementOf(delivery)?.startedMs
+    return atMs === undefined ? [] : { job: placeOf(delivery), result: delivery.ackId, atMs }
+  })
+  const deadLetters = new Set(
+    sent.flatMap(({ value, acknowledged }) => (acknowledged && dead.has(value) ? placeOf(acknowledged) : [])),
+  )
+  const found = [...checkJobs({ ...jobs, leases, completions, deadLetters, keyConcurrency })]
+  return [...groupBy(found, ({ check }) => check)].flatMap(([check, own]) =>
+    summed(check, consumer, own.map(({ detail }) => detail)),
+  )
+}
+
+function hasJump(jumps: readonly FaultSpan[], fromMs: number, untilMs: number): boolean {
+  return jumps.some((jump) => jump.fromMs <= untilMs && fromMs <= jump.wholeMs + CLOCKS_NOTICED_MS)
 }
 
 function valuesOf(topic: string, { read }: Contents): ReadonlySet<string> {
@@ -58,16 +79,18 @@ function valuesOf(topic: string, { read }: Contents): ReadonlySet<string> {
 }
 
 function lost(
-  { topic }: LeasedHistory,
+  { topic, jobs }: LeasedHistory,
   messages: Deliveries,
   dead: ReadonlySet<string>,
   { read }: Contents,
 ): readonly string[] {
+  const cancelled = new Set(jobs?.reports.filter(({ state }) => state === 'cancelled').map(({ job }) => job))
   const found: string[] = []
   for (const [partition, stored] of read) {
     if (topicOf(partition) !== topic) continue
     for (const { offset, value } of stored) {
       const place = placeOf({ partition, offset })
+      if (cancelled.has(place)) continue
       const deliveries = messages.get(place) ?? []
       if (dead.has(value) || deliveries.some((one) => acknowledgementOf(one)?.done === true)) continue
       const last = deliveries.at(-1)
@@ -110,7 +133,7 @@ function shared(
         if (!isBefore(first, second)) continue
         const fromMs = heldFrom(first, second.atMs)
         if (fromMs === undefined || second.atMs >= fromMs + leaseMs - CLOCK_MS) continue
-        if (jumps.some((jump) => jump.fromMs <= second.atMs && fromMs <= jump.wholeMs + CLOCKS_NOTICED_MS))
+        if (hasJump(jumps, fromMs, second.atMs))
           continue
         found.push(`${place} was delivered ${described(second)}, while still leased ${described(first)}`)
       }

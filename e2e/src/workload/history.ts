@@ -3,6 +3,10 @@ export interface Place {
   readonly offset: number
 }
 
+export function placeOf({ partition, offset }: Place): string {
+  return `${partition}@${offset}`
+}
+
 /** A produced message and the outcomes of its attempts. All times are in milliseconds on one clock. */
 export interface SentMessage {
   /** A lane has one request in flight at a time. */
@@ -16,7 +20,7 @@ export interface SentMessage {
   unknownAttempts: number
   /** The number of attempts that were rejected with the guarantee that nothing was stored. */
   rejectedAttempts: number
-  acknowledged: (Place & { readonly atMs: number; readonly isLeaderOnly?: boolean }) | undefined
+  acknowledged: (Place & { readonly atMs: number; readonly timestamp?: number | undefined; readonly isLeaderOnly?: boolean }) | undefined
 }
 
 export interface Acknowledgement {
@@ -73,11 +77,29 @@ export interface LeasedDelivery extends Place {
   readonly settlements: Settlement[]
 }
 
+/** A job's status, which was true at some time between the request and the response. */
+export interface JobReport {
+  readonly job: string
+  readonly state: string
+  readonly result: unknown
+  readonly askedMs: number
+  readonly atMs: number
+}
+
+export interface JobRequests {
+  /** In the order in which their responses arrived. */
+  readonly reports: JobReport[]
+  readonly cancelRequests: Set<string>
+}
+
 export interface LeasedHistory {
   readonly name: string
   readonly topic: string
   readonly deadLetterTopic: string
-  readonly order: 'any' | 'key'
+  readonly order: 'any' | 'key' | 'fair'
+  readonly keyConcurrency?: number | undefined
+  /** Set if each ack stores its ack id as the job's result, and a client reads and cancels jobs. */
+  readonly jobs?: JobRequests | undefined
   readonly leaseMs: number
   /** The deliveries, in the order in which their responses arrived. */
   readonly deliveries: LeasedDelivery[]

@@ -1,5 +1,6 @@
 import { delay, type Random } from '@sluice/foundation'
 import { type Api, retriableAs } from '../harness/api.js'
+import { JobOperator } from './job-operator.js'
 import { newRequestId, untilResponse } from './request-outcome.js'
 import type { LeasedDelivery, LeasedHistory, SentMessage, Settlement, WrongResponse } from './history.js'
 
@@ -10,6 +11,9 @@ export interface LeasedWorkersOptions {
   readonly deadLetterTopic: string
   readonly consumerId: number
   readonly order: LeasedHistory['order']
+  readonly keyConcurrency: number | undefined
+  /** Whether to store results, and to read and cancel jobs. The consumer must be the group `name`. */
+  readonly hasJobs: boolean
   readonly leaseMs: number
   readonly random: Random
   /** Returns all messages sent to the topic so far. The list is complete once `drain` aborts. */
@@ -37,6 +41,8 @@ const DEATH_SHARE = 0.03
 const RETURN_SHARE = 0.02
 const EXTEND_SHARE = 0.05
 const REST_MS = 200
+/** How long workers hold their messages under a concurrency limit, so that a key's leases overlap. */
+const HOLD_MS = 150
 /** Every nth message of a lane is a poison message, which every worker fails to process. */
 const POISON_EVERY = 150
 
@@ -47,30 +53,37 @@ export class LeasedWorkers {
   readonly history: LeasedHistory
   readonly #options: LeasedWorkersOptions
   readonly #done = new Set<string>()
+  readonly #operator: JobOperator | undefined
+  #isOperating = false
 
   constructor(options: LeasedWorkersOptions) {
-    const { name, topic, deadLetterTopic, order, leaseMs } = options
+    const { name, topic, deadLetterTopic, order, keyConcurrency, leaseMs } = options
+    this.#operator = options.hasJobs ? new JobOperator(options) : undefined
+    const jobs = this.#operator?.history
     this.#options = options
-    this.history = { name, topic, deadLetterTopic, order, leaseMs, deliveries: [], deaths: 0 }
+    this.history = { name, topic, deadLetterTopic, order, keyConcurrency, jobs, leaseMs, deliveries: [], deaths: 0 }
   }
 
   get doneCount(): number {
-    return this.#done.size
+    return this.#done.size + (this.#operator?.finishedCount ?? 0)
   }
 
   /**
-   * Works until `drain` has aborted and every message is acknowledged or dead-lettered.
+   * Works until `drain` has aborted and every message is acknowledged, dead-lettered or cancelled.
    * @param giveUp stops the workers immediately
    */
   async run(drain: AbortSignal, giveUp: AbortSignal): Promise<void> {
-    await Promise.all(Array.from({ length: WORKERS }, () => this.#work(drain, giveUp)))
+    this.#isOperating = true
+    const operating = this.#operator?.run(drain, giveUp).finally(() => (this.#isOperating = false))
+    await Promise.all([operating, ...Array.from({ length: WORKERS }, () => this.#work(drain, giveUp))])
   }
 
   async #work(drain: AbortSignal, giveUp: AbortSignal): Promise<void> {
     while (!giveUp.aborted && !(drain.aborted && this.#isThrough())) {
       const deliveries = await this.#take(giveUp)
       if (deliveries === undefined) return
-      const { random } = this.#options
+      const { random, keyConcurrency } = this.#options
+      if (keyConcurrency !== undefined && !drain.aborted) await delay(HOLD_MS)
       const dies = deliveries.length > 0 && !drain.aborted && random.next() < DEATH_SHARE
       if (dies) this.history.deaths++
       // A dying worker settles only some of its messages. This loop then continues as its replacement.
@@ -80,6 +93,7 @@ export class LeasedWorkers {
   }
 
   #isThrough(): boolean {
+    if (this.#operator !== undefined) return !this.#isOperating
     const dead = this.#options.deadLetters()
     return this.#options
       .sent()
@@ -121,7 +135,8 @@ export class LeasedWorkers {
     const good = others.filter((one) => !returned.includes(one))
     await this.#settle('extended', slow, {}, giveUp)
     await this.#settle('returned', failing, { delay_ms: 0, error: 'cannot be done' }, giveUp)
-    await this.#settle('acknowledged', good, {}, giveUp)
+    const results = this.#operator && Object.fromEntries(good.map(({ ackId }) => [ackId, ackId]))
+    await this.#settle('acknowledged', good, { results }, giveUp)
     // Nack these last, which reveals an ack that wrongly covered other messages too.
     await this.#settle('returned', returned, { delay_ms: REST_MS }, giveUp)
   }

@@ -135,7 +135,9 @@ export function numberedMessages(
   })
 }
 
-function placesOf(body: Record<string, unknown>): readonly Place[] {
-  const list = (body['messages'] ?? [body]) as readonly Place[]
-  return list.map(({ partition, offset }) => ({ partition, offset }))
+type Receipt = Place & { readonly timestamp: number | undefined }
+
+function placesOf(body: Record<string, unknown>): readonly Receipt[] {
+  const list = (body['messages'] ?? [body]) as readonly Receipt[]
+  return list.map(({ partition, offset, timestamp }) => ({ partition, offset, timestamp }))
 }

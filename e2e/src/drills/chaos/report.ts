@@ -95,6 +95,12 @@ function countsOf({ history, acknowledged, startedMs, endedMs }: RunResult): str
       `deliveries to workers of ${name}`,
       workOf(deliveries, deaths),
     ]),
+    ...leased.flatMap(({ name, jobs }) =>
+      Array.from(groupBy(jobs?.reports ?? [], ({ state }) => state), ([state, reports]) => [
+        `jobs of ${name} reported as ${state}`,
+        String(new Set(reports.map(({ job }) => job)).size),
+      ]),
+    ),
     [
       'registrations acknowledged',
       String(registrations.filter(({ outcome }) => outcome === 'acknowledged').length),

@@ -39,6 +39,7 @@ const WORK = { topic: 'work', partitions: 5, lanes: 2, paceMs: 100, keys: 5, lea
 const KEPT = { topic: 'trail', partitions: 1, lanes: 3, paceMs: 40, messages: 300 } as const
 /** A consumer pace that is slower than the producers, so that retention repeatedly overtakes the consumer. */
 const SLOW_PACE_MS = 3000
+const KEY_CONCURRENCY = 2
 const BATCH_LANE = 4
 const BATCH_MESSAGES = 8
 const BATCH_PACE_MS = 200
@@ -257,13 +258,17 @@ export class Workload {
         keyCount: keys,
       })
     })
-    for (const order of ['any', 'key'] as const) {
+    for (const order of ['any', 'key', 'fair'] as const) {
+      const hasJobs = order !== 'key'
+      const keyConcurrency = order === 'fair' ? KEY_CONCURRENCY : undefined
       const name = `${topic}-${order}`
       const deadLetterTopic = `${name}-dead`
       await this.#api.must('POST', '/topics', { topic_name: deadLetterTopic, partitions: 1 })
       const { consumer_id: consumerId } = await this.#api.must('POST', '/consumer/register', {
         topic_name: topic,
+        group: hasJobs ? name : undefined,
         ack: 'each',
+        key_concurrency: keyConcurrency,
         order,
         lease_ms: leaseMs,
         dead_letter_topic: deadLetterTopic,
@@ -288,6 +293,8 @@ export class Workload {
           topic,
           deadLetterTopic,
           order,
+          keyConcurrency,
+          hasJobs,
           leaseMs,
           consumerId: consumerId as number,
           sent: () => sent.flatMap((lane) => lane.sent),

@@ -57,10 +57,11 @@ async function run({
     `${failedCount} of ${doneCount} seeds failed in ${Math.round((performance.now() - startedAt) / 1000)} s: ` +
       `${totalOf(campaign, 'attemptCount')} attempts, ${totalOf(campaign, 'deadLetterCount')} dead letters, ` +
       `${totalOf(campaign, 'skippedCount')} skipped, ${totalOf(campaign, 'lostCount')} deliveries lost to faults, ` +
+      `${totalOf(campaign, 'resultCount')} results, ${totalOf(campaign, 'cancelledCount')} cancelled jobs, ` +
       `${campaign.deliveryCounts.connection} deliveries over WebSocket and ${campaign.deliveryCounts.http} over HTTP, ` +
       `${campaign.stallCount} stalls of this machine (longest ${Math.round(campaign.longestStallMs)} ms)`,
   )
-  const counts = ['deadLetterCount', 'skippedCount', 'lostCount'] as const
+  const counts = ['deadLetterCount', 'skippedCount', 'lostCount', 'resultCount', 'cancelledCount'] as const
   const missing: string[] = seedCount < 100 ? [] : counts.filter((count) => totalOf(campaign, count) === 0)
   for (const [transport, count] of Object.entries(campaign.deliveryCounts))
     if (count === 0 && seedCount >= 10) missing.push(`deliveryCounts.${transport}`)

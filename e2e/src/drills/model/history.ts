@@ -1,3 +1,6 @@
+import type { Completion } from '../../checks/jobs.js'
+import type { JobReport } from '../../workload/history.js'
+
 /** One call of user code with one message. Times are monotonic milliseconds. */
 export interface Attempt {
   readonly id: number
@@ -19,8 +22,13 @@ export interface Delivery {
   readonly deliveryCount: number
   readonly isIsolated: boolean
   wasNacked: boolean
-  /** The cluster confirmed an ack, a nack or a release. */
-  isSettled: boolean
+  /** When the relay forwarded the consume request. */
+  readonly askedAt: number
+  readonly receivedAt: number
+  /** When the relay first forwarded an ack, a nack or a release. */
+  settlingAt?: number
+  /** When the cluster had confirmed it. */
+  settledAt?: number
   /** It was unsettled during a crash or a lost connection. */
   wasCut: boolean
   /** It was unsettled during a stall of the test machine. The cluster may confirm a settlement that came too late. */
@@ -32,6 +40,7 @@ export interface StoredMessage {
   readonly key: string | undefined
   readonly partition: string
   readonly offset: number
+  readonly timestamp: number
 }
 
 export interface DeadLetter {
@@ -55,12 +64,26 @@ export class History {
   readonly attempts: Attempt[] = []
   readonly deliveries: Delivery[] = []
   readonly deadLetters: DeadLetter[] = []
+  readonly completions: Completion[] = []
+  /** The statuses since the latest seek. */
+  reports: JobReport[] = []
+  readonly cancelRequests = new Set<string>()
   /** By partition: how many deleted messages were reported to workers, or in responses that a fault destroyed. */
   readonly skipped = new Map<string, number>()
   /** By partition: its first offset at the end of the round. */
   readonly starts = new Map<string, number>()
   /** When a seek began while messages were in flight. It restarts their attempts at a moment that workers cannot see. */
   rewoundAt: number | undefined
+
+  /** Whether retention had deleted a due message by the end of the round. */
+  isDeleted(id: number): boolean {
+    const { partition, offset } = this.due.get(id)!
+    return offset < (this.starts.get(partition) ?? 0)
+  }
+
+  isCancelled(id: number): boolean {
+    return this.reports.some(({ job, state }) => job === String(id) && state === 'cancelled')
+  }
 
   noteFault(at: number): void {
     this.firstFaultAt = Math.min(this.firstFaultAt, at)
@@ -77,6 +100,6 @@ export interface Violation {
 }
 
 /** True when a fault may have let the lease expire, which counts as an attempt whether or not user code ran. */
-export function isLost({ isSettled, wasCut, wasStalled }: Delivery): boolean {
-  return wasStalled || (wasCut && !isSettled)
+export function isLost({ settledAt, wasCut, wasStalled }: Delivery): boolean {
+  return wasStalled || (wasCut && settledAt === undefined)
 }

@@ -1,6 +1,8 @@
 import type { Writable } from 'node:stream'
 import type { Delivery, History } from './history.js'
 
+export const SETTLEMENT = /^\/consumer\/(ack|nack|release)$/
+
 interface Fetched {
   readonly messages?: readonly {
     message: string
@@ -66,14 +68,16 @@ export class Link {
 
   noteRequest(path: string, ackIds: readonly string[] = []): void {
     this.hasFetched ||= path === '/consumer/consume'
-    if (path !== '/consumer/nack') return
+    if (!SETTLEMENT.test(path)) return
     for (const ackId of ackIds) {
       const delivery = this.#unsettled.get(ackId)
-      if (delivery !== undefined) delivery.wasNacked = true
+      if (delivery === undefined) continue
+      delivery.settlingAt ??= performance.now()
+      delivery.wasNacked ||= path === '/consumer/nack'
     }
   }
 
-  noteFetched({ messages = [], skipped = {} }: Fetched, isDropped: boolean): void {
+  noteFetched({ messages = [], skipped = {} }: Fetched, askedAt: number, isDropped: boolean): void {
     const history = this.#history()
     for (const { message, ack_id: ackId, delivery_count: deliveryCount, last_attempt } of messages) {
       const delivery = {
@@ -82,7 +86,8 @@ export class Link {
         deliveryCount,
         isIsolated: last_attempt === true,
         wasNacked: false,
-        isSettled: false,
+        askedAt,
+        receivedAt: performance.now(),
         wasCut: isDropped,
         wasStalled: false,
       }
@@ -106,7 +111,7 @@ export class Link {
     for (const ackId of ackIds) {
       const delivery = this.#unsettled.get(ackId)
       if (delivery === undefined || expired.has(ackId)) continue
-      delivery.isSettled = true
+      delivery.settledAt = performance.now()
       this.#unsettled.delete(ackId)
     }
   }

@@ -6,10 +6,11 @@ import {
   type StoredMessage,
   type Violation,
 } from './history.js'
+import { checkRoundJobs } from './job-oracle.js'
 import { checkLiveness } from './liveness.js'
 import { DELAY_MS_MAX, type Plan } from './plan.js'
 
-export interface Terms extends Pick<Plan, 'order' | 'blocks'> {
+export interface Terms extends Pick<Plan, 'order' | 'blocks' | 'keyConcurrency'> {
   /** Every value that `deliveriesMax` has had. */
   readonly deliveriesMax: readonly number[]
 }
@@ -30,7 +31,7 @@ interface Life {
 
 export function checkRound(history: History, terms: Terms): readonly Violation[] {
   const lives = Array.from(history.due.values(), (message) => lifeOf(message, history))
-  const violations = [...checkOnlyDue(history), ...checkFinished(lives, history)]
+  const violations = [...checkOnlyDue(history), ...checkFinished(lives.filter(({ message }) => !history.isCancelled(message.id)), history), ...checkRoundJobs(history, terms.keyConcurrency)]
   if (history.rewoundAt !== undefined) return violations
   return [
     ...violations,
@@ -41,11 +42,12 @@ export function checkRound(history: History, terms: Terms): readonly Violation[]
     ]),
     ...checkOrder(lives, terms),
     ...checkLastAttemptsAlone(history),
-    ...checkLiveness(history, terms.order),
+    ...checkLiveness(history, terms),
   ]
 }
 
-function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters, starts }: History): Life {
+function lifeOf(message: StoredMessage, history: History): Life {
+  const { attempts, deliveries, deadLetters } = history
   const isOwn = ({ id }: { readonly id: number }): boolean => id === message.id
   const lost = deliveries.filter((delivery) => isOwn(delivery) && isLost(delivery))
   return {
@@ -55,7 +57,7 @@ function lifeOf(message: StoredMessage, { attempts, deliveries, deadLetters, sta
     lostCounts: new Set(lost.map(({ deliveryCount }) => deliveryCount)),
     deaths: deadLetters.filter(isOwn).map(({ deliveries: count }) => count),
     deadSeenAt: deadLetters.find(isOwn)?.seenAt,
-    isDeleted: message.offset < (starts.get(message.partition) ?? 0),
+    isDeleted: history.isDeleted(message.id),
   }
 }
 

@@ -54,7 +54,7 @@ export type Action =
   | { readonly kind: 'publish'; readonly messages: readonly PlannedMessage[] }
   | { readonly kind: 'start'; readonly worker: WorkerPlan }
   | {
-      readonly kind: 'close' | 'close-with-timeout' | 'abort' | 'crash' | 'disconnect'
+      readonly kind: 'close' | 'close-with-timeout' | 'abort' | 'crash' | 'disconnect' | 'cancel'
       readonly pick: number
     }
   | { readonly kind: 'seek' | 'redrive' | 'retention' }
@@ -63,6 +63,8 @@ export type Action =
 export interface Round {
   /** Replaces the workers that have ended. */
   readonly worker: WorkerPlan
+  /** One key floods a single worker, so that the order of deliveries shows whether the other keys starve. */
+  readonly isFlood?: true
   readonly steps: readonly { readonly afterMs: number; readonly action: Action }[]
 }
 
@@ -71,12 +73,15 @@ export interface Plan {
   readonly order: (typeof ORDERS)[number]
   /** A dead letter blocks its key or partition until the operator discards it. */
   readonly blocks: boolean
+  /** Workers store results, and a client waits for jobs and cancels some. */
+  readonly hasJobs: boolean
+  readonly keyConcurrency: number | undefined
   readonly partitions: number
   readonly settings: Settings
   readonly rounds: readonly Round[]
 }
 
-const ORDERS = ['any', 'key', 'partition', 'time'] as const
+const ORDERS = ['any', 'key', 'partition', 'time', 'fair'] as const
 const SUCCESSES = [
   'succeed',
   'succeed',
@@ -100,6 +105,7 @@ class Planner {
   readonly #order: Plan['order']
   /** Crashes cost a lease each, and excuse lost attempts, so most scenarios have none. */
   readonly #hasFaults: boolean
+  readonly #hasJobs: boolean
   #nextId = 0
 
   constructor(seed: number) {
@@ -107,11 +113,14 @@ class Planner {
     this.#random = new SeededRandom(seed)
     this.#order = ORDERS[seed % ORDERS.length]!
     this.#hasFaults = this.#chance(0.4)
+    this.#hasJobs = this.#chance(0.5)
   }
 
   plan(): Plan {
     const isSlow = this.#order !== 'partition' && this.#chance(0.15)
     const rounds = [isSlow ? this.#slowRound() : this.#round({ kind: 'publish', messages: this.#messages() })]
+    const isFlood = this.#order === 'fair' && this.#chance(0.3)
+    if (isFlood) rounds[0] = this.#floodRound()
     if (this.#chance(0.5)) rounds.push(this.#round({ kind: this.#pick(['redrive', 'redrive', 'seek']) }))
     if (this.#chance(0.3)) {
       const round = this.#round({ kind: 'publish', messages: this.#messages() })
@@ -121,17 +130,33 @@ class Planner {
       })
       rounds.push({ ...round, steps })
     }
-    const partitions = 1 + this.#random.below(3)
+    const partitions = isFlood ? 1 : 1 + this.#random.below(3)
     const settings = this.#settings()
     const blocks = (this.#order === 'key' || this.#order === 'partition') && this.#chance(0.3)
     if (this.#hasFaults && rounds.length === 1 && this.#chance(0.5)) rounds.push(this.#crashRound(settings))
-    return { seed: this.#seed, order: this.#order, blocks, partitions, settings, rounds }
+    const keyConcurrency = this.#order === 'fair' ? this.#pick([1, 2, 2, undefined]) : undefined
+    return { seed: this.#seed, order: this.#order, blocks, hasJobs: this.#hasJobs, keyConcurrency, partitions, settings, rounds }
   }
 
   #round(first: Action): Round {
     const actions = [first, ...Array.from({ length: this.#random.below(7) }, () => this.#action())]
     const steps = actions.map((action) => ({ afterMs: this.#pick([0, 5, 20, 60, 150]), action }))
+    for (let count = this.#hasJobs ? this.#random.below(5) : 0; count > 0; count--)
+      steps.splice(1 + this.#random.below(steps.length), 0, {
+        afterMs: 0,
+        action: { kind: 'cancel', pick: this.#random.below(100) },
+      })
     return { worker: this.#worker(), steps }
+  }
+
+  #floodRound(): Round {
+    const keys = [...Array<string>(10).fill('a'), 'b', 'b', undefined]
+    const messages = keys.map((key): PlannedMessage => ({ id: this.#nextId++, key, script: ['wait'] }))
+    return {
+      worker: { style: 'work', concurrency: this.#pick([1, 2]) },
+      isFlood: true,
+      steps: [{ afterMs: 0, action: { kind: 'publish', messages } }],
+    }
   }
 
   /** Slow messages occupy the handlers of a worker, and a second worker joins late. */

@@ -7,7 +7,7 @@ import { CONNECTION, decodeClientFrames, encodeServerFrames, type RequestFrame }
 import { type WebSocket, WebSocketServer } from 'ws'
 import { FrameClient, parseResponseBody } from '../../harness/frame-client.js'
 import type { History } from './history.js'
-import { Link } from './link.js'
+import { Link, SETTLEMENT } from './link.js'
 import { LEASE_MS } from './plan.js'
 
 /** The long poll of a crashed worker stays open, so that its messages are known. This keeps it short. */
@@ -16,7 +16,6 @@ const WAIT_MS_MAX = 1000
 const STALL_MS = LEASE_MS / 3
 const STALL_CHECK_MS = 50
 const DELIVERY = /^\/consumer\/(consume|extend|ack|nack|release)$/
-const SETTLEMENT = /^\/consumer\/(ack|nack|release)$/
 
 interface RequestFields {
   wait_ms?: number
@@ -177,7 +176,7 @@ export class Relay {
     transport: keyof Relay['deliveryCounts'],
   ): void {
     if (path === '/consumer/consume') {
-      link.noteFetched(fields, wasCut())
+      link.noteFetched(fields, sentAt, wasCut())
       this.deliveryCounts[transport] += Number(fields['count'] ?? 0)
     }
     if (DELIVERY.test(path)) this.#checkDelay(performance.now() - sentAt - (body?.wait_ms ?? 0))

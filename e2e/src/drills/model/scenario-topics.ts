@@ -30,7 +30,7 @@ export class ScenarioTopics {
   }
 
   async create(): Promise<void> {
-    const { partitions, order, blocks, settings } = this.#plan
+    const { partitions, order, blocks, keyConcurrency, settings } = this.#plan
     await Promise.all([
       this.#admin.createTopic(this.topic, { partitions, partitionsMax: partitions }),
       this.#admin.createTopic(this.outbox, { partitions: 1 }),
@@ -43,6 +43,7 @@ export class ScenarioTopics {
       order,
       window_ms: order === 'time' ? WINDOW_MS : undefined,
       on_dead_letter: blocks ? 'block' : undefined,
+      key_concurrency: keyConcurrency,
       lease_ms: settings.leaseMs,
       deliveries_max: settings.deliveriesMax,
       retry_delay_ms: settings.retryDelayMs,
@@ -57,9 +58,10 @@ export class ScenarioTopics {
 
   async publish(messages: readonly PlannedMessage[], history: History): Promise<void> {
     const store = async ({ id, key }: PlannedMessage): Promise<void> => {
-      const { partition, offset } = await this.#admin.publish(this.topic, id, { key })
-      this.#stored.set(id, { id, key, partition, offset })
-      history.due.set(id, { id, key, partition, offset })
+      const { partition, offset, timestamp } = await this.#admin.publish(this.topic, id, { key })
+      const message = { id, key, partition, offset, timestamp }
+      this.#stored.set(id, message)
+      history.due.set(id, message)
     }
     await Promise.all(messages.map(store))
   }

@@ -1,9 +1,11 @@
 import type { Sluice } from '@sluice/client'
 import { delay, messageOf } from '@sluice/foundation'
 import { History, isLost, type Violation } from './history.js'
+import { checkFairness } from './job-oracle.js'
 import { checkRound } from './oracle.js'
 import { type Action, type Behaviour, LEASE_MS, type Plan, type Round } from './plan.js'
 import type { Relay } from './relay.js'
+import { ScenarioJobs } from './scenario-jobs.js'
 import { ScenarioTopics } from './scenario-topics.js'
 import type { Ticker } from './ticker.js'
 import { type Application, Worker } from './worker.js'
@@ -13,6 +15,8 @@ export interface ScenarioResult {
   readonly attemptCount: number
   readonly deadLetterCount: number
   readonly skippedCount: number
+  readonly resultCount: number
+  readonly cancelledCount: number
   /** Deliveries that a fault excuses from the exact count. */
   readonly lostCount: number
 }
@@ -29,6 +33,7 @@ const HTTP_EVERY = 3
 /** Runs the plan of one seed against a cluster, on topics of its own. */
 export class Scenario {
   readonly #plan: Plan
+  readonly #admin: Sluice
   readonly #topics: ScenarioTopics
   readonly #ticker: Ticker
   readonly #app: Application
@@ -44,12 +49,14 @@ export class Scenario {
   constructor(plan: Plan, admin: Sluice, relay: Relay, ticker: Ticker) {
     this.#ticker = ticker
     this.#plan = plan
+    this.#admin = admin
     this.#topics = new ScenarioTopics(admin, plan)
     this.#deliveriesMax = [plan.settings.deliveriesMax]
     this.#app = {
       relay,
       topic: this.#topics.topic,
       outbox: this.#topics.outbox,
+      storesResults: plan.hasJobs,
       published: new Set(),
       history: () => this.#history,
       nextBehaviour: (id) => this.#nextBehaviour(id),
@@ -75,6 +82,8 @@ export class Scenario {
       attemptCount: total(({ attempts }) => attempts.length),
       deadLetterCount: total(({ deadLetters }) => deadLetters.length),
       skippedCount: total(({ skipped }) => [...skipped.values()].reduce((sum, count) => sum + count, 0)),
+      resultCount: total(({ reports }) => new Set(reports.flatMap(({ result }) => result ?? [])).size),
+      cancelledCount: total((history) => [...history.due.keys()].filter((id) => history.isCancelled(id)).length),
       lostCount: total(({ deliveries }) => deliveries.filter(isLost).length),
     }
   }
@@ -87,6 +96,7 @@ export class Scenario {
     const history = new History()
     this.#histories.push(history)
     this.#callCounts.clear()
+    const jobs = this.#plan.hasJobs ? new ScenarioJobs(this.#admin, history) : undefined
     const restart = (): void => {
       if (!this.#workers.some(({ isActive }) => isActive))
         this.#workers.push(new Worker(this.#app, round.worker))
@@ -99,7 +109,8 @@ export class Scenario {
     try {
       for (const { afterMs, action } of round.steps) {
         await delay(afterMs)
-        await this.#perform(action)
+        await this.#perform(action, jobs)
+        jobs?.watch()
         for (const id of history.due.keys())
           if (!history.dueAt.has(id)) history.dueAt.set(id, performance.now())
       }
@@ -107,23 +118,30 @@ export class Scenario {
     } finally {
       clearInterval(supervisor)
       stopSampling()
+      await jobs?.stop()
     }
     for (const worker of this.#workers) worker.close()
     await Promise.all(this.#workers.map(({ ended }) => ended))
     this.#workers = []
+    await jobs?.readAll()
     await this.#topics.finishRound(history)
-    const terms = { order: this.#plan.order, blocks: this.#plan.blocks, deliveriesMax: this.#deliveriesMax }
+    const terms = { ...this.#plan, deliveriesMax: this.#deliveriesMax }
     this.#violations.push(...checkRound(history, terms))
+    if (round.isFlood) this.#violations.push(...checkFairness(history))
   }
 
-  async #perform(action: Action): Promise<void> {
+  async #perform(action: Action, jobs: ScenarioJobs | undefined): Promise<void> {
     const active = this.#workers.filter(({ isActive }) => isActive)
     const picked = 'pick' in action ? active[action.pick % active.length] : undefined
     switch (action.kind) {
       case 'publish':
         for (const { id, script } of action.messages) this.#scripts.set(id, script)
         return this.#topics.publish(action.messages, this.#history)
+      case 'cancel':
+        return jobs!.cancel(action.pick)
       case 'seek':
+        await jobs?.stop()
+        this.#history.reports = []
         if (this.#history.due.size > 0) this.#history.rewoundAt = performance.now()
         return this.#topics.seek(this.#history)
       case 'redrive':

@@ -11,6 +11,7 @@ export interface Application {
   readonly relay: Relay
   readonly topic: string
   readonly outbox: string
+  readonly storesResults: boolean
   /** The ids whose publish to the outbox has succeeded. */
   readonly published: Set<number>
   readonly history: () => History
@@ -104,19 +105,21 @@ export class Worker {
   }
 
   async #consume({ style, concurrency, settings }: WorkerPlan): Promise<void> {
-    const { topic } = this.#app
+    const { topic, storesResults } = this.#app
     const onSkipped = (partition: string, count: number): void => this.#link.noteSkipped(partition, count)
     const common = { ...settings, group: GROUP, signal: this.#stopping.signal, onSkipped }
-    const options = { ...common, concurrency, onError: () => undefined }
+    const options = { ...common, concurrency, results: storesResults, onError: () => undefined }
     if (style === 'work')
       return this.#sluice.work(topic, options, async (message) => {
         const [result] = await this.#handle([message])
         if (result!.status === 'rejected') throw result!.reason
+        return this.#resultOf(message)
       })
     if (style === 'batch')
-      return this.#sluice.workBatch(topic, { ...options, batchSize: 4 }, (messages) => this.#handle(messages))
+      return this.#sluice.workBatch(topic, { ...options, batchSize: 4 }, async (messages) => (await this.#handle(messages)).map((result, i) => result.status === 'fulfilled' ? { ...result, value: this.#resultOf(messages[i]!) } : result))
     for await (const message of this.#sluice.subscribe(topic, common)) {
       const [result] = await this.#handle([message])
+      if (result!.status === 'fulfilled' && storesResults) message.ack({ result: this.#resultOf(message) })
       if (result!.status === 'fulfilled' && result!.value === 'ack-and-break') {
         message.ack()
         break
@@ -138,9 +141,18 @@ export class Worker {
     for (const [i, attempt] of attempts.entries()) {
       attempt.wasPostponed = behaviours[i] === 'postpone'
       const isInterrupted = messages[i]!.signal.aborted && !SETTLES_AT_ONCE.has(behaviours[i]!)
-      this.#end(attempt, isInterrupted ? 'interrupted' : outcomeOf(behaviours[i]!, results[i]!))
+      const outcome = outcomeOf(behaviours[i]!, results[i]!)
+      if (outcome === 'succeeded' && this.#running.has(attempt)) {
+        const result = this.#resultOf(messages[i]!)
+        this.#app.history().completions.push({ job: String(attempt.id), result, atMs: performance.now() })
+      }
+      this.#end(attempt, isInterrupted ? 'interrupted' : outcome)
     }
     return results
+  }
+
+  #resultOf({ text, deliveryCount }: Message): string {
+    return `${text} from attempt ${deliveryCount} in worker ${this.#link.id}`
   }
 
   async #act(message: Message, behaviour: Behaviour): Promise<Behaviour> {

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import type * as Client from '@sluice/client'
 import { DATABASE_SCHEMA, type Message, Sluice, type SluiceError, type SqlTransaction } from '@sluice/client'
 import { Closers, deferred } from '@sluice/foundation'
@@ -11,6 +11,7 @@ import pg from 'pg'
 import { sluice as runSluice } from '../../src/harness/command.js'
 import { LocalCluster } from '../../src/index.js'
 import { releasedBuild } from '../../src/harness/mixed/build.js'
+import { examplesOf } from '../packaging/documented-code.js'
 
 const WAIT_MS = 90_000
 const EFFECTS = 'CREATE TABLE public.effects (topic text, n integer)'
@@ -507,4 +508,68 @@ test('an inbox stores the result of a commit, rolls back a cancelled job, and in
   await sluice.request('POST', '/consumer/seek', { topic: 'results', consumer_id, to: 'earliest' })
   await expect(applied.result()).rejects.toMatchObject({ code: 'INVALID_RESULT' })
   await expect(cancelled.result()).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
+})
+
+describe('the fan-in recipe', () => {
+  interface Recipe {
+    readonly FLOWS_TABLE: string
+    readonly flows: (
+      client: Sluice,
+      options: object,
+    ) => {
+      start(id: string, children: readonly string[], transaction: SqlTransaction): Promise<void>
+      work(database: object, handler: (message: Message, transaction: SqlTransaction) => unknown): Promise<unknown>
+    }
+  }
+
+  test('publishes each parent once, with the outcome of every child', async () => {
+    const file = path.join(folder, 'flows.mjs')
+    writeFileSync(file, examplesOf('docs/guides/fan-in.md')[0]!.text)
+    const { FLOWS_TABLE, flows } = (await import(file)) as Recipe
+    const printing = jest.spyOn(console, 'error').mockImplementation(() => undefined)
+    closers.add('console', () => printing.mockRestore())
+    await pool.query(FLOWS_TABLE)
+    const outbox = sluice.outbox(pool)
+    await outbox.start()
+    const start = async (id: string, children: readonly string[], options: object): Promise<void> => {
+      const transaction = await begin('')
+      await flows(sluice, { checkMs: 100, ...options }).start(id, children, transaction)
+      await transaction.query('COMMIT')
+    }
+    const parents: unknown[] = []
+    void sluice.work('flow.parents', (message) => void parents.push(message.json()))
+    let isRepaired = false
+    void flows(sluice, { checkMs: 100 }).work(pool, async (message, transaction) => {
+      const { child } = message.json<{ child: string }>()
+      await transaction.query('INSERT INTO effects VALUES ($1)', [child])
+      if (isRepaired) return
+      if (child === 'cancelled') await sluice.job(message.jobId).cancel()
+      if (child === 'slow') await eventually(() => expect(parents).toHaveLength(2), WAIT_MS)
+      else if (child === 'flaky' ? message.deliveryCount === 1 : child !== 'healthy') throw new Error(child)
+    })
+    await start('mixed', ['healthy', 'flaky', 'poison', 'cancelled'], {})
+    await eventually(() => expect(parents).toHaveLength(1), WAIT_MS)
+    await start('late', ['slow'], { timeoutMs: 0 })
+    await eventually(() => expect(parents).toHaveLength(2), WAIT_MS)
+
+    isRepaired = true
+    const topic = 'flow.children'
+    const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'each' })
+    await sluice.request('POST', `/topics/${topic}.dead/redrive`, {})
+    await sluice.request('POST', '/consumer/seek', { topic, consumer_id, to: 'earliest' })
+    await eventually(async () => {
+      const query = `topic=${topic}&consumer_id=${String(consumer_id)}`
+      expect(await sluice.request('GET', `/consumer/lag?${query}`)).toMatchObject({ lag: 0 })
+    }, WAIT_MS)
+    await outbox.drained()
+    const published: unknown[] = []
+    for await (const message of sluice.subscribe('flow.parents', { follow: false })) published.push(message.json())
+    expect(new Set(published)).toEqual(
+      new Set([
+        { id: 'mixed', outcomes: { healthy: 'completed', flaky: 'completed', poison: 'failed', cancelled: 'cancelled' } },
+        { id: 'late', outcomes: { slow: 'expired' } },
+      ]),
+    )
+    expect(await column('SELECT topic FROM effects ORDER BY topic')).toEqual(['flaky', 'healthy'])
+  })
 })

@@ -39,7 +39,12 @@ export function* checkJobs(history: JobHistory): Iterable<Violation> {
   const leases = groupBy(history.leases, byJob)
   const completions = groupBy(history.completions, byJob)
   for (const [job, reports] of groupBy(history.reports, byJob)) {
-    const own = { ...history, reports, leases: leases.get(job) ?? [], completions: completions.get(job) ?? [] }
+    const own = {
+      ...history,
+      reports,
+      leases: leases.get(job) ?? [],
+      completions: completions.get(job) ?? [],
+    }
     for (const [check, what] of checkJob(own)) yield { check, detail: `job ${job} ${what}` }
   }
   yield* checkKeyConcurrency(history)
@@ -76,7 +81,10 @@ function* checkKeyConcurrency({ leases, keyConcurrency }: JobHistory): Iterable<
       held = [...held, lease].filter(({ heldUntilMs }) => heldUntilMs > lease.atMs)
       if (held.length <= keyConcurrency) continue
       const jobs = held.map(({ job }) => job).join(', ')
-      yield { check: 'key-concurrency', detail: `${key} allows ${keyConcurrency} leases, but had ${jobs} at once` }
+      yield {
+        check: 'key-concurrency',
+        detail: `${key} allows ${keyConcurrency} leases, but had ${jobs} at once`,
+      }
       break
     }
   }

@@ -1,6 +1,15 @@
 import { topicOf } from './copies.js'
 import { groupBy } from '../harness/grouping.js'
-import { type Contents, type History, type LeasedDelivery, type LeasedHistory, placeOf, type SentMessage, type Settlement, type Violation } from '../workload/history.js'
+import {
+  type Contents,
+  type History,
+  type LeasedDelivery,
+  type LeasedHistory,
+  placeOf,
+  type SentMessage,
+  type Settlement,
+  type Violation,
+} from '../workload/history.js'
 import { checkJobs } from './jobs.js'
 import type { FaultSpan } from './produce-gap.js'
 
@@ -42,7 +51,15 @@ type Deliveries = ReadonlyMap<string, readonly LeasedDelivery[]>
 
 function checkJobsOf(
   consumer: LeasedHistory,
-  { sent, dead, jumps }: { readonly sent: readonly SentMessage[]; readonly dead: ReadonlySet<string>; readonly jumps: readonly FaultSpan[] },
+  {
+    sent,
+    dead,
+    jumps,
+  }: {
+    readonly sent: readonly SentMessage[]
+    readonly dead: ReadonlySet<string>
+    readonly jumps: readonly FaultSpan[]
+  },
 ): readonly Violation[] {
   const { jobs, deliveries, leaseMs, keyConcurrency } = consumer
   if (jobs === undefined) return []
@@ -63,7 +80,11 @@ function checkJobsOf(
   )
   const found = [...checkJobs({ ...jobs, leases, completions, deadLetters, keyConcurrency })]
   return [...groupBy(found, ({ check }) => check)].flatMap(([check, own]) =>
-    summed(check, consumer, own.map(({ detail }) => detail)),
+    summed(
+      check,
+      consumer,
+      own.map(({ detail }) => detail),
+    ),
   )
 }
 
@@ -133,8 +154,7 @@ function shared(
         if (!isBefore(first, second)) continue
         const fromMs = heldFrom(first, second.atMs)
         if (fromMs === undefined || second.atMs >= fromMs + leaseMs - CLOCK_MS) continue
-        if (hasJump(jumps, fromMs, second.atMs))
-          continue
+        if (hasJump(jumps, fromMs, second.atMs)) continue
         found.push(`${place} was delivered ${described(second)}, while still leased ${described(first)}`)
       }
   return found

@@ -20,7 +20,13 @@ export interface SentMessage {
   unknownAttempts: number
   /** The number of attempts that were rejected with the guarantee that nothing was stored. */
   rejectedAttempts: number
-  acknowledged: (Place & { readonly atMs: number; readonly timestamp?: number | undefined; readonly isLeaderOnly?: boolean }) | undefined
+  acknowledged:
+    | (Place & {
+        readonly atMs: number
+        readonly timestamp?: number | undefined
+        readonly isLeaderOnly?: boolean
+      })
+    | undefined
 }
 
 export interface Acknowledgement {

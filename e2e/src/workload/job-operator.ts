@@ -50,7 +50,7 @@ export class JobOperator {
   }
 
   async #read(messages: readonly SentMessage[], giveUp: AbortSignal): Promise<void> {
-    for (let rest = messages; rest.length > 0; ) {
+    for (let rest = messages; rest.length > 0;) {
       const askedMs = performance.now()
       const jobs = rest.slice(0, WATCHED_MAX).map((message) => ({ job_id: jobIdOf(message) }))
       const body = await this.#post('watch', { jobs }, giveUp)
@@ -63,11 +63,21 @@ export class JobOperator {
   }
 
   #record({ value, acknowledged }: SentMessage, { state, result }: Status, askedMs: number): void {
-    this.history.reports.push({ job: placeOf(acknowledged!), state, result, askedMs, atMs: performance.now() })
+    this.history.reports.push({
+      job: placeOf(acknowledged!),
+      state,
+      result,
+      askedMs,
+      atMs: performance.now(),
+    })
     if (isFinal({ state }) || state === 'unknown') this.#finished.add(value)
   }
 
-  async #post(action: string, fields: object, giveUp: AbortSignal): Promise<Record<string, unknown> | undefined> {
+  async #post(
+    action: string,
+    fields: object,
+    giveUp: AbortSignal,
+  ): Promise<Record<string, unknown> | undefined> {
     const { api, topic, name, onWrongResponse } = this.#options
     const path = `/topics/${topic}/jobs/${action}`
     const final = await untilResponse(api, path, { group: name, ...fields }, { giveUp })

@@ -61,7 +61,17 @@ export class LeasedWorkers {
     this.#operator = options.hasJobs ? new JobOperator(options) : undefined
     const jobs = this.#operator?.history
     this.#options = options
-    this.history = { name, topic, deadLetterTopic, order, keyConcurrency, jobs, leaseMs, deliveries: [], deaths: 0 }
+    this.history = {
+      name,
+      topic,
+      deadLetterTopic,
+      order,
+      keyConcurrency,
+      jobs,
+      leaseMs,
+      deliveries: [],
+      deaths: 0,
+    }
   }
 
   get doneCount(): number {

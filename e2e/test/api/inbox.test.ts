@@ -518,7 +518,10 @@ describe('the fan-in recipe', () => {
       options: object,
     ) => {
       start(id: string, children: readonly string[], transaction: SqlTransaction): Promise<void>
-      work(database: object, handler: (message: Message, transaction: SqlTransaction) => unknown): Promise<unknown>
+      work(
+        database: object,
+        handler: (message: Message, transaction: SqlTransaction) => unknown,
+      ): Promise<unknown>
     }
   }
 
@@ -554,7 +557,11 @@ describe('the fan-in recipe', () => {
 
     isRepaired = true
     const topic = 'flow.children'
-    const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'each' })
+    const { consumer_id } = await sluice.request('POST', '/consumer/register', {
+      topic,
+      group: 'workers',
+      ack: 'each',
+    })
     await sluice.request('POST', `/topics/${topic}.dead/redrive`, {})
     await sluice.request('POST', '/consumer/seek', { topic, consumer_id, to: 'earliest' })
     await eventually(async () => {
@@ -563,10 +570,14 @@ describe('the fan-in recipe', () => {
     }, WAIT_MS)
     await outbox.drained()
     const published: unknown[] = []
-    for await (const message of sluice.subscribe('flow.parents', { follow: false })) published.push(message.json())
+    for await (const message of sluice.subscribe('flow.parents', { follow: false }))
+      published.push(message.json())
     expect(new Set(published)).toEqual(
       new Set([
-        { id: 'mixed', outcomes: { healthy: 'completed', flaky: 'completed', poison: 'failed', cancelled: 'cancelled' } },
+        {
+          id: 'mixed',
+          outcomes: { healthy: 'completed', flaky: 'completed', poison: 'failed', cancelled: 'cancelled' },
+        },
         { id: 'late', outcomes: { slow: 'expired' } },
       ]),
     )

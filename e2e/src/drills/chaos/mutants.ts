@@ -194,10 +194,8 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/partition/dist/consumer/lease-table.js',
-        find: `if (settlement.kind === 'acknowledge')
-        return undefined;`,
-        replace: `if (settlement.kind === 'acknowledge')
-        return range;`,
+        find: 'if (jobs === undefined && !isFailure(range))',
+        replace: 'if (!isFailure(range)) return this.add(range); if (false)',
       },
     ],
     faults: ['kill-read-manager'],
@@ -209,9 +207,9 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/partition/dist/consumer/lease-table.js',
-        find: 'this.#cutOut(lease, from, to), settlement)',
+        find: 'settle(this.#cutOut(lease, from, to))',
         replace:
-          "settlement.kind === 'acknowledge' ? this.#cutOut(lease, 0, Infinity) : this.#cutOut(lease, from, to), settlement)",
+          "settle(settlement.kind === 'acknowledge' ? this.#cutOut(lease, 0, Infinity) : this.#cutOut(lease, from, to))",
       },
     ],
     faults: ['kill-read-manager', 'kill-one'],
@@ -242,6 +240,19 @@ export const MUTANTS: readonly Mutant[] = [
     ],
     faults: ['kill-read-manager', 'kill-one'],
     caughtBy: ['lease-key-order'],
+  },
+  {
+    id: 'forgets-outcomes',
+    bug: 'A new leader does not know the results and cancellations of jobs.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease-table.js',
+        find: 'new JobOutcomes(source.outcomes)',
+        replace: 'new JobOutcomes()',
+      },
+    ],
+    faults: ['kill-one'],
+    caughtBy: ['job-changed'],
   },
   {
     id: 'drops-what-the-database-refuses',

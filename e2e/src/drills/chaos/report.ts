@@ -96,10 +96,13 @@ function countsOf({ history, acknowledged, startedMs, endedMs }: RunResult): str
       workOf(deliveries, deaths),
     ]),
     ...leased.flatMap(({ name, jobs }) =>
-      Array.from(groupBy(jobs?.reports ?? [], ({ state }) => state), ([state, reports]) => [
-        `jobs of ${name} reported as ${state}`,
-        String(new Set(reports.map(({ job }) => job)).size),
-      ]),
+      Array.from(
+        groupBy(jobs?.reports ?? [], ({ state }) => state),
+        ([state, reports]) => [
+          `jobs of ${name} reported as ${state}`,
+          String(new Set(reports.map(({ job }) => job)).size),
+        ],
+      ),
     ),
     [
       'registrations acknowledged',

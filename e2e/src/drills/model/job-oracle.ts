@@ -10,7 +10,9 @@ const OVERTAKES_MAX = 2
 
 export function* checkRoundJobs(history: History, keyConcurrency: number | undefined): Iterable<Violation> {
   const { due, deliveries, completions, cancelRequests, deadLetters, rewoundAt } = history
-  const reports = history.reports.filter(({ job, state }) => state !== 'unknown' || !history.isDeleted(Number(job)))
+  const reports = history.reports.filter(
+    ({ job, state }) => state !== 'unknown' || !history.isDeleted(Number(job)),
+  )
   const leases = deliveries.flatMap(({ id, askedAt, receivedAt, settlingAt = 0, wasCut }) => {
     const message = due.get(id)
     if (message === undefined) return []
@@ -46,7 +48,10 @@ export function* checkFairness({ deliveries, due, dueAt, firstFaultAt }: History
       for (const [other, served] of groupBy(overtaking, keyOf)) {
         const count = new Set(served.map((one) => one.askedAt)).size
         if (count > OVERTAKES_MAX)
-          yield { check: 'key-starved', detail: `message ${id} of key ${key} waited for ${count} turns of key ${other}` }
+          yield {
+            check: 'key-starved',
+            detail: `message ${id} of key ${key} waited for ${count} turns of key ${other}`,
+          }
       }
     }
 }

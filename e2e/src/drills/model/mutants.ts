@@ -4,7 +4,7 @@ export const MUTANT_VARIABLE = 'MODEL_MUTANT'
 
 const CONSUMER = 'libs/client/dist/consume/consumer.js'
 
-/** Released versions had most of these bugs. */
+/** Released versions had many of these bugs. */
 export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
   {
     id: 'prefetch-counts',
@@ -101,8 +101,8 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
     changes: [
       {
         file: 'libs/partition/dist/consumer/consumer.js',
-        find: 'this.#table.skipped += this.#table.dropBefore(logStart);',
-        replace: 'this.#table.dropBefore(logStart);',
+        find: 'table.skipped += table.dropBefore(logStart);',
+        replace: 'table.dropBefore(logStart);',
       },
     ],
     caughtBy: ['skipped'],
@@ -118,5 +118,66 @@ export const MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
       },
     ],
     caughtBy: ['other-group'],
+  },
+  {
+    id: 'mixes-up-results',
+    bug: 'All jobs of one ack get the result of the first.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease-table.js',
+        find: 'acknowledged(range, job,',
+        replace: 'acknowledged(range, { ...job, text: finished.jobs[0].text },',
+      },
+    ],
+    caughtBy: ['job-result'],
+  },
+  {
+    id: 'completes-dead-letters',
+    bug: 'A dead-lettered job is reported as completed.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/job-status.js',
+        find: 'return statusOfOutcome(outcome);',
+        replace:
+          "return outcome.state === 'failed' ? { state: 'completed', attempts: 0, timestamp } : statusOfOutcome(outcome);",
+      },
+    ],
+    caughtBy: ['job-false-outcome'],
+  },
+  {
+    id: 'delivers-cancelled',
+    bug: 'A waiting job is reported as cancelled, but stays in the queue.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/lease-table.js',
+        find: 'this.outcomes.add(cancelled(lease, offset, cancellation));',
+        replace: 'this.add(lease), this.outcomes.add(cancelled(lease, offset, cancellation));',
+      },
+    ],
+    caughtBy: ['job-redelivered'],
+  },
+  {
+    id: 'exceeds-key-concurrency',
+    bug: 'A key gets one lease more than its limit.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/key-rotation.js',
+        find: '= keyConcurrency ?? Infinity',
+        replace: '= (keyConcurrency ?? Infinity) + 1',
+      },
+    ],
+    caughtBy: ['key-concurrency'],
+  },
+  {
+    id: 'keys-take-no-turns',
+    bug: 'Keys with equally many active jobs are always served in the same order.',
+    changes: [
+      {
+        file: 'libs/partition/dist/consumer/key-rotation.js',
+        find: 'state.ticket = ++this.#tickets;',
+        replace: 'state.ticket = key;',
+      },
+    ],
+    caughtBy: ['key-starved'],
   },
 ]

@@ -31,7 +31,14 @@ interface Life {
 
 export function checkRound(history: History, terms: Terms): readonly Violation[] {
   const lives = Array.from(history.due.values(), (message) => lifeOf(message, history))
-  const violations = [...checkOnlyDue(history), ...checkFinished(lives.filter(({ message }) => !history.isCancelled(message.id)), history), ...checkRoundJobs(history, terms.keyConcurrency)]
+  const violations = [
+    ...checkOnlyDue(history),
+    ...checkFinished(
+      lives.filter(({ message }) => !history.isCancelled(message.id)),
+      history,
+    ),
+    ...checkRoundJobs(history, terms.keyConcurrency),
+  ]
   if (history.rewoundAt !== undefined) return violations
   return [
     ...violations,

@@ -135,7 +135,16 @@ class Planner {
     const blocks = (this.#order === 'key' || this.#order === 'partition') && this.#chance(0.3)
     if (this.#hasFaults && rounds.length === 1 && this.#chance(0.5)) rounds.push(this.#crashRound(settings))
     const keyConcurrency = this.#order === 'fair' ? this.#pick([1, 2, 2, undefined]) : undefined
-    return { seed: this.#seed, order: this.#order, blocks, hasJobs: this.#hasJobs, keyConcurrency, partitions, settings, rounds }
+    return {
+      seed: this.#seed,
+      order: this.#order,
+      blocks,
+      hasJobs: this.#hasJobs,
+      keyConcurrency,
+      partitions,
+      settings,
+      rounds,
+    }
   }
 
   #round(first: Action): Round {

@@ -83,7 +83,9 @@ export class Scenario {
       deadLetterCount: total(({ deadLetters }) => deadLetters.length),
       skippedCount: total(({ skipped }) => [...skipped.values()].reduce((sum, count) => sum + count, 0)),
       resultCount: total(({ reports }) => new Set(reports.flatMap(({ result }) => result ?? [])).size),
-      cancelledCount: total((history) => [...history.due.keys()].filter((id) => history.isCancelled(id)).length),
+      cancelledCount: total(
+        (history) => [...history.due.keys()].filter((id) => history.isCancelled(id)).length,
+      ),
       lostCount: total(({ deliveries }) => deliveries.filter(isLost).length),
     }
   }

@@ -116,7 +116,11 @@ export class Worker {
         return this.#resultOf(message)
       })
     if (style === 'batch')
-      return this.#sluice.workBatch(topic, { ...options, batchSize: 4 }, async (messages) => (await this.#handle(messages)).map((result, i) => result.status === 'fulfilled' ? { ...result, value: this.#resultOf(messages[i]!) } : result))
+      return this.#sluice.workBatch(topic, { ...options, batchSize: 4 }, async (messages) =>
+        (await this.#handle(messages)).map((result, i) =>
+          result.status === 'fulfilled' ? { ...result, value: this.#resultOf(messages[i]!) } : result,
+        ),
+      )
     for await (const message of this.#sluice.subscribe(topic, common)) {
       const [result] = await this.#handle([message])
       if (result!.status === 'fulfilled' && storesResults) message.ack({ result: this.#resultOf(message) })

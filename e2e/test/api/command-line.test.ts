@@ -4,12 +4,14 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import os from 'node:os'
 import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
 import { BUILD_VERSION } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { CLI } from '../../src/harness/cli-program.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { ROOT } from '../packaging/documented-code.js'
+import { sampleJobs } from './sample-jobs.js'
 
 let cluster: LocalCluster
 let directory: string
@@ -261,4 +263,88 @@ test('consumers without a group are managed by id, and a cluster is benchmarked'
 
   expect(JSON.parse(await respond('sluice bench --messages 2000 --json'))).toMatchObject({ messages: 2000 })
   expect(await respond('sluice topic list')).not.toContain('bench-')
+})
+
+describe('sluice job', () => {
+  const TEXT = 'a\u001b[2J\n\u009b\u202e'
+  const SHOWN = 'a\\u001b[2J\\u000a\\u009b\\u202e'
+  let sluice: Sluice
+  beforeAll(() => {
+    sluice = new Sluice(`http://127.0.0.1:${cluster.port}`)
+  })
+  afterAll(() => sluice.close())
+
+  test('shows jobs, results and keys with their control characters escaped', async () => {
+    const { ids } = await sampleJobs(sluice, 'shown', TEXT)
+    const [list, keys, status, result, json] = await Promise.all([
+      respond('sluice job list shown'),
+      respond('sluice job keys shown'),
+      respond(`sluice job status shown ${ids.active}`),
+      respond('sluice job result shown --dedup-key completed/1'),
+      respond('sluice job list shown --state retrying --json'),
+    ])
+    const cells = (text: string) =>
+      text
+        .trimEnd()
+        .split('\n')
+        .map((line) => line.split(/ {2,}/))
+    const progress = expect.stringContaining('"percent":40')
+    expect(cells(list)).toEqual([
+      ['id', 'state', 'attempts', 'key', 'worker', 'retry at', 'progress', 'last error'],
+      [ids.active, 'active', '1', SHOWN, SHOWN, '-', progress, '-'],
+      [ids.retrying, 'retrying', '1', SHOWN, SHOWN, expect.stringMatching(/Z$/), '-', SHOWN],
+      [ids.failed, 'failed', '1', SHOWN, SHOWN, '-', '-', SHOWN],
+    ])
+    expect(cells(keys)[1]!.slice(0, 2)).toEqual([SHOWN, 'shown.1'])
+    expect(cells(status)).toContainEqual(['progress', progress])
+    expect(JSON.parse(result)).toEqual({ text: TEXT })
+    expect(JSON.parse(json)).toMatchObject({ jobs: [{ job_id: ids.retrying, error: TEXT }], has_more: false })
+    expect(list + keys + status + result + json).not.toMatch(/[^\P{C}\n]/u)
+  })
+
+  test('exits with 0 only if the job is in the state that was asked for', async () => {
+    const { ids, stateOf } = await sampleJobs(sluice, 'coded', TEXT)
+    for (const [command, code, reason] of [
+      ['status coded nonsense', 1, 'nonsense'],
+      [`cancel coded ${ids.waiting} --dedup-key x`, 1, 'either a job id or --dedup-key'],
+      [`cancel coded ${ids.waiting} --group others`, 1, 'others'],
+      [`result coded ${ids.failed}`, 2, `has failed: ${SHOWN}`],
+      [`retry coded ${ids.waiting}`, 2, 'is still waiting'],
+      ['status coded --dedup-key absent', 3, 'does not exist'],
+      [`result coded ${ids.waiting} --timeout 0s`, 4, 'is still waiting'],
+      [`cancel coded ${ids.active} --timeout 0s`, 4, 'is still cancelling'],
+    ] as const)
+      expect({ command, ...(await type(`sluice job ${command}`)) }).toMatchObject({
+        command,
+        code,
+        errors: expect.stringContaining(reason),
+      })
+    await respond(`sluice job retry coded ${ids.failed}`)
+    expect(await stateOf('failed')).toBe('waiting')
+  })
+
+  test.each([
+    ['nack', 0, 'cancelled'],
+    ['ack', 2, 'completed'],
+  ] as const)('cancel waits for an active job, and after its %s exits with %i', async (verb, code, state) => {
+    const { ids, stateOf, settleActive } = await sampleJobs(sluice, `raced-${verb}`, TEXT)
+    const cancelling = type(`sluice job cancel raced-${verb} ${ids.active} --json`)
+    await until(async () => (await stateOf('active')) === 'cancelling')
+    await settleActive(verb)
+    const ended = await cancelling
+    expect([ended.code, JSON.parse(ended.out)]).toMatchObject([code, { job_id: ids.active, state }])
+  })
+
+  test('produce --print-ids prints only job ids, also for duplicates and delayed messages', async () => {
+    const { ids } = await sampleJobs(sluice, 'printed', TEXT)
+    const { out, errors } = await type(`set -e
+      sluice produce printed a b --print-ids
+      sluice produce printed c --dedup-key later --delay 1h --print-ids
+      sluice produce printed d --dedup-key completed/1 --key '${TEXT}' --print-ids`)
+    const printed = out.trimEnd().split('\n')
+    const jobs = await Promise.all(printed.map((id) => sluice.job({ topic: 'printed', id }).status()))
+    expect(jobs.map(({ state }) => state)).toEqual(['waiting', 'waiting', 'delayed', 'completed'])
+    expect(printed.at(-1)).toBe(ids.completed)
+    expect(errors).toContain('2 messages are stored in printed.')
+  })
 })

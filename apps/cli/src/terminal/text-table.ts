@@ -1,5 +1,7 @@
 import { printable } from './printable.js'
 
+const CELL_LENGTH_MAX = 60
+
 /** Aligns rows of text in columns, and escapes control characters. The first row is the heading. */
 export function table(cells: readonly (readonly string[])[]): string[] {
   const rows = cells.map((row) => row.map(printable))
@@ -12,4 +14,9 @@ export function table(cells: readonly (readonly string[])[]): string[] {
       .join('  ')
       .trimEnd(),
   )
+}
+
+/** Truncates a value that could make a column too wide. */
+export function shortened(text: string): string {
+  return text.length > CELL_LENGTH_MAX ? `${text.slice(0, CELL_LENGTH_MAX).toWellFormed()}…` : text
 }

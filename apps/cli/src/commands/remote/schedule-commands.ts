@@ -2,6 +2,7 @@ import type { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { type Command, Option } from 'commander'
 import { jsonText, printable } from '../../terminal/printable.js'
+import { shortened } from '../../terminal/text-table.js'
 import { parseWhole } from './quantity.js'
 import { printRows, remoteCommand, type RemoteContext, type RemoteFlags } from './remote-command.js'
 
@@ -16,8 +17,6 @@ interface SetFlags {
   readonly key?: string
 }
 
-/** A table shows this many characters of a value. */
-const VALUE_LENGTH_MAX = 60
 const PAGE_MAX = 1000
 
 export function addScheduleCommands(program: Command, context: RemoteContext): void {
@@ -172,6 +171,5 @@ function setByOf({ set_by }: Waiting): string {
 }
 
 function valueOf({ message }: Waiting): string {
-  if (message === undefined) return '(binary)'
-  return message.length > VALUE_LENGTH_MAX ? `${message.slice(0, VALUE_LENGTH_MAX).toWellFormed()}…` : message
+  return shortened(message ?? '(binary)')
 }

@@ -6,6 +6,7 @@ import { type ProducerRequests, RunProducer } from './run-producer.js'
 export interface Place {
   readonly partition: string
   readonly offset: number
+  readonly timestamp?: number
   /** Set instead of the partition and offset if the message is delayed. */
   readonly deliver_at?: number
   readonly duplicate?: true

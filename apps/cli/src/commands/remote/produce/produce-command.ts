@@ -5,12 +5,13 @@ import { interruption, type MessageContext } from '../message-context.js'
 import { parseTime } from '../position.js'
 import { parseDuration } from '../quantity.js'
 import { clusterAddress, remoteCommand, type RemoteFlags } from '../remote-command.js'
+import { jobIdLines } from './job-ids.js'
 import type { LineFormat } from './message-fields.js'
 import { MessageSender } from './message-sender.js'
 import { Pace } from './pace.js'
 import { fileInput, type ProduceInput, streamInput, textInput } from './produce-input.js'
 import { ProduceReport } from './produce-report.js'
-import { checkLines, ProduceRun } from './produce-run.js'
+import { checkLines, ProduceRun, type ProduceRunParts } from './produce-run.js'
 import { ProgressLine } from './progress-line.js'
 import { type ResumeFlags, startPoint, stateFileOf } from './resume.js'
 
@@ -26,6 +27,7 @@ interface ProduceFlags extends RemoteFlags, ResumeFlags {
   readonly scheduleId?: string
   readonly header: Readonly<Record<string, string>>
   readonly rate: number
+  readonly printIds?: true
 }
 
 /** The conventional exit code after SIGINT. */
@@ -80,6 +82,7 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
         .argParser(parseRate)
         .default(Number.POSITIVE_INFINITY, 'no limit'),
     )
+    .option('--print-ids', 'print the job id of each message, and write the summary to standard error')
     .option(
       '--resume',
       'continue an interrupted or killed run of the same command, without publishing duplicates',
@@ -140,9 +143,26 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
     // A progress line would interfere with the lines that the user types.
     if (!isTyped) progress.show(() => report.progress(run))
   }
+  const onStored: ProduceRunParts['onStored'] =
+    flags.printIds &&
+    ((messages, places) => {
+      progress.clear()
+      context.say(jobIdLines(messages, places))
+    })
   const blocks = input.blocks(signal)
   const pace = new Pace(flags.rate)
-  const run = new ProduceRun({ blocks, format, sender, pace, stateFile, start, signal, clock, onProgress })
+  const run = new ProduceRun({
+    blocks,
+    format,
+    sender,
+    pace,
+    stateFile,
+    start,
+    signal,
+    clock,
+    onProgress,
+    onStored,
+  })
   try {
     await run.run()
   } catch (error) {
@@ -155,13 +175,16 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
   if (signal.aborted) {
     notes.plain(report.stopped(run))
     process.exitCode = INTERRUPTED
-  } else context.say(report.done(run))
+  } else if (flags.printIds === true) notes.plain(report.done(run))
+  else context.say(report.done(run))
 }
 
 function formatOf(flags: ProduceFlags): LineFormat {
   const { key, keySeparator, dedupKey, header, json, delay, deliverAt, scheduleId } = flags
   const isDelayed = (delay ?? deliverAt) !== undefined
   if (scheduleId !== undefined && !isDelayed) throw new Error('--schedule-id needs --delay or --deliver-at')
+  if (flags.printIds === true && isDelayed && dedupKey === undefined && json !== true)
+    throw new Error('--print-ids needs --dedup-key for a delayed message, which has no other job id')
   if (keySeparator !== undefined && (key !== undefined || json === true))
     throw new Error('--key-separator cannot be combined with --key or --json')
   if (flags.dedupUntil !== undefined && dedupKey === undefined && json !== true)

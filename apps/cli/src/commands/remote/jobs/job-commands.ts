@@ -1,0 +1,147 @@
+import type { Job, Sluice } from '@sluice/client'
+import { type Command, Option } from 'commander'
+import { jsonText, printable } from '../../../terminal/printable.js'
+import type { MessageContext } from '../message-context.js'
+import { parseDuration, parseWhole } from '../quantity.js'
+import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
+import { LISTED_STATES, type ListFlags, listJobs, listKeys } from './job-lists.js'
+import { EXIT, exitCodeOf, outcomeOf, outcomeText } from './job-outcome.js'
+import { jobJson, statusRows } from './job-text.js'
+
+interface JobFlags extends RemoteFlags {
+  readonly group: string
+  readonly dedupKey?: string
+  readonly timeout?: number
+}
+
+interface JobCall {
+  readonly sluice: Sluice
+  readonly job: Job
+  readonly flags: JobFlags
+  readonly context: MessageContext
+}
+
+/** Twice the default lease, so that the job of a dead worker is also cancelled in time. */
+const CANCEL_TIMEOUT_MS = 60_000
+
+export function addJobCommands(program: Command, context: MessageContext): void {
+  const parent = program.command('job').description('inspect, cancel and retry the jobs of a consumer group')
+  const add = (name: string, description: string): Command =>
+    parent
+      .command(name)
+      .description(description)
+      .argument('<topic>')
+      .option('--group <name>', 'consumer group that handles the jobs', 'workers')
+
+  oneJobCommand(
+    add('status', 'show the state, attempts, progress, last error and result of a job'),
+    context,
+    showStatus,
+  )
+
+  const result = add('result', 'wait until a job has finished, and print its result as JSON').option(
+    '--timeout <time>',
+    'maximum time to wait, such as 30s (default: no limit)',
+    parseDuration,
+  )
+  oneJobCommand(result, context, showResult)
+
+  const cancel = add('cancel', 'cancel a job; fails if the job finishes first').addOption(
+    new Option('--timeout <time>', "maximum time to wait for an active job's handler to stop")
+      .argParser(parseDuration)
+      .default(CANCEL_TIMEOUT_MS, '60s'),
+  )
+  oneJobCommand(cancel, context, cancelJob)
+
+  oneJobCommand(add('retry', 'end the backoff of a retrying job, or redrive a failed job'), context, retryJob)
+
+  const list = add('list', 'list the active, retrying and failed jobs')
+    .addOption(new Option('--state <state>', 'list only the jobs in this state').choices(LISTED_STATES))
+    .option('--limit <number>', 'maximum number of jobs to list in each state', parseWhole, 100)
+  remoteCommand<ListFlags, [string]>(list, context, (sluice, flags, topic) =>
+    listJobs(sluice, topic, flags, context),
+  )
+
+  const keys = add(
+    'keys',
+    'list the keys with the largest backlog, in a group with the order fair or key',
+  ).option('--limit <number>', 'maximum number of keys to list, up to 100', parseWhole, 20)
+  remoteCommand<ListFlags, [string]>(keys, context, (sluice, flags, topic) =>
+    listKeys(sluice, topic, flags, context),
+  )
+}
+
+function oneJobCommand(
+  command: Command,
+  context: MessageContext,
+  action: (call: JobCall) => Promise<void>,
+): void {
+  command
+    .argument('[id]', 'job id, as `produce --print-ids` and `job list` print it')
+    .option('--dedup-key <text>', 'find the job by its dedup key instead of its id')
+  remoteCommand<JobFlags, [string, string | undefined]>(
+    command,
+    context,
+    (sluice, flags, topic, id) => {
+      const { group, dedupKey } = flags
+      if ((id === undefined) === (dedupKey === undefined))
+        throw new Error('give the topic, and then either a job id or --dedup-key')
+      const job = sluice.job(id === undefined ? { topic, dedupKey: dedupKey! } : { topic, id }, { group })
+      return action({ sluice, job, flags, context })
+    },
+    { json: "print a JSON object with the job's state" },
+  )
+}
+
+async function showStatus({ job, flags, context }: JobCall): Promise<void> {
+  const status = await job.status()
+  printRows(context, flags, { rows: statusRows(status), response: jobJson(status) })
+  if (status.state === 'unknown') fail(context, EXIT.unknown, `job ${job.id} ${outcomeText(status)}`)
+}
+
+async function showResult({ job, flags, context }: JobCall): Promise<void> {
+  const outcome = await outcomeOf(job, flags.timeout)
+  const { state, result, resultError, error } = outcome
+  if (flags.json === true) context.say(jsonText({ state, result, result_error: resultError, error }))
+  else if (result !== undefined) context.say(jsonText(result))
+  if (state !== 'completed' || resultError !== undefined)
+    fail(context, exitCodeOf(state), `job ${job.id} ${outcomeText(outcome)}`)
+  else if (result === undefined)
+    context.notes.plain('The job has completed, and its worker stored no result.')
+}
+
+async function cancelJob({ sluice, job, flags, context }: JobCall): Promise<void> {
+  let status = await job.cancel()
+  // The status has the job's permanent id, whereas its dedup key can pass to another job.
+  if (status.state === 'cancelling')
+    status = { ...status, ...(await outcomeOf(sluice.job(status), flags.timeout)) }
+  const { id, state } = status
+  if (flags.json === true) context.say(jsonText(jobJson(status)))
+  if (state === 'cancelling')
+    fail(
+      context,
+      EXIT.unfinished,
+      `job ${id} is still cancelling: its handler has not stopped, and may complete it`,
+    )
+  else if (state !== 'cancelled')
+    fail(context, exitCodeOf(state), `cannot cancel job ${id}: it ${outcomeText(status)}`)
+  else if (flags.json !== true) context.say(printable(`Cancelled job ${id}.`))
+}
+
+async function retryJob({ job, flags, context }: JobCall): Promise<void> {
+  const status = await job.retry()
+  const { id, state, retried } = status
+  if (flags.json === true) context.say(jsonText(jobJson(status)))
+  if (!retried)
+    fail(
+      context,
+      state === 'unknown' ? EXIT.unknown : EXIT.otherState,
+      `cannot retry job ${id}: it ${outcomeText(status)}`,
+    )
+  else if (flags.json !== true) context.say(printable(`Retried job ${id}. Its state is now ${state}.`))
+}
+
+function fail({ notes, process }: MessageContext, exitCode: number, reason: string): void {
+  notes.failure(printable(reason))
+  process.exitCode = exitCode
+}

@@ -1,0 +1,64 @@
+import type { JobListOptions, JobStatus, Sluice } from '@sluice/client'
+import type { ResponseOf } from '@sluice/contracts'
+import { shortened } from '../../../terminal/text-table.js'
+import { printRows, type RemoteContext, type RemoteFlags } from '../remote-command.js'
+import { jobJson, listRows } from './job-text.js'
+
+export const LISTED_STATES: readonly JobListOptions['state'][] = ['active', 'retrying', 'failed']
+
+export interface ListFlags extends RemoteFlags {
+  readonly group: string
+  readonly limit: number
+  readonly state?: JobListOptions['state']
+}
+
+export async function listJobs(
+  sluice: Sluice,
+  topic: string,
+  flags: ListFlags,
+  context: RemoteContext,
+): Promise<void> {
+  const { group, limit, json } = flags
+  const states = flags.state === undefined ? LISTED_STATES : [flags.state]
+  // A job that changes its state between two requests is listed once, with the later state.
+  const found = new Map<string, JobStatus>()
+  const truncated: string[] = []
+  for (const state of states) {
+    let count = 0
+    for await (const job of sluice.jobs(topic, { group, state })) {
+      if (++count > limit) break
+      found.set(job.id, job)
+    }
+    if (count > limit) truncated.push(state)
+  }
+  const jobs = [...found.values()]
+  printRows(context, flags, {
+    rows: jobs.length === 0 ? [[`No ${flags.state ?? 'active, retrying or failed'} jobs.`]] : listRows(jobs),
+    response: { jobs: jobs.map(jobJson), has_more: truncated.length > 0 },
+  })
+  if (json !== true)
+    for (const state of truncated) context.say(`There are more ${state} jobs. Raise --limit to list them.`)
+}
+
+export async function listKeys(
+  sluice: Sluice,
+  topic: string,
+  flags: ListFlags,
+  context: RemoteContext,
+): Promise<void> {
+  const query = new URLSearchParams({ group: flags.group, limit: String(flags.limit) }).toString()
+  const response = await sluice.request('GET', `/topics/${encodeURIComponent(topic)}/keys?${query}`)
+  const { keys, uncounted } = response as ResponseOf<'listKeys'>
+  const rows = keys.map(({ key, key_base64, partition, waiting, active }) => [
+    key_base64 === undefined ? shortened(key ?? '(no key)') : `${shortened(key_base64)} (base64)`,
+    partition,
+    String(waiting),
+    String(active),
+  ])
+  printRows(context, flags, {
+    rows: [['key', 'partition', 'waiting', 'active'], ...rows],
+    response: { keys, uncounted },
+  })
+  if (flags.json !== true && uncounted > 0)
+    context.say(`Waiting messages that are not yet counted by key: ${uncounted}.`)
+}

@@ -3,6 +3,7 @@ import { AuditTrail } from './pages/audit-trail.js'
 import { BrokerPage } from './pages/broker.js'
 import { Clients } from './pages/clients.js'
 import { GroupPage, Groups } from './pages/groups.js'
+import { Jobs, JobsPage } from './pages/jobs.js'
 import { Overview } from './pages/overview.js'
 import { Partitions } from './pages/partitions.js'
 import { Sql } from './pages/sql.js'
@@ -15,6 +16,7 @@ const PLACES = [
   ['', 'Overview', 'getOverview'],
   ['topics', 'Topics', 'listTopicStats'],
   ['groups', 'Groups', 'listGroupStats'],
+  ['jobs', 'Jobs', 'listJobs'],
   ['clients', 'Clients', 'listHealthChecks'],
   ['audit', 'Audit trail', 'listAuditEvents'],
   ['sql', 'SQL', 'querySql'],
@@ -44,7 +46,8 @@ export function App() {
     window.addEventListener('hashchange', follow)
     return () => window.removeEventListener('hashchange', follow)
   }, [])
-  const [place = '', name] = partsOf(hash)
+  const parts = partsOf(hash)
+  const [place = '', name, group] = parts
   return (
     <>
       <header>
@@ -60,14 +63,14 @@ export function App() {
           <a href="../docs/">API</a>
         </nav>
       </header>
-      <main key={hash}>
-        <Page place={place} name={name} />
+      <main key={JSON.stringify([place, name, group])}>
+        <Page parts={parts} />
       </main>
     </>
   )
 }
 
-function Page({ place, name }: { readonly place: string; readonly name: string | undefined }) {
+function Page({ parts: [place = '', name, group, view = 'active'] }: { readonly parts: readonly string[] }) {
   switch (place) {
     case '':
       return <Overview />
@@ -79,6 +82,8 @@ function Page({ place, name }: { readonly place: string; readonly name: string |
       return name === undefined ? <Topics /> : <TopicPage name={name} />
     case 'groups':
       return name === undefined ? <Groups /> : <GroupPage name={name} />
+    case 'jobs':
+      return name && group ? <JobsPage topic={name} group={group} view={view} /> : <Jobs />
     case 'clients':
       return <Clients />
     case 'audit':

@@ -3,13 +3,13 @@ import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useMemo } from 'preact/hooks'
 import { useResponse } from './use-response.js'
 
-type OperationId = keyof typeof API
+export type OperationId = keyof typeof API
 
 /** Stands for a topic that the user has yet to choose. */
 export const SOME_TOPIC = Symbol('some topic')
 
 /** Tells whether the user's key allows an operation. Leave out `topic` if the request names none. */
-type May = (operation: OperationId, topic?: string | typeof SOME_TOPIC) => boolean
+export type May = (operation: OperationId, topic?: string | typeof SOME_TOPIC) => boolean
 
 const EVERY_MS = 15_000
 

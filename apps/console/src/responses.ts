@@ -16,5 +16,6 @@ export type GroupStats = GroupStatsList['groups'][number]
 export type GroupDetail = ResponseOf<'getGroup'>
 export type GroupTopic = GroupDetail['topics'][number]
 export type KafkaGroup = NonNullable<GroupDetail['kafka_group']>
+export type Job = ResponseOf<'getJob'>['job']
 export type AuditEvent = ResponseOf<'listAuditEvents'>['audit_events'][number]
 export type HealthCheck = ResponseOf<'listHealthChecks'>['health_checks'][number]

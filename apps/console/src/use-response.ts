@@ -11,7 +11,7 @@ export interface ResponseState<T> {
 }
 
 interface State<T> {
-  readonly path: string
+  readonly path: string | undefined
   readonly data?: T | undefined
   readonly at: number
   readonly failure?: ApiFailure | undefined
@@ -19,12 +19,14 @@ interface State<T> {
 
 /**
  * Sends a GET request to the API and returns the response as component state.
+ * @param path no request is sent while it is undefined
  * @param everyMs polling interval; polling pauses while the tab is hidden
  */
-export function useResponse<T>(path: string, everyMs?: number): ResponseState<T> {
+export function useResponse<T>(path: string | undefined, everyMs?: number): ResponseState<T> {
   const [state, setState] = useState<State<T>>({ path, at: 0 })
   const [turn, setTurn] = useState(0)
   useEffect(() => {
+    if (path === undefined) return undefined
     let isOpen = true
     let timer: number | undefined
     const load = async (): Promise<void> => {

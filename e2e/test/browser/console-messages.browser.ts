@@ -1,73 +1,23 @@
 import { once } from 'node:events'
 import http from 'node:http'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals'
+import { beforeAll, describe, expect, test } from '@jest/globals'
 import type { ResponseOf } from '@sluice/contracts'
 import { eventually } from '@sluice/foundation/testing'
-import type { Browser, Locator, Page } from 'playwright-core'
-import { openBrowser } from '../../src/harness/browser.js'
-import { LocalCluster } from '../../src/harness/local-cluster.js'
 import { committed, GroupClients } from '../kafka/group-clients.js'
+import {
+  ADMIN,
+  ADMIN_KEY,
+  call,
+  click,
+  cluster,
+  confirm,
+  keyFor,
+  MARKUP,
+  open,
+  setUpConsole,
+} from './console-session.js'
 
-const ADMIN_KEY = 'k'.repeat(40)
-const ADMIN = { authorization: `Bearer ${ADMIN_KEY}` }
-const MARKUP = '<img src="x" onerror="document.title = 1">'
-
-let cluster: LocalCluster
-let browser: Browser
-const pageErrors: string[] = []
-
-beforeAll(async () => {
-  cluster = await LocalCluster.start({ single: true, brokers: 1, env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
-  browser = await openBrowser()
-}, 90_000)
-
-afterEach(async () => {
-  for (const context of browser.contexts()) {
-    const page = context.pages()[0]!
-    const injected = await page.locator('img').count()
-    const overflows = await page.evaluate('document.documentElement.scrollWidth > window.innerWidth')
-    await context.close()
-    expect({ injected, overflows }).toEqual({ injected: 0, overflows: false })
-  }
-  expect(pageErrors.splice(0)).toEqual([])
-})
-
-afterAll(async () => {
-  await browser.close()
-  await cluster.destroy()
-})
-
-async function call<T>(method: string, path: string, body?: object): Promise<T> {
-  const response = await cluster.api.raw(method, path, body && JSON.stringify(body), ADMIN)
-  expect(response).toMatchObject({ body: { status: 'success' } })
-  return response.body as T
-}
-
-/** Opens a page of the console on a phone, with the clock in UTC. */
-async function open(path: string, key = ADMIN_KEY): Promise<Page> {
-  const context = await browser.newContext({ viewport: { width: 390, height: 780 }, timezoneId: 'UTC' })
-  await context.addInitScript(`sessionStorage.setItem('sluice-key', '${key}')`)
-  const page = await context.newPage()
-  page.on('pageerror', (error) => pageErrors.push(error.message))
-  await page.goto(`http://127.0.0.1:${cluster.port}/console/#/${path}`)
-  return page
-}
-
-const click = (scope: Page | Locator, name: string): Promise<void> =>
-  scope.getByRole('button', { name, exact: true }).click()
-
-/** Confirms the open dialog, and returns its outcome with a prefix that tells success from failure. */
-async function confirm(page: Page, label: string): Promise<string> {
-  const dialog = page.getByRole('dialog')
-  await click(dialog, label)
-  const outcome = dialog.locator('[role=status], [role=alert]')
-  const text = `${String(await outcome.getAttribute('role'))}: ${await outcome.innerText()}`
-  await click(dialog, 'Close')
-  return text
-}
-
-const keyFor = (...scopes: readonly string[]): Promise<ResponseOf<'createAccessKey'>> =>
-  call('POST', '/access-keys', { scopes })
+setUpConsole()
 
 /** Returns the buttons and panels that a key sees on a page, once the page shows the text `loaded`. */
 async function controlsOf(path: string, loaded: string, ...scopes: readonly string[]): Promise<string> {

@@ -8,7 +8,11 @@ import { isFoldable, type JsonNode, outlineOf } from './json-outline.js'
 const PREVIEW_LENGTH = 200
 const TEXT_LENGTH = 2000
 
-export function Value({ message: { message, message_base64, tombstone } }: { readonly message: Message }) {
+export function Value({
+  message: { message, message_base64, tombstone },
+}: {
+  readonly message: Pick<Message, 'message' | 'message_base64' | 'tombstone'>
+}) {
   const isJson = useMemo(() => message !== undefined && isFoldable(message), [message])
   if (tombstone === true) return <p class="place">Tombstone (null value)</p>
   if (message === '') return <p class="place">Empty value</p>

@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks'
 import type { GroupDetail, GroupStats, GroupStatsList, GroupTopic } from '../responses.js'
 import { at, request } from '../api.js'
+import { jobsLink } from '../jobs/job-place.js'
 import { Action } from '../parts/action.js'
 import { Failure } from '../parts/failure.js'
 import { GROUP_COLUMNS, groupKey, GroupSummary, TopicLink } from '../parts/group-summary.js'
@@ -119,6 +120,13 @@ export function GroupPage({ name }: { readonly name: string }) {
           <h2>
             <a href={`#/${at('topics', topic.topic)}`}>{topic.topic}</a>: lag {count(topic.lag)}
           </h2>
+          {topic.ack === 'each' && (
+            <Allowed to="listJobs" topic={topic.topic}>
+              <p>
+                <a href={jobsLink({ topic: topic.topic, group: name })}>Active, retrying and failed jobs</a>
+              </p>
+            </Allowed>
+          )}
           <Table
             caption={`Offsets in ${topic.topic}`}
             columns={[...POSITIONS, ...readerColumn(topic)]}

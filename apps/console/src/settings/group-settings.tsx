@@ -6,7 +6,14 @@ import { type Setting, SettingsForm } from './settings-form.js'
 
 type Values = GroupTopic['settings']
 
-const SETTINGS: readonly Setting<Values>[] = [
+interface GroupSetting extends Setting<Values> {
+  /** By default, a setting applies to the groups that report a value for it. */
+  readonly appliesTo?: (topic: GroupTopic) => boolean
+}
+
+const RESULT_RETENTION_MS_DEFAULT = 86_400_000
+
+const SETTINGS: readonly GroupSetting[] = [
   { field: 'lease_ms', label: 'Lease (ms)', read: (values) => values.lease_ms, format: duration },
   { field: 'max_deliveries', label: 'Maximum deliveries', read: (values) => values.deliveries_max },
   {
@@ -56,6 +63,29 @@ const SETTINGS: readonly Setting<Values>[] = [
     label: 'Rate limit (msg/s)',
     read: (values) => values.rate_limit,
     unset: 'unlimited',
+    appliesTo: ({ ack }) => ack === 'each',
+  },
+  {
+    field: 'key_concurrency',
+    label: 'Concurrency per key',
+    read: (values) => values.key_concurrency,
+    unset: 'unlimited',
+    appliesTo: ({ settings }) => settings.order === 'fair',
+  },
+  {
+    field: 'key_rate_limit',
+    label: 'Rate per key (msg/s)',
+    read: (values) => values.key_rate_limit,
+    unset: 'unlimited',
+    appliesTo: ({ settings }) => settings.order === 'fair' || settings.order === 'key',
+  },
+  {
+    field: 'result_retention_ms',
+    label: 'Result retention (ms)',
+    read: (values) => values.result_retention_ms ?? RESULT_RETENTION_MS_DEFAULT,
+    format: duration,
+    warning: 'Results that are older than the retention are deleted, and their jobs become unknown.',
+    appliesTo: ({ ack }) => ack === 'each',
   },
   {
     field: 'auto_offset_reset',
@@ -72,16 +102,15 @@ export interface GroupParts {
   readonly onDone: () => void
 }
 
-export function GroupSettings({ group, topic: { topic, ack, settings }, onDone }: GroupParts) {
-  const applicable = SETTINGS.filter(({ field, read }) =>
-    field === 'rate_limit' ? ack === 'each' : read(settings) !== undefined,
+export function GroupSettings({ group, topic: subscription, onDone }: GroupParts) {
+  const { topic, ack, settings } = subscription
+  const applicable = SETTINGS.filter(
+    ({ appliesTo, read }) => appliesTo?.(subscription) ?? read(settings) !== undefined,
   )
   const save = async (changes: Readonly<Record<string, string | null>>): Promise<Values> => {
-    const body = {
-      topic_name: topic,
-      ...changes,
-      ...(changes['rate_limit'] === null ? { rate_limit: 0 } : {}),
-    }
+    // Only limits can be removed, which the API does for the value 0.
+    const fields = Object.entries(changes).map(([field, value]) => [field, value ?? 0] as const)
+    const body = { topic_name: topic, ...Object.fromEntries(fields) }
     const { topics } = await request<ResponseOf<'alterGroup'>>('PATCH', at('groups', group), body).finally(
       onDone,
     )

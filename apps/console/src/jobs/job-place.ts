@@ -1,0 +1,12 @@
+import { at } from '../api.js'
+
+/** A group in one of its topics. */
+export interface JobPlace {
+  readonly topic: string
+  readonly group: string
+}
+
+/** @param view the name of a tab, or a job id */
+export function jobsLink({ topic, group }: JobPlace, view = 'active'): string {
+  return `#/${at('jobs', topic, group, view)}`
+}

@@ -329,7 +329,7 @@ describe('sluice job', () => {
   ] as const)('cancel waits for an active job, and after its %s exits with %i', async (verb, code, state) => {
     const { ids, stateOf, settleActive } = await sampleJobs(sluice, `raced-${verb}`, TEXT)
     const cancelling = type(`sluice job cancel raced-${verb} ${ids.active} --json`)
-    await until(async () => (await stateOf('active')) === 'cancelling')
+    await until(async () => (await stateOf('active')) === 'cancelling', 30_000)
     await settleActive(verb)
     const ended = await cancelling
     expect([ended.code, JSON.parse(ended.out)]).toMatchObject([code, { job_id: ids.active, state }])

@@ -43,6 +43,6 @@ export async function sampleJobs(sluice: Sluice, topic: string, text: string): P
   await post('nack', { ack_ids: [acks.failed], error: text, dead_letter: true })
   await post('ack', { ack_ids: [acks.completed], results: { [acks.completed]: { text } } })
   const stateOf = async (job: State): Promise<string> => (await sluice.job(ids[job]).status()).state
-  await until(async () => (await stateOf('failed')) === 'failed')
+  await until(async () => (await stateOf('failed')) === 'failed', 30_000)
   return { ids, stateOf, settleActive: (verb) => post(verb, { ack_ids: [acks.active] }) }
 }

@@ -43,18 +43,18 @@ test('jobs are listed by state with their values as text, and are retried and ca
   await click(active, 'Cancel job')
   expect(await confirm(page, 'Cancel job')).toMatch(/^status: The handler is being asked to stop/)
   await active.getByText('cancelling').waitFor()
-  for (const [tab, state] of [
-    ['Retrying', 'retrying'],
-    ['Failed', 'failed'],
+  for (const [tab, state, afterwards] of [
+    ['Retrying', 'retrying', 'waiting for a worker'],
+    ['Failed', 'failed', 'No failed jobs.'],
   ] as const) {
     await follow(page, tab)
     const job = page.getByRole('article', { name: ids[state] })
     expect(await job.locator('.job-error').innerText()).toBe(TEXT)
     await click(job, 'Retry now')
-    expect(await confirm(page, 'Retry now')).toMatch(/^status: Retried the job/)
-    await page.getByText(`No ${state} jobs.`).waitFor()
-    expect(await stateOf(state)).toBe('waiting')
+    expect(await confirm(page, 'Retry now')).toMatch(/^status: Queued the job/)
+    await page.getByText(afterwards).waitFor()
   }
+  expect(await stateOf('failed')).toBe('waiting')
   await follow(page, 'Keys')
   await page.getByRole('row', { name: `${TEXT} 3 1 listed.1` }).waitFor()
 })

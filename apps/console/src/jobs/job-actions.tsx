@@ -12,7 +12,7 @@ interface JobAction {
   readonly isDangerous: boolean
   /** What the action does in each state in which it is offered. */
   readonly effects: Partial<Record<Job['state'], string>>
-  readonly isAllowed: (may: May, job: Job, deadLetterTopic: string) => boolean
+  readonly isOffered: (may: May, job: Job, deadLetterTopic: string) => boolean
   /** @throws ApiFailure also if the request succeeded, but came too late to have an effect */
   readonly run: (job: Job) => Promise<string>
 }
@@ -25,12 +25,12 @@ const RETRY: JobAction = {
     retrying: 'Its backoff ends, and the next free worker receives it.',
     failed: 'It is redriven to this group.',
   },
-  isAllowed: (may, { topic, state }, deadLetterTopic) =>
+  isOffered: (may, { topic, state, retry_at }, deadLetterTopic) =>
     may('retryJob', topic) &&
-    (state !== 'failed' || (may('redrive', deadLetterTopic) && may('produce', topic))),
+    (state === 'failed' ? may('redrive', deadLetterTopic) && may('produce', topic) : retry_at !== undefined),
   run: async (asked) => {
     const { job, retried } = await post<ResponseOf<'retryJob'>>(asked, 'retry')
-    if (retried) return `Retried the job. Its state is now ${job.state}.`
+    if (retried) return 'Queued the job for its next attempt.'
     throw new ApiFailure('NOT_APPLIED', `The job was not retried. Its state is ${job.state}.`)
   },
 }
@@ -45,7 +45,7 @@ const CANCEL: JobAction = {
     retrying: 'It will not be retried.',
     active: 'Its handler is asked to stop, but may still complete the job.',
   },
-  isAllowed: (may, { topic, state }) =>
+  isOffered: (may, { topic, state }) =>
     may('cancelJob', topic) && (state !== 'delayed' || may('cancelScheduled', topic)),
   run: async (asked) => {
     const { state } = (await post<ResponseOf<'cancelJob'>>(asked, 'cancel')).job
@@ -67,7 +67,7 @@ export function useJobActions(deadLetterTopic: string, onDone: () => void): JobA
   const buttonsOf = (job: Job) => (
     <div class="toolbar">
       {[RETRY, CANCEL]
-        .filter(({ effects, isAllowed }) => job.state in effects && isAllowed(may, job, deadLetterTopic))
+        .filter(({ effects, isOffered }) => job.state in effects && isOffered(may, job, deadLetterTopic))
         .map((action) => (
           <button
             key={action.label}

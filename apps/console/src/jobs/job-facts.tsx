@@ -15,7 +15,9 @@ export function JobFacts({ job }: { readonly job: Job }) {
     <p class="place job-facts">
       <span class={`badge ${TONES[state] ?? ''}`}>{state}</span>
       {attempts > 0 && <span>{attempts === 1 ? '1 attempt' : `${count(attempts)} attempts`}</span>}
-      {retry_at !== undefined && <span>next attempt {moment(retry_at)}</span>}
+      {state === 'retrying' && (
+        <span>{retry_at === undefined ? 'waiting for a worker' : `next attempt ${moment(retry_at)}`}</span>
+      )}
       {deliver_at !== undefined && <span>due {moment(deliver_at)}</span>}
       {worker !== undefined && (
         <span>

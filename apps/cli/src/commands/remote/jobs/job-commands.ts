@@ -138,7 +138,7 @@ async function retryJob({ job, flags, context }: JobCall): Promise<void> {
       state === 'unknown' ? EXIT.unknown : EXIT.otherState,
       `cannot retry job ${id}: it ${outcomeText(status)}`,
     )
-  else if (flags.json !== true) context.say(printable(`Retried job ${id}. Its state is now ${state}.`))
+  else if (flags.json !== true) context.say(printable(`Queued job ${id} for its next attempt.`))
 }
 
 function fail({ notes, process }: MessageContext, exitCode: number, reason: string): void {

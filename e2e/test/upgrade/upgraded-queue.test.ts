@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import path from 'node:path'
 import { afterAll, expect, test } from '@jest/globals'
 import { type Published, Sluice } from '@sluice/client'
@@ -52,6 +53,21 @@ async function join(group: string, deliveries_max: number) {
         : send('ack', { ack_ids: [ack_id] }))
     return messages.map(({ message }) => message)
   }
+}
+
+/** Handles two jobs in fair order. */
+async function takeTurns(): Promise<string[]> {
+  const texts: string[] = []
+  const stop = new AbortController()
+  await sluice.work(
+    'tenants',
+    { order: 'fair', concurrency: 2, prefetch: false, signal: stop.signal },
+    async ({ text }) => {
+      if (texts.push(text) === 2) stop.abort()
+      else await once(stop.signal, 'abort')
+    },
+  )
+  return texts
 }
 
 function stores(topic: string, texts: readonly string[]): Promise<void> {
@@ -131,6 +147,11 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
         TIMESTAMPS.length,
       )
   }, WAIT_MS)
+  await sluice.publishAll(
+    'tenants',
+    ['a1', 'a2', 'a3', 'a4', 'b1', 'b2'].map((value) => ({ value, key: value.charAt(0) })),
+  )
+  await expect(takeTurns()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   const workPaced = () => sluice.work('dated', { sharedRateLimit: 1 }, () => undefined)
   await expect(workPaced()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await Promise.all(cluster.processes().map((one) => one.stop('SIGKILL')))
@@ -140,7 +161,8 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   await findsByTime(kafka)
   const defaults = { default_retention: { retention_acked_ms: 5000 } }
   const setDefaults = () => sluice.request('PATCH', '/settings', defaults)
-  for (const change of [enable, setDefaults, publishUnique, workPaced])
+  const keepResults = () => sluice.request('PATCH', '/groups/audit', { result_retention_ms: 5000 })
+  for (const change of [enable, setDefaults, takeTurns, keepResults, publishUnique, workPaced])
     await expect(change()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 6 }), WAIT_MS)
   await setDefaults()
@@ -149,6 +171,7 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   expect(await statesOf(receipts, 'mail')).toEqual(jobs.map(() => 'unknown'))
   expect(await statesOf(receipts.slice(4), 'audit')).toEqual(['retrying', 'unknown'])
   const reports = await endJobs()
+  expect(await takeTurns()).toEqual(['a1', 'b1'])
   await enable()
   await stores('jobs', jobs.slice(1))
 
@@ -169,6 +192,7 @@ test('data of 0.4.0 is found by time, and its queue deletes only finished jobs, 
   await publishUnique()
   await stores('unique', ['old', 'new', 'tick'])
   await findsByTime(restored.kafkaBrokers)
+  expect(await takeTurns()).toEqual(['a2', 'b2'])
   expect(await sluice.request('GET', '/settings')).toMatchObject(defaults)
   expect(await sluice.describeTopic('jobs')).toMatchObject({ retentionAckedMs: 100 })
   expect(await sluice.request('POST', '/topics/jobs.dead/redrive', { offset: 1 })).toMatchObject({

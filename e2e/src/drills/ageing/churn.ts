@@ -98,16 +98,22 @@ async function documents({ sluice, audit, name, size }: Round): Promise<void> {
   }
 }
 
-/** Every tenth job is retried once, and every fiftieth becomes a dead letter. */
+/** Each job has a new key. Every tenth job is retried once, and every fiftieth becomes a dead letter. */
 async function jobs({ sluice, name, size }: Round): Promise<void> {
   const count = 50 * size
   await repeat(count, 64, (index) =>
-    sluice.publish('jobs', { name, index, body: text(1000) }, { dedupKey: `${name}-${index}` }),
+    sluice.publish(
+      'jobs',
+      { name, index, body: text(1000) },
+      { key: `${name}-${index}`, dedupKey: `${name}-${index}` },
+    ),
   )
   const finished = new Set<number>()
   const stop = new AbortController()
   const options = {
     group: 'mail',
+    order: 'fair' as const,
+    keyRateLimit: 10,
     concurrency: CONCURRENCY,
     retryDelayMs: 100,
     results: true,

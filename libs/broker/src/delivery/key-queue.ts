@@ -33,6 +33,7 @@ export class KeyQueue {
   constructor(parts: KeyQueueParts) {
     this.#parts = parts
     this.rotation = new KeyRotation(parts.replica.projection().inheritedAt)
+    this.update()
   }
 
   /** The stricter of this broker's and the read managers' limits, because either may have stale metadata. */
@@ -96,7 +97,9 @@ export class KeyQueue {
     const { range, missing } = reader.peek(replica, from, { ...FILED_AT_ONCE, end: from + count })
     if (range === undefined) return reader.load(replica, missing!)
     const keys = Array.from(this.#offsetsByKey(range), ([key, offsets]) => ({ key, offsets }))
-    return replica.updateConsumer({ kind: 'block', consumerId, from, to: range.to, keys })
+    const filed = replica.updateConsumer({ kind: 'block', consumerId, from, to: range.to, keys })
+    this.update()
+    return filed
   }
 
   /** Files messages until fewer than `countMin` remain, so that no lease request has to file a backlog first. */
@@ -135,11 +138,8 @@ export class KeyQueue {
     const projection = replica.projection()
     // The caller may be applying log entries, and must not propose any meanwhile.
     await Promise.resolve()
-    while (replica.projection() === projection && terms() !== undefined && this.unfiledCount >= countMin) {
-      const filed = this.file()
-      this.update()
-      await filed
-    }
+    while (replica.projection() === projection && terms() !== undefined && this.unfiledCount >= countMin)
+      await this.file()
   }
 
   /** Leaves out the offsets that compaction has removed, which finishes them. */

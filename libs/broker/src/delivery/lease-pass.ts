@@ -123,7 +123,7 @@ export class LeasePass {
     if (dropping !== undefined) return dropping.then(() => 'continue')
     if (order === 'partition' && leases.isBusy(requestId))
       return isFirst ? this.#replica.barrier().then(() => 'done') : 'done'
-    if (this.#turns !== undefined && leases.skipped === 0) return this.#turns.step(now)
+    if (this.#turns !== undefined && leases.skipped === 0) return this.#turns.step()
     const next = leases.next(this.#deferredTo)
     // If keys take turns, deleted messages are reported in a response of their own.
     const isEmpty = this.#turns !== undefined || next.from >= this.#replica.projection().nextOffset

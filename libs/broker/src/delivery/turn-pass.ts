@@ -47,8 +47,8 @@ export class TurnPass {
     this.#parts = parts
   }
 
-  step(now: number): Step {
-    const { queue, request, leased, redeliver } = this.#parts
+  step(): Step {
+    const { replica, queue, request, leased, redeliver } = this.#parts
     if (leased.liveCount >= request.messagesMax) return 'done'
     const filed = leased.count === 0 && this.#filings < FILINGS_MAX ? queue.file() : undefined
     if (filed !== undefined && queue.unfiledCount > 0) {
@@ -57,6 +57,9 @@ export class TurnPass {
     }
     // The lease, or the confirmation that there is none, follows it in the log and fails with it.
     filed?.catch(() => undefined)
+    // Filing has read the clock, and returning to an earlier time would make the index reschedule its leases.
+    const now = replica.appendTime
+    if (now >= leased.expiresAt) return 'done'
     const leases = queue.update(now)
     const dead = leases.nextDead(request.deliveriesMax)
     if (dead !== undefined) return redeliver(dead, leases, now)

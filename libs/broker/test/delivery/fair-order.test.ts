@@ -4,6 +4,7 @@ import type { LeasedRange, LeaseRequest, Settlement } from '@sluice/contracts'
 import { decodeRecords, encodeRecordBatch, type LeaseTerms } from '@sluice/domain'
 import { SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { ROTATING_KEYS_MAX } from '@sluice/partition'
 import { LIMITS, requestId as id, SingleReplica } from '../single-replica.js'
 
 const LEASE_MS = 1000
@@ -42,10 +43,10 @@ function configure(terms: Partial<LeaseTerms> = {}): void {
   partition.terms.set(consumerId, { order: 'fair', deliveriesMax: 1000, ...terms } as LeaseTerms)
 }
 
-async function produce(texts: readonly string[]): Promise<void> {
+async function produce(texts: readonly string[], keyLength = 1): Promise<void> {
   const records = texts.map((text) => ({
     timestamp: 1_700_000_000_000,
-    key: text.startsWith('-') ? null : Buffer.from(text.charAt(0)),
+    key: text.startsWith('-') ? null : Buffer.from(text.slice(0, keyLength)),
     value: Buffer.from(text),
     headers: [],
   }))
@@ -273,3 +274,20 @@ describe.each(['fair', 'key'] as const)('keyRateLimit in %s order', (order) => {
     expect(await drain()).toEqual(['-2', '-3', 'a2'])
   })
 })
+
+test('filing stops at the limit of keys, and resumes when they have been served', async () => {
+  configure()
+  const counts = () => partition.leases.counts(consumerId)
+  await take(1)
+  for (let i = 0; i < ROTATING_KEYS_MAX + 20_000; i += 20_000) await produce(many(`${i}.`, 20_000), Infinity)
+  await eventually(
+    async () => expect((await counts()).blocked).toBeGreaterThanOrEqual(ROTATING_KEYS_MAX),
+    60_000,
+  )
+  await restart()
+  await settle(ACK, await take(1))
+  expect((await counts()).blocked).toBeLessThan(ROTATING_KEYS_MAX + 10_000)
+  for (let served = 0; served < 25_000; served += 2500)
+    await settle(ACK, await take(2500, { bytesMax: 1_000_000 }))
+  expect((await counts()).blocked).toBe(ROTATING_KEYS_MAX - 5001)
+}, 120_000)

@@ -419,3 +419,24 @@ describe('a consumer with per-message acknowledgement', () => {
     expect(await arrivals()).toEqual([38, 39])
   })
 })
+
+test('a fair group passes the offsets that compaction removed before or after they were filed', async () => {
+  const take = async (consumerId: number, messagesMax: number): Promise<string[]> => {
+    const { parts, batches } = await one.leases.lease({
+      ...request({ consumerId, messagesMax }),
+      leaseMs: 10 * AGE_MS,
+      deliveriesMax: 5,
+      order: 'fair',
+      hasOthers: false,
+    })
+    return [...new Set(parts.flatMap(({ from, to }) => valuesOf({ from, to, batches })))]
+  }
+  await produce(...manyUpdates)
+  expect(await take(1, 1)).toEqual(['a0'])
+  await compact()
+  await restart()
+  for (const consumerId of [1, 2]) {
+    expect(await take(consumerId, 5)).toEqual(['a36', 'b37', 'c38', 'd39'])
+    expect(await one.leases.counts(consumerId)).toMatchObject({ undelivered: 0 })
+  }
+})

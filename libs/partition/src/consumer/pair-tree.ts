@@ -9,11 +9,12 @@ interface TreeNode {
   readonly items: unknown[]
 }
 
-const EMPTY: TreeNode = { owner: {}, keys: [], items: [] }
+/** All nodes derive from it. Its arrays are already typed for doubles and objects, so that V8 sees only one kind of each. */
+const EMPTY: TreeNode = { owner: {}, keys: [0.5].slice(1), items: [{}].slice(1) }
 
 /**
  * A sorted map whose keys are pairs of numbers: a copy-on-write B+ tree. It stores and compares the numbers inline, which
- * is several times as fast as calling a comparator on objects. Values must not be `undefined`.
+ * is about twice as fast as calling a comparator on objects. Values must not be `undefined`.
  */
 export class PairTree<Value> {
   #owner = {}

@@ -30,7 +30,10 @@ export function JobDetail({ topic, group, id, deadLetterTopic }: JobDetailParts)
         <>
           <div class="jobs">
             <div class="job">
-              <JobFacts job={job} />
+              <div>
+                <JobFacts job={job} />
+                {job.progress !== undefined && <Progress value={job.progress} />}
+              </div>
               {buttonsOf(job)}
             </div>
             <Outcome job={job} />
@@ -43,16 +46,11 @@ export function JobDetail({ topic, group, id, deadLetterTopic }: JobDetailParts)
   )
 }
 
-function Outcome({ job: { state, progress, error, result, result_error } }: { readonly job: Job }) {
+function Outcome({ job: { state, error, result, result_error } }: { readonly job: Job }) {
   return (
     <>
       {state === 'unknown' && (
         <Part title="Outcome">This job does not exist, or its outcome is no longer stored.</Part>
-      )}
-      {progress !== undefined && (
-        <Part title="Progress">
-          <Progress value={progress} />
-        </Part>
       )}
       {error !== undefined && (
         <Part title="Last error">

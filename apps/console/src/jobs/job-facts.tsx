@@ -38,6 +38,7 @@ export function Progress({ value }: { readonly value: unknown }) {
   const percent = typeof value === 'object' && value !== null && 'percent' in value ? value.percent : value
   return (
     <p class="job-progress clamped">
+      <span class="nothing">progress</span>{' '}
       {typeof percent === 'number' && percent >= 0 && percent <= 100 && (
         <progress aria-label="Progress" max={100} value={percent} />
       )}

@@ -61,8 +61,8 @@ export function JobList({ topic, group, state, deadLetterTopic }: JobListParts) 
       )}
       {state === 'failed' && (
         <p class="nothing">
-          A failure is listed until the group's result retention ends. Older failures and stack traces are in
-          the dead-letter topic, <a href={`#/${at('topics', deadLetterTopic)}`}>{deadLetterTopic}</a>.
+          A failure is listed while its outcome is stored. Older failures and stack traces are in the
+          dead-letter topic, <a href={`#/${at('topics', deadLetterTopic)}`}>{deadLetterTopic}</a>.
         </p>
       )}
       {dialog}

@@ -22,13 +22,15 @@ export function Confirmation({ label, question, isDangerous, run, onStop, onClos
   const keepOpen = (event: Event): void => {
     if (isBusy) event.preventDefault()
   }
+  // Next to a button such as "Cancel job", "Cancel" would look like the confirmation.
+  const dismiss = label.startsWith('Cancel') ? 'Back' : 'Cancel'
   return (
     <dialog ref={dialog} aria-label={label} onCancel={keepOpen} onClose={onClose}>
       {result === undefined ? question : <p role="status">{result}</p>}
       <Failure failure={failure} />
       <div class="buttons">
         <button type="button" disabled={isBusy && onStop === undefined} onClick={isBusy ? onStop : close}>
-          {isBusy ? 'Stop' : (result ?? failure) === undefined ? 'Cancel' : 'Close'}
+          {isBusy ? 'Stop' : (result ?? failure) === undefined ? dismiss : 'Close'}
         </button>
         {result === undefined && (
           <button

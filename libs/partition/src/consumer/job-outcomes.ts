@@ -1,15 +1,14 @@
-import sortedBTree from 'sorted-btree'
 import { findLine, headOf, type JobOutcome, lineOf, linesOf, parseLine } from './outcome-line.js'
-
-const BTree = sortedBTree.default
-type Tree<Key, Value> = InstanceType<typeof BTree<Key, Value>>
+import { PairTree } from './pair-tree.js'
 
 /** Part of the stored format. */
 const PAGE_OFFSETS = 32
-/** The memory of a page apart from its text. Like `EVICTED_SHARE`, it must be the same on every replica. */
+/** The memory of a page apart from its text. Like the following constants, it must be the same on every replica. */
 const PAGE_BYTES = 160
 /** One step of an eviction by size visits the oldest pages that hold this share of the outcomes. */
 const EVICTED_SHARE = 1 / 16
+/** Per eviction, so that a shortened retention does not block the event loop. The next eviction continues. */
+const EXPIRED_PAGES_MAX = 1000
 
 /** The outcomes of `PAGE_OFFSETS` consecutive offsets. One string takes much less memory than an object for each. */
 export interface OutcomePage {
@@ -25,20 +24,18 @@ interface Page extends OutcomePage {
   readonly hasUnsuccessful: boolean
 }
 
-type Age = Pick<Page, 'from' | 'oldestAt'>
-
-const byOffset = (a: number, b: number): number => a - b
-const byAge = (a: Age, b: Age): number => a.oldestAt - b.oldestAt || a.from - b.from
 const pageStartOf = (offset: number): number => offset - (offset % PAGE_OFFSETS)
 const isUnsuccessful = (state: string): boolean => state === 'failed' || state === 'cancelled'
 const sizeOf = (page: Page | undefined): number => (page === undefined ? 0 : PAGE_BYTES + page.text.length)
 
 /** The results, failures and cancellations of one consumer in one partition. */
 export class JobOutcomes {
-  readonly #pages: Tree<number, Page>
-  readonly #ages: Tree<Age, undefined>
+  readonly #pages: PairTree<Page>
+  /** The first offsets of the pages, by `oldestAt`. */
+  readonly #ages: PairTree<number>
   /** The cancelled offsets that the cursor has not passed. They cannot be evicted. */
-  readonly #ahead: Tree<number, undefined>
+  readonly #ahead: PairTree<number>
+  #aheadCount = 0
   #knownFrom = 0
   #bytes = 0
   /** Whether the database has a row for each changed page. `undefined` until the first `takeChanges`. */
@@ -46,11 +43,12 @@ export class JobOutcomes {
 
   /** Copies `source` in constant time. */
   constructor(source?: JobOutcomes) {
-    this.#pages = source ? source.#pages.clone() : new BTree(undefined, byOffset)
-    this.#ages = source ? source.#ages.clone() : new BTree(undefined, byAge)
-    this.#ahead = source ? source.#ahead.clone() : new BTree(undefined, byOffset)
+    this.#pages = source ? source.#pages.clone() : new PairTree()
+    this.#ages = source ? source.#ages.clone() : new PairTree()
+    this.#ahead = source ? source.#ahead.clone() : new PairTree()
     if (source === undefined) return
     this.#knownFrom = source.#knownFrom
+    this.#aheadCount = source.#aheadCount
     this.#bytes = source.#bytes
   }
 
@@ -65,20 +63,20 @@ export class JobOutcomes {
 
   /** The time of the oldest outcome that can be evicted, or infinity. */
   get oldestAt(): number {
-    return this.#ages.minKey()?.oldestAt ?? Infinity
+    return this.#oldest?.oldestAt ?? Infinity
   }
 
   get aheadCount(): number {
-    return this.#ahead.size
+    return this.#aheadCount
   }
 
   /** Returns the first cancelled offset at or after `offset` that the cursor has not passed, or infinity. */
   nextAhead(offset = 0): number {
-    return this.#ahead.isEmpty ? Infinity : (this.#ahead.nextHigherKey(offset - 1) ?? Infinity)
+    return this.#ahead.isEmpty ? Infinity : (this.#ahead.atOrAfter(offset, 0) ?? Infinity)
   }
 
   get(offset: number): JobOutcome | undefined {
-    const page = this.#pages.get(pageStartOf(offset))
+    const page = this.#pageOf(offset)
     const line = page && findLine(page.text, offset)
     return line === undefined ? undefined : parseLine(line)
   }
@@ -90,7 +88,7 @@ export class JobOutcomes {
       if (!page.hasUnsuccessful) continue
       const heads = linesOf(page.text).map(headOf)
       const found = heads.filter((head) => head.state === state && from <= head.offset && head.offset < to)
-      yield* found.map(({ offset }) => offset).sort(byOffset)
+      yield* found.map(({ offset }) => offset).sort((a, b) => a - b)
     }
   }
 
@@ -101,8 +99,8 @@ export class JobOutcomes {
   /** The offset must not have an outcome yet. */
   add(outcome: JobOutcome, isAhead = false): void {
     const from = pageStartOf(outcome.offset)
-    const page = this.#pages.get(from)
-    if (isAhead) this.#ahead.set(outcome.offset, undefined)
+    const page = this.#pageOf(from)
+    if (isAhead) this.#addAhead(outcome.offset)
     this.#replace(page, {
       from,
       text: (page?.text ?? '') + lineOf(outcome),
@@ -113,25 +111,26 @@ export class JobOutcomes {
 
   /** Records that the cursor has passed a cancelled offset. */
   pass(offset: number): void {
-    const page = this.#pages.get(pageStartOf(offset))!
-    this.#ahead.delete(offset)
+    const page = this.#pageOf(offset)!
+    if (this.#ahead.delete(offset, 0)) this.#aheadCount--
     const { at } = headOf(findLine(page.text, offset)!)
     if (at < page.oldestAt) this.#replace(page, { ...page, oldestAt: at })
   }
 
   remove(offset: number): void {
-    const page = this.#pages.get(pageStartOf(offset))
+    const page = this.#pageOf(offset)
     if (page !== undefined) this.#rebuild(page, (other) => other !== offset)
   }
 
   /** Evicts the outcomes from before the time `before`, and then the oldest ones until `bytesMax` are left. */
   evict({ before, bytesMax }: { readonly before: number; readonly bytesMax: number }): void {
-    while (this.oldestAt < before) this.#evictFrom(this.#pages.get(this.#ages.minKey()!.from)!, before)
+    for (let count = 0; count < EXPIRED_PAGES_MAX && this.oldestAt < before; count++)
+      this.#evictFrom(this.#oldest!, before)
     while (this.#bytes > bytesMax && !this.#ages.isEmpty) {
       const oldest: Page[] = []
       let leftBytes = this.#bytes * EVICTED_SHARE
-      for (const { from } of this.#ages.keys()) {
-        oldest.push(this.#pages.get(from)!)
+      for (const from of this.#ages.values()) {
+        oldest.push(this.#pageOf(from)!)
         leftBytes -= sizeOf(oldest.at(-1))
         if (leftBytes <= 0) break
       }
@@ -142,13 +141,13 @@ export class JobOutcomes {
   load(pages: readonly OutcomePage[], cursor: number): void {
     for (const page of pages)
       this.#rebuild(page, (offset) => {
-        if (offset >= cursor) this.#ahead.set(offset, undefined)
+        if (offset >= cursor) this.#addAhead(offset)
         return true
       })
   }
 
   pages(): readonly OutcomePage[] {
-    return this.#pages.valuesArray().map(({ from, text }) => ({ from, text }))
+    return this.#pages.collect(0, Infinity).map(({ from, text }) => ({ from, text }))
   }
 
   /** The first call returns all pages. */
@@ -156,12 +155,26 @@ export class JobOutcomes {
     const changed = this.#changed
     this.#changed = new Map()
     if (changed === undefined) return this.pages()
-    return Array.from(changed.keys(), (from) => ({ from, text: this.#pages.get(from)?.text ?? '' }))
+    return Array.from(changed.keys(), (from) => ({ from, text: this.#pageOf(from)?.text ?? '' }))
+  }
+
+  get #oldest(): Page | undefined {
+    const from = this.#ages.first
+    return from === undefined ? undefined : this.#pageOf(from)
+  }
+
+  #pageOf(offset: number): Page | undefined {
+    return this.#pages.get(pageStartOf(offset), 0)
+  }
+
+  #addAhead(offset: number): void {
+    this.#ahead.set(offset, 0, offset)
+    this.#aheadCount++
   }
 
   #evictFrom(page: Page, before: number): void {
     this.#rebuild(page, (offset, at) => {
-      if (at >= before || this.#ahead.has(offset)) return true
+      if (at >= before || this.nextAhead(offset) === offset) return true
       // A forgotten failure must not look like an ordinary ack.
       this.raiseKnownFrom(offset + 1)
       return false
@@ -177,25 +190,25 @@ export class JobOutcomes {
       if (!isKept(offset, at)) continue
       kept.push(line)
       hasUnsuccessful ||= isUnsuccessful(state)
-      if (at < oldestAt && !this.#ahead.has(offset)) oldestAt = at
+      if (at < oldestAt && this.nextAhead(offset) !== offset) oldestAt = at
     }
-    this.#replace(this.#pages.get(from), { from, text: kept.join('\n'), oldestAt, hasUnsuccessful })
+    this.#replace(this.#pageOf(from), { from, text: kept.join('\n'), oldestAt, hasUnsuccessful })
   }
 
   #replace(old: Page | undefined, page: Page): void {
     const { from, text, oldestAt } = page
     if (this.#changed?.has(from) === false) this.#changed.set(from, old !== undefined)
     if (old?.oldestAt !== oldestAt) {
-      if (old !== undefined && old.oldestAt < Infinity) this.#ages.delete(old)
-      if (oldestAt < Infinity) this.#ages.set({ from, oldestAt }, undefined)
+      if (old !== undefined && old.oldestAt < Infinity) this.#ages.delete(old.oldestAt, from)
+      if (oldestAt < Infinity) this.#ages.set(oldestAt, from, from)
     }
     this.#bytes -= sizeOf(old)
     if (text === '') {
-      this.#pages.delete(from)
+      this.#pages.delete(from, 0)
       if (this.#changed?.get(from) === false) this.#changed.delete(from)
       return
     }
-    this.#pages.set(from, page)
+    this.#pages.set(from, 0, page)
     this.#bytes += sizeOf(page)
   }
 }

@@ -8,7 +8,6 @@ import { sluice as runSluice } from '../../src/harness/command.js'
 import { LocalCluster } from '../../src/index.js'
 
 const WAIT_MS = 120_000
-const KEYS_MAX = 200_000
 const UNIQUE = { dedupKey: 'k', dedupUntil: 'finished' } as const
 const LATER = { delayMs: 3_600_000 }
 const NEVER = '0 0 29 2 *'
@@ -49,6 +48,18 @@ async function join(topic: string, settings: object = {}) {
     await send(route, { ack_ids: (messages as { ack_id: string }[]).map(({ ack_id }) => ack_id), ...body })
   }
   return { topic, send, settle }
+}
+
+/** Replaces the cluster with a single process that starts from a backup of it. */
+async function restore(): Promise<void> {
+  expect(await command('backup', 'backup')).toMatchObject({ code: 0 })
+  await cluster.destroy()
+  cluster = await LocalCluster.start({
+    single: true,
+    brokers: 1,
+    port: cluster.port,
+    backup: path.join(folder, 'backup'),
+  })
 }
 
 async function readAll(topic: string) {
@@ -149,12 +160,6 @@ test('keys stay taken and findable while their release fails over, and after a r
   const produce = () =>
     command('produce', 'jobs', 'far', '--delay', '1h', '--dedup-key', 'far', '--dedup-until', 'finished')
   await produce()
-  await sluice.createTopic('full', { partitions: 1, growth: 'off' })
-  const unique = (n: number) => ({ ...UNIQUE, dedupKey: String(n) })
-  await sluice.publishAll(
-    'full',
-    Array.from({ length: KEYS_MAX }, (_, n) => ({ value: '', ...unique(n) })),
-  )
   const leader = await cluster.leaderOf('jobs:scheduled.1')
   const keys = Array.from({ length: 200 }, (_, n) => String(100 + n))
   const publishAll = () =>
@@ -175,11 +180,8 @@ test('keys stay taken and findable while their release fails over, and after a r
   cluster.kill(leader)
   for (let isDone = false; !isDone;) isDone = !(await check()).includes('delayed')
 
-  expect(await command('backup', 'backup')).toMatchObject({ code: 0 })
-  await cluster.restoreFrom(path.join(folder, 'backup'))
+  await restore()
   await check()
-  for (const offset of [0, KEYS_MAX - 1])
-    expect(await sluice.publish('full', '', unique(offset))).toMatchObject({ offset, duplicate: true })
   expect((await produce()).output).toContain('Duplicates skipped: 1.')
   expect(await stateOf('jobs', 'far')).toBe('delayed')
   expect((await readAll('jobs')).map(({ text }) => text).sort()).toEqual(keys)

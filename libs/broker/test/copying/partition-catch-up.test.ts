@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { RPC, RpcMethod } from '@sluice/contracts'
 import {
   encodeRecordBatch,
+  encodeSourceBatch,
   encodeSparseBatch,
   stampBatch,
   toOffset,
@@ -10,7 +11,7 @@ import {
   withDedupEntries,
 } from '@sluice/domain'
 import { type ByteParts, partsOf, systemClock } from '@sluice/foundation'
-import { DedupKeys } from '@sluice/partition'
+import { DedupKeys, HELD_KEYS_PER_PARTITION_MAX } from '@sluice/partition'
 import { CopiedBatches } from '@sluice/persistence'
 import type { SnapshotSource } from '@sluice/raft'
 import { sql } from 'kysely'
@@ -183,6 +184,24 @@ describe('a replica that lacks part of a partition', () => {
     const keys = new DedupKeys((await to.store.load(to.database, 2))!.dedupKeys)
     expect(keys.find(keyHash, 0)).toEqual({ kind: 'stored', baseOffset: 0, at: 5 })
   })
+
+  test('receives a full table of held keys', async () => {
+    const job = { timestamp: 0, key: null, value: null, headers: [], hold: { group: 'workers' } }
+    for (let position = 0; position < HELD_KEYS_PER_PARTITION_MAX; position += 5000) {
+      const records = Array.from({ length: 5000 }, (_, i) => ({
+        ...job,
+        keyHash: String(position + i).padStart(32, 'f'),
+      }))
+      await from.replica.appends.produce(encodeSourceBatch(records, { id: 's', position, token: 't' }, 1))
+      await from.flushed()
+    }
+    await bringUp(catchUp(), await snapshot())
+    const { heldKeys = [] } = (await to.store.load(to.database, 2))!
+    expect([heldKeys.length, heldKeys.at(-1)]).toEqual([
+      HELD_KEYS_PER_PARTITION_MAX,
+      [...from.replica.heldKeys.all()].at(-1),
+    ])
+  }, 120_000)
 
   test('receives compacted batches, even if compaction runs during the copy, and takes the rest from the log', async () => {
     const texts = ['1', '2', '3', '4', '5', '6', '7', '8']

@@ -287,7 +287,11 @@ test('filing stops at the limit of keys, and resumes when they have been served'
   await restart()
   await settle(ACK, await take(1))
   expect((await counts()).blocked).toBeLessThan(ROTATING_KEYS_MAX + 10_000)
-  for (let served = 0; served < 25_000; served += 2500)
-    await settle(ACK, await take(2500, { bytesMax: 1_000_000 }))
-  expect((await counts()).blocked).toBe(ROTATING_KEYS_MAX - 5001)
+  let left = ROTATING_KEYS_MAX + 20_000 - 1
+  while (left > ROTATING_KEYS_MAX - 5000) {
+    const held = await take(2500, { bytesMax: 1_000_000 })
+    await settle(ACK, held)
+    left -= held.length
+  }
+  await eventually(async () => expect(await counts()).toMatchObject({ blocked: left, undelivered: left }))
 }, 120_000)

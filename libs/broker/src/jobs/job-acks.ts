@@ -18,9 +18,10 @@ interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'>
   readonly messages: readonly LeasedRange[]
 }
 
-type Result = Pick<FinishedJob, 'isError' | 'text'>
+type Result = Pick<FinishedJob, 'isError' | 'text'> & { readonly isDead?: true }
 
 const NO_RESULT: Result = { isError: false, text: '' }
+const FAILURE: Result = { ...NO_RESULT, isDead: true }
 const TOO_LARGE: Result = {
   isError: true,
   text: `The result exceeds the limit of ${JOB_RESULT_BYTES_MAX} bytes.`,
@@ -50,8 +51,9 @@ export function acknowledge(
       try {
         if (loading !== undefined) await loading
       } catch (error) {
-        if (results !== undefined) throw error
-        // Acks must continue while the database is down. The remaining jobs become `unknown`.
+        // The move of a dead letter is retried. Without its outcome, every earlier job would become `unknown` too.
+        if (results !== undefined || [...stored.values()].some(({ isDead }) => isDead)) throw error
+        // Other acks must continue while the database is down. The remaining jobs become `unknown`.
         break
       }
       const timestamp = jobMessages.timestampAt(offset)
@@ -79,7 +81,8 @@ function resultsToStore(
       // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
       if (!isFailure(lease) && lease.deliveries > deliveriesMax) continue
       const end = Math.min(to, lease.to, isFailure(lease) ? Infinity : inferredFrom)
-      for (let offset = Math.max(from, lease.from); offset < end; offset++) stored.set(offset, NO_RESULT)
+      for (let offset = Math.max(from, lease.from); offset < end; offset++)
+        stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)
     }
   for (const result of results ?? [])
     stored.set(result.offset, Buffer.byteLength(result.text) > JOB_RESULT_BYTES_MAX ? TOO_LARGE : result)

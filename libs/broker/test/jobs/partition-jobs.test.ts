@@ -100,14 +100,15 @@ test('a parked job stays failed when it is cancelled, discarded or unparked', as
   expect(await rowCount()).toBe(0)
 })
 
-test('a dead letter that is acknowledged while the database is down becomes unknown', async () => {
+test('the ack of a dead letter fails while the database is down, and its retry stores the failure', async () => {
   await queue.publish('a')
   await queue.settle(REJECT, await queue.lease())
   const letters = await queue.leaseDead()
   await queue.restart()
   jest.spyOn(partition.reader, 'read').mockRejectedValueOnce(new Error('down'))
+  await expect(queue.settle(ACK, letters)).rejects.toThrow('down')
   expect(await queue.settle(ACK, letters)).toBe(true)
-  expect(await queue.states()).toBe('unknown')
+  expect(await queue.states()).toBe('failed')
 })
 
 test.each(['any', 'key', 'time', 'fair'] as const)(

@@ -4,6 +4,7 @@ import { TOMBSTONE } from './publish/tombstone.js'
 import { jsonOf } from './publish/value-json.js'
 import { invalidMessage } from './sluice-error.js'
 import { type StandardSchema, validate, type Validated } from './standard-schema.js'
+import { standardSchema } from './value-checks.js'
 
 export interface TopicCodec<Input, Output> {
   /** @throws SluiceError INVALID_MESSAGE */
@@ -21,6 +22,7 @@ export function schemaCodec<Input, Output>(
   topic: string,
   schema: StandardSchema<Input, Output>,
 ): TopicCodec<Input, Output> {
+  standardSchema(schema, `The schema of topic ${topic}`)
   return {
     encode(value) {
       const result = validate(schema, value)

@@ -28,7 +28,7 @@ import type { Schedule, ScheduleOptions } from './publish/schedules.js'
 import { invalidMessage } from './sluice-error.js'
 import type { StandardSchema } from './standard-schema.js'
 import type { TopicCodec } from './topic-codec.js'
-import { checker, mustBe, oneOf } from './value-checks.js'
+import { checker, oneOf, standardSchema } from './value-checks.js'
 
 /** A message whose value has been validated against the schema of its topic. */
 export interface TypedMessage<Value, Returned = unknown> extends Message {
@@ -63,7 +63,7 @@ export const checkTypedTopicOptions = checker(
   'topic()',
   {
     tombstones: oneOf(true, false),
-    result: mustBe('a Standard Schema', (value) => '~standard' in Object(value)),
+    result: standardSchema,
   },
   {},
 )

@@ -18,6 +18,11 @@ export const abortSignal = mustBe(
   (value) => typeof (value as Partial<AbortSignal>).aborted === 'boolean',
 )
 
+export const standardSchema = mustBe(
+  'a Standard Schema, such as one of zod 3.24 or later',
+  (value) => '~standard' in Object(value),
+)
+
 export function number(min: number, max: number): Check {
   return inRange('a number', () => true, min, max)
 }

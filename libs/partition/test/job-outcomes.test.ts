@@ -29,12 +29,32 @@ test('outcomes keep any text, and a copy and a reloaded replica evict the same o
     expect(copy.bytes).toBeLessThanOrEqual(eviction.bytesMax)
     const kept = all.filter(({ offset }) => copy.get(offset) !== undefined)
     const evicted = all.filter((one) => !kept.includes(one))
-    expect(Math.min(...kept.map(({ at }) => at))).toBeGreaterThanOrEqual(
-      Math.max(eviction.before, ...evicted.map(({ at }) => at)),
-    )
+    for (const states of [
+      ['completed', 'no-result'],
+      ['failed', 'cancelled'],
+    ]) {
+      const timesOf = (some: JobOutcome[]) =>
+        some.filter(({ state }) => states.includes(state)).map(({ at }) => at)
+      expect(Math.min(...timesOf(kept))).toBeGreaterThanOrEqual(
+        Math.max(eviction.before, ...timesOf(evicted)),
+      )
+    }
     expect(copy.knownFrom).toBe(Math.max(0, ...evicted.map(({ offset }) => offset + 1)))
     const failed = kept.filter(({ state }) => state === 'failed').map(({ offset }) => offset)
     expect([...copy.offsetsOf('failed', 0)]).toEqual(failed.sort((a, b) => a - b))
   })
   fc.assert(property, { seed: 1 })
+})
+
+test.each([
+  ['completed', 'failed'],
+  ['failed', 'completed'],
+] as const)('many %s jobs do not evict an older %s one', (many, older) => {
+  const stored = new JobOutcomes()
+  const common = { timestamp: 0, attempts: 1, text: 'x'.repeat(200), worker: '', progress: '' }
+  for (let offset = 0; offset <= 1000; offset++) {
+    stored.add({ ...common, offset, at: offset, state: offset === 0 ? older : many })
+    stored.evict({ before: 0, bytesMax: 50_000 })
+  }
+  expect([0, 1, 1000].map((offset) => stored.get(offset)?.state)).toEqual([older, undefined, many])
 })

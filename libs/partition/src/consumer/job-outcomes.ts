@@ -17,39 +17,54 @@ export interface OutcomePage {
   readonly text: string
 }
 
+/** Unsuccessful jobs have failed or were cancelled. */
+const KINDS = ['completed', 'unsuccessful'] as const
+type Kind = (typeof KINDS)[number]
+
 interface Page extends OutcomePage {
   /** The time of the oldest outcome that can be evicted, or infinity. */
-  readonly oldestAt: number
-  /** Whether any job in the page has failed or was cancelled. */
-  readonly hasUnsuccessful: boolean
+  readonly oldestAt: Readonly<Record<Kind, number>>
+  readonly unsuccessfulLength: number
 }
 
+const NO_TIMES: Page['oldestAt'] = { completed: Infinity, unsuccessful: Infinity }
+
 const pageStartOf = (offset: number): number => offset - (offset % PAGE_OFFSETS)
-const isUnsuccessful = (state: string): boolean => state === 'failed' || state === 'cancelled'
+const kindOf = (state: string): Kind =>
+  state === 'failed' || state === 'cancelled' ? 'unsuccessful' : 'completed'
 const sizeOf = (page: Page | undefined): number => (page === undefined ? 0 : PAGE_BYTES + page.text.length)
+const unsuccessfulSizeOf = (page: Page | undefined): number =>
+  page === undefined || page.unsuccessfulLength === 0 ? 0 : PAGE_BYTES + page.unsuccessfulLength
+
+function including(oldestAt: Page['oldestAt'], kind: Kind, at: number): Page['oldestAt'] {
+  return at < oldestAt[kind] ? { ...oldestAt, [kind]: at } : oldestAt
+}
 
 /** The results, failures and cancellations of one consumer in one partition. */
 export class JobOutcomes {
   readonly #pages: PairTree<Page>
   /** The first offsets of the pages, by `oldestAt`. */
-  readonly #ages: PairTree<number>
+  readonly #ages: Readonly<Record<Kind, PairTree<number>>>
   /** The cancelled offsets that the cursor has not passed. They cannot be evicted. */
   readonly #ahead: PairTree<number>
   #aheadCount = 0
   #knownFrom = 0
   #bytes = 0
+  #unsuccessfulBytes = 0
   /** Whether the database has a row for each changed page. `undefined` until the first `takeChanges`. */
   #changed: Map<number, boolean> | undefined
 
   /** Copies `source` in constant time. */
   constructor(source?: JobOutcomes) {
     this.#pages = source ? source.#pages.clone() : new PairTree()
-    this.#ages = source ? source.#ages.clone() : new PairTree()
+    const agesOf = (kind: Kind): PairTree<number> => (source ? source.#ages[kind].clone() : new PairTree())
+    this.#ages = { completed: agesOf('completed'), unsuccessful: agesOf('unsuccessful') }
     this.#ahead = source ? source.#ahead.clone() : new PairTree()
     if (source === undefined) return
     this.#knownFrom = source.#knownFrom
     this.#aheadCount = source.#aheadCount
     this.#bytes = source.#bytes
+    this.#unsuccessfulBytes = source.#unsuccessfulBytes
   }
 
   /** From this offset on, a stored message that is finished and has no outcome was acknowledged by a worker. */
@@ -63,7 +78,7 @@ export class JobOutcomes {
 
   /** The time of the oldest outcome that can be evicted, or infinity. */
   get oldestAt(): number {
-    return this.#oldest?.oldestAt ?? Infinity
+    return Math.min(this.#oldestAtOf('completed'), this.#oldestAtOf('unsuccessful'))
   }
 
   get aheadCount(): number {
@@ -85,7 +100,7 @@ export class JobOutcomes {
   *offsetsOf(state: 'failed' | 'cancelled', from: number, to = Infinity): Generator<number> {
     for (const page of this.#pages.values(pageStartOf(from))) {
       if (page.from >= to) return
-      if (!page.hasUnsuccessful) continue
+      if (page.unsuccessfulLength === 0) continue
       const heads = linesOf(page.text).map(headOf)
       const found = heads.filter((head) => head.state === state && from <= head.offset && head.offset < to)
       yield* found.map(({ offset }) => offset).sort((a, b) => a - b)
@@ -100,12 +115,14 @@ export class JobOutcomes {
   add(outcome: JobOutcome, isAhead = false): void {
     const from = pageStartOf(outcome.offset)
     const page = this.#pageOf(from)
+    const line = lineOf(outcome)
+    const kind = kindOf(outcome.state)
     if (isAhead) this.#addAhead(outcome.offset)
     this.#replace(page, {
       from,
-      text: (page?.text ?? '') + lineOf(outcome),
-      oldestAt: Math.min(page?.oldestAt ?? Infinity, isAhead ? Infinity : outcome.at),
-      hasUnsuccessful: page?.hasUnsuccessful === true || isUnsuccessful(outcome.state),
+      text: (page?.text ?? '') + line,
+      oldestAt: including(page?.oldestAt ?? NO_TIMES, kind, isAhead ? Infinity : outcome.at),
+      unsuccessfulLength: (page?.unsuccessfulLength ?? 0) + (kind === 'unsuccessful' ? line.length : 0),
     })
   }
 
@@ -114,7 +131,8 @@ export class JobOutcomes {
     const page = this.#pageOf(offset)!
     if (this.#ahead.delete(offset, 0)) this.#aheadCount--
     const { at } = headOf(findLine(page.text, offset)!)
-    if (at < page.oldestAt) this.#replace(page, { ...page, oldestAt: at })
+    const oldestAt = including(page.oldestAt, 'unsuccessful', at)
+    if (oldestAt !== page.oldestAt) this.#replace(page, { ...page, oldestAt })
   }
 
   remove(offset: number): void {
@@ -122,19 +140,20 @@ export class JobOutcomes {
     if (page !== undefined) this.#rebuild(page, (other) => other !== offset)
   }
 
-  /** Evicts the outcomes from before the time `before`, and then the oldest ones until `bytesMax` are left. */
+  /**
+   * Evicts the outcomes from before the time `before`, and then the oldest ones of the larger kind until `bytesMax` are
+   * left. A busy group's results therefore do not push out the failures that an operator has yet to see.
+   */
   evict({ before, bytesMax }: { readonly before: number; readonly bytesMax: number }): void {
-    for (let count = 0; count < EXPIRED_PAGES_MAX && this.oldestAt < before; count++)
-      this.#evictFrom(this.#oldest!, before)
-    while (this.#bytes > bytesMax && !this.#ages.isEmpty) {
-      const oldest: Page[] = []
-      let leftBytes = this.#bytes * EVICTED_SHARE
-      for (const from of this.#ages.values()) {
-        oldest.push(this.#pageOf(from)!)
-        leftBytes -= sizeOf(oldest.at(-1))
-        if (leftBytes <= 0) break
-      }
-      for (const page of oldest) this.#evictFrom(page, oldest.at(-1)!.oldestAt + 1)
+    let count = 0
+    for (const kind of KINDS)
+      for (; count < EXPIRED_PAGES_MAX && this.#oldestAtOf(kind) < before; count++)
+        this.#evictFrom(this.#pageOf(this.#ages[kind].first!)!, kind, before)
+    while (this.#bytes > bytesMax) {
+      const largerFirst = this.#unsuccessfulBytes > this.#bytes / 2 ? KINDS.toReversed() : KINDS
+      const kind = largerFirst.find((one) => !this.#ages[one].isEmpty)
+      if (kind === undefined) return
+      this.#evictOldest(kind)
     }
   }
 
@@ -158,9 +177,9 @@ export class JobOutcomes {
     return Array.from(changed.keys(), (from) => ({ from, text: this.#pageOf(from)?.text ?? '' }))
   }
 
-  get #oldest(): Page | undefined {
-    const from = this.#ages.first
-    return from === undefined ? undefined : this.#pageOf(from)
+  #oldestAtOf(kind: Kind): number {
+    const from = this.#ages[kind].first
+    return from === undefined ? Infinity : this.#pageOf(from)!.oldestAt[kind]
   }
 
   #pageOf(offset: number): Page | undefined {
@@ -172,36 +191,51 @@ export class JobOutcomes {
     this.#aheadCount++
   }
 
-  #evictFrom(page: Page, before: number): void {
-    this.#rebuild(page, (offset, at) => {
-      if (at >= before || this.nextAhead(offset) === offset) return true
+  #evictOldest(kind: Kind): void {
+    const oldest: Page[] = []
+    let leftBytes = this.#bytes * EVICTED_SHARE
+    for (const from of this.#ages[kind].values()) {
+      oldest.push(this.#pageOf(from)!)
+      leftBytes -= sizeOf(oldest.at(-1))
+      if (leftBytes <= 0) break
+    }
+    for (const page of oldest) this.#evictFrom(page, kind, oldest.at(-1)!.oldestAt[kind] + 1)
+  }
+
+  #evictFrom(page: Page, evicted: Kind, before: number): void {
+    this.#rebuild(page, (offset, at, kind) => {
+      if (kind !== evicted || at >= before || this.nextAhead(offset) === offset) return true
       // A forgotten failure must not look like an ordinary ack.
       this.raiseKnownFrom(offset + 1)
       return false
     })
   }
 
-  #rebuild({ from, text }: OutcomePage, isKept: (offset: number, at: number) => boolean): void {
+  #rebuild({ from, text }: OutcomePage, isKept: (offset: number, at: number, kind: Kind) => boolean): void {
     const kept = ['']
-    let oldestAt = Infinity
-    let hasUnsuccessful = false
+    let oldestAt = NO_TIMES
+    let unsuccessfulLength = 0
     for (const line of linesOf(text)) {
       const { offset, at, state } = headOf(line)
-      if (!isKept(offset, at)) continue
+      const kind = kindOf(state)
+      if (!isKept(offset, at, kind)) continue
       kept.push(line)
-      hasUnsuccessful ||= isUnsuccessful(state)
-      if (at < oldestAt && this.nextAhead(offset) !== offset) oldestAt = at
+      if (kind === 'unsuccessful') unsuccessfulLength += 1 + line.length
+      if (this.nextAhead(offset) !== offset) oldestAt = including(oldestAt, kind, at)
     }
-    this.#replace(this.#pageOf(from), { from, text: kept.join('\n'), oldestAt, hasUnsuccessful })
+    this.#replace(this.#pageOf(from), { from, text: kept.join('\n'), oldestAt, unsuccessfulLength })
   }
 
   #replace(old: Page | undefined, page: Page): void {
     const { from, text, oldestAt } = page
     if (this.#changed?.has(from) === false) this.#changed.set(from, old !== undefined)
-    if (old?.oldestAt !== oldestAt) {
-      if (old !== undefined && old.oldestAt < Infinity) this.#ages.delete(old.oldestAt, from)
-      if (oldestAt < Infinity) this.#ages.set(oldestAt, from, from)
-    }
+    if (old?.oldestAt !== oldestAt)
+      for (const kind of KINDS) {
+        if (old !== undefined && old.oldestAt[kind] < Infinity)
+          this.#ages[kind].delete(old.oldestAt[kind], from)
+        if (oldestAt[kind] < Infinity) this.#ages[kind].set(oldestAt[kind], from, from)
+      }
+    this.#unsuccessfulBytes += unsuccessfulSizeOf(page) - unsuccessfulSizeOf(old)
     this.#bytes -= sizeOf(old)
     if (text === '') {
       this.#pages.delete(from, 0)

@@ -82,7 +82,15 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
 
 function addSeekCommand(group: Command, context: MessageContext): void {
   const command = withPlace(
-    withProtocol(withTopic(group.command('seek').description('move a group to another offset or time'))),
+    withProtocol(
+      withTopic(
+        group
+          .command('seek')
+          .description(
+            'move a group to another offset or time, and forget its job results and cancellations',
+          ),
+      ),
+    ),
     context.clock,
   )
   remoteCommand<SeekFlags & TopicFlags, [string]>(command, context, async (sluice, flags, name) => {

@@ -507,6 +507,7 @@ test('an inbox stores the result of a commit, rolls back a cancelled job, and in
   })
   await sluice.request('POST', '/consumer/seek', { topic: 'results', consumer_id, to: 'earliest' })
   await expect(applied.result()).rejects.toMatchObject({ code: 'INVALID_RESULT' })
+  expect((await applied.status()).resultError).toContain('the inbox skipped the handler')
   await expect(cancelled.result()).rejects.toMatchObject({ code: 'JOB_CANCELLED' })
 })
 

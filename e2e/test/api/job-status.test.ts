@@ -119,6 +119,35 @@ test('a typed topic validates results on both sides, and transforms them once', 
   expect(await outcomeOf(sluice.job(await topic.publish(2)))).toBe('INVALID_RESULT')
   // @ts-expect-error -- a handler must return what the schema accepts
   await topic.work({ signal: AbortSignal.abort() }, () => 'text')
+  const stopped = { signal: AbortSignal.abort() }
+  // @ts-expect-error -- a handler must return a result
+  await topic.work(stopped, async (message) => {
+    await message.extend()
+  })
+  await topic.work(stopped, (message) => (message.value > 0 ? 1 : message.release({ delayMs: 5 })))
+})
+
+test('a batch can store results that resemble settled promises', async () => {
+  const order = { status: 'fulfilled', value: 100, id: 7 }
+  const declined = { status: 'rejected', reason: 'credit' }
+  void sluice.workBatch('resembling', { results: true }, ([message]) =>
+    message!.text === 'order' ? [order] : Promise.allSettled([Promise.resolve(declined)]),
+  )
+  expect(await outcomeOf(await add('resembling', 'order'))).toEqual(order)
+  expect(await outcomeOf(await add('resembling', 'declined'))).toEqual(declined)
+})
+
+test('result() fails if the group is deleted during the wait', async () => {
+  const job = await add('deleted')
+  const { consumer_id } = await register('deleted')
+  const send = (route: string, body = {}) =>
+    sluice.request('POST', `/consumer/${route}`, { topic: 'deleted', consumer_id, ...body })
+  const { messages } = await send('consume', { max_messages: 1, wait_ms: WAIT_MS })
+  const [{ ack_id }] = messages as [{ ack_id: string }]
+  await send('extend', { ack_ids: [ack_id], progress: { [ack_id]: 1 } })
+  // The timeout ends before the client's long poll does.
+  const result = job.result({ timeoutMs: 19_000, onProgress: () => void send('deregister') })
+  await expect(result).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
 })
 
 test('a handler that returns because of a cancellation does not complete its job', async () => {

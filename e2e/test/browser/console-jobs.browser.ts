@@ -124,10 +124,11 @@ test('a schedule runs now, also after a page of delayed messages, and a skipped 
     Array.from({ length: 50 }, () => sluice.publish('ticks', 'later', { delayMs: 3_600_000 })),
   )
   const page = await open('topics/ticks')
+  await page.getByText('Skip: waits for workers').waitFor()
   await click(page, 'Run now')
   expect(await confirm(page, 'Run now')).toMatch(/^status: Published job ticks\.\d+:0:/)
   await click(page, 'Run now')
-  expect(await confirm(page, 'Run now')).toMatch(/^alert: Nothing was published/)
+  expect(await confirm(page, 'Run now')).toMatch(/^alert: Nothing was published.* in group workers/)
   const { messages } = await call<ResponseOf<'browseMessages'>>('GET', '/topics/ticks/messages')
   expect(messages).toMatchObject([{ message: 'tick' }])
 })

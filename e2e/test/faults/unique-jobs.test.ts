@@ -82,12 +82,51 @@ test.each<[string, (group: Awaited<ReturnType<typeof join>>) => Promise<unknown>
   ["the group's deletion", ({ topic, send }) => send('deregister').then(() => join(topic))],
 ])('a unique key is free after %s', async (_name, finish) => {
   const topic = `free-${++topicCount}`
-  await sluice.publish(topic, '', UNIQUE)
+  await sluice.publish(topic, '', { ...UNIQUE, dedupGroup: 'workers' })
   const group = await join(topic, { max_deliveries: 1 })
   await (await join(topic, { group: 'other' })).settle('ack')
   expect(await sluice.publish(topic, '', UNIQUE)).toMatchObject({ offset: 0, duplicate: true })
   await finish(group)
   expect(await sluice.publish(topic, '', UNIQUE)).toMatchObject({ offset: 1 })
+})
+
+test('without a named group, a key waits for workers if that group exists, and otherwise for every group', async () => {
+  const publish = async () => (await sluice.publish('unnamed', '', UNIQUE)).offset
+  expect([await publish(), await publish()]).toEqual([0, 0])
+  const [a, b] = [await join('unnamed', { group: 'a' }), await join('unnamed', { group: 'b' })]
+  await a.settle('ack')
+  expect(await publish()).toBe(0)
+  await b.settle('ack')
+  expect(await publish()).toBe(1)
+  await a.settle('ack')
+  await b.send('deregister')
+  await eventually(async () => expect(await publish()).toBe(2), WAIT_MS)
+  const workers = await join('unnamed', { start: 'latest' })
+  await eventually(async () => expect(await publish()).toBe(3), WAIT_MS)
+  expect(await publish()).toBe(3)
+  await workers.settle('ack')
+  expect(await publish()).toBe(4)
+})
+
+test("a schedule's mistyped group is reported, and a correction applies to the previous run", async () => {
+  const set = (group?: string, cron = NEVER) =>
+    sluice.schedule('typo', 's', { cron, overlap: 'skip', group }, '')
+  const run = () => sluice.runSchedule('typo', 's')
+  await set('reportr')
+  const { settle } = await join('typo', { group: 'reporter' })
+  await run()
+  expect((await command('schedule', 'list', 'typo')).output).toMatch(/skip +reportr \(does not exist\)/)
+  expect((await command('schedule', 'run', 'typo', 's')).output).toContain(
+    'group reportr, which does not exist',
+  )
+  await set('reporter')
+  expect((await run()).reason).toContain('is unfinished in group reporter')
+  await settle('ack')
+  expect(await run()).toMatchObject({ offset: 1, skipped: false })
+  await sluice.unschedule('typo', 's')
+  await set(undefined, '* * * * * *')
+  for (let tick = 0; tick < 3; tick++) await settle('ack')
+  await sluice.unschedule('typo', 's')
 })
 
 test.each(['key', 'fair'])(
@@ -132,7 +171,7 @@ test('a schedule runs now once per idempotency key, and not while its previous r
   const { settle } = await join('cron')
   await command('schedule', 'set', 'cron', 'a/b', 'tick', '--cron', NEVER, '--overlap', 'skip')
   const before = await sluice.schedules('cron')
-  expect(before).toMatchObject([{ overlap: 'skip', group: 'workers' }])
+  expect(before).toMatchObject([{ overlap: 'skip', awaitedGroups: ['workers'] }])
   const run = async () =>
     (
       await fetch(`${url}/topics/cron/schedules/a%2Fb/run`, {

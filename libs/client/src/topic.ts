@@ -1,6 +1,6 @@
 import { type Result, resultsOf } from './consume/batch-results.js'
 import { RESULT_SCHEMA } from './consume/job-values.js'
-import type { AckOptions, Message } from './consume/message.js'
+import type { AckOptions, Message, NackOptions, ReleaseOptions } from './consume/message.js'
 import type { BatchOptions, InboxOptions, SubscribeOptions, WorkOptions } from './consume/options.js'
 import {
   type BatchHandler,
@@ -35,8 +35,18 @@ export interface TypedMessage<Value, Returned = unknown> extends Message {
   /** The message's value, parsed as JSON and then validated and transformed by the topic's schema. */
   readonly value: Value
   /** Acknowledges the message, optionally with a result that matches the topic's result schema. */
-  ack(options?: AckOptions<Returned>): void
+  ack(options?: AckOptions<Returned>): Settled<Returned>
+  /** Fails this attempt. A handler can return this call instead of a result. */
+  nack(options?: NackOptions): Settled<Returned>
+  /** Returns the message to the group without using up an attempt. A handler can return this call instead of a result. */
+  release(options?: ReleaseOptions): Settled<Returned>
 }
+
+type Void = ReturnType<Message['ack']>
+/** A handler can return it. Unlike `NoResult`, it keeps a message assignable to one with an unknown result. */
+type Settled<Value> = (Value & Void) | undefined
+/** It is `void` only if the result is optional, so that a handler that never returns a required result does not compile. */
+type NoResult<Value> = undefined extends Value ? Void : undefined
 
 /** The options of `sluice.topic()`. */
 export interface TypedTopicOptions {
@@ -53,11 +63,14 @@ export interface ResultSchemaOptions<Returned = unknown, JobResult = Returned> {
   readonly result: StandardSchema<Returned, JobResult>
 }
 
-/** A handler that has nacked or released its message returns `undefined`. */
-type Eventual<Value> = Value | undefined | PromiseLike<Value | undefined>
+/**
+ * A handler that has nacked or released its message returns `undefined`. `work` uses this as a constraint: as a return type,
+ * it would make TypeScript infer `undefined` instead of `void` for a handler without a return value.
+ */
+type Eventual<Value> = Value | NoResult<Value> | PromiseLike<Value | NoResult<Value>>
 type EventualBatch<Value> = unknown extends Value
   ? unknown
-  : Eventual<readonly Eventual<Value | Error | PromiseSettledResult<Value>>[]>
+  : Eventual<readonly Eventual<Value | Error | PromiseSettledResult<Value>>[] | Extract<Value, undefined>>
 
 export const checkTypedTopicOptions = checker(
   'topic()',
@@ -103,26 +116,23 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
    * Starts a worker that calls a handler for every message. A message that does not match the topic's schema fails as
    * if its handler had thrown.
    */
-  work<Transaction = SqlTransaction>(
+  work<Transaction = SqlTransaction, Actual extends Eventual<Returned> = Eventual<Returned>>(
     options: InboxOptions,
-    handler: InboxHandler<Transaction, TypedMessage<Output, Returned>, Eventual<Returned>>,
+    handler: InboxHandler<Transaction, TypedMessage<Output, Returned>, Actual>,
   ): Promise<void>
-  work(
-    ...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output, Returned>, Eventual<Returned>>>
+  work<Actual extends Eventual<Returned>>(
+    ...given: WorkArguments<WorkOptions, Handler<TypedMessage<Output, Returned>, Actual>>
   ): Promise<void>
   /**
    * Starts a worker that calls a handler with batches of messages. A message that does not match the topic's schema
    * fails, and is left out of the batch.
    */
-  workBatch<Transaction = SqlTransaction>(
+  workBatch<Transaction = SqlTransaction, Actual extends EventualBatch<Returned> = EventualBatch<Returned>>(
     options: BatchOptions & InboxOptions,
-    handler: InboxBatchHandler<Transaction, TypedMessage<Output, Returned>, EventualBatch<Returned>>,
+    handler: InboxBatchHandler<Transaction, TypedMessage<Output, Returned>, Actual>,
   ): Promise<void>
-  workBatch(
-    ...given: WorkArguments<
-      BatchOptions,
-      BatchHandler<TypedMessage<Output, Returned>, EventualBatch<Returned>>
-    >
+  workBatch<Actual extends EventualBatch<Returned>>(
+    ...given: WorkArguments<BatchOptions, BatchHandler<TypedMessage<Output, Returned>, Actual>>
   ): Promise<void>
 }
 

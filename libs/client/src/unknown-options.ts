@@ -48,6 +48,7 @@ export function misnamedDelayOf(options: unknown, known: ReadonlySet<string>): s
 
 function adviceFor(name: string, { known, hints }: OptionNames): string {
   if (Object.hasOwn(hints, name)) return hints[name]!
+  if (known.size === 0) return 'It has no options.'
   const plain = name.replaceAll(/[_-]/g, '').toLowerCase()
   const [closest] = Array.from(known, (option) => ({
     option,

@@ -56,6 +56,16 @@ test('the library and the cluster accept the same job ids', async () => {
   expect(() => sluice.job({ deliverAt: 1, durability: 'quorum' })).toThrow('needs a dedupKey')
 })
 
+test.each(['status', 'cancel', 'retry', 'result'] as const)(
+  'job.%s() rejects a group instead of ignoring it',
+  async (name) => {
+    await connect(() => failure('INVALID_REQUEST'))
+    const job: Record<typeof name, (options: object) => Promise<unknown>> = sluice.job('t.1:0:0')
+    await expect(job[name]({ group: 'g' })).rejects.toThrow('Pass it to job()')
+    expect(stub.requests).toEqual([])
+  },
+)
+
 test('1,000 result() calls share ten requests, and small polls are merged', async () => {
   await connect(() => 'silence')
   const wait = (offset: number): void =>

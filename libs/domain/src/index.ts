@@ -53,7 +53,7 @@ export {
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
 export { dedupKeyHash, dedupKeyHeader, dedupKeyOf, tickKeyHash } from './dedup-key.js'
 export { type FreedKeys, freedKeysOf, withFreedKeys } from './freed-keys.js'
-export type { KeyHold } from './key-hold.js'
+export { DEFAULT_GROUP, type KeyHold, UNNAMED_GROUP } from './key-hold.js'
 export { releasedRecord } from './released-record.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'

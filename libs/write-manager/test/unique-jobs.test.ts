@@ -48,6 +48,12 @@ test('a unique key outlasts the window, is free once retention deletes its job, 
   expect(partition().replica.heldKeys.size).toBe(0)
 })
 
+test('the broker warns once of a missing group that a key waits for', async () => {
+  await produce({ ...UNIQUE, dedup_group: 'wrokers' })
+  await passDays(2)
+  expect(partition().warnings).toEqual([expect.stringContaining('A.1 are waiting for group wrokers')])
+})
+
 test('a full table rejects new keys, and evicts only free ones', async () => {
   const job = { timestamp: 1, key: null, value: null, headers: [], hold: { group: 'workers' } }
   for (let position = 0; position < KEYS_MAX; position += 10_000) {

@@ -33,6 +33,15 @@ const COLUMNS: readonly Column<Waiting>[] = [
   },
 ]
 
+const OVERLAP: Column<Waiting> = {
+  name: 'Overlap',
+  cell: ({ cron, group, awaited_groups }) => {
+    if (awaited_groups === undefined) return cron && 'Allow'
+    if (awaited_groups.length > 0) return `Skip: waits for ${awaited_groups.join(', ')}`
+    return <strong>Skip: {group === undefined ? 'no group exists' : `group ${group} does not exist`}</strong>
+  },
+}
+
 const SET_BY: Column<Waiting> = {
   name: 'Set by',
   cell: ({ set_by }) => {
@@ -160,6 +169,7 @@ function List({ topic, page, onAsk }: ListParts) {
         caption={`${count(page.count)} waiting${more}`}
         columns={[
           ...COLUMNS,
+          ...(page.messages.some(({ overlap }) => overlap !== undefined) ? [OVERLAP] : []),
           ...(page.messages.some(({ set_by }) => set_by !== undefined) ? [SET_BY] : []),
           ...(page.messages.some((waiting) => actionsOf(waiting).length > 0) ? [actions] : []),
         ]}
@@ -181,11 +191,11 @@ async function remove(path: string): Promise<string> {
 
 async function runNow(topic: string, id: string): Promise<string> {
   const path = at('topics', topic, 'schedules', id, 'run')
-  const { partition, offset, timestamp, skipped } = await request<ResponseOf<'runSchedule'>>('POST', path)
+  const { partition, offset, timestamp, skipped, reason } = await request<ResponseOf<'runSchedule'>>(
+    'POST',
+    path,
+  )
   const job = `${partition}:${offset}:${timestamp}`
   if (!skipped) return `Published job ${job}.`
-  throw new ApiFailure(
-    'NOT_APPLIED',
-    `Nothing was published, because the previous run, job ${job}, is unfinished.`,
-  )
+  throw new ApiFailure('NOT_APPLIED', `Nothing was published, because ${reason!}.`)
 }

@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, UNNAMED_GROUP } from '@sluice/domain'
 import type { MetadataState, PartitionInfo } from '@sluice/metadata'
 import { DEDUP_KEYS_PER_PARTITION_MAX, type DedupKeys, type HeldKeys } from '@sluice/partition'
 import type { CommittedConsumers } from './committed-consumers.js'
@@ -22,6 +22,7 @@ export interface DedupKeyPolicyParts {
   readonly windowMsOf: (topic: string) => number | undefined
   readonly metadata: () => MetadataState
   readonly replicas: () => Iterable<KeyHolder>
+  readonly warn?: (message: string) => void
 }
 
 /** Decides when the dedup keys of a broker's replicas expire, and limits their number. */
@@ -41,6 +42,14 @@ export class DedupKeyPolicy {
 
   get metadata(): MetadataState {
     return this.#parts.metadata()
+  }
+
+  warnOfMissingGroup({ name }: PartitionInfo, group: string): void {
+    const missing =
+      group === UNNAMED_GROUP ? "the topic's first group" : `group ${group}, which does not exist`
+    this.#parts.warn?.(
+      `Unique jobs or ticks in ${name} are waiting for ${missing}. Their duplicates and later ticks are dropped. Start a worker, or check the group's name.`,
+    )
   }
 
   total(table: 'dedupKeys' | 'heldKeys'): number {

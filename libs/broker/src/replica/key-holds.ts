@@ -1,5 +1,5 @@
-import { BrokerError, type KeyOutcome } from '@sluice/domain'
-import type { MetadataState, PartitionInfo } from '@sluice/metadata'
+import { BrokerError, type KeyHold, type KeyOutcome, UNNAMED_GROUP } from '@sluice/domain'
+import { awaitedGroups, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import {
   encodeHeldKeys,
   HELD_KEYS_PER_PARTITION_MAX,
@@ -13,6 +13,7 @@ import type { ReplicaLimits } from './replica-limits.js'
 
 export const HELD_KEYS_PER_BROKER_MAX = 1_000_000
 const REMOVED_AT_ONCE = 10_000
+const WARNINGS_MAX = 10
 /** The pause after a search that found few keys to evict. */
 const EVICTION_GAP_MS = 1000
 
@@ -42,6 +43,9 @@ export class KeyHolds {
   #idleIn: string | undefined
   /** On the monotonic clock. */
   #evictAt = 0
+  /** The missing groups that keys were waiting for in the last sweep. */
+  #missing: ReadonlySet<string> = new Set()
+  #unnamed: { readonly version: number; readonly ids: readonly number[] } | undefined
 
   constructor(replica: Replica, proposals: PartitionProposals, limits: Limits) {
     this.#replica = replica
@@ -49,19 +53,27 @@ export class KeyHolds {
     this.#limits = limits
   }
 
-  /** Returns the committed message that holds a key, if any. */
-  holderOf(hash: string): KeyOutcome | undefined {
+  /**
+   * Returns the committed message that holds a key, if any.
+   * @param next the hold of the new message. A tick has the schedule's current group, which replaces the stored one.
+   */
+  holderOf(hash: string, next?: KeyHold): KeyOutcome | undefined {
     const row = this.#replica.heldKeys.get(hash)
-    return row !== undefined && this.isHeld(row)
+    if (row === undefined) return undefined
+    const isRegrouped = next?.isTick === true && next.group !== row.group
+    return this.isHeld(isRegrouped ? { ...row, group: next.group, consumerId: next.consumerId } : row)
       ? { kind: 'stored', baseOffset: row.offset, at: row.at }
       : undefined
   }
 
   isHeld({ group, consumerId, offset, key, isCancelled }: HeldKey): boolean {
     if (group === undefined) return isCancelled !== true
-    const id = consumerId ?? this.#idOf(group)
-    if (id === undefined) return offset >= this.#replica.logStart
-    return !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key)
+    const ids = consumerId === undefined ? this.#awaitedIds(group) : [consumerId]
+    if (ids.length === 0) return offset >= this.#replica.logStart
+    return ids.some(
+      (id) =>
+        !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key),
+    )
   }
 
   /**
@@ -101,11 +113,13 @@ export class KeyHolds {
     const now = clock.now()
     const expiredAt = dedupKeyPolicy.expiredAt(info, now)
     const unbound = new Set<string>()
+    const awaited = new Set<string>()
     const expired: HeldKey[] = []
     let freeCount = 0
     for (const row of heldKeys.all()) {
       if (row.group !== undefined && row.consumerId === undefined) unbound.add(row.group)
       if (this.isHeld(row)) {
+        if (row.group !== undefined && row.consumerId === undefined) awaited.add(row.group)
         this.#freeSince.delete(row)
         continue
       }
@@ -114,11 +128,19 @@ export class KeyHolds {
       if (since === undefined) this.#freeSince.set(row, now)
       else if (since <= expiredAt) expired.push(row)
     }
+    this.#warnOfMissing(awaited)
     const created = [...unbound].filter((group) => this.#idOf(group) !== undefined)
     this.#idleIn = freeCount + created.length === 0 ? state : undefined
     for (const group of created) this.bind(group)
     if (expired.length === 0 && freeCount > 0 && this.#usage(0) > 0.5) void this.#evict()
     while (expired.length > 0) void this.#remove(expired.splice(0, REMOVED_AT_ONCE))
+  }
+
+  #warnOfMissing(groups: ReadonlySet<string>): void {
+    const missing = [...groups].filter((group) => this.#awaitedIds(group).length === 0).slice(0, WARNINGS_MAX)
+    for (const group of missing)
+      if (!this.#missing.has(group)) this.#limits.dedupKeyPolicy.warnOfMissingGroup(this.#replica.info, group)
+    this.#missing = new Set(missing)
   }
 
   async #evict(): Promise<void> {
@@ -151,6 +173,15 @@ export class KeyHolds {
       (this.#replica.heldKeys.size + addedCount) / HELD_KEYS_PER_PARTITION_MAX,
       (this.#limits.dedupKeyPolicy.total('heldKeys') + addedCount) / HELD_KEYS_PER_BROKER_MAX,
     )
+  }
+
+  #awaitedIds(group: string): readonly number[] {
+    const find = (): number[] => [...awaitedGroups(this.#metadata, this.#replica.info.topic, group).values()]
+    if (group !== UNNAMED_GROUP) return find()
+    // A sweep would otherwise scan the topic's consumers for every key.
+    const version = this.#metadata.topicsVersion
+    if (this.#unnamed?.version !== version) this.#unnamed = { version, ids: find() }
+    return this.#unnamed.ids
   }
 
   #idOf(group: string): number | undefined {

@@ -49,6 +49,7 @@ export function openPartitions(needs: Needs): Partitions {
       }),
       duplicates: new DuplicateBudget(),
       dedupKeyPolicy: new DedupKeyPolicy({
+        warn: (message) => logger.warn(message),
         windowMsOf: needs.dedupWindowMsOf,
         metadata: needs.metadata,
         replicas: () => replicas.values(),

@@ -305,7 +305,7 @@ export class PartitionAppends {
       if (found !== undefined && hold?.dueAt !== undefined) found = this.#holderOf(keyHash!) ?? found
       if (found === undefined && keyHash !== undefined) {
         expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
-        found = projection.dedupKeyOutcome(keyHash, expiredAt) ?? this.#holderOf(keyHash)
+        found = projection.dedupKeyOutcome(keyHash, expiredAt) ?? this.#holderOf(keyHash, hold)
       }
       if (found === undefined) continue
       repeated ??= new Map()
@@ -315,8 +315,8 @@ export class PartitionAppends {
     return repeated === undefined ? undefined : { known: repeated, index: last }
   }
 
-  #holderOf(hash: string): Known {
-    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#replica.holds.holderOf(hash)
+  #holderOf(hash: string, next?: DedupEntry['hold']): Known {
+    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#replica.holds.holderOf(hash, next)
     return known && { known, index: 0 }
   }
 

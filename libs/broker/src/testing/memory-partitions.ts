@@ -101,6 +101,7 @@ export class MemoryPartition {
   readonly replica: PartitionReplica
   /** Milliseconds added to this partition's clock. Increase it to make leases expire sooner. */
   aheadMs = 0
+  readonly warnings: string[] = []
   #isClosed = false
 
   /** @param voters the members of the partition's Raft group; by default, only this replica */
@@ -114,6 +115,7 @@ export class MemoryPartition {
         recent: new RecentBudget({ bytesMax: BYTES_MAX, heldBytesMax: BYTES_MAX }),
         duplicates: new DuplicateBudget(),
         dedupKeyPolicy: new DedupKeyPolicy({
+          warn: (message) => this.warnings.push(message),
           windowMsOf: (topic) => dedupWindowMsOf(state.topic(topic)!.settings),
           metadata: () => state,
           replicas: () => [this.replica],

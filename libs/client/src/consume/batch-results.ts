@@ -63,7 +63,9 @@ async function resultOf(entry: unknown): Promise<Result> {
   try {
     const value: unknown = await entry
     if (isError(value)) return { status: 'rejected', reason: value }
-    return isSettled(value) ? value : success(value)
+    if (!isSettled(value)) return success(value)
+    // Further fields make it the handler's own data. An apparent failure still fails, because an ack cannot be undone.
+    return value.status === 'fulfilled' && Object.keys(value).length > 2 ? success(value) : value
   } catch (reason) {
     return { status: 'rejected', reason }
   }

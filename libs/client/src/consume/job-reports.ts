@@ -31,7 +31,9 @@ interface JobReportsParts {
 
 /** How long the abort of a signal may wait for its reason. */
 const CANCELLED_CHECK_MS = 1000
-const APPLIED_EARLIER = unstorable('an earlier attempt committed its transaction, but was not acknowledged')
+const APPLIED_EARLIER = unstorable(
+  'the inbox skipped the handler, because an earlier delivery had committed its transaction',
+)
 
 /** Sends the results and progress of one consumer's jobs. A value that cannot be stored is reported, and fails no attempt. */
 export class JobReports {

@@ -46,14 +46,22 @@ export class JobClient {
     return guardMethods<Job>({
       id,
       topic,
-      status: async () => decode(await requests.status(id, this.#options())),
-      cancel: async () => decode(await requests.cancel(id, this.#options())),
-      retry: async () => {
+      status: async (given?: unknown) => {
+        checkNoOptions('job.status()', given)
+        return decode(await requests.status(id, this.#options()))
+      },
+      cancel: async (given?: unknown) => {
+        checkNoOptions('job.cancel()', given)
+        return decode(await requests.cancel(id, this.#options()))
+      },
+      retry: async (given?: unknown) => {
+        checkNoOptions('job.retry()', given)
         const { job, retried } = await requests.retry(id, this.#options())
         return { ...decode(job), retried }
       },
       result: (given = {}) =>
         new Promise((resolve, reject) => {
+          checkNoGroup('job.result()', given)
           checkResultOptions(given)
           given.signal?.throwIfAborted()
           const watcher = this.#watcherOf(requests)
@@ -101,6 +109,17 @@ export class JobClient {
   #options(): RequestOptions {
     return { deadline: performance.now() + this.#timeoutMs }
   }
+}
+
+function checkNoOptions(method: string, given: unknown): void {
+  checkNoGroup(method, given)
+  if (typeof given === 'object' && given !== null) checker(method, {}, {})(given)
+}
+
+/** Unlike other unknown options, it is an error, because the call would apply to another group's job. */
+function checkNoGroup(method: string, given: unknown): void {
+  if ((given as JobOptions | undefined)?.group !== undefined)
+    throw new TypeError(`${method} has no option "group". Pass it to job(), as in job(id, { group }).`)
 }
 
 function validated(status: JobStatus, schema: StandardSchema | undefined): JobStatus {

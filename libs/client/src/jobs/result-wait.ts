@@ -68,7 +68,9 @@ export class ResultWait implements WatchedJob {
 
   onError(error: unknown): void {
     // The first worker creates the group, and an outbox relay may create the topic.
-    const isEarly = isCode(error, 'GROUP_NOT_FOUND') || (isCode(error, 'TOPIC_NOT_FOUND') && isKeyId(this.id))
+    const isEarly =
+      (isCode(error, 'GROUP_NOT_FOUND') && this.#status === undefined) ||
+      (isCode(error, 'TOPIC_NOT_FOUND') && isKeyId(this.id))
     if (error instanceof SluiceError && (error.retriable || isEarly)) this.#setObstacle(error)
     else this.#fail(error)
   }

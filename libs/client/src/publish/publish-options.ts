@@ -36,7 +36,7 @@ export interface PublishOptions {
    * `finished`: until the job has completed, failed or been cancelled in `dedupGroup`.
    */
   readonly dedupUntil?: 'window' | 'finished' | undefined
-  /** The group for `dedupUntil: 'finished'`. Default `workers`, as for `work()`. */
+  /** The group for `dedupUntil: 'finished'`. Default `workers` if the topic has it, and otherwise all of its groups. */
   readonly dedupGroup?: string | undefined
   /**
    * When the publish resolves. `quorum`: when a majority of the replicas has the message on disk. `leader`: as soon as

@@ -7,9 +7,12 @@ export interface ScheduleInfo {
   readonly timeZone: string
   /** The time of the next tick, in milliseconds since the epoch. */
   readonly deliverAt: number
-  /** Set if a tick is dropped while `group` has not finished the previous one. */
+  /** Set if a tick is dropped while the previous one is unfinished. */
   readonly overlap?: 'skip'
+  /** The group for `overlap`, if one was named. */
   readonly group?: string
+  /** The existing groups that must finish each tick. While it is empty, all ticks after the first are skipped. */
+  readonly awaitedGroups?: readonly string[]
   /** The credential that last set the schedule. Absent if it was set without access control, or below feature level 6. */
   readonly setBy?: {
     /** Its name in the audit trail, such as `key 3fa9c1d20b7e` or `admin key`. */
@@ -28,6 +31,7 @@ interface Entry {
   readonly time_zone: string
   readonly deliver_at: number
   readonly group?: string
+  readonly awaited_groups?: readonly string[]
   readonly set_by?: { readonly name: string; readonly key_id?: string; readonly status?: KeyStatus }
 }
 
@@ -46,13 +50,22 @@ export async function listSchedules(
   }
 }
 
-function infoOf({ schedule_id, cron, time_zone, deliver_at, group, set_by }: Entry): ScheduleInfo {
+function infoOf({
+  schedule_id,
+  cron,
+  time_zone,
+  deliver_at,
+  group,
+  awaited_groups,
+  set_by,
+}: Entry): ScheduleInfo {
   return {
     id: schedule_id,
     cron,
     timeZone: time_zone,
     deliverAt: deliver_at,
-    ...(group !== undefined && { overlap: 'skip', group }),
+    ...(awaited_groups && { overlap: 'skip', awaitedGroups: awaited_groups }),
+    ...(group !== undefined && { group }),
     ...(set_by && { setBy: { name: set_by.name, keyId: set_by.key_id, status: set_by.status } }),
   }
 }

@@ -23,7 +23,7 @@ export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'>
   readonly missed?: 'one' | 'all' | 'none' | undefined
   /** With `skip`, a tick is dropped while `group` has not finished the previous one. Default `allow`. */
   readonly overlap?: 'allow' | 'skip' | undefined
-  /** The group for `overlap: 'skip'`. Default `workers`, as for `work()`. */
+  /** The group for `overlap: 'skip'`. Default `workers` if the topic has it, and otherwise all of its groups. */
   readonly group?: string | undefined
 }
 
@@ -31,6 +31,8 @@ export interface ScheduleOptions extends Pick<PublishOptions, 'key' | 'headers'>
 export interface ScheduleRun extends Omit<Published, 'duplicate'> {
   /** True if `overlap: 'skip'` prevented the run. The position is then that of the unfinished previous run. */
   readonly skipped: boolean
+  /** Why the run was skipped. It names the groups that the schedule waits for. */
+  readonly reason?: string
 }
 
 /** The result of `schedule()`. */
@@ -129,8 +131,15 @@ export async function runSchedule(
   const response = await edits.add(editOf('schedules', target), (deadline) =>
     requests.post(path, {}, { deadline }),
   )
-  const { partition, offset, timestamp, skipped } = response as unknown as ScheduleRun
-  return { partition, offset, timestamp, durability: 'quorum', skipped }
+  const { partition, offset, timestamp, skipped, reason } = response as unknown as ScheduleRun
+  return {
+    partition,
+    offset,
+    timestamp,
+    durability: 'quorum',
+    skipped,
+    ...(reason !== undefined && { reason }),
+  }
 }
 
 /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. @throws SluiceError */

@@ -59,7 +59,10 @@ export const messageFields = {
     DEDUP_UNTIL,
     'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message.',
   ),
-  dedup_group: optional(NAME, 'The consumer group for `dedup_until: finished`. The default is `workers`.'),
+  dedup_group: optional(
+    NAME,
+    'The consumer group for `dedup_until: finished`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+  ),
   delay_ms: optional(
     DELAY,
     'Appends the message to the topic after this many milliseconds, at most 366 days.',

@@ -1,5 +1,6 @@
+import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
-import { Flag, Success } from '../definition/response.js'
+import { Flag, Success, Text } from '../definition/response.js'
 import { messagePosition } from './shared/message.js'
 import { scheduledInPath } from './shared/scheduled.js'
 
@@ -19,6 +20,7 @@ export const runSchedule = defineOperation({
     skipped: Flag(
       'True if nothing was published, because the schedule has `overlap: skip` and its previous run is unfinished. The position is then that of the previous run.',
     ),
+    reason: Type.Optional(Text('Why the run was skipped. It names the groups that the schedule waits for.')),
   }),
   example: { params: { topic: 'reports', schedule_id: 'nightly' } },
   errors: ['TOPIC_NOT_FOUND', 'SCHEDULE_NOT_FOUND'],

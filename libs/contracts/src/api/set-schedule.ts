@@ -1,11 +1,11 @@
-import { MISSED_TICKS, type Recurrence } from '@sluice/domain'
+import { MISSED_TICKS, type Recurrence, UNNAMED_GROUP } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, required, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Flag, List, Success } from '../definition/response.js'
 import { choice, NAME, nonEmptyString } from '../definition/value-types.js'
-import { DEFAULT_GROUP, type MessageInput, parseMessage } from '../parsers/produce-request.js'
+import { type MessageInput, parseMessage } from '../parsers/produce-request.js'
 import { invalidField } from '../request-fields.js'
 import { messageFields } from './produce.js'
 import { DeliverAt, type ScheduledIdRequest, scheduledParams } from './shared/scheduled.js'
@@ -50,7 +50,10 @@ export const setSchedule = defineOperation({
           'allow',
           'With `skip`, a tick is dropped while `group` has not finished the previous one.',
         ),
-        group: optional(NAME, 'The consumer group for `overlap: skip`. The default is `workers`.'),
+        group: optional(
+          NAME,
+          'The consumer group for `overlap: skip`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+        ),
         message,
         message_base64,
         tombstone,
@@ -66,7 +69,7 @@ export const setSchedule = defineOperation({
           'overlap',
           'cannot be "skip" with missed "all", because it would skip the missed ticks',
         )
-      const dedupGroup = overlap === 'skip' ? (group ?? DEFAULT_GROUP) : undefined
+      const dedupGroup = overlap === 'skip' ? (group ?? UNNAMED_GROUP) : undefined
       return {
         topic,
         scheduleId: schedule_id,

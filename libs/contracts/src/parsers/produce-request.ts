@@ -6,6 +6,7 @@ import {
   type ProducerId,
   toProducerId,
   type TopicName,
+  UNNAMED_GROUP,
 } from '@sluice/domain'
 import { object, optional, required } from '../definition/fields.js'
 import {
@@ -75,7 +76,6 @@ export const SOURCE = object({
   ),
 })
 export const DEDUP_UNTIL = choice(['window', 'finished'])
-export const DEFAULT_GROUP = 'workers'
 export const ACKS = choice(DURABILITIES)
 
 const MESSAGE_FIELDS = [
@@ -230,7 +230,7 @@ function parseDedupGroup(fields: RequestFields, path: string): string | undefine
   if (until !== undefined && fields.value('dedup_key') === undefined)
     throw invalidField(`${path}dedup_until`, 'needs dedup_key')
   if (until !== undefined && DEDUP_UNTIL.parse(until, `${path}dedup_until`) === 'finished')
-    return NAME.parse(group ?? DEFAULT_GROUP, `${path}dedup_group`)
+    return group === undefined ? UNNAMED_GROUP : NAME.parse(group, `${path}dedup_group`)
   if (group !== undefined) throw invalidField(`${path}dedup_group`, 'needs dedup_until "finished"')
   return undefined
 }

@@ -61,8 +61,10 @@ export class JobStatuses {
   async #watch(request: WatchJobsRequest, leftMs: TimeLeft): Promise<Changes> {
     const { jobDirectory, polls, longPoll } = this.#parts
     const { topic, group, jobs } = request
+    // A version shows that the group has existed, so a missing group was deleted.
+    const hadGroup = jobs.some(({ version }) => version !== undefined)
     for (let checkMs = CHECK_MS_MIN; ; checkMs = Math.min(2 * checkMs, CHECK_MS_MAX)) {
-      const consumer = await this.#awaitGroup(request, leftMs)
+      const consumer = await (hadGroup ? jobDirectory.consumer(request) : this.#awaitGroup(request, leftMs))
       const located = await Promise.all(jobs.map(({ id }) => jobDirectory.locate(topic, id)))
       const unstored = located.flatMap((job, index) =>
         job.kind === 'stored'

@@ -23,9 +23,10 @@ import {
   encodeRecordBatch,
   scheduleRecord,
   tickKeyHash,
+  UNNAMED_GROUP,
 } from '@sluice/domain'
 import { asBuffer, type Clock, endedWithin } from '@sluice/foundation'
-import { accessKeyStatus, messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
+import { accessKeyStatus, awaitedGroups, messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { checkLevel } from '../produce/feature-check.js'
@@ -93,10 +94,10 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
       .messages
     const id = runIdempotencyKey(requestIdentityOf(http).requestId, scheduleId)
     const run = await runSchedule(parts.cluster, { topic, scheduleId, tick, id, now: parts.clock.now() })
-    const message = run.skipped
-      ? `Skipped schedule ${scheduleId}, because its previous run is unfinished`
-      : `Ran schedule ${scheduleId}`
-    return { ...run, message }
+    if (!run.skipped) return { ...run, message: `Ran schedule ${scheduleId}` }
+    const awaited = await describeAwaited(parts, topic, tick!.details.dedupGroup!)
+    const reason = `its previous run, job ${run.partition}:${run.offset}:${run.timestamp}, ${awaited}`
+    return { ...run, reason, message: `Skipped schedule ${scheduleId}, because ${reason}` }
   })
 
   serve(app, API.cancelScheduled, async (request, http) => {
@@ -128,7 +129,7 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const last = scheduleId === undefined ? lastOfFullPage(messages, countMax) : undefined
     return {
       count: waitingCount,
-      messages: await viewsOf(parts, messages),
+      messages: await viewsOf(parts, topic, messages),
       ...(last && { next: `${last.dueAt}-${last.sequence}` }),
     }
   })
@@ -136,7 +137,10 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
   serve(app, API.listSchedules, async ({ topic, after = '', countMax }) => {
     const { messages } = await list(parts, topic, { kind: 'recurring', after, countMax })
     const last = lastOfFullPage(messages, countMax)
-    return { schedules: await viewsOf(parts, messages), ...(last && { next: scheduleIdOf(last.name!) }) }
+    return {
+      schedules: await viewsOf(parts, topic, messages),
+      ...(last && { next: scheduleIdOf(last.name!) }),
+    }
   })
 }
 
@@ -173,21 +177,43 @@ function setByOf({ name, key }: Caller, recurrence: Recurrence): ScheduledDetail
   return { name, ...(key && { keyId: key.id, hourlyTicks: hourlyTicksOf(recurrence) }) }
 }
 
+async function describeAwaited(
+  { cluster: { metadata } }: ScheduleRouteParts,
+  topic: string,
+  group: string,
+): Promise<string> {
+  await endedWithin([metadata.refresh()], REFRESH_MS)
+  const names = [...awaitedGroups(metadata.state, topic, group).keys()]
+  if (names.length > 0) return `is unfinished in group ${names.join(' or ')}`
+  return group === UNNAMED_GROUP
+    ? "is waiting for the topic's first group"
+    : `is waiting for group ${group}, which does not exist`
+}
+
 async function viewsOf(
   { cluster: { metadata }, clock }: ScheduleRouteParts,
+  topic: string,
   messages: readonly ScheduledMessage[],
 ): Promise<ResponseOf<'listScheduled'>['messages']> {
-  // In stale metadata, a new key would look revoked. The list must stay available without a metadata leader.
-  if (messages.some(({ details }) => details.setBy?.keyId !== undefined))
+  // In stale metadata, a new key would look revoked, and a new group missing.
+  // The list must stay available without a metadata leader.
+  if (messages.some(({ details }) => (details.setBy?.keyId ?? details.dedupGroup) !== undefined))
     await endedWithin([metadata.refresh()], REFRESH_MS)
   return messages.map((message) => {
-    const { name, keyId } = message.details.setBy ?? {}
-    if (name === undefined) return viewOf(message)
+    const { recurrence, dedupGroup, setBy } = message.details
+    const skipping = recurrence !== undefined &&
+      dedupGroup !== undefined && {
+        overlap: 'skip' as const,
+        awaited_groups: [...awaitedGroups(metadata.state, topic, dedupGroup).keys()],
+      }
+    const view = { ...viewOf(message), ...skipping }
+    const { name, keyId } = setBy ?? {}
+    if (name === undefined) return view
     const key = keyId !== undefined && {
       key_id: keyId,
       status: accessKeyStatus(metadata.state.accessKey(keyId), clock.now()),
     }
-    return { ...viewOf(message), set_by: { name, ...key } }
+    return { ...view, set_by: { name, ...key } }
   })
 }
 
@@ -204,7 +230,7 @@ function viewOf({
     ...(dedupKey === undefined
       ? name !== undefined && { schedule_id: scheduleIdOf(name) }
       : { dedup_key: dedupKey }),
-    ...(dedupGroup !== undefined && { group: dedupGroup, ...(recurrence && { overlap: 'skip' as const }) }),
+    ...(dedupGroup !== undefined && dedupGroup !== UNNAMED_GROUP && { group: dedupGroup }),
     ...(recurrence && { cron: recurrence.cron, time_zone: recurrence.timeZone, missed: recurrence.missed }),
     ...textOrBase64('message', value),
     ...(isTombstone && { tombstone: true }),

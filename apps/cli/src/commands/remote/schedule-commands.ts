@@ -76,7 +76,10 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
         'whether to publish a tick while the previous one is unfinished (default: allow)',
       ).choices(['allow', 'skip']),
     )
-    .option('--group <name>', 'consumer group for --overlap skip (default: workers)')
+    .option(
+      '--group <name>',
+      'consumer group for --overlap skip (default: workers if it exists, otherwise every group)',
+    )
     .option('--key <text>', 'key of each message')
   remoteCommand<SetFlags, [string, string, string]>(
     set,
@@ -100,17 +103,22 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
   const list = schedule.command('list').description('list the schedules of a topic').argument('<topic>')
   remoteCommand<object, [string]>(list, context, async (sluice, flags, topic) => {
     const { entries: schedules } = await readPages(sluice, topic, 'schedules', Infinity)
+    const skips = schedules.some(({ overlap }) => overlap !== undefined)
     const rows = schedules.map((one) => [
       one.schedule_id!,
       one.cron!,
       one.time_zone!,
       timeOf(one),
       valueOf(one),
+      ...(skips ? [one.overlap ?? 'allow', groupsOf(one)] : []),
       setByOf(one),
     ])
     const setBy = schedules.some(({ set_by }) => set_by !== undefined) ? 'set by' : ''
     printRows(context, flags, {
-      rows: [['id', 'cron', 'time zone', 'next tick', 'value', setBy], ...rows],
+      rows: [
+        ['id', 'cron', 'time zone', 'next tick', 'value', ...(skips ? ['overlap', 'group'] : []), setBy],
+        ...rows,
+      ],
       response: { schedules },
     })
   })
@@ -121,9 +129,9 @@ export function addScheduleCommands(program: Command, context: RemoteContext): v
     .argument('<topic>')
     .argument('<id>')
   remoteCommand<object, [string, string]>(run, context, async (sluice, flags, topic, id) => {
-    const { partition, offset, timestamp, skipped } = await sluice.runSchedule(topic, id)
+    const { partition, offset, timestamp, skipped, reason } = await sluice.runSchedule(topic, id)
     const job = `job ${partition}:${offset}:${timestamp}`
-    if (skipped) throw new Error(printable(`schedule ${id} was skipped, because ${job} is unfinished`))
+    if (skipped) throw new Error(printable(`schedule ${id} was skipped, because ${reason!}`))
     report(flags, { partition, offset, timestamp }, `Published ${job}.`)
   })
 
@@ -163,6 +171,11 @@ function idOf({ schedule_id = '-', dedup_key }: Waiting): string {
 
 function timeOf({ deliver_at }: Waiting): string {
   return new Date(deliver_at).toISOString()
+}
+
+function groupsOf({ group, awaited_groups = ['-'] }: Waiting): string {
+  if (awaited_groups.length > 0) return awaited_groups.join(', ')
+  return group === undefined ? '(none exists)' : `${group} (does not exist)`
 }
 
 function setByOf({ set_by }: Waiting): string {

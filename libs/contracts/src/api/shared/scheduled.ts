@@ -2,7 +2,7 @@ import { MISSED_TICKS, type TopicName } from '@sluice/domain'
 import Type from 'typebox'
 import { required, withDefault } from '../../definition/fields.js'
 import { validated } from '../../definition/request.js'
-import { Strict, Text } from '../../definition/response.js'
+import { List, Strict, Text } from '../../definition/response.js'
 import { integer } from '../../definition/value-types.js'
 import { SCHEDULE_ID } from '../../parsers/delay.js'
 import { deliveredMessage } from './message.js'
@@ -49,7 +49,15 @@ export const scheduledMessage = {
     }),
   ),
   dedup_key: Type.Optional(Text('The dedup key of the delayed message.')),
-  group: Type.Optional(Text('The consumer group of `overlap: skip` or `dedup_until: finished`.')),
+  group: Type.Optional(
+    Text('The consumer group of `overlap: skip` or `dedup_until: finished`, if one was named.'),
+  ),
+  awaited_groups: Type.Optional(
+    List(
+      Type.String(),
+      'With `overlap: skip`, the existing groups that must finish each tick. While it is empty, all ticks after the first are skipped.',
+    ),
+  ),
   set_by: Type.Optional(
     Strict(
       {

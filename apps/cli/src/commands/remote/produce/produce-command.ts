@@ -59,7 +59,10 @@ export function addProduceCommand(program: Command, context: MessageContext): vo
         'how long a dedup key lasts: for the deduplication window, or until its job has finished (default: window)',
       ).choices(['window', 'finished']),
     )
-    .option('--dedup-group <name>', 'consumer group for --dedup-until finished (default: workers)')
+    .option(
+      '--dedup-group <name>',
+      'consumer group for --dedup-until finished (default: workers if it exists, otherwise every group)',
+    )
     .addOption(
       new Option('--delay <time>', 'deliver each message after this delay, such as 10m')
         .argParser(parseDuration)

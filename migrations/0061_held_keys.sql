@@ -15,6 +15,8 @@ CREATE TABLE held_keys (
   key_hash       bigint,
   -- True for a cancelled delayed message, and otherwise null.
   is_cancelled   boolean,
+  -- Set if the row is not a key, but the ticket of one publish: the hash of its dedup key.
+  ticket_of      uuid,
   PRIMARY KEY (group_id, hash)
 ) WITH (autovacuum_vacuum_scale_factor = 0.05);
 

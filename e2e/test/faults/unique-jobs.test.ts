@@ -205,16 +205,19 @@ test('keys stay taken and findable while their release fails over, and after a r
     Promise.all(
       keys.map((dedupKey, n) => sluice.publish('jobs', dedupKey, { ...UNIQUE, dedupKey, delayMs: 10 * n })),
     )
+  const originals = await publishAll()
   const check = async (): Promise<readonly string[]> => {
     const [receipts, states] = await Promise.all([
       publishAll(),
-      Promise.all(keys.map((key) => stateOf('jobs', key))),
+      Promise.all([
+        ...keys.map((key) => stateOf('jobs', key)),
+        ...originals.map(async (receipt) => (await sluice.job(receipt).status()).state),
+      ]),
     ])
     expect(receipts.filter(({ duplicate }) => duplicate !== true)).toEqual([])
     expect(states.filter((state) => state !== 'delayed' && state !== 'waiting')).toEqual([])
     return states
   }
-  await publishAll()
   await eventually(async () => expect(await stateOf('jobs', keys[0])).toBe('waiting'), WAIT_MS)
   cluster.kill(leader)
   for (let isDone = false; !isDone;) isDone = !(await check()).includes('delayed')

@@ -33,7 +33,7 @@ export type { Job, JobListOptions, JobOptions } from './jobs/job.js'
 export type { JobKey, JobReceipt, JobReference } from './jobs/job-reference.js'
 export { JobError, type JobErrorCode, type JobState, type JobStatus } from './jobs/job-status.js'
 export type { ResultOptions } from './jobs/result-wait.js'
-export type { Delayed, OutgoingMessage, Published } from './publish/outgoing-message.js'
+export type { Delayed, OutboxReceipt, OutgoingMessage, Published } from './publish/outgoing-message.js'
 export type {
   DelayOptions,
   InTransaction,

@@ -46,6 +46,7 @@ import {
   type Delayed,
   type EncodedMessage,
   encodeMessage,
+  type OutboxReceipt,
   type OutgoingMessage,
   type Published,
   type PublishResult,
@@ -151,6 +152,12 @@ export class Sluice {
     this.#consumers = new OpenConsumers(this.#requests, timeoutMs)
   }
 
+  /** Inserts a message with a dedup key into the outbox table, and returns a receipt for `job()`. */
+  publish(
+    topic: string,
+    value: unknown,
+    options: TransactionOptions & { readonly dedupKey: string },
+  ): Promise<OutboxReceipt>
   /**
    * Inserts a message into the outbox table, so that it is published exactly once if the transaction commits, and never
    * otherwise. It does not contact the cluster; a relay does, see `outbox()`.

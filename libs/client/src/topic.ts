@@ -15,7 +15,13 @@ import { guardMethods } from './database/transaction-guard.js'
 import type { Job, JobOptions } from './jobs/job.js'
 import type { JobClient } from './jobs/job-client.js'
 import type { JobKey, JobReceipt } from './jobs/job-reference.js'
-import type { Delayed, OutgoingMessage, Published, PublishResult } from './publish/outgoing-message.js'
+import type {
+  Delayed,
+  OutboxReceipt,
+  OutgoingMessage,
+  Published,
+  PublishResult,
+} from './publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from './publish/publish-all.js'
 import type {
   DelayOptions,
@@ -95,6 +101,7 @@ export interface Topic<Input, Output = Input, Returned = unknown, JobResult = Re
   /** The name of the topic. */
   readonly name: string
   /** Validates a value, and publishes it as JSON. */
+  publish(value: Input, options: TransactionOptions & { readonly dedupKey: string }): Promise<OutboxReceipt>
   publish(value: Input, options: TransactionOptions): Promise<void>
   publish(value: Input, options: WithDelay): Promise<Delayed>
   publish(value: Input, options?: PublishOptions): Promise<Published>

@@ -31,6 +31,9 @@ test('the library and the cluster accept the same job ids', async () => {
   const random = new SeededRandom(1)
   const parts = [
     'key',
+    'ticket',
+    'ticket:3.17',
+    'ticket:6f1c2a52-8d0e-4b7a-9c55-2f4f1f0b7e11',
     't.1',
     't.0',
     'u.1',
@@ -91,3 +94,24 @@ test.each(['ROUTE_NOT_FOUND', 'UNSUPPORTED_VERSION'])(
     expect(stub.of('/consumer/register')).toEqual([])
   },
 )
+
+test('commands by dedup key are sent, and sent again, for the job that had the key', async () => {
+  const job = { job_id: 't.1:0:0', state: 'waiting' }
+  await connect(({ path }, nth) => (path.endsWith('cancel') && nth === 1 ? 'hang up' : { job }))
+  await sluice.job({ topic: 't', dedupKey: 'k' }).cancel()
+  await sluice.job({ topic: 't', dedupKey: 'k' }).retry()
+  expect(stub.requests.map(({ path }) => decodeURIComponent(path).replace('/topics/t/jobs/', ''))).toEqual([
+    'key:k?group=workers',
+    't.1:0:0/cancel',
+    't.1:0:0/cancel',
+    'key:k?group=workers',
+    't.1:0:0/retry',
+  ])
+})
+
+test("a message that the library's earlier attempt stored is no duplicate", async () => {
+  const stored = { partition: 't.1', offset: 0, timestamp: 0, duplicate: true }
+  await connect(() => ({ producer_id: 1, messages: [{ ...stored, retried: true }, stored] }))
+  const receipts = await Promise.all(['a', 'b'].map((dedupKey) => sluice.publish('t', '', { dedupKey })))
+  expect(receipts.map(({ duplicate }) => duplicate)).toEqual([undefined, true])
+})

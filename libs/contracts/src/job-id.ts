@@ -10,26 +10,34 @@ interface JobPosition {
   readonly timestamp: number
 }
 
-export type JobId = JobPosition | { readonly kind: 'key'; readonly key: string }
+/** Without a ticket, it refers to the newest job with the dedup key. */
+export interface KeyedJobId {
+  readonly kind: 'key'
+  readonly key: string
+  readonly ticket?: string | undefined
+}
+
+export type JobId = JobPosition | KeyedJobId
 
 /** A Kafka producer can send a negative timestamp. */
 const POSITION = /^([^:]+):([0-9]{1,15}):(-?[0-9]{1,16})$/
-const KEY = /^key:(.{1,200})$/s
+const KEY = /^(?:key|ticket:([0-9a-f-]{36}|[0-9]{1,15}\.[0-9]{1,15})):(.{1,200})$/s
 
 /** @throws BrokerError INVALID_REQUEST */
 export function parseJobId(text: string, topic: string): JobId {
-  const key = KEY.exec(text)?.[1]
-  if (key !== undefined) return { kind: 'key', key }
+  const [, ticket, key] = KEY.exec(text) ?? []
+  if (key !== undefined) return { kind: 'key', key, ticket }
   const [, name = '', offset, timestamp] = POSITION.exec(text) ?? []
   const partition = parsePartitionName(name.includes('.') ? name : `${topic}.${name}`)
   if (partition?.topic !== topic)
     throw invalidField(
       'job_id',
-      `must be <partition>:<offset>:<timestamp>, such as ${topic}.1:17:1767225600000, or key:<dedup key>, not ${shown(text)}`,
+      `must be <partition>:<offset>:<timestamp>, such as ${topic}.1:17:1767225600000, ticket:<ticket>:<dedup key> or key:<dedup key>, not ${shown(text)}`,
     )
   return { kind: 'stored', partition: partition.number, offset: Number(offset), timestamp: Number(timestamp) }
 }
 
 export function formatJobId(id: JobId, topic: string): string {
-  return id.kind === 'key' ? `key:${id.key}` : `${topic}.${id.partition}:${id.offset}:${id.timestamp}`
+  if (id.kind === 'stored') return `${topic}.${id.partition}:${id.offset}:${id.timestamp}`
+  return id.ticket === undefined ? `key:${id.key}` : `ticket:${id.ticket}:${id.key}`
 }

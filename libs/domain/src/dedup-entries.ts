@@ -11,6 +11,7 @@ import { BATCH_HEADER_BYTES, readBatchHeader, type RecordData, viewOf } from './
  *
  * A batch with a dedup key has version 2 (feature level 5), in which each entry ends with the hash of its key, or 16 zeros.
  * If any entry has a hold (feature level 6), a second header has a JSON array with each entry's hold, or null.
+ * A third header does the same for tickets.
  */
 const VERSION = 1
 const ENTRY_BYTES = 32
@@ -25,6 +26,7 @@ export const NO_IDEMPOTENCY_KEY = '0'.repeat(32)
 export const OWN_HEADER_PREFIX = 'sluice.'
 const ENTRIES_HEADER = 'sluice.runs'
 const HOLDS_HEADER = 'sluice.holds'
+const TICKETS_HEADER = 'sluice.tickets'
 
 /** Byte position of the first entry's timestamp (f64), for reading it without decoding the entries. */
 export const FIRST_ENTRY_TIME_AT = 17
@@ -41,6 +43,8 @@ export interface DedupEntry {
   /** The hash of the message's dedup key, as 32 hex digits. If it is set, the entry covers exactly one message. */
   readonly keyHash?: string | undefined
   readonly hold?: KeyHold | undefined
+  /** The results of `ticketHash` by which the message can be found. */
+  readonly tickets?: readonly string[] | undefined
 }
 
 /** Adds the entries as a header of the first record. */
@@ -53,6 +57,11 @@ export function withDedupEntries(
   const headers = [...first.headers, { key: ENTRIES_HEADER, value: encodeDedupEntries(entries) }]
   if (entries.some(({ hold }) => hold !== undefined))
     headers.push({ key: HOLDS_HEADER, value: Buffer.from(JSON.stringify(entries.map(({ hold }) => hold))) })
+  if (entries.some(({ tickets }) => tickets !== undefined))
+    headers.push({
+      key: TICKETS_HEADER,
+      value: Buffer.from(JSON.stringify(entries.map(({ tickets }) => tickets))),
+    })
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
@@ -72,10 +81,20 @@ export function readDedupEntries(batch: Uint8Array): readonly DedupEntry[] {
   const packed = packedDedupEntries(batch)
   if (packed === null) return []
   const entries = decodeDedupEntries(packed, readBatchHeader(batch).recordCount)
-  const json = packed[0] === KEYED_VERSION ? batchHeader(batch, HOLDS_HEADER) : null
-  if (json === null) return entries
-  const holds = JSON.parse(Buffer.from(json).toString()) as readonly (KeyHold | null)[]
-  return entries.map((entry, i) => ({ ...entry, hold: holds[i] ?? undefined }))
+  if (packed[0] !== KEYED_VERSION) return entries
+  const holds = jsonHeader(batch, HOLDS_HEADER) as readonly (KeyHold | null)[] | undefined
+  const tickets = jsonHeader(batch, TICKETS_HEADER) as readonly (readonly string[] | null)[] | undefined
+  if (holds === undefined && tickets === undefined) return entries
+  return entries.map((entry, i) => ({
+    ...entry,
+    hold: holds?.[i] ?? undefined,
+    tickets: tickets?.[i] ?? undefined,
+  }))
+}
+
+function jsonHeader(batch: Uint8Array, name: string): unknown {
+  const json = batchHeader(batch, name)
+  return json === null ? undefined : JSON.parse(Buffer.from(json).toString())
 }
 
 /**

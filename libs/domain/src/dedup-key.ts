@@ -25,6 +25,16 @@ export function tickKeyHash(scheduleId: string): string {
   return hashOf(`r/${scheduleId}`)
 }
 
+/** Returns the ticket of a delayed message. The due time distinguishes logs that reuse an offset, as after a restore. */
+export function delayedTicket(logOffset: number, dueAt: number): string {
+  return `${logOffset}.${dueAt}`
+}
+
+/** A ticket distinguishes the publishes that share a dedup key. A source chooses a UUID for it. */
+export function ticketHash(keyHash: string, ticket: string): string {
+  return hashOf(`t/${keyHash}/${ticket}`)
+}
+
 function hashOf(text: string): string {
   return createHash('sha256').update(text).digest('hex').slice(0, 32)
 }

@@ -51,7 +51,14 @@ export {
   originOf,
 } from './dead-letter-origin.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'
-export { dedupKeyHash, dedupKeyHeader, dedupKeyOf, tickKeyHash } from './dedup-key.js'
+export {
+  dedupKeyHash,
+  dedupKeyHeader,
+  dedupKeyOf,
+  delayedTicket,
+  ticketHash,
+  tickKeyHash,
+} from './dedup-key.js'
 export { type FreedKeys, freedKeysOf, withFreedKeys } from './freed-keys.js'
 export { DEFAULT_GROUP, type KeyHold, UNNAMED_GROUP } from './key-hold.js'
 export { releasedRecord } from './released-record.js'

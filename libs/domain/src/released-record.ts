@@ -1,5 +1,5 @@
 import { clockOffsetHeader } from './clock-offset.js'
-import { dedupKeyHash, dedupKeyHeader, tickKeyHash } from './dedup-key.js'
+import { dedupKeyHash, dedupKeyHeader, delayedTicket, ticketHash, tickKeyHash } from './dedup-key.js'
 import { type ScheduledMessage, scheduleIdOf } from './scheduled-message.js'
 import type { SourceRecord } from './source-position.js'
 
@@ -11,9 +11,9 @@ interface Release {
   readonly idOf: (group: string) => number | undefined
 }
 
-/** Converts a delayed message or a tick to the record that is appended to its topic. */
+/** Converts a delayed message or a tick to the record that is appended to its topic. A dedup key needs `sequence`. */
 export function releasedRecord(
-  { dueAt, name, key, value, details }: ScheduledMessage,
+  { dueAt, name, key, value, details, sequence }: ScheduledMessage & { readonly sequence?: number },
   { now, restoredAt = -Infinity, idOf }: Release,
 ): SourceRecord {
   const { timestamp = now, clockOffsetMs, recurrence, dedupKey, dedupGroup: group } = details
@@ -32,7 +32,11 @@ export function releasedRecord(
   ]
   const record = { timestamp, key, value: details.isTombstone ? null : value, headers }
   const hold = group === undefined ? undefined : { group, consumerId: idOf(group) }
-  if (dedupKey !== undefined) return { ...record, keyHash: dedupKeyHash(dedupKey), hold }
+  if (dedupKey !== undefined) {
+    const keyHash = dedupKeyHash(dedupKey)
+    const tickets = [delayedTicket(sequence!, dueAt), details.ticket ?? []].flat()
+    return { ...record, keyHash, hold, tickets: tickets.map((ticket) => ticketHash(keyHash, ticket)) }
+  }
   if (scheduleId === undefined || hold === undefined) return record
   return { ...record, keyHash: tickKeyHash(scheduleId), hold: { ...hold, isTick: true } }
 }

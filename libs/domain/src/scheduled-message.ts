@@ -29,6 +29,8 @@ export interface ScheduledDetails {
   /** Set if the message is released with a null value. Its `value` is empty while it waits. */
   readonly isTombstone?: true | undefined
   readonly dedupKey?: string | undefined
+  /** The ticket that the message's source chose. */
+  readonly ticket?: string | undefined
   /** The group that must finish the message before its dedup key is free, or before its schedule ticks again. */
   readonly dedupGroup?: string | undefined
   /** Set if the message is the next occurrence of a recurring schedule. */

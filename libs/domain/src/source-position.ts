@@ -24,7 +24,7 @@ export interface SourcePosition {
   readonly token: string
 }
 
-export type SourceRecord = RecordData & Pick<DedupEntry, 'keyHash' | 'hold'>
+export type SourceRecord = RecordData & Pick<DedupEntry, 'keyHash' | 'hold' | 'tickets'>
 
 /**
  * Encodes a record batch that is deduplicated by its source position.
@@ -36,9 +36,9 @@ export function encodeSourceBatch(
   now: number,
 ): Uint8Array {
   const entries: DedupEntry[] = []
-  records.forEach(({ keyHash, hold }, i) => {
+  records.forEach(({ keyHash, hold, tickets }, i) => {
     if (keyHash !== undefined)
-      entries.push({ id: NO_IDEMPOTENCY_KEY, at: now, first: i, count: 1, keyHash, hold })
+      entries.push({ id: NO_IDEMPOTENCY_KEY, at: now, first: i, count: 1, keyHash, hold, tickets })
   })
   const [first, ...rest] = withAppendTime(
     entries.length === 0 ? withArrivalTime(records, now) : withDedupEntries(records, entries),

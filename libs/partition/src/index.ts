@@ -83,6 +83,7 @@ export {
   HeldKeys,
   type HeldKeysChange,
 } from './dedup/held-keys.js'
+export { type JobTicket, TICKETS_PER_PARTITION_MAX } from './dedup/job-tickets.js'
 export { unpackIds } from './entries/request-id.js'
 export { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 export { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from './schedule-changes.js'

@@ -325,7 +325,9 @@ export class PartitionState {
       cursors: [],
       ...this.#sequencesAndSources(),
       dedupKeys: this.dedupKeys.packed(),
-      ...(this.heldKeys.size > 0 ? { heldKeys: [...this.heldKeys.all()] } : {}),
+      ...(this.heldKeys.size + this.heldKeys.tickets.size > 0
+        ? { heldKeys: [...this.heldKeys.all(), ...this.heldKeys.tickets.all()] }
+        : {}),
       fenced: this.#duplicates.fencedIds().map((id) => ({ id, end: this.#nextOffset })),
     }
   }

@@ -421,6 +421,7 @@ test('held keys are replaced and removed, and load oldest first', async () => {
   const changed = [
     { ...delayed('c', 2), isCancelled: true as const },
     { ...delayed('a', 3), group: 'workers', consumerId: 7, key: 2 ** 32 - 1 },
+    { ...delayed('d', 4), ticketOf: 'a'.repeat(32) },
   ]
   await flush(delta({ previousIndex: 0, heldKeys: { changed: ['a', 'b', 'c'].map(delayed), removed: [] } }))
   await flush(delta({ previousIndex: 1, heldKeys: { changed, removed: ['b'.repeat(32)] } }))

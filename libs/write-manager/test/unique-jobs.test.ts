@@ -6,6 +6,7 @@ import { type Running, runWriteManager } from './running-write-manager.js'
 
 const KEYS_MAX = 200_000
 const UNIQUE = { message: 'job', dedup_key: 'k', dedup_until: 'finished' }
+const TICKET = '6f1c2a52-8d0e-4b7a-9c55-2f4f1f0b7e11'
 const DAY_MS = 86_400_000
 
 let manager: Running
@@ -52,6 +53,20 @@ test('the broker warns once of a missing group that a key waits for', async () =
   await produce({ ...UNIQUE, dedup_group: 'wrokers' })
   await passDays(2)
   expect(partition().warnings).toEqual([expect.stringContaining('A.1 are waiting for group wrokers')])
+})
+
+test("a resent request does not give a duplicate's expired ticket to a later job", async () => {
+  await produce(UNIQUE)
+  const request = { ...UNIQUE, ticket: TICKET, source: { id: 's', position: 1 } }
+  await produce(request)
+  const { tickets } = partition().replica.heldKeys
+  await passDays(3)
+  expect([...tickets.all()]).toMatchObject([{ offset: 0 }])
+  await partition().trim(1)
+  await produce(UNIQUE)
+  await passDays(2)
+  await produce(request)
+  expect(tickets.size).toBe(0)
 })
 
 test('a full table rejects new keys, and evicts only free ones', async () => {
@@ -102,6 +117,8 @@ test.each([
   [{ dedup_until: 'forever' }, 'dedup_until'],
   [{ dedup_until: 'window', dedup_group: 'g' }, 'dedup_group'],
   [{ dedup_group: 'a b' }, 'dedup_group'],
+  [{ ticket: TICKET }, 'ticket'],
+  [{ ticket: '0.1', source: { id: 's', position: 1 } }, 'ticket'],
   [{ delay_ms: 1, schedule_id: 'x' }, 'dedup_key'],
 ])('%j is rejected', async (fields, field) => {
   expect(await produce({ ...UNIQUE, ...fields })).toMatchObject({ code: 'INVALID_REQUEST', field })

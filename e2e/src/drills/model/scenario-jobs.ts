@@ -34,7 +34,13 @@ export class ScenarioJobs {
     const id = ids[pick % ids.length]
     if (id === undefined) return
     cancelRequests.add(String(id))
-    this.#record(id, performance.now(), await this.#job(id).cancel())
+    const askedMs = performance.now()
+    try {
+      this.#record(id, askedMs, await this.#job(id).cancel())
+    } catch (error) {
+      if (!(error instanceof JobError) || error.job === undefined) throw error
+      this.#record(id, askedMs, error.job)
+    }
   }
 
   async readAll(): Promise<void> {

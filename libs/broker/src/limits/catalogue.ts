@@ -20,10 +20,11 @@ import {
   REMEMBERED_PRODUCERS_MAX,
   ROTATING_KEYS_MAX,
   SOURCES_MAX,
+  TICKETS_PER_PARTITION_MAX,
 } from '@sluice/partition'
 import { AUDIT_EVENTS_MAX, OLDER_AUDIT_EVENTS_MAX, STABLE_SHARE } from '@sluice/persistence'
 import { CONSUMER_SERIES_MAX } from '../metrics/describe-member.js'
-import { DEDUP_KEYS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
+import { DEDUP_KEYS_PER_BROKER_MAX, TICKETS_PER_BROKER_MAX } from '../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../replica/key-holds.js'
 import { TOPIC_SERIES_MAX } from '../replica/leader-counts.js'
 import { CONSUMER_OUTCOME_BYTES_MAX } from '../jobs/outcome-retention.js'
@@ -175,6 +176,19 @@ const PUBLISHING: readonly Limit[] = [
       kind: 'broker',
       read: ({ replicas }) => sum(Array.from(replicas.values(), ({ heldKeys }) => heldKeys.size)),
     },
+  },
+  {
+    what: 'Tickets of delayed and outbox jobs per partition',
+    max: TICKETS_PER_PARTITION_MAX,
+    removedBy: '[Expiry](../guides/job-status.md#delayed-and-outbox-jobs)',
+    atLimit:
+      'The oldest are evicted, first those whose dedup key is gone, and their job ids become `unknown`.',
+  },
+  {
+    what: 'Tickets per broker',
+    max: TICKETS_PER_BROKER_MAX,
+    removedBy: 'Expiry',
+    atLimit: 'Periodically, each partition evicts its share of the excess.',
   },
   {
     what: 'Sources per partition',

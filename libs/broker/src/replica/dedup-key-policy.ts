@@ -5,6 +5,7 @@ import type { CommittedConsumers } from './committed-consumers.js'
 
 /** At this limit, the keys take 200 to 400 MB of memory. */
 export const DEDUP_KEYS_PER_BROKER_MAX = 4_000_000
+export const TICKETS_PER_BROKER_MAX = 500_000
 /** Expired dedup keys stay in memory for this many more milliseconds, in case the next leader's clock is behind. */
 const CLOCK_SKEW_MS = 60_000
 /** Up to these numbers of keys, an expired key is kept while its job is unfinished, so that the job can be found. */
@@ -58,7 +59,7 @@ export class DedupKeyPolicy {
     return total
   }
 
-  removeExpired({ info, dedupKeys, consumers }: KeyHolder, now: number): void {
+  removeExpired({ info, dedupKeys, heldKeys, consumers }: KeyHolder, now: number): void {
     let from = Infinity
     for (const id of dedupKeys.size === 0 ? [] : this.metadata.consumersOf(info.topic)) {
       const { ack, groupName } = this.metadata.consumer(id)!
@@ -69,6 +70,13 @@ export class DedupKeyPolicy {
       from,
       sizeMax: hasRoom ? FINDABLE_MAX.partition : 0,
     })
+    const { tickets } = heldKeys
+    if (tickets.size === 0) return
+    heldKeys.expireTickets(dedupKeys.firstOffset, { now, expiredAt: this.expiredAt(info, now) })
+    let ticketCount = 0
+    for (const replica of this.#parts.replicas()) ticketCount += replica.heldKeys.tickets.size
+    if (ticketCount > TICKETS_PER_BROKER_MAX)
+      tickets.shrinkTo(Math.ceil((tickets.size * TICKETS_PER_BROKER_MAX) / ticketCount))
   }
 
   /**

@@ -2,12 +2,13 @@ import type { KeyedJob } from '@sluice/contracts'
 import type { MetadataChanges, MetadataState } from '@sluice/metadata'
 import type { PartitionReplica } from './partition-replica.js'
 
-/** Returns the committed messages that a partition remembers under these hashes of dedup keys. */
+/** Returns the committed messages that a partition remembers under these hashes of dedup keys or tickets. */
 export function keyedJobsOf(replica: PartitionReplica, hashes: readonly string[]): readonly KeyedJob[] {
   const jobs: KeyedJob[] = []
   for (const hash of hashes) {
-    const windowed = replica.dedupKeys.locate(hash)
-    if (windowed !== undefined) jobs.push({ hash, ...windowed, isHeld: false })
+    const unheld = replica.dedupKeys.locate(hash) ?? replica.heldKeys.tickets.get(hash)
+    if (unheld !== undefined)
+      jobs.push({ hash, offset: unheld.offset, at: unheld.at, appendedAt: unheld.appendedAt, isHeld: false })
     const row = replica.heldKeys.get(hash)
     if (row === undefined) continue
     const { offset, at, appendedAt } = row

@@ -24,8 +24,10 @@ import {
   encodeAdvanceSource,
   encodeAppend,
   encodeFence,
+  encodeHeldKeys,
   encodeRemoveSource,
   type HeldKeys,
+  type JobTicket,
   type LeaderProjection,
   SOURCES_MAX,
   type StrictSequence,
@@ -242,6 +244,14 @@ export class PartitionAppends {
     projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
     await decided
     return this.#produced(plan.baseOffset, 0, { duplicate: false })
+  }
+
+  /** @throws BrokerError NOT_LEADER, OVERLOADED */
+  async addTickets(added: readonly Omit<JobTicket, 'appendedAt'>[]): Promise<void> {
+    this.#replica.projection()
+    const appendedAt = this.#replica.appendTime
+    await this.#proposals.propose(encodeHeldKeys({ tickets: added.map((row) => ({ ...row, appendedAt })) }))
+      .decided
   }
 
   close(): void {

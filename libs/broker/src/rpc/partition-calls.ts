@@ -11,6 +11,7 @@ export const PARTITION_HANDLERS = handlers({
   PRODUCE: (parts, call) => produce(parts, call, 'quorum'),
   PRODUCE_TO_LEADER: (parts, call) => produce(parts, call, 'leader'),
   TRIM: (parts, { raftGroupId, request }) => replicaOf(parts, raftGroupId).trim(request),
+  ADD_TICKETS: (parts, { raftGroupId, request }) => replicaOf(parts, raftGroupId).appends.addTickets(request),
   REMOVE_SOURCE: (parts, { raftGroupId, request }) =>
     replicaOf(parts, raftGroupId).appends.removeSource(request),
 

@@ -1,11 +1,16 @@
-import type { BrokerError, ScheduledMessage, ScheduleEntry } from '@sluice/domain'
+import { type BrokerError, type ScheduledMessage, type ScheduleEntry, scheduleIdOf } from '@sluice/domain'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 /** Sets the recurring schedule with a name, or removes the delayed message or the schedule with it. */
 export type ScheduleEdit =
   | { readonly kind: 'set'; readonly name: string; readonly message: ScheduledMessage }
-  | { readonly kind: 'cancel'; readonly name: string; readonly requestId: string }
+  | {
+      readonly kind: 'cancel'
+      readonly name: string
+      readonly requestId: string
+      readonly offset?: number | undefined
+    }
 
 export interface EditResult {
   /** False if the schedule already existed, or if the message to cancel was not waiting. */
@@ -87,11 +92,13 @@ class EditBatch {
   }
 
   /** A retry with the same request id changes nothing. `commit` reports the result of its first attempt. */
-  cancel({ name, requestId }: ScheduleEdit & { readonly kind: 'cancel' }): { readonly requestId: string } {
+  cancel({ name, requestId, offset }: ScheduleEdit & { readonly kind: 'cancel' }): {
+    readonly requestId: string
+  } {
     const isNew =
       !this.#requestIds.has(requestId) && this.#turn.replica.projection().keyOutcome(requestId) === undefined
     this.#requestIds.add(requestId)
-    if (isNew && this.#isWaiting(name)) {
+    if (isNew && this.#isWaiting(name) && (offset === undefined || this.#holdsKey(name, offset))) {
       this.#removals.set(requestId, this.#entries.length)
       this.#entries.push({ kind: 'cancel', name })
       this.#edited.set(name, undefined)
@@ -108,6 +115,12 @@ class EditBatch {
     // Fencing a request id keeps a delayed attempt from cancelling a later message with the same name.
     const outcomes = others.length > 0 ? await replica.appends.resolveKeys(others) : []
     return new Set([...this.#removals.keys(), ...others.filter((_, i) => outcomes[i]!.kind === 'stored')])
+  }
+
+  /** The committed row suffices, because no successor is proposed while it holds the key. */
+  #holdsKey(name: string, offset: number): boolean {
+    const row = this.#turn.replica.heldKeys.get(scheduleIdOf(name))
+    return row?.offset === offset && row.isCancelled !== true
   }
 
   #isWaiting(name: string): boolean {

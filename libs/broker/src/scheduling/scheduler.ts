@@ -141,8 +141,8 @@ export class Scheduler {
   }
 
   /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. */
-  async cancel({ name, requestId }: CancelScheduledCall): Promise<boolean> {
-    return (await this.#edits.add({ kind: 'cancel', name, requestId })).isChanged
+  async cancel({ name, requestId, offset }: CancelScheduledCall): Promise<boolean> {
+    return (await this.#edits.add({ kind: 'cancel', name, requestId, offset })).isChanged
   }
 
   async setSchedule(message: ScheduledMessage): Promise<ScheduleSet> {

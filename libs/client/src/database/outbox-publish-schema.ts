@@ -9,14 +9,14 @@ export const TOMBSTONE_HEADER = 'sluice.tombstone'
 export const DEDUP_HEADER = 'sluice.dedup'
 
 const UNIQUE = `headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL,
-  dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL, outbox text DEFAULT NULL`
+  dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL, outbox text DEFAULT NULL, ticket uuid DEFAULT NULL`
 const OPTIONAL =
   'headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL, schedule_id text DEFAULT NULL'
 
 export const PUBLISH_SCHEMA: string = `-- Validates and inserts a row. The kind is message, unique, tombstone or cancel.
 CREATE OR REPLACE FUNCTION sluice.outbox_add(
   kind text, outbox text, topic text, value bytea, key bytea, headers jsonb, deliver_at timestamptz, schedule_id text,
-  dedup_key text DEFAULT NULL, dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL
+  dedup_key text DEFAULT NULL, dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL, ticket uuid DEFAULT NULL
 ) RETURNS bigint LANGUAGE plpgsql AS $$
 DECLARE
   size_bytes bigint := octet_length(value) + coalesce(octet_length(key), 0);
@@ -63,7 +63,7 @@ BEGIN
     WHEN 'cancel' THEN '{"${CANCEL_HEADER}": true}'
     WHEN 'tombstone' THEN coalesce(headers, '{}') || '{"${TOMBSTONE_HEADER}": null}'
     WHEN 'unique' THEN coalesce(headers, '{}') || jsonb_build_object('${DEDUP_HEADER}', jsonb_strip_nulls(
-      jsonb_build_object('dedup_key', dedup_key, 'dedup_until', dedup_until, 'dedup_group', dedup_group)
+      jsonb_build_object('dedup_key', dedup_key, 'dedup_until', dedup_until, 'dedup_group', dedup_group, 'ticket', ticket)
     ))
     ELSE headers
   END;
@@ -91,7 +91,7 @@ CREATE OR REPLACE FUNCTION sluice.publish_unique_bytes(
   topic text, value bytea, dedup_key text, key bytea DEFAULT NULL,
   ${UNIQUE}
 ) RETURNS bigint LANGUAGE sql AS $$
-  SELECT sluice.outbox_add('unique', outbox, topic, value, key, headers, deliver_at, NULL, dedup_key, dedup_until, dedup_group)
+  SELECT sluice.outbox_add('unique', outbox, topic, value, key, headers, deliver_at, NULL, dedup_key, dedup_until, dedup_group, ticket)
 $$;
 
 ${['text', 'json', 'jsonb']
@@ -115,7 +115,7 @@ CREATE OR REPLACE FUNCTION sluice.publish_unique(
   ${UNIQUE}
 ) RETURNS bigint LANGUAGE sql AS $$
   SELECT sluice.publish_unique_bytes(
-    topic, convert_to(value::text, 'UTF8'), dedup_key, convert_to(key, 'UTF8'), headers, deliver_at, dedup_until, dedup_group, outbox
+    topic, convert_to(value::text, 'UTF8'), dedup_key, convert_to(key, 'UTF8'), headers, deliver_at, dedup_until, dedup_group, outbox, ticket
   )
 $$;`,
   )

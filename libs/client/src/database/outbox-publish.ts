@@ -1,4 +1,5 @@
-import type { EncodedMessage, OutgoingMessage } from '../publish/outgoing-message.js'
+import { randomUUID } from 'node:crypto'
+import type { EncodedMessage, OutboxReceipt, OutgoingMessage } from '../publish/outgoing-message.js'
 import { checkOutgoing, type Messages } from '../publish/publish-all.js'
 import { shown } from '../shown.js'
 import { invalidMessage } from '../sluice-error.js'
@@ -31,6 +32,7 @@ const NO_BEGIN = 'this connection has none: send BEGIN first'
 interface Insert {
   readonly call: string
   readonly isTombstone: boolean
+  readonly receipt?: OutboxReceipt
 }
 
 /**
@@ -50,8 +52,10 @@ export class OutboxWriter {
     this.#topic = topic
   }
 
-  publish(message: EncodedMessage, options: object): Promise<void> {
-    return this.#insert([this.#insertOf(message, options)])
+  async publish(message: EncodedMessage, options: object): Promise<OutboxReceipt | undefined> {
+    const insert = this.#insertOf(message, options, randomUUID())
+    await this.#insert([insert])
+    return insert.receipt
   }
 
   async publishAll(
@@ -79,7 +83,7 @@ export class OutboxWriter {
     return this.#select([`sluice.cancel(${[this.#topic, scheduleId, this.#outbox].map(sqlText).join(', ')})`])
   }
 
-  #insertOf(message: EncodedMessage, options: object): Insert {
+  #insertOf(message: EncodedMessage, options: object, ticket?: string): Insert {
     const fields = fieldsOf(message, options)
     const { key, key_base64, headers, schedule_id, tombstone, dedup_key, dedup_until, dedup_group } = fields
     const required = [sqlText(this.#topic), sqlBytes(message.value)]
@@ -95,8 +99,12 @@ export class OutboxWriter {
         sqlText(dedup_key),
         ...optional,
         ...[dedup_until, dedup_group, this.#outbox].map(sqlText),
+        `${sqlText(ticket)}::uuid`,
       ]
-      return { call: `sluice.publish_unique_bytes(${all.join(', ')})`, isTombstone }
+      const insert = { call: `sluice.publish_unique_bytes(${all.join(', ')})`, isTombstone }
+      if (ticket === undefined) return insert
+      const receipt = { topic: this.#topic, id: `ticket:${ticket}:${dedup_key}` }
+      return { ...insert, receipt: dedup_group === undefined ? receipt : { ...receipt, group: dedup_group } }
     }
     const parameters = [...required, ...optional, sqlText(schedule_id)].join(', ')
     const call =

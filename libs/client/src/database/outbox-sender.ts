@@ -14,7 +14,7 @@ const STALE_PRODUCER = ['PRODUCER_NOT_FOUND', 'PRODUCER_TOPIC_MISMATCH', 'TOPIC_
 const NO_ROUTE = new Set(['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', 'FORBIDDEN', 'NOT_SLUICE'])
 /** How a cluster of version 0.4.0 rejects a cancellation or a dedup key. */
 const UNSUPPORTED_ROW =
-  /unknown field "(?:cancel_schedule_id|dedup_until|dedup_group)"|cannot be combined with (?:a delay|message_id or dedup_key)/
+  /unknown field "(?:cancel_schedule_id|dedup_until|dedup_group|ticket)"|cannot be combined with (?:a delay|message_id or dedup_key)/
 
 /** The newest request that a partition has stored from a source. The entry for delayed messages has no partition. */
 interface StoredPosition {

@@ -4,7 +4,8 @@ import type { ClusterRequests, RequestOptions } from '../requests/cluster-reques
 import { type StandardSchema, validate } from '../standard-schema.js'
 import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import type { Job, JobListOptions, JobOptions } from './job.js'
-import { locateJob } from './job-reference.js'
+import { cancelJob, retryJob } from './job-commands.js'
+import { isKeyId, locateJob } from './job-reference.js'
 import { JobRequests } from './job-requests.js'
 import { type JobFields, type JobStatus, statusOf } from './job-status.js'
 import { JobWatcher } from './job-watcher.js'
@@ -39,24 +40,29 @@ export class JobClient {
   job(reference: unknown, options: JobOptions, typed?: TypedTopic): Job {
     checkJobOptions(options)
     const { topic, id } = locateJob(reference, typed?.name)
-    // A status from `jobs()` names its group.
+    // A status from `jobs()` names its group, and so does a receipt with a `dedupGroup`.
     const group = options.group ?? (reference as JobOptions).group ?? DEFAULT_GROUP
     const requests = new JobRequests(this.#requests, { topic, group })
-    const decode = (job: JobFields): JobStatus => validated(statusOf(job), typed?.result)
+    let currentId = id
+    const decode = (job: JobFields): JobStatus => {
+      // A position outlasts a ticket.
+      if (!isKeyId(id) && job.state !== 'unknown') currentId = job.job_id
+      return validated(statusOf(job), typed?.result)
+    }
     return guardMethods<Job>({
       id,
       topic,
       status: async (given?: unknown) => {
         checkNoOptions('job.status()', given)
-        return decode(await requests.status(id, this.#options()))
+        return decode(await requests.status(currentId, this.#options()))
       },
       cancel: async (given?: unknown) => {
         checkNoOptions('job.cancel()', given)
-        return decode(await requests.cancel(id, this.#options()))
+        return decode(await cancelJob(requests, currentId, this.#options()))
       },
       retry: async (given?: unknown) => {
         checkNoOptions('job.retry()', given)
-        const { job, retried } = await requests.retry(id, this.#options())
+        const { job, retried } = await retryJob(requests, currentId, this.#options())
         return { ...decode(job), retried }
       },
       result: (given = {}) =>
@@ -66,7 +72,7 @@ export class JobClient {
           given.signal?.throwIfAborted()
           const watcher = this.#watcherOf(requests)
           watcher.add(
-            new ResultWait(id, {
+            new ResultWait(currentId, {
               watcher,
               options: given,
               clientTimeoutMs: this.#timeoutMs,

@@ -1,9 +1,10 @@
-import type { Delayed, Published } from '../publish/outgoing-message.js'
+import type { Delayed, OutboxReceipt, Published } from '../publish/outgoing-message.js'
 import { shown } from '../shown.js'
 import { SluiceError } from '../sluice-error.js'
 
-/** The result of `publish()`, a received message, or a job id. A delayed message needs a `dedupKey`. */
-export type JobReceipt = Pick<Published, 'partition' | 'offset' | 'timestamp'> | Delayed | string
+/** The result of `publish()`, a received message, or a job id. A delayed or outbox message needs a `dedupKey`. */
+export type JobReceipt =
+  Pick<Published, 'partition' | 'offset' | 'timestamp'> | Delayed | OutboxReceipt | string
 
 /** Identifies a job within its topic. */
 export type JobKey = { readonly id: string } | { readonly dedupKey: string }
@@ -13,10 +14,18 @@ export type JobReference = JobReceipt | (JobKey & { readonly topic: string })
 
 // These match the cluster's rules, because one malformed id would fail a request that waits for many jobs.
 const POSITION = /^(?:([\w.-]{1,200})\.)?[1-9]\d{0,8}:\d{1,15}:-?\d{1,16}$/
-const KEY = /^key:.{1,200}$/s
+const KEYED = /^(?:key|ticket:(?:[\da-f-]{36}|\d{1,15}\.\d{1,15})):.{1,200}$/s
 
 export function isKeyId(id: string): boolean {
-  return KEY.test(id)
+  return id.startsWith('key:')
+}
+
+export function isOutboxId(id: string): boolean {
+  return /^ticket:[\da-f-]{36}:/.test(id)
+}
+
+export function mayBeInOutbox(id: string): boolean {
+  return isKeyId(id) || isOutboxId(id)
 }
 
 /**
@@ -36,9 +45,9 @@ export function locateJob(
       `job() expects the result of publish(), a job id or { topic, dedupKey }, not ${shown(reference)}. A delayed or outbox message needs a dedupKey.`,
     )
   const position = POSITION.exec(id)
-  if (position === null && !(isKeyId(id) && id.isWellFormed()))
+  if (position === null && !(KEYED.test(id) && id.isWellFormed()))
     throw invalid(
-      `${shown(id)} is not a job id. Its form is <partition>:<offset>:<timestamp> or key:<dedup key>.`,
+      `${shown(id)} is not a job id. Its form is <partition>:<offset>:<timestamp>, ticket:<ticket>:<dedup key> or key:<dedup key>.`,
     )
   const [topic, other] = new Set(
     [position?.[1], fields['topic'], ownTopic].filter((name) => name !== undefined),

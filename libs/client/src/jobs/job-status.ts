@@ -1,4 +1,5 @@
 import { SluiceError } from '../sluice-error.js'
+import { mayBeInOutbox } from './job-reference.js'
 
 /**
  * The state of a job. `retrying`: it waits for its backoff to end. `cancelling`: it was cancelled while a worker holds it.
@@ -48,7 +49,7 @@ export interface JobStatus<Result = unknown> {
 /** The codes of a `JobError`. */
 export type JobErrorCode = 'JOB_FAILED' | 'JOB_CANCELLED' | 'JOB_UNKNOWN' | 'JOB_TIMEOUT' | 'INVALID_RESULT'
 
-/** The error with which `job.result()` rejects when the job has no result. */
+/** The error with which `job.result()` rejects when the job has no result, and `job.cancel()` when it is unknown. */
 export class JobError extends SluiceError {
   /** Why there is no result. */
   declare readonly code: JobErrorCode
@@ -84,13 +85,23 @@ export function statusOf(fields: JobFields): JobStatus {
   }
 }
 
+export function unknownJobError(job: JobStatus): JobError {
+  const hint = mayBeInOutbox(job.id)
+    ? ' If it was published in a transaction, it may still run: check the commit, the relay, and the tables sluice.outbox and sluice.outbox_failed.'
+    : ''
+  return new JobError(
+    'JOB_UNKNOWN',
+    `Job ${job.id} does not exist, or its outcome is no longer stored.${hint}`,
+    job,
+  )
+}
+
 /** Returns why a job that has ended has no result, or undefined if it has one or has not ended. */
 export function jobErrorOf(job: JobStatus): JobError | undefined {
   const { id, state, error = 'its lease expired', resultError } = job
   if (state === 'failed') return new JobError('JOB_FAILED', `Job ${id} failed: ${error}`, job)
   if (state === 'cancelled') return new JobError('JOB_CANCELLED', `Job ${id} was cancelled.`, job)
-  if (state === 'unknown')
-    return new JobError('JOB_UNKNOWN', `Job ${id} does not exist, or its outcome is no longer stored.`, job)
+  if (state === 'unknown') return unknownJobError(job)
   if (resultError === undefined) return undefined
   return new JobError('INVALID_RESULT', `Job ${id} completed, but has no valid result: ${resultError}`, job)
 }

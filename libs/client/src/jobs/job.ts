@@ -3,7 +3,7 @@ import type { ResultOptions } from './result-wait.js'
 
 /** The options of `job()`. */
 export interface JobOptions {
-  /** The consumer group that handles the job. Default `workers`. */
+  /** The consumer group that handles the job. Default: the receipt's `dedupGroup`, or `workers`. */
   readonly group?: string | undefined
 }
 
@@ -15,7 +15,7 @@ export interface JobListOptions extends JobOptions {
 
 /** One message as seen by one consumer group. `sluice.job()` returns it. */
 export interface Job<Result = unknown> {
-  /** The id of the job, such as `reports.1:17:1767225600000`, or `key:` followed by its `dedupKey`. */
+  /** The id of the job, such as `reports.1:17:1767225600000`. Only an id that begins with `key:` can pass to another job. */
   readonly id: string
   /** The name of the job's topic. */
   readonly topic: string
@@ -30,8 +30,9 @@ export interface Job<Result = unknown> {
    */
   result(options?: ResultOptions): Promise<Result>
   /**
-   * Cancels the job, unless it has finished.
+   * Cancels the job, unless it has finished. For an outbox receipt, it first waits up to the client's `timeoutMs` for the relay.
    * @returns the resulting status. An active job is `cancelling`, and can still complete.
+   * @throws JobError JOB_UNKNOWN if the job cannot be found; SluiceError
    */
   cancel(): Promise<JobStatus<Result>>
   /**

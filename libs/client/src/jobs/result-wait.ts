@@ -1,6 +1,6 @@
 import { onAbort } from '../on-abort.js'
 import { isCode, SluiceError } from '../sluice-error.js'
-import { isKeyId } from './job-reference.js'
+import { mayBeInOutbox } from './job-reference.js'
 import { JobError, jobErrorOf, type JobFields, type JobStatus } from './job-status.js'
 import type { JobWatcher, WatchedJob } from './job-watcher.js'
 
@@ -57,8 +57,7 @@ export class ResultWait implements WatchedJob {
     }
     const status = this.#status
     const error = status && jobErrorOf(status)
-    // The message may still be in an outbox.
-    if (status?.state === 'unknown' && isKeyId(this.id)) this.#setObstacle(error)
+    if (status?.state === 'unknown' && mayBeInOutbox(this.id)) this.#setObstacle(error)
     else if (error !== undefined) this.#fail(error)
     else if (status?.state === 'completed') {
       this.#end()
@@ -70,7 +69,7 @@ export class ResultWait implements WatchedJob {
     // The first worker creates the group, and an outbox relay may create the topic.
     const isEarly =
       (isCode(error, 'GROUP_NOT_FOUND') && this.#status === undefined) ||
-      (isCode(error, 'TOPIC_NOT_FOUND') && isKeyId(this.id))
+      (isCode(error, 'TOPIC_NOT_FOUND') && mayBeInOutbox(this.id))
     if (error instanceof SluiceError && (error.retriable || isEarly)) this.#setObstacle(error)
     else this.#fail(error)
   }

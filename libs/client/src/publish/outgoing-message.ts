@@ -22,6 +22,8 @@ export interface Published {
    * original. While the original is delayed, it has no position, and the result is a `Delayed` instead.
    */
   readonly duplicate?: true
+  /** The `dedupGroup` that was passed to `publish`, which is the default group of `job()`. */
+  readonly group?: string
   /**
    * How durably the message was stored when the publish resolved. `quorum`: a majority of the partition's replicas has
    * it on disk. `leader`: possibly only the partition's leader has it.
@@ -30,15 +32,23 @@ export interface Published {
 }
 
 /** The result of publishing a delayed message. It gets its partition and offset when it is due. */
-export interface Delayed extends Pick<Published, 'duplicate' | 'durability'> {
+export interface Delayed extends Pick<Published, 'duplicate' | 'durability' | 'group'> {
   /** When the message is appended to its topic, in milliseconds since the epoch. */
   readonly deliverAt: number
   /** The `scheduleId` that was passed to `publish`. */
   readonly scheduleId?: string
-  /** The `dedupKey` that was passed to `publish`. With one, `job()` accepts this result. */
-  readonly dedupKey?: string
-  /** Set together with `dedupKey`. */
+  /** The id of the job, if the message has a `dedupKey`. With it, `job()` accepts this result. */
+  readonly id?: string
+  /** Set together with `id`. */
   readonly topic?: string
+}
+
+/** The result of publishing with a `dedupKey` in a transaction, which `job()` accepts. */
+export interface OutboxReceipt extends Pick<Published, 'group'> {
+  /** The id of this job, or of its original if the relay finds that it is a duplicate. */
+  readonly id: string
+  /** The name of the job's topic. */
+  readonly topic: string
 }
 
 export type PublishResult = Published | Delayed
@@ -53,7 +63,7 @@ export interface EncodedMessage {
   readonly sizeBytes: number
   readonly acks: PublishOptions['acks']
   readonly scheduleId?: string | undefined
-  readonly dedupKey?: string | undefined
+  readonly dedupGroup?: string | undefined
 }
 
 const ENTRY_BYTES = '{"message":""}'.length
@@ -90,7 +100,7 @@ export function encodeMessage(
     sizeBytes,
     acks: options.acks,
     scheduleId: options.scheduleId ?? undefined,
-    dedupKey: options.dedupKey ?? undefined,
+    dedupGroup: options.dedupGroup ?? undefined,
   }
 }
 

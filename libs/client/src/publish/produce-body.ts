@@ -1,5 +1,5 @@
 import type { Reply, RequestBody } from '../requests/request.js'
-import type { Delayed, EncodedMessage, Published, PublishResult } from './outgoing-message.js'
+import type { EncodedMessage, Published, PublishResult } from './outgoing-message.js'
 import { bytesOf } from './publish-options.js'
 
 /** A position in a produce response. Over the connection, it stands for `count` messages at consecutive offsets. */
@@ -8,6 +8,8 @@ interface Run extends Omit<Published, 'durability'> {
   /** Set instead of the position if the messages are delayed. */
   readonly deliver_at?: number
   readonly schedule_id?: string
+  readonly job_id?: string
+  readonly retried?: true
 }
 
 /**
@@ -59,30 +61,30 @@ export function publishedOf(
       partition,
       offset,
       timestamp,
-      duplicate,
+      job_id: id,
       count: length = 1,
       deliver_at: deliverAt,
       schedule_id: scheduleId,
     } = run
     if (published.length + length > count) return undefined
-    for (let i = 0; i < length; i++)
-      published.push(
+    // The caller published the message once, however often the library sent it.
+    const duplicate = run.retried === true ? undefined : run.duplicate
+    for (let i = 0; i < length; i++) {
+      const group = batch[published.length]!.dedupGroup
+      const result: PublishResult =
         deliverAt !== undefined
           ? {
               deliverAt,
-              ...jobKeyOf(batch[published.length]!, topic),
+              ...(id !== undefined && { topic, id }),
               ...(scheduleId !== undefined && { scheduleId }),
               ...(duplicate && { duplicate }),
               durability,
             }
           : duplicate === undefined
             ? { partition, offset: offset + i, timestamp, durability }
-            : { partition, offset: offset + i, timestamp, duplicate, durability },
-      )
+            : { partition, offset: offset + i, timestamp, duplicate, durability }
+      published.push(group === undefined ? result : { ...result, group })
+    }
   }
   return published.length === count ? published : undefined
-}
-
-function jobKeyOf({ dedupKey }: EncodedMessage, topic: string): Pick<Delayed, 'topic' | 'dedupKey'> {
-  return dedupKey === undefined ? {} : { topic, dedupKey }
 }

@@ -65,7 +65,7 @@ export class TopicProducer {
     sizeBytes,
     acks,
     scheduleId,
-    dedupKey,
+    dedupGroup,
   }: EncodedMessage): Promise<PublishResult> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
@@ -79,7 +79,7 @@ export class TopicProducer {
         fields,
         fallbackFields,
         acks,
-        dedupKey,
+        dedupGroup,
         sizeBytes,
         deadline,
         resolve,

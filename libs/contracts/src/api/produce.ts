@@ -2,7 +2,7 @@ import { DURABILITIES, OWN_HEADER_PREFIX } from '@sluice/domain'
 import Type from 'typebox'
 import { objectSchema, optional, required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
-import { Count, List, Marker, Strict, Success } from '../definition/response.js'
+import { Count, List, Marker, Strict, Success, Text } from '../definition/response.js'
 import { BASE64, BOOLEAN, list, NAME, PARTITION, STRING, TIME } from '../definition/value-types.js'
 import { DELAY, DELIVER_AT, SCHEDULE_ID } from '../parsers/delay.js'
 import {
@@ -14,6 +14,7 @@ import {
   MESSAGE_ID,
   MESSAGES_PER_REQUEST_MAX,
   SOURCE,
+  TICKET,
 } from '../parsers/produce-request.js'
 import { messagePosition } from './shared/message.js'
 import { EXAMPLE_PRODUCER, PRODUCER_ERRORS, producerFields } from './shared/producer.js'
@@ -62,6 +63,10 @@ export const messageFields = {
   dedup_group: optional(
     NAME,
     'The consumer group for `dedup_until: finished`. The default is `workers` if the topic has that group, and otherwise all of its groups.',
+  ),
+  ticket: optional(
+    TICKET,
+    'With `source` and `dedup_key`: a new UUID. The job id `ticket:<ticket>:<dedup key>` then refers to this message, or to its original if it is a duplicate.',
   ),
   delay_ms: optional(
     DELAY,
@@ -118,15 +123,20 @@ const body = {
   ),
 }
 
+const retried = Marker('With `dedup_key` and `duplicate`: the earlier request was an attempt of this one.')
+
 const storedMessage = {
   ...messagePosition,
   duplicate: Marker('An earlier request already stored the message, at this partition and offset.'),
+  retried,
 }
 
 const delayedMessage = {
   deliver_at: scheduledMessage.deliver_at,
   schedule_id: scheduledMessage.schedule_id,
   duplicate: Marker('An earlier request already stored the message.'),
+  retried,
+  job_id: Type.Optional(Text('With `dedup_key`: the id of this job, or of the original of a duplicate.')),
 }
 
 /** A resent request cannot tell which messages its first attempt left out, so it could not compute their offsets. */

@@ -39,6 +39,8 @@ export interface MessageInput {
   readonly dedupKey: string | undefined
   /** Set if the dedup key lasts until this group has finished the message, instead of for the window. */
   readonly dedupGroup?: string | undefined
+  /** Identifies this publish of the dedup key in a job id. */
+  readonly ticket?: string | undefined
   /** Set if the message waits in the topic's schedule log until it is due. */
   readonly delay: DelayInput | undefined
 }
@@ -67,6 +69,7 @@ export const HEADERS_MAX = 100
 export const CLOCK_OFFSET_MS_MAX = 86_400_000
 export const MESSAGE_ID = nonEmptyString(200)
 export const AFTER = matching(/^[0-9a-f]{32}$/, 'an idempotency key of 32 lowercase hex digits')
+export const TICKET = matching(/^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/, 'a UUID in lowercase')
 export const SOURCE = object({
   id: required(NAME, 'The name of the source.'),
   position: required(OFFSET, 'A number that is higher for each new request of the source.'),
@@ -91,6 +94,7 @@ const MESSAGE_FIELDS = [
   'dedup_key',
   'dedup_until',
   'dedup_group',
+  'ticket',
   'delay_ms',
   'deliver_at',
   'schedule_id',
@@ -131,7 +135,10 @@ export function parseProduceRequest(body: unknown): ProduceRequest {
 }
 
 function parseSource(value: unknown, messages: readonly MessageInput[]): ProduceRequest['source'] {
-  if (value === undefined) return undefined
+  if (value === undefined) {
+    if (messages.some(({ ticket }) => ticket !== undefined)) throw invalidField('ticket', 'needs source')
+    return undefined
+  }
   if (messages.some(({ messageId }) => messageId !== undefined))
     throw invalidField(
       'source',
@@ -178,6 +185,7 @@ function parseValue(value: string | Uint8Array): MessageInput {
     messageId: undefined,
     dedupKey: undefined,
     dedupGroup: undefined,
+    ticket: undefined,
     delay: undefined,
   }
 }
@@ -220,6 +228,7 @@ export function parseMessage(fields: RequestFields, topic: string, path: string)
     messageId: parseMessageId(fields.value('message_id'), `${path}message_id`),
     dedupKey: parseMessageId(fields.value('dedup_key'), `${path}dedup_key`),
     dedupGroup: parseDedupGroup(fields, path),
+    ticket: parseTicket(fields, path),
     delay: parseDelay(fields, path),
   }
 }
@@ -233,6 +242,13 @@ function parseDedupGroup(fields: RequestFields, path: string): string | undefine
     return group === undefined ? UNNAMED_GROUP : NAME.parse(group, `${path}dedup_group`)
   if (group !== undefined) throw invalidField(`${path}dedup_group`, 'needs dedup_until "finished"')
   return undefined
+}
+
+function parseTicket(fields: RequestFields, path: string): string | undefined {
+  const ticket = fields.value('ticket')
+  if (ticket === undefined) return undefined
+  if (fields.value('dedup_key') === undefined) throw invalidField(`${path}ticket`, 'needs dedup_key')
+  return TICKET.parse(ticket, `${path}ticket`)
 }
 
 function valueOf(fields: RequestFields, path: string): MessageInput['value'] {

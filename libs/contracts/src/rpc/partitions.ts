@@ -155,7 +155,7 @@ export const PARTITION_RPCS = {
     request: list(hexId),
     response: list(keyOutcome),
   }),
-  /** Looks up the hashes of dedup keys, including keys that no longer reject duplicates. */
+  /** Looks up the hashes of tickets and dedup keys, including keys that no longer reject duplicates. */
   FIND_KEYED_JOBS: partitionRpc({
     method: 205,
     retry: 'query',
@@ -168,6 +168,15 @@ export const PARTITION_RPCS = {
     retry: 'idempotent',
     request: sourcePosition,
     response: json.object({ baseOffset: json.number, duplicate: json.boolean }),
+  }),
+  /** Points the tickets of duplicates to messages of this partition. */
+  ADD_TICKETS: partitionRpc({
+    method: 207,
+    retry: 'idempotent',
+    request: json.array(
+      json.object({ hash: json.string, ticketOf: json.string, offset: json.number, at: json.number }),
+    ),
+    response: emptyJson,
   }),
   /** Deletes the messages before an offset. */
   TRIM: partitionRpc({ method: 15, retry: 'idempotent', request: natural, response: emptyJson }),

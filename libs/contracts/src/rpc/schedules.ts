@@ -4,8 +4,12 @@ import { jsonResponse, partitionRpc } from '../calls/define-rpc.js'
 import { type Codec, rest } from '../calls/field.js'
 import * as json from '../calls/json-shape.js'
 
-/** `requestId` is the same in every attempt. */
-const cancelCall = json.object({ name: json.string, requestId: json.string })
+/** `requestId` is the same in every attempt. `offset` restricts the call to one of the messages with a dedup key. */
+const cancelCall = json.object({
+  name: json.string,
+  requestId: json.string,
+  offset: json.optional(json.number),
+})
 export type CancelScheduledCall = json.Of<typeof cancelCall>
 
 /** `dueAt` is the time of the next tick. */

@@ -52,6 +52,11 @@ export class DedupKeys {
     return this.#ring.size
   }
 
+  /** The offset of the oldest key's message. */
+  get firstOffset(): number {
+    return this.size === 0 ? Infinity : this.#ring.field(0, OFFSET)
+  }
+
   /** Looks up the hash at byte `at`, which may have expired. */
   has(keyHashes: Uint8Array, at: number): boolean {
     return this.#ring.has(keyHashes, at)

@@ -1,4 +1,5 @@
-import { type DedupEntry, type FreedKeys, keyHashes } from '@sluice/domain'
+import { type DedupEntry, delayedTicket, type FreedKeys, keyHashes, ticketHash } from '@sluice/domain'
+import { type JobTicket, JobTickets } from './job-tickets.js'
 
 /** About 40 MB per replica. */
 export const HELD_KEYS_PER_PARTITION_MAX = 200_000
@@ -24,9 +25,11 @@ export type HeldKeysChange =
   | { readonly removed: readonly (readonly [hash: string, offset: number])[] }
   /** Records the id of a group in the keys that were stored before it existed. */
   | { readonly group: string; readonly consumerId: number }
+  /** Adds the tickets of duplicates. */
+  | { readonly tickets: readonly JobTicket[] }
 
 export interface HeldKeysDelta {
-  readonly changed: readonly HeldKey[]
+  readonly changed: readonly (HeldKey | JobTicket)[]
   readonly removed: readonly string[]
 }
 
@@ -35,11 +38,19 @@ export interface HeldKeysDelta {
  * nothing here: the leader looks at the group's leases whenever it needs to know.
  */
 export class HeldKeys {
+  /** They are stored and copied together with the keys. */
+  readonly tickets: JobTickets
   readonly #rows: Map<string, HeldKey>
   readonly #changed = new Set<string>()
+  /** The `windowStart` of the last search for orphaned tickets, unless anything has changed since. */
+  #searchedAt: number | undefined
 
-  constructor(rows: readonly HeldKey[] = []) {
-    this.#rows = new Map(rows.map((row) => [row.hash, row]))
+  constructor(rows: readonly (HeldKey | JobTicket)[] = []) {
+    this.#rows = new Map(rows.filter((row) => !('ticketOf' in row)).map((row) => [row.hash, row]))
+    this.tickets = new JobTickets(
+      rows.filter((row) => 'ticketOf' in row),
+      (hash) => this.#noteChange(hash),
+    )
   }
 
   get size(): number {
@@ -60,14 +71,18 @@ export class HeldKeys {
     appendedAt: number,
   ): void {
     let keys: readonly (number | undefined)[] | undefined
-    for (const { keyHash: hash, hold, first, at } of entries) {
-      if (hash === undefined || hold === undefined) continue
+    for (const { keyHash: hash, hold, tickets, first, at } of entries) {
+      if (hash === undefined) continue
+      const offset = batch.baseOffset + first
+      for (const ticket of tickets ?? [])
+        this.tickets.add({ hash: ticket, ticketOf: hash, offset, at: hold?.dueAt ?? at, appendedAt })
+      if (hold === undefined) continue
       const { dueAt, group, consumerId } = hold
       const key = group === undefined ? undefined : (keys ??= keyHashes(batch.bytes))[first]
       this.#rows.delete(hash)
       this.#set({
         hash,
-        offset: batch.baseOffset + first,
+        offset,
         at: dueAt ?? at,
         appendedAt,
         group,
@@ -81,11 +96,25 @@ export class HeldKeys {
     for (const hash of released) this.#remove(hash)
     for (const hash of cancelled) {
       const row = this.#rows.get(hash)
-      if (row !== undefined) this.#set({ ...row, isCancelled: true })
+      if (row === undefined) continue
+      this.#set({ ...row, isCancelled: true })
+      // The next message with the key replaces the row.
+      const { offset, at, appendedAt } = row
+      this.tickets.add({
+        hash: ticketHash(hash, delayedTicket(offset, at)),
+        ticketOf: hash,
+        offset,
+        at,
+        appendedAt,
+      })
     }
   }
 
   apply(change: HeldKeysChange): void {
+    if ('tickets' in change) {
+      for (const ticket of change.tickets) this.tickets.add(ticket)
+      return
+    }
     if ('removed' in change) {
       for (const [hash, offset] of change.removed)
         if (this.#rows.get(hash)?.offset === offset) this.#remove(hash)
@@ -95,23 +124,45 @@ export class HeldKeys {
       if (row.group === change.group && row.consumerId === undefined) this.#set({ ...row, ...change })
   }
 
+  /**
+   * Removes the tickets whose dedup keys were forgotten or reused at or before `expiredAt`.
+   * @param windowStart the first offset in the partition's `DedupKeys`
+   */
+  expireTickets(
+    windowStart: number,
+    { now, expiredAt }: Readonly<Record<'now' | 'expiredAt', number>>,
+  ): void {
+    if (this.#searchedAt !== windowStart)
+      this.tickets.markOrphans(
+        now,
+        ({ ticketOf, offset }) => offset >= windowStart || this.#rows.get(ticketOf)?.offset === offset,
+      )
+    this.tickets.expire(expiredAt)
+    this.#searchedAt = windowStart
+  }
+
   /** Returns the changes since the last call, if any. */
   drain(): HeldKeysDelta | undefined {
     if (this.#changed.size === 0) return undefined
     const hashes = [...this.#changed]
     this.#changed.clear()
     return {
-      changed: hashes.flatMap((hash) => this.#rows.get(hash) ?? []),
-      removed: hashes.filter((hash) => !this.#rows.has(hash)),
+      changed: hashes.flatMap((hash) => this.#rows.get(hash) ?? this.tickets.get(hash) ?? []),
+      removed: hashes.filter((hash) => !this.#rows.has(hash) && this.tickets.get(hash) === undefined),
     }
   }
 
   #set(row: HeldKey): void {
     this.#rows.set(row.hash, row)
-    this.#changed.add(row.hash)
+    this.#noteChange(row.hash)
   }
 
   #remove(hash: string): void {
-    if (this.#rows.delete(hash)) this.#changed.add(hash)
+    if (this.#rows.delete(hash)) this.#noteChange(hash)
+  }
+
+  #noteChange(hash: string): void {
+    this.#changed.add(hash)
+    this.#searchedAt = undefined
   }
 }

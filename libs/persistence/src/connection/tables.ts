@@ -65,6 +65,7 @@ export interface Tables {
     consumer_id: number | null
     key_hash: number | null
     is_cancelled: true | null
+    ticket_of: string | null
   }
   source_positions: {
     group_id: number

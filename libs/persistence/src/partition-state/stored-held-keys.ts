@@ -23,10 +23,10 @@ export async function writeHeldKeys(
   for (let from = 0; from < rows.length; from += ROWS_AT_ONCE)
     await sql`
       INSERT INTO held_keys
-        (group_id, hash, message_offset, message_at, appended_at, group_name, consumer_id, key_hash, is_cancelled)
+        (group_id, hash, message_offset, message_at, appended_at, group_name, consumer_id, key_hash, is_cancelled, ticket_of)
       SELECT * FROM json_to_recordset(${JSON.stringify(rows.slice(from, from + ROWS_AT_ONCE))}::json) AS changed (
         "groupId" integer, hash uuid, "offset" bigint, at bigint, "appendedAt" bigint, "group" text,
-        "consumerId" bigint, key bigint, "isCancelled" boolean
+        "consumerId" bigint, key bigint, "isCancelled" boolean, "ticketOf" uuid
       )
       ON CONFLICT (group_id, hash) DO UPDATE SET
         message_offset = excluded.message_offset, message_at = excluded.message_at, appended_at = excluded.appended_at,
@@ -42,7 +42,8 @@ export async function readHeldKeys(
   const { rows } = await sql<{ group_id: number; keys: HeldKey[] }>`
     SELECT group_id, json_agg(json_strip_nulls(json_build_object(
       'hash', replace(hash::text, '-', ''), 'offset', message_offset, 'at', message_at, 'appendedAt', appended_at,
-      'group', group_name, 'consumerId', consumer_id, 'key', key_hash, 'isCancelled', is_cancelled
+      'group', group_name, 'consumerId', consumer_id, 'key', key_hash, 'isCancelled', is_cancelled,
+      'ticketOf', replace(ticket_of::text, '-', '')
     )) ORDER BY message_offset) AS keys
     FROM held_keys
     WHERE group_id = ANY(${int4Array(groupIds)}::integer[])

@@ -31,7 +31,7 @@ export class JobCommands {
     let job = await jobDirectory.locate(topic, id)
     if (job.kind === 'delayed' && id.kind === 'key') {
       checkScope('publish', topic)
-      job = await jobDirectory.cancelDelayed(topic, id.key)
+      job = await jobDirectory.cancelDelayed(topic, id.key, job)
     }
     if (job.kind !== 'stored') return unstoredJobView(request, job)
     const report = await partitions.cancelJob(

@@ -2,7 +2,7 @@ import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { JobGroup, JobId } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
-import type { JobKeys, KeyTarget } from './job-keys.js'
+import type { DelayedJob, JobKeys, KeyTarget } from './job-keys.js'
 
 export interface StoredJob {
   readonly kind: 'stored'
@@ -54,12 +54,12 @@ export class JobDirectory {
   }
 
   async locate(topic: TopicName, id: JobId): Promise<LocatedJob> {
-    return this.#withPartition(topic, id.kind === 'key' ? await this.#keys.find(topic, id.key) : id)
+    return this.#withPartition(topic, id.kind === 'key' ? await this.#keys.find(topic, id) : id)
   }
 
   /** Returns the stored job instead if it has become due. */
-  async cancelDelayed(topic: TopicName, key: string): Promise<LocatedJob> {
-    return this.#withPartition(topic, await this.#keys.cancel(topic, key))
+  async cancelDelayed(topic: TopicName, key: string, job: DelayedJob): Promise<LocatedJob> {
+    return this.#withPartition(topic, await this.#keys.cancel(topic, key, job))
   }
 
   async #withPartition(topic: TopicName, job: KeyTarget): Promise<LocatedJob> {

@@ -1,14 +1,21 @@
 import { randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import { type MetadataFollower, type PartitionClient, topicNotFound } from '@sluice/broker-client'
-import type { KeyedJob } from '@sluice/contracts'
-import { dedupKeyHash, scheduledName } from '@sluice/domain'
+import type { KeyedJob, KeyedJobId } from '@sluice/contracts'
+import { dedupKeyHash, delayedTicket, scheduledName, ticketHash } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
+
+/** A message in a schedule log. */
+export interface DelayedJob {
+  readonly kind: 'delayed' | 'cancelled'
+  readonly deliverAt: number
+  readonly offset: number
+  readonly ticket: string
+}
 
 export type KeyTarget =
   | { readonly kind: 'stored'; readonly partition: number; readonly offset: number }
-  | { readonly kind: 'delayed'; readonly deliverAt: number }
-  | { readonly kind: 'cancelled' }
+  | DelayedJob
   | { readonly kind: 'unknown' }
 
 interface JobKeysParts {
@@ -21,7 +28,7 @@ type Found = ReadonlyMap<string, KeyedJob & { readonly target: KeyTarget }>
 const TIME = { timeoutMs: 10_000 }
 const KEYS_AT_ONCE = 1000
 
-/** Finds jobs by their dedup keys. Lookups that start in one turn of the event loop share their RPCs. */
+/** Finds jobs by their dedup keys and tickets. Lookups that start in one turn of the event loop share their RPCs. */
 export class JobKeys {
   readonly #parts: JobKeysParts
   /** The search of each topic that has not started yet. */
@@ -31,8 +38,39 @@ export class JobKeys {
     this.#parts = parts
   }
 
-  /** Returns the job that holds the key, and otherwise the newest one that had it. @throws BrokerError */
-  async find(topic: string, key: string): Promise<KeyTarget> {
+  /** Without a ticket, returns the job that holds the key, and otherwise the newest one that had it. @throws BrokerError */
+  async find(topic: string, { key, ticket }: KeyedJobId): Promise<KeyTarget> {
+    const keyHash = dedupKeyHash(key)
+    if (ticket === undefined) return this.#lookUp(topic, keyHash)
+    if (ticket.includes('.')) return this.#findDelayed(topic, keyHash, ticket)
+    // In a schedule log, a source's ticket says only which message it is, and not what has become of it.
+    const job = await this.#lookUp(topic, ticketHash(keyHash, ticket))
+    return 'ticket' in job ? this.#findDelayed(topic, keyHash, job.ticket) : job
+  }
+
+  /** Cancels a delayed message for all groups. If it is no longer waiting, returns what has become of it. */
+  async cancel(topic: string, key: string, job: DelayedJob): Promise<KeyTarget> {
+    const log = await this.#scheduleLog(topic)
+    const keyHash = dedupKeyHash(key)
+    const call = {
+      name: scheduledName('keyed', keyHash),
+      offset: job.offset,
+      requestId: randomBytes(16).toString('hex'),
+    }
+    const isCancelled =
+      log !== undefined && (await this.#parts.partitions.cancelScheduled(log.groupId, call, TIME))
+    return isCancelled ? { ...job, kind: 'cancelled' } : this.#findDelayed(topic, keyHash, job.ticket)
+  }
+
+  /** A delayed message holds its key until a release or a cancellation has stored its ticket. */
+  async #findDelayed(topic: string, keyHash: string, ticket: string): Promise<KeyTarget> {
+    const newest = await this.#lookUp(topic, keyHash)
+    return 'ticket' in newest && newest.ticket === ticket
+      ? newest
+      : this.#lookUp(topic, ticketHash(keyHash, ticket))
+  }
+
+  async #lookUp(topic: string, hash: string): Promise<KeyTarget> {
     let search = this.#pending.get(topic)
     if (search === undefined || search.hashes.size === KEYS_AT_ONCE) {
       const hashes = new Set<string>()
@@ -42,21 +80,8 @@ export class JobKeys {
       })
       this.#pending.set(topic, (search = { hashes, found }))
     }
-    const hash = dedupKeyHash(key)
     search.hashes.add(hash)
     return (await search.found).get(hash)?.target ?? { kind: 'unknown' }
-  }
-
-  /** Like `find`, but first cancels the message, for all groups, if it is delayed. */
-  async cancel(topic: string, key: string): Promise<KeyTarget> {
-    const log = await this.#scheduleLog(topic)
-    const call = {
-      name: scheduledName('keyed', dedupKeyHash(key)),
-      requestId: randomBytes(16).toString('hex'),
-    }
-    const isCancelled =
-      log !== undefined && (await this.#parts.partitions.cancelScheduled(log.groupId, call, TIME))
-    return isCancelled ? { kind: 'cancelled' } : this.find(topic, key)
   }
 
   async #search(name: string, hashes: readonly string[]): Promise<Found> {
@@ -91,6 +116,6 @@ export class JobKeys {
   }
 }
 
-function delayedTarget({ isHeld, at }: KeyedJob): KeyTarget {
-  return isHeld ? { kind: 'delayed', deliverAt: at } : { kind: 'cancelled' }
+function delayedTarget({ isHeld, offset, at }: KeyedJob): DelayedJob {
+  return { kind: isHeld ? 'delayed' : 'cancelled', deliverAt: at, offset, ticket: delayedTicket(offset, at) }
 }

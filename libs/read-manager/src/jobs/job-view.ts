@@ -48,7 +48,8 @@ export function storedJobView(
 }
 
 export function unstoredJobView({ topic, group, id }: JobIdRequest, job: UnstoredJob): JobView {
-  const view = { job_id: formatJobId(id, topic), topic, group, state: job.kind, attempts: 0 }
+  const own = id.kind === 'key' && job.kind !== 'unknown' ? { ...id, ticket: job.ticket } : id
+  const view = { job_id: formatJobId(own, topic), topic, group, state: job.kind, attempts: 0 }
   if (job.kind !== 'delayed') return { ...view, version: job.kind }
-  return { ...view, deliver_at: job.deliverAt, version: `delayed-${job.deliverAt}` }
+  return { ...view, deliver_at: job.deliverAt, version: `delayed-${job.ticket}` }
 }

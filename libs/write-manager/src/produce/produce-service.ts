@@ -22,10 +22,11 @@ import { EarlierTries } from './earlier-tries.js'
 import { checkLevel } from './feature-check.js'
 import { MessagePartitioner, type PartLimits, type PlacedPart, type Placing } from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
-import { type Published, publishedOf } from './published.js'
+import { type Published, publishedOf, withJobId } from './published.js'
 import { oncePerId } from './repeated-ids.js'
 import { RequestOrder } from './request-order.js'
 import { withOriginalTimestamps } from './original-timestamps.js'
+import { withOwnAttempts } from './own-attempts.js'
 import type { ScheduleLogs } from './schedule-logs.js'
 import { storeFromSource } from './source-parts.js'
 import type { StoredPart, Storing } from './stored-part.js'
@@ -45,7 +46,8 @@ export interface PublishingLimits extends PartLimits {
   readonly messageBytesMax: number
 }
 
-type KeyLookup = 'advanceSource' | 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys' | 'jobStatus'
+type KeyLookup =
+  'addTickets' | 'advanceSource' | 'resolveKeys' | 'findDedupKeys' | 'findIdempotencyKeys' | 'jobStatus'
 type Turn = ReturnType<RequestOrder['turnOf']>
 
 interface StoreOptions {
@@ -126,7 +128,7 @@ export class Publishing {
     { messages, durability }: PublishResult,
   ): Promise<PublishResult> {
     const parts = { state: this.#metadata.state, client: this.#client, clock: this.#clock }
-    return { messages: await withOriginalTimestamps(parts, topic, messages), durability }
+    return { messages: (await withOriginalTimestamps(parts, topic, messages)).map(withJobId), durability }
   }
 
   async #publish(request: ProduceRequest, sent: RequestIdentity, turn: Turn): Promise<PublishResult> {
@@ -206,9 +208,19 @@ export class Publishing {
         ? oncePerId(storeEach)
         : storeEach
     const storing = hasDedupKey(request)
-      ? await this.#dedupKeys.store(placing, parts, store)
+      ? await this.#storeKeyed(placing, parts, store)
       : parts.map((part) => ({ part, stored: store(part) }))
     return this.#resultOf(request, found.length === 0 ? storing : [...found, ...storing])
+  }
+
+  async #storeKeyed(
+    placing: Placing,
+    parts: readonly PlacedPart[],
+    store: (part: PlacedPart) => Promise<StoredPart>,
+  ): Promise<readonly Storing[]> {
+    const storing = await this.#dedupKeys.store(placing, parts, store)
+    if (!hasFeature(this.#metadata.state.settings.featureLevel, 'heldKeys')) return storing
+    return withOwnAttempts(placing, storing, { client: this.#client, timeoutMs: this.#timeoutMs })
   }
 
   async #checkDedupLevel({ messages, source }: ProduceRequest): Promise<void> {

@@ -46,7 +46,7 @@ export function scheduledMessageOf(
     keyHash,
   }: Pick<ScheduledMessage, 'dueAt' | 'name'> & { readonly keyHash: string | undefined },
 ): ScheduledMessage {
-  const { value, headers, timestamp, dedupKey, dedupGroup } = message
+  const { value, headers, timestamp, dedupKey, dedupGroup, ticket } = message
   const key = message.key === undefined ? null : bytesOf(message.key)
   const partition = permanentPartitionOf(topic, message.partition, key, keyHash)?.number
   const isTombstone = value === null || undefined
@@ -55,7 +55,7 @@ export function scheduledMessageOf(
     name,
     key,
     value: bytesOf(value ?? ''),
-    details: { partition, headers, timestamp, isTombstone, dedupKey, dedupGroup },
+    details: { partition, headers, timestamp, isTombstone, dedupKey, dedupGroup, ticket },
   }
 }
 

@@ -1,20 +1,21 @@
 import { type PartitionClient, sendSourceBatch } from '@sluice/broker-client'
-import { BrokerError, type SourceRecord } from '@sluice/domain'
+import { BrokerError, type SourceRecord, ticketHash } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { BatchAccumulators } from './batch-accumulators.js'
 import type { DedupKeyGuard } from './dedup-key-guard.js'
+import { DuplicateTickets } from './duplicate-tickets.js'
 import { keyIdentityOf, type PlacedPart, type Placing, storedRecordOf } from './message-partitioner.js'
 import { sizeOfRecord } from './message-record.js'
 import { sharedIdempotencyKey } from './request-identity.js'
 import { permanentPartitionOf } from './scheduled-record.js'
-import type { StoredPart, Storing } from './stored-part.js'
+import { storedEarlier, type StoredPart, type Storing } from './stored-part.js'
 
 /** The maximum size of a request with a source position and several messages, because it cannot be split. */
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024
 
 interface Senders {
   readonly accumulators: Pick<BatchAccumulators, 'send'>
-  readonly client: Pick<PartitionClient, 'advanceSource'>
+  readonly client: Pick<PartitionClient, 'addTickets' | 'advanceSource'>
   readonly guard: DedupKeyGuard
   readonly timeoutMs: number
 }
@@ -35,12 +36,19 @@ export async function storeFromSource(placing: Placing, senders: Senders): Promi
   const { parts, firsts } = divide(placing)
   if (firsts.size === 0)
     return parts.map((part) => ({ part, stored: store(placing, part, part.records, senders) }))
-  return senders.guard.withKeys(placing, firsts, (known) => {
+  const tickets = new DuplicateTickets()
+  const storing = await senders.guard.withKeys(placing, firsts, (known) => {
+    for (const [hash, original] of known) tickets.originals.set(hash, original)
     const isNew = (record: SourceRecord): boolean =>
       record.keyHash === undefined ||
       (!known.has(record.keyHash) && firsts.get(record.keyHash)!.record === record)
-    return parts.map((part) => ({ part, stored: store(placing, part, part.records.filter(isNew), senders) }))
+    return parts.map((part) => ({
+      part,
+      stored: store(placing, part, part.records.filter(isNew), { ...senders, tickets }),
+    }))
   })
+  await tickets.store(senders.client, senders.timeoutMs)
+  return storing
 }
 
 function divide(placing: Placing): { readonly parts: readonly SourcePart[]; readonly firsts: Firsts } {
@@ -52,7 +60,8 @@ function divide(placing: Placing): { readonly parts: readonly SourcePart[]; read
   for (const [place, message] of request.messages.entries()) {
     const keyed = keyIdentityOf(message, placing)
     const plain = storedRecordOf(message, placing)
-    const record = keyed === undefined ? plain : { ...plain, ...keyed }
+    const tickets = message.ticket === undefined ? undefined : [ticketHash(keyed!.keyHash, message.ticket)]
+    const record = keyed === undefined ? plain : { ...plain, ...keyed, tickets }
     const partition =
       message.delay === undefined
         ? (permanentPartitionOf(topic, message.partition, record.key, keyed?.keyHash) ??
@@ -83,10 +92,10 @@ async function store(
   { request, now }: Placing,
   { partition, identity, records }: SourcePart,
   candidates: readonly SourceRecord[],
-  { accumulators, client, timeoutMs }: Senders,
+  { accumulators, client, timeoutMs, tickets }: Senders & { readonly tickets?: DuplicateTickets },
 ): Promise<StoredPart> {
   const source = { ...request.source!, token: identity.id }
-  const { sent, response } = await sendSourceBatch(candidates, { source, now }, (batch) =>
+  const { sent, holders, response } = await sendSourceBatch(candidates, { source, now }, (batch) =>
     accumulators.send(partition, batch, { timeoutMs, acks: 'quorum' }),
   )
   // Without the position, a resent request would store the duplicates once their keys are free.
@@ -98,6 +107,18 @@ async function store(
     logAppendTime: response?.logAppendTime,
     ...(duplicate ? { earlierAt: now } : {}),
   }
-  const isKeyed = records.some(({ keyHash }) => keyHash !== undefined)
-  return isKeyed ? { partition, stored, added: new Set(duplicate ? [] : sent) } : { partition, stored }
+  if (tickets === undefined || records.every(({ keyHash }) => keyHash === undefined))
+    return { partition, stored }
+  if (duplicate) return { partition, stored, added: new Set() }
+  const added = new Set(sent)
+  for (const [hash, holder] of holders)
+    if (holder.kind === 'stored') tickets.originals.set(hash, storedEarlier(partition, holder))
+  for (const [i, { keyHash, hold }] of sent.entries())
+    if (keyHash !== undefined)
+      tickets.originals.set(
+        keyHash,
+        storedEarlier(partition, { kind: 'stored', baseOffset: baseOffset + i, at: hold?.dueAt ?? now }),
+      )
+  tickets.duplicates.push(...records.filter((record) => !added.has(record)))
+  return { partition, stored, added }
 }

@@ -8,6 +8,8 @@ export interface StoredPart {
   readonly stored: Stored
   /** Set for a source's batch with dedup keys: the records that this request has stored. */
   readonly added?: ReadonlySet<RecordData>
+  /** Set if an earlier attempt of this request stored the message, and it has a dedup key. */
+  readonly isOwnAttempt?: true
 }
 
 export interface Storing {

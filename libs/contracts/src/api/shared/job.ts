@@ -23,7 +23,7 @@ export interface JobIdRequest extends JobGroup {
 
 export const jobIdField = required(
   STRING,
-  '`<partition>:<offset>:<timestamp>` from the produce response, or `key:<dedup key>`.',
+  '`<partition>:<offset>:<timestamp>` or `job_id` from the produce response, `ticket:<ticket>:<dedup key>`, or `key:<dedup key>` for the newest job with that key.',
 )
 export const jobParams = { ...topicParams, job_id: jobIdField }
 export const jobGroupField = withDefault(NAME, DEFAULT_GROUP, 'A consumer group with `ack: each`.')

@@ -1,4 +1,4 @@
-import type { Job, Sluice } from '@sluice/client'
+import { type Job, JobError, type Sluice } from '@sluice/client'
 import { type Command, Option } from 'commander'
 import { jsonText, printable } from '../../../terminal/printable.js'
 import type { MessageContext } from '../message-context.js'
@@ -111,7 +111,10 @@ async function showResult({ job, flags, context }: JobCall): Promise<void> {
 }
 
 async function cancelJob({ sluice, job, flags, context }: JobCall): Promise<void> {
-  let status = await job.cancel()
+  let status = await job.cancel().catch((error: unknown) => {
+    if (error instanceof JobError && error.job !== undefined) return error.job
+    throw error
+  })
   // The status has the job's permanent id, whereas its dedup key can pass to another job.
   if (status.state === 'cancelling')
     status = { ...status, ...(await outcomeOf(sluice.job(status), flags.timeout)) }

@@ -9,6 +9,7 @@ export interface Place {
   readonly timestamp?: number
   /** Set instead of the partition and offset if the message is delayed. */
   readonly deliver_at?: number
+  readonly job_id?: string
   readonly duplicate?: true
 }
 

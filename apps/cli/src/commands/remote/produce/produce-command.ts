@@ -148,9 +148,9 @@ async function produce({ sluice, flags, topic, texts, context }: ProduceCall): P
   }
   const onStored: ProduceRunParts['onStored'] =
     flags.printIds &&
-    ((messages, places) => {
+    ((places) => {
       progress.clear()
-      context.say(jobIdLines(messages, places))
+      context.say(jobIdLines(places))
     })
   const blocks = input.blocks(signal)
   const pace = new Pace(flags.rate)

@@ -19,7 +19,7 @@ export interface ProduceRunParts {
   readonly signal: AbortSignal
   readonly clock: Clock
   readonly onProgress: (run: ProduceRun) => void
-  readonly onStored?: ((messages: readonly NumberedMessage[], places: readonly Place[]) => void) | undefined
+  readonly onStored?: ((places: readonly Place[]) => void) | undefined
 }
 
 export interface StartPoint {
@@ -131,7 +131,7 @@ export class ProduceRun {
       ({ duplicate }, i) => duplicate === true && messages[i]!.fields.dedup_key !== undefined,
     ).length
     this.#lastPlace = places.at(-1)
-    this.#parts.onStored?.(messages, places)
+    this.#parts.onStored?.(places)
     onProgress(this)
   }
 

@@ -1,0 +1,55 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { RequestOptions } from '../requests/cluster-requests.js'
+import { isCode } from '../sluice-error.js'
+import { isKeyId, isOutboxId } from './job-reference.js'
+import type { JobRequests } from './job-requests.js'
+import { type JobFields, statusOf, unknownJobError } from './job-status.js'
+
+/*
+ * A command is never sent for a dedup key, because the key can pass to another job before the request is retried.
+ */
+
+const RELAY_POLL_MS = 100
+
+/** @throws JobError JOB_UNKNOWN; SluiceError */
+export async function cancelJob(
+  requests: JobRequests,
+  id: string,
+  options: RequestOptions,
+): Promise<JobFields> {
+  let job: JobFields | undefined
+  if (isKeyId(id)) job = await requests.status(id, options)
+  else if (isOutboxId(id)) job = await awaitRelay(requests, id, options)
+  if (job === undefined || isIdentified(job)) job = await requests.cancel(job?.job_id ?? id, options)
+  if (job.state === 'unknown') throw unknownJobError(statusOf(job))
+  return job
+}
+
+export async function retryJob(
+  requests: JobRequests,
+  id: string,
+  options: RequestOptions,
+): ReturnType<JobRequests['retry']> {
+  if (!isKeyId(id)) return requests.retry(id, options)
+  const job = await requests.status(id, options)
+  return isIdentified(job) ? requests.retry(job.job_id, options) : { job, retried: false }
+}
+
+/** A job whose message is gone keeps the id of the request. */
+function isIdentified({ job_id, state }: JobFields): boolean {
+  return state !== 'unknown' && !isKeyId(job_id)
+}
+
+async function awaitRelay(requests: JobRequests, id: string, options: RequestOptions): Promise<JobFields> {
+  const isLast = (): boolean => performance.now() + 2 * RELAY_POLL_MS >= options.deadline
+  for (;;) {
+    try {
+      const job = await requests.status(id, options)
+      if (job.state !== 'unknown' || job.job_id !== id || isLast()) return job
+    } catch (error) {
+      // The relay may create the topic.
+      if (!isCode(error, 'TOPIC_NOT_FOUND') || isLast()) throw error
+    }
+    await delay(RELAY_POLL_MS)
+  }
+}

@@ -54,6 +54,7 @@ const floors = {
     folders: [
       'replica',
       'delivery',
+      'jobs',
       'copying',
       'backup',
       'placement',

@@ -13,6 +13,7 @@ const message = (more: Partial<Message>): Message => ({
   partition: 'orders.2',
   offset: 17,
   timestamp: NOW,
+  jobId: `orders.2:17:${NOW}`,
   headers: {},
   headerList: [],
   isTombstone: false,
@@ -25,6 +26,7 @@ const message = (more: Partial<Message>): Message => ({
   ack: () => undefined,
   nack: () => undefined,
   release: () => undefined,
+  progress: () => undefined,
   extend: () => Promise.resolve(),
   ...more,
 })

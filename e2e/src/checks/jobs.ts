@@ -1,5 +1,5 @@
 import { groupBy } from '../harness/grouping.js'
-import type { JobReport, Violation } from '../workload/history.js'
+import { isFinal, type JobReport, type Violation } from '../workload/history.js'
 
 /** A delivery of a job. Its lease began between the request and the response. */
 interface Lease {
@@ -27,10 +27,6 @@ interface JobHistory {
   readonly cancelRequests: ReadonlySet<string>
   readonly deadLetters: ReadonlySet<string>
   readonly keyConcurrency: number | undefined
-}
-
-export function isFinal({ state }: Pick<JobReport, 'state'>): boolean {
-  return state === 'completed' || state === 'failed' || state === 'cancelled'
 }
 
 /** One event counts as later than another only if its request followed the other's response, so no delay causes a violation. */

@@ -182,3 +182,7 @@ export interface Violation {
 export function logStartOf(partition: string, { replicas }: Contents): number {
   return Math.max(0, ...replicas.map(({ starts }) => starts.get(partition) ?? 0))
 }
+
+export function isFinal({ state }: Pick<JobReport, 'state'>): boolean {
+  return state === 'completed' || state === 'failed' || state === 'cancelled'
+}

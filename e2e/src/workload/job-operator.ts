@@ -1,8 +1,24 @@
-import { delay } from '@sluice/foundation'
-import { isFinal } from '../checks/jobs.js'
-import { type JobReport, type JobRequests, placeOf, type SentMessage } from './history.js'
-import type { LeasedWorkersOptions } from './leased-workers.js'
+import { delay, type Random } from '@sluice/foundation'
+import type { Api } from '../harness/api.js'
+import {
+  isFinal,
+  type JobReport,
+  type JobRequests,
+  placeOf,
+  type SentMessage,
+  type WrongResponse,
+} from './history.js'
 import { untilResponse } from './request-outcome.js'
+
+export interface GroupClientOptions {
+  readonly api: Pick<Api, 'raw'>
+  readonly name: string
+  readonly topic: string
+  readonly random: Random
+  /** Returns all messages sent to the topic so far. The list is complete once `drain` aborts. */
+  readonly sent: () => readonly SentMessage[]
+  readonly onWrongResponse: (response: WrongResponse) => void
+}
 
 type Status = Pick<JobReport, 'state' | 'result'>
 
@@ -14,11 +30,11 @@ const WATCHED_MAX = 100
 /** Cancels some of a group's newest jobs, and reads the status of new and old ones. */
 export class JobOperator {
   readonly history: JobRequests = { reports: [], cancelRequests: new Set() }
-  readonly #options: LeasedWorkersOptions
+  readonly #options: GroupClientOptions
   /** The values of the messages that were reported in a final state. */
   readonly #finished = new Set<string>()
 
-  constructor(options: LeasedWorkersOptions) {
+  constructor(options: GroupClientOptions) {
     this.#options = options
   }
 

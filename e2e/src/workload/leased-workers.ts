@@ -1,13 +1,10 @@
-import { delay, type Random } from '@sluice/foundation'
-import { type Api, retriableAs } from '../harness/api.js'
-import { JobOperator } from './job-operator.js'
+import { delay } from '@sluice/foundation'
+import { retriableAs } from '../harness/api.js'
+import { type GroupClientOptions, JobOperator } from './job-operator.js'
 import { newRequestId, untilResponse } from './request-outcome.js'
-import type { LeasedDelivery, LeasedHistory, SentMessage, Settlement, WrongResponse } from './history.js'
+import type { LeasedDelivery, LeasedHistory, Settlement } from './history.js'
 
-export interface LeasedWorkersOptions {
-  readonly api: Pick<Api, 'raw'>
-  readonly name: string
-  readonly topic: string
+interface LeasedWorkersOptions extends GroupClientOptions {
   readonly deadLetterTopic: string
   readonly consumerId: number
   readonly order: LeasedHistory['order']
@@ -15,11 +12,7 @@ export interface LeasedWorkersOptions {
   /** Whether to store results, and to read and cancel jobs. The consumer must be the group `name`. */
   readonly hasJobs: boolean
   readonly leaseMs: number
-  readonly random: Random
-  /** Returns all messages sent to the topic so far. The list is complete once `drain` aborts. */
-  readonly sent: () => readonly SentMessage[]
   readonly deadLetters: () => ReadonlySet<string>
-  readonly onWrongResponse: (response: WrongResponse) => void
 }
 
 interface Delivered {

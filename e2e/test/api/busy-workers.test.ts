@@ -197,7 +197,7 @@ describe('under a shared rate limit', () => {
   ])('strict priority holds across workers (%s)', async (name, more) => {
     const topics = { [`${name}-high`]: 2, [`${name}-low`]: 1 }
     for (const topic of Object.keys(topics)) await fill(topic, numbers(30))
-    const batches = await batchesOf(topics, { sharedRateLimit: 50, batchSize: 1, strict: true, ...more }, 60)
+    const batches = await batchesOf(topics, { ...more, sharedRateLimit: 50, batchSize: 1, strict: true }, 60)
     // Another worker's last messages may still be in transit when the first worker finds the topic empty.
     const early = batches.slice(0, 30).filter(([first]) => first!.topic.endsWith('low'))
     expect(early.length).toBeLessThanOrEqual(6)

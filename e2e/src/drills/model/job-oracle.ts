@@ -1,4 +1,5 @@
-import { checkJobs, isFinal } from '../../checks/jobs.js'
+import { checkJobs } from '../../checks/jobs.js'
+import { isFinal } from '../../workload/history.js'
 import { groupBy } from '../../harness/grouping.js'
 import type { Delivery, History, Violation } from './history.js'
 import { LEASE_MS } from './plan.js'

@@ -23,7 +23,7 @@ import type { KeyQueues } from './key-queues.js'
 import { KeyRuns } from './key-runs.js'
 import { LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
-import { acknowledge, type AckRules } from '../jobs/job-acks.js'
+import { acknowledge, type AckRules } from './job-acks.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export interface LeaseParts {

@@ -4,7 +4,7 @@ import type { Clock } from '@sluice/foundation'
 import { type ConsumerLeases, jobStatusOf } from '@sluice/partition'
 import { confirmAll } from '../delivery/consumer-state.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
-import type { JobMessages } from './job-messages.js'
+import type { JobMessages } from '../delivery/job-messages.js'
 import { reportOf, RESPONSE_LIMITS, sizeOf, versionOf } from './job-report.js'
 
 const JOBS_MAX = 10_000

@@ -15,7 +15,7 @@ import { confirmAll, confirmConsumer, confirmedLeases, proposedLeases } from '..
 import type { PartitionReader } from '../delivery/partition-reader.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { isListed, listedOffsets } from './job-listing.js'
-import { JobMessages, type KeyedMessage } from './job-messages.js'
+import { JobMessages, type KeyedMessage } from '../delivery/job-messages.js'
 import { JobPoll } from './job-poll.js'
 import { reportOf, RESPONSE_LIMITS, sizeOf } from './job-report.js'
 

@@ -138,7 +138,7 @@ function subscribe(
 }
 
 /** Publishes messages that all have the same key. */
-function produce(count = 1): Promise<void> {
+function produce(count = 1): Promise<unknown> {
   const record = { timestamp: 1000, key: Buffer.from('k'), value: Buffer.from('v'), headers: [] }
   return partition.produce(encodeRecordBatch({ records: Array.from({ length: count }, () => record) }))
 }

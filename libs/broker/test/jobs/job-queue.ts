@@ -1,17 +1,17 @@
 import type { JobReport, LeasedRange, LeaseRequest, LeaseResponse, Settlement } from '@sluice/contracts'
 import { encodeRecordBatch, type LeaseOrder } from '@sluice/domain'
-import { OutcomeRetention } from '../../src/jobs/outcome-retention.js'
+import { OutcomeRetention } from '../../src/delivery/outcome-retention.js'
 import { LIMITS, requestId, type SingleReplica } from '../single-replica.js'
 
 export const LEASE_MS = 1000
-export const DELIVERIES_MAX = 2
+const DELIVERIES_MAX = 2
 export const ACK = { kind: 'acknowledge' } as const
 
 export interface Held extends LeasedRange {
   readonly isDead: boolean
 }
 
-export const timestampOf = (offset: number): number => 1_700_000_000_000 + offset
+const timestampOf = (offset: number): number => 1_700_000_000_000 + offset
 
 /** One group's requests to a partition, as a read manager sends them. */
 export class JobQueue {
@@ -116,7 +116,7 @@ export class JobQueue {
     return { consumerId: this.consumerId, offset, timestamp: timestampOf(offset) }
   }
 
-  #request(messagesMax: number): LeaseRequest {
+  #request(messagesMax: number): Omit<LeaseRequest, 'sharesLast'> {
     return {
       consumerId: this.consumerId,
       requestId: requestId(++this.#requestCount),

@@ -1,5 +1,5 @@
-import { proposedLeases } from '../delivery/consumer-state.js'
-import { dropAbandoned } from '../delivery/lease-cleanup.js'
+import { proposedLeases } from './consumer-state.js'
+import { dropAbandoned } from './lease-cleanup.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** Per consumer and partition. That is about 200,000 small results. */

@@ -1,8 +1,8 @@
 import { readBatchHeader, recordPositions, type RecordPositions } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
 import type { JobMessage } from '@sluice/partition'
-import { keysOf } from '../delivery/key-runs.js'
-import type { PartitionReader } from '../delivery/partition-reader.js'
+import { keysOf } from './key-runs.js'
+import type { PartitionReader } from './partition-reader.js'
 import type { HeldBatch } from '../replica/page-cache.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 

@@ -227,11 +227,13 @@ describe('under a shared rate limit', () => {
   test('a worker that waits for a permit leaves its messages to others', async () => {
     await fill('throttled', [0])
     const first = deferred<Message>()
-    void sluice.work('throttled', { sharedRateLimit: 0.001, concurrency: 8 }, first.resolve)
+    void sluice.work('throttled', { sharedRateLimit: 0.001, concurrency: 8 }, (message) =>
+      first.resolve(message),
+    )
     await first.promise
     await sluice.publish('throttled', 1)
     const second = deferred<Message>()
-    void sluice.work('throttled', second.resolve)
+    void sluice.work('throttled', (message) => second.resolve(message))
     expect(await second.promise).toMatchObject({ text: '1', deliveryCount: 1 })
   })
 })

@@ -166,7 +166,9 @@ test('a handler that returns because of a cancellation does not complete its job
     return 'partial'
   })
   const progress = deferred<unknown>()
-  const result = active.result({ onProgress: progress.resolve }).catch((error: unknown) => error)
+  const result = active
+    .result({ onProgress: (value) => progress.resolve(value) })
+    .catch((error: unknown) => error)
   expect(await progress.promise).toEqual({ percent: 50 })
   expect(await active.cancel()).toMatchObject({ state: 'cancelling', worker: 'w1', attempts: 1 })
   cancelled.resolve(undefined)

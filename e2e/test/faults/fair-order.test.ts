@@ -84,7 +84,7 @@ test.each([0, 1000])(
 test('a flooding tenant stays within its limit across workers, growth and a failover, while other tenants are served', async () => {
   await sluice.createTopic('jobs', { partitions: 2 })
   await sluice.publishAll('jobs', jobsOf('flood', 2000))
-  const gate = deferred<void>()
+  const gate = deferred<undefined>()
   const flood = new Set<string>()
   const served = new Set<unknown>()
   const stop = new AbortController()
@@ -125,10 +125,10 @@ test('a flooding tenant stays within its limit across workers, growth and a fail
 
     await sluice.request('PATCH', '/groups/tenants', { key_concurrency: 30 })
     await eventually(() => expect(flood.size).toBe(30), WAIT_MS)
-    gate.resolve()
+    gate.resolve(undefined)
     await eventually(() => expect(flood.size).toBe(2001), WAIT_MS)
   } finally {
-    gate.resolve()
+    gate.resolve(undefined)
     stop.abort()
     await Promise.all(workers)
   }

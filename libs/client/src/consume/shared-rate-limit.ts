@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
@@ -99,7 +100,7 @@ export class SharedRateLimit {
   }
 
   #pauseFor(waitMs: number): void {
-    const pauseMs = Math.min(Math.max(waitMs, PAUSE_MS.min), PAUSE_MS.max) + Math.random() * JITTER_MS
+    const pauseMs = Math.min(Math.max(waitMs, PAUSE_MS.min), PAUSE_MS.max) + randomInt(JITTER_MS + 1)
     this.#pause = setTimeout(() => {
       this.#pause = undefined
       this.#parts.onChange()

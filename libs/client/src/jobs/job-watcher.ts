@@ -30,7 +30,7 @@ export class JobWatcher {
   /** The jobs that are in no poll. */
   readonly #queued = new Set<WatchedJob>()
   readonly #polls = new Set<Poll>()
-  #sending: NodeJS.Immediate | undefined
+  #isScheduled = false
   #merging: NodeJS.Timeout | undefined
 
   constructor(requests: JobRequests, onIdle: () => void) {
@@ -55,8 +55,10 @@ export class JobWatcher {
   }
 
   #schedule(): void {
-    this.#sending ??= setImmediate(() => {
-      this.#sending = undefined
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    setImmediate(() => {
+      this.#isScheduled = false
       if (this.#queued.size === 0 || this.#smallPolls().length < SMALL_POLLS_MAX) this.#send()
       else this.#merging ??= setTimeout(() => this.#merge(), MERGE_MS)
     })

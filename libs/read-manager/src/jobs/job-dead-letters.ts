@@ -22,7 +22,7 @@ export async function findDeadLetters(
   const deadline = parts.clock.monotonic() + SCAN_MS
   const removals: (() => Promise<void>)[] = []
   // They are in the first of these partitions, unless the dead-letter topic has grown.
-  for (let i = 0; i < partitions.length && removals.length === 0; i++) {
+  for (let i = 0; i < partitions.length; i++) {
     const log = await DeadLetterLog.open(parts, partitions[(number - 1 + i) % partitions.length]!)
     for (let offset = log.from; offset < log.to;) {
       if (parts.clock.monotonic() > deadline) {
@@ -43,6 +43,7 @@ export async function findDeadLetters(
           removals.push((await log.find(record.offset)).remove)
       offset = next
     }
+    if (removals.length > 0) break
   }
   return removals
 }

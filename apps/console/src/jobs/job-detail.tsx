@@ -38,7 +38,7 @@ export function JobDetail({ topic, group, id, deadLetterTopic }: JobDetailParts)
             </div>
             <Outcome job={job} />
           </div>
-          {!job.job_id.startsWith('key:') && <JobMessage job={job} />}
+          {!/^(key|ticket):/.test(job.job_id) && <JobMessage job={job} />}
         </>
       )}
       {dialog}

@@ -62,7 +62,7 @@ export class ReaderSession {
 
   /** Runs a JavaScript example. An example that starts with a file name is only saved, because the page runs it later. */
   async runProgram(text: string): Promise<void> {
-    const name = /^\/\/ (\w+\.mjs)\n/.exec(text)?.[1]
+    const name = /^\/\/ ([\w-]+\.mjs)\n/.exec(text)?.[1]
     writeFileSync(path.join(this.#folder, name ?? 'example.mjs'), this.#withPorts(text))
     if (name === undefined) await this.#runFile('example.mjs', [])
   }
@@ -75,7 +75,7 @@ export class ReaderSession {
 
   /** Runs a shell command, and checks that it succeeds and prints the lines that the page shows. */
   async runCommand(command: string, shown: readonly string[] = []): Promise<void> {
-    const file = /^node (\w+\.mjs)$/.exec(command)?.[1]
+    const file = /^node ([\w-]+\.mjs)$/.exec(command)?.[1]
     if (file !== undefined) return this.#runFile(file, shown)
     const actual = this.#withIds(this.#withPorts(this.#withPid(command)))
     const { stdout } = await this.#run('bash', '-e', '-o', 'pipefail', '-c', actual)

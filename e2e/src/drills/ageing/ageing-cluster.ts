@@ -39,7 +39,8 @@ const LEFTOVERS = [
   "topics WHERE name LIKE 'round-%'",
   'partition_state WHERE group_id NOT IN (SELECT group_id FROM partitions)',
   "source_positions JOIN partitions USING (group_id) WHERE topic = 'prices'",
-  'held_keys',
+  // Like expired dedup keys, tickets remain for minutes, which no setting shortens.
+  'held_keys WHERE ticket_of IS NULL',
   "scheduled WHERE topic = 'events'",
 ]
 

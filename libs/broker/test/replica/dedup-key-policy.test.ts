@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { MetadataState, type PartitionInfo } from '@sluice/metadata'
 import { DEDUP_KEYS_PER_PARTITION_MAX, DedupKeys, HeldKeys } from '@sluice/partition'
-import { DedupKeyPolicy } from '../../src/replica/dedup-key-policy.js'
+import { DedupKeyPolicy, TICKETS_PER_BROKER_MAX } from '../../src/replica/dedup-key-policy.js'
 
 const WINDOW_MS = 1000
 const metadata = () => new MetadataState()
@@ -68,4 +68,19 @@ test('an expired key still locates its unfinished job, but rejects no duplicate'
     1,
   ])
   expect(replica.dedupKeys.find('b'.repeat(32), -1)).toBeUndefined()
+})
+
+test('a partition evicts its share of the tickets above the limit of the broker, and the rest expire', () => {
+  const replica = replicaOf('t')
+  const { tickets } = replica.heldKeys
+  const count = TICKETS_PER_BROKER_MAX / 100
+  for (let n = 0; n < count; n++)
+    tickets.add({ hash: `t${n}`, ticketOf: 'a'.repeat(32), offset: 0, at: 0, appendedAt: 0 })
+  const replicas = Array.from({ length: 200 }, () => replica)
+  const policy = new DedupKeyPolicy({ windowMsOf: () => WINDOW_MS, metadata, replicas: () => replicas })
+  const sizes = [0, 120_000, 180_000].map((now) => {
+    policy.removeExpired(replica, now)
+    return tickets.size
+  })
+  expect(sizes).toEqual([count / 2, count / 2, 0])
 })

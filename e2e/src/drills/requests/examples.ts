@@ -5,6 +5,7 @@ import type { Fields } from './field-maker.js'
 const FIRST = ['createTopic', 'registerProducer', 'registerConsumer', 'createAccessKey', 'cancelRebalance']
 /** These operations would take or remove what the others need. */
 const LAST = [
+  'deleteSchedule',
   'stream',
   'addPartition',
   'deregisterProducer',
@@ -14,6 +15,8 @@ const LAST = [
 ]
 const SETTLING = ['acknowledge', 'nack', 'release', 'extend']
 const CONSUMING = ['consumeByBody', 'consumeByQuery', 'stream']
+/** The default group of the job routes. */
+const JOB_GROUP = { group: 'workers', ack: 'each', order: 'fair' }
 
 /**
  * Sends the documented example of every operation, with the resources that it needs. Generated requests succeed only by
@@ -34,9 +37,11 @@ export async function sendExamples(
     setMaintenance: { enabled: false },
   }
   const byId = new Map(operations.map((operation) => [operation.operationId, operation]))
-  const run = (id: string): Promise<Fields> => send(byId.get(id)!, { ...fields, ...replaced[id] })
+  const run = (id: string, more?: Fields): Promise<Fields> =>
+    send(byId.get(id)!, { ...fields, ...replaced[id], ...more })
   const others = [...byId.keys()].filter((id) => !FIRST.includes(id) && !LAST.includes(id))
   for (const id of [...FIRST, ...others, ...LAST]) {
+    if (id === others[0]) await run('registerConsumer', JOB_GROUP)
     if (CONSUMING.includes(id) || SETTLING.includes(id)) await run('produce')
     if (SETTLING.includes(id)) {
       const messages = (await run('consumeByBody'))['messages'] as readonly Fields[] | undefined
@@ -48,4 +53,5 @@ export async function sendExamples(
   // Leave a topic with clients, which the first generated requests can refer to.
   fields['topic_name'] = fields['topic'] = 'stock'
   for (const id of ['registerProducer', 'registerConsumer']) await run(id)
+  await run('registerConsumer', JOB_GROUP)
 }

@@ -63,7 +63,9 @@ export class KnownThings {
       ? all.filter(({ producers }) => producers.length > 0)
       : path.startsWith('/consumer/') || path === '/size'
         ? all.filter(({ consumers }) => consumers.length > 0)
-        : []
+        : /\/(jobs|keys)\b/.test(path)
+          ? all.filter(({ consumers }) => consumers.some(({ group }) => group !== undefined))
+          : []
     const topics = fit.length > 0 && draw.chance(0.9) ? fit : all
     const topic = topics.length === 0 ? undefined : draw.oneOf(topics)
     const name = topic?.name ?? 'nowhere'
@@ -76,6 +78,7 @@ export class KnownThings {
       name,
       partition: draw.oneOf([1, '1', `${name}.1`, `${name}.1`, `${name}.2`]),
       offset: draw.oneOf([0, 1, 2, '3']),
+      job_id: draw.oneOf([`${name}.1:0:0`, '1:2:1767225600000', 'key:invoice-7']),
       group: consumer?.group ?? 'readers',
       member: draw.oneOf(['worker-1', 'worker-2']),
       ...(producers.length === 0 ? {} : { producer_id: draw.oneOf(producers) }),

@@ -136,7 +136,8 @@ function urlOf(operation: Operation, path: Fields, query: Fields): string {
 
 function pathWith(template: string, values: Fields): string {
   return template.replaceAll(/\{(\w+)\}/g, (_, name: string) => {
-    const text = String(values[name])
+    const value = values[name] ?? null
+    const text = typeof value === 'string' ? value : JSON.stringify(value)
     // An empty segment would select a different route.
     return text === '' ? '%00' : encoded(text)
   })

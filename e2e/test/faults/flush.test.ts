@@ -145,6 +145,7 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
       if ('topic' in change) delete body['topic_name']
       if (operationId === 'createAccessKey') body['scopes'] = ['admin:*']
       if (operationId === 'nack' && 'error' in change) {
+        await must('POST', '/producer/produce', { producer_id, topic_name, message: 'm' })
         const { messages } = await must('POST', '/consumer/consume', {
           consumer_id,
           topic_name,
@@ -172,6 +173,7 @@ test(`seed ${SEED}: every string field of the API rejects awkward strings or sto
   expect([...accepted]).toEqual(
     expect.arrayContaining([
       'createAccessKey .name',
+      'consumeByBody .worker',
       'nack .error',
       'produce .message',
       'produce .key',

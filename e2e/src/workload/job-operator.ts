@@ -61,7 +61,7 @@ export class JobOperator {
   async #cancel(message: SentMessage, giveUp: AbortSignal): Promise<void> {
     this.history.cancelRequests.add(placeOf(message.acknowledged!))
     const askedMs = performance.now()
-    const body = await this.#post(`${encodeURIComponent(jobIdOf(message))}/cancel`, {}, giveUp)
+    const body = await this.#post(`jobs/${encodeURIComponent(jobIdOf(message))}/cancel`, {}, giveUp)
     if (body !== undefined) this.#record(message, body['job'] as Status, askedMs)
   }
 
@@ -69,7 +69,7 @@ export class JobOperator {
     for (let rest = messages; rest.length > 0;) {
       const askedMs = performance.now()
       const jobs = rest.slice(0, WATCHED_MAX).map((message) => ({ job_id: jobIdOf(message) }))
-      const body = await this.#post('watch', { jobs }, giveUp)
+      const body = await this.#post('job-changes', { jobs }, giveUp)
       if (body === undefined) return
       const changes = body['changes'] as readonly { index: number; job: Status }[]
       for (const { index, job } of changes) this.#record(rest[index]!, job, askedMs)
@@ -95,7 +95,7 @@ export class JobOperator {
     giveUp: AbortSignal,
   ): Promise<Record<string, unknown> | undefined> {
     const { api, topic, name, onWrongResponse } = this.#options
-    const path = `/topics/${topic}/jobs/${action}`
+    const path = `/topics/${topic}/${action}`
     const final = await untilResponse(api, path, { group: name, ...fields }, { giveUp })
     if (final?.kind !== 'refused') return final?.body
     const { status, body } = final.response

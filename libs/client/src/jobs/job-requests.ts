@@ -60,9 +60,8 @@ export class JobRequests {
   ): Promise<readonly JobChange[]> {
     const jobs = watched.map(({ id, version }) => ({ job_id: id, version }))
     const body = { group: this.group, jobs, wait_ms: options.waitMs }
-    return (await supported(this.#requests.post(this.#path('watch'), body, options)))[
-      'changes'
-    ] as JobChange[]
+    const path = `topics/${segmentOf(this.topic, 'topic')}/job-changes`
+    return (await supported(this.#requests.post(path, body, options)))['changes'] as JobChange[]
   }
 
   #get(path: string, fields: Readonly<Record<string, string>>, options: RequestOptions): Promise<Reply> {

@@ -31,7 +31,7 @@ const WATCHED_JOB = object({
 export const watchJobs = defineOperation({
   ...jobOperation,
   method: 'POST',
-  path: '/topics/{topic}/jobs/watch',
+  path: '/topics/{topic}/job-changes',
   retry: 'idempotent',
   isLongPoll: true,
   summary: 'Wait for many jobs',

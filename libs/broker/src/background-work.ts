@@ -4,13 +4,18 @@ import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
 import type { KeyQueues } from './delivery/key-queues.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
+import type { Health } from './health/open-health.js'
 import { registerBroker } from './joining/registration.js'
 import type { KafkaServer } from './kafka/kafka-server.js'
 import type { MemberParts } from './member-parts.js'
 import type { Metadata } from './metadata/open-metadata.js'
 import { GROUPS_PER_ROUND, GroupSweep } from './replica/group-sweep.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
-import { LEADERSHIP_ROUND_MS, LeadershipBalancer } from './placement/leadership-balancer.js'
+import {
+  type BalancedReplica,
+  LEADERSHIP_ROUND_MS,
+  LeadershipBalancer,
+} from './placement/leadership-balancer.js'
 import type { Placement } from './placement/open-placement.js'
 import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './background-tasks.js'
@@ -38,6 +43,7 @@ export interface BackgroundWorkParts extends Pick<
     'replica' | 'source' | 'firstRefresh' | 'activity' | 'balancer' | 'flusher'
   >
   readonly upkeep: Upkeep
+  readonly health: Pick<Health, 'fitness' | 'tasks'>
   readonly ackedRetention: AckedRetention
   readonly schedulers: Schedulers
   readonly keyQueues: KeyQueues
@@ -75,6 +81,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   const obsoleteIndexes = new ChangeGate()
   const leadership = leadershipBalancer(parts)
   return [
+    ...parts.health.tasks,
     // Starts immediately, because other brokers need this broker's address.
     {
       name: 'registration',
@@ -117,8 +124,8 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     {
       name: 'preferred leaders',
       everyMs: LEADERSHIP_ROUND_MS,
-      isIdle: isSweepIdle,
-      run: sweeping((some) => leadership.round(some)),
+      isIdle: () => isSweepIdle() && !parts.health.fitness.isImpaired,
+      run: sweeping((some) => leadership.round([...some, ...metadataToHandOver(parts)])),
     },
     {
       name: 'health of producers, consumers and brokers',
@@ -199,10 +206,18 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   ]
 }
 
-function leadershipBalancer({ metadata, placement, brokerId }: BackgroundWorkParts): LeadershipBalancer {
+/** The metadata has no preferred leader, so its leadership moves only away from an impaired broker. */
+function metadataToHandOver({ metadata, health }: BackgroundWorkParts): readonly BalancedReplica[] {
+  const { group } = metadata.replica
+  return health.fitness.isImpaired ? [{ info: { replicas: group.configuration.voters }, group }] : []
+}
+
+function leadershipBalancer(parts: BackgroundWorkParts): LeadershipBalancer {
+  const { metadata, placement, health, brokerId } = parts
   return new LeadershipBalancer({
     self: brokerId,
-    replicas: () => placement.replicas.all(),
+    replicas: () => [...metadataToHandOver(parts), ...placement.replicas.all()],
+    isFit: (id) => health.fitness.isFit(id),
     mayLead: (id) => {
       const broker = metadata.source.state.broker(id)
       return broker?.state !== 'maintenance' && (broker === undefined || !isLeaving(broker))

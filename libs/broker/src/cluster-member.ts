@@ -12,6 +12,7 @@ import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
 import { openDelivery } from './delivery/open-delivery.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
+import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
@@ -49,6 +50,7 @@ export class ClusterMember {
   readonly upkeep: Upkeep
   readonly forced: ForcedRecovery
   readonly peers: BrokerPeers
+  readonly health: Health
   readonly #parts: MemberParts
   readonly #metadata: Metadata
   readonly #scheduling: ReturnType<typeof openScheduling>
@@ -82,7 +84,9 @@ export class ClusterMember {
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
-    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp })
+    this.health = openHealth({ ...parts, peers, state: () => source.state })
+    const { fitness } = this.health
+    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
     const { host, removeReceived } = raft
     const placement = openPlacement({
       ...parts,
@@ -142,6 +146,7 @@ export class ClusterMember {
         placement,
         metadata,
         upkeep: this.upkeep,
+        health: this.health,
         ackedRetention,
         schedulers,
         keyQueues: fetches.keyQueues,
@@ -276,6 +281,7 @@ export class ClusterMember {
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
     this.#limits.describe(metrics)
+    this.health.describe(metrics)
   }
 
   /** Records in the audit trail that this machine's clock is skewed, or has recovered. @throws BrokerError */

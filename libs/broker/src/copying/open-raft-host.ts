@@ -1,6 +1,7 @@
 import { type NodeId, type RaftGroupId, RaftHost, type SnapshotExchange } from '@sluice/raft'
 import { sharedInterval, systemClock } from '@sluice/foundation'
 import type { BrokerPeers } from '../broker-peers.js'
+import type { Fitness } from '../health/fitness.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
@@ -14,6 +15,7 @@ interface Needs extends Pick<
   readonly peers: BrokerPeers
   readonly partitions: Pick<Partitions, 'replicas'>
   readonly catchUp: PartitionCatchUp
+  readonly fitness: Pick<Fitness, 'isImpaired'>
 }
 
 export interface OpenedRaftHost {
@@ -43,6 +45,7 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     random,
     scheduler: { soon: (run) => void systemClock.setImmediate(run), every: sharedInterval },
     snapshots: exchange,
+    isReluctant: () => needs.fitness.isImpaired,
     onFatal,
     onSnapshotFailed: (groupId, peer, err) =>
       logger.warn({ err, groupId, peer }, 'could not create a snapshot; retrying'),

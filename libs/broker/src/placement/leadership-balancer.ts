@@ -24,6 +24,8 @@ export interface BalancedReplica {
 export interface LeadershipBalancerParts {
   readonly self: number
   readonly mayLead: (brokerId: number) => boolean
+  /** An unfit broker receives no leadership, and gives up its own if a fit one can take over. */
+  readonly isFit: (brokerId: number) => boolean
   readonly replicas: () => Iterable<BalancedReplica>
 }
 
@@ -96,9 +98,11 @@ export class LeadershipBalancer {
   /** Returns the broker that should take over a partition from this one, if there is one that may be ready to. */
   #successorOf({ info, group }: BalancedReplica): number | undefined {
     if (!group.isLeader) return undefined
-    const { self, mayLead } = this.#parts
+    const { self, mayLead, isFit } = this.#parts
     const eligible = info.replicas.filter((id) => mayLead(id))
-    const successors = mayLead(self) ? eligible.slice(0, 1) : eligible
+    const successors = (mayLead(self) && isFit(self) ? eligible.slice(0, 1) : eligible).filter((id) =>
+      isFit(id),
+    )
     if (successors[0] === self) return undefined
     return (
       successors.find((id) => isCaughtUp(group, id)) ??

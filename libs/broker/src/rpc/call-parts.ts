@@ -75,7 +75,10 @@ export type Handler<Request, Response> = (
 /** A handler for every RPC, except those that `rpc-server.ts` serves itself. */
 export type Handlers = {
   readonly [
-    Name in Exclude<RpcName, 'NODE_INFO' | 'NODE_JOIN' | 'CLOCK' | 'TRACED_BATCH' | 'PEER_ADDRESS' | 'RAFT'>
+    Name in Exclude<
+      RpcName,
+      'NODE_INFO' | 'NODE_JOIN' | 'CLOCK' | 'VITALS' | 'TRACED_BATCH' | 'PEER_ADDRESS' | 'RAFT'
+    >
   ]: Handler<RpcRequest<Name>, RpcResponse<Name>>
 }
 

@@ -8,6 +8,7 @@ import type { Logger } from 'pino'
 import { type BrokerAddress, toBrokerAddress } from '../broker-address.js'
 import { brokerIdOf, type BrokerPeers, nodeName } from '../broker-peers.js'
 import type { BrokerConfig } from '../config.js'
+import type { Health } from '../health/open-health.js'
 import type { IdentityFile } from '../joining/identity-file.js'
 import type { BrokerCalls } from './broker-calls.js'
 import type { CallTimes } from './call-times.js'
@@ -19,6 +20,7 @@ interface Member {
   readonly calls: BrokerCalls
   readonly host: RaftHost
   readonly peers: Pick<BrokerPeers, 'addIfUnknown'>
+  readonly health: Pick<Health, 'vitals'>
   fenceAgainst(brokerId: number): string | undefined
 }
 
@@ -94,6 +96,7 @@ class RpcEndpoint {
     const { member } = membership
     if (member === undefined)
       throw new BrokerError('NOT_LEADER', 'this broker is not part of a cluster yet', { outcome: 'no' })
+    if (method === RpcMethod.VITALS) return RPC.VITALS.response.encode(member.health.vitals())
     if (method === RpcMethod.TRACED_BATCH) {
       this.#tracedCommits?.announced(payload)
       return RPC.TRACED_BATCH.response.encode()

@@ -49,8 +49,12 @@ function preferring(brokerId: number, count: number): Partition[] {
 }
 
 /** Returns a function that runs one round, ends its transfers, and returns how many were started. */
-function roundsOf(partitions: readonly Partition[], mayLead: (id: number) => boolean = () => true) {
-  const balancer = new LeadershipBalancer({ self: SELF, mayLead, replicas: () => partitions })
+function roundsOf(
+  partitions: readonly Partition[],
+  mayLead: (id: number) => boolean = () => true,
+  isFit: (id: number) => boolean = () => true,
+) {
+  const balancer = new LeadershipBalancer({ self: SELF, mayLead, isFit, replicas: () => partitions })
   return (succeeds: (partition: Partition) => boolean = () => true): number => {
     balancer.round(partitions.slice(0, 2))
     const started = partitions.filter(({ transferee }) => transferee !== undefined)
@@ -103,4 +107,17 @@ test('a broker that may not lead hands over to the next eligible replica', () =>
   const partition = new Partition(SELF)
   roundsOf([partition], (id) => id === 3)()
   expect(partition.leader).toBe(3)
+})
+
+test('an unfit broker gives its own partitions to a fit one, and keeps them if none is fit', () => {
+  const own = new Partition(SELF)
+  expect(roundsOf([own], undefined, () => false)()).toBe(0)
+  expect(roundsOf([own], undefined, (id) => id === 3)()).toBe(1)
+  expect(own.leader).toBe(3)
+})
+
+test('a fit broker keeps a partition whose preferred leader is unfit', () => {
+  const partition = new Partition(2)
+  Object.assign(partition.info, { replicas: [2, 3, SELF] })
+  expect(roundsOf([partition], undefined, (id) => id !== 2)()).toBe(0)
 })

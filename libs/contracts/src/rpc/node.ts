@@ -38,6 +38,15 @@ const joinCall = json.object({
 })
 export type NodeJoinCall = json.Of<typeof joinCall>
 
+/** What a broker tells its peers about its machine. */
+const vitals = json.object({
+  /** The machine's own clock with any NTP correction, in milliseconds since the epoch. */
+  machineTime: json.number,
+  /** Why the broker avoids leading. Later versions may add causes. */
+  impairments: json.array(json.string),
+})
+export type Vitals = json.Of<typeof vitals>
+
 const clockReport: Codec<ClockReport> = {
   encode: encodeJson,
   decode: (payload) => parseClockReport(decodeJson(payload)),
@@ -48,6 +57,8 @@ export const NODE_RPCS = {
   /** Assigns a cluster and an id to a waiting broker. */
   NODE_JOIN: brokerRpc({ method: 21, retry: 'idempotent', request: joinCall, response: emptyJson }),
   CLOCK: brokerRpc({ method: 31, retry: 'query', request: noBytes, response: clockReport }),
+  /** Since version 0.6.0. */
+  VITALS: brokerRpc({ method: 221, retry: 'query', request: noBytes, response: vitals }),
   /** A one-way message with the sender's address, which opens each connection between brokers. Since version 0.5.0. */
   PEER_ADDRESS: brokerRpc({
     method: 215,

@@ -21,6 +21,8 @@ export interface CoreConfig {
   readonly isRecovering?: boolean
   /** Sends a new commit index with the next append or heartbeat instead of immediately. Default false. */
   readonly defersCommits?: boolean
+  /** See `RaftHostOptions.isReluctant`. */
+  readonly isReluctant?: (() => boolean) | undefined
   /** Must be in [log.compactedIndex, log.lastIndex]. */
   readonly applied: LogIndex
 }

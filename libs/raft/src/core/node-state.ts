@@ -5,6 +5,9 @@ import { Outgoing } from './outgoing.js'
 import { RaftLog } from './raft-log.js'
 import { type HardState, type LogIndex, type NodeId, type RaftGroupId, Role, type Term } from './types.js'
 
+/** A reluctant node waits this many more election timeouts, in which any other node that can win usually does. */
+const RELUCTANT_TIMEOUTS = 3
+
 /** The state that a node has in every role. */
 export class NodeState {
   readonly id: NodeId
@@ -23,6 +26,7 @@ export class NodeState {
   isQuiesced = false
 
   readonly #random: Random
+  readonly #isReluctant: (() => boolean) | undefined
   #role: Role
   #term: Term
   #vote: NodeId | 0
@@ -55,6 +59,7 @@ export class NodeState {
     )
     this.log = new RaftLog(config.log, this.membership)
     this.#random = config.random
+    this.#isReluctant = config.isReluctant
     this.#role = this.#passiveRole
     this.#term = config.hardState.term
     this.#vote = config.hardState.vote
@@ -100,7 +105,13 @@ export class NodeState {
   }
 
   get electionDue(): boolean {
-    return this.electionElapsed >= this.#electionTimeout && this.mayLead
+    const overdueTicks = this.electionElapsed - this.#electionTimeout
+    if (overdueTicks < 0 || !this.mayLead) return false
+    return !this.isReluctant || overdueTicks >= RELUCTANT_TIMEOUTS * this.limits.electionTicks
+  }
+
+  get isReluctant(): boolean {
+    return this.#isReluctant?.() === true
   }
 
   /** True on a learner that has heard no leader for an election timeout. The other members may have quiesced. */

@@ -58,6 +58,11 @@ export interface RaftHostOptions {
   readonly scheduler?: TurnScheduler
   /** Transfers snapshots to and from peers. Required if any state machine uses snapshots. */
   readonly snapshots?: SnapshotCarrier
+  /**
+   * While it returns true, this node starts elections late, so that another node leads if one can. It still votes,
+   * accepts a leadership transfer, and keeps the leaderships that it has.
+   */
+  readonly isReluctant?: () => boolean
   /** Called on an unrecoverable error. The process must exit. */
   readonly onFatal: (error: Error) => void
   /** Called when a group that was opened with `isRecovering` has recovered from data loss. */
@@ -221,6 +226,7 @@ export class RaftHost implements GroupHost {
       log,
       hardState: log.hardState,
       applied: settings.applied,
+      isReluctant: this.#options.isReluctant,
       ...(settings.isRecovering === undefined ? {} : { isRecovering: settings.isRecovering }),
       ...(settings.defersCommits === undefined ? {} : { defersCommits: settings.defersCommits }),
     })

@@ -1,0 +1,62 @@
+import type { Metrics } from '@sluice/service'
+import type { Logger } from 'pino'
+import type { PeerVitals } from './peer-vitals.js'
+
+const IMPAIRMENTS = ['clock', 'disk', 'network'] as const
+
+/** A fault of a broker's machine that makes the broker a poor leader. */
+export type Impairment = (typeof IMPAIRMENTS)[number]
+
+/**
+ * Tracks which brokers are fit to lead. An impaired broker remains a follower and a voter. It transfers its leaderships
+ * to fit brokers, and starts an election only if no other replica wins one.
+ */
+export class Fitness {
+  readonly #self: number
+  readonly #peers: Pick<PeerVitals, 'samples'>
+  readonly #logger: Logger
+  readonly #impairments = new Set<Impairment>()
+
+  constructor(parts: {
+    readonly self: number
+    readonly peers: Pick<PeerVitals, 'samples'>
+    readonly logger: Logger
+  }) {
+    this.#self = parts.self
+    this.#peers = parts.peers
+    this.#logger = parts.logger
+  }
+
+  get impairments(): readonly Impairment[] {
+    return [...this.#impairments]
+  }
+
+  get isImpaired(): boolean {
+    return this.#impairments.size > 0
+  }
+
+  /** A peer that does not respond is not fit. */
+  isFit(brokerId: number): boolean {
+    if (brokerId === this.#self) return !this.isImpaired
+    return this.#peers.samples.get(brokerId)?.vitals.impairments.length === 0
+  }
+
+  /** @param evidence fields for the log */
+  impair(impairment: Impairment, evidence: Readonly<Record<string, unknown>>): void {
+    if (this.#impairments.has(impairment)) return
+    this.#impairments.add(impairment)
+    this.#logger.warn({ impairment, ...evidence }, 'this broker is impaired, and gives up its leaderships')
+  }
+
+  clear(impairment: Impairment): void {
+    if (this.#impairments.delete(impairment)) this.#logger.info({ impairment }, 'an impairment has ended')
+  }
+
+  describe(metrics: Metrics): void {
+    metrics.gauge(
+      'sluice_broker_impaired',
+      '1 while the broker avoids leading because of a fault of its machine, by cause',
+      () => IMPAIRMENTS.map((cause) => [{ cause }, Number(this.#impairments.has(cause))]),
+    )
+  }
+}

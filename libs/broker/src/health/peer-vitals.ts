@@ -1,0 +1,63 @@
+import { callRpc, RPC, type Vitals } from '@sluice/contracts'
+import type { Clock } from '@sluice/foundation'
+import { RpcError } from '@sluice/rpc'
+import type { BrokerPeers } from '../broker-peers.js'
+
+export const VITALS_MS = 1000
+const TIMEOUT_MS = 2000
+
+/** A peer's latest vitals. Both times are from this broker's monotonic clock. */
+export interface VitalsSample {
+  readonly vitals: Vitals
+  readonly sentAt: number
+  readonly receivedAt: number
+}
+
+/** Polls the other brokers for their vitals, with at most one request in flight to each. */
+export class PeerVitals {
+  readonly #peers: Pick<BrokerPeers, 'link'>
+  readonly #clock: Clock
+  readonly #samples = new Map<number, VitalsSample>()
+  readonly #inFlight = new Map<number, Promise<void>>()
+
+  constructor(parts: { readonly peers: Pick<BrokerPeers, 'link'>; readonly clock: Clock }) {
+    this.#peers = parts.peers
+    this.#clock = parts.clock
+  }
+
+  /** By broker id. A peer is absent if the last request to it failed. */
+  get samples(): ReadonlyMap<number, VitalsSample> {
+    return this.#samples
+  }
+
+  /** Starts the next requests without waiting for them, so that a silent peer does not delay the others. */
+  poll(brokerIds: readonly number[]): void {
+    for (const id of this.#samples.keys()) if (!brokerIds.includes(id)) this.#samples.delete(id)
+    for (const id of brokerIds)
+      if (!this.#inFlight.has(id))
+        this.#inFlight.set(
+          id,
+          this.#sample(id).finally(() => this.#inFlight.delete(id)),
+        )
+  }
+
+  async #sample(brokerId: number): Promise<void> {
+    const sentAt = this.#clock.monotonic()
+    const vitals = await this.#request(brokerId).catch(() => undefined)
+    if (vitals === undefined) this.#samples.delete(brokerId)
+    else this.#samples.set(brokerId, { vitals, sentAt, receivedAt: this.#clock.monotonic() })
+  }
+
+  async #request(brokerId: number): Promise<Vitals | undefined> {
+    const link = this.#peers.link(brokerId)
+    if (link === undefined) return undefined
+    try {
+      return await callRpc(link, RPC.VITALS, undefined, { timeoutMs: TIMEOUT_MS })
+    } catch (error) {
+      if (!(error instanceof RpcError) || error.remote?.['code'] !== 'UNSUPPORTED_VERSION') throw error
+      // A broker before version 0.6.0 reports only its clock.
+      const { now } = await callRpc(link, RPC.CLOCK, undefined, { timeoutMs: TIMEOUT_MS })
+      return { machineTime: now, impairments: [] }
+    }
+  }
+}

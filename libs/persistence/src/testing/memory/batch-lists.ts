@@ -3,7 +3,7 @@ import { binarySearch } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
 import { checkedHeader, type RunningTotals } from '../../batches/batch-rows.js'
 import type { BatchRow, MemoryTables } from './memory-tables.js'
-import { uniqueViolation } from './pg-errors.js'
+import { readable, uniqueViolation } from './pg-errors.js'
 import type { Transaction } from './transaction.js'
 
 /** Returns a partition's batches, including any before its log start offset. Leftovers are invisible. */
@@ -19,7 +19,7 @@ export function countBefore(batches: readonly StoredBatch[], offset: number): nu
 
 /** Returns the last batch that begins at or before an offset. */
 export function batchAt<T extends StoredBatch>(batches: readonly T[], offset: number): T | undefined {
-  return batches[countBefore(batches, offset + 1) - 1]
+  return readable(batches[countBefore(batches, offset + 1) - 1])
 }
 
 /** Returns the base offset of the batch that contains an offset. */
@@ -46,7 +46,7 @@ export function beginningIn<T extends StoredBatch>(
     const batch = batches[at]!
     bytes += batch.bytes.length
     if (batch.baseOffset >= to || (page.length > 0 && bytes > bytesMax)) break
-    page.push(batch)
+    page.push(readable(batch))
   }
   return page
 }

@@ -2,7 +2,8 @@ import { databaseReason, delay, type Random, SeededRandom } from '@sluice/founda
 import type { AbortedRange } from '@sluice/partition'
 import { DatabaseError } from '../../connection/database.js'
 import type { Stores } from '../../stores.js'
-import { batchesOf, overlapping } from './batch-lists.js'
+import { batchesOf } from './batch-lists.js'
+import { type Damage, injectDamage } from './memory-damage.js'
 import { memoryStores } from './memory-stores.js'
 import { copyOf, emptyTables, type MemoryTables } from './memory-tables.js'
 import { connectionLost, connectionRefused, diskFull } from './pg-errors.js'
@@ -19,7 +20,7 @@ interface PartitionContents {
   readonly nextOffset: number
   readonly stableOffset: number
   readonly aborted: readonly AbortedRange[]
-  /** The stored bytes themselves, from the batch that contains `logStart`. Changing them simulates corruption. */
+  /** The stored bytes themselves, from the batch that contains `logStart`, without those on damaged pages. */
   readonly batches: readonly Uint8Array[]
 }
 
@@ -77,9 +78,9 @@ export class MemoryDatabase {
       nextOffset: state.next_offset,
       stableOffset: state.stable_offset ?? state.next_offset,
       aborted: [...aborted.values()],
-      batches: overlapping(batchesOf(this.#tables, groupId), { from: state.log_start }).map(
-        ({ bytes }) => bytes,
-      ),
+      batches: batchesOf(this.#tables, groupId)
+        .filter(({ lastOffset, isUnreadable }) => lastOffset >= state.log_start && isUnreadable !== true)
+        .map(({ bytes }) => bytes),
     }))
   }
 
@@ -95,6 +96,11 @@ export class MemoryDatabase {
     this.#epoch++
     for (const { transaction } of this.#stillUnsynced().reverse()) transaction.rollBack()
     this.#unsynced = []
+  }
+
+  /** Damages stored rows, as a failing disk does. */
+  damage(damage: Damage): void {
+    injectDamage(this.#tables, damage)
   }
 
   snapshot(): MemoryTables {

@@ -10,7 +10,7 @@ import {
 import { batchesOf, deleteBatches, insertBatch, overlapping, toBatchRow } from './batch-lists.js'
 import { writeClientRows } from './client-rows.js'
 import { emptyPartition, type MemoryTables, type PartitionRows } from './memory-tables.js'
-import { checkBigints } from './pg-errors.js'
+import { checkBigints, readable } from './pg-errors.js'
 import type { Transaction } from './transaction.js'
 
 const ONLY_SLICE = 0
@@ -21,7 +21,7 @@ export function planDeltas(tables: MemoryTables, deltas: readonly PartitionDelta
   const timestampMax = Date.now() + CLOCK_AHEAD_MAX_MS
   const stored = new Map<number, StoredState>()
   for (const { groupId } of deltas) {
-    const state = tables.partitions.get(groupId)?.state
+    const state = readable(tables.partitions.get(groupId))?.state
     if (state === undefined) continue
     const isAhead = (state.latest_timestamp ?? 0) > timestampMax
     stored.set(groupId, isAhead ? { ...state, latest_timestamp: timestampMax } : state)

@@ -2,15 +2,15 @@ import { jsonPieces, type MetadataChanges, SnapshotParser } from '@sluice/metada
 import { checkReached } from '../../metadata/metadata-store.js'
 import type { Stores } from '../../stores.js'
 import { emptyMetadata } from './memory-tables.js'
-import { uniqueViolation } from './pg-errors.js'
+import { readable, uniqueViolation } from './pg-errors.js'
 import type { Transact, Transaction } from './transaction.js'
 
 export function memoryMetadata(transact: Transact): Stores['metadata'] {
   return {
     load: () =>
       transact(({ tables }) => {
-        if (tables.metadata.snapshot === undefined) return undefined
-        const { appliedIndex, appliedTerm, pieces } = tables.metadata.snapshot
+        if (readable(tables.metadata).snapshot === undefined) return undefined
+        const { appliedIndex, appliedTerm, pieces } = tables.metadata.snapshot!
         const parser = new SnapshotParser()
         for (const piece of pieces) parser.write(Buffer.from(piece))
         return { appliedIndex, appliedTerm, state: parser.end() }
@@ -20,7 +20,7 @@ export function memoryMetadata(transact: Transact): Stores['metadata'] {
       transact((transaction) => {
         const { metadata } = transaction.tables
         if (whole) transaction.update(metadata, emptyMetadata())
-        else checkReached(metadata.appliedIndex, previousIndex)
+        else checkReached(readable(metadata).appliedIndex, previousIndex)
         if (snapshot !== undefined && (metadata.snapshot?.appliedIndex ?? -1) < appliedIndex)
           transaction.update(metadata, {
             snapshot: { appliedIndex, appliedTerm, pieces: [...jsonPieces(snapshot)] },

@@ -11,6 +11,7 @@ import { removeCopied } from './memory-copied.js'
 import { planDeltas, writeDeltas } from './memory-deltas.js'
 import { removePartition } from './memory-removals.js'
 import type { MemoryTables } from './memory-tables.js'
+import { readable } from './pg-errors.js'
 import { offsetAtTime } from './time-searches.js'
 import type { Transact } from './transaction.js'
 
@@ -74,7 +75,7 @@ export function memoryPartitions(transact: Transact): Stores['partitions'] {
 }
 
 function loadAll(tables: MemoryTables, groupIds: readonly number[]): ReadonlyMap<number, StoredPartition> {
-  const partitions = groupIds.flatMap((groupId) => tables.partitions.get(groupId) ?? [])
+  const partitions = groupIds.flatMap((groupId) => readable(tables.partitions.get(groupId)) ?? [])
   const clients = readClientRows(partitions)
   return new Map(
     partitions.map(({ state }) => {
@@ -90,6 +91,6 @@ function loadAll(tables: MemoryTables, groupIds: readonly number[]): ReadonlyMap
 
 function dedupEntries(tables: MemoryTables, groupId: number): readonly StoredDedupEntries[] {
   const recent = new RecentDedupEntries()
-  for (const batch of batchesOf(tables, groupId).toReversed()) if (!recent.addOlder(batch)) break
+  for (const batch of batchesOf(tables, groupId).toReversed()) if (!recent.addOlder(readable(batch))) break
   return recent.oldestFirst()
 }

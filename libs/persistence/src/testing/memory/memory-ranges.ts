@@ -62,6 +62,8 @@ export function memoryRanges(transact: Transact): Stores['ranges'] {
         if (state === undefined) throw new Error('no result')
         const stored = batchesOf(tables, groupId)
         checkReplaceable(range, { nextOffset: state.next_offset, begun: baseOffsetAt(stored, from) })
+        // Fails on an unreadable row, as DELETE does.
+        beginningIn(stored, range)
         deleteBatches(transaction, stored, range)
         const next = stored[countBefore(stored, to)]
         let endBytes =

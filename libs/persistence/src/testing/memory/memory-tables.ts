@@ -26,7 +26,13 @@ export interface MemoryTables {
   readonly metadata: MetadataRows
 }
 
-export interface BatchRow extends StoredBatch, RunningTotals, Pick<RecordPositions, 'timestampDeltas'> {
+/** Stored on a page that may fail its checksum. */
+export interface Paged {
+  readonly isUnreadable?: boolean
+}
+
+export interface BatchRow
+  extends Paged, StoredBatch, RunningTotals, Pick<RecordPositions, 'timestampDeltas'> {
   readonly baseTimestamp: number
   readonly offsetDeltas: readonly number[] | undefined
   readonly runs: Buffer | null
@@ -35,7 +41,7 @@ export interface BatchRow extends StoredBatch, RunningTotals, Pick<RecordPositio
 
 type Json = string
 
-export interface PartitionRows {
+export interface PartitionRows extends Paged {
   readonly state: Readonly<Selectable<Tables['partition_state']>>
   /** By consumer id. */
   readonly consumers: ReadonlyMap<number, ConsumerRows>
@@ -68,7 +74,7 @@ export interface ScheduleRows {
 }
 
 /** The parts of the metadata tables that a broker or a check reads, or that can violate a constraint. */
-interface MetadataRows {
+interface MetadataRows extends Paged {
   readonly appliedIndex: number
   readonly snapshot: (Omit<StoredMetadata, 'state'> & { readonly pieces: readonly Json[] }) | undefined
   /** By broker id. */
@@ -96,6 +102,7 @@ export function emptyTables(): MemoryTables {
 
 export function emptyMetadata(): MetadataRows {
   return {
+    isUnreadable: false,
     appliedIndex: 0,
     snapshot: undefined,
     brokers: new Map(),

@@ -1,4 +1,5 @@
 import pg from 'pg'
+import type { Paged } from './memory-tables.js'
 
 export function uniqueViolation(constraint: string): Error {
   return serverError('23505', `duplicate key value violates unique constraint "${constraint}"`)
@@ -28,6 +29,13 @@ export function checkUpsertedOnce<T>(rows: readonly T[], keyOf: (row: T) => unkn
   if (rows.length > 1 && new Set(rows.map(keyOf)).size < rows.length)
     throw serverError('21000', 'ON CONFLICT DO UPDATE command cannot affect row a second time')
   return rows
+}
+
+/** Throws what PostgreSQL does if the row's page fails its checksum. */
+export function readable<T extends object | undefined>(row: T): T {
+  if ((row as Paged | undefined)?.isUnreadable === true)
+    throw serverError('XX001', 'invalid page in block 1 of relation base/16384/16385')
+  return row
 }
 
 export function checkBigints(...values: readonly number[]): void {

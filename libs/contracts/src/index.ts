@@ -200,3 +200,4 @@ export {
   type StatsRequest,
 } from './rpc/stats.js'
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'
+export { skipCommand } from './rpc/damage.js'

@@ -1,5 +1,6 @@
 import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
+import { storageDamage } from './damage.js'
 import { KAFKA_GROUP, kafkaOffsets } from './groups.js'
 
 const { array, boolean, figure, nullable, number, object, optional, pair, string } = json
@@ -128,6 +129,8 @@ const brokerStats = object({
   /** Reported by the metadata leader, unless the voters are changing. `missing` ones are unreachable or catching up. */
   metadataGroup: optional(object({ voters: array(number), missing: array(number) })),
   differences: optional(array(difference)),
+  /** The worst first. */
+  damage: optional(array(storageDamage)),
   /** Log entries by follower, summed over the partitions. */
   replicationLags: optional(array(pair(number, figure))),
   lateSchedules: optional(array(object({ topic: string, latenessMs: figure }))),

@@ -25,6 +25,7 @@ import {
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
+import { damagedStorage } from './problems/storage-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
 import { lateSchedules, skewedClocks } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
@@ -126,6 +127,7 @@ export class Examiner {
       ...brokerProblems(snapshot, state.settings.featureLevel),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
+      ...damagedStorage(snapshot),
       ...differingReplicas(snapshot),
       ...laggingReplicas(snapshot),
       ...skewedClocks(clocks),

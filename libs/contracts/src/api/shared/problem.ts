@@ -8,6 +8,7 @@ export const PROBLEM_KINDS = [
   'disk_space',
   'broker_down',
   'no_leader',
+  'storage_damaged',
   'replicas_differ',
   'flush_stalled',
   'database_failing',

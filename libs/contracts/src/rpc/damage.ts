@@ -1,0 +1,24 @@
+import * as json from '../calls/json-shape.js'
+
+const state = json.oneOf('repairing', 'repaired', 'lost', 'skipped')
+/** Why the repair has not succeeded yet. */
+const reason = json.optional(json.string)
+
+/** The damaged offsets [from, to) of a replica. */
+export const damagedRange = json.object({ from: json.natural, to: json.natural, state, reason })
+
+/** Damage in a broker's database: either a table, or the offsets [from, to) of a partition. */
+export const storageDamage = json.object({
+  state,
+  reason,
+  table: json.optional(json.string),
+  groupId: json.optional(json.number),
+  from: json.optional(json.number),
+  to: json.optional(json.number),
+  ageMs: json.number,
+})
+
+/** Returns the command that gives up a topic's messages that are intact on no replica. */
+export function skipCommand(topic: string): string {
+  return `sluice verify --topic ${topic} --skip-lost`
+}

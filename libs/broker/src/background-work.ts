@@ -36,7 +36,7 @@ export interface BackgroundWorkParts extends Pick<
   | 'clock'
 > {
   readonly host: RaftHost
-  readonly copying: Pick<Copying, 'recovery' | 'logRecovery'>
+  readonly copying: Pick<Copying, 'recovery' | 'logRecovery' | 'repair'>
   readonly placement: Pick<Placement, 'replicas' | 'removal' | 'mover' | 'closer' | 'reportDropped'>
   readonly metadata: Pick<
     Metadata,
@@ -148,6 +148,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       }),
     },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
+    { name: 'repair of damage', everyMs: FREQUENT_MS, run: parts.copying.repair.run },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
     {
       name: 'retention',

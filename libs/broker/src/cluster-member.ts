@@ -83,7 +83,9 @@ export class ClusterMember {
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
-    const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
+    const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
+    const { ranges, repair, reads } = copying
+    const stores = { ...parts.stores, batches: reads.batches }
     this.health = openHealth({ ...parts, peers, state: () => source.state })
     const { fitness } = this.health
     const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
@@ -98,7 +100,7 @@ export class ClusterMember {
       dropped,
     })
     const { replicas, removal, reopen } = placement
-    this.upkeep = openUpkeep({ ...parts, partitions, ranges: copying.ranges, metadata, removal, reopen })
+    this.upkeep = openUpkeep({ ...parts, stores, partitions, ranges, repair, metadata, removal, reopen })
     this.forced = new ForcedRecovery({
       ...parts,
       host,
@@ -111,6 +113,7 @@ export class ClusterMember {
     })
     const fetches = openDelivery({
       ...parts,
+      reads,
       termsOf: (consumerId) => source.state.consumer(consumerId)?.leases,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
     })
@@ -123,6 +126,7 @@ export class ClusterMember {
     const { schedulers, client } = this.#scheduling
     this.#kafka = openKafka({
       ...parts,
+      stores,
       source,
       firstRefresh,
       replicas,
@@ -177,7 +181,8 @@ export class ClusterMember {
       activity: metadata.activity,
       copies: copying.copies,
       status,
-      ranges: copying.ranges,
+      ranges,
+      repair,
       stats: new StatsCalls({
         replicas: partitions.replicas,
         state: () => source.state,
@@ -189,6 +194,7 @@ export class ClusterMember {
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         differences: () => this.upkeep.check.differences,
+        damage: () => repair.findings.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
         limits: () => this.#limits.read(),

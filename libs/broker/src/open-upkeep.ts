@@ -5,6 +5,7 @@ import type { RangeCalls } from './copying/range-calls.js'
 import { OutcomeRetention } from './delivery/outcome-retention.js'
 import type { MemberParts } from './member-parts.js'
 import type { ReplicaRemoval } from './placement/replica-removal.js'
+import type { DamageRepair } from './repair/damage-repair.js'
 import { GroupSweep } from './replica/group-sweep.js'
 import type { Partitions } from './replica/open-partitions.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
@@ -26,6 +27,7 @@ interface Needs extends Pick<
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flushSeconds'>
   readonly ranges: RangeCalls
+  readonly repair: DamageRepair
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
     readonly flusher: DatabaseWatchParts['metadata']
@@ -55,6 +57,8 @@ export function openUpkeep(needs: Needs): Upkeep {
   const check = new ReplicaCheck({
     brokerId,
     ranges,
+    inspect: (broker, range, options) =>
+      broker === brokerId ? needs.repair.inspect(range, options) : ranges.inspectAt(broker, range),
     now: () => clock.now(),
     logger: logger.child({ part: 'replica-check' }),
   })

@@ -69,6 +69,7 @@ export const API_ERROR_CODES = [
   'LEASE_EXPIRED',
   'NOT_READY',
   'SHUTTING_DOWN',
+  'MESSAGES_DAMAGED',
   'STORAGE_FAILED',
   'INTERNAL',
 ] as const

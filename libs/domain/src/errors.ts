@@ -187,6 +187,11 @@ export const ERROR_CODES = {
     summary: 'the component is not ready to serve requests; the error message says what it is waiting for',
   },
   SHUTTING_DOWN: { retriable: true, summary: 'the component is shutting down' },
+  MESSAGES_DAMAGED: {
+    retriable: false,
+    summary:
+      'stored messages are damaged, and no replica has an intact copy; the error names their offsets and the command that skips them',
+  },
   STORAGE_FAILED: { retriable: true, summary: 'the disk or the database of the component failed' },
   INTERNAL: {
     retriable: false,

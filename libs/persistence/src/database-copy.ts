@@ -8,6 +8,10 @@ import { makeSlice, sliceOf } from './batches/batch-slices.js'
 import { commitsOnDisk } from './connection/crash-safety.js'
 import { DatabaseError, openDatabase } from './connection/database.js'
 import { migrateDatabase, MIGRATOR_TABLES } from './migrations.js'
+import { QUARANTINE_PREFIX } from './damage/slice-salvage.js'
+
+/** A damaged table that awaits its deletion cannot be copied. */
+const IS_IN_USE = `NOT starts_with(relname, '${QUARANTINE_PREFIX}')`
 
 export interface TableCopy {
   readonly table: string
@@ -55,14 +59,14 @@ export class DatabaseView {
     await client.query(`${NO_TIMEOUTS}; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}`)
     const { rows: names } = await client.query<{ name: string }>(`
       SELECT relname AS name FROM pg_class
-      WHERE relnamespace = current_schema::regnamespace AND relkind IN ('r', 'p') ORDER BY relname`)
+      WHERE relnamespace = current_schema::regnamespace AND relkind IN ('r', 'p') AND ${IS_IN_USE} ORDER BY relname`)
     if (names.length === 0) throw new DatabaseError('the database has no tables')
     const all = names.map(({ name }) => `ONLY ${pg.escapeIdentifier(name)}`).join(', ')
     await client.query(`LOCK TABLE ${all} IN ACCESS SHARE MODE`)
     const { rows: tables } = await client.query<{ table: string; columns: string[] }>(`
       SELECT relname AS table, array_agg(attname::text ORDER BY attnum) AS columns
       FROM pg_class JOIN pg_attribute ON attrelid = pg_class.oid
-      WHERE relnamespace = current_schema::regnamespace AND relkind = 'r'
+      WHERE relnamespace = current_schema::regnamespace AND relkind = 'r' AND ${IS_IN_USE}
         AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
       GROUP BY relname ORDER BY relname`)
     const { rows: migrations } = await client.query<{ name: string }>(

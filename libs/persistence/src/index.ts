@@ -1,5 +1,5 @@
 export { appliedChecksumOf, type DatabaseProbe } from './database-probe.js'
-export { type BatchRange, isComparable, type RangeDigest } from './batches/batch-ranges.js'
+export { type BatchRange, digestOfBatches, isComparable, type RangeDigest } from './batches/batch-ranges.js'
 export { type Compression, COMPRESSIONS, setCompression } from './batches/batch-compression.js'
 export { BatchReader } from './batches/batch-reader.js'
 export { CRASH_SAFETY_SETTINGS, type CrashSafetySetting } from './connection/crash-safety.js'
@@ -30,3 +30,6 @@ export { type SearchStep, type TimedOffset, type TimestampSearch } from './batch
 export { type BatchArrival } from './batches/batch-arrivals.js'
 export type { OpenStores, Slices, Stores } from './stores.js'
 export { openPostgresStores } from './postgres-stores.js'
+export { damagedRelationOf, isDamage } from './damage/damage-error.js'
+export type { Salvage } from './damage/database-damage.js'
+export { isRestoring } from './partition-state/restore-deltas.js'

@@ -11,6 +11,7 @@ import { BatchSlices } from './batches/slice-cleanup.js'
 import { searchTimestamps } from './batches/timestamp-search.js'
 import { type Database, ensureDatabase, openDatabase } from './connection/database.js'
 import { isUnused } from './connection/unused-database.js'
+import { DamageReports, DatabaseDamage } from './damage/database-damage.js'
 import { probeDatabase } from './database-probe.js'
 import { MetadataStore } from './metadata/metadata-store.js'
 import { migrate, migrateDatabase } from './migrations.js'
@@ -25,27 +26,31 @@ interface Connections {
   readonly url: string
   readonly db: Database
   readonly reader: BatchReader
+  readonly reports: DamageReports
 }
 
-export const openPostgresStores: OpenStores = async ({ compression, poolMax, ...options }) => {
+export const openPostgresStores: OpenStores = async ({ compression, poolMax, ...given }) => {
+  const reports = new DamageReports()
+  const options = { ...given, onFailure: reports.note }
   await ensureDatabase(options.url)
   await migrateDatabase(options)
   // A third of the connections is reserved for reads by lagging consumers.
   const readersMax = Math.max(1, Math.floor(poolMax / 3))
   const db = await openDatabase({ ...options, poolMax: Math.max(2, poolMax - readersMax) })
   try {
+    await new DatabaseDamage(db, reports).salvageStartupTables()
     const method = await setCompression(db, compression)
     const reader = new BatchReader({ ...options, poolMax: readersMax })
-    return postgresStores({ url: options.url, db, reader }, method)
+    return postgresStores({ url: options.url, db, reader, reports }, method)
   } catch (error) {
     await db.destroy()
     throw error
   }
 }
 
-export function postgresStores({ url, db, reader }: Connections, compression: string): Stores {
+export function postgresStores({ url, db, reader, reports }: Connections, compression: string): Stores {
   return {
-    metadata: new MetadataStore(db),
+    metadata: new MetadataStore(db, () => reports.salvaged.push({ table: 'metadata_state' })),
     partitions: new PartitionStore(db),
     removals: new PartitionRemovals(db),
     snapshots: new PartitionSnapshots(db),
@@ -55,6 +60,7 @@ export function postgresStores({ url, db, reader }: Connections, compression: st
     leftovers: new LeftoverBatches(db),
     scheduleIndexes: new ScheduleIndexes(db),
     scheduledMessages: new ScheduledMessages(db),
+    damage: new DatabaseDamage(db, reports),
     postgres: { url, compression, openSlices: (options) => new BatchSlices(db, options) },
     probe: () => probeDatabase(db),
     isUnused: () => isUnused(db),

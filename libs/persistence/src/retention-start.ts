@@ -100,7 +100,8 @@ async function startBySize(
   let high = state.nextOffset
   while (low < high) {
     const batch = await batches.batchAt(groupId, low + Math.floor((high - low) / 2))
-    if (batch === undefined) return 0
+    // Batches are missing until they have been repaired.
+    if (batch === undefined || batch.lastOffset < low) return 0
     if (batch.endBytes <= dropUpTo) low = batch.lastOffset + 1
     else high = batch.baseOffset
   }

@@ -8,6 +8,7 @@ import type { LeftoverBatches } from './batches/leftover-batches.js'
 import type { BatchSlices, SliceOptions } from './batches/slice-cleanup.js'
 import type { SearchStep, TimestampSearch } from './batches/timestamp-search.js'
 import type { DatabaseOptions } from './connection/database.js'
+import type { DatabaseDamage } from './damage/database-damage.js'
 import type { DatabaseProbe } from './database-probe.js'
 import type { MetadataStore } from './metadata/metadata-store.js'
 import type { PartitionRemovals } from './partition-state/partition-removals.js'
@@ -31,6 +32,7 @@ export interface Stores {
   readonly leftovers: Public<LeftoverBatches>
   readonly scheduleIndexes: Public<ScheduleIndexes>
   readonly scheduledMessages: Public<ScheduledMessages>
+  readonly damage: Omit<Public<DatabaseDamage>, 'salvageStartupTables'>
   /** Absent from the in-memory stores of a simulation. */
   readonly postgres?: PostgresFeatures
   probe(): Promise<DatabaseProbe>

@@ -58,28 +58,41 @@ export function addStorageCommands(
   program
     .command('verify')
     .description(
-      'compare the replicas of every partition, and repair those that differ from the majority; ' +
+      'compare the replicas of every partition, and repair those that are damaged or differ from the majority; ' +
         'exits with 1 if replicas differed, or with 2 if some could not be compared',
     )
     .option('--topic <name>', 'verify only the partitions of this topic')
+    .option(
+      '--skip-lost',
+      'permanently give up the messages that are damaged on every replica, so that consumers continue after them',
+    )
     .option(
       '--broker <host:port...>',
       'addresses of the brokers (default: the brokers running from the data directory)',
     )
     .addOption(dataDirOption())
-    .action(async (flags: SettingsFlags & { readonly topic?: string; readonly broker?: string[] }) => {
-      await guarded(async () => {
-        const { dataDirectory } = readSettings(process.env, flags)
-        const { lines, exitCode } = await verify({
-          dataDirectory,
-          brokers: flags.broker ?? [],
-          topic: flags.topic,
-          fetchBroker,
+    .action(
+      async (
+        flags: SettingsFlags & {
+          readonly topic?: string
+          readonly broker?: string[]
+          readonly skipLost?: true
+        },
+      ) => {
+        await guarded(async () => {
+          const { dataDirectory } = readSettings(process.env, flags)
+          const { lines, exitCode } = await verify({
+            dataDirectory,
+            brokers: flags.broker ?? [],
+            topic: flags.topic,
+            skipsLost: flags.skipLost === true,
+            fetchBroker,
+          })
+          for (const line of lines) terminal.plain(line)
+          process.exitCode = exitCode
         })
-        for (const line of lines) terminal.plain(line)
-        process.exitCode = exitCode
-      })
-    })
+      },
+    )
 }
 
 function parseCount(text: string): number {

@@ -11,6 +11,8 @@ export interface VerifyOptions {
   readonly dataDirectory: string
   readonly brokers: readonly Address[]
   readonly topic: string | undefined
+  /** Replaces the messages that are intact on no replica with a gap. */
+  readonly skipsLost?: boolean
   readonly fetchBroker: BrokerFetch
 }
 
@@ -23,6 +25,13 @@ interface RangeResponse {
   readonly different: readonly number[]
   readonly repaired: readonly number[]
   readonly unchecked: readonly { readonly broker: number; readonly reason: string }[]
+  /** Absent before version 0.6.0. */
+  readonly damaged?: readonly {
+    readonly from: number
+    readonly to: number
+    readonly state: string
+    readonly reason?: string
+  }[]
 }
 
 const STATUS_TIMEOUT_MS = 5_000
@@ -48,7 +57,7 @@ const VERIFY_EXIT = { same: 0, different: 1, unchecked: 2 } as const
 /**
  * Asks each partition's leader to compare its replicas range by range, and to repair those that differ from the
  * majority.
- * @returns the lines to print and the exit code: 1 if any replica differed, even if it is now repaired; otherwise 2 if
+ * @returns the lines to print and the exit code: 1 if any replica differed or was damaged, even if it is now repaired; otherwise 2 if
  * some replicas could not be compared
  */
 export async function verify(
@@ -59,7 +68,7 @@ export async function verify(
   for (const [partition, leader] of [...leaders].sort(([a], [b]) =>
     a.localeCompare(b, 'en', { numeric: true }),
   ))
-    all.push(await verifyPartition(partition, leader, options.fetchBroker))
+    all.push(await verifyPartition(partition, leader, options))
   const isDifferent = all.some(({ differences }) => differences.length > 0)
   const isIncomplete = problems.length > 0 || all.some(({ unchecked }) => unchecked.size > 0)
   const rows = all.map((found) => [
@@ -100,7 +109,7 @@ async function findLeaders({ dataDirectory, brokers, topic, fetchBroker }: Verif
 async function verifyPartition(
   partition: string,
   leader: Address | undefined,
-  fetchBroker: BrokerFetch,
+  { fetchBroker, skipsLost = false }: VerifyOptions,
 ): Promise<Found> {
   const found: Found = {
     partition,
@@ -116,7 +125,10 @@ async function verifyPartition(
       const range = (await request(fetchBroker, leader, '/verify', {
         partition,
         from,
+        ...(skipsLost && { skip_lost: true }),
       })) as unknown as RangeResponse
+      if (skipsLost && range.damaged === undefined)
+        found.unchecked.add("its leader's version cannot skip messages")
       note(found, range)
       if (range.to >= range.end) return found
       from = range.to
@@ -135,7 +147,13 @@ function note(found: Found, range: RangeResponse): void {
   for (const broker of [...same, ...different]) found.brokers.add(broker)
   for (const { broker, reason } of unchecked) found.unchecked.add(`broker ${broker}: ${reason}`)
   const place = `${from} to ${to - 1}`
-  if (different.length > 0 && same.length === 0)
+  for (const { state, reason, ...offsets } of range.damaged ?? []) {
+    const lost = 'LOST on every replica; --skip-lost gives them up'
+    const result = state === 'skipped' ? 'skipped' : state === 'lost' ? lost : `DAMAGED: ${reason}`
+    const line = `${offsets.from} to ${offsets.to - 1} ${result}`
+    if (!found.differences.includes(line)) found.differences.push(line)
+  }
+  if (different.length > 0 && same.length + repaired.length === 0)
     found.differences.push(`${place} DIFFERENT, without a majority, on brokers ${different.join(', ')}`)
   else if (different.length > 0) {
     const left = different.filter((broker) => !repaired.includes(broker))

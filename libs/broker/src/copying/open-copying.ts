@@ -1,8 +1,7 @@
 import { BrokerError, hasFeature } from '@sluice/domain'
 import type { RaftGroupId } from '@sluice/raft'
-import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
-import type { Partitions } from '../replica/open-partitions.js'
+import { openRepair, type Repair, type RepairNeeds } from '../repair/open-repair.js'
 import { CopyRate } from './copy-rate.js'
 import { DatabaseCopies } from './database-copies.js'
 import { DatabaseRecovery } from './database-recovery.js'
@@ -11,16 +10,11 @@ import { LogRecovery } from './log-recovery.js'
 import { PartitionCatchUp } from './partition-catch-up.js'
 import { RangeCalls } from './range-calls.js'
 
-interface Needs extends Pick<
-  MemberParts,
-  'brokerId' | 'config' | 'stores' | 'wal' | 'lostLog' | 'clock' | 'logger'
-> {
-  readonly peers: BrokerPeers
-  readonly partitions: Pick<Partitions, 'replicas'>
+interface Needs extends RepairNeeds, Pick<MemberParts, 'config' | 'lostLog'> {
   readonly clusterLevel: () => number
 }
 
-export interface Copying {
+export interface Copying extends Repair {
   readonly snapshots: DatabaseSnapshots
   readonly copies: DatabaseCopies
   readonly ranges: RangeCalls
@@ -58,6 +52,7 @@ export function openCopying(needs: Needs): Copying {
     logger: logger.child({ part: 'recovery' }),
   })
   return {
+    ...openRepair(needs, ranges),
     snapshots,
     copies,
     ranges,

@@ -2,7 +2,7 @@ import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
-import type { BatchRange, Stores } from '@sluice/persistence'
+import { type BatchRange, isDamage, type Stores } from '@sluice/persistence'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { CopyRate } from './copy-rate.js'
@@ -92,8 +92,11 @@ export class PartitionCatchUp {
   }
 
   /** Deletes the staged batches that have also been replicated and stored. Call it before the first `prepare`. */
-  open(): Promise<void> {
-    return this.#copied.removeStored()
+  async open(): Promise<void> {
+    // Damage must not fail the start, because only a running broker can repair it.
+    await this.#copied.removeStored().catch((error: unknown) => {
+      if (!isDamage(error)) throw error
+    })
   }
 
   get counters(): CatchUpCounters {
@@ -187,7 +190,11 @@ export class PartitionCatchUp {
     while (at < to) {
       signal.throwIfAborted()
       const range = { groupId, from: at, to: await this.#ranges.endOf({ groupId, from: at, to }) }
-      const own = await this.#ranges.digest(range)
+      const own = await this.#ranges.digest(range).catch((error: unknown) => {
+        // Damaged batches are copied like missing ones.
+        if (error instanceof BrokerError && error.code === 'CORRUPT_BATCH') return undefined
+        throw error
+      })
       const isSame =
         own !== undefined && own.batchCount > 0 && (await this.#isSame(broker, range, own.digest))
       if (!isSame) break

@@ -2,10 +2,13 @@ import { callRpc, RPC, type RpcRequest, type RpcResponse } from '@sluice/contrac
 import { BrokerError, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
-import type { BatchRange, RangeDigest, Stores } from '@sluice/persistence'
+import { type BatchRange, isDamage, type RangeDigest, type Stores } from '@sluice/persistence'
 import type { RpcLink } from '@sluice/rpc'
+import { firstIntactRun } from '../repair/intact-batches.js'
 
 const TIME = { timeoutMs: 10_000 }
+/** The broker may first have to salvage a slice. */
+const INSPECTION_TIME = { timeoutMs: 40_000 }
 
 export type RangeRepair = RpcRequest<'RANGE_REPAIR'>
 
@@ -26,8 +29,17 @@ export class RangeCalls {
     return this.#stores.ranges.endOf(range)
   }
 
-  digest(range: BatchRange): Promise<RangeDigest | undefined> {
-    return this.#stores.ranges.digest(range)
+  /** @throws BrokerError CORRUPT_BATCH if the database cannot read the range */
+  async digest(range: BatchRange): Promise<RangeDigest | undefined> {
+    try {
+      return await this.#stores.ranges.digest(range)
+    } catch (cause) {
+      if (!isDamage(cause)) throw cause
+      throw new BrokerError('CORRUPT_BATCH', `its database is damaged: ${cause.message}`, {
+        component: 'broker',
+        cause,
+      })
+    }
   }
 
   /** @throws BrokerError, RpcError */
@@ -62,8 +74,14 @@ export class RangeCalls {
     await callRpc(this.#link(brokerId), RPC.RANGE_REPAIR, repair, TIME)
   }
 
-  read({ groupId, from, to }: BatchRange): Promise<RpcResponse<'RANGE_READ'>> {
-    return this.#stores.snapshots.read({ groupId, fromOffset: from, nextOffset: to })
+  /** @throws BrokerError, RpcError */
+  async inspectAt(brokerId: number, range: BatchRange): Promise<RpcResponse<'RANGE_INSPECT'>['damaged']> {
+    return (await callRpc(this.#link(brokerId), RPC.RANGE_INSPECT, range, INSPECTION_TIME)).damaged
+  }
+
+  /** Returns the first intact batches of a range. */
+  read(range: BatchRange): ReturnType<typeof firstIntactRun> {
+    return firstIntactRun(this.#stores, range)
   }
 
   #link(brokerId: number): Pick<RpcLink, 'request'> {

@@ -2,7 +2,6 @@ import {
   BrokerError,
   decodeRecords,
   endWithin,
-  isIntact,
   isSparse,
   offsetsIn,
   PLAUSIBLE_TIME_MIN_MS,
@@ -20,7 +19,7 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The storage for messages that are no longer in memory. */
 interface MessageStore {
-  /** Returns consecutive batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
+  /** Returns consecutive intact batches up to `bytesMax`, but at least one, starting with the batch that contains `offset`. */
   readBatches(raftGroupId: number, offset: number, bytesMax: number): Promise<readonly Uint8Array[]>
   /** Returns the offset of the first message with a timestamp at or after `ms`, or `undefined` if there is none. */
   offsetAtTime(raftGroupId: number, ms: number): Promise<number | undefined>
@@ -250,15 +249,6 @@ export class PartitionReader {
     const { groupId, name } = replica.info
     const batches = (await this.#store.readBatches(groupId, from, replica.pages.pageBytesAt(from))).map(
       (bytes) => {
-        if (!isIntact(bytes))
-          throw new BrokerError(
-            'CORRUPT_BATCH',
-            `a batch of partition ${name} in the database does not match its checksum`,
-            {
-              component: 'broker',
-              outcome: 'no',
-            },
-          )
         const header = readBatchHeader(bytes)
         const { baseOffset, lastOffsetDelta } = header
         const held = { baseOffset, lastOffset: baseOffset + lastOffsetDelta, bytes }

@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, requireFeature } from '@sluice/domain'
 import { type Closers, systemClock } from '@sluice/foundation'
 import type { RpcServer } from '@sluice/rpc'
 import {
@@ -79,7 +79,7 @@ export async function listen(needs: Needs): Promise<number> {
 }
 
 async function verify({ member }: Membership, body: unknown): Promise<Record<string, unknown>> {
-  const { partition, from } = (body ?? {}) as { partition?: unknown; from?: unknown }
+  const { partition, from, skip_lost: skipsLost = false } = (body ?? {}) as Record<string, unknown>
   if (typeof partition !== 'string')
     throw new BrokerError('INVALID_REQUEST', 'partition must be the name of the partition to verify', {
       field: 'partition',
@@ -90,12 +90,17 @@ async function verify({ member }: Membership, body: unknown): Promise<Record<str
       'from must be the first offset to verify, an integer of at least 0',
       { field: 'from' },
     )
+  if (typeof skipsLost !== 'boolean')
+    throw new BrokerError('INVALID_REQUEST', 'skip_lost must be true or false', { field: 'skip_lost' })
   const replica = Array.from(member?.partitions.replicas.values() ?? []).find(
     ({ info }) => info.name === partition,
   )
   if (member === undefined || replica?.isLeading !== true)
     throw new BrokerError('NOT_LEADER', `this broker is not the leader of ${partition}`, { outcome: 'no' })
-  return { status: 'success', ...(await member.upkeep.check.check(replica, from, { awaitReplicas: true })) }
+  // The gap is stored as a compacted batch.
+  if (skipsLost) requireFeature(replica.featureLevel, 'compactedTopics', 'skipping lost messages')
+  const options = { awaitReplicas: true, isThorough: true, skipsLost }
+  return { status: 'success', ...(await member.upkeep.check.check(replica, from, options)) }
 }
 
 function recoveryOf({ member }: Membership): ForcedRecovery {

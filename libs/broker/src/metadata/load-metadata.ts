@@ -1,7 +1,10 @@
 import { METADATA_GROUP } from '@sluice/domain'
+import { MetadataState } from '@sluice/metadata'
+import { isDamage } from '@sluice/persistence'
 import type { RaftGroupId, SnapshotMeta } from '@sluice/raft'
 import { brokerIdentity, BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
+import { isMalformed } from '../repair/partition-loads.js'
 import { METADATA_VOTERS_MAX } from './metadata-members.js'
 import { type MetadataStart, startOfMetadata } from './metadata-recovery.js'
 import { MetadataReplica } from './metadata-replica.js'
@@ -47,10 +50,26 @@ async function findStart(parts: MemberParts): Promise<MetadataStart> {
   const peers = new BrokerPeers({ self: brokerId, identity: brokerIdentity(parts), random, logger })
   try {
     peers.update(brokers)
+    const log = wal.group(METADATA_GROUP as number as RaftGroupId)
+    const isLogLost = parts.lostLog.lost !== undefined
+    const stored = await stores.metadata.load().catch(async (err: unknown) => {
+      // Without a log, as after a restore from a backup, the database has the only copy.
+      if (!(isDamage(err) || isMalformed(err)) || (log === undefined && !isLogLost)) throw err
+      logger.error({ err }, 'the metadata in the database is damaged; replacing it')
+      // A complete log rebuilds the metadata. Otherwise, the damaged copy stays until another broker's has arrived.
+      if (log?.compactedIndex === 0)
+        await stores.metadata.flush({
+          appliedIndex: 0,
+          appliedTerm: 0,
+          changes: allOf(new MetadataState().snapshot()),
+          whole: true,
+        })
+      return undefined
+    })
     return await startOfMetadata({
-      stored: await stores.metadata.load(),
-      log: wal.group(METADATA_GROUP as number as RaftGroupId),
-      isLogLost: parts.lostLog.lost !== undefined,
+      stored,
+      log,
+      isLogLost,
       links: brokers.flatMap(({ id }) => peers.link(id) ?? []),
       flush: (delta) => stores.metadata.flush(delta),
       logger: logger.child({ part: 'recovery' }),

@@ -15,7 +15,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
   readonly kafkaLags: () => Promise<
     readonly { readonly group: string; readonly topic: string; readonly lag: number }[]
   >
-  readonly copying: Pick<Copying, 'recovery'>
+  readonly copying: Pick<Copying, 'recovery' | 'repair'>
   readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check'>
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
@@ -190,6 +190,7 @@ function describeDatabase(
     'Partitions being copied from other brokers because the database has lost them',
     () => copying.recovery.recoveries.length,
   )
+  copying.repair.findings.describe(metrics)
   metrics.gauge(
     'sluice_publishing_refused',
     '1 while this broker rejects produce requests, by reason',

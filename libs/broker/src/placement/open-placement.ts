@@ -3,13 +3,13 @@ import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/met
 import type { RaftHost } from '@sluice/raft'
 import type { Copying } from '../copying/open-copying.js'
 import type { MemberParts } from '../member-parts.js'
+import { partitionLoader } from '../repair/partition-loads.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { PartitionCloser } from './partition-closer.js'
 import { ReplicaMover } from './replica-mover.js'
 import { ReplicaRemoval } from './replica-removal.js'
 import { ReplicaSet } from './replica-set.js'
-import { SharedLoads } from './shared-loads.js'
 
 interface Needs extends Pick<
   MemberParts,
@@ -17,7 +17,7 @@ interface Needs extends Pick<
 > {
   readonly host: RaftHost
   readonly partitions: Partitions
-  readonly copying: Pick<Copying, 'snapshots' | 'recovery' | 'logRecovery'>
+  readonly copying: Pick<Copying, 'snapshots' | 'recovery' | 'logRecovery' | 'repair'>
   readonly metadata: {
     readonly state: MetadataState
     propose(command: MetadataCommand): Promise<MetadataResult>
@@ -46,6 +46,10 @@ export function openPlacement(needs: Needs): Placement {
     replicas.reopen(replica).catch((error: unknown) => onFatal(toError(error)))
   }
   partitions.flusher.onStale(reopen)
+  needs.copying.repair.onStale((groupId) => {
+    const replica = replicas.get(groupId)
+    if (replica !== undefined) reopen(replica)
+  })
   const propose = async (command: MetadataCommand): Promise<void> => {
     const result = await metadata.propose(command)
     // A rejection means that the metadata has changed. The next round uses the new state.
@@ -92,18 +96,18 @@ function openRemoval({
 function openReplicaSet(needs: Needs, removal: ReplicaRemoval): ReplicaSet {
   const { brokerId, clusterId, stores, wal, logger, host, partitions, copying } = needs
   const { limits, flusher } = partitions
-  const loads = new SharedLoads(async (groupIds) => {
+  const load = partitionLoader(async (groupIds) => {
     // A replica that returns to this broker starts empty, so its leftover batches are deleted first.
     await stores.leftovers.deleteOf(groupIds)
     return stores.partitions.loadAll(groupIds)
-  })
+  }, copying.repair)
   return new ReplicaSet({
     brokerId,
     clusterId,
     host,
     replicas: partitions.replicas,
     store: {
-      load: (groupId) => loads.load(groupId),
+      load,
       drop: (groupId, moveId) => stores.partitions.drop(groupId, moveId),
     },
     limits,

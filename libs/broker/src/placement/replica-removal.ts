@@ -1,5 +1,6 @@
 import { delay } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
+import { isDamage } from '@sluice/persistence'
 import type { RaftGroupId, RaftHost } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { PartitionReplica, ReplicaOwner } from '../replica/partition-replica.js'
@@ -67,7 +68,12 @@ export class ReplicaRemoval {
    * tombstones of deleted partitions with no data left are then removed too.
    */
   async sweep(state: MetadataState, isOwn: boolean): Promise<void> {
-    const found = new Set([...(await this.#parts.store.stored()), ...this.#parts.logged()])
+    // Damage must not fail the start, because only a running broker can repair it.
+    const stored = await this.#parts.store.stored().catch((error: unknown) => {
+      if (isDamage(error)) return []
+      throw error
+    })
+    const found = new Set([...stored, ...this.#parts.logged()])
     for (const groupId of found) if (state.wasRemoved(groupId)) this.add(groupId, undefined)
     if (isOwn) await this.expireTombstones(state, state.version)
   }

@@ -31,7 +31,12 @@ const HANDLERS: Handlers = {
   COPY_OPEN: ({ copies }, { groupId }) => copies.open(groupId),
   COPY_READ: ({ copies }, request) => copies.read(request),
   RANGE_DIGEST: async ({ ranges }, range) => ({ found: (await ranges.digest(range)) ?? null }),
-  RANGE_READ: ({ ranges }, range) => ranges.read(range),
+  async RANGE_READ({ ranges, repair }, range) {
+    const batches = await ranges.read(range)
+    if ((batches[0]?.baseOffset ?? range.to) > range.from) repair.suspect(range.groupId, range.from)
+    return batches
+  },
+  RANGE_INSPECT: async ({ repair }, range) => ({ damaged: await repair.inspect(range) }),
   RANGE_REPAIR: ({ ranges }, repair) => ranges.repair(repair),
 
   BROKER_STATUS: ({ status }) => reading(status),

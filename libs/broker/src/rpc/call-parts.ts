@@ -22,6 +22,7 @@ import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { RateShares } from '../metadata/rate-shares.js'
 import type { SharedRateLimits } from '../metadata/shared-rate-limits.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
+import type { DamageRepair } from '../repair/damage-repair.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import type { SqlCalls } from './sql-calls.js'
@@ -45,6 +46,7 @@ export interface CallParts {
   readonly copies: DatabaseCopies
   readonly status: () => Promise<BrokerStatus>
   readonly ranges: RangeCalls
+  readonly repair: Pick<DamageRepair, 'suspect' | 'inspect'>
   readonly sql: SqlCalls
   readonly stats: StatsCalls
   readonly kafkaTransactions: {

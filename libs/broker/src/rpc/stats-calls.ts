@@ -33,6 +33,7 @@ interface StatsParts {
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
+  readonly damage: () => NonNullable<BrokerStats['damage']>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
   readonly limits: () => Promise<readonly LimitUsage[]>
@@ -82,6 +83,7 @@ export class StatsCalls {
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),
+      damage: this.#parts.damage(),
       lateSchedules: this.#parts.lateSchedules(),
       scheduleKeys,
       version: BUILD_VERSION,

@@ -79,7 +79,8 @@ export class ReplicaCheckRounds {
     const progress = this.#progressOf(replica)
     const { newFrom, newTo } = progress
     progress.newTo = replica.flushedOffset
-    if (newFrom < newTo) progress.newFrom = await this.#compare(replica, newFrom, newTo)
+    if (newFrom < newTo)
+      progress.newFrom = await this.#compare(replica, { from: newFrom, to: newTo, isThorough: false })
   }
 
   #nextTurn(): CheckedReplica | undefined {
@@ -99,17 +100,25 @@ export class ReplicaCheckRounds {
     const { logStart, flushedOffset } = replica
     const progress = this.#progressOf(replica)
     progress.scrubFrom ??= logStart + Math.floor(this.#parts.random.next() * (flushedOffset - logStart))
-    const to = await this.#compare(replica, progress.scrubFrom, flushedOffset)
+    const to = await this.#compare(replica, { from: progress.scrubFrom, to: flushedOffset, isThorough: true })
     progress.scrubFrom = to >= flushedOffset ? 0 : to
   }
 
   /** Returns the offset to continue from. */
-  async #compare({ info, logStart }: CheckedReplica, offset: number, end: number): Promise<number> {
+  async #compare(
+    { info, logStart }: CheckedReplica,
+    {
+      from: offset,
+      to: end,
+      isThorough,
+    }: { readonly from: number; readonly to: number; readonly isThorough: boolean },
+  ): Promise<number> {
     const { ranges, check } = this.#parts
     // Only a range that starts with a batch can be repaired.
     const from = offset > logStart ? ((await ranges.batchAt(info.groupId, offset)) ?? offset) : logStart
     const { to, different } = await check.check({ info, logStart, flushedOffset: end }, from, {
       awaitReplicas: false,
+      isThorough,
     })
     if (different.length > 0) this.#suspiciousRounds = SUSPICIOUS_ROUNDS
     return to

@@ -1,9 +1,29 @@
-import type { BrokerStats } from '@sluice/contracts'
+import { type BrokerStats, type RpcResponse, toBrokerError } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
 import { delay, messageOf } from '@sluice/foundation'
-import { type BatchRange, isComparable, type RangeDigest } from '@sluice/persistence'
+import { type BatchRange, isComparable, isDamage, type RangeDigest } from '@sluice/persistence'
+import { RpcError } from '@sluice/rpc'
 import type { Logger } from 'pino'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+
+type Damage = RpcResponse<'RANGE_INSPECT'>['damaged']
+
+/** Makes a broker read a range and repair its damage. Only this broker can skip lost messages. */
+type Inspect = (
+  broker: number,
+  range: BatchRange,
+  options?: { readonly skipsLost: boolean },
+) => Promise<Damage>
+
+interface CheckOptions {
+  /** Waits briefly for lagging replicas. */
+  readonly awaitReplicas: boolean
+  /** Verifies the batches' checksums even if the replicas match, because all of them may have the same damage. */
+  readonly isThorough?: boolean
+  /** Replaces the messages that are intact on no replica with a gap. */
+  readonly skipsLost?: boolean
+}
 
 export interface RangeCheck {
   readonly partition: string
@@ -17,6 +37,8 @@ export interface RangeCheck {
   readonly different: readonly number[]
   readonly repaired: readonly number[]
   readonly unchecked: readonly { readonly broker: number; readonly reason: string }[]
+  /** The leader's damaged offsets that no other replica has supplied. */
+  readonly damaged: Damage
 }
 
 interface CheckAlarm {
@@ -54,6 +76,8 @@ interface Reply {
   readonly reason?: string
   /** Set if the replica may soon have the range. */
   readonly isBehind?: true
+  /** Set if the replica's database cannot read the range. */
+  readonly isDamaged?: true
 }
 
 type CheckedRanges = Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair' | 'repairAt'>
@@ -62,6 +86,7 @@ type CheckedRanges = Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair'
 export class ReplicaCheck {
   readonly #brokerId: number
   readonly #ranges: CheckedRanges
+  readonly #inspect: Inspect
   readonly #now: () => number
   readonly #logger: Logger
   #rangesChecked = 0
@@ -72,11 +97,13 @@ export class ReplicaCheck {
   constructor(parts: {
     readonly brokerId: number
     readonly ranges: CheckedRanges
+    readonly inspect: Inspect
     readonly now: () => number
     readonly logger: Logger
   }) {
     this.#brokerId = parts.brokerId
     this.#ranges = parts.ranges
+    this.#inspect = parts.inspect
     this.#now = parts.now
     this.#logger = parts.logger
   }
@@ -101,48 +128,103 @@ export class ReplicaCheck {
     }))
   }
 
-  /**
-   * Compares and repairs one range, from `start` or from the log start offset if that is later.
-   * @param awaitReplicas if true, waits briefly for lagging replicas
-   */
+  /** Compares and repairs one range, from `start` or from the log start offset if that is later. */
   async check(
     replica: Pick<PartitionReplica, 'info' | 'logStart' | 'flushedOffset'>,
     start: number,
-    { awaitReplicas }: { readonly awaitReplicas: boolean },
+    options: CheckOptions,
   ): Promise<RangeCheck> {
     const { groupId, name, replicas } = replica.info
     const from = Math.max(start, replica.logStart)
     const end = replica.flushedOffset
-    const nothing = { partition: name, from, end, same: [], different: [], repaired: [], unchecked: [] }
+    const nothing = {
+      partition: name,
+      from,
+      end,
+      same: [],
+      different: [],
+      repaired: [],
+      unchecked: [],
+      damaged: [],
+    }
     if (from >= end) return { ...nothing, to: from }
-    const to = await this.#ranges.endOf({ groupId, from, to: end })
-    const range = { groupId, from, to }
-    const responses = await this.#askAll(replicas, range, awaitReplicas)
+    const { range, responses, mended, damaged } = await this.#askIntact(
+      replicas,
+      { groupId, from, to: end },
+      options,
+    )
     const found = {
       ...nothing,
-      to,
+      to: range.to,
+      damaged,
       unchecked: responses.flatMap(({ broker, reason }) =>
         reason === undefined ? [] : [{ broker, reason }],
       ),
     }
     const compared = responses.filter(({ digest }) => digest !== undefined)
-    if (compared.length < 2) return found
+    // Replicas with unrepaired damage must not outvote an intact one.
+    if (damaged.some(({ state }) => state !== 'skipped') || compared.length < (mended.length > 0 ? 1 : 2))
+      return found
     this.#rangesChecked++
     const digests = compared.map(({ digest }) => contentOf(digest!))
-    if (new Set(digests).size === 1) {
-      if (compared.length === replicas.length) this.#noteMatch(range, replica.logStart)
-      return { ...found, same: compared.map(({ broker }) => broker) }
-    }
+    const isUnanimous = new Set(digests).size === 1
     const wanted = digests.find(
-      (one) => digests.filter((other) => other === one).length > replicas.length / 2,
+      (one) => isUnanimous || digests.filter((other) => other === one).length > replicas.length / 2,
     )
     const majority = compared.filter(({ digest }) => contentOf(digest!) === wanted)
-    const same = majority.map(({ broker }) => broker)
-    const different = compared.filter(({ broker }) => !same.includes(broker)).map(({ broker }) => broker)
-    const repaired = wanted === undefined ? [] : await this.#repair(different, range, majority[0]!)
+    const matching = majority.map(({ broker }) => broker)
+    const outvoted = compared.map(({ broker }) => broker).filter((broker) => !matching.includes(broker))
+    const same = matching.filter((broker) => !mended.includes(broker))
+    const different = compared.map(({ broker }) => broker).filter((broker) => !same.includes(broker))
+    const copied = wanted === undefined ? [] : await this.#repair(outvoted, range, majority[0]!)
+    const repaired = different.filter((broker) => matching.includes(broker) || copied.includes(broker))
     if (same.length + repaired.length === replicas.length) this.#noteMatch(range, replica.logStart)
-    this.#alarm(groupId, { ...found, same, different, repaired })
+    if (different.length > 0) this.#alarm(groupId, { ...found, same, different, repaired })
     return { ...found, same, different, repaired }
+  }
+
+  /**
+   * Gets each replica's hash of the first part of a range. If they differ, the replicas first repair the batches that
+   * they can tell are damaged, which needs no majority.
+   */
+  async #askIntact(
+    replicas: readonly number[],
+    rest: BatchRange,
+    { awaitReplicas, isThorough = false, skipsLost = false }: CheckOptions,
+  ): Promise<{
+    readonly range: BatchRange
+    readonly responses: readonly Reply[]
+    /** The brokers that had damage. */
+    readonly mended: readonly number[]
+    readonly damaged: Damage
+  }> {
+    const self = this.#brokerId
+    const mended = new Set<number>()
+    const to = await this.#ranges.endOf(rest).catch(async (error: unknown) => {
+      if (!isDamage(error)) throw error
+      mended.add(self)
+      await this.#inspect(self, { ...rest, to: rest.from })
+      return this.#ranges.endOf(rest)
+    })
+    const range = { ...rest, to }
+    const first = await this.#askAll(replicas, range, awaitReplicas)
+    for (const { broker, isDamaged } of first) if (isDamaged === true) mended.add(broker)
+    const digests = new Set(first.flatMap(({ digest }) => digest?.digest ?? []))
+    const isSuspect = mended.size > 0 || digests.size > 1
+    const own = isSuspect || isThorough ? await this.#inspect(self, range, { skipsLost }) : []
+    if (!isSuspect && own.length === 0) return { range, responses: first, mended: [], damaged: [] }
+    if (own.some(({ state }) => state === 'repaired')) mended.add(self)
+    const isSkipped = own.some(({ state }) => state === 'skipped')
+    await Promise.all(
+      first.map(async ({ broker, digest, isDamaged }) => {
+        if (broker === self || (digest === undefined && isDamaged !== true)) return
+        // A broker of an older version is repaired from the majority instead.
+        const damage = await this.#inspect(broker, range).catch(() => [])
+        if (damage.length > 0 && !isSkipped) mended.add(broker)
+      }),
+    )
+    const responses = await this.#askAll(replicas, range, awaitReplicas)
+    return { range, responses, mended: [...mended], damaged: own.filter(({ state }) => state !== 'repaired') }
   }
 
   /** Gets each replica's hash. A reply has a reason instead while only one of the two sides has applied a change to the range. */
@@ -207,7 +289,10 @@ export class ReplicaCheck {
         return { broker, reason: 'part of the range was deleted during the comparison' }
       return { broker, digest }
     } catch (error) {
-      return { broker, reason: messageOf(error) }
+      const failure =
+        error instanceof RpcError && error.code === 'REMOTE' ? toBrokerError(error.remote) : error
+      const isDamaged = failure instanceof BrokerError && failure.code === 'CORRUPT_BATCH'
+      return { broker, reason: messageOf(error), ...(isDamaged && { isDamaged }) }
     }
   }
 

@@ -31,6 +31,7 @@ class Databases {
         repair: (range) => this.#repair(1, range),
         repairAt: (broker, range) => this.#repair(broker, range),
       },
+      inspect: () => Promise.resolve([]),
       now: () => AT,
       logger: pino({ level: 'silent' }),
     })

@@ -1,6 +1,7 @@
 import { brokerRpc, embedded, emptyJson, jsonResponse, partitionRpc } from '../calls/define-rpc.js'
 import { bytes, type Codec, field, repeated, rest, struct } from '../calls/field.js'
 import * as json from '../calls/json-shape.js'
+import { damagedRange } from './damage.js'
 
 /**
  * The parts of a partition's state, which a backup captures at different times. `consumers` holds the cursors and leases.
@@ -109,7 +110,7 @@ export const COPY_RPCS = {
     request: json.object(BATCH_RANGE),
     response: json.object({ found: json.nullable(rangeDigest) }),
   }),
-  /** Reads the first batches of a range, starting with the one that contains `from`. */
+  /** Reads the first intact batches of a range. They begin after `from` if its batch is damaged or missing. */
   RANGE_READ: brokerRpc({
     method: 28,
     retry: 'query',
@@ -122,5 +123,12 @@ export const COPY_RPCS = {
     retry: 'idempotent',
     request: json.object({ ...BATCH_RANGE, digest: json.string, source: json.natural }),
     response: emptyJson,
+  }),
+  /** Reads a range, replaces its damaged and missing batches with other replicas', and returns the damage. */
+  RANGE_INSPECT: brokerRpc({
+    method: 240,
+    retry: 'idempotent',
+    request: json.object(BATCH_RANGE),
+    response: json.object({ damaged: json.array(damagedRange) }),
   }),
 }

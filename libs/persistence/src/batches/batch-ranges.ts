@@ -5,6 +5,8 @@ import { sql } from 'kysely'
 import { batchAt } from './batch-at.js'
 import { BatchRows } from './batch-rows.js'
 import { inOneSnapshot, inSlices, newestSlice, rangeAt, slicesOf } from './batch-slices.js'
+import { joinRanges, markCompacted } from './compacted-batches.js'
+import { isRestoring } from '../partition-state/restore-deltas.js'
 import { readTransactionDigests, type TransactionDigests } from './transaction-digest.js'
 import type { Database } from '../connection/database.js'
 
@@ -115,13 +117,18 @@ export class BatchRanges {
     await this.#db.transaction().execute(async (transaction) => {
       const state = await transaction
         .selectFrom('partition_state')
-        .select(['end_bytes', 'latest_timestamp', 'next_offset'])
+        .select(['end_bytes', 'latest_timestamp', 'next_offset', 'applied_index'])
         .where('group_id', '=', groupId)
         .forUpdate()
         .executeTakeFirstOrThrow()
       const slices = await slicesOf(transaction, groupId, { from, to })
       const begun = await baseOffsetAt(transaction, groupId, from)
-      checkReplaceable(range, { nextOffset: state.next_offset, begun })
+      checkReplaceable(range, {
+        state,
+        begun,
+        last: await batchAt(transaction, groupId, to - 1).then((row) => row?.last_offset),
+        batches,
+      })
       await sql`DELETE FROM record_batches
         WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset >= ${from} AND base_offset < ${to}`.execute(
         transaction,
@@ -140,13 +147,19 @@ export class BatchRanges {
       let endBytes = (around[0]?.end_before_next ?? state.end_bytes) - sizeBytes
       let latestTimestamp = around[0]?.latest_before ?? Number.NEGATIVE_INFINITY
       for (const batch of batches) {
-        const slice =
-          (await rangeAt(transaction, groupId, batch.baseOffset))?.slice ?? (await newestSlice(transaction))
+        const found = await rangeAt(transaction, groupId, batch.baseOffset)
+        const slice = found?.slice ?? (await newestSlice(transaction))
+        const end = batch.lastOffset + 1
+        if (found === undefined || found.firstOffset > batch.baseOffset || found.end < end) {
+          const sliceBehind = (await rangeAt(transaction, groupId, end))?.slice ?? slice
+          await joinRanges(transaction, { groupId, from: batch.baseOffset, to: end, slice, sliceBehind })
+        }
         const rows = new BatchRows(slice)
         endBytes += batch.bytes.length
         latestTimestamp = Math.max(latestTimestamp, batch.maxTimestamp)
         rows.add(groupId, batch, { latestTimestamp, endBytes })
         await rows.insert(transaction)
+        if (rows.sparseGroupIds.size > 0) await markCompacted(transaction, [groupId])
       }
     })
   }
@@ -198,20 +211,41 @@ async function baseOffsetAt(db: Database, groupId: number, offset: number): Prom
   return batch !== undefined && batch.last_offset >= offset ? batch.base_offset : undefined
 }
 
+export function digestOfBatches(batches: readonly StoredBatch[]): string {
+  return digestOf(batches.map(digestRow))
+}
+
 export function checkDigest({ from, to }: BatchRange, batches: readonly StoredBatch[], digest: string): void {
-  const found = digestOf(batches.map(digestRow))
+  const found = digestOfBatches(batches)
   if (found !== digest)
     throw new Error(
       `cannot repair offsets ${from} to ${to}: the new batches have digest ${found}, not ${digest}`,
     )
 }
 
-/** `begun` is the base offset of the stored batch that contains `from`. */
+interface Replacement {
+  readonly state: { readonly next_offset: number; readonly applied_index: number }
+  /** The base offset of the stored batch that contains `from`. */
+  readonly begun: number | undefined
+  /** The last offset of the last stored batch that begins before `to`. */
+  readonly last: number | undefined
+  readonly batches: readonly StoredBatch[]
+}
+
+/** @throws Error if the replacement would leave a gap, which could discard the last copy of a batch */
 export function checkReplaceable(
   { from, to }: BatchRange,
-  { nextOffset, begun }: { readonly nextOffset: number; readonly begun: number | undefined },
+  { state, begun, last = -1, batches }: Replacement,
 ): void {
-  invariant(to <= nextOffset, 'only flushed batches are replaced')
+  if (isRestoring(state.applied_index))
+    throw new Error(`cannot repair offsets ${from} to ${to}: the partition is being restored`)
+  invariant(to <= state.next_offset, 'only flushed batches are replaced')
+  const end = batches.reduce(
+    (at, { baseOffset, lastOffset }) => (baseOffset === at ? lastOffset + 1 : Number.NaN),
+    from,
+  )
+  if (!(end >= Math.max(to, last + 1)))
+    throw new Error(`cannot repair offsets ${from} to ${to}: the new batches do not cover the stored ones`)
   if (begun !== undefined && begun < from)
     throw new Error(
       `cannot repair offsets ${from} to ${to}: compaction has since merged them into a batch that begins at offset ${begun}`,

@@ -17,11 +17,13 @@ const EXPECTED_BYTES_MAX = 4 * 1024 * 1024
 export class BatchReader {
   readonly #pool: pg.Pool
   readonly #db: Database
+  readonly #onFailure: DatabaseOptions['onFailure']
 
   constructor(options: DatabaseOptions) {
     const { pool, db } = openPool(options)
     this.#pool = pool
     this.#db = db
+    this.#onFailure = options.onFailure
   }
 
   /**
@@ -34,7 +36,11 @@ export class BatchReader {
     if (range === undefined) return []
     const statement = pageStatement({ groupId, offset: fromOffset, bytesMax }, range)
     const expectedBytes = Math.min(bytesMax + FRAMING_BYTES, EXPECTED_BYTES_MAX)
-    const batches = readBinaryCopy(await copyOutput(this.#pool, statement, expectedBytes))
+    const output = await copyOutput(this.#pool, statement, expectedBytes).catch((error: unknown) => {
+      this.#onFailure?.(error)
+      throw error
+    })
+    const batches = readBinaryCopy(output)
     if (batches.length > 0) return batches
     const state = await this.#db
       .selectFrom('partition_state')
@@ -57,7 +63,8 @@ export class BatchReader {
 /**
  * Yields no rows if the batches have moved to another slice, or if the offset is before the log start, even if its row
  * still exists. The index scan stops at the first batch that exceeds `bytesMax`, and reads sizes but no bytes. COPY
- * takes no parameters, so the numbers are inlined.
+ * takes no parameters, so the numbers are inlined. A batch's checksum does not cover its base offset, so the first batch
+ * is omitted if its header and its row disagree.
  */
 function pageStatement(
   {
@@ -75,6 +82,7 @@ function pageStatement(
         SELECT base_offset FROM ${inSlice} AND base_offset <= ${offset} ORDER BY base_offset DESC LIMIT 1
       )
       SELECT bytes FROM ${wanted}
+        AND (base_offset > ${offset} OR substring(bytes FOR 8) = int8send(base_offset))
         AND base_offset < coalesce((
           SELECT base_offset
           FROM (

@@ -9,9 +9,13 @@ const PART_RANGES = 64
  * does not wait for readers. It has the compression of the newest slice.
  */
 export async function makeSlice(db: Database, slice: number): Promise<void> {
-  const table = sql.table(tableOf(slice))
-  const newest = sql.table(tableOf(await newestSlice(db)))
-  await sql`CREATE TABLE ${table} (LIKE ${newest} INCLUDING STORAGE INCLUDING COMPRESSION INCLUDING CONSTRAINTS)`.execute(
+  await createSliceTable(db, tableOf(slice), tableOf(await newestSlice(db)))
+  await attachSlice(db, slice)
+}
+
+export async function createSliceTable(db: Database, name: string, model: string): Promise<void> {
+  const table = sql.table(name)
+  await sql`CREATE TABLE ${table} (LIKE ${sql.table(model)} INCLUDING STORAGE INCLUDING COMPRESSION INCLUDING CONSTRAINTS)`.execute(
     db,
   )
   // Otherwise autovacuum would rewrite every new batch, and analyse arrays that no query filters on.
@@ -19,6 +23,10 @@ export async function makeSlice(db: Database, slice: number): Promise<void> {
     ALTER TABLE ${table} SET (toast.autovacuum_vacuum_insert_threshold = -1),
       ALTER timestamp_deltas SET STATISTICS 0, ALTER key_starts SET STATISTICS 0, ALTER key_lengths SET STATISTICS 0,
       ALTER value_starts SET STATISTICS 0, ALTER value_lengths SET STATISTICS 0`.execute(db)
+}
+
+export async function attachSlice(db: Database, slice: number): Promise<void> {
+  const table = sql.table(tableOf(slice))
   await sql`ALTER TABLE record_batches ATTACH PARTITION ${table} FOR VALUES IN (${sql.lit(slice)})`.execute(
     db,
   )

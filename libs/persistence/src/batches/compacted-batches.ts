@@ -81,7 +81,7 @@ export async function markCompacted(
 }
 
 /** Ensures that no range begins inside a newly compacted batch. */
-async function joinRanges(
+export async function joinRanges(
   transaction: Transaction<Tables>,
   batch: {
     readonly groupId: number

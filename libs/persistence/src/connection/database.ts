@@ -42,6 +42,8 @@ export interface DatabaseOptions {
   readonly statementTimeoutMs?: number
   /** Called when an idle connection breaks. The pool replaces the connection. */
   readonly onError?: ((error: Error) => void) | undefined
+  /** Called with the error of every statement that fails. */
+  readonly onFailure?: (error: unknown) => void
 }
 
 /**
@@ -86,7 +88,7 @@ export function openPool(options: DatabaseOptions): { readonly pool: pg.Pool; re
   pool.on('error', onError)
   // The pool handles errors of idle connections only. One that breaks inside a transaction must not crash the process.
   pool.on('connect', (client) => client.on('error', onError))
-  const dialect = settings.dialect({ pool: timedPool(pool, statementTimeoutMs) })
+  const dialect = settings.dialect({ pool: timedPool(pool, statementTimeoutMs, options.onFailure) })
   return { pool, db: new Kysely<Tables>({ dialect }) }
 }
 

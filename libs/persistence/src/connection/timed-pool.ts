@@ -7,17 +7,23 @@ import { CopyInput } from './copy-input.js'
 const GRACE_MS = 2_000
 const END_MS = 5_000
 
+type OnFailure = ((error: unknown) => void) | undefined
+
 /**
  * Adds a client-side timeout to a pool. PostgreSQL cancels slow statements itself, but if its machine disappears, no
  * response arrives and TCP retransmits for about 15 minutes.
  *
  * @param statementTimeoutMs the server's statement timeout
  */
-export function timedPool(pool: pg.Pool, statementTimeoutMs: number): PostgresPool {
+export function timedPool(pool: pg.Pool, statementTimeoutMs: number, onFailure?: OnFailure): PostgresPool {
   return {
     // Kysely's client type also supports cursors, which are not used.
     connect: async () =>
-      new TimedConnection(await pool.connect(), statementTimeoutMs) as unknown as PostgresPoolClient,
+      new TimedConnection(
+        await pool.connect(),
+        statementTimeoutMs,
+        onFailure,
+      ) as unknown as PostgresPoolClient,
     end: async () => {
       const ended = new AbortController()
       const end = pool.end().finally(() => ended.abort())
@@ -29,9 +35,11 @@ export function timedPool(pool: pg.Pool, statementTimeoutMs: number): PostgresPo
 class TimedConnection {
   readonly #client: pg.PoolClient
   readonly #statementTimeoutMs: number
+  readonly #onFailure: OnFailure
   #failure: Error | undefined
 
-  constructor(client: pg.PoolClient, statementTimeoutMs: number) {
+  constructor(client: pg.PoolClient, statementTimeoutMs: number, onFailure: OnFailure) {
+    this.#onFailure = onFailure
     this.#client = client
     this.#statementTimeoutMs = statementTimeoutMs
   }
@@ -58,6 +66,9 @@ class TimedConnection {
       const response =
         first instanceof CopyInput ? first.send(this.#client, sql) : this.#client.query(sql, [...parameters])
       return (await Promise.race([response, silence])) as PostgresQueryResult<R>
+    } catch (error) {
+      this.#onFailure?.(error)
+      throw error
     } finally {
       systemClock.clearTimeout(timer)
     }

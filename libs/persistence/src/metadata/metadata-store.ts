@@ -2,6 +2,7 @@ import { topicSettings } from '@sluice/domain'
 import { type ConsumerInfo, isClosing, type LazySnapshot, type MetadataChanges } from '@sluice/metadata'
 import { type RawBuilder, sql, type Transaction } from 'kysely'
 import type { Database } from '../connection/database.js'
+import { isDamage } from '../damage/damage-error.js'
 import { loadSnapshot, type StoredMetadata, writeSnapshot } from './metadata-snapshots.js'
 import { toStorableJson } from '../connection/storable-text.js'
 import type { Tables } from '../connection/tables.js'
@@ -19,7 +20,7 @@ export interface MetadataDelta {
   readonly whole?: boolean
 }
 
-/** Thrown when the database lacks metadata that it had confirmed, because it was emptied or restored from a backup. */
+/** Thrown when the database lacks metadata that it had confirmed, because it was emptied, restored from a backup or damaged. */
 export class MetadataLostError extends Error {
   override readonly name = 'MetadataLostError'
 }
@@ -42,8 +43,11 @@ const ROWS_PER_STATEMENT = 5000
 /** Stores the cluster metadata in PostgreSQL, as a snapshot for restarts and as tables for SQL queries. */
 export class MetadataStore {
   readonly #db: Database
+  readonly #onRepaired: (() => void) | undefined
 
-  constructor(db: Database) {
+  /** @param onRepaired called after damaged tables have been replaced */
+  constructor(db: Database, onRepaired?: () => void) {
+    this.#onRepaired = onRepaired
     this.#db = db
   }
 
@@ -56,9 +60,25 @@ export class MetadataStore {
    * after a restart from an older snapshot.
    * @throws MetadataLostError if the tables are behind `delta.previousIndex`
    */
-  flush(delta: MetadataDelta): Promise<boolean> {
+  async flush(delta: MetadataDelta): Promise<boolean> {
+    try {
+      return await this.#flush(delta, { truncates: false })
+    } catch (cause) {
+      if (!isDamage(cause)) throw cause
+      if (delta.whole !== true)
+        throw new MetadataLostError(`the stored metadata is damaged: ${cause.message}`, { cause })
+    }
+    // Only TRUNCATE gets rid of a damaged page, but it waits for the users' queries.
+    const isWritten = await this.#flush(delta, { truncates: true })
+    this.#onRepaired?.()
+    return isWritten
+  }
+
+  #flush(delta: MetadataDelta, { truncates }: { readonly truncates: boolean }): Promise<boolean> {
     return this.#db.transaction().execute(async (transaction) => {
-      if (delta.whole === true) for (const table of TABLES) await transaction.deleteFrom(table).execute()
+      if (truncates) await sql`TRUNCATE ${sql.raw(METADATA_TABLES.join())}`.execute(transaction)
+      else if (delta.whole === true)
+        for (const table of METADATA_TABLES) await transaction.deleteFrom(table).execute()
       else await checkNothingLost(transaction, delta.previousIndex ?? 0)
       if (delta.snapshot !== undefined) await writeSnapshot(transaction, delta.snapshot, delta)
       if (!(await advance(transaction, delta))) return false
@@ -68,8 +88,9 @@ export class MetadataStore {
   }
 }
 
-const TABLES = [
+export const METADATA_TABLES = [
   'metadata_state',
+  'metadata_snapshot_chunks',
   'brokers',
   'topics',
   'partitions',

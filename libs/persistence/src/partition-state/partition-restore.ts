@@ -20,9 +20,19 @@ export interface RestoredContent {
 const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
 
-export function isRestoring(appliedIndex: number): boolean {
-  return appliedIndex >= RESTORING_INDEX
-}
+/** The tables with a partition's state about its consumers and producers. */
+export const CLIENT_TABLES = [
+  'consumer_cursors',
+  'consumer_leases',
+  'job_outcomes',
+  'producer_sequences',
+  'fenced_keys',
+  'dedup_keys',
+  'held_keys',
+  'source_positions',
+  'producer_transactions',
+  'aborted_ranges',
+] as const
 
 /**
  * Replaces a stored partition with a snapshot. If the snapshot's batches come in one chunk, they are written in one
@@ -74,7 +84,7 @@ class Restore {
       await new LeftoverBatches(this.#db).deleteOf([groupId])
       return
     }
-    await this.#step((transaction) => markRestoring(transaction, groupId, keepTo))
+    await this.#step((transaction) => markRestoring(transaction, this.#partition, keepTo))
     while (await this.#step((transaction) => cutPiece(transaction, groupId, keepTo)));
     await this.#step(async (transaction) => {
       const { latest_timestamp, end_bytes, slice } = await lastBefore(transaction, groupId, keepTo)
@@ -132,13 +142,15 @@ async function beginAnew(
 /** Marks the partition as being restored, and deletes its state but not its batches. */
 async function markRestoring(
   transaction: Transaction<Tables>,
-  groupId: number,
+  { groupId, topic, number }: RestoredPartition,
   keepTo: number,
 ): Promise<void> {
   // Updates the state row first, so that a concurrent slice move waits.
   await transaction
     .updateTable('partition_state')
     .set({
+      topic,
+      number,
       applied_index: RESTORING_INDEX,
       configuration: null,
       log_configuration: null,
@@ -150,18 +162,7 @@ async function markRestoring(
     .execute()
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   checkKeptEnd(groupId, last_offset, keepTo)
-  for (const table of [
-    'consumer_cursors',
-    'consumer_leases',
-    'job_outcomes',
-    'producer_sequences',
-    'fenced_keys',
-    'dedup_keys',
-    'held_keys',
-    'source_positions',
-    'producer_transactions',
-    'aborted_ranges',
-  ] as const)
+  for (const table of CLIENT_TABLES)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 

@@ -3,11 +3,12 @@ import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import { CopiedBatches } from '../batches/copied-batches.js'
 import { readCursors } from './consumer-cursors.js'
 import type { Database } from '../connection/database.js'
+import { checkNotRewritten } from '../damage/state-salvage.js'
 import { inMemory, type LoadBatches, writeDeltas } from './delta-writer.js'
 import { readFencedKeys } from './fenced-keys.js'
 import { removePartition } from '../batches/leftover-batches.js'
 import { offsetAtTime } from '../batches/offset-at-time.js'
-import { isRestoring } from './partition-restore.js'
+import { isRestoring } from './restore-deltas.js'
 import { readSources } from './source-positions.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
 import { readDedupKeys } from './stored-dedup-keys.js'
@@ -61,7 +62,7 @@ export class PartitionStore {
       .execute(async (transaction) => {
         const found = new Map<number, StoredPartition>()
         const states = await readStates(transaction, groupIds)
-        if (states.length === 0) return found
+        if (states.length === 0) return checkNotRewritten(transaction).then(() => found)
         const ids = states.map((state) => state.group_id)
         const clients = {
           cursors: await readCursors(transaction, ids),
@@ -79,6 +80,7 @@ export class PartitionStore {
           const dedupEntries = await readStoredDedupEntries(transaction, state.group_id)
           found.set(state.group_id, toStoredPartition(state, clients, dedupEntries))
         }
+        await checkNotRewritten(transaction)
         return found
       })
   }

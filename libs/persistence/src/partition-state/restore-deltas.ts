@@ -26,6 +26,10 @@ export interface RestoredPartition {
  */
 export const RESTORING_INDEX = 2 ** 52
 
+export function isRestoring(appliedIndex: number): boolean {
+  return appliedIndex >= RESTORING_INDEX
+}
+
 /** Hides a partition's messages from SQL until its aborted ranges are restored too. */
 const ALL_UNSTABLE: TransactionsDelta = {
   changed: [],

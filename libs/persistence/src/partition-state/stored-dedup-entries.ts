@@ -1,4 +1,4 @@
-import { decodeDedupEntries } from '@sluice/domain'
+import { decodeDedupEntries, packedDedupEntries } from '@sluice/domain'
 import { DUPLICATE_WINDOW_CALLS, type StoredDedupEntries } from '@sluice/partition'
 import type { Database } from '../connection/database.js'
 
@@ -30,7 +30,16 @@ export async function readStoredDedupEntries(
       .orderBy('base_offset', 'desc')
       .limit(page)
       .execute()
-    if (!rows.every((row) => recent.addOlder(row))) break
+    for (const row of rows) {
+      let isWanted: boolean
+      try {
+        isWanted = recent.addOlder(row)
+      } catch {
+        // Replicas do not compare this column, so copying the partition again would not repair it.
+        isWanted = recent.addOlder({ ...row, runs: await runsOfBatch(db, { groupId, ...range, ...row }) })
+      }
+      if (!isWanted) return recent.oldestFirst()
+    }
     looked += rows.length
     before = rows.length < page ? range.first_offset : rows.at(-1)!.baseOffset
   }
@@ -63,6 +72,21 @@ export class RecentDedupEntries {
   oldestFirst(): readonly StoredDedupEntries[] {
     return this.#found.toReversed()
   }
+}
+
+async function runsOfBatch(
+  db: Database,
+  batch: { readonly groupId: number; readonly slice: number; readonly baseOffset: number },
+): Promise<Buffer | null> {
+  const { bytes } = await db
+    .selectFrom('record_batches')
+    .select('bytes')
+    .where('group_id', '=', batch.groupId)
+    .where('slice', '=', batch.slice)
+    .where('base_offset', '=', batch.baseOffset)
+    .executeTakeFirstOrThrow()
+  const runs = packedDedupEntries(bytes)
+  return runs && Buffer.from(runs)
 }
 
 /** Returns the range of the newest batches before an offset. */

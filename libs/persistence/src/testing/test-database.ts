@@ -4,6 +4,7 @@ import pg from 'pg'
 import { BatchReader } from '../batches/batch-reader.js'
 import { CRASH_SAFETY_SETTINGS } from '../connection/crash-safety.js'
 import { type Database, openDatabase } from '../connection/database.js'
+import { DamageReports } from '../damage/database-damage.js'
 import { migrate } from '../migrations.js'
 import { postgresStores } from '../postgres-stores.js'
 import type { Stores } from '../stores.js'
@@ -42,7 +43,8 @@ export async function createTestDatabase(base: string = baseUrl()): Promise<Test
     return db
   }
   const reader = new BatchReader({ url, poolMax: 2, applicationName: 'test' })
-  const storesOn = (db: Database): Stores => postgresStores({ url, db, reader }, 'off')
+  const storesOn = (db: Database): Stores =>
+    postgresStores({ url, db, reader, reports: new DamageReports() }, 'off')
   const db = await open()
   return {
     url,

@@ -63,6 +63,14 @@ test('the seeds call every method that has a comparable result, and join batches
   expect(parts.length).toBeGreaterThan(0)
   const called = new Set(calls.flat().map(({ method }) => method))
   expect(new Set(methods.filter((method) => !called.has(method)))).toEqual(
-    new Set(['partitions.batchBytes', 'repairSchema', 'close']),
+    new Set([
+      'partitions.batchBytes',
+      'damage.isReported',
+      'damage.salvage',
+      'damage.gaps',
+      'damage.nextBatchAfter',
+      'repairSchema',
+      'close',
+    ]),
   )
 })

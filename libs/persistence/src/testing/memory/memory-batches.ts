@@ -13,7 +13,14 @@ export function memoryBatches(transact: Transact): Stores['batches'] {
       transact(({ tables }) => {
         checkReadArguments(groupId, fromOffset, bytesMax)
         const from = Math.max(fromOffset, tables.partitions.get(groupId)?.state.log_start ?? 0)
-        const page = overlapping(batchesOf(tables, groupId), { from, bytesMax, countMax: BATCHES_MAX })
+        const page = overlapping(batchesOf(tables, groupId), {
+          from,
+          bytesMax,
+          countMax: BATCHES_MAX,
+        }).filter(
+          ({ baseOffset, bytes }) =>
+            baseOffset > from || Buffer.from(bytes.subarray(0, 8)).readBigInt64BE() === BigInt(baseOffset),
+        )
         // The batches share a buffer of their own, which the caller may free.
         const buffer = Buffer.allocUnsafeSlow(sizeOf(page))
         let at = 0

@@ -1,7 +1,12 @@
 import { invariant } from '@sluice/foundation'
+import type { BatchRange } from '../../batches/batch-ranges.js'
+import type { DamageReports, Salvage } from '../../damage/database-damage.js'
+import type { StateOwner } from '../../damage/state-salvage.js'
+import { RESTORING_INDEX } from '../../partition-state/restore-deltas.js'
+import type { Stores } from '../../stores.js'
 import { batchesOf, countBefore } from './batch-lists.js'
 import type { BatchRow, MemoryTables } from './memory-tables.js'
-import { Transaction } from './transaction.js'
+import { type Transact, Transaction } from './transaction.js'
 
 export type Damage =
   | {
@@ -44,4 +49,83 @@ function flipped(bytes: Uint8Array): Uint8Array {
   const copy = Buffer.from(bytes)
   copy[copy.length - 2]! ^= 1
   return copy
+}
+
+/** See `database-damage.ts`. One salvage covers all tables. */
+export function memoryDamage(transact: Transact, { relations, salvaged }: DamageReports): Stores['damage'] {
+  return {
+    isReported: () => relations.size + salvaged.length > 0,
+
+    async salvage(owner) {
+      const results = [
+        ...salvaged.splice(0),
+        ...(await transact(salvageBatches)),
+        ...(await salvageState(transact, owner)),
+      ]
+      if (await transact(({ tables }) => tables.metadata.isUnreadable))
+        results.push({ table: 'metadata_state', isMetadata: true })
+      if (results.every(({ irreplaceable }) => irreplaceable === undefined)) relations.clear()
+      return results
+    },
+
+    gaps: () =>
+      transact((transaction) =>
+        [...transaction.tables.quarantined.keys()].flatMap((groupId) => {
+          const gaps = gapsOf(transaction.tables, groupId)
+          if (gaps.length === 0) transaction.delete(transaction.tables.quarantined, groupId)
+          return gaps
+        }),
+      ),
+
+    nextBatchAfter: (groupId, offset) =>
+      transact(({ tables }) => {
+        const batches = batchesOf(tables, groupId)
+        return batches[countBefore(batches, offset + 1)]?.baseOffset
+      }),
+  }
+}
+
+function salvageBatches(transaction: Transaction): Salvage[] {
+  const { batches, quarantined } = transaction.tables
+  const damaged = [...batches].filter(([, rows]) => rows.some(({ isUnreadable }) => isUnreadable === true))
+  for (const [groupId, rows] of damaged) {
+    transaction.set(
+      batches,
+      groupId,
+      rows.filter(({ isUnreadable }) => isUnreadable !== true),
+    )
+    transaction.set(quarantined, groupId, true)
+  }
+  return damaged.length === 0 ? [] : [{ table: 'record_batches_0' }]
+}
+
+async function salvageState(transact: Transact, owner: StateOwner): Promise<Salvage[]> {
+  const table = 'consumer_cursors'
+  const lost = await transact(({ tables }) =>
+    [...tables.partitions].flatMap(([groupId, { isUnreadable }]) => (isUnreadable === true ? groupId : [])),
+  )
+  if (lost.length === 0) return []
+  const irreplaceable: number[] = []
+  for (const groupId of lost) if (!(await owner.isReplaceable(groupId))) irreplaceable.push(groupId)
+  if (irreplaceable.length > 0) return [{ table, irreplaceable }]
+  await transact((transaction) => {
+    for (const rows of lost.flatMap((groupId) => transaction.tables.partitions.get(groupId) ?? [])) {
+      transaction.update(rows, { isUnreadable: false, consumers: new Map() })
+      transaction.update(rows.state, { applied_index: RESTORING_INDEX, configuration: null })
+    }
+  })
+  return [{ table, discarded: lost }]
+}
+
+function gapsOf(tables: MemoryTables, groupId: number): BatchRange[] {
+  const state = tables.partitions.get(groupId)?.state
+  if (state === undefined) return []
+  const gaps: BatchRange[] = []
+  let from = state.log_start
+  const end = { baseOffset: state.next_offset, lastOffset: state.next_offset }
+  for (const { baseOffset, lastOffset } of [...batchesOf(tables, groupId), end]) {
+    if (baseOffset > from) gaps.push({ groupId, from, to: baseOffset })
+    from = Math.max(from, lastOffset + 1)
+  }
+  return gaps
 }

@@ -1,11 +1,12 @@
 import { jsonPieces, type MetadataChanges, SnapshotParser } from '@sluice/metadata'
-import { checkReached } from '../../metadata/metadata-store.js'
+import type { DamageReports } from '../../damage/database-damage.js'
+import { checkReached, MetadataLostError } from '../../metadata/metadata-store.js'
 import type { Stores } from '../../stores.js'
 import { emptyMetadata } from './memory-tables.js'
 import { readable, uniqueViolation } from './pg-errors.js'
 import type { Transact, Transaction } from './transaction.js'
 
-export function memoryMetadata(transact: Transact): Stores['metadata'] {
+export function memoryMetadata(transact: Transact, { salvaged }: DamageReports): Stores['metadata'] {
   return {
     load: () =>
       transact(({ tables }) => {
@@ -19,8 +20,10 @@ export function memoryMetadata(transact: Transact): Stores['metadata'] {
     flush: ({ appliedIndex, appliedTerm, snapshot, changes, previousIndex = 0, whole = false }) =>
       transact((transaction) => {
         const { metadata } = transaction.tables
+        if (whole && metadata.isUnreadable === true) salvaged.push({ table: 'metadata_state' })
         if (whole) transaction.update(metadata, emptyMetadata())
-        else checkReached(readable(metadata).appliedIndex, previousIndex)
+        else if (metadata.isUnreadable === true) throw new MetadataLostError('the stored metadata is damaged')
+        else checkReached(metadata.appliedIndex, previousIndex)
         if (snapshot !== undefined && (metadata.snapshot?.appliedIndex ?? -1) < appliedIndex)
           transaction.update(metadata, {
             snapshot: { appliedIndex, appliedTerm, pieces: [...jsonPieces(snapshot)] },

@@ -61,7 +61,12 @@ export function memoryRanges(transact: Transact): Stores['ranges'] {
         const state = tables.partitions.get(groupId)?.state
         if (state === undefined) throw new Error('no result')
         const stored = batchesOf(tables, groupId)
-        checkReplaceable(range, { nextOffset: state.next_offset, begun: baseOffsetAt(stored, from) })
+        checkReplaceable(range, {
+          state,
+          begun: baseOffsetAt(stored, from),
+          last: batchAt(stored, to - 1)?.lastOffset,
+          batches,
+        })
         // Fails on an unreadable row, as DELETE does.
         beginningIn(stored, range)
         deleteBatches(transaction, stored, range)
@@ -72,7 +77,9 @@ export function memoryRanges(transact: Transact): Stores['ranges'] {
         for (const batch of batches) {
           endBytes += batch.bytes.length
           latestTimestamp = Math.max(latestTimestamp, batch.maxTimestamp)
-          insertBatch(transaction, tables.batches, groupId, toBatchRow(batch, { latestTimestamp, endBytes }))
+          const row = toBatchRow(batch, { latestTimestamp, endBytes })
+          insertBatch(transaction, tables.batches, groupId, row)
+          if (row.offsetDeltas !== undefined) transaction.update(state, { compacted: true })
         }
       }),
   }

@@ -1,19 +1,22 @@
 import type { Random } from '@sluice/foundation'
+import { DamageReports } from '../../damage/database-damage.js'
 import { appliedChecksumOf } from '../../database-probe.js'
 import type { Stores } from '../../stores.js'
 import { memoryBatches } from './memory-batches.js'
 import { copiedGroupIds, memoryCopied } from './memory-copied.js'
+import { memoryDamage } from './memory-damage.js'
 import { memoryMetadata } from './memory-metadata.js'
 import { memoryPartitions } from './memory-partitions.js'
 import { memoryRanges } from './memory-ranges.js'
 import { memoryLeftovers, memoryRemovals } from './memory-removals.js'
 import { memoryScheduledMessages, memoryScheduleIndexes } from './memory-schedules.js'
 import { memorySnapshots } from './memory-snapshots.js'
-import { poolClosed } from './pg-errors.js'
+import { poolClosed, readable } from './pg-errors.js'
 import type { Transact } from './transaction.js'
 
 export function memoryStores(server: Transact, random: Random): Stores {
   let isClosed = false
+  const reports = new DamageReports()
   const inFlight = new Set<Promise<unknown>>()
   const transact: Transact = async (work) => {
     if (isClosed) throw poolClosed()
@@ -21,12 +24,15 @@ export function memoryStores(server: Transact, random: Random): Stores {
     inFlight.add(call)
     try {
       return await call
+    } catch (error) {
+      reports.note(error)
+      throw error
     } finally {
       inFlight.delete(call)
     }
   }
   return {
-    metadata: memoryMetadata(transact),
+    metadata: memoryMetadata(transact, reports),
     partitions: memoryPartitions(transact),
     removals: memoryRemovals(transact),
     snapshots: memorySnapshots(transact),
@@ -36,12 +42,13 @@ export function memoryStores(server: Transact, random: Random): Stores {
     leftovers: memoryLeftovers(transact),
     scheduleIndexes: memoryScheduleIndexes(transact, random),
     scheduledMessages: memoryScheduledMessages(transact),
+    damage: memoryDamage(transact, reports),
     probe: () =>
       transact(({ tables }) => {
         let appliedChecksum = 0
         for (const [groupId, { state }] of tables.partitions)
           appliedChecksum += appliedChecksumOf(groupId, state.applied_index)
-        return { appliedChecksum, metadataIndex: tables.metadata.appliedIndex, settingsOff: [] }
+        return { appliedChecksum, metadataIndex: readable(tables.metadata).appliedIndex, settingsOff: [] }
       }),
     isUnused: () =>
       transact(

@@ -20,6 +20,8 @@ export interface MemoryTables {
   readonly batches: ReadonlyMap<number, readonly BatchRow[]>
   readonly copied: ReadonlyMap<number, readonly StoredBatch[]>
   readonly leftovers: ReadonlyMap<number, true>
+  /** The partitions that have lost batches to a salvage. */
+  readonly quarantined: ReadonlyMap<number, true>
   readonly removed: ReadonlyMap<number, true>
   readonly droppedInMove: ReadonlyMap<number, number>
   readonly schedules: ReadonlyMap<number, ScheduleRows>
@@ -93,6 +95,7 @@ export function emptyTables(): MemoryTables {
     batches: new Map(),
     copied: new Map(),
     leftovers: new Map(),
+    quarantined: new Map(),
     removed: new Map(),
     droppedInMove: new Map(),
     schedules: new Map(),

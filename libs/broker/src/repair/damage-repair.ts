@@ -1,0 +1,241 @@
+import { type Clock, messageOf } from '@sluice/foundation'
+import { type BatchRange, isDamage, type Salvage, type Stores } from '@sluice/persistence'
+import type { Logger } from 'pino'
+import { DamageFindings, type Finding } from './damage-findings.js'
+import type { OtherReplicas } from './other-replicas.js'
+import { type Damaged, repairRange } from './range-repair.js'
+
+/** Further damage is found again once some has been repaired. */
+const SUSPECTS_MAX = 1000
+const SALVAGES_MAX = 5
+const RETRY_MS = 2000
+/** Flushes wait for a salvage, so one that keeps failing may take only a small share of the time. */
+const PAUSE_FACTOR = 4
+const LOST_RETRY_MS = 10_000
+/** A replica that lags for longer may be waiting for a snapshot with the damaged batches. */
+const LAGGING_MS_MAX = 10_000
+/** A round starts no further repair after this time, because partitions wait for it to be opened. */
+const ROUND_MS = 3000
+
+/** A range that was not read successfully, or not repaired. */
+interface Suspect {
+  readonly range: BatchRange
+  readonly sinceMs: number
+  readonly dueMs: number
+  /** The result of the last attempt. */
+  readonly damaged?: Damaged
+}
+
+export interface DamageRepairParts {
+  readonly stores: Stores
+  readonly others: Pick<OtherReplicas, 'batches' | 'canReplaceState'>
+  /** The partitions in the write-ahead log. */
+  readonly groupIds: () => Iterable<number>
+  readonly rewriteMetadata: () => void
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/**
+ * Repairs this broker's database. It first salvages the tables in which any statement has met a damaged page, which turns
+ * unreadable rows into missing ones. It then copies the missing and damaged batches from other replicas.
+ */
+export class DamageRepair {
+  readonly findings: DamageFindings
+  readonly #parts: DamageRepairParts
+  readonly #suspects = new Map<string, Suspect>()
+  /** The tables that the last salvage left damaged. */
+  #unsalvaged: readonly Salvage[] = []
+  /** The partitions that were loaded without the idempotency keys of their missing batches. */
+  readonly #incomplete = new Set<number>()
+  /** Initially true, because a restart may have interrupted a repair. */
+  #mayHaveGaps = true
+  #salvageDueMs = 0
+  #queue: Promise<unknown> = Promise.resolve()
+  #round: Promise<void> | undefined
+  #reload: (groupId: number) => void = () => undefined
+
+  constructor(parts: DamageRepairParts) {
+    this.#parts = parts
+    this.findings = new DamageFindings(parts)
+  }
+
+  /** Sets the listener for a partition whose replica must be reopened from the database. */
+  onStale(listener: (groupId: number) => void): void {
+    this.#reload = listener
+  }
+
+  /** Schedules a check of the batch that contains an offset. */
+  suspect(groupId: number, offset: number): void {
+    if (this.#suspectsOf(groupId).some(({ range }) => range.from <= offset && offset < range.to)) return
+    this.#add({ groupId, from: offset, to: offset + 1 })
+  }
+
+  /** Returns a partition's damage that has been confirmed and not repaired. */
+  damageOf(groupId: number): readonly Damaged[] {
+    return this.#suspectsOf(groupId).flatMap(({ damaged }) => damaged ?? [])
+  }
+
+  get hasIrreplaceable(): boolean {
+    return this.#unsalvaged.some(({ irreplaceable }) => irreplaceable !== undefined)
+  }
+
+  /** True if the partition's state is unreadable, and no other replica has been able to supply it. */
+  isIrreplaceable(groupId: number): boolean {
+    return this.#unsalvaged.some(({ irreplaceable }) => irreplaceable?.includes(groupId))
+  }
+
+  /** Call it after a partition was loaded, so that it is loaded again once its gaps are filled. */
+  loaded(groupId: number): void {
+    if (this.#suspectsOf(groupId).length > 0) this.#incomplete.add(groupId)
+  }
+
+  /** Runs the repairs that are due, or joins the running round. Returns no promise if there are none. */
+  readonly run = (): Promise<void> | undefined => {
+    if (this.#round === undefined && this.#isDue())
+      this.#round = this.#inTurn(() => this.#runRound()).finally(() => {
+        this.#round = undefined
+      })
+    return this.#round
+  }
+
+  /** Reads a whole range, repairs it, and returns the damage that it had. */
+  inspect(range: BatchRange, { skipsLost = false } = {}): Promise<readonly Damaged[]> {
+    return this.#inTurn(async () => {
+      const found: Damaged[] = []
+      // The table, its TOAST table and their indexes may each be damaged.
+      for (let attempt = 1; ; attempt++)
+        try {
+          await this.#salvage()
+          await this.#repair(range, { skipsLost, found })
+          return found
+        } catch (error) {
+          if (!isDamage(error) || attempt === SALVAGES_MAX) throw error
+        }
+    })
+  }
+
+  #isDue(): boolean {
+    const { stores, clock } = this.#parts
+    if (!this.#mayHaveGaps && this.#suspects.size === 0 && !stores.damage.isReported()) return false
+    const now = clock.monotonic()
+    if (now >= this.#salvageDueMs && (this.#mayHaveGaps || stores.damage.isReported())) return true
+    return [...this.#suspects.values()].some(({ dueMs }) => dueMs <= now)
+  }
+
+  async #runRound(): Promise<void> {
+    const { clock } = this.#parts
+    if (clock.monotonic() >= this.#salvageDueMs) await this.#salvage()
+    const startedMs = clock.monotonic()
+    for (const [key, suspect] of [...this.#suspects]) {
+      if (clock.monotonic() - startedMs > ROUND_MS) return
+      if (suspect.dueMs > startedMs || this.#suspects.get(key) !== suspect) continue
+      try {
+        await this.#repair(suspect.range, { skipsLost: false, found: [] })
+      } catch (error) {
+        const damaged = { ...suspect.range, state: 'repairing', reason: messageOf(error) } as const
+        this.#keep(suspect.damaged?.state === 'lost' ? suspect.damaged : damaged, suspect.sinceMs)
+      }
+    }
+  }
+
+  async #salvage(): Promise<void> {
+    const { stores, others, groupIds, clock } = this.#parts
+    const startedMs = clock.monotonic()
+    this.#salvageDueMs = startedMs + RETRY_MS
+    if (stores.damage.isReported()) {
+      this.#mayHaveGaps = true
+      const results = await stores.damage.salvage({
+        groupIds,
+        isReplaceable: (groupId) => others.canReplaceState(groupId),
+      })
+      for (const { table } of this.#unsalvaged)
+        if (!results.some((result) => result.table === table)) this.findings.forget(table)
+      this.#unsalvaged = results.filter((result) => findingOf(result).state !== 'repaired')
+      for (const result of results) this.#salvaged(result)
+    }
+    if (this.#mayHaveGaps) {
+      for (const gap of await stores.damage.gaps())
+        if (!this.#suspectsOf(gap.groupId).some(({ range }) => overlap(range, gap))) this.#add(gap)
+      this.#mayHaveGaps = false
+    }
+    const now = clock.monotonic()
+    this.#salvageDueMs = this.#unsalvaged.length > 0 ? now + RETRY_MS + (now - startedMs) * PAUSE_FACTOR : 0
+  }
+
+  #salvaged(result: Salvage): void {
+    this.findings.note(result.table, findingOf(result))
+    if (result.isMetadata === true) this.#parts.rewriteMetadata()
+    for (const groupId of result.discarded ?? []) this.#reload(groupId)
+  }
+
+  /** @param found receives the damage, even if a later part of the range fails */
+  async #repair(
+    range: BatchRange,
+    { skipsLost, found }: { readonly skipsLost: boolean; readonly found: Damaged[] },
+  ): Promise<void> {
+    const { groupId } = range
+    const now = this.#parts.clock.monotonic()
+    const known = this.#suspectsOf(groupId).filter((suspect) => overlap(suspect.range, range))
+    const sinceMs = Math.min(now, ...known.map((suspect) => suspect.sinceMs))
+    const whole = {
+      groupId,
+      from: Math.min(range.from, ...known.map((suspect) => suspect.range.from)),
+      to: Math.max(range.to, ...known.map((suspect) => suspect.range.to)),
+    }
+    const awaitsLagging = !skipsLost && now - sinceMs < LAGGING_MS_MAX
+    for await (const damaged of repairRange(this.#parts, whole, { skipsLost, awaitsLagging })) {
+      found.push(damaged)
+      if (damaged.state === 'lost' || damaged.state === 'repairing') this.#keep(damaged, sinceMs)
+      else this.findings.note(keyOf(damaged), damaged)
+    }
+    for (const suspect of known) {
+      const key = keyOf(suspect.range)
+      if (this.#suspects.get(key) !== suspect) continue
+      this.#suspects.delete(key)
+      this.findings.forget(key)
+      // A salvaged table is dropped once it has no gaps left.
+      this.#mayHaveGaps = true
+    }
+    if (this.#suspectsOf(groupId).length === 0 && this.#incomplete.delete(groupId) && !skipsLost)
+      this.#reload(groupId)
+  }
+
+  #add(range: BatchRange): void {
+    if (this.#suspects.size >= SUSPECTS_MAX) return
+    this.#suspects.set(keyOf(range), { range, sinceMs: this.#parts.clock.monotonic(), dueMs: 0 })
+  }
+
+  #keep(damaged: Damaged, sinceMs: number): void {
+    const { groupId, from, to, state } = damaged
+    const key = keyOf(damaged)
+    // The suspect moves to the end, so that every one gets a turn.
+    if (!this.#suspects.delete(key) && this.#suspects.size >= 2 * SUSPECTS_MAX) return
+    const dueMs = this.#parts.clock.monotonic() + (state === 'lost' ? LOST_RETRY_MS : RETRY_MS)
+    this.#suspects.set(key, { range: { groupId, from, to }, sinceMs, dueMs, damaged })
+    this.findings.note(key, damaged)
+  }
+
+  #suspectsOf(groupId: number): readonly Suspect[] {
+    return [...this.#suspects.values()].filter(({ range }) => range.groupId === groupId)
+  }
+
+  #inTurn<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(run)
+    this.#queue = result.catch(() => undefined)
+    return result
+  }
+}
+
+function findingOf({ table, irreplaceable, failure }: Salvage): Finding {
+  if (irreplaceable !== undefined) return { table, state: 'lost', groupId: irreplaceable[0] }
+  return failure === undefined ? { table, state: 'repaired' } : { table, state: 'repairing', reason: failure }
+}
+
+function keyOf({ groupId, from }: BatchRange): string {
+  return `${groupId} ${from}`
+}
+
+function overlap(a: BatchRange, b: BatchRange): boolean {
+  return a.from < b.to && b.from < a.to
+}

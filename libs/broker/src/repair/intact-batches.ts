@@ -1,0 +1,85 @@
+import { isIntact, readBatchHeader } from '@sluice/domain'
+import { type BatchRange, damagedRelationOf, isDamage, type Stores } from '@sluice/persistence'
+
+type SnapshotBatches = Awaited<ReturnType<Stores['snapshots']['read']>>
+
+interface Extent {
+  readonly baseOffset: number
+  readonly lastOffset: number
+}
+
+/** Returns `undefined` if the batch is malformed or fails its checksum. */
+export function intactExtentOf(bytes: Uint8Array): Extent | undefined {
+  try {
+    const { baseOffset, lastOffsetDelta } = readBatchHeader(bytes)
+    return isIntact(bytes) ? { baseOffset, lastOffset: baseOffset + lastOffsetDelta } : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * Reads a page from the database, up to its first damaged or missing batch.
+ * @returns no batches if the one that contains `offset` is damaged, missing or deleted
+ * @throws a PostgreSQL error until the damaged pages of a table have been salvaged
+ */
+export async function readIntact(
+  store: Pick<Stores['batches'], 'read'>,
+  {
+    groupId,
+    offset,
+    bytesMax,
+  }: { readonly groupId: number; readonly offset: number; readonly bytesMax: number },
+): Promise<{ readonly batches: readonly Uint8Array[]; readonly end: number }> {
+  const page = await orFirstOnly(
+    () => store.read(groupId, offset, bytesMax),
+    () => store.read(groupId, offset, 0),
+  )
+  let end = offset
+  let count = 0
+  for (const bytes of page) {
+    const extent = intactExtentOf(bytes)
+    if (extent === undefined || extent.lastOffset < end) break
+    if (count === 0 ? extent.baseOffset > end : extent.baseOffset !== end) break
+    end = extent.lastOffset + 1
+    count++
+  }
+  return { batches: page.slice(0, count), end }
+}
+
+/** Returns the first consecutive intact batches of a range. They begin after `from` if that offset is damaged or missing. */
+export async function firstIntactRun(
+  stores: Pick<Stores, 'snapshots' | 'damage'>,
+  { groupId, from, to }: BatchRange,
+): Promise<readonly (SnapshotBatches[number] & Extent)[]> {
+  for (let at = from; at < to; at = (await stores.damage.nextBatchAfter(groupId, at)) ?? to) {
+    const rows = await orFirstOnly(
+      () => stores.snapshots.read({ groupId, fromOffset: at, nextOffset: to }),
+      () => stores.snapshots.read({ groupId, fromOffset: at, nextOffset: at + 1 }),
+    )
+    const run: (SnapshotBatches[number] & Extent)[] = []
+    for (const row of rows) {
+      const extent = intactExtentOf(row.bytes)
+      // The checksum does not cover the base offset.
+      if (extent?.lastOffset !== row.lastOffset) break
+      if (run.length > 0 && extent.baseOffset !== run.at(-1)!.lastOffset + 1) break
+      run.push({ ...row, ...extent })
+    }
+    if (run.length > 0) return run
+  }
+  return []
+}
+
+/** One batch that does not decompress fails a whole query, which does not tell which batch it is. */
+async function orFirstOnly<T>(
+  readAll: () => Promise<readonly T[]>,
+  readFirst: () => Promise<readonly T[]>,
+): Promise<readonly T[]> {
+  for (const read of [readAll, readFirst])
+    try {
+      return await read()
+    } catch (error) {
+      if (!isDamage(error) || damagedRelationOf(error) !== undefined) throw error
+    }
+  return []
+}

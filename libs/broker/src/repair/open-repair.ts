@@ -1,0 +1,52 @@
+import { METADATA_GROUP } from '@sluice/domain'
+import type { MetadataState } from '@sluice/metadata'
+import type { RaftGroupId } from '@sluice/raft'
+import type { BrokerPeers } from '../broker-peers.js'
+import { openRemoteCopy } from '../copying/database-copies.js'
+import type { RangeCalls } from '../copying/range-calls.js'
+import type { MemberParts } from '../member-parts.js'
+import type { Partitions } from '../replica/open-partitions.js'
+import { DamageRepair } from './damage-repair.js'
+import { OtherReplicas } from './other-replicas.js'
+import { type RepairingReads, repairingReads } from './repairing-reads.js'
+
+export interface RepairNeeds extends Pick<
+  MemberParts,
+  'brokerId' | 'stores' | 'wal' | 'clock' | 'signal' | 'logger'
+> {
+  readonly peers: BrokerPeers
+  readonly partitions: Pick<Partitions, 'replicas'>
+  readonly metadata: {
+    readonly source: { readonly state: MetadataState }
+    readonly flusher: { rewrite(): void }
+  }
+}
+
+export interface Repair {
+  readonly repair: DamageRepair
+  readonly reads: RepairingReads
+}
+
+export function openRepair(needs: RepairNeeds, ranges: RangeCalls): Repair {
+  const { brokerId, stores, wal, peers, metadata, clock, signal } = needs
+  const others = new OtherReplicas({
+    brokerId,
+    ranges,
+    metadata: () => metadata.source.state,
+    async hasState(broker, groupId) {
+      const link = peers.link(broker)
+      if (link === undefined) return false
+      const { meta } = await openRemoteCopy(link, groupId, signal)
+      return meta.index >= (wal.group(groupId as RaftGroupId)?.compactedIndex ?? 0)
+    },
+  })
+  const repair = new DamageRepair({
+    stores,
+    others,
+    groupIds: () => [...wal.groups()].filter((id) => id !== (METADATA_GROUP as number)),
+    rewriteMetadata: () => metadata.flusher.rewrite(),
+    clock,
+    logger: needs.logger.child({ part: 'repair' }),
+  })
+  return { repair, reads: repairingReads({ stores, repair, others, replicas: needs.partitions.replicas }) }
+}

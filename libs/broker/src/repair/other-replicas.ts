@@ -1,0 +1,98 @@
+import { messageOf } from '@sluice/foundation'
+import { isLeaving, type MetadataState } from '@sluice/metadata'
+import type { StoredBatch } from '@sluice/partition'
+import type { BatchRange } from '@sluice/persistence'
+import type { RangeCalls } from '../copying/range-calls.js'
+
+export type Fetched =
+  | { readonly kind: 'found'; readonly batches: readonly StoredBatch[] }
+  /** No other replica has the offsets before `to`. With `isLagging`, one may still receive them. */
+  | { readonly kind: 'absent'; readonly to: number; readonly isLagging: boolean }
+  | { readonly kind: 'unknown'; readonly reason: string }
+
+export interface OtherReplicasParts {
+  readonly brokerId: number
+  readonly ranges: Pick<RangeCalls, 'digestOf' | 'readFrom'>
+  readonly metadata: () => MetadataState
+  /** Returns true if that broker has a state of the partition from which this broker's Raft log can continue. */
+  readonly hasState: (brokerId: number, groupId: number) => Promise<boolean>
+}
+
+/** Looks for intact copies of what this broker cannot read. It asks all replicas at once, so a hung one causes no delay. */
+export class OtherReplicas {
+  readonly #parts: OtherReplicasParts
+
+  constructor(parts: OtherReplicasParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Fetches consecutive verified batches, starting with the one that contains `range.from`.
+   * @param appliedIndex this broker's stored index, which a replica of a compacted topic must have reached. Its batches
+   * could otherwise have values whose tombstones have expired.
+   */
+  async batches(range: BatchRange, appliedIndex: number): Promise<Fetched> {
+    const state = this.#parts.metadata()
+    const info = state.partitionByGroup(range.groupId)
+    if (info === undefined) return { kind: 'unknown', reason: 'the metadata does not have the partition yet' }
+    const indexMin = state.topic(info.topic)?.settings.retentionByKey === true ? appliedIndex : 0
+    const replies = this.#others(info.replicas).map((broker) => this.#ask(broker, range, indexMin))
+    const decisive = await first(replies, ({ kind }) => kind === 'found')
+    if (decisive !== undefined) return decisive
+    const absent = { kind: 'absent' as const, to: range.to, isLagging: false }
+    for (const reply of await Promise.all(replies)) {
+      if (reply.kind !== 'absent') return reply
+      absent.to = Math.min(absent.to, reply.to)
+      absent.isLagging ||= reply.isLagging
+    }
+    return absent
+  }
+
+  async canReplaceState(groupId: number): Promise<boolean> {
+    const state = this.#parts.metadata()
+    if (state.wasRemoved(groupId)) return true
+    const brokers = this.#others(state.partitionByGroup(groupId)?.replicas ?? [])
+    const replies = brokers.map((broker) => this.#parts.hasState(broker, groupId).catch(() => false))
+    return (await first(replies, (hasState) => hasState)) ?? false
+  }
+
+  #others(replicas: readonly number[]): readonly number[] {
+    return replicas.filter((broker) => broker !== this.#parts.brokerId)
+  }
+
+  async #ask(broker: number, range: BatchRange, indexMin: number): Promise<Fetched> {
+    const { ranges, metadata } = this.#parts
+    const { from, to } = range
+    try {
+      const stored = await ranges.digestOf(broker, { ...range, to: from })
+      if (stored === undefined || stored.nextOffset <= from) return { kind: 'absent', to, isLagging: true }
+      if (stored.logStart > from)
+        return { kind: 'unknown', reason: `broker ${broker} has already deleted them` }
+      if ((stored.appliedIndex ?? Infinity) < indexMin)
+        return { kind: 'unknown', reason: `broker ${broker} is lagging` }
+      const batches = await ranges.readFrom(broker, range)
+      const begin = batches[0]?.baseOffset ?? to
+      if (begin > from) return { kind: 'absent', to: begin, isLagging: false }
+      // An older version also sends the batches after a gap.
+      const gap = batches.findIndex(
+        ({ baseOffset }, i) => i > 0 && baseOffset !== batches[i - 1]!.lastOffset + 1,
+      )
+      return { kind: 'found', batches: gap === -1 ? batches : batches.slice(0, gap) }
+    } catch (error) {
+      const known = metadata().broker(broker)
+      if (known !== undefined && isLeaving(known)) return { kind: 'absent', to, isLagging: true }
+      return { kind: 'unknown', reason: `broker ${broker} could not send them: ${messageOf(error)}` }
+    }
+  }
+}
+
+/** Resolves with the first result that is wanted, or with `undefined` once all have arrived. */
+function first<T>(results: readonly Promise<T>[], isWanted: (result: T) => boolean): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const arrivals = results.map(async (pending) => {
+      const result = await pending
+      if (isWanted(result)) resolve(result)
+    })
+    Promise.all(arrivals).then(() => resolve(undefined), reject)
+  })
+}

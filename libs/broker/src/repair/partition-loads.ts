@@ -1,0 +1,62 @@
+import { BrokerError } from '@sluice/domain'
+import { messageOf } from '@sluice/foundation'
+import { damagedRelationOf, isDamage, type StoredPartition } from '@sluice/persistence'
+import { type LoadAll, SharedLoads } from '../placement/shared-loads.js'
+import type { DamageRepair } from './damage-repair.js'
+
+/** Makes the broker copy the state from another replica, which replaces the stored one only once it has arrived. */
+const UNREADABLE: StoredPartition = {
+  isRestoring: true,
+  appliedIndex: 0,
+  appliedTerm: 0,
+  nextOffset: 0,
+  logStart: 0,
+  cursors: [],
+  sequences: [],
+}
+
+/** Loads partitions' states in shared queries, such that a damaged one never keeps the others closed. */
+export function partitionLoader(
+  loadAll: LoadAll<StoredPartition>,
+  repair: DamageRepair,
+): (groupId: number) => Promise<StoredPartition | undefined> {
+  const shared = new SharedLoads(loadAll)
+  const malformed = new Set<number>()
+  const findingOf = (groupId: number) => ({ table: 'partition_state', groupId })
+  const loadAlone = async (groupId: number): Promise<StoredPartition | undefined> => {
+    try {
+      return (await loadAll([groupId])).get(groupId)
+    } catch (error) {
+      if (isDamage(error) && repair.isIrreplaceable(groupId)) return UNREADABLE
+      if (!isMalformed(error)) throw error
+      malformed.add(groupId)
+      repair.findings.note(`${groupId}`, {
+        ...findingOf(groupId),
+        state: 'repairing',
+        reason: messageOf(error),
+      })
+      return UNREADABLE
+    }
+  }
+  return async (groupId) => {
+    await repair.run()
+    const stored = await shared.load(groupId).catch((error: unknown) => {
+      const isBlocked = isDamage(error) && repair.hasIrreplaceable
+      if (!isBlocked && !isMalformed(error)) throw error
+      return loadAlone(groupId)
+    })
+    if (stored === UNREADABLE) return stored
+    if (malformed.delete(groupId))
+      repair.findings.note(`${groupId}`, { ...findingOf(groupId), state: 'repaired' })
+    repair.loaded(groupId)
+    return stored
+  }
+}
+
+/** Returns true if a stored value cannot be decoded, although its pages are intact. */
+export function isMalformed(error: unknown): boolean {
+  if (isDamage(error)) return damagedRelationOf(error) === undefined
+  if (error instanceof BrokerError) return error.code === 'CORRUPT_BATCH'
+  const { name, code } = error as { readonly name?: unknown; readonly code?: unknown }
+  return name === 'SyntaxError' || code === 'Z_DATA_ERROR' || code === 'Z_BUF_ERROR'
+}

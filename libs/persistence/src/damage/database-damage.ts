@@ -1,0 +1,163 @@
+import { messageOf } from '@sluice/foundation'
+import { sql } from 'kysely'
+import type { BatchRange } from '../batches/batch-ranges.js'
+import { inOneSnapshot, rangeAt, sliceOf } from '../batches/batch-slices.js'
+import type { Database } from '../connection/database.js'
+import { METADATA_TABLES } from '../metadata/metadata-store.js'
+import { damagedRelationOf } from './damage-error.js'
+import { areReadable, copyReadableRows, lockTable, rewriteTable, salvaging } from './readable-rows.js'
+import { findGaps, QUARANTINE_PREFIX, salvageSlice } from './slice-salvage.js'
+import { salvageState, STATE_TABLES, type StateOwner, type StateSalvage } from './state-salvage.js'
+
+/** A broker reads these before it can contact its peers. Their readable rows are enough. */
+const STARTUP_TABLES = ['batch_slices', 'removed_groups', 'dropped_replicas', 'leftover_batches']
+const EXPENDABLE_TABLES = [...STARTUP_TABLES, 'audit_events', 'copied_batches', 'compressing_batches']
+/** The schedulers rebuild these from the schedule logs. */
+const SCHEDULE_TABLES = ['schedule_indexes', 'scheduled_messages']
+
+export interface Salvage extends StateSalvage {
+  readonly table: string
+  /** Set if the caller must rewrite the metadata. */
+  readonly isMetadata?: true
+  /** Set if the table is still damaged. */
+  readonly failure?: string
+}
+
+/** The relations in which statements have met damaged pages, by file number or name. */
+export class DamageReports {
+  readonly relations = new Set<string>()
+  /** The repairs that the stores have made on their own, which `salvage` has not reported yet. */
+  readonly salvaged: Salvage[] = []
+
+  readonly note = (error: unknown): void => {
+    const relation = damagedRelationOf(error)
+    if (relation !== undefined) this.relations.add(relation)
+  }
+}
+
+/** Removes damaged pages from the database, and tells which rows the broker must replace. */
+export class DatabaseDamage {
+  readonly #db: Database
+  readonly #relations: Set<string>
+  readonly #salvaged: Salvage[]
+
+  constructor(db: Database, reports: DamageReports) {
+    this.#db = db
+    this.#relations = reports.relations
+    this.#salvaged = reports.salvaged
+  }
+
+  /** Returns true if `salvage` has anything to do or to report. It makes no query. */
+  isReported(): boolean {
+    return this.#relations.size + this.#salvaged.length > 0
+  }
+
+  async salvageStartupTables(): Promise<void> {
+    for (const table of STARTUP_TABLES) {
+      const isIntact = await this.#db.transaction().execute(async (transaction) => {
+        // The broker finds its newest slice through the index.
+        const newest =
+          table === 'batch_slices'
+            ? sql`(SELECT slice FROM batch_slices ORDER BY slice DESC LIMIT 1) >= 0`
+            : sql`true`
+        await sql`SET LOCAL enable_sort = off`.execute(transaction)
+        return areReadable(transaction, table, newest)
+      })
+      if (isIntact) continue
+      await keepReadableRows(this.#db, table)
+      this.#salvaged.push({ table })
+    }
+  }
+
+  /** Salvages the reported tables. The next call retries those that are still damaged. Calls must not overlap. */
+  async salvage(owner: StateOwner): Promise<readonly Salvage[]> {
+    const results = this.#salvaged.splice(0)
+    // Also visits the relations that are reported during the loop.
+    for (const relation of this.#relations) {
+      const found = await tableOfRelation(this.#db, relation)
+      if (found !== undefined && !found.table.startsWith(QUARANTINE_PREFIX)) {
+        const { table } = found
+        const result = await this.#salvageOne(found, owner).catch((error: unknown) => ({
+          failure: messageOf(error),
+        }))
+        results.push({ table, ...result })
+        if ('failure' in result || 'irreplaceable' in result) continue
+      }
+      this.#relations.delete(relation)
+    }
+    return results
+  }
+
+  /** See `findGaps`. */
+  gaps(): Promise<readonly BatchRange[]> {
+    return findGaps(this.#db)
+  }
+
+  /** Returns the base offset of the first stored batch that begins after an offset. */
+  nextBatchAfter(groupId: number, offset: number): Promise<number | undefined> {
+    return inOneSnapshot(this.#db, async (snapshot) => {
+      for (let at = offset; at < Number.MAX_SAFE_INTEGER;) {
+        const range = await rangeAt(snapshot, groupId, at)
+        if (range === undefined) break
+        const { rows } = await sql<{ next: number | null }>`
+          SELECT min(base_offset) AS next FROM record_batches
+          WHERE group_id = ${groupId} AND slice = ${range.slice} AND base_offset > ${offset} AND base_offset < ${range.end}`.execute(
+          snapshot,
+        )
+        if (rows[0]!.next !== null) return rows[0]!.next
+        at = range.end
+      }
+      return undefined
+    })
+  }
+
+  async #salvageOne({ table, isIndex }: DamagedRelation, owner: StateOwner): Promise<Omit<Salvage, 'table'>> {
+    const db = this.#db
+    const slice = sliceOf(table)
+    if (isIndex)
+      await salvaging(db, (transaction) => sql`REINDEX TABLE ${sql.table(table)}`.execute(transaction))
+    else if (slice !== undefined) await salvageSlice(db, slice)
+    else if (STATE_TABLES.includes(table)) return salvageState(db, table, owner)
+    else if ((METADATA_TABLES as readonly string[]).includes(table)) return { isMetadata: true }
+    else if (SCHEDULE_TABLES.includes(table))
+      await salvaging(db, (transaction) =>
+        sql`TRUNCATE ${sql.raw(SCHEDULE_TABLES.join())}`.execute(transaction),
+      )
+    else if (EXPENDABLE_TABLES.includes(table)) await keepReadableRows(db, table)
+    else return { failure: 'only an empty database or a restored backup repairs this table' }
+    return {}
+  }
+}
+
+interface DamagedRelation {
+  /** The table to which the relation belongs. */
+  readonly table: string
+  readonly isIndex: boolean
+}
+
+/** Returns `undefined` if the relation has since been rewritten or dropped. */
+async function tableOfRelation(db: Database, relation: string): Promise<DamagedRelation | undefined> {
+  const damaged = /^\d+$/.test(relation)
+    ? sql`pg_filenode_relation(0, ${relation}::oid)`
+    : sql`(SELECT oid FROM pg_class WHERE relname = ${relation} LIMIT 1)`
+  const { rows } = await sql<DamagedRelation>`
+    SELECT coalesce(owner.relname, heap.relname)::text AS table, indrelid IS NOT NULL AS "isIndex"
+    FROM (SELECT ${damaged}::oid AS oid) AS damaged
+    LEFT JOIN pg_index ON indexrelid = damaged.oid
+    JOIN pg_class AS heap ON heap.oid = coalesce(indrelid, damaged.oid)
+    LEFT JOIN pg_class AS owner ON owner.reltoastrelid = heap.oid`.execute(db)
+  return rows[0]
+}
+
+function keepReadableRows(db: Database, table: string): Promise<void> {
+  return salvaging(db, async (transaction) => {
+    await lockTable(transaction, table)
+    await rewriteTable(transaction, table, (kept) => copyReadableRows(transaction, { from: table, to: kept }))
+    if (table === 'batch_slices')
+      await sql`
+        INSERT INTO batch_slices (slice)
+        SELECT substring(relname FROM '[0-9]+$')::integer FROM pg_inherits JOIN pg_class ON pg_class.oid = inhrelid
+        WHERE inhparent = 'record_batches'::regclass
+        ON CONFLICT DO NOTHING`.execute(transaction)
+  })
+}

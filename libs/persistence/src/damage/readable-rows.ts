@@ -1,0 +1,103 @@
+import { type RawBuilder, sql } from 'kysely'
+import type { Database } from '../connection/database.js'
+import { isDamage } from './damage-error.js'
+
+/** More than the rows that fit on a page of any size. */
+const PLACES_PER_PAGE = 2048
+/** Limits how long a salvage blocks other statements while it waits for a long query. */
+const LOCK_TIMEOUT_MS = 3000
+
+/** Runs a transaction whose queries read only the pages that their conditions select. */
+export function salvaging<T>(db: Database, run: (transaction: Database) => Promise<T>): Promise<T> {
+  return db.transaction().execute(async (transaction) => {
+    await sql`SET LOCAL enable_seqscan = off; SET LOCAL lock_timeout = ${sql.lit(LOCK_TIMEOUT_MS)}`.execute(
+      transaction,
+    )
+    return run(transaction)
+  })
+}
+
+export async function lockTable(transaction: Database, table: string): Promise<void> {
+  await sql`LOCK TABLE ONLY ${sql.table(table)} IN ACCESS EXCLUSIVE MODE`.execute(transaction)
+}
+
+/** Returns false if a selected row is damaged. Measuring a whole row also reads its TOAST values. */
+export function areReadable(
+  transaction: Database,
+  table: string,
+  condition: RawBuilder<unknown>,
+): Promise<boolean> {
+  return succeeds(
+    transaction,
+    sql`SELECT sum(pg_column_size(stored.*)) FROM ${sql.table(table)} AS stored WHERE ${condition}`,
+  )
+}
+
+/**
+ * Copies the rows of a table that can be read, and finds the others by bisection. Unlike `zero_damaged_pages`, this
+ * needs no superuser, and leaves the damaged pages as they are. Call it within `salvaging`, while nothing writes to the table.
+ */
+export async function copyReadableRows(
+  transaction: Database,
+  { from: table, to: target }: { readonly from: string; readonly to: string },
+): Promise<void> {
+  const source = sql.table(table)
+  const copy = async (first: number, end: number): Promise<void> => {
+    const condition = sql`ctid BETWEEN ${tidOf(first)}::tid AND ${tidOf(end - 1)}::tid`
+    if (await areReadable(transaction, table, condition)) {
+      await sql`INSERT INTO ${sql.table(target)} SELECT * FROM ${source} WHERE ${condition}`.execute(
+        transaction,
+      )
+      return
+    }
+    const size = end - first
+    if (size === 1) return
+    // If the page itself is intact, only some of its rows have damaged TOAST values.
+    if (
+      size === PLACES_PER_PAGE &&
+      !(await succeeds(transaction, sql`SELECT count(*) FROM ${source} WHERE ${condition}`))
+    )
+      return
+    const unit = size > PLACES_PER_PAGE ? PLACES_PER_PAGE : 1
+    const middle = first + Math.floor(size / unit / 2) * unit
+    await copy(first, middle)
+    await copy(middle, end)
+  }
+  const { rows } = await sql<{ pages: number }>`
+    SELECT pg_relation_size(${table}::regclass) / current_setting('block_size')::bigint AS pages`.execute(
+    transaction,
+  )
+  if (rows[0]!.pages > 0) await copy(0, rows[0]!.pages * PLACES_PER_PAGE)
+}
+
+/** Gives a locked table new files, with the rows that `keep` inserts into the table whose name it receives. */
+export async function rewriteTable(
+  transaction: Database,
+  table: string,
+  keep: (kept: string) => Promise<unknown>,
+): Promise<void> {
+  const name = 'salvaged_rows'
+  const [damaged, kept] = [sql.table(table), sql.table(name)]
+  await sql`CREATE UNLOGGED TABLE ${kept} (LIKE ${damaged})`.execute(transaction)
+  await keep(name)
+  await sql`TRUNCATE ${damaged}; INSERT INTO ${damaged} TABLE ${kept}; DROP TABLE ${kept}`.execute(
+    transaction,
+  )
+}
+
+function tidOf(place: number): string {
+  return `(${Math.floor(place / PLACES_PER_PAGE)},${place % PLACES_PER_PAGE})`
+}
+
+async function succeeds(transaction: Database, query: RawBuilder<unknown>): Promise<boolean> {
+  await sql`SAVEPOINT reading`.execute(transaction)
+  try {
+    await query.execute(transaction)
+    await sql`RELEASE reading`.execute(transaction)
+    return true
+  } catch (error) {
+    if (!isDamage(error)) throw error
+    await sql`ROLLBACK TO reading; RELEASE reading`.execute(transaction)
+    return false
+  }
+}

@@ -168,6 +168,33 @@ tests:
             exp_annotations:
               summary: 'Replicas of a partition stored different messages'
 
+  - name: damage that remains, and damage that was repaired before the first scrape
+    interval: 1m
+    input_series:
+      - series: 'sluice_storage_damaged{job="sluice",instance="b1:7001"}'
+        values: '0 0 1x70'
+      - series: 'sluice_storage_repairs_total{job="sluice",instance="b2:7001"}'
+        values: '_ _ 1x70'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceStorageDamaged
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: SluiceStorageDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'The database of b1:7001 is or was damaged'
+          - exp_labels: { severity: critical, job: sluice, instance: 'b2:7001' }
+            exp_annotations:
+              summary: 'The database of b2:7001 is or was damaged'
+      - eval_time: 70m
+        alertname: SluiceStorageDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'The database of b1:7001 is or was damaged'
+
   - name: a database that is down
     interval: 1m
     input_series:

@@ -64,6 +64,12 @@ groups:
         annotations:
           summary: 'Replicas of a partition stored different messages'
 
+      - alert: SluiceStorageDamaged
+        expr: sluice_storage_damaged > 0 or increase(sluice_storage_repairs_total[1h]) > 0 or (sluice_storage_repairs_total > 0 unless sluice_storage_repairs_total offset 1h)
+        labels: { severity: critical }
+        annotations:
+          summary: 'The database of {{ $labels.instance }} is or was damaged'
+
       - alert: SluiceDatabaseDown
         expr: sluice_database_up == 0
         for: 1m

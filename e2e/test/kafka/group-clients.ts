@@ -31,6 +31,13 @@ export class GroupClients {
     return admin
   }
 
+  async producer(): Promise<Producer> {
+    const producer = this.#kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
+    this.#opened.push(producer)
+    await producer.connect()
+    return producer
+  }
+
   /** Starts a member that commits what it has received, and resolves once it has joined. */
   async join(groupId: string, topic: string, heartbeatInterval = 200): Promise<Member> {
     const consumer = this.#kafka.consumer({

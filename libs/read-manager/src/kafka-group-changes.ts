@@ -1,7 +1,7 @@
 import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import { groupLogPartitionOf, type ResponseOf, type SeekKafkaGroupRequest } from '@sluice/contracts'
 import { BrokerError, GROUP_LOG, type GroupId } from '@sluice/domain'
-import type { PartitionInfo } from '@sluice/metadata'
+import { isClosing, type PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from './consumer-directory.js'
 
 interface Parts {
@@ -36,10 +36,13 @@ export class KafkaGroupChanges {
     partition,
     target,
   }: SeekKafkaGroupRequest): Promise<ResponseOf<'seekKafkaGroup'>['partitions']> {
-    const { directory, partitions } = this.#parts
+    const { directory, partitions, metadata } = this.#parts
     const { logId } = await this.#find(group, topic)
+    const closing = metadata.state.topic(topic)?.closing ?? []
     const moved =
-      partition === undefined ? directory.partitions(topic) : [await directory.partition(topic, partition)]
+      partition === undefined
+        ? directory.partitions(topic).filter(({ number }) => !isClosing({ closing }, number))
+        : [await directory.partition(topic, partition)]
     const offsets = await Promise.all(
       moved.map(async (info) => [info.groupId, await this.#offsetOf(info, target)] as const),
     )

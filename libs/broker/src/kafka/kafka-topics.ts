@@ -3,7 +3,7 @@ import { toBrokerError } from '@sluice/contracts'
 import { BrokerError, isInternalTopic, isTopicName } from '@sluice/domain'
 import { type Clock, delay, messageOf } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import type { MetadataCommand, TopicChange, TopicInfo } from '@sluice/metadata'
+import { type MetadataCommand, openPartitions, type TopicChange, type TopicInfo } from '@sluice/metadata'
 import { checkRacksAreKnown } from '../joining/registration.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
@@ -18,6 +18,7 @@ export const FIXED_PARTITIONS = {
 /** How long a command is retried while the metadata has no leader. */
 const PROPOSE_MS = 3000
 const RETRY_MS = 100
+const views = new WeakMap<TopicInfo, TopicInfo>()
 
 interface Parts {
   readonly source: MetadataSource
@@ -27,7 +28,8 @@ interface Parts {
 
 /**
  * The cluster's topics as Kafka clients see them. A partition's index is its position in `TopicInfo.partitions`, and
- * internal topics do not exist.
+ * internal topics and closing partitions do not exist. No partition is closed once a Kafka client has used its topic, so
+ * the indexes stay the same when the closing ones are removed.
  */
 export class KafkaTopics {
   readonly #parts: Parts
@@ -40,11 +42,15 @@ export class KafkaTopics {
   }
 
   all(): readonly TopicInfo[] {
-    return this.#parts.source.state.topics().filter(({ name }) => !isInternalTopic(name))
+    return this.#parts.source.state
+      .topics()
+      .filter(({ name }) => !isInternalTopic(name))
+      .map(withoutClosing)
   }
 
   named(name: string): TopicInfo | undefined {
-    return isInternalTopic(name) ? undefined : this.#parts.source.state.topic(name)
+    const topic = isInternalTopic(name) ? undefined : this.#parts.source.state.topic(name)
+    return topic && withoutClosing(topic)
   }
 
   /** Returns a topic's id as 32 hex digits. It changes when the topic is deleted and created again. */
@@ -75,17 +81,13 @@ export class KafkaTopics {
 
   /**
    * Returns a topic whose partitions keep their indexes from now on. Call it before the first produce, fetch or commit.
-   * @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER; any error of `propose`
+   * @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION; any error of `propose`
    */
   async use(name: string): Promise<TopicInfo> {
-    let topic = this.named(name) ?? (await this.find(name))
-    if (topic.fixedPartitions !== true) {
-      await this.#fix(name)
-      topic = await this.find(name)
-    }
-    if (topic.closing.length > 0)
-      throw new KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, `A partition of ${name} is being removed.`)
-    return topic
+    const topic = this.named(name) ?? (await this.find(name))
+    if (topic.fixedPartitions === true) return topic
+    await this.#fix(name)
+    return this.find(name)
   }
 
   /** Returns this broker's replica of a partition, if it is the leader. @throws KafkaError, BrokerError NOT_LEADER */
@@ -164,6 +166,14 @@ export class KafkaTopics {
       .slice(0, 24)
     return this.#idPrefix
   }
+}
+
+/** Requests look a topic up once for each partition, so the result is cached. */
+function withoutClosing(topic: TopicInfo): TopicInfo {
+  if (topic.closing.length === 0) return topic
+  const view = views.get(topic) ?? { ...topic, partitions: openPartitions(topic), closing: [] }
+  views.set(topic, view)
+  return view
 }
 
 /** @throws KafkaError INVALID_TOPIC_EXCEPTION */

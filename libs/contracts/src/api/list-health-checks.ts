@@ -105,7 +105,7 @@ export const listHealthChecks = defineOperation({
           topic: TopicName,
           kind: Type.Enum(['key-partitions-differ', 'partition-closing'], {
             description:
-              'Whether Kafka and HTTP producers send a key to different partitions, or a closing partition makes the topic unavailable to Kafka clients.',
+              'Whether Kafka and HTTP producers send a key to different partitions, or the topic has a closing partition, which Kafka clients cannot read.',
           }),
           reason: Text('A description of the problem.'),
         }),

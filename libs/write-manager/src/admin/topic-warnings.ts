@@ -23,7 +23,7 @@ function warningsOf(topic: TopicInfo): readonly TopicWarning[] {
     warnings.push({
       topic: topic.name,
       kind: 'partition-closing',
-      reason: `Unavailable to Kafka clients until its closing partitions (${closing.join(', ')}) are consumed and removed, because Kafka consumers would miss their messages.`,
+      reason: `Kafka consumers do not receive the messages in its closing partitions (${closing.join(', ')}). Read those over HTTP or with the client library.`,
     })
   const count = openPartitions(topic).length
   if (topic.fixedPartitions === true && topic.keyPartitions < count)

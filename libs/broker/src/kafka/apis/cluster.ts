@@ -170,9 +170,6 @@ function describeTopic(
   leaders: ReadonlyMap<number, Leadership>,
   listed: ReadonlySet<number>,
 ): TopicMetadata {
-  const identity = { name: topic.name, topicId: parts.topics.idOf(topic) }
-  // A partition that is being removed has no stable index, and consumers would miss its messages.
-  if (topic.closing.length > 0) return { ...identity, errorCode: ErrorCode.LEADER_NOT_AVAILABLE }
   const partitions = topic.partitions.map(({ groupId, replicas }, partitionIndex) => {
     const { leader, term } = leaders.get(groupId)!
     const hasLeader = listed.has(leader)
@@ -186,7 +183,7 @@ function describeTopic(
       offlineReplicas: replicas.filter((id) => !listed.has(id)),
     }
   })
-  return { ...identity, partitions }
+  return { name: topic.name, topicId: parts.topics.idOf(topic), partitions }
 }
 
 function nodesOf(

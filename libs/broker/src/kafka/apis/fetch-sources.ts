@@ -92,7 +92,7 @@ async function fixPartitions(topics: KafkaTopics, unfixed: readonly MergedTopic[
 }
 
 function leaderOf({ replicas }: KafkaParts, topic: TopicInfo, index: number): PartitionReplica | ErrorCode {
-  if (topic.fixedPartitions !== true || topic.closing.length > 0) return ErrorCode.NOT_LEADER_OR_FOLLOWER
+  if (topic.fixedPartitions !== true) return ErrorCode.NOT_LEADER_OR_FOLLOWER
   const partition = topic.partitions[index]
   if (partition === undefined) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
   const replica = replicas.get(partition.groupId)

@@ -95,9 +95,13 @@ export class CoordinatorCalls {
     const moved = offsets.map(([raftGroupId, offset]) => {
       const partition = topic?.partitions.findIndex((one) => one.groupId === raftGroupId) ?? -1
       if (topic === undefined || partition < 0)
-        throw new BrokerError('PARTITION_NOT_FOUND', `A partition of ${name} was just removed.`, {
-          outcome: 'no',
-        })
+        throw new BrokerError(
+          'PARTITION_NOT_FOUND',
+          `A partition of ${name} is closing or was just removed.`,
+          {
+            outcome: 'no',
+          },
+        )
       return { topicId: topics.idOf(topic), topic: name, partition, offset, leaderEpoch: -1, metadata: '' }
     })
     return table.moveOffsets(group, moved)

@@ -20,6 +20,8 @@ export async function lowestOffsets(
     const topic = topics.named(name)
     if (topic === undefined) return []
     const partition = topic.partitions.findIndex((one) => one.groupId === groupId)
+    // Kafka groups cannot read a closing partition, so they must not hold its messages.
+    if (partition < 0) return []
     return [{ groupId, topicId: topics.idOf(topic), topic: name, partition }]
   })
   const lowest = new Map<number, KafkaLowestOffset>()

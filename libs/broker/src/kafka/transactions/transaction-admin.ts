@@ -6,6 +6,7 @@ import {
   type RequestOf,
   type ResponseOf,
 } from '@sluice/kafka-protocol'
+import { openPartitions } from '@sluice/metadata'
 import { attemptGroup, groupErrorOf } from '../groups/group-errors.js'
 import type { GroupParts } from '../groups/group-parts.js'
 import { handle, type Handler } from '../handler.js'
@@ -137,7 +138,7 @@ function toDescribed({ source: { state } }: Parts, found: TransactionDescription
     if (!indexes.has(topic)) indexes.set(topic, [])
     indexes
       .get(topic)!
-      .push(state.topic(topic)!.partitions.findIndex(({ groupId }) => groupId === raftGroupId))
+      .push(openPartitions(state.topic(topic)!).findIndex(({ groupId }) => groupId === raftGroupId))
   }
   return {
     transactionState: found.state,

@@ -106,6 +106,7 @@ test.each<[string, Attempt]>([
   ['SLUICE_MACHINE_ADDRESS is not set', { flags: { address: '' } }],
   ['SLUICE_JOIN is not set', { flags: { join: '', joinTokenFile: '' } }],
   ['must be set together', { flags: { joinTokenFile: 'token' } }],
+  ['must be set together', { flags: { join: '127.0.0.2' } }],
   ['must name another machine', { flags: { join: '127.0.0.1:7001', joinTokenFile: 'token' } }],
   ['not the token itself', { flags: { join: '127.0.0.2', joinTokenFile: formatJoinToken(TOKEN) } }],
   ['remove --single', { flags: { single: true } }],

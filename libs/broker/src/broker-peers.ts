@@ -10,6 +10,8 @@ interface PeerParts {
   readonly self: number
   /** This broker's address, which it announces on each connection. */
   readonly address?: Omit<BrokerAddress, 'id'>
+  /** The brokers whose address is configured, and is therefore never learned. */
+  readonly addressesGiven?: ReadonlySet<number>
   readonly identity: RpcIdentity
   readonly random: Random
   readonly logger: Logger
@@ -19,6 +21,9 @@ interface PeerParts {
 /** Keeps one connection to each other broker, shared by all Raft groups. */
 export class BrokerPeers implements RaftTransport {
   readonly #links = new Map<number, { readonly address: BrokerAddress; readonly link: RpcLink }>()
+  /** What `update` and `learn` were last told about each peer. */
+  readonly #listed = new Map<number, BrokerAddress>()
+  readonly #learned = new Map<number, BrokerAddress>()
   readonly #parts: PeerParts
   readonly #fenced = new Set<number>()
   #isClosed = false
@@ -32,23 +37,35 @@ export class BrokerPeers implements RaftTransport {
     this.#onDown = listener
   }
 
-  /** Updates the peers' addresses, and reconnects to any peer whose address has changed. */
+  get connected(): readonly BrokerAddress[] {
+    return [...this.#links.values()].flatMap(({ address, link }) => (link.connected ? [address] : []))
+  }
+
+  get disconnected(): readonly BrokerAddress[] {
+    return [...this.#links.values()].flatMap(({ address, link }) => (link.connected ? [] : [address]))
+  }
+
+  /** Includes addresses that were not used, because a connection to the previous one still seemed to work. */
+  get learned(): readonly BrokerAddress[] {
+    return [...this.#learned.values()]
+  }
+
+  /** Reconnects to any peer whose listed address has changed. An unchanged one may be older than a learned one. */
   update(addresses: Iterable<BrokerAddress>): void {
     for (const address of addresses) {
-      if (address.id === this.#parts.self || this.#fenced.has(address.id)) continue
-      const known = this.#links.get(address.id)
-      if (known?.address.host === address.host && known.address.port === address.port) continue
-      if (known !== undefined) void known.link.close()
-      this.#links.set(address.id, { address, link: this.#open(address) })
+      if (!isSame(this.#listed.get(address.id), address)) this.#connect(address)
+      this.#listed.set(address.id, address)
     }
   }
 
   /**
-   * Connects to a broker that has announced itself, unless its address is known. If that broker joined while this one
-   * was down, and now leads the metadata, this one must respond to it in order to catch up.
+   * Connects to a broker that has announced itself or was found, unless it is connected. That broker may have moved, or
+   * joined while this one was down, and this one may need it in order to learn that from the metadata.
    */
-  addIfUnknown(address: BrokerAddress): void {
-    if (!this.#isClosed && !this.#links.has(address.id)) this.update([address])
+  learn(address: BrokerAddress): void {
+    if (this.#isClosed || this.#parts.addressesGiven?.has(address.id) === true) return
+    this.#learned.set(address.id, address)
+    if (this.link(address.id)?.connected !== true) this.#connect(address)
   }
 
   /** Permanently disconnects from a broker that has been removed from the cluster. */
@@ -57,6 +74,7 @@ export class BrokerPeers implements RaftTransport {
     this.#fenced.add(brokerId)
     void this.#links.get(brokerId)?.link.close()
     this.#links.delete(brokerId)
+    this.#learned.delete(brokerId)
   }
 
   send(peer: NodeId, frame: Uint8Array): boolean {
@@ -76,6 +94,14 @@ export class BrokerPeers implements RaftTransport {
     this.#isClosed = true
     await Promise.all(Array.from(this.#links.values(), ({ link }) => link.close()))
     this.#links.clear()
+  }
+
+  #connect(address: BrokerAddress): void {
+    const known = this.#links.get(address.id)
+    if (address.id === this.#parts.self || this.#fenced.has(address.id) || isSame(known?.address, address))
+      return
+    void known?.link.close()
+    this.#links.set(address.id, { address, link: this.#open(address) })
   }
 
   #open(address: BrokerAddress): RpcLink {
@@ -103,6 +129,10 @@ export class BrokerPeers implements RaftTransport {
       },
     })
   }
+}
+
+function isSame(known: BrokerAddress | undefined, { host, port }: BrokerAddress): boolean {
+  return known?.host === host && known.port === port
 }
 
 export function brokerIdentity({

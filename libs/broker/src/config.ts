@@ -42,6 +42,8 @@ export interface BrokerConfig {
   readonly bootstrap: readonly BrokerAddress[]
   /** Addresses of other brokers, which override those stored in the data directory. */
   readonly peers: readonly BrokerAddress[]
+  /** Where to look for the brokers that are not at their last known addresses. */
+  readonly seeds: readonly Omit<BrokerAddress, 'id'>[]
   /** Larger segments mean fewer files; smaller ones free space sooner. */
   readonly segmentBytes: number
   /** Above this size, the WAL is truncated even if an offline replica needs the entries, and must then use a snapshot. */
@@ -123,6 +125,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     brokerId: reader.integer('BROKER_ID', { min: 0, max: 2 ** 31, fallback: 0 }),
     bootstrap: reader.parse('SLUICE_BOOTSTRAP_BROKERS', parseBrokers, []),
     peers: reader.parse('BROKER_PEERS', parseBrokers, []),
+    seeds: reader.addresses('SLUICE_BROKERS', []),
     segmentBytes: reader.integer('BROKER_LOG_SEGMENT_BYTES', {
       min: MIB,
       max: 1024 * MIB,

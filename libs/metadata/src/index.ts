@@ -71,6 +71,7 @@ export {
 } from './balance/next-action.js'
 export { type BalancePlan, isRunning, type PlannedMove, type PlanReason } from './plan/plan.js'
 export { GROWTH_KINDS, type TopicGrowth } from './entities/topic-growth.js'
+export { type Joiners, withdrawals } from './balance/joiners.js'
 export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {
   type FeatureRange,

@@ -31,7 +31,10 @@ export function addStartCommand(program: Command, context: CommandContext): void
       '--address <host[:port]>',
       'run one machine of a cluster, which the others reach at this address (SLUICE_MACHINE_ADDRESS)',
     )
-    .option('--join <host[:port]>', 'join the cluster of the machine at this address (SLUICE_JOIN)')
+    .option(
+      '--join <host[:port]>',
+      'join the cluster of the machine at this address, or find it there after its addresses have changed (SLUICE_JOIN)',
+    )
     .option(
       '--join-token-file <path>',
       "copy of the file join-token from that machine's data directory (SLUICE_JOIN_TOKEN_FILE)",

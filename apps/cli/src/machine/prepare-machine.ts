@@ -12,7 +12,7 @@ import { JoinCheck } from './join-check.js'
 import { type JoinToken, readJoinToken } from './join-token.js'
 import { addressText, isSameAddress } from './machine-address.js'
 import { machineCredentials } from './machine-credentials.js'
-import type { MachineRequest } from '../settings/machine-request.js'
+import { JOIN_NEEDS_TOKEN, type MachineRequest } from '../settings/machine-request.js'
 import {
   checkConfiguredSecrets,
   newToken,
@@ -86,7 +86,7 @@ export async function prepareMachine(
     settings,
     baseEnv: withStoredSecrets(parts.baseEnv, paths),
     clusterId,
-    shape: { record, brokerId, peers },
+    shape: { record, brokerId, peers, peerHint: request.join?.target },
     store: async () => {
       await storeSecrets(token, paths)
       if (stored !== undefined) return
@@ -138,16 +138,23 @@ function checkDirectory(
 function chooseToken(
   { baseEnv }: MachineParts,
   paths: DataPaths,
-  { join }: MachineRequest,
+  { join, address }: MachineRequest,
   before: ClusterState | undefined,
 ): JoinToken {
-  if (before?.machine === undefined)
-    return join === undefined
-      ? newToken(before?.clusterId ?? newClusterId(), paths, baseEnv)
-      : readJoinToken(join.tokenFile)
+  const tokenFile = join?.tokenFile
+  if (before?.machine === undefined) {
+    if (join === undefined) return newToken(before?.clusterId ?? newClusterId(), paths, baseEnv)
+    if (tokenFile === undefined) throw new StartRejectedError(JOIN_NEEDS_TOKEN)
+    // A member may have moved to the address that it once joined.
+    if (isSameAddress(address!, join.target))
+      throw new StartRejectedError(
+        '--join must name another machine of the cluster, not the one in --address',
+      )
+    return readJoinToken(tokenFile)
+  }
   // The token's file may have been deleted after the join, and its secrets may have been rotated.
-  const isTokenGone = join === undefined || (before.machine.seeds.length > 0 && !existsSync(join.tokenFile))
-  const { clusterId } = isTokenGone ? before : readJoinToken(join.tokenFile)
+  const isTokenGone = tokenFile === undefined || (before.machine.seeds.length > 0 && !existsSync(tokenFile))
+  const { clusterId } = isTokenGone ? before : readJoinToken(tokenFile)
   if (clusterId !== before.clusterId)
     throw new StartRejectedError(
       `${paths.directory} belongs to cluster ${before.clusterId}, but the join token is for cluster ${clusterId}; join with an empty data directory`,

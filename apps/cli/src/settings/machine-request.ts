@@ -1,6 +1,9 @@
 import { EnvReader } from '@sluice/service'
 import type { SettingsFlags } from './settings.js'
-import { isSameAddress, type MachineAddress, parseMachineAddress } from '../machine/machine-address.js'
+import { type MachineAddress, parseMachineAddress } from '../machine/machine-address.js'
+
+export const JOIN_NEEDS_TOKEN =
+  '--join (SLUICE_JOIN) and --join-token-file (SLUICE_JOIN_TOKEN_FILE) must be set together to join a cluster'
 
 export interface MachineFlags {
   readonly address?: string
@@ -11,7 +14,8 @@ export interface MachineFlags {
 /** What the flags and settings of `sluice start` say about a machine. Its data directory supplies the rest. */
 export interface MachineRequest {
   readonly address: MachineAddress | undefined
-  readonly join: { readonly target: MachineAddress; readonly tokenFile: string } | undefined
+  /** Another machine of the cluster, which a new machine joins, and at which a member looks for its peers. */
+  readonly join: { readonly target: MachineAddress; readonly tokenFile: string | undefined } | undefined
   readonly isHostSet: boolean
   readonly isPortSet: boolean
   /** The flags that ask for more than one process of a kind. */
@@ -36,13 +40,10 @@ export function readMachineRequest(
   const hasToken = flags.joinTokenFile !== undefined || isSet('SLUICE_JOIN_TOKEN_FILE')
   const address = hasAddress ? reader.parse('SLUICE_MACHINE_ADDRESS', parseMachineAddress) : undefined
   const target = hasTarget ? reader.parse('SLUICE_JOIN', parseMachineAddress) : undefined
-  const tokenFile = hasToken ? reader.path('SLUICE_JOIN_TOKEN_FILE') : ''
-  if (hasTarget !== hasToken)
-    reader.reject('--join (SLUICE_JOIN) and --join-token-file (SLUICE_JOIN_TOKEN_FILE) must be set together')
+  const tokenFile = hasToken ? reader.path('SLUICE_JOIN_TOKEN_FILE') : undefined
+  if (hasToken && !hasTarget) reader.reject(JOIN_NEEDS_TOKEN)
   if (hasTarget && !hasAddress)
     reader.reject("--join needs this machine's own address in --address (SLUICE_MACHINE_ADDRESS)")
-  if (address !== undefined && target !== undefined && isSameAddress(address, target))
-    reader.reject('--join must name another machine of the cluster, not the one in --address')
   reader.finish()
   const counts = [
     ['--brokers', 'SLUICE_BROKER_COUNT', flags.brokers],

@@ -42,6 +42,8 @@ export interface MachineShape {
   readonly brokerId: number | undefined
   /** The last known addresses of the other brokers. */
   readonly peers: readonly MachineAddress[]
+  /** Where the broker looks for its peers if they are not at those addresses. */
+  readonly peerHint?: MachineAddress | undefined
 }
 
 /** In a local cluster, other machines must be able to reach nothing but the load balancers and the Kafka listeners. */
@@ -204,6 +206,7 @@ export function planBrokers(
 ): ProcessPlan[] {
   const { clusterId, givenUp, added = [], joining = [], machine } = shape
   const host = internalHost(shape)
+  const peerHint = machine?.peerHint
   const addressOf = ({ number, id }: KnownBroker): string =>
     `${id}=${hostAndPort(host, portOf(ports, brokerName(number)))}`
   const bootstrapMembers = ids(shape.brokerCount).map((number) => ({ number, id: number }))
@@ -226,6 +229,7 @@ export function planBrokers(
         ...env,
         ...brokerEnv({ host, port }, directory, databaseUrls.get(number) ?? ''),
         ...kafkaEnv(shape.host, kafka),
+        SLUICE_BROKERS: peerHint === undefined ? '' : hostAndPort(peerHint.host, peerHint.port),
       },
     })
   }

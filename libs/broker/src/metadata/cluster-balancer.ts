@@ -1,5 +1,5 @@
 import type { Clock } from '@sluice/foundation'
-import { emptied, type LeaderView, type MetadataCommand, nextAction } from '@sluice/metadata'
+import { emptied, type Joiners, type LeaderView, type MetadataCommand, nextAction } from '@sluice/metadata'
 import type { Configuration } from '@sluice/raft'
 import type { Logger } from 'pino'
 import { missingMembers } from '../replica/missing-replicas.js'
@@ -17,6 +17,7 @@ const DECISIONS_PER_ROUND = 8
 export class ClusterBalancer {
   readonly #clock: Clock
   readonly #sizes: () => Promise<ReadonlyMap<number, number>>
+  readonly #joiners: () => Joiners
   readonly #logger: Logger
   /** Undefined while another broker leads. */
   #leadingSince: number | undefined
@@ -27,10 +28,12 @@ export class ClusterBalancer {
     readonly clock: Clock
     /** Returns estimated bytes by Raft group id. */
     readonly sizes: () => Promise<ReadonlyMap<number, number>>
+    readonly joiners: () => Joiners
     readonly logger: Logger
   }) {
     this.#clock = parts.clock
     this.#sizes = parts.sizes
+    this.#joiners = parts.joiners
     this.#logger = parts.logger
   }
 
@@ -64,6 +67,7 @@ export class ClusterBalancer {
         by: `broker ${metadata.group.state.leader}`,
         metadataMembers: [...voters, ...votersOutgoing, ...learners],
         missingBrokers: missingMembers(metadata.group, [...voters, ...learners]),
+        joiners: this.#joiners(),
       }
     }
     const action = nextAction(metadata.state, view())
@@ -86,6 +90,7 @@ export class ClusterBalancer {
     // The leader has no progress entry for itself.
     const caughtUp = members.filter((id) => (group.progress(id)?.match ?? commit) >= before.commit)
     const going = new Set(emptied(state).map(({ id }) => id as number))
+    const { absent } = this.#joiners()
     const step = nextMembersStep(
       {
         configuration,
@@ -97,7 +102,8 @@ export class ClusterBalancer {
         id,
         rack,
         host,
-        isFit: !knowsTheDead || state.healthCheck('broker', id)?.status === 'alive',
+        isFit: !absent.includes(id) && (!knowsTheDead || state.healthCheck('broker', id)?.status === 'alive'),
+        isAbsent: absent.includes(id),
         isGoing: going.has(id) || state.lostBy(id) !== undefined,
       })),
     )

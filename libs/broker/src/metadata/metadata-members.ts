@@ -8,6 +8,8 @@ export interface MemberCandidate extends FailureDomain {
   readonly id: number
   /** True if the broker is alive, or not yet known to be dead. */
   readonly isFit: boolean
+  /** True if the broker has disappeared while it was joining, and so is no reason to add voters. */
+  readonly isAbsent?: boolean
   /** True if the broker is about to be removed and has no partition replicas left. */
   readonly isGoing: boolean
 }
@@ -61,7 +63,9 @@ export function nextMembersStep(group: MetadataGroupView, brokers: readonly Memb
 function wantedVoters(group: MetadataGroupView, brokers: readonly MemberCandidate[]): readonly NodeId[] {
   const voters: readonly number[] = group.configuration.voters
   const staying = brokers.filter(({ isGoing }) => !isGoing)
-  const count = voterCount(staying.length)
+  const count = voterCount(
+    staying.filter(({ id, isAbsent }) => isAbsent !== true || voters.includes(id)).length,
+  )
   const current = voters.flatMap((voter) => staying.filter(({ id }) => id === voter))
   const wanted = current.filter(({ isFit }) => isFit)
   const spare = (): readonly MemberCandidate[] => staying.filter((it) => it.isFit && !wanted.includes(it))

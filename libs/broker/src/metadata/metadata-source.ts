@@ -105,16 +105,20 @@ type OwnReplica = Pick<MetadataReplica, 'state' | 'onChange'>
 export class FollowingSource implements MetadataSource {
   readonly #follower: Followed
   readonly #replica: OwnReplica
+  readonly #direct: Pick<MetadataSource, 'ready' | 'propose'>
   readonly #brokerId: number
   readonly #clock: Clock
 
   constructor(parts: {
     readonly follower: Followed
     readonly replica: OwnReplica
+    /** Reaches the leader of the local replica over the connections between brokers. */
+    readonly direct: Pick<MetadataSource, 'ready' | 'propose'>
     readonly brokerId: number
     readonly clock: Clock
   }) {
     this.#follower = parts.follower
+    this.#direct = parts.direct
     this.#replica = parts.replica
     this.#brokerId = parts.brokerId
     this.#clock = parts.clock
@@ -148,6 +152,9 @@ export class FollowingSource implements MetadataSource {
   }
 
   async propose(command: MetadataCommand): Promise<MetadataResult> {
+    // The follower finds the leader by the addresses in the metadata, which this command may have to correct first.
+    if (command.kind === 'update-broker' && !this.ready && this.#direct.ready)
+      return this.#direct.propose(command)
     const { version, result } = (await this.#callLeader(RPC.META_PROPOSE, command)) as Decision
     // Waits so that the next read of `state` includes this command.
     await this.#follower.awaitVersion(version, CALL_TIMEOUT_MS)

@@ -5,6 +5,7 @@ import { Closers } from '@sluice/foundation'
 import type { NodeId, RaftGroupId, RaftHost } from '@sluice/raft'
 import { brokerIdentity, type BrokerPeers } from '../broker-peers.js'
 import type { LogRecovery } from '../copying/log-recovery.js'
+import { AbandonedJoins } from '../joining/abandoned-joins.js'
 import type { MemberParts } from '../member-parts.js'
 import { groupUuid } from '../placement/replica-set.js'
 import { ActivityGatherer } from './activity-gatherer.js'
@@ -36,6 +37,7 @@ export interface Metadata {
   readonly closeSource: () => Promise<void>
   readonly activity: ActivityGatherer
   readonly balancer: ClusterBalancer
+  readonly joins: AbandonedJoins
   readonly flusher: MetadataFlusher
   /** Returns the free disk space of each other broker in bytes, or `undefined` for a broker that does not respond. */
   readonly freeElsewhere: () => Promise<readonly (number | undefined)[]>
@@ -45,10 +47,9 @@ export function openMetadata(needs: Needs): Metadata {
   const { loaded, peers, brokerId, stores, clock, logger, status } = needs
   const { replica } = loaded
   const activity = new ActivityGatherer(clock)
+  const direct = new VotingSource({ replica, peers, activity, brokerId, clock })
   const { source, close } =
-    loaded.firstVoters.length > 0
-      ? { source: new VotingSource({ replica, peers, activity, brokerId, clock }), close: noClosing }
-      : followMetadata(needs)
+    loaded.firstVoters.length > 0 ? { source: direct, close: noClosing } : followMetadata(needs, direct)
   const flusher = new MetadataFlusher({
     replica,
     store: {
@@ -59,6 +60,7 @@ export function openMetadata(needs: Needs): Metadata {
     clock,
     logger,
   })
+  const joins = new AbandonedJoins({ ...needs, metadata: replica })
   const otherBrokers = (): readonly number[] =>
     source.state.brokers().flatMap(({ id }) => ((id as number) === brokerId ? [] : [id]))
   return {
@@ -70,8 +72,10 @@ export function openMetadata(needs: Needs): Metadata {
     balancer: new ClusterBalancer({
       clock,
       sizes: () => gatherSizes({ own: status, others: otherBrokers(), peers }),
+      joiners: () => joins.joiners,
       logger,
     }),
+    joins,
     flusher,
     freeElsewhere: () =>
       Promise.all(
@@ -113,7 +117,10 @@ export function openMetadataGroup({
 }
 
 /** Follows the metadata on separate connections, for a broker that was not an initial voter. */
-function followMetadata(needs: Needs): {
+function followMetadata(
+  needs: Needs,
+  direct: MetadataSource,
+): {
   readonly source: MetadataSource
   readonly close: () => Promise<void>
 } {
@@ -129,7 +136,7 @@ function followMetadata(needs: Needs): {
   closers.add('metadata connections', () => links.close())
   closers.add('metadata follower', () => follower.close())
   return {
-    source: new FollowingSource({ follower, replica, brokerId, clock }),
+    source: new FollowingSource({ follower, replica, direct, brokerId, clock }),
     close: () => closers.closeAll(),
   }
 }

@@ -77,7 +77,14 @@ export type Handlers = {
   readonly [
     Name in Exclude<
       RpcName,
-      'NODE_INFO' | 'NODE_JOIN' | 'CLOCK' | 'VITALS' | 'TRACED_BATCH' | 'PEER_ADDRESS' | 'RAFT'
+      | 'NODE_INFO'
+      | 'NODE_JOIN'
+      | 'CLOCK'
+      | 'VITALS'
+      | 'TRACED_BATCH'
+      | 'PEER_ADDRESS'
+      | 'CONNECTED_PEERS'
+      | 'RAFT'
     >
   ]: Handler<RpcRequest<Name>, RpcResponse<Name>>
 }

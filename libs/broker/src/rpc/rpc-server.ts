@@ -19,7 +19,7 @@ import { TracedCommits } from './traced-commits.js'
 interface Member {
   readonly calls: BrokerCalls
   readonly host: RaftHost
-  readonly peers: Pick<BrokerPeers, 'addIfUnknown'>
+  readonly peers: Pick<BrokerPeers, 'learn' | 'connected'>
   readonly health: Pick<Health, 'vitals'>
   fenceAgainst(brokerId: number): string | undefined
 }
@@ -62,7 +62,7 @@ export function createRpcServer(parts: RpcParts): RpcServer {
 class RpcEndpoint {
   readonly #parts: RpcParts
   readonly #tracedCommits: TracedCommits | undefined
-  /** Announced addresses wait here for the next Raft frame, because they can arrive before this broker has started. */
+  /** An address that is announced before this broker has started waits here for the next Raft frame. */
   readonly #announced = new WeakMap<RpcPeer, BrokerAddress>()
 
   constructor(parts: RpcParts) {
@@ -97,6 +97,8 @@ class RpcEndpoint {
     if (member === undefined)
       throw new BrokerError('NOT_LEADER', 'this broker is not part of a cluster yet', { outcome: 'no' })
     if (method === RpcMethod.VITALS) return RPC.VITALS.response.encode(member.health.vitals())
+    if (method === RpcMethod.CONNECTED_PEERS)
+      return RPC.CONNECTED_PEERS.response.encode({ peers: member.peers.connected })
     if (method === RpcMethod.TRACED_BATCH) {
       this.#tracedCommits?.announced(payload)
       return RPC.TRACED_BATCH.response.encode()
@@ -123,12 +125,13 @@ class RpcEndpoint {
     if (peer.role !== 'broker' || from === undefined) return
     if (method === RpcMethod.PEER_ADDRESS)
       this.#announced.set(peer, toBrokerAddress({ ...RPC.PEER_ADDRESS.request.decode(payload), id: from }))
-    if (method !== RpcMethod.RAFT || member === undefined || member.fenceAgainst(from) !== undefined) return
+    if (member === undefined || member.fenceAgainst(from) !== undefined) return
     const address = this.#announced.get(peer)
     if (address !== undefined) {
       this.#announced.delete(peer)
-      member.peers.addIfUnknown(address)
+      member.peers.learn(address)
     }
+    if (method !== RpcMethod.RAFT) return
     try {
       member.host.receive(from as NodeId, payload)
     } catch (err) {

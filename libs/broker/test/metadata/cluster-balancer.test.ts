@@ -48,6 +48,7 @@ function balancerOf(clock: ManualClock): ClusterBalancer {
   return new ClusterBalancer({
     clock,
     sizes: () => Promise.resolve(new Map()),
+    joiners: () => ({ absent: [], steady: [] }),
     logger: pino({ level: 'silent' }),
   })
 }

@@ -68,6 +68,7 @@ function sourceOf(follower: Copy, replica: Copy): FollowingSource {
       },
     },
     replica,
+    direct: { ready: false, propose: unused },
     brokerId: 1,
     clock: new ManualClock(),
   })
@@ -140,6 +141,7 @@ test.each(['leader', 'voter', 'added broker'])(
       clock,
     })
     const following = new FollowingSource({
+      direct: voting,
       follower: {
         state: copy.state,
         ready: true,

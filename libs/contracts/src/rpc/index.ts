@@ -7,6 +7,7 @@ import { LEASE_RPCS } from './leases.js'
 import { METADATA_RPCS } from './metadata.js'
 import { NODE_RPCS } from './node.js'
 import { PARTITION_RPCS } from './partitions.js'
+import { PEER_RPCS } from './peers.js'
 import { SCHEDULE_RPCS } from './schedules.js'
 import { STATS_RPCS } from './stats.js'
 import { TRANSACTION_ADMIN_RPCS } from './transaction-admin.js'
@@ -24,6 +25,7 @@ export const RPC = {
   ...STATS_RPCS,
   ...TRANSACTION_ADMIN_RPCS,
   ...NODE_RPCS,
+  ...PEER_RPCS,
 }
 
 export type RpcName = keyof typeof RPC

@@ -1,10 +1,11 @@
 import { hasFeature } from '@sluice/domain'
-import type { MetadataCommand } from '../command/command.js'
+import type { CommandOf, MetadataCommand } from '../command/command.js'
 import { type BrokerInfo, isLeaving } from '../entities/entities.js'
 import { isHolder } from '../entities/replica-move.js'
 import { type BalancePlan, duePlanStep, isRunning, type PlanReason } from '../plan/plan.js'
 import type { MetadataState } from '../state/metadata-state.js'
 import { hasColocatedReplicas } from './colocation.js'
+import { awaitsAbsent, type Joiners, loneBroker, mayComplete, NO_JOINERS } from './joiners.js'
 import { isRebuildDue, layoutsOf, mayTake } from './layouts.js'
 import { planChanges, type PlanGoal } from './planner.js'
 import { dropsWantedReplicas, hasSurplusReplicas, lacksReplicas } from './replica-counts.js'
@@ -29,6 +30,7 @@ export interface LeaderView {
   readonly metadataMembers: readonly number[]
   /** The brokers that are unreachable or catching up, which is known long before they are marked as dead. */
   readonly missingBrokers?: readonly number[]
+  readonly joiners?: Joiners
   /** The name under which the audit trail records the metadata leader's commands. */
   readonly by: string
   /** Estimated partition sizes in bytes, by Raft group id. A missing partition counts as empty. */
@@ -42,6 +44,8 @@ export function nextAction(state: MetadataState, view: LeaderView): MetadataComm
     const reason = plan.state === 'running' ? cancellationOf(plan, state, view) : undefined
     if (reason !== undefined)
       return { kind: 'cancel-plan', at: view.now, planId: plan.id, reason, by: view.by }
+    const completed = awaitedJoin(plan, state)
+    if (completed !== undefined) return { ...completionOf(completed, view), by: view.by }
     const step = duePlanStep(plan, view.now)
     return step === undefined
       ? undefined
@@ -52,7 +56,7 @@ export function nextAction(state: MetadataState, view: LeaderView): MetadataComm
   const isRetry = endedMs >= 0 && endedMs < RETRY_MS
   const action = isRecovering(state, view)
     ? removal(state, view)
-    : ((isRetry ? undefined : planFor(state, view)) ?? removal(state, view) ?? welcome(state, view))
+    : ((isRetry ? undefined : planFor(state, view)) ?? removal(state, view) ?? welcome(state, view, isRetry))
   return action === undefined ? undefined : { ...action, by: view.by }
 }
 
@@ -61,8 +65,13 @@ export function ordersFor(
   goal: PlanGoal,
   sizes: ReadonlyMap<number, number> = new Map(),
   now = Infinity,
+  absent: readonly number[] = [],
 ): readonly MoveOrder[] {
-  return planChanges(layoutsOf(state, sizes, now), goal).map(({ groupId, from, to }) => ({
+  const layouts = layoutsOf(state, sizes, now)
+  const brokers = layouts.brokers.map((broker) =>
+    absent.includes(broker.id) ? { ...broker, takes: false } : broker,
+  )
+  return planChanges({ ...layouts, brokers }, goal).map(({ groupId, from, to }) => ({
     groupId,
     from,
     to,
@@ -84,6 +93,7 @@ function isRecovering(state: MetadataState, { now }: LeaderView): boolean {
 function cancellationOf(plan: BalancePlan, state: MetadataState, view: LeaderView): string | undefined {
   if (isOverdue(state, plan))
     return plan.reason === 'broker-removed' ? 'the broker stays' : 'the broker is there again'
+  if (awaitsAbsent(state, plan, view.joiners ?? NO_JOINERS)) return 'a joining broker has disappeared'
   if (dropsWantedReplicas(state, plan)) return 'a replication factor was raised'
   // Spreading replicas can take hours. It restarts after the more urgent plan.
   if (isSpreading(plan) && evacuationFor(state, view) !== undefined)
@@ -125,12 +135,36 @@ function evacuationFor(state: MetadataState, view: LeaderView): MetadataCommand 
 function shareFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
   const broker = nextNewBroker(state, view)
   if (broker === undefined) return undefined
-  return startOf({ reason: 'broker-added', goal: 'even', brokerId: broker.id }, state, view)
+  const plan = startOf({ reason: 'broker-added', goal: 'even', brokerId: broker.id }, state, view)
+  const lone = loneBroker(state)
+  if (plan === undefined || lone === undefined) return plan
+  // A lone broker keeps its replicas until the join is complete, so that it can continue if the join is abandoned.
+  const moves = plan.moves.filter((move) => !takesFrom(lone, move))
+  if (moves.length > 0) return { ...plan, moves }
+  return mayComplete(state, broker, view.joiners ?? NO_JOINERS) ? plan : undefined
+}
+
+/** Returns the broker whose join must be completed before a plan may take replicas from a lone broker. */
+function awaitedJoin(
+  { reason, brokerId, moves, state: progress }: BalancePlan,
+  state: MetadataState,
+): BrokerInfo | undefined {
+  const lone = loneBroker(state)
+  if (lone === undefined || reason !== 'broker-added' || progress !== 'running') return undefined
+  const broker = state.broker(brokerId!)
+  return broker?.state === 'joining' && moves.some((move) => takesFrom(lone, move)) ? broker : undefined
+}
+
+function takesFrom({ id }: BrokerInfo, { from, to }: Pick<MoveOrder, 'from' | 'to'>): boolean {
+  return from.includes(id) && !to.includes(id)
 }
 
 /** Plans for missing, surplus and colocated replicas. A negative result is cached, so frequent calls are cheap. */
 function repairFor(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
-  const takers = state.brokers().flatMap((broker) => (mayTake(state, broker) ? [broker.id] : []))
+  const { absent } = view.joiners ?? NO_JOINERS
+  const takers = state
+    .brokers()
+    .flatMap((broker) => (mayTake(state, broker) && !absent.includes(broker.id) ? [broker.id] : []))
   const looked = `${state.topicsVersion} ${takers.join()}`
   if (soundWith.get(state) === looked) return undefined
   const plan =
@@ -159,10 +193,10 @@ function spreadReason({ settings }: MetadataState): PlanReason {
 function startOf(
   plan: { readonly reason: PlanReason; readonly goal: PlanGoal; readonly brokerId?: number },
   state: MetadataState,
-  { now, sizes }: LeaderView,
-): MetadataCommand | undefined {
+  { now, sizes, joiners }: LeaderView,
+): CommandOf<'start-plan'> | undefined {
   const { reason, goal, brokerId } = plan
-  const moves = ordersFor(state, goal, sizes, now)
+  const moves = ordersFor(state, goal, sizes, now, joiners?.absent)
   if (moves.length === 0) return undefined
   const about = brokerId === undefined ? {} : { brokerId }
   const limits = { movesAtOnce: MOVES_AT_ONCE, moveTimeoutMs: MOVE_TIMEOUT_MS }
@@ -183,22 +217,32 @@ export function emptied(state: MetadataState): readonly BrokerInfo[] {
   })
 }
 
-function welcome(state: MetadataState, view: LeaderView): MetadataCommand | undefined {
+/** @param isRetry true if moves have just failed, in which case a lone broker does not come to depend on the new one */
+function welcome(state: MetadataState, view: LeaderView, isRetry: boolean): MetadataCommand | undefined {
   const broker = nextNewBroker(state, view)
-  return broker === undefined
-    ? undefined
-    : { kind: 'set-broker-state', at: view.now, brokerId: broker.id, state: 'active' }
+  if (broker === undefined) return undefined
+  const isEarly = isRetry || !mayComplete(state, broker, view.joiners ?? NO_JOINERS)
+  return isEarly && loneBroker(state) !== undefined ? undefined : completionOf(broker, view)
+}
+
+function completionOf({ id }: BrokerInfo, { now }: LeaderView): MetadataCommand {
+  return { kind: 'set-broker-state', at: now, brokerId: id, state: 'active' }
 }
 
 /**
  * Returns the next new broker to receive its share of replicas. It waits until a missing broker returns, is removed or
  * is marked as dead, because it may be that broker's replacement, and would take replicas from the healthy brokers.
  */
-function nextNewBroker(state: MetadataState, { missingBrokers = [] }: LeaderView): BrokerInfo | undefined {
+function nextNewBroker(
+  state: MetadataState,
+  { missingBrokers = [], joiners = NO_JOINERS }: LeaderView,
+): BrokerInfo | undefined {
   const brokers = state.brokers()
   if (brokers.some((it) => it.state === 'active' && missingBrokers.includes(it.id) && !isDead(state, it)))
     return undefined
-  return brokers.find((it) => isComing(state, it))
+  return brokers.find(
+    (it) => isComing(state, it) && !missingBrokers.includes(it.id) && !joiners.absent.includes(it.id),
+  )
 }
 
 /** Returns true if the broker was newly added and has sent a heartbeat since. */

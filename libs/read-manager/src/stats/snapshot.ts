@@ -43,6 +43,7 @@ export interface Snapshot {
   /** In milliseconds since the epoch. */
   readonly at: number
   readonly brokers: ReadonlyMap<number, BrokerReport>
+  readonly joiningIds: readonly number[]
   /** By Raft group id. */
   readonly partitions: ReadonlyMap<number, PartitionSnapshot>
   readonly groups: readonly GroupSnapshot[]
@@ -84,6 +85,7 @@ export function snapshotOf(
   return {
     at,
     brokers,
+    joiningIds: state.brokers().flatMap(({ id, state: its }) => (its === 'joining' ? [id] : [])),
     partitions,
     groups: [...own, ...[...kafka.values()].flatMap((group) => kafkaGroupOf(group, partitions))],
     lacksKafkaGroups: state.partitionsOf(GROUP_LOG).some(({ groupId }) => !groupLogs.has(groupId)),

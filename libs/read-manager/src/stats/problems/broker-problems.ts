@@ -22,6 +22,7 @@ const DISK_ADVICE = 'Lower the retention of topics, delete topics, or enlarge th
 
 export function brokerProblems(snapshot: Snapshot, featureLevel: number): readonly Problem[] {
   const problems = [...snapshot.brokers].flatMap(([id, report]) => {
+    if (report === 'down' && snapshot.joiningIds.includes(id)) return [abandonedJoin(id)]
     if (report === 'down') return [brokerDown(id, [...snapshot.partitions.values()])]
     if (report === 'unreported') return []
     return [rejected, diskSpace, database].flatMap((rule) => rule(id, report) ?? [])
@@ -45,6 +46,16 @@ function brokerDown(id: number, partitions: readonly PartitionSnapshot[]): Probl
     severity: 'error',
     summary: `Broker ${id} does not respond`,
     detail: `It holds ${counted(held.length, 'replica', 'replicas')}. Check its process, its machine and the network. It catches up automatically when it returns.`,
+    broker_id: id,
+  }
+}
+
+function abandonedJoin(id: number): Problem {
+  return {
+    kind: 'broker_down',
+    severity: 'error',
+    summary: `Broker ${id} does not respond`,
+    detail: `It has not completed its join. Restart it to resume, or run "sluice broker remove ${id} --force".`,
     broker_id: id,
   }
 }

@@ -44,6 +44,7 @@ export interface BackgroundWorkParts extends Pick<
   >
   readonly upkeep: Upkeep
   readonly health: Pick<Health, 'fitness' | 'tasks'>
+  readonly joining: readonly BackgroundTask[]
   readonly ackedRetention: AckedRetention
   readonly schedulers: Schedulers
   readonly keyQueues: KeyQueues
@@ -82,6 +83,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   const leadership = leadershipBalancer(parts)
   return [
     ...parts.health.tasks,
+    ...parts.joining,
     // Starts immediately, because other brokers need this broker's address.
     {
       name: 'registration',

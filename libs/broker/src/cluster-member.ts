@@ -14,6 +14,7 @@ import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
+import { joiningTasks } from './joining/joining-tasks.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
 import { LimitUsages } from './limits/limit-usage.js'
@@ -147,6 +148,7 @@ export class ClusterMember {
         metadata,
         upkeep: this.upkeep,
         health: this.health,
+        joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
         schedulers,
         keyQueues: fetches.keyQueues,
@@ -367,6 +369,7 @@ function openPeers(parts: MemberParts): BrokerPeers {
   return new BrokerPeers({
     self: brokerId,
     address: parts.address,
+    addressesGiven: parts.addressesGiven,
     identity: brokerIdentity(parts),
     random,
     logger,

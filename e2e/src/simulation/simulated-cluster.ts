@@ -10,6 +10,8 @@ import type { World } from './world/world.js'
 const CLUSTER_ID = 'simulated'
 const READY_LIMIT_MS = 120_000
 const POLL_MS = 100
+/** All simulated brokers have one host, so they hold a jump for a minute. */
+const CLOCK_JUMP_ACCEPTED_MS = 65_000
 
 const STATELESS = {
   'write-manager': { prefix: 'WRITE_MANAGER', firstPort: 7101, start: startWriteManager },
@@ -83,6 +85,12 @@ export class SimulatedCluster {
 
   async untilReady(services: readonly SimulatedService[] = this.services): Promise<void> {
     for (const service of services) await untilHealthy(service, '/health/ready')
+  }
+
+  /** Sets every wall clock, and waits until the cluster has accepted the new time. */
+  async setClocks(offsetMs: number): Promise<void> {
+    for (const service of this.services) service.clockOffsetMs = offsetMs
+    await delay(CLOCK_JUMP_ACCEPTED_MS)
   }
 
   /** Starts an empty broker that waits to be added. The cluster may give it an id other than its `id` here. */

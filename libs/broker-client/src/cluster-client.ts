@@ -7,7 +7,7 @@ import type { BrokerAddress } from './broker-address.js'
 import { BrokerLinks } from './broker-links.js'
 import { predatesCredentials } from './cluster-age.js'
 import { type LeaseClient, leaseClient } from './lease-client.js'
-import { MetadataFollower } from './metadata-follower.js'
+import { MetadataFollower, type TimeListener } from './metadata-follower.js'
 import { NodeCalls } from './node-calls.js'
 import { type PartitionClient, partitionClient } from './partition-client.js'
 import { PartitionLeaders } from './partition-leaders.js'
@@ -23,6 +23,7 @@ export interface ClusterClientOptions {
   /** At least one broker address to bootstrap from. The other brokers are discovered through the metadata. */
   readonly seeds: readonly BrokerAddress[]
   readonly clock: Clock
+  readonly onTime?: TimeListener
   readonly random: Random
   readonly logger: Logger
 }
@@ -45,7 +46,7 @@ export class ClusterClient {
     const links = new BrokerLinks({ identity, random, logger })
     const parts = { links, clock, random, logger }
     this.#options = options
-    this.metadata = new MetadataFollower({ seeds, ...parts })
+    this.metadata = new MetadataFollower({ seeds, onTime: options.onTime, ...parts })
     const leaders = new PartitionLeaders(this.metadata, parts)
     this.partitions = partitionClient(leaders)
     this.leaseClient = leaseClient(leaders, this.metadata, links)

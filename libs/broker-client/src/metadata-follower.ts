@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { callRpc, RPC, type Rpc, toBrokerError } from '@sluice/contracts'
+import { callRpc, type ResponseTime, RPC, type Rpc, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, delay, messageOf, type Random, toError, TurnoverList } from '@sluice/foundation'
 import {
@@ -37,6 +37,9 @@ const LAG_MS = 300
 /** Receives changes in order, or `undefined` after a snapshot, when anything may have changed. */
 export type MetadataListener = (changes: readonly MetadataChanges[] | undefined) => void
 
+/** Receives the current cluster time, and the largest possible error of that measurement. */
+export type TimeListener = (timeMs: number, errorMs: number) => void
+
 /**
  * A local copy of the cluster metadata, kept current by long polling one broker at a time. Reads are local and may be
  * slightly stale, but never older than this process. `refresh` brings the copy up to date.
@@ -45,6 +48,7 @@ export class MetadataFollower {
   readonly #seeds: readonly BrokerAddress[]
   readonly #links: BrokerLinks
   readonly #clock: Clock
+  readonly #onTime: TimeListener | undefined
   readonly #random: Random
   readonly #logger: Logger
   readonly #leader: GroupLeader
@@ -74,12 +78,14 @@ export class MetadataFollower {
     readonly seeds: readonly BrokerAddress[]
     readonly links: BrokerLinks
     readonly clock: Clock
+    readonly onTime?: TimeListener | undefined
     readonly random: Random
     readonly logger: Logger
   }) {
     this.#seeds = parts.seeds
     this.#links = parts.links
     this.#clock = parts.clock
+    this.#onTime = parts.onTime
     this.#random = parts.random
     this.#logger = parts.logger
     this.#members = parts.seeds
@@ -230,8 +236,18 @@ export class MetadataFollower {
   }
 
   async #refreshNow(): Promise<void> {
-    const { version } = await this.callLeader(RPC.META_VERSION, undefined, { timeoutMs: REFRESH_TIMEOUT_MS })
+    const sentAt = this.#clock.monotonic()
+    const { version, time } = await this.callLeader(RPC.META_VERSION, undefined, {
+      timeoutMs: REFRESH_TIMEOUT_MS,
+    })
+    this.#noteTime(time, sentAt)
     await this.awaitVersion(version, REFRESH_TIMEOUT_MS)
+  }
+
+  #noteTime(time: ResponseTime | undefined, sentAt: number): void {
+    if (time === undefined) return
+    const oneWayMs = Math.max(this.#clock.monotonic() - sentAt - time.heldMs, 0) / 2
+    this.#onTime?.(time.now + oneWayMs, oneWayMs)
   }
 
   async #follow(): Promise<void> {
@@ -275,10 +291,12 @@ export class MetadataFollower {
       gatherMs: waiting ? 0 : FOLLOW_GATHER_MS,
       readsChunks: true,
     }
+    const sentAt = this.#clock.monotonic()
     const response = await callRpc(this.#links.to(source), RPC.META_FOLLOW, question, {
       timeoutMs: FOLLOW_TIMEOUT_MS,
       signal: this.#polling.signal,
     })
+    this.#noteTime(response.time, sentAt)
     const entries = response.entries.map(
       ([index, command]) => [index, parseMetadataCommand(command)] as const,
     )

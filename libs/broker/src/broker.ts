@@ -112,8 +112,7 @@ export class Broker implements Service {
       identity,
       storage,
       port: () => this.#port,
-      clock: time.clock,
-      isClockWrong: () => time.isWrong,
+      time,
       signal: this.#stopping.signal,
     })
     this.#membership = membership

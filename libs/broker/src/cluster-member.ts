@@ -69,7 +69,7 @@ export class ClusterMember {
       metadata: () => source.state,
       dedupWindowMsOf: (name) => {
         const topic = source.state.topic(name)
-        return topic === undefined ? undefined : dedupWindowMsOf(topic.settings)
+        return topic === undefined || parts.isClockWrong() ? undefined : dedupWindowMsOf(topic.settings)
       },
     })
     const status = (): Promise<BrokerStatus> =>
@@ -171,7 +171,7 @@ export class ClusterMember {
       replicas,
       fetches,
       schedulers,
-      clock: parts.clock,
+      clock: parts.time.clusterClock,
       metadata: metadata.replica,
       isGone: (groupId) => source.state.wasRemoved(groupId),
       activity: metadata.activity,
@@ -318,6 +318,7 @@ export class ClusterMember {
     const { replica, source } = this.#metadata
     const isFirstVoter = loaded.firstVoters.length > 0
     this.peers.update(this.#parts.brokers)
+    await this.health.start()
     openMetadataGroup({ ...this.#parts, ...this.copying, host: this.host, loaded })
     await removal.open()
     await this.copying.catchUp.open()

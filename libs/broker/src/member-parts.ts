@@ -2,6 +2,7 @@ import type { BrokerStats } from '@sluice/contracts'
 import type { Clock, Random } from '@sluice/foundation'
 import type { Stores } from '@sluice/persistence'
 import type { SnapshotStore, Wal } from '@sluice/raft'
+import type { ClockSync } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
@@ -30,8 +31,10 @@ export interface MemberParts {
   readonly restoredAt?: number | undefined
   readonly lostLog: Omit<LogRecoveryParts, 'logger'>
   readonly snapshots: SnapshotStore
+  /** The cluster time. */
   readonly clock: Clock
-  /** Returns true if NTP shows that the clock is wrong by more than can be corrected. */
+  readonly time: ClockSync
+  /** Returns true while `clock` must not expire or release anything. */
   readonly isClockWrong: () => boolean
   readonly random: Random
   readonly logger: Logger

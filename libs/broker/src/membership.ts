@@ -1,8 +1,8 @@
 import { CLUSTER_PROTOCOL, type NodeInfoResponse, type NodeJoinCall } from '@sluice/contracts'
 import { BrokerError, toBrokerId } from '@sluice/domain'
-import { BUILD_VERSION, type Clock, type Closers, systemRandom } from '@sluice/foundation'
+import { BUILD_VERSION, type Closers, systemRandom } from '@sluice/foundation'
 import { FEATURES } from '@sluice/metadata'
-import type { Metrics } from '@sluice/service'
+import type { ClockSync, Metrics } from '@sluice/service'
 import type { Logger } from 'pino'
 import { type BrokerAddress, toBrokerAddress } from './broker-address.js'
 import { brokerIdentity } from './broker-peers.js'
@@ -19,8 +19,7 @@ interface MembershipParts {
   readonly storage: Storage
   /** Known only once the broker is listening. */
   readonly port: () => number
-  readonly clock: Clock
-  readonly isClockWrong: () => boolean
+  readonly time: ClockSync
   readonly metrics: Metrics
   readonly closers: Closers
   readonly logger: Logger
@@ -120,7 +119,7 @@ export class Membership {
   }
 
   async #startMember(): Promise<void> {
-    const { config, identity, storage, port, clock, metrics, closers, logger, signal, onFatal } = this.#parts
+    const { config, identity, storage, port, time, metrics, closers, logger, signal, onFatal } = this.#parts
     const { clusterId, brokerId, nodeUuid, starts, restoredAt } = identity.current
     const { stores, log, snapshots, disk } = storage
     const member = await ClusterMember.start({
@@ -140,8 +139,9 @@ export class Membership {
       restoredAt,
       lostLog: { lost: log.lost, recovered: () => log.recovered() },
       snapshots,
-      clock,
-      isClockWrong: this.#parts.isClockWrong,
+      time,
+      clock: time.clusterClock,
+      isClockWrong: () => time.isDoubtful,
       signal,
       random: systemRandom(),
       logger: logger.child({ brokerId }),

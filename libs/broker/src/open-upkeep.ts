@@ -22,7 +22,7 @@ const DATABASE_TIMEOUT_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
-  'brokerId' | 'config' | 'stores' | 'featureLevel' | 'clock' | 'random' | 'logger'
+  'brokerId' | 'config' | 'stores' | 'featureLevel' | 'clock' | 'isClockWrong' | 'random' | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flushSeconds'>
   readonly ranges: RangeCalls
@@ -78,7 +78,12 @@ export function openUpkeep(needs: Needs): Upkeep {
   const retention = new Retention({
     replicas: () => retentionSweep.nextRound(),
     settingsOf,
-    startOf: (groupId, limits) => retentionStart(stores.batches, groupId, limits),
+    startOf: (groupId, limits) =>
+      retentionStart(
+        stores.batches,
+        groupId,
+        needs.isClockWrong() ? { ...limits, oldestTimestamp: undefined } : limits,
+      ),
     tidy: () => reclamation.tidy(),
     clock,
     logger: logger.child({ part: 'retention' }),
@@ -88,7 +93,7 @@ export function openUpkeep(needs: Needs): Upkeep {
     storedVersion,
     retention,
     compaction: new TopicCompaction({
-      replicas: () => compacted.of(needs.metadata.source.state),
+      replicas: () => (needs.isClockWrong() ? [] : compacted.of(needs.metadata.source.state)),
       settingsOf,
       featureLevel: needs.featureLevel,
       clock,
@@ -111,7 +116,8 @@ export function openUpkeep(needs: Needs): Upkeep {
       isOpen: (replica) => partitions.replicas.get(replica.info.groupId) === replica,
       retentionMsOf(consumerId) {
         const terms = needs.metadata.source.state.consumer(consumerId)?.leases
-        return terms && (terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT)
+        if (terms === undefined || needs.isClockWrong()) return undefined
+        return terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT
       },
     }),
     replicaChecks: new ReplicaCheckRounds({

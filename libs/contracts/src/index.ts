@@ -179,6 +179,7 @@ export type {
   MetadataChunkCall,
   RateSharesCall,
   SharedPermitsCall,
+  ResponseTime,
 } from './rpc/metadata.js'
 export type { NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'

@@ -5,7 +5,7 @@ import type { BatchStore, PartitionExtent } from './stores.js'
 /** An absent field means no limit. */
 export interface RetentionLimits {
   /** Batches that arrived before this time are deleted. In milliseconds since the epoch. */
-  readonly oldestTimestamp?: number
+  readonly oldestTimestamp?: number | undefined
   /** The current time. Batches with a later arrival time were stamped by a server whose clock was ahead. */
   readonly now?: number
   /**

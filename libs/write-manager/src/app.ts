@@ -154,7 +154,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
         topicPartitionsMax,
       })
       app.get('/clock', () => time.report)
-      app.get('/broker-clocks', () => brokerClocks(metadata, clock))
+      app.get('/broker-clocks', () => brokerClocks(metadata, time.clock))
     },
   }
 }

@@ -9,8 +9,7 @@ import { checkExits, isolate, startCluster } from './cluster-scenario.js'
 const TOPIC = 'jobs'
 const LEASE_MS = 20_000
 const JUMP_MS = 3_600_000
-/** How long a broker may take to notice that its clock has changed. */
-const NOTICE_MS = 1000
+const IDLE_MS_MIN = 1000
 const IDLE_MS_MAX = 60_000
 const POLL_MS = 500
 const RECOVERY_LIMIT_MS = 120_000
@@ -58,16 +57,14 @@ export const leasesAfterClockJump: Scenario = async (world, context) => {
       return { ackId: message.ack_id, askedMs, atMs: performance.now() }
     }, RECOVERY_LIMIT_MS)
 
-  const jumping = await findLeader()
-  jumping.clockOffsetMs = JUMP_MS
-  await delay(NOTICE_MS)
+  await cluster.setClocks(JUMP_MS)
   await sluice.publish(TOPIC, 'first')
-  jumping.clockOffsetMs = 0
+  await cluster.setClocks(0)
 
   const violations: Violation[] = []
   let episodes = 0
   for (; episodes < context.episodes && violations.length === 0; episodes++) {
-    await delay(NOTICE_MS + world.random.below(IDLE_MS_MAX))
+    await delay(IDLE_MS_MIN + world.random.below(IDLE_MS_MAX))
     const leader = await findLeader()
     context.say(`${leader.name} is isolated`)
     const heal = isolate(world, cluster, leader)

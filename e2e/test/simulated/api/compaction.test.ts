@@ -81,6 +81,9 @@ test('the newest message of every key survives compaction while brokers crash, r
 
   await update(60)
   for (const service of running.simulated.services) service.clockOffsetMs = LATER_MS
+  // A cluster on one host accepts a jump at once only when it starts.
+  await running.down()
+  await running.up()
   // A follower dies before anything is compacted, and the leader while it compacts.
   const leader = await running.leaderOf(`${TOPIC}.1`)
   const replicas = await replicasOf(running)

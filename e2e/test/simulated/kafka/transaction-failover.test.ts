@@ -119,12 +119,15 @@ test('a timeout neither restarts nor expires early after a failover and a clock 
   const [output] = await clients.createTopic('timed')
   const silent = await clients.producer('timed', 20_000)
   const other = await clients.producer('other')
+  // The cluster accepts this jump after a minute, when the transaction has been open for about ten seconds.
+  for (const broker of cluster.simulated.brokers) broker.clockOffsetMs = 3_600_000
+  await delay(50_000)
   const startedAt = performance.now()
   await silent.send(output, [{ value: 'timed out' }])
   await other.send(output, [{ value: 'blocked' }])
   await other.end('commit')
   await delay(12_000)
-  for (const broker of cluster.simulated.brokers) broker.clockOffsetMs = 3_600_000
+  expect(cluster.logOf(cluster.simulated.brokers[0]!)).toContain('the cluster time has jumped')
   await cluster.whileDown(await cluster.leaderOf(logOf('timed')), async () => {
     await eventually(async () => expect(await clients.committed(output)).toEqual(['blocked']), LIMIT_MS)
   })

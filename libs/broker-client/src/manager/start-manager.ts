@@ -31,7 +31,7 @@ export interface ManagerDependencies {
   readonly tracing?: Tracing | undefined
 }
 
-/** `clock` is the NTP-corrected clock. */
+/** `clock` has the cluster time. */
 export interface ManagerParts extends ManagerDependencies {
   /** The closers run in reverse order when the manager stops or fails to start. */
   readonly closers: Closers
@@ -125,7 +125,7 @@ function createParts(
   if (tracing !== undefined) closers.add('tracing', () => tracing.close())
   const time = new ClockSync({ source: machineClock, settings: config.time, logger })
   closers.add('clock synchronisation', () => time.close())
-  const { clock } = time
+  const clock = time.clusterClock
   const metrics = new Metrics({ component: kind.component, logger })
   describeClock(metrics, time)
   const cluster = new ClusterClient({
@@ -134,6 +134,7 @@ function createParts(
     credentials: config.credentials,
     seeds: config.brokers,
     clock,
+    onTime: (timeMs, errorMs) => clock.set(timeMs, errorMs),
     random,
     logger,
   })

@@ -30,7 +30,7 @@ interface OutcomeRetentionParts {
   /** For all of the broker's replicas together. */
   readonly bytesMax: number
   readonly isOpen: (replica: PartitionReplica) => boolean
-  /** Returns `undefined` for a consumer that is not in this broker's metadata. */
+  /** Returns `undefined` while this broker does not know the consumer or the time. */
   readonly retentionMsOf: (consumerId: number) => number | undefined
 }
 

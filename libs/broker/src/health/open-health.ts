@@ -1,13 +1,20 @@
 import type { Vitals } from '@sluice/contracts'
+import { endedWithin } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { Metrics } from '@sluice/service'
 import type { BackgroundTask } from '../background-tasks.js'
+import type { BrokerAddress } from '../broker-address.js'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
+import { ClockWatch } from './clock-watch.js'
 import { Fitness } from './fitness.js'
 import { PeerVitals, VITALS_MS } from './peer-vitals.js'
 
-interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'clock' | 'logger'> {
+const URGENT_VITALS_MS = 200
+/** How long a starting broker waits for its peers' clocks. */
+const FIRST_VITALS_MS = 1000
+
+interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
   readonly peers: BrokerPeers
   readonly state: () => MetadataState
 }
@@ -15,23 +22,53 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'clock' | 'lo
 /** Compares this broker's machine with its peers, to decide whether it is fit to lead. */
 export interface Health {
   readonly fitness: Fitness
+  /** Compares the clocks for the first time. Call it before any Raft group opens. */
+  readonly start: () => Promise<void>
   readonly tasks: readonly BackgroundTask[]
   readonly vitals: () => Vitals
   readonly describe: (metrics: Metrics) => void
 }
 
 export function openHealth(needs: Needs): Health {
-  const { brokerId, clock, logger } = needs
+  const { brokerId, clock, time, logger } = needs
   const peers = new PeerVitals(needs)
   const fitness = new Fitness({ self: brokerId, peers, logger })
-  const peerIds = (): readonly number[] => {
-    const known = needs.state().brokers()
-    return (known.length > 0 ? known : needs.brokers).map(({ id }) => id).filter((id) => id !== brokerId)
+  const others = (): readonly BrokerAddress[] => {
+    const state = needs.state()
+    const known = state.broker(brokerId) === undefined ? needs.brokers : state.brokers()
+    return known.filter(({ id }) => id !== brokerId)
+  }
+  const peerIds = (): readonly number[] => others().map(({ id }) => id)
+  const clocks = new ClockWatch({
+    host: needs.address.host,
+    clock: time.clusterClock,
+    ntp: time,
+    others,
+    state: needs.state,
+    peers,
+    fitness,
+    logger,
+  })
+  // Does not wait for the responses, so that a silent peer delays nothing.
+  const round = (): void => {
+    clocks.check()
+    peers.poll(peerIds())
   }
   return {
     fitness,
-    tasks: [{ name: 'vitals of peers', everyMs: VITALS_MS, run: () => peers.poll(peerIds()) }],
-    vitals: () => ({ machineTime: clock.now(), impairments: fitness.impairments }),
+    async start() {
+      await endedWithin(peers.poll(peerIds()), FIRST_VITALS_MS)
+      clocks.check()
+    },
+    tasks: [
+      { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
+      { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
+    ],
+    vitals: () => ({
+      machineTime: time.clock.now(),
+      ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
+      impairments: fitness.impairments,
+    }),
     describe: (metrics) => fitness.describe(metrics),
   }
 }

@@ -30,8 +30,8 @@ export class PeerVitals {
     return this.#samples
   }
 
-  /** Starts the next requests without waiting for them, so that a silent peer does not delay the others. */
-  poll(brokerIds: readonly number[]): void {
+  /** Starts the next requests. Returns the ones in flight, which never reject. */
+  poll(brokerIds: readonly number[]): readonly Promise<void>[] {
     for (const id of this.#samples.keys()) if (!brokerIds.includes(id)) this.#samples.delete(id)
     for (const id of brokerIds)
       if (!this.#inFlight.has(id))
@@ -39,6 +39,7 @@ export class PeerVitals {
           id,
           this.#sample(id).finally(() => this.#inFlight.delete(id)),
         )
+    return [...this.#inFlight.values()]
   }
 
   async #sample(brokerId: number): Promise<void> {
@@ -54,10 +55,11 @@ export class PeerVitals {
     try {
       return await callRpc(link, RPC.VITALS, undefined, { timeoutMs: TIMEOUT_MS })
     } catch (error) {
-      if (!(error instanceof RpcError) || error.remote?.['code'] !== 'UNSUPPORTED_VERSION') throw error
-      // A broker before version 0.6.0 reports only its clock.
+      if (!(error instanceof RpcError) || error.code !== 'REMOTE') throw error
+      // A broker that is starting, or older than version 0.6.0, reports only its clock.
+      const isOlder = error.remote?.['code'] === 'UNSUPPORTED_VERSION'
       const { now } = await callRpc(link, RPC.CLOCK, undefined, { timeoutMs: TIMEOUT_MS })
-      return { machineTime: now, impairments: [] }
+      return { machineTime: now, impairments: isOlder ? [] : ['starting'] }
     }
   }
 }

@@ -19,7 +19,7 @@ interface KeyHolder {
 }
 
 export interface DedupKeyPolicyParts {
-  /** Returns the topic's deduplication window, or `undefined` while this broker does not know the topic. */
+  /** Returns the topic's deduplication window, or `undefined` while this broker does not know the topic or the time. */
   readonly windowMsOf: (topic: string) => number | undefined
   readonly metadata: () => MetadataState
   readonly replicas: () => Iterable<KeyHolder>

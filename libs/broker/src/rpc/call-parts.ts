@@ -12,6 +12,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { OutcomeQuery } from '@sluice/kafka-groups'
 import type { RpcConnection } from '@sluice/rpc'
+import type { ClusterClock } from '@sluice/service'
 import type { BackupReads } from '../backup/backup-reads.js'
 import type { DatabaseCopies } from '../copying/database-copies.js'
 import type { RangeCalls } from '../copying/range-calls.js'
@@ -34,7 +35,7 @@ export interface CallParts {
   readonly fetches: ConsumerFetches
   readonly subscriptions: Subscriptions
   readonly schedulers: Schedulers
-  readonly clock: Clock
+  readonly clock: Clock & Pick<ClusterClock, 'isAgreed'>
   readonly metadata: MetadataReplica
   /** Returns true if the Raft group belongs to a deleted partition. */
   readonly isGone: (raftGroupId: number) => boolean

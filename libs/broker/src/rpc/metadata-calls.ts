@@ -1,4 +1,4 @@
-import { WAIT_MS_MAX } from '@sluice/contracts'
+import { type ResponseTime, WAIT_MS_MAX } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { parseMetadataCommand } from '@sluice/metadata'
 import { checkRacksAreKnown } from '../joining/registration.js'
@@ -17,16 +17,21 @@ export const METADATA_HANDLERS = handlers({
     return metadata.propose(command)
   },
 
-  async META_FOLLOW({ metadata }, { from, waitMs, gatherMs = 0, readsChunks }) {
+  async META_FOLLOW({ metadata, clock }, { from, waitMs, gatherMs = 0, readsChunks }) {
+    const receivedAt = clock.monotonic()
     const pace = { waitMs: Math.min(waitMs, WAIT_MS_MAX), gatherMs: Math.min(gatherMs, GATHER_MS_MAX) }
     const updates = await metadata.follow(from, pace)
-    if (updates !== undefined) return updates
+    if (updates !== undefined) return { ...updates, ...timeOf(clock, receivedAt) }
     if (readsChunks === true) return { needsSnapshot: true, entries: [], version: from }
     const { state, index } = copyForOneFrame(metadata)
     return { snapshot: state, entries: [], version: index }
   },
 
-  META_VERSION: async ({ metadata }) => ({ version: await metadata.currentVersion() }),
+  async META_VERSION({ metadata, clock }) {
+    const receivedAt = clock.monotonic()
+    return { version: await metadata.currentVersion(), ...timeOf(clock, receivedAt) }
+  },
+
   META_CHUNK: ({ metadata }, request) => metadata.readChunk(request),
   META_COPY: ({ metadata }) => copyForOneFrame(metadata),
 
@@ -45,6 +50,13 @@ export const METADATA_HANDLERS = handlers({
     return sharedRateLimits.take(request, clock.monotonic())
   },
 })
+
+/** Lets the manager set its clock. */
+function timeOf(clock: CallParts['clock'], receivedAt: number): { readonly time?: ResponseTime } {
+  return clock.isAgreed
+    ? { time: { now: clock.now(), heldMs: Math.floor(clock.monotonic() - receivedAt) } }
+    : {}
+}
 
 /** Serves a process before version 0.5.0, whose retries would stall the broker if it encoded what it cannot send. */
 function copyForOneFrame(metadata: CallParts['metadata']): MetadataCopy {

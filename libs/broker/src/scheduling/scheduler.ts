@@ -2,7 +2,6 @@ import type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } 
 import { BrokerError, type ScheduledMessage, scheduledName, type ScheduleUsage } from '@sluice/domain'
 import { delay, endedWithin, systemClock } from '@sluice/foundation'
 import type { LeaderProjection } from '@sluice/partition'
-import type { NodeId } from '@sluice/raft'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { EditBatcher } from './edit-batcher.js'
 import { cleanLog, needsCleaning } from './log-cleaning.js'
@@ -11,6 +10,7 @@ import { commitEdits } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
+import { CORRECTION_MS_MIN, correctTicks } from './tick-correction.js'
 
 const ROUND_MESSAGES_MAX = 1000
 /** The minimum time between the starts of two rounds that are not full, so that a steady trickle shares its commits. */
@@ -53,6 +53,10 @@ export class Scheduler {
   /** The monotonic time before which no work starts. */
   #pausedUntil = 0
   #cleanAt = 0
+  /** The leadership and the time at the last look at the clock. */
+  #looked: { readonly projection: LeaderProjection; readonly at: number } | undefined
+  /** The last schedule whose next tick was corrected, while a correction is in progress. */
+  #correctedTo: string | undefined
   #isFailing = false
   #isClosed = false
 
@@ -178,8 +182,20 @@ export class Scheduler {
     if (index.state === undefined || index.lag > 0) return 0
     if (!replica.isLeading) return Infinity
     const now = this.#parts.clock.now()
+    this.#watchClock(now)
+    if (this.#correctedTo !== undefined) return 0
     if (this.#isUnsent(index.state.round) || this.#shouldComplete(now)) return 0
     return Math.min(index.earliestDueAt, this.#needsCleaning() ? this.#cleanAt : Infinity) - now
+  }
+
+  /** Starts to correct the schedules if the clock has been set back, in this leadership or before it. */
+  #watchClock(now: number): void {
+    const projection = this.replica.projection()
+    const latest = this.#looked?.projection === projection ? this.#looked.at : this.replica.appendTime
+    this.#looked = { projection, at: now }
+    if (latest - now < CORRECTION_MS_MIN) return
+    this.#correctedTo = ''
+    this.#cleanAt = 0
   }
 
   async #work(): Promise<void> {
@@ -191,7 +207,6 @@ export class Scheduler {
       else {
         this.#sendingSince = undefined
         await this.index.upToDate(() => undefined)
-        if (this.replica.isLeading) this.#handOver()
       }
       this.#pausedUntil = isFull ? 0 : startedMs + (isClockWrong() ? RETRY_MS : ROUND_GAP_MS)
       this.#isFailing = false
@@ -235,7 +250,10 @@ export class Scheduler {
     const { state } = turn
     const { round } = state
     if (this.#isUnsent(round)) return { round: round!, messages: await messages.withKeys(state, round!.keys) }
+    if (this.#correctedTo !== undefined)
+      this.#correctedTo = await correctTicks(turn, this.#parts, this.#correctedTo)
     const now = clock.now()
+    this.#watchClock(now)
     if (now >= this.#cleanAt && this.#needsCleaning()) {
       this.#cleanAt = Math.max(await cleanLog(turn, this.#parts), clock.now() + CLEANING_GAP_MS)
       return undefined
@@ -277,15 +295,6 @@ export class Scheduler {
       `the topic has reached its limit of ${waitingMax} scheduled messages (BROKER_SCHEDULED_MESSAGES_MAX)`,
       { component: 'broker' },
     )
-  }
-
-  /** Lets another replica lead, because an early release cannot be undone. */
-  #handOver(): void {
-    const { group, info } = this.replica
-    const successor = info.replicas.find(
-      (id) => group.progress(id as number as NodeId)?.recentActive === true,
-    )
-    if (successor !== undefined) group.transferLeadership(successor as number as NodeId)
   }
 
   #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>): Promise<T> {

@@ -7,6 +7,7 @@ import {
   encodeSourceBatch,
   type Recurrence,
   type ScheduledMessage,
+  scheduledName,
   scheduleLogOf,
   scheduleRecord,
   withAppendTime,
@@ -249,6 +250,32 @@ test('a leader with a wrong clock releases nothing', async () => {
   expect([released(), log.end]).toEqual([[], 1])
   isClockWrong = false
   await until(() => expect(released()).toEqual(['a']))
+})
+
+test('a schedule resumes after a clock that was 30 days ahead is corrected, and a small step back repeats no tick', async () => {
+  const recurrence = { cron: '@hourly', timeZone: 'UTC', missed: 'one' } as const
+  const nextDueAt = async () =>
+    (await scheduler.list({ kind: 'recurring', after: '', countMax: 1 })).messages[0]!.dueAt
+  const tickAt = async (time: number, count: number) => {
+    now = time
+    await until(() => expect(released()).toHaveLength(count))
+  }
+  const start = now - (now % HOUR_MS)
+  now = start
+  await scheduler.setSchedule({
+    ...messageOf('tick', start + HOUR_MS),
+    name: scheduledName('recurring', 'hourly'),
+    details: { recurrence },
+  })
+  await tickAt(start + 720 * HOUR_MS, 1)
+  now = start
+  await until(async () => expect(await nextDueAt()).toBe(start + HOUR_MS))
+  await tickAt(start + HOUR_MS, 2)
+  now = start
+  await failOver()
+  await add(messageOf('later', now))
+  await tickAt(now, 3)
+  expect(await nextDueAt()).toBe(start + 2 * HOUR_MS)
 })
 
 test('a full log rejects messages and new schedules, but not the change of a schedule', async () => {

@@ -47,6 +47,10 @@ const sharedPermitsCall = json.object({
 })
 export type SharedPermitsCall = json.Of<typeof sharedPermitsCall>
 
+/** The cluster time at which a broker responded, and for how long it had held the request. */
+const responseTime = json.object({ now: json.number, heldMs: json.nonNegative })
+export type ResponseTime = json.Of<typeof responseTime>
+
 /** Commands and snapshots are opaque here, because this package cannot import `@sluice/metadata`, which parses them. */
 export const METADATA_RPCS = {
   META_PROPOSE: brokerRpc({
@@ -76,13 +80,15 @@ export const METADATA_RPCS = {
       entries: json.array(json.pair(json.natural, json.opaque)),
       /** The log index up to which this response and the earlier ones are complete. */
       version: json.natural,
+      /** Absent before version 0.6.0, and until the broker has agreed on the time with its peers. */
+      time: json.optional(responseTime),
     }),
   }),
   META_VERSION: brokerRpc({
     method: 12,
     retry: 'query',
     request: noBytes,
-    response: json.object({ version: json.natural }),
+    response: json.object({ version: json.natural, time: json.optional(responseTime) }),
   }),
   META_CHUNK: brokerRpc({ method: 100, retry: 'query', request: chunkCall, response: chunk }),
   /** Returns all metadata in one frame, if either broker is older than version 0.5.0. */

@@ -42,6 +42,8 @@ export type NodeJoinCall = json.Of<typeof joinCall>
 const vitals = json.object({
   /** The machine's own clock with any NTP correction, in milliseconds since the epoch. */
   machineTime: json.number,
+  /** The time that the broker uses. Absent until it has agreed on one with its peers. */
+  clusterTime: json.optional(json.number),
   /** Why the broker avoids leading. Later versions may add causes. */
   impairments: json.array(json.string),
 })

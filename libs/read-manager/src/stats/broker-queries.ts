@@ -5,7 +5,7 @@ import type { Clock } from '@sluice/foundation'
 import { type BrokerReport, reportsOf, type Snapshot } from './snapshot.js'
 
 export interface BrokerClock {
-  /** The absolute difference from this process's clock, as far as the round-trip time cannot explain it. */
+  /** How far the clock is ahead of the cluster time, as far as the round-trip time cannot explain it. */
   readonly skewMs: number
   /** The absolute difference between the machine's clock and NTP, or 0 if it was not measured. */
   readonly offsetMs: number
@@ -36,7 +36,7 @@ export class BrokerQueries {
       const sentAt = clock.now()
       const report = await this.#ask(id, RPC.CLOCK, undefined)
       if (typeof report === 'string') return [id, undefined]
-      const skewMs = Math.max(sentAt - report.now, report.now - clock.now(), 0)
+      const skewMs = Math.max(report.now - clock.now(), 0) - Math.max(sentAt - report.now, 0)
       return [id, { skewMs, offsetMs: Math.abs(report.offsetMs ?? 0) }]
     }
     return new Map(await Promise.all(reportsOf(snapshot).map(({ id }) => compare(id))))

@@ -2,6 +2,7 @@ import type { ClockReport } from '@sluice/contracts'
 import { type Clock, delay, messageOf } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { HostPort } from '../env-reader.js'
+import { ClusterClock } from './cluster-clock.js'
 import { CorrectedClock } from './corrected-clock.js'
 import { NtpBackoff } from './ntp-backoff.js'
 import { askTime, NtpError, type TimeSample } from './ntp-client.js'
@@ -30,7 +31,10 @@ const SET_MS = 50
 
 /** Synchronises the clock of this process with NTP servers. It does nothing if no server is configured. */
 export class ClockSync {
+  /** The machine's clock with the NTP correction, which is compared with other clocks. */
   readonly clock: CorrectedClock
+  /** The clock for all decisions and timestamps. */
+  readonly clusterClock: ClusterClock
   readonly #source: Clock
   readonly #settings: TimeSettings
   readonly #logger: Logger
@@ -53,6 +57,7 @@ export class ClockSync {
     this.#logger = parts.logger.child({ part: 'clock' })
     this.#backoff = new NtpBackoff(parts.settings.intervalMs)
     this.clock = new CorrectedClock(parts.source)
+    this.clusterClock = new ClusterClock(this.clock)
   }
 
   /** @param tell called when the skew exceeds the limit or returns within it, and retried if it fails */
@@ -70,6 +75,11 @@ export class ClockSync {
   /** True if the clock differs from the NTP servers by more than is corrected. */
   get isWrong(): boolean {
     return Math.abs(this.#best?.offsetMs ?? 0) > CORRECTION_MS_MAX
+  }
+
+  /** True if the cluster time is too doubtful to delete or release anything. */
+  get isDoubtful(): boolean {
+    return !this.clusterClock.isAgreed || (this.isWrong && this.clusterClock.skewMs === 0)
   }
 
   get report(): ClockReport {

@@ -1,3 +1,4 @@
+import { CLOCK_TOLERANCE_MS } from '@sluice/service'
 import type { BrokerClock } from '../broker-queries.js'
 import { reportsOf, type Snapshot } from '../snapshot.js'
 import { durationText } from './amount-text.js'
@@ -15,9 +16,8 @@ export function skewedClocks(clocks: ReadonlyMap<number, BrokerClock | undefined
     return {
       kind: 'clock_skew',
       severity: 'warning',
-      summary: `The clock of broker ${id} differs from ${skew}`,
-      detail:
-        'Leases, delays and retention depend on it. Synchronise the clock of every machine with a time service such as chrony.',
+      summary: `The clock of broker ${id} ${skew}`,
+      detail: `Set the clock of its machine, and synchronise it with a time service such as chrony. While a broker's clock differs from the majority by over ${durationText(CLOCK_TOLERANCE_MS)}, the broker uses the cluster time and gives up its leaderships.`,
       broker_id: id,
     }
   })
@@ -39,6 +39,7 @@ export function lateSchedules(snapshot: Snapshot): readonly Problem[] {
 }
 
 function skewText({ skewMs, offsetMs }: BrokerClock): string | undefined {
-  if (offsetMs > CLOCK.offsetMsMax) return `NTP by ${durationText(offsetMs)}`
-  return skewMs > CLOCK.skewMsMax ? `the read manager's by ${durationText(skewMs)}` : undefined
+  if (offsetMs > CLOCK.offsetMsMax) return `differs from NTP by ${durationText(offsetMs)}`
+  if (Math.abs(skewMs) <= CLOCK.skewMsMax) return undefined
+  return `is ${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the cluster time`
 }

@@ -1,0 +1,117 @@
+import type { MetadataState } from '@sluice/metadata'
+import { CLOCK_TOLERANCE_MS, type ClockSync, type ClusterClock } from '@sluice/service'
+import type { Logger } from 'pino'
+import type { BrokerAddress } from '../broker-address.js'
+import { type ClockReading, type ClockVote, voteOnTime } from './clock-vote.js'
+import type { Fitness } from './fitness.js'
+import type { PeerVitals } from './peer-vitals.js'
+
+/** A cluster on one machine has no second clock to ask, so it accepts a jump only after this long. */
+const JUMP_HOLD_MS = 60_000
+/** When all clocks are set together, the peers' samples show it within this time. */
+const GRACE_MS = 1000
+/** After a start or a jump, the peers are polled more often for this long. */
+const URGENT_MS = 5000
+const ROUND_TRIP_MS_MAX = 1000
+
+export interface ClockWatchParts {
+  readonly host: string
+  readonly clock: ClusterClock
+  readonly ntp: Pick<ClockSync, 'clock' | 'isWrong' | 'report'>
+  readonly others: () => readonly BrokerAddress[]
+  readonly state: () => Pick<MetadataState, 'healthCheck'>
+  readonly peers: Pick<PeerVitals, 'samples'>
+  readonly fitness: Pick<Fitness, 'impair' | 'clear'>
+  readonly logger: Logger
+}
+
+/** Keeps a broker on the cluster time, and impairs the broker while its machine's clock is outvoted (ADR 44). */
+export class ClockWatch {
+  readonly #parts: ClockWatchParts
+  /** The monotonic time since which the machine's clock has been unconfirmed or skewed. */
+  #doubtedSince: number | undefined
+  /** A jump of the cluster's only clock, which has not lasted long enough yet. */
+  #jump: { readonly sizeMs: number; readonly since: number } | undefined
+
+  constructor(parts: ClockWatchParts) {
+    this.#parts = parts
+  }
+
+  get isUrgent(): boolean {
+    const { clock } = this.#parts
+    if (clock.isAgreed && clock.skewMs === 0) return false
+    return this.#doubtedSince === undefined || clock.monotonic() - this.#doubtedSince < URGENT_MS
+  }
+
+  /** Evaluates the peers' latest samples. */
+  check(): void {
+    const { clock, ntp, fitness } = this.#parts
+    const isFirst = !clock.isAgreed
+    const vote = this.#vote()
+    if (vote !== undefined && this.#accepts(vote)) clock.set(vote.timeMs, vote.errorMs)
+    const { skewMs } = clock
+    const now = clock.monotonic()
+    this.#doubtedSince = clock.isAgreed && skewMs === 0 ? undefined : (this.#doubtedSince ?? now)
+    if (ntp.isWrong) fitness.impair('clock', { ntpOffsetMs: ntp.report.offsetMs })
+    else if (skewMs === 0) fitness.clear('clock')
+    else if (vote?.basis === 'majority' && (isFirst || now - this.#doubtedSince! >= GRACE_MS))
+      fitness.impair('clock', { skewMs })
+  }
+
+  #accepts({ basis, timeMs, errorMs }: ClockVote): boolean {
+    const { clock, ntp, logger } = this.#parts
+    if (!clock.isAgreed) return true
+    const sizeMs = Math.round(timeMs - clock.now())
+    const isJump = Math.abs(sizeMs) > CLOCK_TOLERANCE_MS + errorMs
+    if (isJump && basis === 'one-machine' && ntp.report.lastSuccess === null && !this.#hasLasted(sizeMs))
+      return false
+    if (isJump) logger.warn({ sizeMs }, 'the cluster time has jumped')
+    this.#jump = undefined
+    return true
+  }
+
+  #hasLasted(sizeMs: number): boolean {
+    const { clock, logger } = this.#parts
+    if (this.#jump === undefined || Math.abs(sizeMs - this.#jump.sizeMs) > CLOCK_TOLERANCE_MS) {
+      this.#jump = { sizeMs, since: clock.monotonic() }
+      logger.warn({ sizeMs, holdMs: JUMP_HOLD_MS }, "this machine's clock has jumped; ignoring it for now")
+    }
+    return clock.monotonic() - this.#jump.since >= JUMP_HOLD_MS
+  }
+
+  #vote(): ClockVote | undefined {
+    const { host, clock, ntp } = this.#parts
+    const state = this.#parts.state()
+    const own = {
+      host,
+      machineTime: ntp.clock.now(),
+      clusterTime: clock.isAgreed ? clock.now() : undefined,
+      errorMs: 0,
+    }
+    const readings: ClockReading[] = []
+    let brokerCount = 1
+    let recordedAt = 0
+    for (const peer of this.#parts.others()) {
+      const reading = this.#readingOf(peer)
+      const check = state.healthCheck('broker', peer.id)
+      if (reading !== undefined) readings.push(reading)
+      if (reading !== undefined || check?.status !== 'dead') brokerCount++
+      recordedAt = Math.max(recordedAt, check?.lastSeenAt ?? 0)
+    }
+    return voteOnTime(own, readings, { brokerCount, recordedAt })
+  }
+
+  #readingOf({ id, host }: BrokerAddress): ClockReading | undefined {
+    const { clock, peers } = this.#parts
+    const sample = peers.samples.get(id)
+    if (sample === undefined || sample.receivedAt - sample.sentAt > ROUND_TRIP_MS_MAX) return undefined
+    const { vitals, sentAt, receivedAt } = sample
+    const ageMs = clock.monotonic() - (sentAt + receivedAt) / 2
+    return {
+      host,
+      machineTime: vitals.machineTime + ageMs,
+      clusterTime: vitals.clusterTime === undefined ? undefined : vitals.clusterTime + ageMs,
+      errorMs: (receivedAt - sentAt) / 2,
+    }
+  }
+}

@@ -1,0 +1,29 @@
+import { nextTick, scheduledName, type ScheduleEntry } from '@sluice/domain'
+import type { ScheduleTurn } from './schedule-turn.js'
+import type { SchedulingParts } from './scheduling-parts.js'
+
+/** A clock that is set back by less repeats no tick. A larger step is a correction, as in cron. */
+export const CORRECTION_MS_MIN = 3 * 3_600_000
+/** Small, because computing a next tick blocks the event loop briefly. */
+const PAGE_SCHEDULES = 50
+
+/**
+ * Moves the next ticks that were planned while the clock was ahead back to the present, for one page of schedules.
+ * @param after the id of the last schedule of the previous page, or an empty string
+ * @returns that id for the next page, or `undefined` after the last page
+ */
+export async function correctTicks(
+  turn: ScheduleTurn,
+  { messages, clock }: SchedulingParts,
+  after: string,
+): Promise<string | undefined> {
+  const page = await messages.recurring(turn.state, { after, countMax: PAGE_SCHEDULES })
+  const now = clock.now()
+  const corrections = turn.withoutReplaced(page).flatMap((message): ScheduleEntry[] => {
+    const recurrence = message.details.recurrence!
+    if (message.dueAt <= nextTick(recurrence, now + CORRECTION_MS_MIN)!) return []
+    return [{ kind: 'add', message: { ...message, dueAt: nextTick(recurrence, now)! } }]
+  })
+  if (corrections.length > 0) await turn.append(corrections)
+  return page.at(-1)?.name!.slice(scheduledName('recurring', '').length)
+}

@@ -1,0 +1,45 @@
+import { expect, test } from '@jest/globals'
+import { ClusterClock } from '../src/time/cluster-clock.js'
+
+const START = Date.UTC(2030, 0, 1)
+
+function clocks() {
+  const machine = { elapsedMs: 0, errorMs: 0 }
+  const clock = new ClusterClock({
+    now: () => START + machine.elapsedMs + machine.errorMs,
+    monotonic: () => machine.elapsedMs,
+  })
+  return { machine, clock }
+}
+
+test('a jump has no effect until it is confirmed, and a small step is followed', () => {
+  const { machine, clock } = clocks()
+  clock.set(START, 0)
+  Object.assign(machine, { elapsedMs: 100, errorMs: -60_000 })
+  expect([clock.now(), clock.skewMs]).toEqual([START + 100, -60_000])
+  machine.errorMs = 500
+  expect([clock.now(), clock.skewMs]).toEqual([START + 600, 0])
+  machine.errorMs = 60_000
+  clock.set(START + 60_100, 0)
+  expect([clock.now(), clock.skewMs]).toEqual([START + 60_100, 0])
+})
+
+test('a delayed measurement moves the clock only by what its error cannot explain', () => {
+  const { machine, clock } = clocks()
+  machine.errorMs = 60_000
+  clock.set(START, 0)
+  clock.set(START - 4000, 5000)
+  expect(clock.now()).toBe(START)
+  clock.set(START - 6000, 5000)
+  expect(clock.now()).toBe(START - 1000)
+})
+
+test('a rejected clock is used again only when it is well within the tolerance', () => {
+  const { machine, clock } = clocks()
+  const skews = [1900, 2100, 1900, 900, 1900].map((errorMs) => {
+    machine.errorMs = errorMs
+    clock.set(START, 0)
+    return clock.skewMs
+  })
+  expect(skews).toEqual([0, 2100, 1900, 0, 0])
+})

@@ -9,6 +9,11 @@ const DATABASE_LATENCY_MS = 2
 
 export const brokerPort = (id: number): number => 7000 + id
 
+export interface MachineSnapshot {
+  readonly disk: ReturnType<SimulatedDisk['snapshot']>
+  readonly database: ReturnType<MemoryDatabase['snapshot']>
+}
+
 /** A broker with the disk and the database that outlive its processes. */
 export class SimulatedBroker extends SimulatedService {
   readonly dataDirectory: string
@@ -42,5 +47,17 @@ export class SimulatedBroker extends SimulatedService {
     this.disk = world.disks.mount(dataDirectory)
     this.database = database
     this.kafkaPort = kafkaPort
+  }
+
+  /** Takes a snapshot of the disk and the database at one instant, whether or not the broker is running. */
+  snapshot(): MachineSnapshot {
+    return { disk: this.disk.snapshot(), database: this.database.snapshot() }
+  }
+
+  /** Kills the broker, and reverts its machine or a part of it. Call `start` afterwards. */
+  rollBack(snapshot: MachineSnapshot, part: 'machine' | 'log' | 'database' = 'machine'): void {
+    this.kill()
+    if (part !== 'database') this.disk.restore(snapshot.disk, part === 'log' ? 'log' : undefined)
+    if (part !== 'log') this.database.restore(snapshot.database)
   }
 }

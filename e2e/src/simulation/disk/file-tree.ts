@@ -105,6 +105,21 @@ export class FileTree {
     this.#root = this.#root.afterPowerLoss(random)
   }
 
+  /** Returns a copy of what a power loss would leave. */
+  snapshot(random: Random): Directory {
+    return this.#root.afterPowerLoss(random)
+  }
+
+  /** Durably replaces the whole tree, or one entry of the mount point, with its content in a snapshot. */
+  restore(snapshot: Directory, random: Random, name?: string): void {
+    const copy = snapshot.afterPowerLoss(random)
+    if (name === undefined) this.#root = copy
+    else {
+      this.#root.change([name, copy.entries.get(name)])
+      this.#root.beginSync()(true)
+    }
+  }
+
   inodes(): Set<Inode> {
     const inodes = new Set<Inode>([this.#root])
     for (const inode of inodes)

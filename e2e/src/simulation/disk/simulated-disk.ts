@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import type { Random } from '@sluice/foundation'
-import type { Inode } from './directory.js'
+import type { Directory, Inode } from './directory.js'
 import { FileTree } from './file-tree.js'
 import { SparseFile } from './sparse-file.js'
 
@@ -42,6 +42,17 @@ export class SimulatedDisk {
   losePower(): void {
     this.descriptors.clear()
     this.tree.losePower(this.#random)
+  }
+
+  /** Takes a crash-consistent snapshot, as a hypervisor does. */
+  snapshot(): Directory {
+    return this.tree.snapshot(this.#random)
+  }
+
+  /** Reverts everything, or one entry of the mount point. Kill the disk's processes first. */
+  restore(snapshot: Directory, name?: string): void {
+    this.descriptors.clear()
+    this.tree.restore(snapshot, this.#random, name)
   }
 
   /** Durably deletes a path relative to the mount point, or everything. */

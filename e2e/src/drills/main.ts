@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { Command, CommanderError } from 'commander'
+import { keepLogsOnFailure } from '../harness/kept-logs.js'
 import { bankCommand } from './bank/command.js'
 import { chaosCommand } from './chaos/command.js'
 import { clusterChangeCommand } from './cluster-change.js'
@@ -11,6 +12,7 @@ import { leaderLossCommand } from './leader-loss.js'
 import { leavingCommand } from './leaving-readers.js'
 import { modelCommand } from './model/command.js'
 import { requestsCommand } from './requests/command.js'
+import { restartsCommand } from './restarts.js'
 import { simulateCommand } from './simulate/command.js'
 import { workersCommand } from './workers.js'
 
@@ -25,11 +27,12 @@ const hostsCommand = new Command('hosts')
 
 const program = new Command('npm run drill --')
   .description(
-    'Runs a drill on a temporary cluster. Exits with 1 if a check fails, and with 2 if the drill cannot finish.',
+    'Runs a drill on a temporary cluster. Exits with 1 if a check fails, and with 2 if the drill cannot finish. In both cases it keeps the logs, and prints their directory.',
   )
   .exitOverride()
 for (const command of [
   chaosCommand,
+  restartsCommand,
   simulateCommand,
   modelCommand,
   bankCommand,
@@ -45,6 +48,7 @@ for (const command of [
 ])
   program.addCommand(command.exitOverride())
 
+keepLogsOnFailure()
 try {
   await program.parseAsync()
 } catch (error) {

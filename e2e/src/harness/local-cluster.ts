@@ -11,6 +11,7 @@ import { sluice } from './command.js'
 import { ExtraBroker } from './extra-broker.js'
 import { freePort } from './free-port.js'
 import { databaseUrl, inDatabase } from './in-database.js'
+import { keepLogs } from './kept-logs.js'
 
 export type { ClusterProcess }
 
@@ -221,6 +222,7 @@ export class LocalCluster extends Cluster {
       await this.down()
       clearTimeout(timer)
     }
+    await keepLogs(this.dataDirectory, this.#output)
     await rm(this.dataDirectory, { recursive: true, force: true, maxRetries: 5 })
   }
 

@@ -43,7 +43,7 @@ export const chaosCommand = new Command('chaos')
   })
 
 /** The client library cannot cancel a publish, and would retry an abandoned one for minutes. */
-function exitSoon(): void {
+export function exitSoon(): void {
   setTimeout(() => process.exit(), EXIT_DELAY_MS).unref()
 }
 

@@ -7,12 +7,13 @@ import { delay } from '@sluice/foundation'
 import { followClockFile } from './broker-clock.js'
 import { mutatedSources } from './mutant.js'
 import { mutantById } from './mutants.js'
+import { delaySync } from './sync-delay.js'
 import { SyncJournal } from './sync-journal.js'
 
 /**
  * Loaded with `--import` into every process of a cluster under test. It routes connections to brokers through the link
- * proxy. In a broker it also waits while the gate file exists, records writes that are not fsynced, shifts the clocks,
- * and injects the mutant.
+ * proxy. In a broker it also waits while the gate file exists, records writes that are not fsynced, delays fsyncs,
+ * shifts the clocks, and injects the mutant.
  */
 const GATE_POLL_MS = 20
 
@@ -27,7 +28,7 @@ async function prepare(name: string): Promise<void> {
   const directory = process.env['CHAOS_DIRECTORY'] ?? ''
   while (existsSync(path.join(directory, `${name}.gate`))) await delay(GATE_POLL_MS)
   writeFileSync(path.join(directory, `${name}.port`), process.env['BROKER_PORT'] ?? '')
-  await journalSyncs(path.join(directory, `${name}.journal`))
+  await journalSyncs(path.join(directory, `${name}.journal`), path.join(directory, `${name}.sync`))
   followClockFile(path.join(directory, `${name}.clock`))
   redirectLinks(process.env['BROKER_ID'] ?? '')
   const mutant = process.env['CHAOS_MUTANT'] ?? ''
@@ -39,7 +40,7 @@ async function prepare(name: string): Promise<void> {
 }
 
 /** Records positional writes and fsyncs of file handles. Only the broker's write-ahead log makes such writes. */
-async function journalSyncs(file: string): Promise<void> {
+async function journalSyncs(file: string, delayFile: string): Promise<void> {
   const journal = new SyncJournal(file)
   const probe = await open(process.execPath)
   const prototype = Object.getPrototypeOf(probe) as {
@@ -54,12 +55,14 @@ async function journalSyncs(file: string): Promise<void> {
     journal.written(this, position, position + length)
     const done = journal.isWrittenThrough(this) ? journal.syncing(this) : undefined
     const result = await write.apply(this, parameters)
+    if (done !== undefined) await delaySync(delayFile)
     done?.()
     return result
   }
   prototype.datasync = async function (this: typeof probe) {
     const done = journal.syncing(this)
     await datasync.apply(this)
+    await delaySync(delayFile)
     done()
   }
 }

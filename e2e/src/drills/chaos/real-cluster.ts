@@ -20,6 +20,7 @@ import {
 import { Databases } from './databases.js'
 import { LinkProxy } from './link-proxy.js'
 import { SmallDisk } from './small-disk.js'
+import { setSyncDelay } from './sync-delay.js'
 import { unsyncedRanges } from './sync-journal.js'
 
 interface RealClusterOptions {
@@ -159,6 +160,11 @@ export class RealCluster extends ChaosCluster {
     shiftClock(path.join(this.#directory, `broker-${id}.clock`), { wallMs, monotonicMs })
   }
 
+  /** The delay also applies after a restart. */
+  delaySyncs(id: number, delayMs: number): void {
+    setSyncDelay(path.join(this.#directory, `broker-${id}.sync`), delayMs)
+  }
+
   log(brokerId: number): BrokerLog {
     return new BrokerLog(this.#brokerDirectory(brokerId))
   }
@@ -183,6 +189,7 @@ export class RealCluster extends ChaosCluster {
 
   async destroy(): Promise<void> {
     for (const id of this.brokerIds) {
+      this.delaySyncs(id, 0)
       await this.letBrokerIn(id)
       this.signal('broker', id, 'SIGCONT')
     }

@@ -65,6 +65,7 @@ export class RaftCore {
   #recovery: Recovery | undefined
   #election: Election | undefined
   #persistId = 0
+  #persistedId = 0
   /** End of the range that the caller is applying. Equals `applied` between ranges. */
   #applyingTo: LogIndex
 
@@ -160,6 +161,11 @@ export class RaftCore {
     }
     if (this.#leader !== undefined) {
       if (this.#leader.tick() === 'quorum-lost') this.#follow(state.term, 0)
+      return
+    }
+    // Votes and requests for votes wait for the disk. A new election would only add a write, and discard those votes.
+    if (state.leader === 0 && this.#persistedId < this.#persistId) {
+      state.waitedForDisk()
       return
     }
     state.electionElapsed++
@@ -328,6 +334,7 @@ export class RaftCore {
       persistId <= this.#persistId,
       'a log write reported as durable must have been returned by take()',
     )
+    this.#persistedId = persistId
     this.#state.log.persisted(persistId)
     this.#leader?.ownLogPersisted()
     this.#leaveIfRemoved()

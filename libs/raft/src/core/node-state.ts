@@ -7,6 +7,10 @@ import { type HardState, type LogIndex, type NodeId, type RaftGroupId, Role, typ
 
 /** A reluctant node waits this many more election timeouts, in which any other node that can win usually does. */
 const RELUCTANT_TIMEOUTS = 3
+/** A candidate waits for votes for at most this many election timeouts. */
+const CANDIDATE_TIMEOUTS_MAX = 32
+/** A voter may have to finish one write before it can start that of its vote, and its disk may be slower. */
+const VOTER_WRITES = 3
 
 /** The state that a node has in every role. */
 export class NodeState {
@@ -34,6 +38,7 @@ export class NodeState {
   #commit: LogIndex
   #applied: LogIndex
   #electionTimeout = 0
+  #candidacyCount = 0
   #changed = false
   #hardStateChanged = false
   #commitHandedOut: LogIndex
@@ -104,6 +109,11 @@ export class NodeState {
     return this.#changed
   }
 
+  /** The number of terms in which this node was a candidate since it last knew a leader. */
+  get candidacyCount(): number {
+    return this.#candidacyCount
+  }
+
   get electionDue(): boolean {
     const overdueTicks = this.electionElapsed - this.#electionTimeout
     if (overdueTicks < 0 || !this.mayLead) return false
@@ -143,11 +153,20 @@ export class NodeState {
     this.#enter({ role: Role.PRE_CANDIDATE, term: this.#term, leader: 0 })
   }
 
-  /** "To begin an election, a follower increments its current term … It then votes for itself" (Raft paper §5.2). */
+  /**
+   * "To begin an election, a follower increments its current term … It then votes for itself" (Raft paper §5.2). Each
+   * further candidacy waits twice as long, because no fixed timeout suits every disk and network.
+   */
   becomeCandidate(): void {
     this.restartElectionTimer()
+    this.#waitForVotes(this.#electionTimeout * 2 ** this.#candidacyCount++)
     this.#enter({ role: Role.CANDIDATE, term: this.#term + 1, leader: 0 })
     this.castVote(this.id)
+  }
+
+  /** Counts a tick in which this node waited for its own disk. A candidate expects the voters' disks to be as slow. */
+  waitedForDisk(): void {
+    if (this.#role === Role.CANDIDATE) this.#waitForVotes(this.#electionTimeout + VOTER_WRITES)
   }
 
   becomeLeader(): void {
@@ -230,6 +249,13 @@ export class NodeState {
     return this.membership.isVoter ? Role.FOLLOWER : Role.LEARNER
   }
 
+  /** The limit keeps a random part, so that two candidates that reach it do not time out together. */
+  #waitForVotes(ticks: number): void {
+    const { electionTicks } = this.limits
+    const ticksMax = CANDIDATE_TIMEOUTS_MAX * electionTicks
+    this.#electionTimeout = ticks <= ticksMax ? ticks : ticksMax - this.#random.below(ticksMax / 2)
+  }
+
   #enter(next: { readonly role: Role; readonly term: Term; readonly leader: NodeId | 0 }): void {
     invariant(next.term >= this.#term, 'the term must not decrease')
     if (next.term !== this.#term) {
@@ -241,5 +267,6 @@ export class NodeState {
     if (next.role !== this.#role || next.leader !== this.#leader) this.#changed = true
     this.#role = next.role
     this.#leader = next.leader
+    if (next.leader !== 0) this.#candidacyCount = 0
   }
 }

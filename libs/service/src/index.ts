@@ -21,6 +21,7 @@ export {
   type RelayedSuccess,
 } from './relayed-requests.js'
 export { serve } from './serve-operation.js'
+export { detectTls } from './detect-tls.js'
 export { secureService } from './serve-tls.js'
 export { strangerLog } from './stranger-log.js'
 export {

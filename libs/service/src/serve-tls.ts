@@ -5,9 +5,8 @@ import { systemClock } from '@sluice/foundation'
 import type { FastifyInstance } from 'fastify'
 import type { Logger } from 'pino'
 import type { Certificates } from './certificates.js'
+import { detectTls } from './detect-tls.js'
 
-/** First byte of a TLS connection: a handshake record. */
-const HANDSHAKE = 22
 /** The timeout for a connection's first byte, and for its handshake. */
 const BEGIN_MS = 5000
 
@@ -60,11 +59,14 @@ function serveTls(
     else {
       const caller = callerOf(socket)
       beginning.set(caller, socket)
+      const timer = systemClock.setTimeout(() => socket.destroy(), BEGIN_MS)
       socket.once('close', () => {
+        systemClock.clearTimeout(timer)
         if (beginning.get(caller) === socket) beginning.delete(caller)
       })
-      whenSpoken(socket, (first) => {
-        if (first === HANDSHAKE) tls.emit('connection', socket)
+      detectTls(socket, (isTls) => {
+        systemClock.clearTimeout(timer)
+        if (isTls) tls.emit('connection', socket)
         else if (certificates.takesPlain || isOfThisMachine(socket)) {
           plain.add(socket)
           serve(socket)
@@ -77,27 +79,6 @@ function serveTls(
 
 function callerOf({ remoteAddress = '', remotePort = 0 }: Socket): string {
   return `${remoteAddress} ${remotePort}`
-}
-
-function whenSpoken(socket: Socket, next: (firstByte: number) => void): void {
-  const timer = systemClock.setTimeout(() => socket.destroy(), BEGIN_MS)
-  const stop = (): void => systemClock.clearTimeout(timer)
-  const fail = (): void => void socket.destroy()
-  socket.once('close', stop)
-  socket.on('error', fail)
-  socket.on('end', fail)
-  const look = (): void => {
-    const first = socket.read(1) as Buffer | null
-    if (first === null) return
-    socket.off('readable', look)
-    socket.off('close', stop)
-    socket.off('error', fail)
-    socket.off('end', fail)
-    stop()
-    socket.unshift(first)
-    next(first[0]!)
-  }
-  socket.on('readable', look)
 }
 
 function isOfThisMachine({ remoteAddress, localAddress }: Socket): boolean {

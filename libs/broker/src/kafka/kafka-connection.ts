@@ -45,7 +45,7 @@ const IN_FLIGHT_MAX = 1000
 /** Well below a partition's queue limit, so that one fast producer is slowed down by TCP, and not rejected. */
 const IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024
 /** As in Kafka, whose clients close an idle connection after nine minutes. */
-const IDLE_MS = 10 * 60_000
+export const IDLE_MS = 10 * 60_000
 
 /** One client's connection. It starts the requests in the order of their arrival, and responds in that order. */
 export class KafkaConnection implements MemoryHolder, Sender {

@@ -4,11 +4,11 @@ import { TLSSocket } from 'node:tls'
 import type { AccessControl } from '@sluice/access'
 import { type Clock, messageOf } from '@sluice/foundation'
 import type { KafkaAddress } from '@sluice/metadata'
-import { isPublicHost } from '@sluice/service'
+import { type Certificates, detectTls, isPublicHost } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerConfig } from '../config.js'
 import { KafkaAccess } from './kafka-access.js'
-import { KafkaConnection } from './kafka-connection.js'
+import { IDLE_MS, KafkaConnection } from './kafka-connection.js'
 import { PendingLogins } from './pending-logins.js'
 import { RequestMemory } from './request-memory.js'
 import type { RequestRouter } from './request-router.js'
@@ -37,6 +37,8 @@ export class KafkaServer {
   readonly #parts: Parts
   readonly #servers: Server[] = []
   readonly #connections = new Set<KafkaConnection>()
+  /** While TLS is optional, the connections that have not sent their first byte. */
+  readonly #silent = new Set<Socket>()
   readonly #memory = new RequestMemory(REQUEST_BYTES_MAX)
   readonly #unsent = new ResponseMemory()
   readonly #logins = new PendingLogins()
@@ -82,6 +84,7 @@ export class KafkaServer {
     this.#stopWatching?.()
     const closed = this.#servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)))
     for (const connection of this.#connections) connection.close('the broker is stopping')
+    for (const socket of this.#silent) socket.destroy()
     await Promise.all(closed)
   }
 
@@ -95,7 +98,7 @@ export class KafkaServer {
   #accept(plain: Socket, listener: string, isGuarded: boolean): void {
     const { config, control, logger } = this.#parts
     const obstacle =
-      this.#connections.size - this.#logins.count >= CONNECTIONS_MAX
+      this.#connections.size + this.#silent.size - this.#logins.count >= CONNECTIONS_MAX
         ? `it has reached its limit of ${CONNECTIONS_MAX} connections`
         : this.#parts.obstacle()
     if (obstacle !== undefined) {
@@ -106,11 +109,44 @@ export class KafkaServer {
       return
     }
     const certificates = config.kafka.certificates ?? config.credentials.tls
+    const access = new KafkaAccess(control, isGuarded)
+    if (certificates?.takesPlain === true)
+      this.#awaitFirstByte(plain, access, (isTls) =>
+        this.#serve(plain, isTls ? certificates : undefined, listener, access),
+      )
+    else this.#serve(plain, certificates, listener, access)
+  }
+
+  /** Until then, the connection has the same budget and timeouts as one that is being served. */
+  #awaitFirstByte(socket: Socket, access: KafkaAccess, next: (isTls: boolean) => void): void {
+    const client = socket.remoteAddress ?? ''
+    const close = (): void => void socket.destroy()
+    const login = {
+      tenant: client,
+      reject: (reason: string): void => {
+        this.#onRejected(client, reason)
+        close()
+      },
+    }
+    const release = (): void => {
+      socket.setTimeout(0, close).off('close', release)
+      this.#silent.delete(socket)
+      this.#logins.remove(login)
+    }
+    this.#silent.add(socket)
+    if (!access.wasAdmitted) this.#logins.add(login)
+    socket.setTimeout(IDLE_MS, close).on('close', release)
+    detectTls(socket, (isTls) => {
+      release()
+      next(isTls)
+    })
+  }
+
+  #serve(plain: Socket, certificates: Certificates | undefined, listener: string, access: KafkaAccess): void {
     const socket =
       certificates === undefined
         ? plain
         : new TLSSocket(plain, { isServer: true, secureContext: certificates.context })
-    const access = new KafkaAccess(control, isGuarded)
     const connection = new KafkaConnection(socket, {
       ...this.#parts,
       listener,

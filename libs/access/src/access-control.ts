@@ -138,7 +138,8 @@ export class AccessControl {
   #callerOf(secret: string): Caller | undefined {
     const { settings, metadata } = this.#parts
     const hash = hashOfKey(secret)
-    if (settings.adminKeyHash !== undefined && isSameHash(hash, settings.adminKeyHash)) return OPERATOR
+    const adminHashes = [settings.adminKeyHash, ...(settings.listedKeyHashes ?? [])]
+    if (adminHashes.some((one) => one !== undefined && isSameHash(hash, one))) return OPERATOR
     const key = metadata.state.accessKey(idOfKey(secret) ?? '')
     return key !== undefined && isSameHash(hash, key.hash) ? callerWith(key) : undefined
   }

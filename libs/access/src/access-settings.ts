@@ -1,45 +1,56 @@
 import { readFileSync } from 'node:fs'
 import type { EnvReader } from '@sluice/service'
+import { ADMIN_KEY_CHARACTERS_MIN, splitAdminKeys } from './admin-keys.js'
 import { hashOfKey } from './key-text.js'
 import { readTokenSettings } from './token-settings.js'
 import type { TokenVerifier } from './token-verifier.js'
 
 export interface AccessSettings {
-  /** Absent if no admin key is configured. */
+  /** The hash of the whole setting. Absent if no admin key is configured. */
   readonly adminKeyHash: string | undefined
+  /** During a rotation, the setting lists several admin keys. Each of them is accepted too. */
+  readonly listedKeyHashes?: readonly string[]
   /** Absent if tokens are not accepted. */
   readonly tokens: Pick<TokenVerifier, 'callerOf' | 'checkKeys' | 'start'> | undefined
 }
 
-const CHARACTERS_MIN = 32
+const KEYS_MAX = 4
 
 export function readAccessSettings(reader: EnvReader): AccessSettings {
-  return { adminKeyHash: adminKeyHashOf(reader), tokens: readTokenSettings(reader) }
+  const keys = readAdminKeys(reader)
+  return {
+    // Before version 0.6.0, a value with commas was always one key, which its clients still send.
+    adminKeyHash: keys.length === 0 ? undefined : hashOfKey(keys.join(',')),
+    listedKeyHashes: keys.length > 1 ? keys.map((key) => hashOfKey(key)) : [],
+    tokens: readTokenSettings(reader),
+  }
 }
 
-/** No error message contains the key. */
-function adminKeyHashOf(reader: EnvReader): string | undefined {
+/** No error message contains a key. */
+function readAdminKeys(reader: EnvReader): readonly string[] {
   const text = reader.string('SLUICE_ADMIN_KEY', { fallback: '' })
   const file = reader.string('SLUICE_ADMIN_KEY_FILE', { fallback: '' })
   if (text !== '' && file !== '')
     reader.reject('SLUICE_ADMIN_KEY and SLUICE_ADMIN_KEY_FILE are both set; set only one of them')
-  if (text !== '') return hashOf(text, 'SLUICE_ADMIN_KEY', reader)
-  if (file === '') return undefined
+  if (text !== '') return parseKeys(text, 'SLUICE_ADMIN_KEY', reader)
+  if (file === '') return []
   const path = reader.path('SLUICE_ADMIN_KEY_FILE')
   try {
-    return hashOf(readFileSync(path, 'utf8').trim(), 'the file of SLUICE_ADMIN_KEY_FILE', reader)
+    return parseKeys(readFileSync(path, 'utf8').trim(), 'the file of SLUICE_ADMIN_KEY_FILE', reader)
   } catch (error) {
     reader.reject(
       `SLUICE_ADMIN_KEY_FILE cannot be read: ${(error as NodeJS.ErrnoException).code ?? 'no file'}`,
     )
-    return undefined
+    return []
   }
 }
 
-function hashOf(key: string, where: string, reader: EnvReader): string {
-  if (key.length < CHARACTERS_MIN || !/^[!-~]+$/.test(key))
+function parseKeys(text: string, where: string, reader: EnvReader): readonly string[] {
+  const keys = splitAdminKeys(text)
+  if (keys.some((key) => key.length < ADMIN_KEY_CHARACTERS_MIN || !/^[!-~]+$/.test(key)))
     reader.reject(
-      `${where} must hold at least ${CHARACTERS_MIN} printable ASCII characters without spaces; generate a key with \`openssl rand -hex 32\``,
+      `${where} must hold at least ${ADMIN_KEY_CHARACTERS_MIN} printable ASCII characters without spaces; generate a key with \`openssl rand -hex 32\``,
     )
-  return hashOfKey(key)
+  if (keys.length > KEYS_MAX) reader.reject(`${where} may list at most ${KEYS_MAX} keys`)
+  return keys
 }

@@ -1,5 +1,6 @@
 export { AccessControl } from './access-control.js'
 export { type AccessSettings, readAccessSettings } from './access-settings.js'
+export { splitAdminKeys } from './admin-keys.js'
 export type { Caller } from './caller.js'
 export { admitRelayedRequest, askerOf, callerOf, guardHttp } from './guarded-requests.js'
 export { GuardedStreams } from './guarded-streams.js'

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { splitAdminKeys } from '@sluice/access'
 import { decodeText } from '@sluice/foundation'
 import { EnvReader } from '@sluice/service'
 import type { DataPaths } from './data-paths.js'
@@ -40,11 +41,25 @@ export function newAdminKey(): string {
 }
 
 /**
- * Returns the admin key of the cluster in a data directory, or `undefined` without access control. SLUICE_ADMIN_KEY and
+ * Returns the admin key with which commands authenticate, or `undefined` without access control.
+ * @throws Error if the file that SLUICE_ADMIN_KEY_FILE names cannot be read
+ */
+export function adminKeyOf(paths: Pick<DataPaths, 'adminKey'>, env: NodeJS.ProcessEnv): string | undefined {
+  const keys = adminKeysOf(paths, env)
+  return keys === undefined ? undefined : keyToSend(keys)
+}
+
+/** During a rotation, the list is `new,old`, and only `old` is accepted by the processes that have not restarted. */
+export function keyToSend(keys: string): string {
+  return splitAdminKeys(keys).at(-1)!
+}
+
+/**
+ * Returns the list of admin keys of the cluster in a data directory, as it is configured. SLUICE_ADMIN_KEY and
  * SLUICE_ADMIN_KEY_FILE take precedence over the directory's `admin.key`, as they do for the running cluster.
  * @throws Error if the file that SLUICE_ADMIN_KEY_FILE names cannot be read
  */
-export function adminKeyOf(
+export function adminKeysOf(
   { adminKey }: Pick<DataPaths, 'adminKey'>,
   env: NodeJS.ProcessEnv,
 ): string | undefined {

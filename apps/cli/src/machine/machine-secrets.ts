@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
+import { splitAdminKeys } from '@sluice/access'
 import { writeDurably } from '@sluice/foundation'
 import { EnvReader, secretFileOf } from '@sluice/service'
-import { adminKeyOf, namesAdminKey, newAdminKey, readKeyFile } from '../data-directory/admin-key.js'
+import { adminKeysOf, namesAdminKey, newAdminKey, readKeyFile } from '../data-directory/admin-key.js'
 import type { DataPaths } from '../data-directory/data-paths.js'
 import { StartRejectedError } from '../supervisor/start-rejected.js'
-import { formatJoinToken, type JoinToken } from './join-token.js'
+import { formatJoinToken, type JoinToken, parseJoinToken } from './join-token.js'
 
 type Env = Readonly<Record<string, string>>
 
@@ -14,7 +15,7 @@ export function newToken(clusterId: string, paths: DataPaths, env: Env): JoinTok
   return {
     clusterId,
     clusterSecret: configuredSecret(env) ?? randomBytes(32).toString('hex'),
-    adminKey: adminKeyOf(paths, env) ?? newAdminKey(),
+    adminKey: adminKeysOf(paths, env) ?? newAdminKey(),
   }
 }
 
@@ -28,6 +29,18 @@ export function storedToken(clusterId: string, paths: DataPaths): JoinToken {
   return { clusterId, clusterSecret: read(paths.clusterSecret), adminKey: read(paths.adminKey) }
 }
 
+/**
+ * Applies a step of a rotation that was made in the settings: admin keys that overlap with the stored ones replace them.
+ * Keys that were edited in `admin.key` since the last start are kept.
+ */
+export function withRotatedAdminKeys(stored: JoinToken, paths: DataPaths, env: Env): JoinToken {
+  const previous = existsSync(paths.joinToken) ? parseJoinToken(readKeyFile(paths.joinToken)) : undefined
+  const isEdited = previous !== undefined && previous.adminKey !== stored.adminKey
+  const adminKey = adminKeysOf(paths, env) ?? stored.adminKey
+  const overlaps = splitAdminKeys(adminKey).some((key) => splitAdminKeys(stored.adminKey).includes(key))
+  return overlaps && !isEdited ? { ...stored, adminKey } : stored
+}
+
 /** @throws StartRejectedError if the settings name other secrets than the cluster's */
 export function checkConfiguredSecrets(token: JoinToken, paths: DataPaths, env: Env): void {
   const conflict = (name: string): Error =>
@@ -36,7 +49,7 @@ export function checkConfiguredSecrets(token: JoinToken, paths: DataPaths, env: 
     )
   if ((configuredSecret(env) ?? token.clusterSecret) !== token.clusterSecret)
     throw conflict('SLUICE_CLUSTER_SECRET')
-  if (namesAdminKey(env) && adminKeyOf(paths, env) !== token.adminKey) throw conflict('SLUICE_ADMIN_KEY')
+  if (namesAdminKey(env) && adminKeysOf(paths, env) !== token.adminKey) throw conflict('SLUICE_ADMIN_KEY')
 }
 
 /** Skips files that are up to date, so that a machine with a full disk can restart. */

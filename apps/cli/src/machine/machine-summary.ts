@@ -1,7 +1,7 @@
 import { Sluice } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { networkReason } from '@sluice/foundation'
-import { readKeyFile } from '../data-directory/admin-key.js'
+import { keyToSend, readKeyFile } from '../data-directory/admin-key.js'
 import type { DataPaths } from '../data-directory/data-paths.js'
 import { addressText, type MachineAddress } from './machine-address.js'
 
@@ -26,7 +26,7 @@ export async function machineSummary(
 }
 
 async function faultTolerance(paths: DataPaths, url: string): Promise<string[]> {
-  const sluice = new Sluice(url, { key: readKeyFile(paths.adminKey), timeoutMs: TIMEOUT_MS })
+  const sluice = new Sluice(url, { key: keyToSend(readKeyFile(paths.adminKey)), timeoutMs: TIMEOUT_MS })
   try {
     const overview = await sluice.request('GET', '/overview')
     const { tolerant, reasons } = overview['fault_tolerance'] as ResponseOf<'getOverview'>['fault_tolerance']

@@ -18,6 +18,7 @@ import {
   newToken,
   storedToken,
   storeSecrets,
+  withRotatedAdminKeys,
   withStoredSecrets,
 } from './machine-secrets.js'
 import { checkPorts, machineSettings } from './machine-settings.js'
@@ -152,5 +153,5 @@ function chooseToken(
     throw new StartRejectedError(
       `${paths.directory} belongs to cluster ${before.clusterId}, but the join token is for cluster ${clusterId}; join with an empty data directory`,
     )
-  return storedToken(clusterId, paths)
+  return withRotatedAdminKeys(storedToken(clusterId, paths), paths, baseEnv)
 }

@@ -1,6 +1,6 @@
 import { Sluice, type SluiceError } from '@sluice/client'
 import type { Command } from 'commander'
-import { adminKeyOf, readKeyFile } from '../../data-directory/admin-key.js'
+import { adminKeyOf, keyToSend, readKeyFile } from '../../data-directory/admin-key.js'
 import { httpAddress } from '../../supervisor/address.js'
 import { readClusterFile } from '../../data-directory/cluster-file.js'
 import { dataPaths } from '../../data-directory/data-paths.js'
@@ -120,9 +120,9 @@ export function clusterAddress({ url, dataDir }: RemoteFlags, env: NodeJS.Proces
  * @throws Error if the key file cannot be read
  */
 function accessKey(flags: RemoteFlags, env: NodeJS.ProcessEnv): string | undefined {
-  if (flags.keyFile !== undefined) return readKeyFile(flags.keyFile)
+  if (flags.keyFile !== undefined) return keyToSend(readKeyFile(flags.keyFile))
   const { accessKey: named } = readSettings(env, {})
-  if (named !== '') return named
+  if (named !== '') return keyToSend(named)
   const directory = localDirectory(flags, env)
   return directory === undefined ? undefined : adminKeyOf(dataPaths(directory), env)
 }

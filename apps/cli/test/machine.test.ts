@@ -3,9 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
+import { adminKeyOf } from '../src/data-directory/admin-key.js'
 import type { ClusterState } from '../src/data-directory/cluster-file.js'
+import { dataPaths } from '../src/data-directory/data-paths.js'
 import { formatJoinToken, parseJoinToken, readJoinToken } from '../src/machine/join-token.js'
 import { addressText, parseMachineAddress } from '../src/machine/machine-address.js'
+import { storedToken, storeSecrets, withRotatedAdminKeys } from '../src/machine/machine-secrets.js'
 import { type MachineFlags, readMachineRequest } from '../src/settings/machine-request.js'
 import { prepareMachine } from '../src/machine/prepare-machine.js'
 import { readSettings, type SettingsFlags } from '../src/settings/settings.js'
@@ -143,4 +146,19 @@ test('a directory that has lost cluster.json does not become a new cluster', asy
   mkdirSync(join(directory, 'broker-1'))
   writeFileSync(join(directory, 'broker-1/node.json'), JSON.stringify({ clusterId: TOKEN.clusterId }))
   await expect(prepare({})).rejects.toThrow('is missing or names another cluster')
+})
+
+test('a setting rotates the admin key only with an overlap, and never undoes an edit of admin.key', async () => {
+  const paths = dataPaths(directory)
+  const [old, next] = [TOKEN.adminKey, 'n'.repeat(32)]
+  const keysWith = (setting: string): string =>
+    withRotatedAdminKeys(storedToken(TOKEN.clusterId, paths), paths, { SLUICE_ADMIN_KEY: setting }).adminKey
+  await storeSecrets(TOKEN, paths)
+  expect(keysWith(next)).toBe(old)
+  expect(keysWith(`${next},${old}`)).toBe(`${next},${old}`)
+  writeFileSync(paths.adminKey, `${next},${old}`)
+  expect(keysWith(old)).toBe(`${next},${old}`)
+  expect(adminKeyOf(paths, {})).toBe(old)
+  await storeSecrets(storedToken(TOKEN.clusterId, paths), paths)
+  expect(keysWith(next)).toBe(next)
 })

@@ -68,7 +68,7 @@ postgres:
 front:
   replicas: 2
   # Overrides `settings` for all three containers. Brokers inherit the admin key, the cluster secret, every SLUICE_JWT_ setting,
-  # NODE_EXTRA_CA_CERTS, the public certificate, SLUICE_MESSAGE_BYTES_MAX and SLUICE_TOPIC_PARTITIONS_MAX.
+  # NODE_EXTRA_CA_CERTS, the public certificate, SLUICE_TLS_EXPIRY_WARNING_MS, SLUICE_MESSAGE_BYTES_MAX and SLUICE_TOPIC_PARTITIONS_MAX.
   settings: {}
   # Resources for each of the three containers.
   resources:

@@ -4,6 +4,7 @@ import { createServer } from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import type { ResponseOf } from '@sluice/contracts'
 import { type Ended, launchOf, relaunch, sluice } from '../../src/harness/command.js'
 import { ExtraBroker } from '../../src/harness/extra-broker.js'
 import { inDatabase } from '../../src/harness/in-database.js'
@@ -105,6 +106,24 @@ test('health and events report the start and end of maintenance', async () => {
     'from maintenance to active',
   )
   expect(await printed('health', '--type', 'broker')).toMatch(/^broker\/2 +alive/m)
+})
+
+test('a wait for maintenance ends once nothing is led there, and fails if no broker can take over', async () => {
+  const brokers = async () =>
+    (JSON.parse(await printed('broker', 'list', '--json')) as ResponseOf<'listBrokers'>).brokers
+  const id = (await brokers()).find(({ leads_metadata: leads }) => leads === true)!.broker_id
+  await printed('topic', 'create', 'moved', '--partitions', '6')
+  await printed('broker', 'maintenance', `${id}`, '--wait', '1m')
+  expect(await brokers()).toContainEqual(
+    expect.objectContaining({ broker_id: id, leads: 0, leads_metadata: false }),
+  )
+  const [second, third] = [1, 2, 3].filter((other) => other !== id).map(String)
+  await printed('broker', 'maintenance', second!, '--wait', '1m')
+  expect(await run('broker', 'maintenance', third!, '--wait', '1s')).toMatchObject({
+    code: 1,
+    output: expect.stringContaining(`Broker ${third!} still leads`),
+  })
+  for (const one of [third!, second!, `${id}`]) await printed('broker', 'maintenance', one, '--off')
 })
 
 test('invalid arguments change nothing', async () => {

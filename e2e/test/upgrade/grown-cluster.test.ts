@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { Closers } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { startTemporaryPostgres } from '@sluice/postgres'
 import kafkajs, { type Admin } from 'kafkajs'
 import { makeCertificate } from '../../src/harness/certificate-files.js'
 import { type Ended, sluice as command } from '../../src/harness/command.js'
@@ -37,7 +38,6 @@ beforeAll(async () => {
     clusterId: 'c'.repeat(32),
     port: await freePort(5),
     directory,
-    postgresUrl: process.env['SLUICE_TEST_POSTGRES_URL']!,
     env: {
       SLUICE_CLUSTER_SECRET: 'b'.repeat(32),
       SLUICE_ADMIN_KEY: KEY,
@@ -50,9 +50,14 @@ beforeAll(async () => {
 
 afterAll(() => closers.closeAll())
 
-function createMachine(number: number, options = {}): LoopbackMachine {
-  const machine = new LoopbackMachine(setup, hostOf(number), options)
-  closers.add(machine.host, () => machine.destroy())
+async function createMachine(number: number, options = {}): Promise<LoopbackMachine> {
+  const server = await startTemporaryPostgres({ name: 'grown' })
+  closers.add('PostgreSQL', () => server.stop())
+  const machine = new LoopbackMachine(setup, hostOf(number), {
+    ...options,
+    postgresUrl: server.url('postgres'),
+  })
+  closers.add(machine.host, () => machine.kill())
   return machine
 }
 
@@ -86,7 +91,7 @@ async function withKafka<T>({ host }: LoopbackMachine, use: (admin: Admin) => Pr
 }
 
 async function join(number: number, through: LoopbackMachine): Promise<LoopbackMachine> {
-  const machine = createMachine(number)
+  const machine = await createMachine(number)
   machine.launch(currentBuild())
   await clientOf(through).request('POST', '/broker', { host: machine.host, port: setup.port })
   return machine
@@ -118,7 +123,7 @@ async function expectManagers(machine: LoopbackMachine, others: readonly Loopbac
 }
 
 test('a single broker of version 0.4.0 moves to another address, and is not fault-tolerant', async () => {
-  first = createMachine(1, { isFirst: true })
+  first = await createMachine(1, { isFirst: true })
   first.launch(releasedBuild('0.4.0'))
   await expectService(first)
   const old = clientOf(first)

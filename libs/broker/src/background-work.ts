@@ -206,10 +206,13 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   ]
 }
 
-/** The metadata has no preferred leader, so its leadership moves only away from an impaired broker. */
-function metadataToHandOver({ metadata, health }: BackgroundWorkParts): readonly BalancedReplica[] {
+/** The metadata has no preferred leader, so its leadership moves only away from an impaired broker, or for maintenance. */
+function metadataToHandOver({ metadata, health, brokerId }: BackgroundWorkParts): readonly BalancedReplica[] {
   const { group } = metadata.replica
-  return health.fitness.isImpaired ? [{ info: { replicas: group.configuration.voters }, group }] : []
+  const isInMaintenance = metadata.source.state.broker(brokerId)?.state === 'maintenance'
+  return health.fitness.isImpaired || isInMaintenance
+    ? [{ info: { replicas: group.configuration.voters }, group }]
+    : []
 }
 
 function leadershipBalancer(parts: BackgroundWorkParts): LeadershipBalancer {

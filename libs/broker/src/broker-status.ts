@@ -6,6 +6,7 @@ import { type DiskDirectories, fullestDisk } from './health/disk-space.js'
 export async function brokerStatus(parts: {
   readonly directories: DiskDirectories
   readonly replicas: Iterable<PartitionReplica>
+  readonly leadsMetadata: boolean
   readonly batchBytes: () => Promise<number>
   readonly flushStall: FlushStall | undefined
 }): Promise<BrokerStatus> {
@@ -38,6 +39,7 @@ export async function brokerStatus(parts: {
     version: BUILD_VERSION,
     disk,
     led,
+    leadsMetadata: parts.leadsMetadata,
     appended,
     behind: [...behind],
     ...(flushStall && { flushStall }),

@@ -2,7 +2,7 @@ import { noteClock } from '@sluice/broker-client'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { Closers } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
-import type { Metrics, SkewChange } from '@sluice/service'
+import { CertificateReports, type Metrics, type SkewChange } from '@sluice/service'
 import { dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
 import { brokerIdentity, BrokerPeers } from './broker-peers.js'
@@ -76,6 +76,7 @@ export class ClusterMember {
       brokerStatus({
         directories: parts.config,
         replicas: partitions.replicas.values(),
+        leadsMetadata: this.#metadata.replica.group.isLeader,
         batchBytes: () => parts.stores.partitions.batchBytes(),
         flushStall: this.flushStall,
       })
@@ -188,6 +189,12 @@ export class ClusterMember {
         disk: parts.diskStats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
+        databaseServer: () => this.upkeep.databaseWatch.server,
+        certificates: new CertificateReports(
+          `broker ${parts.brokerId}`,
+          [parts.config.credentials.tls, parts.config.kafka.certificates],
+          parts.clock,
+        ),
         differences: () => this.upkeep.check.differences,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
@@ -317,6 +324,7 @@ export class ClusterMember {
     const { removal } = this.placement
     const { replica, source } = this.#metadata
     const isFirstVoter = loaded.firstVoters.length > 0
+    await this.upkeep.databaseWatch.identifyServer()
     this.peers.update(this.#parts.brokers)
     openMetadataGroup({ ...this.#parts, ...this.copying, host: this.host, loaded })
     await removal.open()

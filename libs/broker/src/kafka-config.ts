@@ -1,6 +1,6 @@
 import { GROUP_LIMITS, TRANSACTION_LIMITS } from '@sluice/kafka-groups'
 import type { KafkaAddress } from '@sluice/metadata'
-import { type Certificates, type EnvReader, readCertificates } from '@sluice/service'
+import { type Certificates, CLIENT_CERTIFICATE, type EnvReader, readCertificates } from '@sluice/service'
 
 export interface KafkaConfig {
   /** The addresses to listen on. Port 0 picks a free port. */
@@ -47,12 +47,11 @@ export function readKafkaConfig(reader: EnvReader): KafkaConfig {
     max: Number.MAX_SAFE_INTEGER,
     fallback: 0,
   })
-  const certificateFiles = { cert: 'LOAD_BALANCER_TLS_CERT_FILE', key: 'LOAD_BALANCER_TLS_KEY_FILE' }
   return {
     listeners,
     advertised,
     isOpen: reader.choice('SLUICE_KAFKA_ACCESS', ['guarded', 'open'], 'guarded') === 'open',
-    certificates: listeners.length === 0 ? undefined : readCertificates(reader, certificateFiles),
+    certificates: listeners.length === 0 ? undefined : readCertificates(reader, CLIENT_CERTIFICATE),
     messageBytesMax: reader.integer('SLUICE_MESSAGE_BYTES_MAX', { min: 1, max: 8 * MIB, fallback: MIB }),
     topicPartitionsMax,
     offsetsRetentionMs: retentionMs === 0 ? Infinity : retentionMs,

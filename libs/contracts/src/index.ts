@@ -199,4 +199,5 @@ export {
   type PositionStats,
   type StatsRequest,
 } from './rpc/stats.js'
+export type { CertificateExpiry, CertificateReport } from './rpc/certificates.js'
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'

@@ -3,6 +3,7 @@ import {
   type PublicAccess,
   type Certificates,
   checkLogLevel,
+  CLIENT_CERTIFICATE,
   type Credentials,
   EnvReader,
   readPublicAccess,
@@ -127,11 +128,7 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
     drainMs: reader.integer('LOAD_BALANCER_DRAIN_MS', { min: 0, max: MINUTE_MS, fallback: 5000 }),
     time: readTimeSettings(reader),
     credentials,
-    certificates:
-      readCertificates(reader, {
-        cert: 'LOAD_BALANCER_TLS_CERT_FILE',
-        key: 'LOAD_BALANCER_TLS_KEY_FILE',
-      }) ?? credentials.tls,
+    certificates: readCertificates(reader, CLIENT_CERTIFICATE) ?? credentials.tls,
     access: readPublicAccess(reader),
   }
   checkLogLevel(reader)

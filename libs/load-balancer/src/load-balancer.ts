@@ -26,6 +26,7 @@ import { openManagers } from './open-managers.js'
 import { RequestIds } from './forwarding/request-id.js'
 import { StreamForwarder } from './forwarding/stream-forwarder.js'
 import { Undelivered } from './forwarding/undelivered.js'
+import { watchCertificates } from './watch-certificates.js'
 
 export interface LoadBalancer extends Service {
   readonly port: number
@@ -112,14 +113,7 @@ export async function startLoadBalancer(
     closers.add('http server', () => app.close())
     closers.add('client connections', () => connections.close())
     secureService(app, config.certificates, logger, { asksForCertificate: false })
-    const { tls } = config.credentials
-    if (tls !== undefined && tls !== config.certificates) {
-      const stopWatching = tls.watch(logger)
-      closers.add('certificate for managers', () => {
-        stopWatching()
-        return Promise.resolve()
-      })
-    }
+    watchCertificates({ config, readManagers, metrics, clock, closers, logger })
     time.start()
     const accessProblem =
       config.publishedHost === ''

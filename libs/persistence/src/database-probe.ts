@@ -16,12 +16,18 @@ export interface DatabaseProbe {
   /** The Raft log index up to which the metadata tables are written. */
   readonly metadataIndex: number
   readonly settingsOff: readonly CrashSafetySetting[]
+  /**
+   * Identifies the running server by its start time in microseconds, which any role can read through any address or
+   * pooler. The system identifier would not do, because cloned machines share it.
+   */
+  readonly serverId: string
 }
 
 const PROBE = CompiledQuery.raw(`
   SELECT coalesce(sum((group_id % ${PRIME}) * (applied_index % ${PRIME}) % ${PRIME}), 0)::bigint AS "appliedChecksum",
     coalesce((SELECT applied_index FROM metadata_state), 0) AS "metadataIndex",
-    ${CRASH_SAFETY_OFF} AS "settingsOff"
+    ${CRASH_SAFETY_OFF} AS "settingsOff",
+    extract(epoch FROM pg_postmaster_start_time())::text AS "serverId"
   FROM partition_state`)
 
 /** Reads with one query what a broker needs to tell whether its database has lost data, or could lose it. */

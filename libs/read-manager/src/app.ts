@@ -59,7 +59,7 @@ export function startReadManager(
 }
 
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
-  const { clock, random, logger, closers, time, metrics, cluster, access } = parts
+  const { clock, random, logger, closers, time, metrics, cluster, access, certificates } = parts
   const { metadata, partitions, leaseClient, activity } = cluster
   const watch = new PartitionWatch(partitions, leaseClient)
   closers.add('partition watch', () => watch.close())
@@ -153,7 +153,15 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const namesakes = new KafkaNamesakes({ metadata, partitions, timeoutMs })
   const groups = new ConsumerGroups({ offsets, namesakes, members, metadata, activity, clock, timeoutMs })
   const { expectsFaultTolerance } = config
-  const stats = new ClusterStats({ metadata, partitions, activity, clock, logger, expectsFaultTolerance })
+  const stats = new ClusterStats({
+    metadata,
+    partitions,
+    activity,
+    clock,
+    logger,
+    expectsFaultTolerance,
+    certificates,
+  })
   describeHealth(metrics, () => stats.health())
   closers.add('statistics', () => stats.close())
   const guarded = new GuardedStreams(access)
@@ -168,6 +176,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
       const relay = relayedConsume({
         isReady: () => cluster.metadata.ready,
         clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
+        onCertificates: (reports) => certificates.record(reports),
         nodeId: config.id,
         credentials: config.credentials,
         consumeService,

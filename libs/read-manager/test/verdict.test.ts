@@ -108,6 +108,11 @@ async function judged(...args: Parameters<typeof health>): Promise<string> {
 
 const limit = (used: number, name = 'partitions') => ({ limits: [{ name, used, max: 100 }] })
 
+function certificate(leftMs: number, isNeeded = true): Partial<BrokerStats> {
+  const expiry = { file: 'f', kind: 'ca', subject: 's', fingerprint: '0A', expiresAt: NOW + leftMs, isNeeded }
+  return { certificates: [{ process: 'broker 1', expiring: [expiry] }] }
+}
+
 beforeEach(() => createCluster([1, 2, 3]))
 
 test.each<[string, Partial<BrokerStats>, string]>([
@@ -122,6 +127,9 @@ test.each<[string, Partial<BrokerStats>, string]>([
   ['the only nearly full disk', { disk: { ...DISK, freeBytes: GIB / 8 } }, 'error disk_space'],
   ['a full backlog', { rejection: 'backlog' }, 'error publishing_rejected'],
   ['no database', { databaseFailure: 'ECONNREFUSED' }, 'error database_failing'],
+  ['an expiring certificate', certificate(HOUR_MS), 'warning certificate_expiry'],
+  ['an expired certificate', certificate(-1), 'error certificate_expiry'],
+  ['an expired CA that it does not need', certificate(-1, false), 'warning certificate_expiry'],
   ['a limit at 80%', limit(80), 'healthy'],
   ['a limit at 81%', limit(81), 'warning limit_usage'],
   ['a limit at 100%', limit(100), 'error limit_usage'],
@@ -228,6 +236,15 @@ describe('fault tolerance', () => {
     expect(await reasons()).toBeUndefined()
     createCluster([1, 2, 3], [1, 2, 2])
     expect(await reasons()).toContain('on 2 machines')
+  })
+
+  test('needs a quorum without any one PostgreSQL server', async () => {
+    const on = (databaseServer: string | null, others: string) =>
+      reasons({ metadataGroup, databaseServer }, { others: { ...IDLE, databaseServer: others } })
+    expect(await on('a', 'a')).toContain('Brokers 1, 2, 3 share one PostgreSQL server')
+    expect(await on('a', 'b')).toContain('Brokers 2, 3 share one PostgreSQL server')
+    expect(await reasons({ metadataGroup, databaseServer: 'a' })).toBeUndefined()
+    expect(await reasons({ metadataGroup, databaseServer: null })).toContain('Broker 1 has not identified')
   })
 
   test('needs three in-sync metadata voters on different hosts', async () => {

@@ -1,8 +1,10 @@
 import {
+  type CertificateReport,
   decodeRelayedResponse,
   encodeRelayedRequest,
   type RelayedResponse,
   type RelayedRequest,
+  RPC,
 } from '@sluice/contracts'
 import type { Random } from '@sluice/foundation'
 import { type RpcCredentials, RpcError, RpcLink } from '@sluice/rpc'
@@ -78,6 +80,10 @@ export class RelayLink {
     const payload = new Uint8Array(4)
     new DataView(payload.buffer).setUint32(0, count, true)
     this.#link.send(RelayMethod.MANAGER_COUNT, payload)
+  }
+
+  tellCertificates(reports: readonly CertificateReport[]): void {
+    this.#link.send(RelayMethod.CERTIFICATES, RPC.REPORT_CERTIFICATES.request.encode(reports))
   }
 
   /**

@@ -1,10 +1,12 @@
 import type { Server } from 'node:http'
 import {
+  type CertificateReport,
   decodeRelayedRequest,
   encodeJson,
   encodeRelayedResponse,
   type RelayedResponse,
   type RelayedRequest,
+  RPC,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { arrivalsSeen, type ByteParts, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
@@ -33,6 +35,7 @@ export interface RelayServerOptions {
   readonly undelivered: (receipt: Uint8Array) => void
   /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void
+  readonly onCertificates?: ((reports: readonly CertificateReport[]) => void) | undefined
   /** Without it, load balancers check this manager only over HTTP. */
   readonly health?: () => ManagerHealth
   /** Lets load balancers discover the other managers. */
@@ -88,6 +91,8 @@ export class RelayServer {
           if (method === RelayMethod.CALLER_LEFT)
             this.#callers.get(connection)?.get(attemptOf(payload))?.leave()
           if (method === RelayMethod.MANAGER_COUNT) options.onManagerCount?.(countOf(payload))
+          if (method === RelayMethod.CERTIFICATES)
+            options.onCertificates?.(RPC.REPORT_CERTIFICATES.request.decode(payload))
         },
       },
       encodeError: (error) => ({ code: 'INTERNAL', message: messageOf(error) }),

@@ -18,9 +18,33 @@ export function trustProblem(
   const { validFrom, validTo } = chain[0]!
   if (now < Date.parse(validFrom)) return `the certificate is not valid before ${validFrom}`
   if (now > Date.parse(validTo)) return `the certificate expired on ${validTo}`
+  const expired = trustPath(chain, authorities ?? []).find((one) => now > Date.parse(one.validTo))
+  if (expired !== undefined) return `an issuer of the certificate expired on ${expired.validTo}`
   if (authorities === undefined) return undefined
   if (!leadsToAuthority(chain, authorities)) return 'the certificate was not issued by a CA in the CA file'
   return usageProblem(chain[0]!)
+}
+
+/** Returns a certificate and its issuers. Like OpenSSL, it prefers a renewed issuer to an expired one with the same key. */
+export function trustPath(
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): readonly X509Certificate[] {
+  const [trusted, sent] = [authorities, chain].map((some) =>
+    some.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo)),
+  )
+  const candidates = [...trusted!, ...sent!]
+  const path = [chain[0]!]
+  for (;;) {
+    const last = path.at(-1)!
+    const issuer = candidates.find((one) => isIssuedBy(last, one))
+    if (issuer === undefined || isIssuedBy(last, last) || path.includes(issuer)) return path
+    path.push(issuer)
+  }
+}
+
+function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): boolean {
+  return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
 }
 
 function usageProblem(certificate: X509Certificate): string | undefined {
@@ -41,8 +65,7 @@ function leadsToAuthority(
   // A path uses each certificate of the chain at most once.
   for (let steps = chain.length; steps > 0 && certificate !== undefined; steps--) {
     const current = certificate
-    const isIssuer = (other: X509Certificate): boolean =>
-      current.checkIssued(other) && current.verify(other.publicKey)
+    const isIssuer = (other: X509Certificate): boolean => isIssuedBy(current, other)
     if (authorities.some((authority) => authority.raw.equals(current.raw) || isIssuer(authority))) return true
     certificate = chain.find(isIssuer)
   }

@@ -1,9 +1,11 @@
 import type { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createSecureContext, type SecureContext } from 'node:tls'
+import type { CertificateExpiry } from '@sluice/contracts'
 import { checkPrivateKey, decodeText, messageOf, parseCertificates, systemClock } from '@sluice/foundation'
 import type { RpcTls } from '@sluice/rpc'
 import type { Logger } from 'pino'
+import { expiriesOf } from './certificate-expiry.js'
 import { trustProblem } from './certificate-trust.js'
 import type { EnvReader } from './env-reader.js'
 
@@ -24,21 +26,30 @@ interface LoadedCertificate {
   readonly context: SecureContext
   readonly chain: readonly X509Certificate[]
   readonly authorities: readonly X509Certificate[] | undefined
+  readonly expiries: readonly CertificateExpiry[]
 }
 
 /** How often the files are checked for changes. */
 const LOOK_MS = 60_000
+const DAY_MS = 86_400_000
+/** A CA file may be a bundle of hundreds. */
+const EXPIRING_MAX = 10
 
 /** The TLS certificate of this process. It is reloaded when its files change, so a renewal needs no restart. */
 export class Certificates implements RpcTls {
   /** Whether plaintext connections from other machines are accepted too, while a cluster migrates to TLS. */
   readonly takesPlain: boolean
+  /** How long before an expiry the warnings begin. */
+  readonly warningMs: number
   readonly #files: CertificateFiles
   readonly #listeners: (() => void)[] = []
   #current: LoadedCertificate
+  /** Identifies the day and the certificates of the last warnings about expiry. */
+  #logged = ''
 
   /** @throws Error when a file is unreadable, empty or damaged, or the key does not match the certificate */
-  constructor(files: CertificateFiles, takesPlain: boolean) {
+  constructor(files: CertificateFiles, takesPlain: boolean, warningMs: number) {
+    this.warningMs = warningMs
     this.#files = files
     this.takesPlain = takesPlain
     this.#current = load(files, readAll(files))
@@ -56,6 +67,15 @@ export class Certificates implements RpcTls {
     return this.#current.context
   }
 
+  get expiries(): readonly CertificateExpiry[] {
+    return this.#current.expiries
+  }
+
+  /** Returns the loaded certificates that have expired, or will soon. */
+  expiring(now: number): readonly CertificateExpiry[] {
+    return this.expiries.filter(({ expiresAt }) => expiresAt - now < this.warningMs).slice(0, EXPIRING_MAX)
+  }
+
   onRenewed(listener: () => void): void {
     this.#listeners.push(listener)
   }
@@ -65,7 +85,11 @@ export class Certificates implements RpcTls {
     const reason = problemOf(this.#current)
     if (reason !== undefined)
       logger.warn({ file: this.#files.cert, reason }, 'peers may reject the certificate')
-    const timer = systemClock.setInterval(() => this.look(logger), everyMs)
+    this.#logExpiring(logger)
+    const timer = systemClock.setInterval(() => {
+      this.look(logger)
+      this.#logExpiring(logger)
+    }, everyMs)
     timer.unref()
     return () => systemClock.clearInterval(timer)
   }
@@ -94,6 +118,20 @@ export class Certificates implements RpcTls {
       )
     }
   }
+
+  /** Logs once a day, and whenever a certificate is replaced or expires. */
+  #logExpiring(logger: Logger): void {
+    const now = systemClock.now()
+    const expiring = this.expiring(now).map((one) => ({ ...one, isExpired: one.expiresAt < now }))
+    const logged = JSON.stringify([Math.floor(now / DAY_MS), expiring])
+    if (logged === this.#logged) return
+    this.#logged = logged
+    for (const { file, subject, expiresAt, isExpired, isNeeded } of expiring)
+      logger[isExpired && isNeeded ? 'error' : 'warn'](
+        { file, subject, expiresAt: new Date(expiresAt).toISOString() },
+        isExpired ? 'a certificate has expired; renew it' : 'a certificate expires soon; renew it',
+      )
+  }
 }
 
 /** The names of the environment variables that hold the paths of a certificate, its key and the CA file. */
@@ -109,6 +147,12 @@ const OF_PROCESS: CertificateSettings = {
   ca: 'SLUICE_TLS_CA_FILE',
 }
 
+/** The separate certificate that load balancers and Kafka listeners present to clients. */
+export const CLIENT_CERTIFICATE: CertificateSettings = {
+  cert: 'LOAD_BALANCER_TLS_CERT_FILE',
+  key: 'LOAD_BALANCER_TLS_KEY_FILE',
+}
+
 /** Loads the certificate that the settings name, or returns undefined if they name none. */
 export function readCertificates(
   reader: EnvReader,
@@ -120,6 +164,12 @@ export function readCertificates(
   const key = fileOf(names.key)
   const ca = fileOf(names.ca)
   const takesPlain = reader.choice('SLUICE_TLS_OPTIONAL', ['false', 'true'], 'false') === 'true'
+  // Let's Encrypt and cert-manager renew a certificate of 90 days when 30 are left.
+  const warningMs = reader.integer('SLUICE_TLS_EXPIRY_WARNING_MS', {
+    min: 0,
+    max: 365 * DAY_MS,
+    fallback: 21 * DAY_MS,
+  })
   if (cert === undefined && key === undefined && ca === undefined) return undefined
   if (cert === undefined || key === undefined) {
     const use = ca === undefined ? 'must be set together' : `are required with ${names.ca ?? ''}`
@@ -127,7 +177,7 @@ export function readCertificates(
     return undefined
   }
   try {
-    return new Certificates({ cert, key, ca }, takesPlain)
+    return new Certificates({ cert, key, ca }, takesPlain, warningMs)
   } catch (error) {
     const settings = [names.cert, names.key, ...(ca === undefined ? [] : [names.ca])]
     reader.reject(`${settings.join(', ')}: ${messageOf(error)}`)
@@ -144,7 +194,8 @@ function load(files: CertificateFiles, texts: CertificateTexts): LoadedCertifica
   const chain = parseCertificates(texts.cert, files.cert)
   checkPrivateKey(chain[0]!, texts.key, files.key)
   const authorities = files.ca === undefined ? undefined : parseCertificates(texts.ca ?? '', files.ca)
-  return { texts, context: createSecureContext(texts), chain, authorities }
+  const expiries = expiriesOf(files, chain, authorities)
+  return { texts, context: createSecureContext(texts), chain, authorities, expiries }
 }
 
 function problemOf({ chain, authorities }: LoadedCertificate): string | undefined {

@@ -23,7 +23,7 @@ of the same name in place, because later values may refer to it. A setting NAME_
 {{- $layers := list $values.settings $values.front.settings }}
 {{- if eq .port "broker" }}
 {{- /* Brokers inherit the secrets of the front pods, and the settings that also apply to Kafka clients. */}}
-{{- $inherited := pick $values.front.settings "NODE_EXTRA_CA_CERTS" "SLUICE_MESSAGE_BYTES_MAX" "SLUICE_TOPIC_PARTITIONS_MAX" }}
+{{- $inherited := pick $values.front.settings "NODE_EXTRA_CA_CERTS" "SLUICE_TLS_EXPIRY_WARNING_MS" "SLUICE_MESSAGE_BYTES_MAX" "SLUICE_TOPIC_PARTITIONS_MAX" }}
 {{- range $name, $value := $values.front.settings }}
 {{- if regexMatch "^(SLUICE_(JWT_|ADMIN_KEY|CLUSTER_SECRET)|LOAD_BALANCER_TLS_)" $name }}{{ $_ := set $inherited $name $value }}{{ end }}
 {{- end }}

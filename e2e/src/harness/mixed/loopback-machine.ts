@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto'
 import path from 'node:path'
-import { inDatabase } from '../in-database.js'
 import type { App, Build } from './build.js'
 import { MixedProcess } from './mixed-process.js'
 
@@ -10,7 +9,6 @@ export interface MachineSetup {
   /** The broker's port, followed by those of the write manager, read manager, load balancer and Kafka listener. */
   readonly port: number
   readonly directory: string
-  readonly postgresUrl: string
   readonly env: Readonly<Record<string, string>>
 }
 
@@ -21,11 +19,17 @@ export class LoopbackMachine {
   /** A change takes effect at the next launch. */
   host: string
   readonly #setup: MachineSetup
+  readonly #postgresUrl: string
   readonly #isFirst: boolean
   readonly #name = `machine_${randomBytes(4).toString('hex')}`
   readonly #processes: readonly MixedProcess[]
 
-  constructor(setup: MachineSetup, host: string, { isFirst = false } = {}) {
+  constructor(
+    setup: MachineSetup,
+    host: string,
+    { postgresUrl, isFirst = false }: { readonly postgresUrl: string; readonly isFirst?: boolean },
+  ) {
+    this.#postgresUrl = postgresUrl
     this.host = host
     this.#setup = setup
     this.#isFirst = isFirst
@@ -51,20 +55,13 @@ export class LoopbackMachine {
     await Promise.all(this.#select(apps).map((one) => one.stop('SIGKILL')))
   }
 
-  async destroy(): Promise<void> {
-    await this.kill()
-    await inDatabase(this.#setup.postgresUrl, (client) =>
-      client.query(`DROP DATABASE IF EXISTS ${this.#name} WITH (FORCE)`),
-    )
-  }
-
   #select(apps: readonly App[]): readonly MixedProcess[] {
     return this.#processes.filter(({ plan }) => apps.includes(plan.app))
   }
 
   #envOf(app: App): Readonly<Record<string, string>> {
     const { host } = this
-    const { clusterId, port, postgresUrl } = this.#setup
+    const { clusterId, port } = this.#setup
     const prefix = app.toUpperCase().replace('-', '_')
     const address = { [`${prefix}_HOST`]: host, [`${prefix}_PORT`]: String(port + APPS.indexOf(app)) }
     if (app !== 'broker')
@@ -77,7 +74,7 @@ export class LoopbackMachine {
         LOAD_BALANCER_READ_MANAGERS: `${host}:${port + 2}`,
         LOAD_BALANCER_DISCOVERY_PORT_OFFSETS: '1,2',
       }
-    const database = new URL(postgresUrl)
+    const database = new URL(this.#postgresUrl)
     database.pathname = `/${this.#name}`
     return {
       ...address,

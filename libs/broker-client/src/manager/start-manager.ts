@@ -3,14 +3,17 @@ import { AccessControl, guardHttp, opennessOf } from '@sluice/access'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
   BrowserGuard,
+  CertificateReports,
   ClockSync,
   countRequests,
   createHttpService,
+  describeCertificates,
   describeClock,
   type HttpServiceOptions,
   Metrics,
   openAddressProblem,
   type Openness,
+  processAt,
   reasonToEnd,
   secureService,
   type Tracing,
@@ -20,6 +23,7 @@ import type { Logger } from 'pino'
 import { ClusterClient } from '../cluster-client.js'
 import { noteClock } from '../note-clock.js'
 import type { ManagerConfig, ManagerKind } from './manager-config.js'
+import { reportCertificates } from './report-certificates.js'
 import { shareRates } from './share-rates.js'
 
 const NOTE_TIMEOUT_MS = 10_000
@@ -39,6 +43,7 @@ export interface ManagerParts extends ManagerDependencies {
   readonly metrics: Metrics
   readonly cluster: ClusterClient
   readonly access: AccessControl
+  readonly certificates: CertificateReports
 }
 
 export interface ManagerRole {
@@ -143,7 +148,11 @@ function createParts(
     'rate limit shares',
     shareRates({ component: kind.component, limits: access.limits, metadata: cluster.metadata, logger }),
   )
-  return { clock, random, logger, tracing, closers, time, metrics, cluster, access }
+  const { tls } = config.credentials
+  describeCertificates(metrics, [tls])
+  const certificates = new CertificateReports(processAt(nameOf(kind), config), [tls], clock)
+  closers.add('certificate reports', reportCertificates(certificates, cluster.metadata, logger))
+  return { clock, random, logger, tracing, closers, time, metrics, cluster, access, certificates }
 }
 
 async function createServer(

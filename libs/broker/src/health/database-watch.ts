@@ -34,6 +34,7 @@ export class DatabaseWatch {
   #failure: string | undefined
   #unsafe: readonly string[] = []
   #appliedChecksum = 0
+  #server: { readonly id: string; readonly isNew: boolean } | undefined
 
   constructor(parts: DatabaseWatchParts) {
     this.#parts = parts
@@ -56,6 +57,20 @@ export class DatabaseWatch {
     return this.#appliedChecksum
   }
 
+  /**
+   * Identifies the PostgreSQL server, or is `null` while that is unknown. A restart changes the id, so a new one is
+   * withheld until the next check, by when the other brokers on that server have noticed too.
+   */
+  get server(): string | null {
+    return this.#failure === undefined && this.#server?.isNew === false ? this.#server.id : null
+  }
+
+  /** Learns `server` before the first check, which also reports any failure. */
+  async identifyServer(): Promise<void> {
+    const probe = await this.#parts.probe().catch(() => undefined)
+    if (probe !== undefined) this.#server = { id: probe.serverId, isNew: false }
+  }
+
   /** Checks once that the database responds, is crash-safe and has lost no data, and updates `failure`. */
   async check(): Promise<void> {
     const { probe, mayBeOff, metadata, timeoutMs, logger } = this.#parts
@@ -65,7 +80,8 @@ export class DatabaseWatch {
     }, timeoutMs)
     try {
       const { writtenIndex } = metadata
-      const { settingsOff, appliedChecksum, metadataIndex } = await probe()
+      const { settingsOff, appliedChecksum, metadataIndex, serverId } = await probe()
+      this.#server = { id: serverId, isNew: serverId !== (this.#server?.id ?? serverId) }
       this.#appliedChecksum = appliedChecksum
       this.#noteUnsafe(settingsOff.filter((name) => !mayBeOff.includes(name)))
       if (metadataIndex < writtenIndex) metadata.rewrite()

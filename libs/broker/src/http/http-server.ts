@@ -5,6 +5,7 @@ import {
   BrowserGuard,
   countRequests,
   createHttpService,
+  describeCertificates,
   isProofRequired,
   isPublicHost,
   type Metrics,
@@ -70,6 +71,7 @@ export async function listen(needs: Needs): Promise<number> {
   rpc.attach(app.server)
   closers.add('http server', () => app.close())
   secureService(app, credentials.tls, logger)
+  describeCertificates(metrics, [credentials.tls, config.kafka.certificates])
   closers.add('connections', () => rpc.close())
   await app.listen({ host, port: config.port })
   const address = app.server.address()

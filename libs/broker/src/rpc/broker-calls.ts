@@ -36,6 +36,7 @@ const HANDLERS: Handlers = {
 
   BROKER_STATUS: ({ status }) => reading(status),
   STATS: ({ stats }, request) => stats.stats(request),
+  REPORT_CERTIFICATES: ({ stats }, reports) => stats.certificates.record(reports),
   PARTITION_SIZES: ({ stats }) => reading(() => stats.sizes()),
   MESSAGE_TIMES: ({ stats }, messages) => reading(() => stats.messageTimes(messages)),
   SQL: ({ sql }, request) => sql.run(request),

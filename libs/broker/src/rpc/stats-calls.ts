@@ -12,6 +12,7 @@ import {
 import { appendTimeAt, BrokerError, readBatchHeader } from '@sluice/domain'
 import { BUILD_VERSION, type Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
+import type { CertificateReports } from '@sluice/service'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
@@ -28,6 +29,8 @@ interface StatsParts {
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly databaseFailure: () => string | undefined
+  readonly databaseServer: () => string | null
+  readonly certificates: CertificateReports
   readonly metadataGroup: () => BrokerStats['metadataGroup']
   readonly disk: () => BrokerStats['disk']
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
@@ -63,6 +66,10 @@ export class StatsCalls {
     this.#full = new PacedScan(parts.clock, () => this.#scan(false))
   }
 
+  get certificates(): CertificateReports {
+    return this.#parts.certificates
+  }
+
   async stats({ isBrief = false }: StatsRequest): Promise<BrokerStats> {
     const [scanned, kafka, scheduleKeys] = await Promise.all([
       (isBrief ? this.#brief : this.#full).read(),
@@ -86,6 +93,8 @@ export class StatsCalls {
       scheduleKeys,
       version: BUILD_VERSION,
       limits,
+      databaseServer: this.#parts.databaseServer(),
+      certificates: this.certificates.current,
       ...(databaseFailure !== undefined && { databaseFailure }),
       ...(rejection !== undefined && { rejection }),
       ...(metadataGroup && { metadataGroup }),

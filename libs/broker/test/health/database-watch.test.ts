@@ -11,7 +11,7 @@ let tasks: BackgroundTasks | undefined
 afterEach(() => tasks?.stop())
 
 function probed(found: Partial<DatabaseProbe>): Promise<DatabaseProbe> {
-  return Promise.resolve({ appliedChecksum: 1, metadataIndex: 0, settingsOff: [], ...found })
+  return Promise.resolve({ appliedChecksum: 1, metadataIndex: 0, settingsOff: [], serverId: 'a', ...found })
 }
 
 function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
@@ -86,4 +86,17 @@ test('applied indexes are queried only if the checksum differs, and a partition 
   stored.set(2, 9).set(3, 11)
   await database.check()
   expect([...lost]).toEqual([replicas[0]])
+})
+
+test('the server is unknown while it fails, and for one check after its restart', async () => {
+  let probe = () => probed({})
+  const database = start({ probe: () => probe() })
+  await tasks?.stop()
+  const next = (): Promise<string | null> => database.check().then(() => database.server)
+  await database.identifyServer()
+  expect(database.server).toBe('a')
+  probe = () => Promise.reject(new Error('connect ECONNREFUSED'))
+  expect(await next()).toBeNull()
+  probe = () => probed({ serverId: 'b' })
+  expect([await next(), await next()]).toEqual([null, 'b'])
 })

@@ -1,7 +1,17 @@
 import Type from 'typebox'
 import { defineOperation } from '../definition/operation.js'
 import { NO_FIELDS } from '../definition/request.js'
-import { Count, DateTime, List, Nullable, Positive, Strict, Success, Text } from '../definition/response.js'
+import {
+  Count,
+  DateTime,
+  Flag,
+  List,
+  Nullable,
+  Positive,
+  Strict,
+  Success,
+  Text,
+} from '../definition/response.js'
 import { BrokerId, FlushStall } from './shared/broker.js'
 import { ACTOR_STATUSES } from './shared/health.js'
 
@@ -24,6 +34,7 @@ const Broker = Strict({
   replicas: Count('Number of replicas that the broker holds.'),
   preferred: Count('Number of partitions for which the broker is the preferred leader.'),
   leads: Nullable(Count('Number of partitions that the broker leads.')),
+  leads_metadata: Nullable(Flag('Whether the broker leads the cluster metadata.')),
   appended: Nullable(
     Count('Total number of messages ever appended to the partitions that the broker leads.'),
   ),

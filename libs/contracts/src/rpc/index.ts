@@ -1,4 +1,5 @@
 import type { Decoded } from '../calls/field.js'
+import { CERTIFICATE_RPCS } from './certificates.js'
 import { COPY_RPCS } from './copies.js'
 import { CURSOR_RPCS } from './cursors.js'
 import { GROUP_RPCS } from './groups.js'
@@ -22,6 +23,7 @@ export const RPC = {
   ...METADATA_RPCS,
   ...COPY_RPCS,
   ...STATS_RPCS,
+  ...CERTIFICATE_RPCS,
   ...TRANSACTION_ADMIN_RPCS,
   ...NODE_RPCS,
 }

@@ -1,5 +1,6 @@
 import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
+import { certificateReports } from './certificates.js'
 import { KAFKA_GROUP, kafkaOffsets } from './groups.js'
 
 const { array, boolean, figure, nullable, number, object, optional, pair, string } = json
@@ -118,6 +119,10 @@ const brokerStats = object({
   /** Why one of the partitions rejects messages. */
   rejection: optional(string),
   databaseFailure: optional(string),
+  /** Equal for brokers that share a PostgreSQL server, and `null` while unknown. Absent before version 0.6.0. */
+  databaseServer: optional(nullable(string)),
+  /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */
+  certificates: optional(certificateReports),
   attempts: optional(array(attemptStats)),
   /** The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. */
   deletionHolds: optional(array(object({ groupId: number, offset: figure, holder: string }))),
@@ -156,6 +161,8 @@ const brokerStatus = object({
   disk: object({ freeBytes: json.natural, totalBytes: json.natural }),
   /** The Raft groups that the broker leads, each with its approximate bytes in the database. */
   led: array(pair(json.natural, json.natural)),
+  /** Since version 0.6.0. */
+  leadsMetadata: optional(boolean),
   /** Number of messages ever appended to those partitions. Since version 0.3.0. */
   appended: optional(json.natural),
   /** The replication lag in log entries by follower, summed over those partitions. */

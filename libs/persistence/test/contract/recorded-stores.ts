@@ -16,7 +16,7 @@ const SPECIFIED: Readonly<Record<string, (result: never) => unknown>> = {
   'removals.stored': sorted,
   'scheduleIndexes.groupIds': sorted,
   'scheduledMessages.usageByKey': (usage: unknown[]) => new Set(usage),
-  probe: (probe: object) => ({ ...probe, settingsOff: undefined }),
+  probe: (probe: object) => ({ ...probe, settingsOff: undefined, serverId: undefined }),
 }
 
 /** Returns stores that append each call, with its result or error, to `calls`. */

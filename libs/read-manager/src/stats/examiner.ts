@@ -8,11 +8,13 @@ import type { MessagePosition, StatsRequest } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
 import { erasedFrom } from '@sluice/metadata'
+import type { CertificateReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners } from './dead-letter-owners.js'
 import { type GroupStats, groupStats } from './group-stats.js'
 import type { History } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
+import { certificateProblems } from './problems/certificate-problems.js'
 import { differingVersions, missingListeners } from './problems/deployment-problems.js'
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
@@ -38,6 +40,7 @@ export interface ExaminerParts {
   readonly activity: Pick<ActivityReporter, 'lastSeen'>
   readonly clock: Clock
   readonly expectsFaultTolerance: boolean
+  readonly certificates?: Pick<CertificateReports, 'current'>
 }
 
 interface ExaminedGroup {
@@ -133,6 +136,7 @@ export class Examiner {
       ...scheduleKeyProblems(snapshot, state),
       ...missingListeners(snapshot, state),
       ...differingVersions(snapshot),
+      ...certificateProblems(snapshot, this.#parts.certificates?.current ?? []),
       ...held.problems(),
       ...heldDeletions(snapshot, timeOf),
       ...blockedShrinks(snapshot),

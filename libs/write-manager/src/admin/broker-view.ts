@@ -17,6 +17,7 @@ export interface BrokerView extends FlushStallView {
   /** The number of partitions whose preferred leader is this broker. */
   readonly preferred: number
   readonly leads: number | null
+  readonly leads_metadata: boolean | null
   /** The total number of messages ever appended to the partitions that the broker leads. */
   readonly appended: number | null
   /** The committed log entries that the broker lacks, over all its replicas. */
@@ -52,6 +53,7 @@ export function brokerViews(
       replicas: replicas.get(id) ?? 0,
       preferred: preferred.get(id) ?? 0,
       leads: status?.led.length ?? null,
+      leads_metadata: status?.leadsMetadata ?? null,
       appended: status?.appended ?? null,
       lag: lags.get(id) ?? 0,
       version: status?.version ?? null,

@@ -5,6 +5,7 @@ import { QUORUM_REMEDY } from '../../recovery/quorum-remedy.js'
 import { counted } from '../../terminal/amount-text.js'
 import { brokerRows } from './broker-rows.js'
 import { type BrokerView, listBrokers } from './broker-view.js'
+import { addMaintenanceCommand } from './maintenance-command.js'
 import { interruptible, type OperatorContext } from './operator-context.js'
 import {
   isOver,
@@ -65,23 +66,7 @@ export function addBrokerCommands(broker: Command, context: OperatorContext): vo
     if (flags.json === true) say(jsonText({ broker_id: broker.broker_id, removed: isRemoved }))
   })
 
-  const maintenance = broker
-    .command('maintenance')
-    .description(
-      'transfer partition leadership away from a broker before you stop it; the broker keeps its replicas',
-    )
-    .argument('<id>', 'id of the broker', parseId)
-    .option('--off', 'end maintenance, so that the broker leads partitions again')
-  remoteCommand<{ readonly off?: true }, [number]>(maintenance, context, async (sluice, flags, id) => {
-    const response = await sluice.request('POST', `/broker/${id}/maintenance`, {
-      enabled: flags.off !== true,
-    })
-    const text =
-      flags.off === true
-        ? `Broker ${id} has left maintenance and will lead partitions again.`
-        : `Broker ${id} is transferring its leaderships. You can stop it when "sluice broker list" shows that it leads no partitions.`
-    say(flags.json === true ? jsonText(response) : text)
-  })
+  addMaintenanceCommand(broker, context)
 }
 
 async function startRemoval(
@@ -159,11 +144,6 @@ async function followRemoval(
     )
   else say(`Broker ${id} is removed. You can stop its process.`)
   return end === 'removed'
-}
-
-function parseId(text: string): number {
-  if (/^[1-9][0-9]{0,9}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a broker id, such as 2.')
 }
 
 /** Parses an address such as `127.0.0.1:7004`, `broker-4.example:7001` or `[::1]:7004`. */

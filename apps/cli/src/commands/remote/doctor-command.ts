@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { readSettings } from '../../settings/settings.js'
 import { counted } from '../../terminal/amount-text.js'
 import { STRICT_HELP, type StrictFlag } from './cluster-health.js'
+import { withExpiredCertificates } from './doctor/check-certificates.js'
 import { examine } from './doctor/examine.js'
 import { type CheckName, type CheckResult, CHECKS } from './doctor/finding.js'
 import type { OperatorContext } from './operator-context.js'
@@ -22,7 +23,11 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
   remoteCommand<StrictFlag>(doctor, context, async (sluice, flags) => {
     const dataDir = localDirectory(flags, env)
     const settings = dataDir === undefined ? undefined : readSettings(env, { dataDir })
-    const results = await examine(sluice, settings, context, flags)
+    const examined = await examine(sluice, settings, context, flags)
+    const results =
+      settings === undefined
+        ? examined
+        : { ...examined, health: withExpiredCertificates(examined.health, env, context.clock.now()) }
     const faultCount = CHECKS.reduce((sum, name) => sum + results[name].findings.length, 0)
     const uncheckedCount = CHECKS.reduce((sum, name) => sum + (results[name].unchecked?.length ?? 0), 0)
     if (flags.json === true) say(jsonText(reportOf(results)))

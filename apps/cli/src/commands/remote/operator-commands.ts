@@ -3,6 +3,7 @@ import { addBrokerCommands } from './broker-commands.js'
 import { addClientCommands } from './client-commands.js'
 import { addDoctorCommand } from './doctor-command.js'
 import { addEventsCommand } from './events-command.js'
+import { addFeatureLevelCommand } from './feature-level-command.js'
 import { addHealthCommand } from './health-command.js'
 import type { OperatorContext } from './operator-context.js'
 import { addRebalanceCommand } from './rebalance-command.js'
@@ -13,6 +14,7 @@ import { addWhyCommand } from './why-command.js'
 export function addOperatorCommands(program: Command, broker: Command, context: OperatorContext): void {
   addBrokerCommands(broker, context)
   addRebalanceCommand(program, context)
+  addFeatureLevelCommand(program, context)
   addEventsCommand(program, context)
   addHealthCommand(program, context)
   addClientCommands(program, context)

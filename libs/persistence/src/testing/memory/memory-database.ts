@@ -23,6 +23,8 @@ interface PartitionContents {
   readonly batches: readonly Uint8Array[]
 }
 
+let serverCount = 0
+
 /** One broker's PostgreSQL server, in memory and with injectable faults. It outlives the processes that open it. */
 export class MemoryDatabase {
   /** The mean duration of a call, part of which passes after the commit. At 0, no timers are used. */
@@ -30,6 +32,8 @@ export class MemoryDatabase {
   /** Inserts and updates fail. Reads and deletes succeed. */
   isFull = false
   readonly #random: Random
+  /** Its length is fixed, so that the sizes of simulated messages do not depend on earlier runs. */
+  readonly #serverId = String(++serverCount).padStart(10, '0')
   #tables = emptyTables()
   #isDown = false
   /** Increases whenever all connections break. */
@@ -57,7 +61,7 @@ export class MemoryDatabase {
     } catch (cause) {
       throw new DatabaseError(`cannot use the in-memory database: ${databaseReason(cause)}`, { cause })
     }
-    return memoryStores((work) => this.#call(work), this.#random)
+    return memoryStores((work) => this.#call(work), this.#random, this.#serverId)
   }
 
   /** Returns stores for a test's own checks, which have no latency and no faults. */
@@ -65,6 +69,7 @@ export class MemoryDatabase {
     return memoryStores(
       (work) => new Promise((resolve) => resolve(this.#commit(work, { isFull: false }))),
       this.#random,
+      this.#serverId,
     )
   }
 

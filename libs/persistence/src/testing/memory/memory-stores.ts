@@ -12,7 +12,7 @@ import { memorySnapshots } from './memory-snapshots.js'
 import { poolClosed } from './pg-errors.js'
 import type { Transact } from './transaction.js'
 
-export function memoryStores(server: Transact, random: Random): Stores {
+export function memoryStores(server: Transact, random: Random, serverId: string): Stores {
   let isClosed = false
   const inFlight = new Set<Promise<unknown>>()
   const transact: Transact = async (work) => {
@@ -41,7 +41,7 @@ export function memoryStores(server: Transact, random: Random): Stores {
         let appliedChecksum = 0
         for (const [groupId, { state }] of tables.partitions)
           appliedChecksum += appliedChecksumOf(groupId, state.applied_index)
-        return { appliedChecksum, metadataIndex: tables.metadata.appliedIndex, settingsOff: [] }
+        return { appliedChecksum, metadataIndex: tables.metadata.appliedIndex, settingsOff: [], serverId }
       }),
     isUnused: () =>
       transact(

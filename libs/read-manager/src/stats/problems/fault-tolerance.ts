@@ -6,11 +6,17 @@ import type { Problem } from './problem.js'
 
 export type FaultTolerance = ResponseOf<'getOverview'>['fault_tolerance']
 
+/** The voters of a Raft group, of which the `missing` ones are unreachable or catching up. */
+interface Voters {
+  readonly voters: readonly number[]
+  readonly missing: readonly number[]
+}
+
 const MACHINES_MIN = 3
 
 /**
  * Checks that every Raft group keeps a quorum after the loss of any one machine, which means all brokers with the same
- * host. Whatever is unknown counts against the cluster.
+ * host, or with the same PostgreSQL server. Whatever is unknown counts against the cluster.
  * @param isCurrent true if the metadata leader has confirmed `state`
  */
 export function faultToleranceOf(
@@ -49,8 +55,14 @@ function reasonsOf(snapshot: Snapshot, state: MetadataState, isCurrent: boolean)
       hosts.every((lost) => 2 * hosts.filter((host) => host !== lost).length > voters.length)
     )
   }
-  const reasons: string[] = []
   const claims = reportsOf(snapshot).flatMap(({ stats }) => stats.metadataGroup ?? [])
+  const groups = [...claims, ...[...snapshot.partitions.values()].flatMap(configurationsOf)]
+  const reasons = [
+    ...databaseReasons(
+      snapshot,
+      groups.filter(({ voters, missing }) => survives(voters, missing)),
+    ),
+  ]
   if (!isCurrent || claims.length === 0)
     reasons.push(
       'The metadata voters are unknown: they are changing, have no leader, or run an older version.',
@@ -58,13 +70,39 @@ function reasonsOf(snapshot: Snapshot, state: MetadataState, isCurrent: boolean)
   else if (!claims.every(({ voters, missing }) => survives(voters, missing)))
     reasons.push('The metadata has too few in-sync voters on different machines.')
   const exposed = [...snapshot.partitions.values()].filter(
-    ({ info: { replicas, move }, led, missing }) =>
-      led === undefined ||
-      !survives(replicas, missing) ||
-      // The target becomes the Raft configuration before the metadata records that.
-      (move !== undefined && !survives(move.target, missing)),
+    (one) =>
+      one.led === undefined ||
+      !configurationsOf(one).every(({ voters, missing }) => survives(voters, missing)),
   )
   return [...reasons, ...partitionReasons(exposed, state)]
+}
+
+/** The target of a move becomes the Raft configuration before the metadata records that. */
+function configurationsOf({ info: { replicas, move }, missing }: PartitionSnapshot): readonly Voters[] {
+  return (move === undefined ? [replicas] : [replicas, move.target]).map((voters) => ({ voters, missing }))
+}
+
+/** Names the brokers whose shared PostgreSQL server would cost one of the Raft groups its quorum. */
+function databaseReasons(snapshot: Snapshot, groups: readonly Voters[]): readonly string[] {
+  const byServer = new Map<string, readonly number[]>()
+  const reasons: string[] = []
+  for (const { id, stats } of reportsOf(snapshot)) {
+    // A broker of an older version reports no server. It gets the benefit of the doubt, so that upgrades can proceed.
+    const server = stats.databaseServer
+    if (server === null) reasons.push(`Broker ${id} has not identified its PostgreSQL server yet.`)
+    else if (server !== undefined) byServer.set(server, [...(byServer.get(server) ?? []), id])
+  }
+  const isUp = (id: number): boolean => typeof snapshot.brokers.get(id) === 'object'
+  for (const sharing of byServer.values()) {
+    const losesQuorum = ({ voters, missing }: Voters): boolean =>
+      2 * voters.filter((id) => isUp(id) && !missing.includes(id) && !sharing.includes(id)).length <=
+      voters.length
+    if (groups.some(losesQuorum))
+      reasons.push(
+        `Brokers ${sharing.join(', ')} share one PostgreSQL server, so they fail together. Replace them with brokers that have a server each.`,
+      )
+  }
+  return reasons
 }
 
 function partitionReasons(exposed: readonly PartitionSnapshot[], state: MetadataState): readonly string[] {

@@ -22,6 +22,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   flush_stalled: 'brokers cannot write to their databases',
   database_failing: 'databases are unreachable or unsafe',
   replicas_differ: 'partitions had replicas with different messages',
+  certificate_expiry: 'certificates have expired or expire soon',
   limit_usage: 'limits are nearly or fully used',
   replica_lagging: 'brokers are lagging in replication',
   clock_skew: 'brokers have clock skew',

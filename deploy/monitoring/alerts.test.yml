@@ -5,6 +5,33 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  - name: a certificate alerts during the warning period of its process, and after its expiry
+    interval: 1m
+    input_series:
+      - series: 'sluice_certificate_expiry_time_seconds{instance="b1",file="ca.pem",kind="ca"}'
+        values: '300+0x6'
+      - series: 'sluice_certificate_warning_seconds{instance="b1"}'
+        values: '150+0x6'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceCertificateExpiring
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: SluiceCertificateExpiring
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: b1, file: ca.pem, kind: ca }
+            exp_annotations:
+              summary: 'A certificate in ca.pem on b1 expires in 2m 0s'
+      - eval_time: 3m
+        alertname: SluiceCertificateExpired
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: SluiceCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: b1, file: ca.pem, kind: ca }
+            exp_annotations:
+              summary: 'A certificate in ca.pem on b1 has expired, so new connections fail'
+
   - name: a kind of problem alerts once, however many read managers report it
     interval: 1m
     input_series:

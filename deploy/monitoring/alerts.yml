@@ -122,6 +122,20 @@ groups:
         annotations:
           summary: 'Messages failed and were moved to a dead-letter topic'
 
+      - alert: SluiceCertificateExpiring
+        expr: |
+          (sluice_certificate_expiry_time_seconds - time() > 0)
+            < ignoring (file, kind) group_left sluice_certificate_warning_seconds
+        labels: { severity: warning }
+        annotations:
+          summary: 'A certificate in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+
+      - alert: SluiceCertificateExpired
+        expr: sluice_certificate_expiry_time_seconds <= time()
+        labels: { severity: critical }
+        annotations:
+          summary: 'A certificate in {{ $labels.file }} on {{ $labels.instance }} has expired, so new connections fail'
+
       - alert: SluiceClockSkew
         expr: |
           abs(sluice_clock_offset_seconds) > 0.5

@@ -39,6 +39,11 @@ const RUN_ELSEWHERE: readonly (readonly [command: RegExp, file: string, code: st
   [/^sluice start --address\b/, 'e2e/test/packaging/machines.test.ts', "documented('sluice start"],
   [/^sluice health --fault-tolerant\b/, 'e2e/test/packaging/machines.test.ts', "documented('sluice health"],
   [/^sluice broker remove \S+ --force/, 'e2e/test/packaging/machines.test.ts', "documented('sluice broker"],
+  [
+    /^sluice broker maintenance 1 --/,
+    'e2e/test/packaging/machines.test.ts',
+    'sluice broker maintenance 1 --',
+  ],
   [/^sluice backup cluster-backup/, 'e2e/test/packaging/machines.test.ts', "documented('sluice backup"],
   [/^install --/, 'e2e/test/packaging/machines.test.ts', "documented('install --"],
   [/^useradd\b/, 'e2e/hosts/drill.sh', 'useradd --system sluice'],

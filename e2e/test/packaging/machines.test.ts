@@ -249,3 +249,37 @@ test('a restored backup grows to three machines, with TLS', async () => {
   const read = `sluice consume kafka --no-follow --url https://${three.address}:8080`
   expect(numbersIn(await two.run(read, { env: { SLUICE_KEY: key } }))).toEqual(sent('kafka'))
 })
+
+test('the admin key is rotated with the documented rolling restart, and every machine accepts a key throughout', async () => {
+  const hosts = [one, two, three]
+  const oldKey = (await one.run('cat .sluice/admin.key')).trim()
+  const newKey = 'n'.repeat(32)
+  const accepting = async (SLUICE_KEY: string): Promise<boolean[]> => {
+    const script = `for (const host of process.argv.slice(1)) console.log((await fetch("https://" + host + ":8080/topics", { headers: { authorization: "Bearer " + process.env.SLUICE_KEY } })).ok)`
+    const env = { SLUICE_KEY, NODE_EXTRA_CA_CERTS: 'ca.pem' }
+    const output = await one.run(`node --input-type=module -e '${script}' 127.77.0.{1,2,3}`, { env })
+    return output
+      .trim()
+      .split('\n')
+      .map((line) => line === 'true')
+  }
+  const restart = async (host: Host, keys: string): Promise<void> => {
+    const { brokers } = JSON.parse(await host.run('sluice broker list --json')) as {
+      brokers: { host: string; broker_id: number }[]
+    }
+    const id = ` ${brokers.find((broker) => broker.host === host.address)!.broker_id} `
+    await host.run(`echo ${keys} > .sluice/admin.key`)
+    await host.run(`${documented('sluice broker maintenance 1 --wait').replace(' 1 ', id)} && sluice stop`)
+    await start(host, 'sluice start')
+    await host.run(documented('sluice broker maintenance 1 --off').replace(' 1 ', id))
+    await untilFaultTolerant(host)
+  }
+  for (const host of hosts) {
+    await restart(host, `${newKey},${oldKey}`)
+    expect(await accepting(oldKey)).toEqual([true, true, true])
+  }
+  await restart(one, newKey)
+  expect(await accepting(newKey)).toEqual([true, true, true])
+  expect(await accepting(oldKey)).toEqual([false, true, true])
+  expect(await one.run('sluice feature-level')).toMatch(/^The feature level is \d+/)
+})

@@ -29,6 +29,7 @@ const request = fc.record({
 const response = fc.record({
   status: fc.integer({ min: 200, max: 599 }),
   isProblem: fc.boolean(),
+  isLeased: fc.constantFrom(undefined, true),
   headers: fc.array(fc.stringMatching(/^[ -~]{1,20}$/), { maxLength: 6 }),
   receipt: bytes,
   body: bytes,

@@ -51,8 +51,9 @@ export function relayedConsume(
             caller,
           })
           const body = [consumeResponse(request, delivery), ...delivery.messages.values]
-          const { receipt } = delivery
-          return receipt === undefined ? { body } : { body, receipt: deliveryReceipt.encode(receipt) }
+          const { receipt, leased } = delivery
+          if (receipt === undefined) return { body }
+          return { body, receipt: deliveryReceipt.encode(receipt), isLeased: leased && true }
         },
       ],
     ]),

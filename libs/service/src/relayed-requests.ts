@@ -24,6 +24,7 @@ export interface RelayedSuccess {
    * reach the client, so that they are requeued.
    */
   readonly receipt?: Uint8Array
+  readonly isLeased?: RelayedResponse['isLeased']
 }
 
 /** `input` is the JSON body, or else the query. An exception becomes the same error response as over HTTP. */
@@ -66,9 +67,9 @@ export function relayedRequests(
       const input = inputOf(request)
       authorize(input)
       parts.tracing?.current?.describe(attributesOfInput(input))
-      const { body, receipt = NO_RECEIPT } = await route(input, request, caller)
+      const { body, receipt = NO_RECEIPT, isLeased } = await route(input, request, caller)
       counts.responded(200, secondsSince(startedMs))
-      return { status: 200, isProblem: false, isBinary: isBinary(request), headers, receipt, body }
+      return { status: 200, isProblem: false, isBinary: isBinary(request), headers, receipt, isLeased, body }
     } catch (error) {
       // The client has disconnected, so the error is neither logged nor counted as a failure.
       if (caller.gone && error instanceof BrokerError) {

@@ -43,6 +43,8 @@ export interface RelayedResponse<Body extends ByteParts = Uint8Array> {
    * sends the record to a manager, which requeues the messages. Empty if there is nothing to requeue.
    */
   readonly receipt: Uint8Array
+  /** The receipt's messages are leased, so they are redelivered even if the loss of the response goes unnoticed. */
+  readonly isLeased?: true | undefined
   /** The JSON body. After decoding, it is a view of the received buffer. */
   readonly body: Body
 }
@@ -57,6 +59,7 @@ const OWN_LOG_ID = 16
 const PROBLEM = 1
 const HEADERS = 2
 const BINARY = 4
+const LEASED = 8
 const NO_HEADERS: readonly string[] = []
 /**
  * Matches the W3C trace context at the end of a relayed request's content type. It is sent there because managers of
@@ -126,9 +129,12 @@ export function encodeRelayedResponse(response: RelayedResponse<ByteParts>): rea
   // Most responses have no additional headers. A header never contains a line break.
   const headers = response.headers.length === 0 ? undefined : Buffer.from(response.headers.join('\n'))
   const headersBytes = headers === undefined ? 0 : 4 + headers.length
-  const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length)
-    .u32(status)
-    .u8((isProblem ? PROBLEM : 0) | (headers === undefined ? 0 : HEADERS) | (response.isBinary ? BINARY : 0))
+  const flags =
+    (isProblem ? PROBLEM : 0) |
+    (headers === undefined ? 0 : HEADERS) |
+    (response.isBinary ? BINARY : 0) |
+    (response.isLeased ? LEASED : 0)
+  const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length).u32(status).u8(flags)
   if (headers !== undefined) writer.u32(headers.length).raw(headers)
   return [writer.u32(receipt.length).raw(receipt).bytes, ...partsOf(body)]
 }
@@ -142,6 +148,7 @@ export function decodeRelayedResponse(bytes: Uint8Array): RelayedResponse {
     status,
     isProblem: (flags & PROBLEM) !== 0,
     isBinary: (flags & BINARY) === 0 ? undefined : true,
+    isLeased: (flags & LEASED) === 0 ? undefined : true,
     headers: (flags & HEADERS) === 0 ? NO_HEADERS : reader.text().split('\n'),
     receipt: reader.bytes(reader.u32()),
     body: reader.rest(),

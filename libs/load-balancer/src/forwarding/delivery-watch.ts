@@ -43,11 +43,14 @@ export class DeliveryWatch {
     if (watched !== undefined) watched.receipt = undefined
   }
 
-  /** Call this before writing the response. */
-  track(socket: Socket, response: ServerResponse, receipt: Uint8Array): void {
+  /**
+   * Call this before writing the response.
+   * @param isLeased a reset then requeues nothing, because it does not prove that no worker is processing the messages
+   */
+  track(socket: Socket, response: ServerResponse, receipt: Uint8Array, isLeased = false): void {
     const watched = this.#watched.get(socket) ?? this.#watch(socket)
     watched.receipt = receipt
-    watched.resetsUntilMs = response.shouldKeepAlive ? this.#clock.monotonic() + RESET_MS : 0
+    watched.resetsUntilMs = response.shouldKeepAlive && !isLeased ? this.#clock.monotonic() + RESET_MS : 0
   }
 
   /** Reports the last response as undelivered, because the connection closed before it was completely written. */

@@ -200,7 +200,7 @@ export class Forwarder {
         this.#undelivered.add(receipt)
         return
       }
-      this.#deliveries.track(request.socket, response, receipt)
+      this.#deliveries.track(request.socket, response, receipt, reply.isLeased)
     }
     const given = reply.status === 401 ? withChallenges(reply.headers, request.headers) : reply.headers
     const headers = [...given, 'content-length', String(reply.body.length), 'x-request-id', id]

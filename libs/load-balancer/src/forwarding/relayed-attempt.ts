@@ -48,7 +48,7 @@ export class RelayedAttempt implements Attempt {
     this.#listener.failed({ kind: 'lost', address: this.#address, reason })
   }
 
-  #responded({ status, isProblem, isBinary, headers: more, receipt, body }: RelayedResponse): void {
+  #responded({ status, isProblem, isBinary, isLeased, headers: more, receipt, body }: RelayedResponse): void {
     if (this.#ended) {
       // The manager responded before it learned that the attempt was cancelled, so any messages must be requeued.
       this.#undelivered.add(receipt)
@@ -69,7 +69,7 @@ export class RelayedAttempt implements Attempt {
     }
     const contentType = isProblem ? 'application/problem+json' : 'application/json; charset=utf-8'
     const headers = ['content-type', contentType, ...more]
-    this.#listener.responded({ status, headers, body: bytes, receipt, isBinary })
+    this.#listener.responded({ status, headers, body: bytes, receipt, isLeased, isBinary })
   }
 
   #failed(error: unknown): void {

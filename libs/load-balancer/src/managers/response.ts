@@ -9,6 +9,8 @@ export interface Reply {
   readonly body: Buffer
   /** Lets a read manager requeue the messages if the response is lost. Absent or empty if there are none. */
   readonly receipt?: Uint8Array
+  /** Set if the receipt's messages are leased. */
+  readonly isLeased?: true | undefined
   /** Set if the manager understood that the request had a binary body. */
   readonly isBinary?: true | undefined
 }

@@ -1,13 +1,15 @@
 import { invariant } from '@sluice/foundation'
-import { type ConfigurationChange, encodeConfiguration } from '../core/configuration.js'
+import { type ConfigurationChange, encodeConfiguration, membersOf } from '../core/configuration.js'
 import type { RaftCore } from '../core/core.js'
 import type { ForcedConfiguration, ForceResult } from '../core/forced.js'
 import type { ConfigurationResult, ProposeOptions, ProposeResult } from '../core/leader.js'
+import { BLANK } from '../core/message.js'
 import type { PeerProgress } from '../core/progress.js'
 import {
   type Configuration,
   EntryKind,
   type LogIndex,
+  MessageKind,
   type NodeId,
   type RaftGroupId,
   type RaftMessage,
@@ -330,6 +332,15 @@ export class RaftGroup {
   receive(message: RaftMessage, entries: readonly Entry[]): void {
     if (this.#closed) return
     this.#completed().step(message, entries)
+    this.#host.markDirty(this)
+  }
+
+  /** The followers of a quiesced leader monitor only its process, so they would not notice that it closed the group. */
+  wakeFollowers(): void {
+    const { id: from, term } = this.#core
+    const kind = MessageKind.HEARTBEAT_RESPONSE
+    for (const to of membersOf(this.configuration))
+      if (to !== from) this.#sender.send({ ...BLANK, kind, from, to, term })
     this.#host.markDirty(this)
   }
 

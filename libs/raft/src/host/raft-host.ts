@@ -242,6 +242,7 @@ export class RaftHost implements GroupHost {
   closeGroup(id: RaftGroupId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
+    if (group.isLeader && group.isQuiesced) group.wakeFollowers()
     group.close()
     if (group.isWriting) this.#holdUntilDurable(id)
     this.#groups.delete(id)

@@ -239,6 +239,17 @@ describe('quiescence', () => {
     expect(hosts.texts(2)).toEqual(['a'])
   })
 
+  test('the followers elect another leader if theirs closes the group while its process keeps running', async () => {
+    const hosts = await cluster(quiescing)
+    await hosts.tick(10)
+    const { host } = hosts.node(1)
+    const other = { id: 2 as RaftGroupId, uuid: new Uint8Array(16), name: 'other', applied: 0 }
+    host.openGroup({ ...other, voters: [1, 2, 3].map(idOf), machine: new TextMachine() })
+    host.closeGroup(GROUP)
+    await hosts.tick(30)
+    expect([2, 3].filter((id) => hosts.group(id).isLeader)).toHaveLength(1)
+  })
+
   test('the followers of a leader whose link breaks do not wait for silence', async () => {
     const hosts = await cluster(quiescing)
     await hosts.tick(10)

@@ -2,7 +2,7 @@ import { invariant, unreachable } from '@sluice/foundation'
 import type { CoreConfig } from './config.js'
 import { ConfigurationError, type ConfigurationChange, decodeConfiguration } from './configuration.js'
 import { appendForced, type ForcedConfiguration, type ForceResult, rejectionToForce } from './forced.js'
-import { Election, type ElectionKind } from './election.js'
+import { Election, type ElectionKind, type ElectionProgress } from './election.js'
 import {
   acknowledge,
   receiveAppend,
@@ -136,6 +136,10 @@ export class RaftCore {
   /** While true, this node cannot lead, and withholds its vote. */
   get isRecovering(): boolean {
     return this.#recovery !== undefined
+  }
+
+  get election(): ElectionProgress {
+    return { candidacyCount: this.#state.candidacyCount, responses: new Map(this.#election?.responses) }
   }
 
   get commit(): LogIndex {

@@ -9,6 +9,14 @@ import { MessageKind, type NodeId, type RaftMessage } from './types.js'
  */
 export type ElectionKind = 'pre-vote' | 'vote' | 'transfer'
 
+/** A node's progress towards leading, for diagnostics. */
+export interface ElectionProgress {
+  /** The number of terms in which this node was a candidate since it last knew a leader. */
+  readonly candidacyCount: number
+  /** The responses in the current round, including this node's own: true if the vote or pre-vote was granted. */
+  readonly responses: ReadonlyMap<NodeId, boolean>
+}
+
 /** One election round. The node must already be a candidate or pre-candidate. */
 export class Election {
   readonly kind: ElectionKind
@@ -23,6 +31,10 @@ export class Election {
     // A sole member sends no messages, so it need not wait: the term is persisted with its first entry.
     if (kind === 'pre-vote' || state.membership.peers.length === 0) this.#responses.set(state.id, true)
     this.#askAll()
+  }
+
+  get responses(): ReadonlyMap<NodeId, boolean> {
+    return this.#responses
   }
 
   get outcome(): Tally {

@@ -26,6 +26,10 @@ export class PeerWatch {
     return this.#peers.keys()
   }
 
+  isUp(id: NodeId): boolean {
+    return this.#peers.get(id)?.isDown === false
+  }
+
   add(peers: Iterable<NodeId>): void {
     for (const peer of peers)
       if (!this.#peers.has(peer)) this.#peers.set(peer, { silentTicks: 0, isDown: false })

@@ -1,6 +1,7 @@
 import { invariant } from '@sluice/foundation'
 import { type ConfigurationChange, encodeConfiguration, membersOf } from '../core/configuration.js'
 import type { RaftCore } from '../core/core.js'
+import type { ElectionProgress } from '../core/election.js'
 import type { ForcedConfiguration, ForceResult } from '../core/forced.js'
 import type { ConfigurationResult, ProposeOptions, ProposeResult } from '../core/leader.js'
 import { BLANK } from '../core/message.js'
@@ -103,6 +104,10 @@ export class RaftGroup {
 
   get state(): GroupState {
     return { role: this.#core.role, term: this.#core.term, leader: this.#core.leader }
+  }
+
+  get election(): ElectionProgress {
+    return this.#core.election
   }
 
   get isLeader(): boolean {

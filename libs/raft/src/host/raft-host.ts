@@ -204,6 +204,11 @@ export class RaftHost implements GroupHost {
     return this.#awake.size
   }
 
+  /** Returns true if a member of one of this node's groups has sent a frame within an election timeout. */
+  hears(peer: NodeId): boolean {
+    return this.#watch.isUp(peer)
+  }
+
   /** Opens a group on its existing log, which must have the same UUID, or on a new, empty log. */
   openGroup(settings: GroupSettings): RaftGroup {
     const { nodeId, store, random } = this.#options

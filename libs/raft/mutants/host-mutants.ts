@@ -69,8 +69,8 @@ export const HOST_MUTANTS: readonly Mutant[] = [
     id: 'leads-with-hanging-disk',
     bug: 'A leader with a stalled disk keeps its leadership (NATS #7853).',
     file: 'host/raft-host.js',
-    find: 'if (!(isStalled && group.isLeader))',
-    replace: 'if (true)',
+    find: '!this.#isStalled && options.transport.send',
+    replace: 'options.transport.send',
     caughtBy: host('disk that hangs'),
   },
   {

@@ -25,8 +25,8 @@ export interface RaftTimings {
    */
   readonly quiesceTicks: number
   /**
-   * A Raft leader stops sending heartbeats, so that another is elected, when a disk write has stalled for this many
-   * milliseconds. Default 5000.
+   * A node sends no messages while a disk write has stalled for more than this many milliseconds, so that its groups
+   * elect other leaders. Default 5000.
    */
   readonly diskStallMs: number
 }
@@ -63,6 +63,8 @@ export interface RaftHostOptions {
    * accepts a leadership transfer, and keeps the leaderships that it has.
    */
   readonly isReluctant?: () => boolean
+  /** While it returns true, `diskStallMs` has no effect. Return true if the peers' disks are known to stall too. */
+  readonly isStallShared?: () => boolean
   /** Called on an unrecoverable error. The process must exit. */
   readonly onFatal: (error: Error) => void
   /** Called when a group that was opened with `isRecovering` has recovered from data loss. */
@@ -159,7 +161,9 @@ export class RaftHost implements GroupHost {
       ...options.limits,
     })
     this.#scheduler = options.scheduler ?? eventLoop
-    this.#outbox = new Outbox(options.transport, options.epoch ?? 0)
+    const send: RaftTransport['send'] = (peer, frame, priority) =>
+      !this.#isStalled && options.transport.send(peer, frame, priority)
+    this.#outbox = new Outbox({ send }, options.epoch ?? 0)
     this.#watch = new PeerWatch({
       silentTicksMax: this.#timings.electionTicks,
       onDown: (peer) => this.#onPeerDown(peer),
@@ -265,7 +269,7 @@ export class RaftHost implements GroupHost {
     if (this.#stopped) return
     if (!isMessageFrame(frame)) {
       this.#hear(from)
-      this.#options.snapshots?.receive(from, frame)
+      if (!this.#isStalled) this.#options.snapshots?.receive(from, frame)
       return
     }
     const epoch = epochOf(frame)
@@ -318,18 +322,16 @@ export class RaftHost implements GroupHost {
   tick(): void {
     if (this.#stopped) return
     try {
-      // A leader with a stalled disk stops sending heartbeats, so that the other members elect a new leader.
-      const isStalled = this.#options.store.stalledMs > this.#timings.diskStallMs
       for (const group of this.#awake) {
-        if (!(isStalled && group.isLeader)) group.tick()
+        group.tick()
         if (group.isQuiesced) this.#awake.delete(group)
       }
       this.#forgetPeers()
       this.#watch.tick()
       this.#wakeSome()
       this.#retrySnapshots()
-      this.#options.snapshots?.tick()
-      if (++this.#ticksToBeat < this.#timings.heartbeatTicks || isStalled) return
+      if (!this.#isStalled) this.#options.snapshots?.tick()
+      if (++this.#ticksToBeat < this.#timings.heartbeatTicks) return
       this.#ticksToBeat = 0
       for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
       this.#respondToUnknownPeers()
@@ -376,6 +378,15 @@ export class RaftHost implements GroupHost {
 
   fatal(error: Error): void {
     this.#options.onFatal(error)
+  }
+
+  /**
+   * True while this node must appear dead. Omitting only the periodic heartbeats is not enough: reads and proposals
+   * also send messages that postpone elections, and any frame keeps the quiesced groups that this node leads asleep.
+   */
+  get #isStalled(): boolean {
+    const { store, isStallShared } = this.#options
+    return store.stalledMs > this.#timings.diskStallMs && isStallShared?.() !== true
   }
 
   /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */

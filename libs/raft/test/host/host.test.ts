@@ -4,6 +4,7 @@ import type { ConfigurationResult } from '../../src/core/leader.js'
 import { BLANK } from '../../src/core/message.js'
 import { type Entry, MessageKind, type RaftGroupId, Role } from '../../src/core/types.js'
 import { encodeFrame, incarnationOf, RaftDecodeError } from '../../src/host/codec.js'
+import type { RaftGroup } from '../../src/host/raft-group.js'
 import type { LogWrite } from '../../src/storage/log-store.js'
 import { VolatileStore } from '../../src/storage/volatile-store.js'
 import { bytesOf, GROUP, HostCluster, idOf, TextMachine } from './cluster.js'
@@ -190,6 +191,25 @@ describe('a disk that hangs', () => {
     expect(hosts.leaders).toEqual([1])
     store.stalledMs = 1100
     await hosts.tick(30)
+    expect(hosts.leaders).toHaveLength(1)
+    expect(hosts.leaders).not.toEqual([1])
+  })
+
+  test.each([
+    ['serves reads', (group: RaftGroup) => group.readIndex(() => undefined)],
+    ['accepts proposals', (group: RaftGroup) => void group.propose([new Uint8Array(1)])],
+  ])('costs a leader its leadership although it %s', async (_, use) => {
+    const store = Object.assign(new VolatileStore(), { stalledMs: 0 })
+    const hosts = new HostCluster({ heartbeatTicks: 1, quiesceTicks: 3, diskStallMs: 1000 })
+    hosts.start(1, { store })
+    for (const id of [2, 3]) hosts.start(id)
+    await hosts.elect(1)
+    await hosts.tick(10)
+    Object.assign(store, { stalledMs: 1100 })
+    for (let i = 0; i < 50; i++) {
+      use(hosts.group(1))
+      await hosts.tick()
+    }
     expect(hosts.leaders).toHaveLength(1)
     expect(hosts.leaders).not.toEqual([1])
   })

@@ -6,6 +6,7 @@ import { SparseFile } from './sparse-file.js'
 
 /** The latency of an operation on the page cache, relative to that of an fsync. */
 const CACHED_SHARE = 0.05
+const HUNG_POLL_MS = 100
 
 /** One machine's disk and page cache. A killed process loses nothing that it wrote; only `losePower` does. */
 export class SimulatedDisk {
@@ -19,6 +20,8 @@ export class SimulatedDisk {
   latencyMs = 1
   /** While true, fsyncs and O_DSYNC writes fail with EIO. */
   failSyncs = false
+  /** While true, fsyncs and O_DSYNC writes do not complete. */
+  isHung = false
   readonly #random: Random
 
   constructor(mountPoint: string, random: Random) {
@@ -51,6 +54,8 @@ export class SimulatedDisk {
 
   /** Waits for one operation. The duration varies, so concurrent operations finish in any order, as in a thread pool. */
   async wait(operation: 'sync' | 'cached'): Promise<void> {
+    // Polls, because a process must not await a promise that another one resolves.
+    while (operation === 'sync' && this.isHung) await new Promise((done) => setTimeout(done, HUNG_POLL_MS))
     if (this.latencyMs === 0) return
     const meanMs = operation === 'sync' ? this.latencyMs : this.latencyMs * CACHED_SHARE
     await new Promise((done) => setTimeout(done, meanMs * (0.5 + this.#random.next())))

@@ -62,7 +62,7 @@ export class LeadershipBalancer {
     if (this.#previous.size === 0 && sample.every((replica) => this.#successorOf(replica) === undefined))
       return
     const started = new Map<number, Transfers>()
-    for (const replica of this.#parts.replicas()) {
+    for (const replica of awakeFirst(this.#parts.replicas())) {
       const successor = this.#successorOf(replica)
       if (successor === undefined) continue
       const transfers = started.get(successor) ?? {
@@ -110,6 +110,15 @@ export class LeadershipBalancer {
       successors.find((id) => group.isQuiesced && group.progress(id as NodeId)?.isLost === false)
     )
   }
+}
+
+/** Clients are waiting only for the partitions that are awake, so those must not queue behind thousands of idle ones. */
+function* awakeFirst(replicas: Iterable<BalancedReplica>): Generator<BalancedReplica> {
+  const quiesced: BalancedReplica[] = []
+  for (const replica of replicas)
+    if (replica.group.isQuiesced) quiesced.push(replica)
+    else yield replica
+  yield* quiesced
 }
 
 function isCaughtUp(group: BalancedReplica['group'], peer: number): boolean {

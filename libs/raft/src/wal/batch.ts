@@ -86,6 +86,10 @@ export class Batch {
     return padded(this.#length)
   }
 
+  get isEmpty(): boolean {
+    return this.#recordCount === 0
+  }
+
   fits(sizeBytes: number): boolean {
     return padded(this.#length + sizeBytes) <= this.slab.bytes.length
   }

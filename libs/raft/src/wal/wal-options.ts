@@ -63,6 +63,8 @@ export interface WalOptions {
    */
   readonly onFatal: (error: Error) => void
   readonly onEvent?: (event: WalEvent) => void
+  /** Called before each write, of which only one is in flight. An empty write has no records, such as a seal. */
+  readonly onWriting?: (write: { readonly isEmpty: boolean }) => void
   /** Called with the time that each write took to become durable, in milliseconds. */
   readonly onWritten?: (tookMs: number) => void
   /**

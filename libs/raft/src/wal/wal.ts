@@ -192,6 +192,7 @@ export class Wal implements LogStore {
           this.#purger.durable(lsn)
           this.#copyForward.durable()
         },
+        onWriting: options.onWriting,
         onWritten: options.onWritten,
         freeReserve: () => reserve.free(),
         onFatal: options.onFatal,

@@ -22,6 +22,7 @@ export interface WriterOptions {
   readonly summaries: () => readonly GroupSummary[]
   /** Called when a batch is durable, before the batch's own callbacks. */
   readonly onDurable: (lsn: number) => void
+  readonly onWriting: ((write: { readonly isEmpty: boolean }) => void) | undefined
   readonly onWritten: ((tookMs: number) => void) | undefined
   /** Never rejects. */
   readonly freeReserve: () => Promise<void>
@@ -290,10 +291,11 @@ export class LogWriter {
   }
 
   async #carryOut(work: Batch | Rollover): Promise<void> {
-    const { clock, onWritten } = this.#options
+    const { clock, onWriting, onWritten } = this.#options
     const startedMs = clock.monotonic()
     this.#writingSinceMs = startedMs
     try {
+      onWriting?.({ isEmpty: work instanceof Batch && work.isEmpty })
       await (work instanceof Batch ? this.#write(work) : this.#switchSegment(work))
       onWritten?.(clock.monotonic() - startedMs)
     } finally {

@@ -298,6 +298,7 @@ export class MetadataFollower {
       if (index > this.#state.version) changes.push(this.#state.apply(index, command).changes)
     this.#version = Math.max(this.#version, this.#state.version, version)
     if (this.#state.version > before || replaced) this.#changed(replaced ? undefined : changes)
+    if (response.isLagging === true) this.#source++
     this.#waiters.advanced(this.#version)
   }
 

@@ -79,14 +79,23 @@ export class ClusterMember {
         batchBytes: () => parts.stores.partitions.batchBytes(),
         flushStall: this.flushStall,
       })
-    const metadata = openMetadata({ ...parts, loaded, peers, status })
+    const isLagging = (): boolean => this.health.storage.isLagging
+    const metadata = openMetadata({ ...parts, loaded, peers, status, isLagging })
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
-    this.health = openHealth({ ...parts, peers, state: () => source.state })
-    const { fitness } = this.health
-    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
+    this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })
+    const { fitness, storage } = this.health
+    const isStallShared = (): boolean => storage.isStallShared
+    const raft = openRaftHost({
+      ...parts,
+      peers,
+      partitions,
+      catchUp: copying.catchUp,
+      fitness,
+      isStallShared,
+    })
     const { host, removeReceived } = raft
     const placement = openPlacement({
       ...parts,
@@ -173,6 +182,7 @@ export class ClusterMember {
       schedulers,
       clock: parts.clock,
       metadata: metadata.replica,
+      isLagging,
       isGone: (groupId) => source.state.wasRemoved(groupId),
       activity: metadata.activity,
       copies: copying.copies,
@@ -186,6 +196,7 @@ export class ClusterMember {
         flushStall: () => this.flushStall,
         metadataGroup: () => voterStats(metadata.replica.group),
         disk: parts.diskStats,
+        storage: () => storage.stats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         differences: () => this.upkeep.check.differences,
@@ -309,7 +320,7 @@ export class ClusterMember {
   }
 
   async stop(): Promise<void> {
-    await handOver(this.host, this.#parts.brokerId, this.#parts.clock)
+    await handOver({ ...this.#parts, host: this.host, fitness: this.health.fitness })
     await this.#closers.closeAll()
   }
 

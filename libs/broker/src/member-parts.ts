@@ -7,6 +7,7 @@ import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
 import type { LogRecoveryParts } from './copying/log-recovery.js'
 import type { EssentialWrite } from './disk-budget.js'
+import type { LatencyMeter } from './health/latency-meter.js'
 
 export interface MemberParts {
   readonly config: BrokerConfig
@@ -25,6 +26,7 @@ export interface MemberParts {
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: (write?: EssentialWrite) => string | undefined
   readonly diskStats: () => BrokerStats['disk']
+  readonly latencyMeters: { readonly disk: LatencyMeter; readonly database: LatencyMeter }
   readonly starts: number
   /** When this broker was last restored from a backup, in milliseconds since the epoch. */
   readonly restoredAt?: number | undefined

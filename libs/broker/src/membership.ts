@@ -136,6 +136,7 @@ export class Membership {
       wal: log.wal,
       diskShortage: (write) => disk.shortageFor(write),
       diskStats: () => disk.stats,
+      latencyMeters: storage.latencyMeters,
       starts,
       restoredAt,
       lostLog: { lost: log.lost, recovered: () => log.recovered() },

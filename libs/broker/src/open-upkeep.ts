@@ -22,7 +22,7 @@ const DATABASE_TIMEOUT_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
-  'brokerId' | 'config' | 'stores' | 'featureLevel' | 'clock' | 'random' | 'logger'
+  'brokerId' | 'config' | 'stores' | 'latencyMeters' | 'featureLevel' | 'clock' | 'random' | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flushSeconds'>
   readonly ranges: RangeCalls
@@ -129,6 +129,7 @@ export function openUpkeep(needs: Needs): Upkeep {
 function openDatabaseWatch({
   config,
   stores,
+  latencyMeters,
   partitions,
   metadata,
   removal,
@@ -138,7 +139,7 @@ function openDatabaseWatch({
   const { replicas } = partitions
   return new DatabaseWatch({
     replicas: () => replicas.values(),
-    probe: () => stores.probe(),
+    probe: () => latencyMeters.database.measure(() => stores.probe()),
     appliedIndexes: () => stores.partitions.appliedIndexes(),
     mayBeOff: config.databaseMayBeOff,
     repairSchema: () => stores.repairSchema(),

@@ -19,6 +19,8 @@ import { describeStorage } from './metrics/describe-storage.js'
 import { BackgroundTasks } from './background-tasks.js'
 import { segmentBytesOn } from './disk-budget.js'
 import { fullestDisk, measureDisk } from './health/disk-space.js'
+import { LatencyMeter } from './health/latency-meter.js'
+import type { MemberParts } from './member-parts.js'
 import { DiskWatch, type DiskWatchParts } from './health/disk-watch.js'
 
 const DISK_CHECK_MS = 500
@@ -28,6 +30,7 @@ export interface Storage {
   readonly log: OpenedLog
   readonly snapshots: SnapshotStore
   readonly disk: DiskWatch
+  readonly latencyMeters: MemberParts['latencyMeters']
 }
 
 interface Needs extends Pick<DiskWatchParts, 'freeElsewhere'> {
@@ -46,7 +49,8 @@ export async function openStorage(needs: Needs): Promise<Storage> {
   const { config, identity, closers, logger } = needs
   const stores = await connect(needs)
   if (!identity.isPlaced && identity.restore === undefined) await checkUnused(stores, config)
-  const { log, disk } = await openLog(needs)
+  const latencyMeters = { disk: new LatencyMeter(systemClock), database: new LatencyMeter(systemClock) }
+  const { log, disk } = await openLog(needs, latencyMeters.disk)
   const directory = path.join(config.dataDirectory, 'snapshots')
   // Installed snapshots are in the database, and leaders send the others again.
   await rm(directory, { recursive: true, force: true })
@@ -55,7 +59,7 @@ export async function openStorage(needs: Needs): Promise<Storage> {
     onEvent: (event) => logger.debug(event, 'snapshot store event'),
   })
   closers.add('snapshots', () => snapshots.close())
-  return { stores, log, snapshots, disk }
+  return { stores, log, snapshots, disk, latencyMeters }
 }
 
 export function logDirectory({ dataDirectory }: BrokerConfig): string {
@@ -91,7 +95,7 @@ async function checkUnused(stores: Stores, { dataDirectory }: BrokerConfig): Pro
 }
 
 /** The disk monitor starts first, because the log asks it whether there is space to preallocate a segment. */
-async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
+async function openLog(needs: Needs, meter: LatencyMeter): Promise<Pick<Storage, 'log' | 'disk'>> {
   const { config, identity, metrics, closers, logger, onFatal } = needs
   const opened: { wal?: Wal } = {}
   const disk = await watchDisk(needs, () => opened.wal?.adjustReserve())
@@ -105,7 +109,9 @@ async function openLog(needs: Needs): Promise<Pick<Storage, 'log' | 'disk'>> {
     cacheBytesMax: config.logCacheBytesMax,
     crc32,
     mayReserve: () => disk.shortage === undefined,
+    onWriting: ({ isEmpty }) => meter.begin({ isProbe: isEmpty }),
     onWritten: (tookMs) => {
+      meter.end()
       syncSeconds.observe(tookMs / 1000)
       disk.written()
     },

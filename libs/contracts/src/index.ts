@@ -180,7 +180,7 @@ export type {
   RateSharesCall,
   SharedPermitsCall,
 } from './rpc/metadata.js'
-export type { NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
+export type { DeviceVitals, NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
 export type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from './rpc/schedules.js'
 export {

@@ -15,6 +15,7 @@ interface Needs extends Pick<
   readonly peers: BrokerPeers
   readonly partitions: Pick<Partitions, 'replicas'>
   readonly catchUp: PartitionCatchUp
+  readonly isStallShared: () => boolean
   readonly fitness: Pick<Fitness, 'isImpaired'>
 }
 
@@ -46,6 +47,7 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     scheduler: { soon: (run) => void systemClock.setImmediate(run), every: sharedInterval },
     snapshots: exchange,
     isReluctant: () => needs.fitness.isImpaired,
+    isStallShared: needs.isStallShared,
     onFatal,
     onSnapshotFailed: (groupId, peer, err) =>
       logger.warn({ err, groupId, peer }, 'could not create a snapshot; retrying'),

@@ -2,7 +2,7 @@ import type { Metrics } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { PeerVitals } from './peer-vitals.js'
 
-const IMPAIRMENTS = ['clock', 'disk', 'network'] as const
+const IMPAIRMENTS = ['clock', 'database', 'disk', 'network'] as const
 
 /** A fault of a broker's machine that makes the broker a poor leader. */
 export type Impairment = (typeof IMPAIRMENTS)[number]

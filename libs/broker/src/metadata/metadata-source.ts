@@ -1,6 +1,6 @@
 import { type ActivityReport, callRpc, RPC, type Rpc } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, endedWithin } from '@sluice/foundation'
 import type { MetadataFollower, MetadataListener } from '@sluice/broker-client'
 import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
@@ -41,6 +41,7 @@ export class VotingSource implements MetadataSource {
   readonly #activity: Pick<ActivityGatherer, 'brokerSeen'>
   readonly #brokerId: number
   readonly #clock: Clock
+  readonly #isLagging: (() => boolean) | undefined
 
   constructor(parts: {
     readonly replica: VotingReplica
@@ -48,12 +49,15 @@ export class VotingSource implements MetadataSource {
     readonly activity: Pick<ActivityGatherer, 'brokerSeen'>
     readonly brokerId: number
     readonly clock: Clock
+    /** Returns true while this broker's disk delays the replica. */
+    readonly isLagging?: () => boolean
   }) {
     this.#replica = parts.replica
     this.#peers = parts.peers
     this.#activity = parts.activity
     this.#brokerId = parts.brokerId
     this.#clock = parts.clock
+    this.#isLagging = parts.isLagging
   }
 
   get state(): MetadataState {
@@ -65,7 +69,19 @@ export class VotingSource implements MetadataSource {
   }
 
   async refresh(): Promise<void> {
-    await this.#replica.currentVersion()
+    const wait = { isOver: false }
+    const version = this.#replica.currentVersion().finally(() => (wait.isOver = true))
+    for (;;) {
+      await endedWithin([version], CALL_TIMEOUT_MS)
+      if (wait.isOver) break
+      if (this.#isLagging?.() === true)
+        throw new BrokerError(
+          'TIMEOUT',
+          "this broker's disk is too slow to update its metadata; use another broker",
+          { outcome: 'unknown' },
+        )
+    }
+    await version
   }
 
   onChange(listener: MetadataListener): void {

@@ -26,6 +26,7 @@ interface Needs extends Pick<
   readonly loaded: LoadedMetadata
   readonly peers: BrokerPeers
   readonly status: () => Promise<BrokerStatus>
+  readonly isLagging: () => boolean
 }
 
 export interface Metadata {
@@ -42,12 +43,15 @@ export interface Metadata {
 }
 
 export function openMetadata(needs: Needs): Metadata {
-  const { loaded, peers, brokerId, stores, clock, logger, status } = needs
+  const { loaded, peers, brokerId, stores, clock, logger, status, isLagging } = needs
   const { replica } = loaded
   const activity = new ActivityGatherer(clock)
   const { source, close } =
     loaded.firstVoters.length > 0
-      ? { source: new VotingSource({ replica, peers, activity, brokerId, clock }), close: noClosing }
+      ? {
+          source: new VotingSource({ replica, peers, activity, brokerId, clock, isLagging }),
+          close: noClosing,
+        }
       : followMetadata(needs)
   const flusher = new MetadataFlusher({
     replica,

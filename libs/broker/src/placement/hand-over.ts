@@ -1,15 +1,23 @@
 import { type Clock, delay } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
+import type { Fitness } from '../health/fitness.js'
 
 const HAND_OVER_MS = 1000
 
-/** Transfers every leadership to a reachable voter, and waits up to one second. */
-export async function handOver(host: RaftHost, self: number, clock: Clock): Promise<void> {
+/** Transfers every leadership to a reachable voter, a fit one if possible, and waits up to one second. */
+export async function handOver(parts: {
+  readonly host: RaftHost
+  readonly brokerId: number
+  readonly fitness: Pick<Fitness, 'isFit'>
+  readonly clock: Clock
+}): Promise<void> {
+  const { host, brokerId, fitness, clock } = parts
   for (const group of host.groups()) {
     if (!group.isLeader) continue
-    const successor = group.configuration.voters.find(
-      (voter) => voter !== self && group.progress(voter)?.recentActive === true,
+    const reachable = group.configuration.voters.filter(
+      (voter) => voter !== brokerId && group.progress(voter)?.recentActive === true,
     )
+    const successor = reachable.find((voter) => fitness.isFit(voter)) ?? reachable[0]
     if (successor !== undefined) group.transferLeadership(successor)
   }
   const end = clock.monotonic() + HAND_OVER_MS

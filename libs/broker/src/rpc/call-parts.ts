@@ -36,6 +36,8 @@ export interface CallParts {
   readonly schedulers: Schedulers
   readonly clock: Clock
   readonly metadata: MetadataReplica
+  /** Returns true while this broker's disk delays its copy of the metadata. */
+  readonly isLagging: () => boolean
   /** Returns true if the Raft group belongs to a deleted partition. */
   readonly isGone: (raftGroupId: number) => boolean
   readonly activity: ActivityGatherer

@@ -17,16 +17,21 @@ export const METADATA_HANDLERS = handlers({
     return metadata.propose(command)
   },
 
-  async META_FOLLOW({ metadata }, { from, waitMs, gatherMs = 0, readsChunks }) {
+  async META_FOLLOW({ metadata, isLagging }, { from, waitMs, gatherMs = 0, readsChunks }) {
     const pace = { waitMs: Math.min(waitMs, WAIT_MS_MAX), gatherMs: Math.min(gatherMs, GATHER_MS_MAX) }
     const updates = await metadata.follow(from, pace)
-    if (updates !== undefined) return updates
+    if (updates !== undefined) return isLagging() ? { ...updates, isLagging: true } : updates
     if (readsChunks === true) return { needsSnapshot: true, entries: [], version: from }
     const { state, index } = copyForOneFrame(metadata)
     return { snapshot: state, entries: [], version: index }
   },
 
-  META_VERSION: async ({ metadata }) => ({ version: await metadata.currentVersion() }),
+  async META_VERSION({ metadata, isLagging }) {
+    // The response would wait until this broker's disk has the version.
+    if (isLagging()) checkIsLeader(metadata)
+    return { version: await metadata.currentVersion() }
+  },
+
   META_CHUNK: ({ metadata }, request) => metadata.readChunk(request),
   META_COPY: ({ metadata }) => copyForOneFrame(metadata),
 

@@ -30,6 +30,7 @@ interface StatsParts {
   readonly databaseFailure: () => string | undefined
   readonly metadataGroup: () => BrokerStats['metadataGroup']
   readonly disk: () => BrokerStats['disk']
+  readonly storage: () => Pick<BrokerStats, 'slowDisk' | 'slowDatabase' | 'diskStalledMs'>
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
@@ -79,6 +80,7 @@ export class StatsCalls {
     return {
       ...scanned,
       ...kafka,
+      ...this.#parts.storage(),
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),

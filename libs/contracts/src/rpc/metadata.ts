@@ -76,6 +76,8 @@ export const METADATA_RPCS = {
       entries: json.array(json.pair(json.natural, json.opaque)),
       /** The log index up to which this response and the earlier ones are complete. */
       version: json.natural,
+      /** The broker's disk delays its updates, so another broker is a better source. Since version 0.6.0. */
+      isLagging: json.optional(json.boolean),
     }),
   }),
   META_VERSION: brokerRpc({

@@ -38,12 +38,23 @@ const joinCall = json.object({
 })
 export type NodeJoinCall = json.Of<typeof joinCall>
 
+const deviceVitals = json.object({
+  /** An upper bound on the recent latency. Absent if the device has been idle. */
+  latencyMs: json.optional(json.nonNegative),
+  /** The rate at which the broker writes its log. */
+  bytesPerSecond: json.nonNegative,
+  /** Asks the peers to measure their own devices, even if they are idle. */
+  isSuspect: json.boolean,
+})
+export type DeviceVitals = json.Of<typeof deviceVitals>
+
 /** What a broker tells its peers about its machine. */
 const vitals = json.object({
   /** The machine's own clock with any NTP correction, in milliseconds since the epoch. */
   machineTime: json.number,
   /** Why the broker avoids leading. Later versions may add causes. */
   impairments: json.array(json.string),
+  storage: json.optional(json.object({ disk: deviceVitals, database: deviceVitals })),
 })
 export type Vitals = json.Of<typeof vitals>
 

@@ -65,6 +65,9 @@ const attemptStats = object({
 })
 export type AttemptStats = json.Of<typeof attemptStats>
 
+/** The latency that impaired a broker, and that of its peers at the time. */
+const slowLatency = object({ latencyMs: figure, peersMs: figure })
+
 const diskStats = object({
   /** What the disk holds, such as `database`. */
   user: string,
@@ -118,6 +121,10 @@ const brokerStats = object({
   /** Why one of the partitions rejects messages. */
   rejection: optional(string),
   databaseFailure: optional(string),
+  slowDisk: optional(slowLatency),
+  slowDatabase: optional(slowLatency),
+  /** Present once a write to the log has waited for five seconds. */
+  diskStalledMs: optional(figure),
   attempts: optional(array(attemptStats)),
   /** The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. */
   deletionHolds: optional(array(object({ groupId: number, offset: figure, holder: string }))),

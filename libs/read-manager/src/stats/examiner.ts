@@ -26,6 +26,7 @@ import {
 import type { Problem } from './problems/problem.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
+import { slowStorage } from './problems/slow-storage.js'
 import { lateSchedules, skewedClocks } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
 import { gapsOf, type Health, healthOf } from './problems/verdict.js'
@@ -124,6 +125,7 @@ export class Examiner {
     const faultTolerance = faultToleranceOf(snapshot, state, isRefreshed)
     const problems = [
       ...brokerProblems(snapshot, state.settings.featureLevel),
+      ...slowStorage(snapshot),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
       ...differingReplicas(snapshot),

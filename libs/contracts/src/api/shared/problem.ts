@@ -11,6 +11,8 @@ export const PROBLEM_KINDS = [
   'replicas_differ',
   'flush_stalled',
   'database_failing',
+  'disk_slow',
+  'database_slow',
   'limit_usage',
   'under_replicated',
   'missing_replicas',

@@ -21,6 +21,8 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   broker_down: 'brokers do not respond',
   flush_stalled: 'brokers cannot write to their databases',
   database_failing: 'databases are unreachable or unsafe',
+  disk_slow: 'brokers have a slow disk',
+  database_slow: 'brokers have a slow database',
   replicas_differ: 'partitions had replicas with different messages',
   limit_usage: 'limits are nearly or fully used',
   replica_lagging: 'brokers are lagging in replication',

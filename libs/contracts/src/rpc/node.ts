@@ -52,6 +52,8 @@ export type DeviceVitals = json.Of<typeof deviceVitals>
 const vitals = json.object({
   /** The machine's own clock with any NTP correction, in milliseconds since the epoch. */
   machineTime: json.number,
+  /** The time that the broker uses. Absent until it has agreed on one with its peers. */
+  clusterTime: json.optional(json.number),
   /** Why the broker avoids leading. Later versions may add causes. */
   impairments: json.array(json.string),
   storage: json.optional(json.object({ disk: deviceVitals, database: deviceVitals })),

@@ -199,6 +199,24 @@ tests:
             exp_annotations:
               summary: 'b1:7001 has been unable to write to its database for 1m 0s'
 
+  - name: a slow disk alerts, and a brief episode or another impairment does not
+    interval: 30s
+    input_series:
+      - series: 'sluice_broker_impaired{job="sluice",instance="b1:7001",component="broker",cause="disk"}'
+        values: '0 1 1 1 1'
+      - series: 'sluice_broker_impaired{job="sluice",instance="b2:7001",component="broker",cause="database"}'
+        values: '0 0 0 0 1'
+      - series: 'sluice_broker_impaired{job="sluice",instance="b3:7001",component="broker",cause="clock"}'
+        values: '1 1 1 1 1'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceStorageSlow
+        exp_alerts:
+          - exp_labels:
+              { severity: warning, job: sluice, instance: 'b1:7001', component: broker, cause: disk }
+            exp_annotations:
+              summary: 'b1:7001 avoids leading, because its disk is slow'
+
   - name: a large backlog of unflushed messages
     interval: 1m
     input_series:

@@ -77,6 +77,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has been unable to write to its database for {{ $value | humanizeDuration }}'
 
+      - alert: SluiceStorageSlow
+        expr: sluice_broker_impaired{cause=~"disk|database"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} avoids leading, because its {{ $labels.cause }} is slow'
+
       - alert: SluiceDatabaseBehind
         expr: sluice_database_pending_bytes / sluice_database_pending_limit_bytes > 0.5
         for: 1m

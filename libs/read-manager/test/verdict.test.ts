@@ -21,6 +21,7 @@ const HOUR_MS = 3_600_000
 const GIB = 2 ** 30
 const DISK = { user: 'database', freeBytes: 50 * GIB, totalBytes: 100 * GIB, freeBytesMin: GIB / 4 }
 const IDLE: BrokerStats = { partitions: [], kafkaGroups: [], groupLogs: [], disk: DISK, limits: [] }
+const SLOW = { latencyMs: 300, peersMs: 2 }
 const logger = pino({ level: 'silent' })
 
 let state: MetadataState
@@ -122,6 +123,9 @@ test.each<[string, Partial<BrokerStats>, string]>([
   ['the only nearly full disk', { disk: { ...DISK, freeBytes: GIB / 8 } }, 'error disk_space'],
   ['a full backlog', { rejection: 'backlog' }, 'error publishing_rejected'],
   ['no database', { databaseFailure: 'ECONNREFUSED' }, 'error database_failing'],
+  ['a slow disk under its database', { slowDisk: SLOW, slowDatabase: SLOW }, 'warning disk_slow'],
+  ['a hung disk', { diskStalledMs: 6000 }, 'error disk_slow'],
+  ['a slow database', { slowDatabase: SLOW }, 'warning database_slow'],
   ['a limit at 80%', limit(80), 'healthy'],
   ['a limit at 81%', limit(81), 'warning limit_usage'],
   ['a limit at 100%', limit(100), 'error limit_usage'],

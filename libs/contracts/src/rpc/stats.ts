@@ -66,6 +66,9 @@ const attemptStats = object({
 })
 export type AttemptStats = json.Of<typeof attemptStats>
 
+/** The latency that impaired a broker, and that of its peers at the time. */
+const slowLatency = object({ latencyMs: figure, peersMs: figure })
+
 const diskStats = object({
   /** What the disk holds, such as `database`. */
   user: string,
@@ -123,6 +126,10 @@ const brokerStats = object({
   databaseServer: optional(nullable(string)),
   /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */
   certificates: optional(certificateReports),
+  slowDisk: optional(slowLatency),
+  slowDatabase: optional(slowLatency),
+  /** Present once a write to the log has waited for five seconds. */
+  diskStalledMs: optional(figure),
   attempts: optional(array(attemptStats)),
   /** The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. */
   deletionHolds: optional(array(object({ groupId: number, offset: figure, holder: string }))),

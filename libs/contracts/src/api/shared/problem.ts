@@ -12,6 +12,8 @@ export const PROBLEM_KINDS = [
   'flush_stalled',
   'database_failing',
   'certificate_expiry',
+  'disk_slow',
+  'database_slow',
   'limit_usage',
   'under_replicated',
   'missing_replicas',

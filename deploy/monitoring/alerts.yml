@@ -77,6 +77,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has been unable to write to its database for {{ $value | humanizeDuration }}'
 
+      - alert: SluiceStorageSlow
+        expr: sluice_broker_impaired{cause=~"disk|database"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} avoids leading, because its {{ $labels.cause }} is slow'
+
       - alert: SluiceDatabaseBehind
         expr: sluice_database_pending_bytes / sluice_database_pending_limit_bytes > 0.5
         for: 1m
@@ -121,6 +128,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Messages failed and were moved to a dead-letter topic'
+
+      - alert: SluiceCertificateExpiring
+        expr: |
+          (sluice_certificate_expiry_time_seconds - time() > 0)
+            < ignoring (file, kind) group_left sluice_certificate_warning_seconds
+        labels: { severity: warning }
+        annotations:
+          summary: 'A certificate in {{ $labels.file }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+
+      - alert: SluiceCertificateExpired
+        expr: sluice_certificate_expiry_time_seconds <= time()
+        labels: { severity: critical }
+        annotations:
+          summary: 'A certificate in {{ $labels.file }} on {{ $labels.instance }} has expired, so new connections fail'
 
       - alert: SluiceClockSkew
         expr: |

@@ -2,11 +2,13 @@ import type { BrokerStats } from '@sluice/contracts'
 import type { Clock, Random } from '@sluice/foundation'
 import type { Stores } from '@sluice/persistence'
 import type { SnapshotStore, Wal } from '@sluice/raft'
+import type { ClockSync } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
 import type { LogRecoveryParts } from './copying/log-recovery.js'
 import type { EssentialWrite } from './disk-budget.js'
+import type { LatencyMeter } from './health/latency-meter.js'
 
 export interface MemberParts {
   readonly config: BrokerConfig
@@ -25,13 +27,16 @@ export interface MemberParts {
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: (write?: EssentialWrite) => string | undefined
   readonly diskStats: () => BrokerStats['disk']
+  readonly latencyMeters: { readonly disk: LatencyMeter; readonly database: LatencyMeter }
   readonly starts: number
   /** When this broker was last restored from a backup, in milliseconds since the epoch. */
   readonly restoredAt?: number | undefined
   readonly lostLog: Omit<LogRecoveryParts, 'logger'>
   readonly snapshots: SnapshotStore
+  /** The cluster time. */
   readonly clock: Clock
-  /** Returns true if NTP shows that the clock is wrong by more than can be corrected. */
+  readonly time: ClockSync
+  /** Returns true while `clock` must not expire or release anything. */
   readonly isClockWrong: () => boolean
   readonly random: Random
   readonly logger: Logger

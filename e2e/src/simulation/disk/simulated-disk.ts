@@ -1,11 +1,12 @@
 import { resolve } from 'node:path'
 import type { Random } from '@sluice/foundation'
-import type { Inode } from './directory.js'
+import type { Directory, Inode } from './directory.js'
 import { FileTree } from './file-tree.js'
 import { SparseFile } from './sparse-file.js'
 
 /** The latency of an operation on the page cache, relative to that of an fsync. */
 const CACHED_SHARE = 0.05
+const HUNG_POLL_MS = 100
 
 /** One machine's disk and page cache. A killed process loses nothing that it wrote; only `losePower` does. */
 export class SimulatedDisk {
@@ -19,6 +20,8 @@ export class SimulatedDisk {
   latencyMs = 1
   /** While true, fsyncs and O_DSYNC writes fail with EIO. */
   failSyncs = false
+  /** While true, fsyncs and O_DSYNC writes do not complete. */
+  isHung = false
   readonly #random: Random
 
   constructor(mountPoint: string, random: Random) {
@@ -44,6 +47,17 @@ export class SimulatedDisk {
     this.tree.losePower(this.#random)
   }
 
+  /** Takes a crash-consistent snapshot, as a hypervisor does. */
+  snapshot(): Directory {
+    return this.tree.snapshot(this.#random)
+  }
+
+  /** Reverts everything, or one entry of the mount point. Kill the disk's processes first. */
+  restore(snapshot: Directory, name?: string): void {
+    this.descriptors.clear()
+    this.tree.restore(snapshot, this.#random, name)
+  }
+
   /** Durably deletes a path relative to the mount point, or everything. */
   wipe(subpath = ''): void {
     this.tree.wipe(resolve(this.mountPoint, subpath))
@@ -51,6 +65,8 @@ export class SimulatedDisk {
 
   /** Waits for one operation. The duration varies, so concurrent operations finish in any order, as in a thread pool. */
   async wait(operation: 'sync' | 'cached'): Promise<void> {
+    // Polls, because a process must not await a promise that another one resolves.
+    while (operation === 'sync' && this.isHung) await new Promise((done) => setTimeout(done, HUNG_POLL_MS))
     if (this.latencyMs === 0) return
     const meanMs = operation === 'sync' ? this.latencyMs : this.latencyMs * CACHED_SHARE
     await new Promise((done) => setTimeout(done, meanMs * (0.5 + this.#random.next())))

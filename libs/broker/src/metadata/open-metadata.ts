@@ -27,6 +27,7 @@ interface Needs extends Pick<
   readonly loaded: LoadedMetadata
   readonly peers: BrokerPeers
   readonly status: () => Promise<BrokerStatus>
+  readonly isLagging: () => boolean
 }
 
 export interface Metadata {
@@ -44,10 +45,10 @@ export interface Metadata {
 }
 
 export function openMetadata(needs: Needs): Metadata {
-  const { loaded, peers, brokerId, stores, clock, logger, status } = needs
+  const { loaded, peers, brokerId, stores, clock, logger, status, isLagging } = needs
   const { replica } = loaded
   const activity = new ActivityGatherer(clock)
-  const direct = new VotingSource({ replica, peers, activity, brokerId, clock })
+  const direct = new VotingSource({ replica, peers, activity, brokerId, clock, isLagging })
   const { source, close } =
     loaded.firstVoters.length > 0 ? { source: direct, close: noClosing } : followMetadata(needs, direct)
   const flusher = new MetadataFlusher({

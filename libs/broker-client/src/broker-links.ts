@@ -58,6 +58,11 @@ export class BrokerLinks {
     return link
   }
 
+  /** See `RpcLink.isSilent`. Opens no connection. */
+  isSilent(address: BrokerAddress): boolean {
+    return this.#links.get(addressText(address))?.isSilent === true
+  }
+
   /** Closes all other connections, so that those to removed brokers do not accumulate. */
   async keepOnly(addresses: Iterable<BrokerAddress>): Promise<void> {
     const kept = new Set(Array.from(addresses, addressText))

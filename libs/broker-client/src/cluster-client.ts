@@ -35,6 +35,7 @@ export class ClusterClient {
   readonly leaseClient: LeaseClient
   readonly activity: ActivityReporter
   readonly #options: ClusterClientOptions
+  readonly #links: BrokerLinks
   readonly #closers = new Closers()
   readonly #closing = new AbortController()
   #predates: Promise<boolean> | undefined
@@ -46,6 +47,7 @@ export class ClusterClient {
     const links = new BrokerLinks({ identity, random, logger })
     const parts = { links, clock, random, logger }
     this.#options = options
+    this.#links = links
     this.metadata = new MetadataFollower({ seeds, onTime: options.onTime, ...parts })
     const leaders = new PartitionLeaders(this.metadata, parts)
     this.partitions = partitionClient(leaders)
@@ -63,6 +65,12 @@ export class ClusterClient {
   start(): void {
     this.metadata.start()
     this.activity.start()
+  }
+
+  /** Returns how many brokers this process is connected to. It connects to the others, to notice when they respond. */
+  countReachable(): number {
+    if (this.#links.closed) return 0
+    return this.metadata.state.brokers().filter((broker) => this.#links.to(broker).connected).length
   }
 
   /** Opens a separate connection to a broker process that may not belong to this cluster. The caller closes it. */

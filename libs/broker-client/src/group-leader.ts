@@ -15,6 +15,11 @@ import { LeaderRoute } from './leader-route.js'
 const TRY_TIMEOUT_MS = 3000
 /** A leader that is silent for this long may have been deposed, so other replicas are asked who leads. */
 const SILENT_MS = 400
+/**
+ * How long a request is retried while most voters are silent. Another machine may reach them, so the client should
+ * not have to wait for the full timeout before it fails over.
+ */
+const CUT_OFF_MS = 500
 
 export interface LeaderOptions {
   /** The timeout for all attempts together. */
@@ -40,6 +45,8 @@ export interface GroupMembers {
   readonly name: string
   /** The preferred leader is first. */
   members(): readonly BrokerAddress[]
+  /** The brokers of which a leader needs a majority. */
+  voters(): readonly BrokerAddress[]
   addressOf(brokerId: number): BrokerAddress | undefined
   /** Returns the error to throw once the Raft group is known to be permanently deleted. */
   gone?(): BrokerError | undefined
@@ -70,7 +77,7 @@ export class GroupLeader {
 
   /** The presumed leader, to which the next request goes first. */
   get likely(): BrokerAddress | undefined {
-    return this.#route.pick(this.#group.members())
+    return this.#pick()
   }
 
   /**
@@ -100,7 +107,8 @@ export class GroupLeader {
   }
 
   async #send(call: LeaderCall): Promise<Uint8Array> {
-    const deadline = this.#clock.monotonic() + call.timeoutMs
+    const startedAt = this.#clock.monotonic()
+    const deadline = startedAt + call.timeoutMs
     let waits = 0
     let hints = 0
     let inDoubt = false
@@ -112,7 +120,7 @@ export class GroupLeader {
       if (gone !== undefined) throw gone
       if (call.isWanted !== undefined && !(await call.isWanted())) throw this.#unwanted(inDoubt)
       if (remainingMs < 1) throw this.#givenUp(call, last, inDoubt)
-      const member = this.#route.pick(this.#group.members())
+      const member = this.#pick()
       if (member !== undefined) {
         try {
           const response = await this.#try(member, call, remainingMs)
@@ -133,6 +141,8 @@ export class GroupLeader {
           }
         }
       }
+      if (this.#clock.monotonic() - startedAt >= CUT_OFF_MS && this.#isCutOff())
+        throw this.#givenUp(call, last, inDoubt)
       hints = 0
       waits++
       const waitMs = Math.min(
@@ -141,6 +151,19 @@ export class GroupLeader {
       )
       await delay(waitMs, call.signal)
     }
+  }
+
+  /** Skips silent members, because an attempt would only wait for the connect timeout. */
+  #pick(): BrokerAddress | undefined {
+    const members = this.#group.members()
+    const member = this.#route.pick(members)
+    if (member === undefined || !this.#links.isSilent(member)) return member
+    return this.#route.pick(members.filter((one) => !this.#links.isSilent(one))) ?? member
+  }
+
+  #isCutOff(): boolean {
+    const voters = this.#group.voters()
+    return 2 * voters.filter((one) => this.#links.isSilent(one)).length > voters.length
   }
 
   /**

@@ -93,6 +93,9 @@ export class MetadataFollower {
       {
         name: 'the metadata',
         members: () => this.#membersFrom(this.#source),
+        // The metadata does not list its voters. They are chosen among the brokers that are not marked as dead.
+        voters: () =>
+          this.#state.brokers().filter(({ id }) => this.#state.healthCheck('broker', id)?.status !== 'dead'),
         addressOf: (brokerId) => addressIn(this.#state, brokerId),
       },
       parts,

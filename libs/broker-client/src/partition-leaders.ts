@@ -43,6 +43,7 @@ export class PartitionLeaders {
       {
         name: this.#metadata.state.partitionByGroup(raftGroupId)?.name ?? `Raft group ${raftGroupId}`,
         members: () => this.#members(raftGroupId),
+        voters: () => this.#members(raftGroupId),
         addressOf: (brokerId) => addressIn(this.#metadata.state, brokerId),
         gone: () => this.#gone(raftGroupId),
         probe: {

@@ -1,10 +1,11 @@
-import type { Closers } from '@sluice/foundation'
+import { type Closers, systemClock } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { LoadBalancerConfig } from './config.js'
 import type { ManagerAddress } from './managers/address.js'
 import { ManagerDiscovery } from './managers/manager-discovery.js'
 import { ManagerGroup } from './managers/manager-group.js'
 import { Manager, type ManagerChange } from './managers/manager.js'
+import { ReachRanking } from './managers/reach-ranking.js'
 
 /** Connects to the managers of one kind, and starts their health checks. */
 export function openManagers(
@@ -14,10 +15,16 @@ export function openManagers(
   const { config, closers, logger } = parts
   const component = `${kind}-manager` as const
   const portOffset = config.discoveryPortOffsets?.[kind]
+  const ranking = new ReachRanking({
+    managers: () => group.known,
+    clock: systemClock,
+    logger: logger.child({ kind: component }),
+  })
   const onChange = (manager: Manager, change: ManagerChange): void => {
     const fields = { manager: manager.address.label, kind: component }
     if (change.up) logger.info(fields, 'a manager is up')
     else logger.warn({ ...fields, reason: change.reason }, 'a manager is down')
+    ranking.update(manager)
   }
   const open = (address: ManagerAddress, clusterId?: string): Manager => {
     const effect = clusterId === undefined ? 'requests fall back to slower HTTP' : 'it receives no requests'
@@ -29,6 +36,7 @@ export function openManagers(
           { manager: address.label, err },
           `a manager and this load balancer do not trust each other, so ${effect}: check the cluster secret and certificates`,
         ),
+      onReport: () => ranking.update(manager),
       onCluster:
         discovery &&
         ((cluster) => {

@@ -167,6 +167,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     serve: ({ app, service, browsers }) => {
       const relay = relayedConsume({
         isReady: () => cluster.metadata.ready,
+        countReachable: () => cluster.countReachable(),
         clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
         nodeId: config.id,
         credentials: config.credentials,

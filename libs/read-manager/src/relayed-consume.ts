@@ -16,7 +16,7 @@ import { type SettlementParts, settlementHandlers } from './settlement-handlers.
 
 /** Serves consume and ack requests over relay connections, with the same responses as over HTTP. */
 export function relayedConsume(
-  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView'> &
+  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView' | 'countReachable'> &
     SettlementParts & {
       readonly consumeService: ConsumeService
       readonly service: HttpServiceOptions
@@ -66,6 +66,7 @@ export function relayedConsume(
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
     health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
     clusterView: parts.clusterView,
+    countReachable: parts.countReachable,
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),
   })

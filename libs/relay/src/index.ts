@@ -1,4 +1,4 @@
-export type { ClusterView } from './manager-health.js'
+export type { ClusterView, ManagerHealth } from './manager-health.js'
 export { RelayLink, type RelayLinkOptions } from './relay-link.js'
 export {
   type RelayedCaller,

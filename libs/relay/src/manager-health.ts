@@ -5,6 +5,8 @@ export interface ManagerHealth {
   readonly hasAccessControl: boolean
   /** Present if the load balancer asked for it. */
   readonly cluster?: ClusterView | undefined
+  /** How many brokers the manager is connected to. Absent if the manager or the load balancer is older than 0.6.0. */
+  readonly reachableCount?: number | undefined
 }
 
 /** The cluster according to a manager's copy of the metadata. */
@@ -13,21 +15,33 @@ export interface ClusterView {
   readonly brokers: readonly { readonly host: string; readonly port: number }[]
 }
 
-/** Encodes one byte for each flag, followed by the cluster as JSON. */
-export function encodeHealth({ isReady, hasAccessControl, cluster }: ManagerHealth): Uint8Array {
+const FIELDS = ['id', 'brokers', 'host', 'port', 'reachableCount']
+
+/** Encodes one byte for each flag, followed by the other fields as JSON. */
+export function encodeHealth({
+  isReady,
+  hasAccessControl,
+  cluster,
+  reachableCount,
+}: ManagerHealth): Uint8Array {
   const flags = Uint8Array.of(Number(isReady), Number(hasAccessControl))
-  if (cluster === undefined) return flags
-  return Buffer.concat([flags, Buffer.from(JSON.stringify(cluster, ['id', 'brokers', 'host', 'port']))])
+  if (cluster === undefined && reachableCount === undefined) return flags
+  return Buffer.concat([flags, Buffer.from(JSON.stringify({ ...cluster, reachableCount }, FIELDS))])
 }
 
 /** @throws Error if the cluster is malformed */
 export function decodeHealth(payload: Uint8Array): ManagerHealth {
   const flags = { isReady: payload[0] === 1, hasAccessControl: payload[1] === 1 }
   if (payload.length <= 2) return flags
-  const { id, brokers } = JSON.parse(asBuffer(payload).toString('utf8', 2)) as Record<string, unknown>
+  const { id, brokers, reachableCount } = JSON.parse(asBuffer(payload).toString('utf8', 2)) as Record<
+    string,
+    unknown
+  >
+  const health = typeof reachableCount === 'number' ? { ...flags, reachableCount } : flags
+  if (id === undefined && reachableCount !== undefined) return health
   if (typeof id !== 'string' || !Array.isArray(brokers) || !brokers.every(isAddress))
     throw new Error('the response to a health check has no valid list of brokers')
-  return { ...flags, cluster: { id, brokers } }
+  return { ...health, cluster: { id, brokers } }
 }
 
 function isAddress(value: unknown): value is ClusterView['brokers'][number] {

@@ -66,7 +66,8 @@ export class RelayLink {
     { withCluster = false } = {},
   ): Promise<ManagerHealth | 'timeout' | 'unknown'> {
     try {
-      const payload = Uint8Array.of(Number(withCluster))
+      // The second byte asks for `reachableCount`, which older load balancers cannot decode.
+      const payload = Uint8Array.of(Number(withCluster), 1)
       return decodeHealth(await this.#link.request(RelayMethod.HEALTH, payload, { timeoutMs }))
     } catch (error) {
       return error instanceof RpcError && error.code === 'TIMEOUT' ? 'timeout' : 'unknown'

@@ -37,6 +37,8 @@ export interface RelayServerOptions {
   readonly health?: () => ManagerHealth
   /** Lets load balancers discover the other managers. */
   readonly clusterView?: (() => ClusterView) | undefined
+  /** Returns how many brokers this manager is connected to. */
+  readonly countReachable?: (() => number) | undefined
   readonly onError?: (error: Error, peer: RpcPeer) => void
   /** Called when a peer is rejected because it did not prove that it knows the cluster secret. */
   readonly onUntrusted?: (peer: RpcPeer) => void
@@ -126,7 +128,8 @@ export class RelayServer {
     if (method === RelayMethod.HEALTH && this.#options.health !== undefined) {
       const { isReady, hasAccessControl } = this.#options.health()
       const cluster = payload[0] === 1 ? this.#options.clusterView?.() : undefined
-      return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster })
+      const reachableCount = payload[1] === 1 ? this.#options.countReachable?.() : undefined
+      return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster, reachableCount })
     }
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)

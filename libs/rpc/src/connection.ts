@@ -3,7 +3,7 @@ import { type ByteParts, sharedInterval, systemClock } from '@sluice/foundation'
 import { readDirectly } from './direct-reads.js'
 import { EMPTY, type Frame, FrameKind, FrameParser, frameSizeBytes, packFrames } from './frame.js'
 import type { RpcLimits } from './limits.js'
-import { RpcError } from './rpc-error.js'
+import { SilenceError } from './silence.js'
 
 /** How long the peer has to close a connection that this side has ended. */
 const END_GRACE_MS = 1000
@@ -138,11 +138,7 @@ export class Connection {
     this.#lastWatched = now
     const silentMs = now - this.#lastHeard
     if (silentMs > this.#limits.silentMs) {
-      this.close(
-        new RpcError('CONNECTION_LOST', `received nothing from the peer for ${Math.round(silentMs)} ms`, {
-          outcome: 'unknown',
-        }),
-      )
+      this.close(new SilenceError(`received nothing from the peer for ${Math.round(silentMs)} ms`))
     } else if (needsPing) {
       this.send({ kind: FrameKind.PING, method: 0, id: 0, payload: EMPTY })
     }

@@ -17,6 +17,7 @@ import { DEFAULT_LIMITS, type RpcLimits } from './limits.js'
 import { PendingRequests } from './pending-requests.js'
 import { commonVersion, mismatchText, OFFER } from './protocol.js'
 import { RpcError, type RpcErrorCode } from './rpc-error.js'
+import { isSilence, SilenceError } from './silence.js'
 
 export interface RpcLinkOptions {
   readonly host: string
@@ -61,6 +62,7 @@ export class RpcLink {
   #attempt: http.ClientRequest | undefined
   /** The error code with which the last handshake failed, kept so that the same failure is not reported again. */
   #obstacle: RpcErrorCode | undefined
+  #isSilent = false
   #closed = false
 
   constructor(options: RpcLinkOptions) {
@@ -71,6 +73,14 @@ export class RpcLink {
 
   get connected(): boolean {
     return this.#connection !== undefined
+  }
+
+  /**
+   * True while the link is down because nothing arrives from the peer, as when the network drops its packets or its
+   * machine is off. A machine that rejects connections, for example while the peer restarts, is not silent.
+   */
+  get isSilent(): boolean {
+    return this.#isSilent
   }
 
   /**
@@ -195,13 +205,14 @@ export class RpcLink {
     })
     this.#attempt = request
     const timer = systemClock.setTimeout(
-      () => request.destroy(new Error(`no response within ${this.#limits.connectTimeoutMs} ms`)),
+      () => request.destroy(new SilenceError(`no response within ${this.#limits.connectTimeoutMs} ms`)),
       this.#limits.connectTimeoutMs,
     )
     const failed = (error: RpcError): void => {
       systemClock.clearTimeout(timer)
       if (this.#attempt !== request) return
       this.#attempt = undefined
+      this.#isSilent = isSilence(error.cause)
       this.#scheduleReconnect()
       this.#noteObstacle(error)
       for (const frame of this.#takeUnsent()) this.#pending.reject(frame.id, error)
@@ -282,6 +293,7 @@ export class RpcLink {
     { peer, version }: { readonly peer: RpcPeer; readonly version: number },
   ): void {
     this.#obstacle = undefined
+    this.#isSilent = false
     socket.setNoDelay(true)
     if (head.length > 0) socket.unshift(head)
     this.#retries = 0
@@ -317,6 +329,7 @@ export class RpcLink {
 
   #down(error: Error): void {
     this.#connection = undefined
+    this.#isSilent = isSilence(error)
     const lost = this.#failure('CONNECTION_LOST', error.message, error)
     this.#pending.rejectAll(() => lost)
     if (this.#closed) return

@@ -131,6 +131,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
       const { messageBytesMax, topicPartitionsMax } = config
       const relay = relayedProduce({
         isReady: () => cluster.metadata.ready,
+        countReachable: () => cluster.countReachable(),
         clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
         nodeId: config.id,
         credentials: config.credentials,

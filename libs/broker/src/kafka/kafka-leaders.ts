@@ -1,9 +1,11 @@
 import { callRpc, RPC } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { KafkaAddress, PartitionInfo } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
+import { confirmIfCutOff } from '../replica/missing-replicas.js'
 
 /** A partition's leader, or 0 if none is known, and its Raft term, which is Kafka's leader epoch. */
 export interface Leadership {
@@ -46,6 +48,27 @@ export class KafkaLeaders {
     return brokerId === this.#parts.brokerId || this.#parts.peers.link(brokerId)?.connected === true
   }
 
+  /** True if nothing has arrived from a broker for seconds. If it still leads, only the link to it is broken. */
+  isSilent(brokerId: number): boolean {
+    return this.#parts.peers.link(brokerId)?.isSilent === true
+  }
+
+  /**
+   * Call it instead of responding that a leader is unknown. Clients keep asking a broker that responds.
+   * @throws BrokerError NOT_READY, which closes the connection, if most other machines are silent
+   */
+  checkNotCutOff(): void {
+    const brokers = this.#parts.source.state.brokers()
+    if (2 * brokers.filter(({ id }) => this.isSilent(id)).length > brokers.length)
+      throw new BrokerError('NOT_READY', 'this broker is cut off from most other brokers')
+  }
+
+  /** True if this broker is connected to fewer than half of the brokers, so it cannot tell which of them are running. */
+  get isInMinority(): boolean {
+    const brokers = this.#parts.source.state.brokers()
+    return 2 * brokers.filter(({ id }) => this.isReachable(id)).length < brokers.length
+  }
+
   /**
    * Returns the leadership of each partition, by Raft group id. Where this broker knows no leader, it asks the replicas,
    * and the highest term wins.
@@ -54,7 +77,9 @@ export class KafkaLeaders {
     const found = new Map<number, Leadership>()
     const questions = new Map<number, number[]>()
     for (const { groupId, replicas } of partitions) {
-      const known = this.#parts.replicas.get(groupId)?.group.state ?? UNKNOWN
+      const replica = this.#parts.replicas.get(groupId)
+      if (replica !== undefined) confirmIfCutOff(replica)
+      const known = replica?.group.state ?? UNKNOWN
       const isCurrent = known.leader !== 0 && replicas.some((id) => id === this.#parts.brokerId)
       found.set(groupId, known)
       if (isCurrent) continue

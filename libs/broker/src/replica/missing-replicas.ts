@@ -7,6 +7,14 @@ export function missingReplicas({ group, info }: PartitionReplica): readonly num
   return missingMembers(group, info.replicas)
 }
 
+/** Makes an idle leader that has lost its majority step down. It sends no heartbeats, so it would not notice. */
+export function confirmIfCutOff(replica: PartitionReplica): void {
+  const { group } = replica
+  if (!group.isLeader || !group.isQuiesced) return
+  const { voters } = group.configuration
+  if (2 * missingMembers(group, voters).length >= voters.length) replica.barrier().catch(() => undefined)
+}
+
 /** Returns `undefined` on a follower, and while the voters are changing. */
 export function voterStats(group: RaftGroup): BrokerStats['metadataGroup'] {
   const { voters, votersOutgoing } = group.configuration

@@ -43,6 +43,12 @@ const FAILOVER_CODES = new Set([
   'OVERLOADED',
 ])
 
+/**
+ * Error codes of a machine that may be cut off from the others. The cause may also be a single partition, so only the
+ * failed request moves to the next address, and the others follow once it succeeds there.
+ */
+const DETOUR_CODES = new Set(['NO_QUORUM', 'TIMEOUT', 'NOT_READY'])
+
 export class ClusterRequests {
   readonly #endpoints: readonly Endpoint[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
@@ -153,8 +159,9 @@ export class ClusterRequests {
     const firstContactDeadline = performance.now() + FIRST_CONTACT_MS
     let isInDoubt = false
     let unusableCount = 0
+    let detour: number | undefined
     for (let failures = 1; ; failures++) {
-      const index = this.#current
+      const index = detour ?? this.#current
       try {
         const timeoutMs = RESPONSE_TIMEOUT_MS + waitMs
         const isRetry = wasSent || failures > 1
@@ -165,6 +172,7 @@ export class ClusterRequests {
           ? endpoint.send(request)
           : sendWithKey(endpoint, request, keys))
         this.#wasReached = true
+        if (detour !== undefined) this.#current = detour
         return response
       } catch (error) {
         if (!(error instanceof SluiceError)) throw error
@@ -181,9 +189,13 @@ export class ClusterRequests {
         // This address accepts new connections, whereas the idle ones to the next address may have been dropped too.
         const mayReconnect = failures === 1 && error.cause instanceof SilentConnectionError
         // Fail over even if this request is not retried, so that the next one does not go to the same address.
-        if (FAILOVER_CODES.has(error.code) && !mayReconnect && this.#current === index)
-          this.#current = (index + 1) % this.#endpoints.length
-        if (!mayRetry || isOver || (isInDoubt && !mayRepeat)) throw isInDoubt ? inDoubt(error) : error
+        const isLast = !mayRetry || isOver || (isInDoubt && !mayRepeat)
+        const mayBeCutOff = DETOUR_CODES.has(error.code)
+        const failsOver = FAILOVER_CODES.has(error.code) && !mayReconnect
+        const next = (index + 1) % this.#endpoints.length
+        if ((failsOver || (mayBeCutOff && isLast)) && this.#current === index) this.#current = next
+        if (mayBeCutOff || (failsOver && detour !== undefined)) detour = next
+        if (isLast) throw isInDoubt ? inDoubt(error) : error
         this.#onRetry?.(error)
         await delay(pauseMs, undefined, signal === undefined ? {} : { signal })
       }

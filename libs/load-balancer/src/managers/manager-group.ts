@@ -39,8 +39,8 @@ export class ManagerGroup {
 
   /** The healthy managers that share the requests. */
   get serving(): readonly Manager[] {
-    const listed = this.#listed.filter(({ up }) => up)
-    return listed.length > 0 ? listed : this.#standbys()
+    const listed = this.#listed.filter(isServing)
+    return listed.length > 0 ? listed : this.#discovery.managers.filter(isServing)
   }
 
   get ready(): boolean {
@@ -76,8 +76,8 @@ export class ManagerGroup {
   }
 
   /**
-   * Returns the next healthy manager that is not in `tried`. If there is none, falls back to a manager that is marked
-   * down: it may have recovered since its last health check, and trying it costs no more than rejecting the request.
+   * Returns the next healthy manager that is not in `tried`. If there is none, falls back to a bypassed one, and then
+   * to one that is marked down: it may have recovered since its last health check, and trying it costs no more than rejecting the request.
    */
   next(tried: readonly Manager[]): Manager | undefined {
     const count = this.#listed.length
@@ -86,14 +86,16 @@ export class ManagerGroup {
       const index = (this.#turn + step) % count
       const manager = this.#listed[index]!
       if (tried.includes(manager)) continue
-      if (manager.up) {
+      if (isServing(manager)) {
         this.#turn = (index + 1) % count
         return manager
       }
       fallback ??= manager
     }
-    const standbys = this.#standbys().filter((manager) => !tried.includes(manager))
+    const standbys = this.#discovery.managers.filter((one) => isServing(one) && !tried.includes(one))
     if (standbys.length > 0) return standbys[this.#standbyTurn++ % standbys.length]
+    const bypassed = this.managers.find((one) => one.up && !tried.includes(one))
+    if (bypassed !== undefined) return bypassed
     if (fallback !== undefined) this.#turn = (this.#turn + 1) % count
     return fallback
   }
@@ -101,4 +103,8 @@ export class ManagerGroup {
   #standbys(): readonly Manager[] {
     return this.#discovery.managers.filter(({ up }) => up)
   }
+}
+
+function isServing({ up, isBypassed }: Manager): boolean {
+  return up && !isBypassed
 }

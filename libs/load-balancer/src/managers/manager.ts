@@ -2,7 +2,7 @@ import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
 import { delay, messageOf, sharedInterval, systemClock, systemRandom, TurnoverMap } from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
-import { type ClusterView, RelayLink, type RelayLinkOptions } from '@sluice/relay'
+import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { HttpAttempt } from './attempt.js'
@@ -49,6 +49,8 @@ interface ManagerOptions extends Pick<RelayLinkOptions, 'credentials' | 'onUntru
   readonly clusterId?: string | undefined
   /** Called after each successful health check over the relay connection. */
   readonly onCluster?: ((cluster: ClusterView) => void) | undefined
+  /** Called after each of those checks too, once `reachableCount` is current. */
+  readonly onReport?: (() => void) | undefined
 }
 
 export type StreamedResponse = Pick<Dispatcher.ResponseData, 'statusCode' | 'headers' | 'body'>
@@ -100,6 +102,7 @@ export class Manager {
   readonly #onChange: (manager: Manager, change: ManagerChange) => void
   readonly #clusterId: string | undefined
   readonly #onCluster: ManagerOptions['onCluster']
+  readonly #onReport: ManagerOptions['onReport']
   readonly #closing = new AbortController()
   #stopChecks: (() => void) | undefined
   #checking: Promise<void> | undefined
@@ -109,19 +112,22 @@ export class Manager {
   #reason = 'not checked yet'
   #slowChecks = 0
   #hasAccessControl: boolean | undefined
+  #reachableCount: number | undefined
+  #isBypassed = false
   readonly #waiting = new TurnoverMap<number, Waiting>()
 
   constructor(
     address: ManagerAddress,
     limits: ManagerLimits,
     onChange: (manager: Manager, change: ManagerChange) => void,
-    { clusterId, onCluster, ...trust }: ManagerOptions,
+    { clusterId, onCluster, onReport, ...trust }: ManagerOptions,
   ) {
     this.address = address
     this.#limits = limits
     this.#onChange = onChange
     this.#clusterId = clusterId
     this.#onCluster = onCluster
+    this.#onReport = onReport
     const { hostname, port } = new URL(address.origin)
     const connect = (): RelayLink =>
       new RelayLink({
@@ -176,6 +182,31 @@ export class Manager {
   /** As of the last successful health check; `undefined` if the manager has never been ready. */
   get hasAccessControl(): boolean | undefined {
     return this.#hasAccessControl
+  }
+
+  /** How many brokers the manager is connected to, or `undefined` if it has not reported that. */
+  get reachableCount(): number | undefined {
+    return this.#reachableCount
+  }
+
+  /** A bypassed manager receives a request only if no other manager can take it. */
+  get isBypassed(): boolean {
+    return this.#isBypassed
+  }
+
+  /** Also fails over the requests in flight. Returns false if the manager was already bypassed. */
+  bypass(reason: string): boolean {
+    if (this.#isBypassed) return false
+    this.#isBypassed = true
+    this.#failOver(reason)
+    return true
+  }
+
+  /** Returns false if the manager was not bypassed. */
+  restore(): boolean {
+    const wasBypassed = this.#isBypassed
+    this.#isBypassed = false
+    return wasBypassed
   }
 
   /** Why the manager is down; empty if it is up. */
@@ -309,10 +340,8 @@ export class Manager {
     const health = await this.#single.health(this.#limits.healthTimeoutMs, { withCluster })
     if (this.#closing.signal.aborted) return
     if (health === 'timeout') this.#slowChecks++
-    else if (health !== 'unknown' && health.isReady) {
-      this.#hasAccessControl = health.hasAccessControl
-      if (health.cluster !== undefined) this.#onCluster?.(health.cluster)
-    } else await this.#checkOverHttp()
+    else if (health !== 'unknown' && health.isReady) this.#reported(health)
+    else await this.#checkOverHttp()
   }
 
   /** Never uses HTTP, which would accept any server that has taken over the address of a lost machine. */
@@ -327,17 +356,26 @@ export class Manager {
     if (health === 'unknown') this.#set({ up: false, reason: 'cannot be reached or authenticated' })
     else if (health.cluster === undefined || health.cluster.id !== this.#clusterId)
       this.#set({ up: false, reason: 'belongs to another cluster' })
-    else if (health.isReady) {
-      this.#hasAccessControl = health.hasAccessControl
-      this.#set({ up: true })
-      this.#onCluster?.(health.cluster)
-    } else this.#set({ up: false, reason: 'is not ready' })
+    else if (health.isReady) this.#reported(health)
+    else this.#set({ up: false, reason: 'is not ready' })
+  }
+
+  #reported({ hasAccessControl, reachableCount, cluster }: ManagerHealth): void {
+    this.#hasAccessControl = hasAccessControl
+    this.#reachableCount = reachableCount
+    if (this.#clusterId !== undefined) this.#set({ up: true })
+    if (cluster !== undefined) this.#onCluster?.(cluster)
+    this.#onReport?.()
   }
 
   #timedOut(): void {
     if (++this.#slowChecks < slowChecksMax && this.#up) return
     const reason = `did not respond to its health check within ${this.#limits.healthTimeoutMs} ms (timeout)`
     this.#set({ up: false, reason })
+    this.#failOver(reason)
+  }
+
+  #failOver(reason: string): void {
     for (const waiting of [...this.#waiting.values()]) waiting.stalled(reason)
   }
 

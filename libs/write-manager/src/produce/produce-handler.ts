@@ -33,7 +33,7 @@ export async function produce(
 /** Serves relayed produce requests, with the same responses as over HTTP. */
 export function relayedProduce(
   parts: ProduceParts &
-    Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView'> & {
+    Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView' | 'countReachable'> & {
       readonly service: HttpServiceOptions
       readonly access: AccessControl
       readonly isReady: () => boolean
@@ -66,6 +66,7 @@ export function relayedProduce(
     undelivered: () => undefined,
     health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
     clusterView: parts.clusterView,
+    countReachable: parts.countReachable,
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),
   })

@@ -65,7 +65,10 @@ async function describe(
   const leaders = await parts.leaders.afterFirstElections(
     topics.flatMap((topic) => ('errorCode' in topic ? [] : topic.partitions)),
   )
-  const brokers = nodesOf(parts, listener, new Set(Array.from(leaders.values(), ({ leader }) => leader)))
+  const leading = new Set(Array.from(leaders.values(), ({ leader }) => leader))
+  if (leading.has(0) || leading.size === 0 || topics.some((topic) => 'errorCode' in topic))
+    parts.leaders.checkNotCutOff()
+  const brokers = nodesOf(parts, listener, leading)
   const listed = new Set(brokers.map(({ nodeId }) => nodeId))
   return {
     brokers,
@@ -194,9 +197,11 @@ function nodesOf(
   listener: string,
   leading: ReadonlySet<number>,
 ): readonly Node[] {
+  // Clients forget the brokers that are not listed, which may be the only ones that can serve them.
+  const listsAll = leaders.isInMinority
   return source.state.brokers().flatMap(({ id, rack }) => {
     const address = leaders.addressOf(id, listener)
-    if (address === undefined || !(leaders.isReachable(id) || leading.has(id))) return []
+    if (address === undefined || !(listsAll || leaders.isReachable(id) || leading.has(id))) return []
     return { nodeId: id, host: address.host, port: address.port, rack: rack === '' ? null : rack }
   })
 }

@@ -3,6 +3,7 @@ import { GROUP_LOG } from '@sluice/domain'
 import { delay, endedWithin, sharedInterval } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { PartitionInfo } from '@sluice/metadata'
+import { confirmIfCutOff } from '../../replica/missing-replicas.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
@@ -89,7 +90,11 @@ export class Coordinators {
   }
 
   #tick(): void {
-    for (const [, coordinator] of this.loaded) coordinator.tick()
+    for (const [{ groupId }, coordinator] of this.loaded) {
+      // Members' heartbeats do not touch the log, so they would stay with a coordinator that has been replaced.
+      confirmIfCutOff(this.#parts.replicas.get(groupId)!)
+      coordinator.tick()
+    }
   }
 
   /** Returns the current leadership of a partition. It ends one that is over, and starts loading for a new one. */

@@ -24,6 +24,7 @@ export function findCoordinator(parts: GroupParts): Handler {
     const found = await locate(parts, { keys, keyType, listener }).catch((error: unknown) =>
       keys.map(() => notFound(groupErrorOf(error), failureOf(error).errorMessage)),
     )
+    if (found.some(({ nodeId }) => nodeId === -1)) parts.leaders.checkNotCutOff()
     return version < BATCHED_VERSION
       ? found[0]
       : { coordinators: keys.map((key, i) => ({ key, ...found[i] })) }
@@ -35,7 +36,8 @@ async function locate(
   { keys, keyType, listener }: { keys: readonly string[]; keyType: number; listener: string },
 ): Promise<Found[]> {
   const found = (nodeId: number): Found => {
-    const address = leaders.isReachable(nodeId) ? leaders.addressOf(nodeId, listener) : undefined
+    const isRunning = leaders.isReachable(nodeId) || leaders.isSilent(nodeId)
+    const address = isRunning ? leaders.addressOf(nodeId, listener) : undefined
     return address === undefined
       ? notFound(ErrorCode.COORDINATOR_NOT_AVAILABLE, 'No coordinator is reachable at the moment.')
       : { errorCode: ErrorCode.NONE, nodeId, host: address.host, port: address.port }

@@ -336,6 +336,21 @@ tests:
             exp_annotations:
               summary: 'The clock of b2:7001 is off by 3s'
 
+  - name: a broken link
+    interval: 1m
+    input_series:
+      - series: 'sluice_broker_link_broken{job="sluice",instance="b1:7001",peer="2"}'
+        values: '1x5'
+      - series: 'sluice_broker_link_broken{job="sluice",instance="b1:7001",peer="3"}'
+        values: '0x5'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceLinkBroken
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001', peer: '2' }
+            exp_annotations:
+              summary: 'The network link between b1:7001 and broker 2 is broken'
+
   - name: late scheduled messages
     interval: 1m
     input_series:

@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have a replica that is unreachable or needs a snapshot'
 
+      - alert: SluiceLinkBroken
+        expr: sluice_broker_link_broken == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The network link between {{ $labels.instance }} and broker {{ $labels.peer }} is broken'
+
       - alert: SluiceReplicaBehind
         expr: sum by (job, follower) (sluice_replication_lag_entries) > 10000
         for: 5m

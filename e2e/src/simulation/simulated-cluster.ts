@@ -27,6 +27,8 @@ export interface SimulatedClusterOptions {
   /** Settings for every service. */
   readonly env?: Readonly<Record<string, string>>
   readonly kafka?: boolean
+  /** As with `sluice start --address`, load balancer n lists only the managers with id n, and discovers the others. */
+  readonly discovery?: boolean
 }
 
 /** The processes and settings of `sluice start`, in a simulated world. */
@@ -56,10 +58,14 @@ export class SimulatedCluster {
     this.readManagers = ids(readManagers).map((id) =>
       this.#service('read-manager', id, { ...seeds, READ_MANAGER_ID: String(id) }),
     )
+    const listed = (managers: readonly SimulatedService[], id: number): string =>
+      managers.flatMap((one) => (options.discovery === true && one.id !== id ? [] : one.url)).join()
+    const offsets = [this.writeManagers, this.readManagers].map(([first]) => first!.port - brokerPort(1))
     this.loadBalancers = ids(loadBalancers).map((id) =>
       this.#service('load-balancer', id, {
-        LOAD_BALANCER_WRITE_MANAGERS: this.writeManagers.map(({ url }) => url).join(),
-        LOAD_BALANCER_READ_MANAGERS: this.readManagers.map(({ url }) => url).join(),
+        LOAD_BALANCER_WRITE_MANAGERS: listed(this.writeManagers, id),
+        LOAD_BALANCER_READ_MANAGERS: listed(this.readManagers, id),
+        ...(options.discovery === true && { LOAD_BALANCER_DISCOVERY_PORT_OFFSETS: offsets.join() }),
       }),
     )
   }

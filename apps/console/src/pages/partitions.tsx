@@ -5,6 +5,7 @@ import type { ClusterOverview } from '../responses.js'
 import { useResponse } from '../use-response.js'
 
 const KINDS: ReadonlySet<string> = new Set([
+  'link_broken',
   'broker_down',
   'no_leader',
   'under_replicated',

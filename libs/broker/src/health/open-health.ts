@@ -8,6 +8,7 @@ import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
 import { ClockWatch } from './clock-watch.js'
 import { Fitness } from './fitness.js'
+import { LinkWatch } from './link-watch.js'
 import { PeerVitals, VITALS_MS } from './peer-vitals.js'
 
 const URGENT_VITALS_MS = 200
@@ -22,6 +23,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | '
 /** Compares this broker's machine with its peers, to decide whether it is fit to lead. */
 export interface Health {
   readonly fitness: Fitness
+  readonly links: Pick<LinkWatch, 'stats'>
   /** Compares the clocks for the first time. Call it before any Raft group opens. */
   readonly start: () => Promise<void>
   readonly tasks: readonly BackgroundTask[]
@@ -54,21 +56,28 @@ export function openHealth(needs: Needs): Health {
     clocks.check()
     peers.poll(peerIds())
   }
+  const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })
   return {
     fitness,
+    links,
     async start() {
       await endedWithin(peers.poll(peerIds()), FIRST_VITALS_MS)
       clocks.check()
     },
     tasks: [
       { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
+      { name: 'links to peers', everyMs: VITALS_MS, run: () => links.check() },
       { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
     ],
     vitals: () => ({
       machineTime: time.clock.now(),
       ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
       impairments: fitness.impairments,
+      links: links.vitals,
     }),
-    describe: (metrics) => fitness.describe(metrics),
+    describe: (metrics) => {
+      fitness.describe(metrics)
+      links.describe(metrics)
+    },
   }
 }

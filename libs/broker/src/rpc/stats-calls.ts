@@ -34,6 +34,7 @@ interface StatsParts {
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
+  readonly links: () => NonNullable<BrokerStats['links']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
@@ -83,6 +84,7 @@ export class StatsCalls {
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),
       lateSchedules: this.#parts.lateSchedules(),
+      links: this.#parts.links(),
       scheduleKeys,
       version: BUILD_VERSION,
       limits,

@@ -46,6 +46,8 @@ const vitals = json.object({
   clusterTime: json.optional(json.number),
   /** Why the broker avoids leading. Later versions may add causes. */
   impairments: json.array(json.string),
+  /** The peers that have just responded, and those to which the broker has no connection. */
+  links: json.optional(json.object({ reached: json.array(json.number), lost: json.array(json.number) })),
 })
 export type Vitals = json.Of<typeof vitals>
 

@@ -133,6 +133,8 @@ const brokerStats = object({
   lateSchedules: optional(array(object({ topic: string, latenessMs: figure }))),
   /** Only access keys that are rate-limited, expired or revoked. */
   scheduleKeys: optional(array(object({ keyId: string, topic: string, count: number, hourlyTicks: figure }))),
+  /** The running peers to which the link is broken, and the peers from which nothing arrives. Since version 0.6.0. */
+  links: optional(object({ broken: array(number), silent: array(number) })),
   version: optional(string),
   /** The number of the cluster's Sluice groups whose positions were left out. */
   groupsOmitted: optional(object({ idle: number, live: number })),

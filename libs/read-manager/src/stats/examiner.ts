@@ -17,6 +17,7 @@ import { differingVersions, missingListeners } from './problems/deployment-probl
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
+import { withBrokenLinks } from './problems/link-problems.js'
 import {
   blockedShrinks,
   heldDeletions,
@@ -123,7 +124,7 @@ export class Examiner {
     const { state } = this.#parts.metadata
     const faultTolerance = faultToleranceOf(snapshot, state, isRefreshed)
     const problems = [
-      ...brokerProblems(snapshot, state.settings.featureLevel),
+      ...withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel)),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
       ...differingReplicas(snapshot),

@@ -6,6 +6,7 @@ import { BrokerId } from './broker.js'
 export const PROBLEM_KINDS = [
   'publishing_rejected',
   'disk_space',
+  'link_broken',
   'broker_down',
   'no_leader',
   'replicas_differ',

@@ -18,6 +18,7 @@ const INSTANCES_MAX = 20
 const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   publishing_rejected: 'brokers reject new messages',
   disk_space: 'brokers lack disk space',
+  link_broken: 'network links are broken',
   broker_down: 'brokers do not respond',
   flush_stalled: 'brokers cannot write to their databases',
   database_failing: 'databases are unreachable or unsafe',

@@ -2,7 +2,7 @@ import { noteClock } from '@sluice/broker-client'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { Closers } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
-import type { Metrics, SkewChange } from '@sluice/service'
+import { CertificateReports, type Metrics, type SkewChange } from '@sluice/service'
 import { dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
 import { brokerIdentity, BrokerPeers } from './broker-peers.js'
@@ -76,17 +76,27 @@ export class ClusterMember {
       brokerStatus({
         directories: parts.config,
         replicas: partitions.replicas.values(),
+        leadsMetadata: this.#metadata.replica.group.isLeader,
         batchBytes: () => parts.stores.partitions.batchBytes(),
         flushStall: this.flushStall,
       })
-    const metadata = openMetadata({ ...parts, loaded, peers, status })
+    const isLagging = (): boolean => this.health.storage.isLagging
+    const metadata = openMetadata({ ...parts, loaded, peers, status, isLagging })
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
-    this.health = openHealth({ ...parts, peers, state: () => source.state })
-    const { fitness } = this.health
-    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
+    this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })
+    const { fitness, storage } = this.health
+    const isStallShared = (): boolean => storage.isStallShared
+    const raft = openRaftHost({
+      ...parts,
+      peers,
+      partitions,
+      catchUp: copying.catchUp,
+      fitness,
+      isStallShared,
+    })
     const { host, removeReceived } = raft
     const placement = openPlacement({
       ...parts,
@@ -173,6 +183,7 @@ export class ClusterMember {
       schedulers,
       clock: parts.time.clusterClock,
       metadata: metadata.replica,
+      isLagging,
       isGone: (groupId) => source.state.wasRemoved(groupId),
       activity: metadata.activity,
       copies: copying.copies,
@@ -186,8 +197,15 @@ export class ClusterMember {
         flushStall: () => this.flushStall,
         metadataGroup: () => voterStats(metadata.replica.group),
         disk: parts.diskStats,
+        storage: () => storage.stats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
+        databaseServer: () => this.upkeep.databaseWatch.server,
+        certificates: new CertificateReports(
+          `broker ${parts.brokerId}`,
+          [parts.config.credentials.tls, parts.config.kafka.certificates],
+          parts.clock,
+        ),
         differences: () => this.upkeep.check.differences,
         links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
@@ -310,7 +328,7 @@ export class ClusterMember {
   }
 
   async stop(): Promise<void> {
-    await handOver(this.host, this.#parts.brokerId, this.#parts.clock)
+    await handOver({ ...this.#parts, host: this.host, fitness: this.health.fitness })
     await this.#closers.closeAll()
   }
 
@@ -318,6 +336,7 @@ export class ClusterMember {
     const { removal } = this.placement
     const { replica, source } = this.#metadata
     const isFirstVoter = loaded.firstVoters.length > 0
+    await this.upkeep.databaseWatch.identifyServer()
     this.peers.update(this.#parts.brokers)
     await this.health.start()
     openMetadataGroup({ ...this.#parts, ...this.copying, host: this.host, loaded })

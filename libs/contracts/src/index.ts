@@ -181,7 +181,7 @@ export type {
   SharedPermitsCall,
   ResponseTime,
 } from './rpc/metadata.js'
-export type { NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
+export type { DeviceVitals, NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
 export type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from './rpc/schedules.js'
 export {
@@ -200,4 +200,5 @@ export {
   type PositionStats,
   type StatsRequest,
 } from './rpc/stats.js'
+export type { CertificateExpiry, CertificateReport } from './rpc/certificates.js'
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'

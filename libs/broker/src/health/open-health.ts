@@ -10,12 +10,16 @@ import { ClockWatch } from './clock-watch.js'
 import { Fitness } from './fitness.js'
 import { LinkWatch } from './link-watch.js'
 import { PeerVitals, VITALS_MS } from './peer-vitals.js'
+import { StorageLatency, type StorageLatencyParts } from './storage-latency.js'
 
 const URGENT_VITALS_MS = 200
 /** How long a starting broker waits for its peers' clocks. */
 const FIRST_VITALS_MS = 1000
 
-interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
+interface Needs
+  extends
+    StorageLatencyParts,
+    Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
   readonly peers: BrokerPeers
   readonly state: () => MetadataState
 }
@@ -24,6 +28,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | '
 export interface Health {
   readonly fitness: Fitness
   readonly links: Pick<LinkWatch, 'stats'>
+  readonly storage: StorageLatency
   /** Compares the clocks for the first time. Call it before any Raft group opens. */
   readonly start: () => Promise<void>
   readonly tasks: readonly BackgroundTask[]
@@ -56,15 +61,18 @@ export function openHealth(needs: Needs): Health {
     clocks.check()
     peers.poll(peerIds())
   }
+  const storage = new StorageLatency({ ...needs, fitness, peers, peerIds })
   const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })
   return {
     fitness,
     links,
+    storage,
     async start() {
       await endedWithin(peers.poll(peerIds()), FIRST_VITALS_MS)
       clocks.check()
     },
     tasks: [
+      { name: 'storage latency', everyMs: VITALS_MS, run: () => storage.round() },
       { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
       { name: 'links to peers', everyMs: VITALS_MS, run: () => links.check() },
       { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
@@ -72,7 +80,8 @@ export function openHealth(needs: Needs): Health {
     vitals: () => ({
       machineTime: time.clock.now(),
       ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
-      impairments: fitness.impairments,
+      impairments: [...new Set([...fitness.impairments, ...storage.doubts])],
+      storage: storage.vitals,
       links: links.vitals,
     }),
     describe: (metrics) => {

@@ -17,17 +17,20 @@ export const METADATA_HANDLERS = handlers({
     return metadata.propose(command)
   },
 
-  async META_FOLLOW({ metadata, clock }, { from, waitMs, gatherMs = 0, readsChunks }) {
+  async META_FOLLOW({ metadata, clock, isLagging }, { from, waitMs, gatherMs = 0, readsChunks }) {
     const receivedAt = clock.monotonic()
     const pace = { waitMs: Math.min(waitMs, WAIT_MS_MAX), gatherMs: Math.min(gatherMs, GATHER_MS_MAX) }
     const updates = await metadata.follow(from, pace)
-    if (updates !== undefined) return { ...updates, ...timeOf(clock, receivedAt) }
+    if (updates !== undefined)
+      return { ...updates, ...timeOf(clock, receivedAt), ...(isLagging() && { isLagging: true }) }
     if (readsChunks === true) return { needsSnapshot: true, entries: [], version: from }
     const { state, index } = copyForOneFrame(metadata)
     return { snapshot: state, entries: [], version: index }
   },
 
-  async META_VERSION({ metadata, clock }) {
+  async META_VERSION({ metadata, clock, isLagging }) {
+    // The response would wait until this broker's disk has the version.
+    if (isLagging()) checkIsLeader(metadata)
     const receivedAt = clock.monotonic()
     return { version: await metadata.currentVersion(), ...timeOf(clock, receivedAt) }
   },

@@ -82,6 +82,8 @@ export const METADATA_RPCS = {
       version: json.natural,
       /** Absent before version 0.6.0, and until the broker has agreed on the time with its peers. */
       time: json.optional(responseTime),
+      /** The broker's disk delays its updates, so another broker is a better source. Since version 0.6.0. */
+      isLagging: json.optional(json.boolean),
     }),
   }),
   META_VERSION: brokerRpc({

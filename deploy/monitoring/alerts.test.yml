@@ -5,6 +5,33 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  - name: a certificate alerts during the warning period of its process, and after its expiry
+    interval: 1m
+    input_series:
+      - series: 'sluice_certificate_expiry_time_seconds{instance="b1",file="ca.pem",kind="ca"}'
+        values: '300+0x6'
+      - series: 'sluice_certificate_warning_seconds{instance="b1"}'
+        values: '150+0x6'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceCertificateExpiring
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: SluiceCertificateExpiring
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: b1, file: ca.pem, kind: ca }
+            exp_annotations:
+              summary: 'A certificate in ca.pem on b1 expires in 2m 0s'
+      - eval_time: 3m
+        alertname: SluiceCertificateExpired
+        exp_alerts: []
+      - eval_time: 6m
+        alertname: SluiceCertificateExpired
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: b1, file: ca.pem, kind: ca }
+            exp_annotations:
+              summary: 'A certificate in ca.pem on b1 has expired, so new connections fail'
+
   - name: a kind of problem alerts once, however many read managers report it
     interval: 1m
     input_series:
@@ -226,6 +253,24 @@ tests:
             exp_annotations:
               summary: 'b1:7001 has been unable to write to its database for 1m 0s'
 
+  - name: a slow disk alerts, and a brief episode or another impairment does not
+    interval: 30s
+    input_series:
+      - series: 'sluice_broker_impaired{job="sluice",instance="b1:7001",component="broker",cause="disk"}'
+        values: '0 1 1 1 1'
+      - series: 'sluice_broker_impaired{job="sluice",instance="b2:7001",component="broker",cause="database"}'
+        values: '0 0 0 0 1'
+      - series: 'sluice_broker_impaired{job="sluice",instance="b3:7001",component="broker",cause="clock"}'
+        values: '1 1 1 1 1'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceStorageSlow
+        exp_alerts:
+          - exp_labels:
+              { severity: warning, job: sluice, instance: 'b1:7001', component: broker, cause: disk }
+            exp_annotations:
+              summary: 'b1:7001 avoids leading, because its disk is slow'
+
   - name: a large backlog of unflushed messages
     interval: 1m
     input_series:
@@ -362,6 +407,21 @@ tests:
           - exp_labels: { severity: warning, job: sluice, instance: 'b2:7001', component: broker }
             exp_annotations:
               summary: 'The clock of b2:7001 is off by 3s'
+
+  - name: a broken link
+    interval: 1m
+    input_series:
+      - series: 'sluice_broker_link_broken{job="sluice",instance="b1:7001",peer="2"}'
+        values: '1x5'
+      - series: 'sluice_broker_link_broken{job="sluice",instance="b1:7001",peer="3"}'
+        values: '0x5'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceLinkBroken
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001', peer: '2' }
+            exp_annotations:
+              summary: 'The network link between b1:7001 and broker 2 is broken'
 
   - name: late scheduled messages
     interval: 1m

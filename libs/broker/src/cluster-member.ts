@@ -2,7 +2,7 @@ import { noteClock } from '@sluice/broker-client'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { Closers } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
-import type { Metrics, SkewChange } from '@sluice/service'
+import { CertificateReports, type Metrics, type SkewChange } from '@sluice/service'
 import { dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
 import { brokerIdentity, BrokerPeers } from './broker-peers.js'
@@ -14,6 +14,7 @@ import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
+import { joiningTasks } from './joining/joining-tasks.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
 import { LimitUsages } from './limits/limit-usage.js'
@@ -69,26 +70,36 @@ export class ClusterMember {
       metadata: () => source.state,
       dedupWindowMsOf: (name) => {
         const topic = source.state.topic(name)
-        return topic === undefined ? undefined : dedupWindowMsOf(topic.settings)
+        return topic === undefined || parts.isClockWrong() ? undefined : dedupWindowMsOf(topic.settings)
       },
     })
     const status = (): Promise<BrokerStatus> =>
       brokerStatus({
         directories: parts.config,
         replicas: partitions.replicas.values(),
+        leadsMetadata: this.#metadata.replica.group.isLeader,
         batchBytes: () => parts.stores.partitions.batchBytes(),
         flushStall: this.flushStall,
       })
-    const metadata = openMetadata({ ...parts, loaded, peers, status })
+    const isLagging = (): boolean => this.health.storage.isLagging
+    const metadata = openMetadata({ ...parts, loaded, peers, status, isLagging })
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
     const { ranges, repair, reads } = copying
     const stores = { ...parts.stores, batches: reads.batches }
-    this.health = openHealth({ ...parts, peers, state: () => source.state })
-    const { fitness } = this.health
-    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
+    this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })
+    const { fitness, storage } = this.health
+    const isStallShared = (): boolean => storage.isStallShared
+    const raft = openRaftHost({
+      ...parts,
+      peers,
+      partitions,
+      catchUp: copying.catchUp,
+      fitness,
+      isStallShared,
+    })
     const { host, removeReceived } = raft
     const placement = openPlacement({
       ...parts,
@@ -151,6 +162,7 @@ export class ClusterMember {
         metadata,
         upkeep: this.upkeep,
         health: this.health,
+        joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
         schedulers,
         keyQueues: fetches.keyQueues,
@@ -175,8 +187,9 @@ export class ClusterMember {
       replicas,
       fetches,
       schedulers,
-      clock: parts.clock,
+      clock: parts.time.clusterClock,
       metadata: metadata.replica,
+      isLagging,
       isGone: (groupId) => source.state.wasRemoved(groupId),
       activity: metadata.activity,
       copies: copying.copies,
@@ -191,10 +204,18 @@ export class ClusterMember {
         flushStall: () => this.flushStall,
         metadataGroup: () => voterStats(metadata.replica.group),
         disk: parts.diskStats,
+        storage: () => storage.stats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
+        databaseServer: () => this.upkeep.databaseWatch.server,
+        certificates: new CertificateReports(
+          `broker ${parts.brokerId}`,
+          [parts.config.credentials.tls, parts.config.kafka.certificates],
+          parts.clock,
+        ),
         differences: () => this.upkeep.check.differences,
         damage: () => repair.findings.stats,
+        links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
         limits: () => this.#limits.read(),
@@ -315,7 +336,7 @@ export class ClusterMember {
   }
 
   async stop(): Promise<void> {
-    await handOver(this.host, this.#parts.brokerId, this.#parts.clock)
+    await handOver({ ...this.#parts, host: this.host, fitness: this.health.fitness })
     await this.#closers.closeAll()
   }
 
@@ -323,7 +344,9 @@ export class ClusterMember {
     const { removal } = this.placement
     const { replica, source } = this.#metadata
     const isFirstVoter = loaded.firstVoters.length > 0
+    await this.upkeep.databaseWatch.identifyServer()
     this.peers.update(this.#parts.brokers)
+    await this.health.start()
     openMetadataGroup({ ...this.#parts, ...this.copying, host: this.host, loaded })
     await removal.open()
     await this.copying.catchUp.open()
@@ -373,6 +396,7 @@ function openPeers(parts: MemberParts): BrokerPeers {
   return new BrokerPeers({
     self: brokerId,
     address: parts.address,
+    addressesGiven: parts.addressesGiven,
     identity: brokerIdentity(parts),
     random,
     logger,

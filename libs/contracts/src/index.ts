@@ -179,8 +179,9 @@ export type {
   MetadataChunkCall,
   RateSharesCall,
   SharedPermitsCall,
+  ResponseTime,
 } from './rpc/metadata.js'
-export type { NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
+export type { DeviceVitals, NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
 export type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from './rpc/schedules.js'
 export {
@@ -199,5 +200,6 @@ export {
   type PositionStats,
   type StatsRequest,
 } from './rpc/stats.js'
+export type { CertificateExpiry, CertificateReport } from './rpc/certificates.js'
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'
 export { skipCommand } from './rpc/damage.js'

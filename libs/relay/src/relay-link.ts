@@ -1,8 +1,10 @@
 import {
+  type CertificateReport,
   decodeRelayedResponse,
   encodeRelayedRequest,
   type RelayedResponse,
   type RelayedRequest,
+  RPC,
 } from '@sluice/contracts'
 import type { Random } from '@sluice/foundation'
 import { type RpcCredentials, RpcError, RpcLink } from '@sluice/rpc'
@@ -66,7 +68,8 @@ export class RelayLink {
     { withCluster = false } = {},
   ): Promise<ManagerHealth | 'timeout' | 'unknown'> {
     try {
-      const payload = Uint8Array.of(Number(withCluster))
+      // The second byte asks for `reachableCount`, which older load balancers cannot decode.
+      const payload = Uint8Array.of(Number(withCluster), 1)
       return decodeHealth(await this.#link.request(RelayMethod.HEALTH, payload, { timeoutMs }))
     } catch (error) {
       return error instanceof RpcError && error.code === 'TIMEOUT' ? 'timeout' : 'unknown'
@@ -78,6 +81,10 @@ export class RelayLink {
     const payload = new Uint8Array(4)
     new DataView(payload.buffer).setUint32(0, count, true)
     this.#link.send(RelayMethod.MANAGER_COUNT, payload)
+  }
+
+  tellCertificates(reports: readonly CertificateReport[]): void {
+    this.#link.send(RelayMethod.CERTIFICATES, RPC.REPORT_CERTIFICATES.request.encode(reports))
   }
 
   /**

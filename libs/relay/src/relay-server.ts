@@ -1,10 +1,12 @@
 import type { Server } from 'node:http'
 import {
+  type CertificateReport,
   decodeRelayedRequest,
   encodeJson,
   encodeRelayedResponse,
   type RelayedResponse,
   type RelayedRequest,
+  RPC,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { arrivalsSeen, type ByteParts, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
@@ -33,10 +35,13 @@ export interface RelayServerOptions {
   readonly undelivered: (receipt: Uint8Array) => void
   /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void
+  readonly onCertificates?: ((reports: readonly CertificateReport[]) => void) | undefined
   /** Without it, load balancers check this manager only over HTTP. */
   readonly health?: () => ManagerHealth
   /** Lets load balancers discover the other managers. */
   readonly clusterView?: (() => ClusterView) | undefined
+  /** Returns how many brokers this manager is connected to. */
+  readonly countReachable?: (() => number) | undefined
   readonly onError?: (error: Error, peer: RpcPeer) => void
   /** Called when a peer is rejected because it did not prove that it knows the cluster secret. */
   readonly onUntrusted?: (peer: RpcPeer) => void
@@ -88,6 +93,8 @@ export class RelayServer {
           if (method === RelayMethod.CALLER_LEFT)
             this.#callers.get(connection)?.get(attemptOf(payload))?.leave()
           if (method === RelayMethod.MANAGER_COUNT) options.onManagerCount?.(countOf(payload))
+          if (method === RelayMethod.CERTIFICATES)
+            options.onCertificates?.(RPC.REPORT_CERTIFICATES.request.decode(payload))
         },
       },
       encodeError: (error) => ({ code: 'INTERNAL', message: messageOf(error) }),
@@ -126,7 +133,8 @@ export class RelayServer {
     if (method === RelayMethod.HEALTH && this.#options.health !== undefined) {
       const { isReady, hasAccessControl } = this.#options.health()
       const cluster = payload[0] === 1 ? this.#options.clusterView?.() : undefined
-      return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster })
+      const reachableCount = payload[1] === 1 ? this.#options.countReachable?.() : undefined
+      return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster, reachableCount })
     }
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)

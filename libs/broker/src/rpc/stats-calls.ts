@@ -12,6 +12,7 @@ import {
 import { appendTimeAt, BrokerError, readBatchHeader } from '@sluice/domain'
 import { BUILD_VERSION, type Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
+import type { CertificateReports } from '@sluice/service'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
@@ -28,13 +29,17 @@ interface StatsParts {
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly databaseFailure: () => string | undefined
+  readonly databaseServer: () => string | null
+  readonly certificates: CertificateReports
   readonly metadataGroup: () => BrokerStats['metadataGroup']
   readonly disk: () => BrokerStats['disk']
+  readonly storage: () => Pick<BrokerStats, 'slowDisk' | 'slowDatabase' | 'diskStalledMs'>
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
   readonly damage: () => NonNullable<BrokerStats['damage']>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
+  readonly links: () => NonNullable<BrokerStats['links']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
@@ -64,6 +69,10 @@ export class StatsCalls {
     this.#full = new PacedScan(parts.clock, () => this.#scan(false))
   }
 
+  get certificates(): CertificateReports {
+    return this.#parts.certificates
+  }
+
   async stats({ isBrief = false }: StatsRequest): Promise<BrokerStats> {
     const [scanned, kafka, scheduleKeys] = await Promise.all([
       (isBrief ? this.#brief : this.#full).read(),
@@ -80,14 +89,18 @@ export class StatsCalls {
     return {
       ...scanned,
       ...kafka,
+      ...this.#parts.storage(),
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),
       damage: this.#parts.damage(),
       lateSchedules: this.#parts.lateSchedules(),
+      links: this.#parts.links(),
       scheduleKeys,
       version: BUILD_VERSION,
       limits,
+      databaseServer: this.#parts.databaseServer(),
+      certificates: this.certificates.current,
       ...(databaseFailure !== undefined && { databaseFailure }),
       ...(rejection !== undefined && { rejection }),
       ...(metadataGroup && { metadataGroup }),

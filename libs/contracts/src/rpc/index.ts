@@ -1,4 +1,5 @@
 import type { Decoded } from '../calls/field.js'
+import { CERTIFICATE_RPCS } from './certificates.js'
 import { COPY_RPCS } from './copies.js'
 import { CURSOR_RPCS } from './cursors.js'
 import { GROUP_RPCS } from './groups.js'
@@ -7,6 +8,7 @@ import { LEASE_RPCS } from './leases.js'
 import { METADATA_RPCS } from './metadata.js'
 import { NODE_RPCS } from './node.js'
 import { PARTITION_RPCS } from './partitions.js'
+import { PEER_RPCS } from './peers.js'
 import { SCHEDULE_RPCS } from './schedules.js'
 import { STATS_RPCS } from './stats.js'
 import { TRANSACTION_ADMIN_RPCS } from './transaction-admin.js'
@@ -22,8 +24,10 @@ export const RPC = {
   ...METADATA_RPCS,
   ...COPY_RPCS,
   ...STATS_RPCS,
+  ...CERTIFICATE_RPCS,
   ...TRANSACTION_ADMIN_RPCS,
   ...NODE_RPCS,
+  ...PEER_RPCS,
 }
 
 export type RpcName = keyof typeof RPC

@@ -65,7 +65,10 @@ async function describe(
   const leaders = await parts.leaders.afterFirstElections(
     topics.flatMap((topic) => ('errorCode' in topic ? [] : topic.partitions)),
   )
-  const brokers = nodesOf(parts, listener, new Set(Array.from(leaders.values(), ({ leader }) => leader)))
+  const leading = new Set(Array.from(leaders.values(), ({ leader }) => leader))
+  if (leading.has(0) || leading.size === 0 || topics.some((topic) => 'errorCode' in topic))
+    parts.leaders.checkNotCutOff()
+  const brokers = nodesOf(parts, listener, leading)
   const listed = new Set(brokers.map(({ nodeId }) => nodeId))
   return {
     brokers,
@@ -170,9 +173,6 @@ function describeTopic(
   leaders: ReadonlyMap<number, Leadership>,
   listed: ReadonlySet<number>,
 ): TopicMetadata {
-  const identity = { name: topic.name, topicId: parts.topics.idOf(topic) }
-  // A partition that is being removed has no stable index, and consumers would miss its messages.
-  if (topic.closing.length > 0) return { ...identity, errorCode: ErrorCode.LEADER_NOT_AVAILABLE }
   const partitions = topic.partitions.map(({ groupId, replicas }, partitionIndex) => {
     const { leader, term } = leaders.get(groupId)!
     const hasLeader = listed.has(leader)
@@ -186,7 +186,7 @@ function describeTopic(
       offlineReplicas: replicas.filter((id) => !listed.has(id)),
     }
   })
-  return { ...identity, partitions }
+  return { name: topic.name, topicId: parts.topics.idOf(topic), partitions }
 }
 
 function nodesOf(
@@ -194,9 +194,11 @@ function nodesOf(
   listener: string,
   leading: ReadonlySet<number>,
 ): readonly Node[] {
+  // Clients forget the brokers that are not listed, which may be the only ones that can serve them.
+  const listsAll = leaders.isInMinority
   return source.state.brokers().flatMap(({ id, rack }) => {
     const address = leaders.addressOf(id, listener)
-    if (address === undefined || !(leaders.isReachable(id) || leading.has(id))) return []
+    if (address === undefined || !(listsAll || leaders.isReachable(id) || leading.has(id))) return []
     return { nodeId: id, host: address.host, port: address.port, rack: rack === '' ? null : rack }
   })
 }

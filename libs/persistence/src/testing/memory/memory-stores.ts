@@ -14,7 +14,7 @@ import { memorySnapshots } from './memory-snapshots.js'
 import { poolClosed, readable } from './pg-errors.js'
 import type { Transact } from './transaction.js'
 
-export function memoryStores(server: Transact, random: Random): Stores {
+export function memoryStores(server: Transact, random: Random, serverId: string): Stores {
   let isClosed = false
   const reports = new DamageReports()
   const inFlight = new Set<Promise<unknown>>()
@@ -48,7 +48,12 @@ export function memoryStores(server: Transact, random: Random): Stores {
         let appliedChecksum = 0
         for (const [groupId, { state }] of tables.partitions)
           appliedChecksum += appliedChecksumOf(groupId, state.applied_index)
-        return { appliedChecksum, metadataIndex: readable(tables.metadata).appliedIndex, settingsOff: [] }
+        return {
+          appliedChecksum,
+          metadataIndex: readable(tables.metadata).appliedIndex,
+          settingsOff: [],
+          serverId,
+        }
       }),
     isUnused: () =>
       transact(

@@ -201,6 +201,16 @@ test('differing replicas are an error until they are repaired or deleted, and a 
   expect(await judged({ differences: [old], partitions: [{ groupId, start: 50, end: 60 }] })).toBe('healthy')
 })
 
+test('damage is an error if it is lost or its repair is overdue, and a warning for an hour after the repair', async () => {
+  const verdictOn = (state: 'lost' | 'repairing' | 'repaired', ageMs: number) =>
+    judged({ damage: [{ groupId, from: 0, to: 50, state, ageMs }] })
+  expect(await verdictOn('lost', 0)).toBe('error storage_damaged')
+  expect(await verdictOn('repairing', HOUR_MS)).toBe('error storage_damaged')
+  expect(await verdictOn('repairing', 0)).toBe('warning storage_damaged')
+  expect(await verdictOn('repaired', 0)).toBe('warning storage_damaged')
+  expect(await verdictOn('repaired', HOUR_MS)).toBe('healthy')
+})
+
 test('the replication lag of a broker is summed over the leaders', async () => {
   const report: BrokerStats = { ...IDLE, replicationLags: [[3, 1]] }
   const leader: Partial<BrokerStats> = { replicationLags: [[3, 10_000]] }

@@ -29,6 +29,7 @@ class Partition {
             different,
             repaired: [],
             unchecked: [],
+            damaged: [],
           })
         },
       },

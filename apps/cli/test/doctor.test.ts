@@ -23,6 +23,7 @@ const HOUR_MS = 3_600_000
 
 const status: BrokerStatus = {
   clusterId: 'a'.repeat(32),
+  brokerId: 2,
   version: '0.3.0',
   database_failure: null,
   partitions: [],

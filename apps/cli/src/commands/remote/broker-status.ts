@@ -4,9 +4,24 @@ import type { BrokerFetch } from '../broker-fetch.js'
 /** The body of a broker's `GET /status` response. */
 export interface BrokerStatus {
   readonly clusterId: string
+  /** Null until the broker has joined a cluster. */
+  readonly brokerId: number | null
   readonly version: string
   readonly database_failure: string | null
   readonly partitions: readonly PartitionStatus[]
+  /** Absent before 0.6.0, and until the broker has opened its Raft groups. */
+  readonly elections?: { readonly groups: readonly ElectionStatus[] }
+}
+
+/** The first of `count` Raft groups that have no leader for the same reason. */
+export interface ElectionStatus {
+  readonly name: string
+  readonly count: number
+  readonly leaderless_ms: number
+  readonly role: string
+  readonly term: number
+  readonly reason: string
+  readonly remedy: string
 }
 
 export interface PartitionStatus {

@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import { readSettings } from '../../settings/settings.js'
 import { counted } from '../../terminal/amount-text.js'
-import { STRICT_HELP, type StrictFlag } from './cluster-health.js'
-import { examine } from './doctor/examine.js'
+import { STRICT_HELP } from './cluster-health.js'
+import { type DoctorFlags, examine } from './doctor/examine.js'
 import { type CheckName, type CheckResult, CHECKS } from './doctor/finding.js'
 import type { OperatorContext } from './operator-context.js'
 import { jsonText, printable } from '../../terminal/printable.js'
@@ -19,7 +19,8 @@ export function addDoctorCommand(program: Command, context: OperatorContext): vo
         'exits with 1 if it finds a fault, or with 2 if it finds none but could not check everything',
     )
     .option('--strict', STRICT_HELP)
-  remoteCommand<StrictFlag>(doctor, context, async (sluice, flags) => {
+    .option('--broker <host:port...>', 'also query these brokers, for a cluster that cannot list its brokers')
+  remoteCommand<DoctorFlags>(doctor, context, async (sluice, flags) => {
     const dataDir = localDirectory(flags, env)
     const settings = dataDir === undefined ? undefined : readSettings(env, { dataDir })
     const results = await examine(sluice, settings, context, flags)

@@ -38,7 +38,7 @@ export function checkPeers({ processes, brokers, silence, notReady }: PeerFacts)
             subject: 'cluster',
             problem: `The cluster does not respond: ${silence}.`,
             remedy:
-              'Start the cluster, or pass its address with --url. If it is running, check the log of its load balancer.',
+              'Start the cluster, or pass its address with --url. If it is running, check the log of its load balancer, or name its brokers with --broker.',
           },
         ]),
     ...(notReady === undefined

@@ -9,6 +9,7 @@ import { checkClock } from './check-clock.js'
 import { checkClusters } from './check-clusters.js'
 import { checkDatabases } from './check-database.js'
 import { checkDisks, checkReportedDisks } from './check-disk.js'
+import { checkElections } from './check-elections.js'
 import { checkHealth } from './check-health.js'
 import { checkKafka, type KafkaProbe } from './check-kafka.js'
 import { checkOpenFiles, openFilesMaxOf } from './check-open-files.js'
@@ -18,6 +19,11 @@ import { checkVersions } from './check-versions.js'
 import { diskProbe, directoriesByDisk } from './disk-probe.js'
 import type { CheckName, CheckResult } from './finding.js'
 import { askCluster, type LocalSite, readLocalSite } from './site.js'
+
+export interface DoctorFlags extends StrictFlag {
+  /** The addresses of brokers to query even if the cluster does not list them. */
+  readonly broker?: readonly string[]
+}
 
 const NOT_LOCAL: CheckResult = { findings: [], isSkipped: true, summary: 'not on this machine' }
 const REMOVED: CheckResult = { findings: [], isSkipped: true, summary: 'this machine was removed' }
@@ -30,10 +36,10 @@ export async function examine(
   sluice: Sluice,
   local: ClusterSettings | undefined,
   parts: AskParts,
-  flags: StrictFlag,
+  flags: DoctorFlags,
 ): Promise<Readonly<Record<CheckName, CheckResult>>> {
   const site = local === undefined ? undefined : readLocalSite(local.dataDirectory)
-  const { brokers, silence, notReady, health } = await askCluster(sluice, site, parts)
+  const { brokers, silence, notReady, health } = await askCluster(sluice, site, parts, flags.broker)
   const [disk, database, ports, kafka, removal] = await Promise.all([
     site === undefined
       ? checkReportedDisks(brokers)
@@ -56,6 +62,7 @@ export async function examine(
     ports,
     'open-files': site === undefined ? NOT_LOCAL : checkOpenFiles(limitedProcesses(site)),
     peers: removal === undefined ? checkPeers({ processes, brokers, silence, notReady }) : REMOVED,
+    elections: removal === undefined ? checkElections(brokers) : REMOVED,
     clusters: checkClusters(site?.state?.clusterId, site?.brokerDirectories ?? [], brokers, removal),
     kafka,
     health: checkHealth(health, flags),

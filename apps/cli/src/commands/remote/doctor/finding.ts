@@ -8,6 +8,7 @@ export const CHECKS = [
   'versions',
   'ports',
   'open-files',
+  'elections',
   'peers',
   'clusters',
   'kafka',
@@ -35,6 +36,7 @@ type FindingCode =
   | 'cluster-down'
   | 'cluster-unreachable'
   | 'cluster-not-ready'
+  | 'leader-missing'
   | 'clusters-mixed'
   | 'machine-removed'
   | 'kafka-unreachable'

@@ -8,6 +8,7 @@ import { INTERNAL_HOST } from '../../../supervisor/cluster-plan.js'
 import { DataLock } from '../../../data-directory/data-lock.js'
 import { dataPaths } from '../../../data-directory/data-paths.js'
 import { stillRuns } from '../../../supervisor/leftovers.js'
+import { machineBroker } from '../../known-brokers.js'
 import { type AskParts, askBroker } from '../broker-status.js'
 import { addressOf, type BrokerView, listBrokers } from '../broker-view.js'
 import { type ClusterHealth, clusterHealth } from '../cluster-health.js'
@@ -66,22 +67,23 @@ export async function askCluster(
   sluice: Sluice,
   local: LocalSite | undefined,
   parts: AskParts,
+  given: readonly string[] = [],
 ): Promise<ClusterSite> {
-  if (local !== undefined && !local.processes.some(({ isAlive }) => isAlive)) return SILENT_SITE
+  const isStopped = local !== undefined && !local.processes.some(({ isAlive }) => isAlive)
+  if (isStopped && given.length === 0) return SILENT_SITE
   const [views, notReady, health] = await Promise.all([
     listBrokers(sluice).catch((error: unknown) => networkReason(error)),
     readiness(sluice),
     clusterHealth(sluice),
   ])
   const known = typeof views === 'string' ? [] : views
-  const isKnown = (address: string): boolean => known.some((view) => addressOf(view) === address)
-  const others = (local?.processes ?? []).flatMap(({ kind, name, port }) => {
-    const address = hostAndPort(local?.state?.machine?.address.host ?? INTERNAL_HOST, port ?? 0)
-    return kind !== 'broker' || port === null || isKnown(address)
-      ? []
-      : [{ name: name.replace('-', ' '), address, view: undefined }]
-  })
-  const brokers: readonly Pick<BrokerReport, 'name' | 'address' | 'view'>[] = [...known.map(named), ...others]
+  const unlisted = [
+    ...(local === undefined ? [] : localBrokers(local, typeof views === 'string')),
+    ...given.map((address) => ({ name: 'a broker', address })),
+  ]
+  const brokers = [...known.map(named), ...unlisted.map((one) => ({ ...one, view: undefined }))].filter(
+    ({ address }, i, all) => i < known.length || i === all.findIndex((other) => other.address === address),
+  )
   return {
     brokers: await Promise.all(
       brokers.map(async (one) => ({ ...one, response: await askBroker(one.address, parts) })),
@@ -90,6 +92,29 @@ export async function askCluster(
     notReady: typeof views === 'string' ? undefined : notReady,
     health,
   }
+}
+
+/** @param withPeers adds the other machines' brokers, as this machine's broker last knew them */
+function localBrokers(
+  { directory, state, processes }: LocalSite,
+  withPeers: boolean,
+): readonly Pick<BrokerReport, 'name' | 'address'>[] {
+  const machine = state?.machine === undefined ? undefined : machineBroker(directory)
+  const host = state?.machine?.address.host ?? INTERNAL_HOST
+  const own = processes.flatMap(({ kind, name, port }) =>
+    kind !== 'broker' || port === null
+      ? []
+      : {
+          name: machine?.id === undefined ? name.replace('-', ' ') : `broker ${machine.id}`,
+          address: hostAndPort(host, port),
+        },
+  )
+  const peers = (machine?.members ?? []).flatMap(({ id, host, port }) =>
+    typeof id !== 'number' || id === machine?.id
+      ? []
+      : { name: `broker ${id}`, address: hostAndPort(host, port) },
+  )
+  return withPeers ? [...own, ...peers] : own
 }
 
 function named(view: BrokerView): Pick<BrokerReport, 'name' | 'address' | 'view'> {

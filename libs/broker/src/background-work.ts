@@ -3,6 +3,7 @@ import { isLeaving } from '@sluice/metadata'
 import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
 import type { KeyQueues } from './delivery/key-queues.js'
+import type { ElectionWatch } from './elections/election-watch.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import type { Health } from './health/open-health.js'
 import { registerBroker } from './joining/registration.js'
@@ -48,6 +49,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly schedulers: Schedulers
   readonly keyQueues: KeyQueues
   readonly forced: Pick<ForcedRecovery, 'observe'>
+  readonly elections: Pick<ElectionWatch, 'task'>
   readonly kafka: Pick<KafkaServer, 'addresses'>
 }
 
@@ -147,6 +149,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
         for (const one of some) parts.keyQueues.maintain(one)
       }),
     },
+    { ...parts.elections.task, isIdle },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
     {

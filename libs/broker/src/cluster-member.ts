@@ -10,6 +10,7 @@ import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
 import { openDelivery } from './delivery/open-delivery.js'
+import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
@@ -49,6 +50,7 @@ export class ClusterMember {
   readonly placement: Placement
   readonly upkeep: Upkeep
   readonly forced: ForcedRecovery
+  readonly elections: ElectionWatch
   readonly peers: BrokerPeers
   readonly health: Health
   readonly #parts: MemberParts
@@ -88,6 +90,7 @@ export class ClusterMember {
     const { fitness } = this.health
     const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
     const { host, removeReceived } = raft
+    this.elections = new ElectionWatch({ ...parts, host })
     const placement = openPlacement({
       ...parts,
       host,
@@ -151,6 +154,7 @@ export class ClusterMember {
         schedulers,
         keyQueues: fetches.keyQueues,
         forced: this.forced,
+        elections: this.elections,
         kafka: this.#kafka.server,
       }),
       parts.logger,
@@ -280,6 +284,7 @@ export class ClusterMember {
     })
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
+    this.elections.describe(metrics)
     this.#limits.describe(metrics)
     this.health.describe(metrics)
   }

@@ -13,6 +13,7 @@ export function statusOf({ member, info }: Membership, { log, disk }: Storage): 
     database_failure: member?.databaseFailure ?? null,
     disk_shortage: disk.shortage ?? null,
     metadata: member?.metadataProgress,
+    elections: member?.elections.status,
     replica_checks: replicaChecks(member),
     catch_up: member?.copying.catchUp.counters,
     recovering: member?.copying.recovery.recoveries ?? [],

@@ -5,6 +5,7 @@ import { type GroupFacts, type GroupStats, groupStats } from '../src/stats/group
 import { History, SAMPLE_MS } from '../src/stats/history.js'
 import { brokerProblems } from '../src/stats/problems/broker-problems.js'
 import { deadLetterProblem, groupProblem } from '../src/stats/problems/group-problems.js'
+import { outOfSyncProblems } from '../src/stats/problems/out-of-sync-brokers.js'
 import { replicaProblems } from '../src/stats/problems/partition-problems.js'
 import { type BrokerReport, type Snapshot, snapshotOf } from '../src/stats/snapshot.js'
 import { topicStats } from '../src/stats/topic-stats.js'
@@ -54,6 +55,18 @@ describe('brokers and partitions', () => {
     ['a stalled flush', [{ ...leading(), flushStall }], ['flush_stalled']],
   ])('%s', (_name, reports, kinds) => {
     expect(clusterProblems(snapshot(reports)).map(({ kind }) => kind)).toEqual(kinds)
+  })
+
+  test('a running broker that stays out of most partitions is an error, unless another error names it', () => {
+    const history = new History()
+    const taken = snapshot([leading({ missing: [3] })])
+    expect(outOfSyncProblems(taken, history.outOfSync, [])).toEqual([])
+    history.record(taken)
+    const problems = outOfSyncProblems(taken, history.outOfSync, [])
+    expect(problems).toMatchObject([{ kind: 'broker_out_of_sync', severity: 'error', broker_id: 3 }])
+    expect(outOfSyncProblems(taken, history.outOfSync, problems)).toEqual([])
+    expect(outOfSyncProblems(snapshot([leading()]), history.outOfSync, [])).toEqual([])
+    expect(outOfSyncProblems(snapshot([leading(), IDLE, 'down']), history.outOfSync, [])).toEqual([])
   })
 
   test('a new partition has time to elect its leader', () => {

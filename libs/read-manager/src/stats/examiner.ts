@@ -17,6 +17,7 @@ import { differingVersions, missingListeners } from './problems/deployment-probl
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
+import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
 import {
   blockedShrinks,
   heldDeletions,
@@ -140,6 +141,7 @@ export class Examiner {
       ...deadLetters.values(),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
+    problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
       if (clock === undefined) unchecked.push(`Broker ${id} did not report its clock.`)

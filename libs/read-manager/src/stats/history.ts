@@ -1,4 +1,5 @@
 import { isInternalTopic } from '@sluice/domain'
+import { outOfSyncBrokers } from './problems/out-of-sync-brokers.js'
 import type { GroupSnapshot, Snapshot } from './snapshot.js'
 
 export const SAMPLE_MS = 10_000
@@ -72,6 +73,12 @@ export class History {
   #counters: Counters | undefined
   #intervals: readonly Interval[] = []
   #samples: readonly Sample[] = []
+  #outOfSync: readonly number[] = []
+
+  /** The brokers that were out of sync at the last sample. */
+  get outOfSync(): readonly number[] {
+    return this.#outOfSync
+  }
 
   get samples(): readonly Sample[] {
     return this.#samples
@@ -80,6 +87,7 @@ export class History {
   /** Adds a sample. The first snapshot only sets the baseline. */
   record(snapshot: Snapshot): void {
     const { at } = snapshot
+    this.#outOfSync = [...outOfSyncBrokers(snapshot).keys()]
     const before = this.#counters
     const { counters, interval } = compare(before, snapshot)
     this.#counters = counters

@@ -11,6 +11,7 @@ export const PROBLEM_KINDS = [
   'replicas_differ',
   'flush_stalled',
   'database_failing',
+  'broker_out_of_sync',
   'limit_usage',
   'under_replicated',
   'missing_replicas',

@@ -19,6 +19,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   publishing_rejected: 'brokers reject new messages',
   disk_space: 'brokers lack disk space',
   broker_down: 'brokers do not respond',
+  broker_out_of_sync: 'brokers are out of sync in most partitions',
   flush_stalled: 'brokers cannot write to their databases',
   database_failing: 'databases are unreachable or unsafe',
   replicas_differ: 'partitions had replicas with different messages',

@@ -22,7 +22,15 @@ const DATABASE_TIMEOUT_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
-  'brokerId' | 'config' | 'stores' | 'featureLevel' | 'clock' | 'isClockWrong' | 'random' | 'logger'
+  | 'brokerId'
+  | 'config'
+  | 'stores'
+  | 'latencyMeters'
+  | 'featureLevel'
+  | 'clock'
+  | 'isClockWrong'
+  | 'random'
+  | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flushSeconds'>
   readonly ranges: RangeCalls
@@ -135,6 +143,7 @@ export function openUpkeep(needs: Needs): Upkeep {
 function openDatabaseWatch({
   config,
   stores,
+  latencyMeters,
   partitions,
   metadata,
   removal,
@@ -144,7 +153,7 @@ function openDatabaseWatch({
   const { replicas } = partitions
   return new DatabaseWatch({
     replicas: () => replicas.values(),
-    probe: () => stores.probe(),
+    probe: () => latencyMeters.database.measure(() => stores.probe()),
     appliedIndexes: () => stores.partitions.appliedIndexes(),
     mayBeOff: config.databaseMayBeOff,
     repairSchema: () => stores.repairSchema(),

@@ -9,12 +9,16 @@ import type { MemberParts } from '../member-parts.js'
 import { ClockWatch } from './clock-watch.js'
 import { Fitness } from './fitness.js'
 import { PeerVitals, VITALS_MS } from './peer-vitals.js'
+import { StorageLatency, type StorageLatencyParts } from './storage-latency.js'
 
 const URGENT_VITALS_MS = 200
 /** How long a starting broker waits for its peers' clocks. */
 const FIRST_VITALS_MS = 1000
 
-interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
+interface Needs
+  extends
+    StorageLatencyParts,
+    Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
   readonly peers: BrokerPeers
   readonly state: () => MetadataState
 }
@@ -22,6 +26,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | '
 /** Compares this broker's machine with its peers, to decide whether it is fit to lead. */
 export interface Health {
   readonly fitness: Fitness
+  readonly storage: StorageLatency
   /** Compares the clocks for the first time. Call it before any Raft group opens. */
   readonly start: () => Promise<void>
   readonly tasks: readonly BackgroundTask[]
@@ -54,20 +59,24 @@ export function openHealth(needs: Needs): Health {
     clocks.check()
     peers.poll(peerIds())
   }
+  const storage = new StorageLatency({ ...needs, fitness, peers, peerIds })
   return {
     fitness,
+    storage,
     async start() {
       await endedWithin(peers.poll(peerIds()), FIRST_VITALS_MS)
       clocks.check()
     },
     tasks: [
+      { name: 'storage latency', everyMs: VITALS_MS, run: () => storage.round() },
       { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
       { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
     ],
     vitals: () => ({
       machineTime: time.clock.now(),
       ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
-      impairments: fitness.impairments,
+      impairments: [...new Set([...fitness.impairments, ...storage.doubts])],
+      storage: storage.vitals,
     }),
     describe: (metrics) => fitness.describe(metrics),
   }

@@ -37,6 +37,8 @@ export interface CallParts {
   readonly schedulers: Schedulers
   readonly clock: Clock & Pick<ClusterClock, 'isAgreed'>
   readonly metadata: MetadataReplica
+  /** Returns true while this broker's disk delays its copy of the metadata. */
+  readonly isLagging: () => boolean
   /** Returns true if the Raft group belongs to a deleted partition. */
   readonly isGone: (raftGroupId: number) => boolean
   readonly activity: ActivityGatherer
@@ -78,7 +80,14 @@ export type Handlers = {
   readonly [
     Name in Exclude<
       RpcName,
-      'NODE_INFO' | 'NODE_JOIN' | 'CLOCK' | 'VITALS' | 'TRACED_BATCH' | 'PEER_ADDRESS' | 'RAFT'
+      | 'NODE_INFO'
+      | 'NODE_JOIN'
+      | 'CLOCK'
+      | 'VITALS'
+      | 'TRACED_BATCH'
+      | 'PEER_ADDRESS'
+      | 'CONNECTED_PEERS'
+      | 'RAFT'
     >
   ]: Handler<RpcRequest<Name>, RpcResponse<Name>>
 }

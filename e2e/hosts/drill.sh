@@ -12,6 +12,11 @@ bridge=sluice0
 postgres=$(find /usr/lib/postgresql -name initdb -printf '%h\n' | sort -V | tail -n 1)
 
 finish() {
+  if [ $? -ne 0 ]; then
+    logs=$(mktemp -d "${SLUICE_DRILL_LOGS:-/var/tmp}/sluice-hosts-logs.XXXXXX")
+    (cd "$work" && cp --parents ./?/lib/*.log ./?/databases/log "$logs") 2>/dev/null || true
+    echo "The logs of the hosts are in $logs" >&2
+  fi
   for i in 1 2 3; do
     ip netns pids "sluice$i" 2>/dev/null | xargs -r kill -9 || true
     ip netns del "sluice$i" 2>/dev/null || true

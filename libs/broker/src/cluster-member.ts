@@ -213,6 +213,7 @@ export class ClusterMember {
           parts.clock,
         ),
         differences: () => this.upkeep.check.differences,
+        links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
         limits: () => this.#limits.read(),

@@ -18,6 +18,7 @@ const INSTANCES_MAX = 20
 const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   publishing_rejected: 'brokers reject new messages',
   disk_space: 'brokers lack disk space',
+  link_broken: 'network links are broken',
   broker_down: 'brokers do not respond',
   broker_out_of_sync: 'brokers are out of sync in most partitions',
   flush_stalled: 'brokers cannot write to their databases',

@@ -145,6 +145,24 @@ tests:
             exp_annotations:
               summary: '2 partitions have no leader, so produce and consume requests to them fail'
 
+  - name: an overdue election alerts although its cause changes
+    interval: 1m
+    input_series:
+      - series: 'sluice_leaderless_raft_groups{job="sluice",instance="b1:7001",component="broker",cause="slow_disk"}'
+        values: '0 3 0'
+      - series: 'sluice_leaderless_raft_groups{job="sluice",instance="b1:7001",component="broker",cause="late_votes"}'
+        values: '0 0 3'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceElectionOverdue
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: SluiceElectionOverdue
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'b1:7001 knows no leader of 3 Raft groups. Run "sluice doctor" for the cause'
+
   - name: an unreachable replica
     interval: 1m
     input_series:

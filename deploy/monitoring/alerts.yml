@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have no leader, so produce and consume requests to them fail'
 
+      - alert: SluiceElectionOverdue
+        expr: sum by (job, instance) (sluice_leaderless_raft_groups) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} knows no leader of {{ $value }} Raft groups. Run "sluice doctor" for the cause'
+
       - alert: SluiceUnderReplicated
         expr: sum by (job) (sluice_under_replicated_partitions) > 0
         for: 5m

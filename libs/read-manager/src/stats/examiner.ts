@@ -20,6 +20,7 @@ import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from '.
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
 import { withBrokenLinks } from './problems/link-problems.js'
+import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
 import {
   blockedShrinks,
   heldDeletions,
@@ -149,6 +150,7 @@ export class Examiner {
       ...deadLetters.values(),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
+    problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
       if (clock === undefined) unchecked.push(`Broker ${id} did not report its clock.`)

@@ -20,6 +20,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   disk_space: 'brokers lack disk space',
   link_broken: 'network links are broken',
   broker_down: 'brokers do not respond',
+  broker_out_of_sync: 'brokers are out of sync in most partitions',
   flush_stalled: 'brokers cannot write to their databases',
   database_failing: 'databases are unreachable or unsafe',
   disk_slow: 'brokers have a slow disk',

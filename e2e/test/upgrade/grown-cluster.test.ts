@@ -176,7 +176,7 @@ test('the first broker recovers a lost log from the brokers that joined it', asy
 test('the first machine vanishes, and one at another address replaces it', async () => {
   first.freeze()
   await expectService(second)
-  await first.destroy()
+  await first.kill()
   fourth = await join(14, second)
   await expectService(fourth)
   expect(await run(second, 'health --fault-tolerant')).toMatchObject({ code: 1 })
@@ -186,7 +186,7 @@ test('the first machine vanishes, and one at another address replaces it', async
 })
 
 test('a machine is replaced at the same address after its broker is removed', async () => {
-  await third.destroy()
+  await third.kill()
   await clientOf(second).request('DELETE', '/broker/3', { force: true })
   await expectManagers(second, [fourth])
   third = await join(13, second)
@@ -201,7 +201,7 @@ test('a machine restarts and finds the cluster, although no broker that it knows
     async () => expect((await clientOf(fifth).request('GET', '/brokers'))['brokers']).toHaveLength(3),
     WAIT_MS,
   )
-  await Promise.all([fourth.destroy(), third.destroy()])
+  await Promise.all([fourth.kill(), third.kill()])
   second.launch(currentBuild())
   await expectService(second)
 })

@@ -39,6 +39,7 @@ const view: BrokerView = {
   replicas: 3,
   preferred: 1,
   leads: 1,
+  leads_metadata: false,
   appended: 0,
   lag: 0,
   version: '0.3.0',

@@ -40,6 +40,7 @@ const broker = (id: number, version: string | null): BrokerView => ({
   replicas: 3,
   preferred: 1,
   leads: 1,
+  leads_metadata: false,
   appended: 0,
   lag: 0,
   version,

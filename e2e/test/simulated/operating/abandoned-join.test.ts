@@ -115,6 +115,17 @@ test('a second broker that is cut off while it leads completes its join after it
   expect((await checkLoad(load)).faults).toEqual([])
 })
 
+test('a second broker that leads the metadata completes its own join', async () => {
+  await startCluster(1)
+  const second = await startJoin(cluster)
+  await untilVoting(second, PARTITIONS + 1)
+  const first = cluster.simulated.brokers[0]!
+  await first.stop()
+  first.start()
+  await untilActive(cluster, [1, 2])
+  expect((await raftGroups())[0]).toMatchObject({ leader: 2 })
+})
+
 test('other brokers join although an abandoned one was never removed, and then tolerate the loss of the first', async () => {
   await startCluster(1)
   const second = await startJoin(cluster)

@@ -7,7 +7,7 @@ import type { ReplicaSet } from '../placement/replica-set.js'
 import { missingMembers } from '../replica/missing-replicas.js'
 
 /** A joining broker that does not respond for this long is absent. */
-const ABSENT_MS = 3000
+const ABSENT_MS = 5000
 /** A joining broker that responds for this long is steady. */
 const STEADY_MS = 10_000
 const WITHDRAWALS_PER_ROUND = 256
@@ -83,8 +83,9 @@ export class AbandonedJoins {
     }
     for (const { id, state: its } of state.brokers()) {
       const known = this.#presences.get(id)
-      if ((id as number) === brokerId || (its !== 'joining' && known === undefined)) continue
-      const isResponding = this.#isResponding(id)
+      if (its !== 'joining' && known === undefined) continue
+      // A joining broker may lead the metadata, and must then complete its own join.
+      const isResponding = (id as number) === brokerId || this.#isResponding(id)
       if (isResponding !== known?.isResponding)
         this.#presences.set(id, { isResponding, since: clock.monotonic() })
     }

@@ -102,6 +102,7 @@ export class Broker implements Service {
     const storage = await openStorage({
       ...shared,
       identity: identity.current,
+      clock: time.clusterClock,
       openStores,
       freeElsewhere: () => this.#membership?.member?.freeElsewhere() ?? Promise.resolve([]),
     })

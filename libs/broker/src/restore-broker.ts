@@ -72,6 +72,7 @@ export async function restoreBroker(
   failed.promise.catch(() => undefined)
   try {
     const { stores, log } = await openStorage({
+      clock: systemClock,
       config,
       identity: identity.current,
       metrics: new Metrics({ component: 'broker', logger }),

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises'
 import path from 'node:path'
 import { crc32 } from '@node-rs/crc32'
 import { BrokerError } from '@sluice/domain'
-import { type Closers, systemClock } from '@sluice/foundation'
+import { type Clock, type Closers, systemClock } from '@sluice/foundation'
 import { openPostgresStores, type OpenStores, type Stores } from '@sluice/persistence'
 import {
   type OpenedLog,
@@ -36,6 +36,7 @@ export interface Storage {
 interface Needs extends Pick<DiskWatchParts, 'freeElsewhere'> {
   readonly config: BrokerConfig
   readonly identity: NodeIdentity
+  readonly clock: Clock
   readonly metrics: Metrics
   /** Owned by the caller, which also closes them after a failure. */
   readonly closers: Closers
@@ -72,6 +73,7 @@ async function connect(needs: Needs): Promise<Stores> {
     url: config.databaseUrl,
     poolMax: config.databasePoolMax,
     compression: config.compression,
+    now: () => needs.clock.now(),
     mayBeOff: config.databaseMayBeOff,
     applicationName: `sluice broker ${identity.brokerId}`,
     onError: (err) => logger.warn({ err }, 'lost a database connection'),

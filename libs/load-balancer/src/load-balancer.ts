@@ -53,7 +53,7 @@ export async function startLoadBalancer(
     const requestIds = new RequestIds()
     const { requestIdRepeats } = config
     const writeManagers = openManagers('write', { config, closers, logger })
-    const readManagers = openManagers('read', { config, closers, logger })
+    const readManagers = openManagers('read', { config, closers, logger, clock: time.clusterClock })
     const undelivered = new Undelivered(
       () => readManagers.managers.flatMap((manager) => manager.relay({ isBulk: false }) ?? []),
       logger,
@@ -63,7 +63,7 @@ export async function startLoadBalancer(
     const encode = config.gzip ? gzipIfAccepted : identity
     const streams = new StreamForwarder()
     const forwarder = new Forwarder(config.requests, {
-      clock,
+      clock: time.clusterClock,
       identities,
       undelivered,
       encode,

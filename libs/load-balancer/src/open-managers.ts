@@ -1,4 +1,5 @@
 import { type Closers, systemClock } from '@sluice/foundation'
+import type { ClusterClock } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { LoadBalancerConfig } from './config.js'
 import type { ManagerAddress } from './managers/address.js'
@@ -10,7 +11,12 @@ import { ReachRanking } from './managers/reach-ranking.js'
 /** Connects to the managers of one kind, and starts their health checks. */
 export function openManagers(
   kind: 'write' | 'read',
-  parts: { readonly config: LoadBalancerConfig; readonly closers: Closers; readonly logger: Logger },
+  parts: {
+    readonly config: LoadBalancerConfig
+    readonly closers: Closers
+    readonly logger: Logger
+    readonly clock?: ClusterClock
+  },
 ): ManagerGroup {
   const { config, closers, logger } = parts
   const component = `${kind}-manager` as const
@@ -36,7 +42,11 @@ export function openManagers(
           { manager: address.label, err },
           `a manager and this load balancer do not trust each other, so ${effect}: check the cluster secret and certificates`,
         ),
-      onReport: () => ranking.update(manager),
+      onReport: (time) => {
+        ranking.update(manager)
+        // The report's delay is ignored, because it is within the clock's tolerance.
+        if (time !== undefined && manager === group.serving[0]) parts.clock?.set(time, 0)
+      },
       onCluster:
         discovery &&
         ((cluster) => {

@@ -29,7 +29,7 @@ interface Connections {
   readonly reports: DamageReports
 }
 
-export const openPostgresStores: OpenStores = async ({ compression, poolMax, ...given }) => {
+export const openPostgresStores: OpenStores = async ({ compression, poolMax, now, ...given }) => {
   const reports = new DamageReports()
   const options = { ...given, onFailure: reports.note }
   await ensureDatabase(options.url)
@@ -41,19 +41,23 @@ export const openPostgresStores: OpenStores = async ({ compression, poolMax, ...
     await new DatabaseDamage(db, reports).salvageStartupTables()
     const method = await setCompression(db, compression)
     const reader = new BatchReader({ ...options, poolMax: readersMax })
-    return postgresStores({ url: options.url, db, reader, reports }, method)
+    return postgresStores({ url: options.url, db, reader, reports }, method, now)
   } catch (error) {
     await db.destroy()
     throw error
   }
 }
 
-export function postgresStores({ url, db, reader, reports }: Connections, compression: string): Stores {
+export function postgresStores(
+  { url, db, reader, reports }: Connections,
+  compression: string,
+  now: () => number,
+): Stores {
   return {
     metadata: new MetadataStore(db, () => reports.salvaged.push({ table: 'metadata_state' })),
-    partitions: new PartitionStore(db),
+    partitions: new PartitionStore(db, now),
     removals: new PartitionRemovals(db),
-    snapshots: new PartitionSnapshots(db),
+    snapshots: new PartitionSnapshots(db, now),
     batches: batchStore(db, reader),
     ranges: new BatchRanges(db),
     copied: new CopiedBatches(db),

@@ -87,6 +87,8 @@ interface PostgresFeatures {
 
 interface StoresOptions extends DatabaseOptions {
   readonly compression: Compression
+  /** Returns the cluster time. The database server's own clock may be wrong. */
+  readonly now: () => number
 }
 
 /** Opens a broker's database, which it creates and migrates if necessary. @throws DatabaseError */

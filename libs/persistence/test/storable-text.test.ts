@@ -43,10 +43,11 @@ describe.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('in a database with the encoding 
   })
 
   const flushError = (error: string): Promise<void> =>
-    new PartitionStore(db).flush([
+    new PartitionStore(db, Date.now).flush([
       delta({ groupId: ++groupId, cursors: [{ consumerId: 1, cursor: 2, grants: deliveriesWith(error) }] }),
     ])
-  const loadDeliveries = async () => (await new PartitionStore(db).load(groupId))!.cursors[0]!.grants
+  const loadDeliveries = async () =>
+    (await new PartitionStore(db, Date.now).load(groupId))!.cursors[0]!.grants
 
   test("a handler's error is loaded exactly as it was flushed", async () => {
     await fc.assert(

@@ -175,6 +175,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     serve: ({ app, service, browsers }) => {
       const relay = relayedConsume({
         isReady: () => cluster.metadata.ready,
+        clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
         countReachable: () => cluster.countReachable(),
         clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
         onCertificates: (reports) => certificates.record(reports),

@@ -21,6 +21,7 @@ export function relayedConsume(
     'nodeId' | 'credentials' | 'clusterView' | 'countReachable' | 'onCertificates'
   > &
     SettlementParts & {
+      readonly clusterTime: () => number | undefined
       readonly consumeService: ConsumeService
       readonly service: HttpServiceOptions
       readonly access: AccessControl
@@ -68,7 +69,7 @@ export function relayedConsume(
     credentials,
     handle,
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
-    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
+    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn, time: parts.clusterTime() }),
     clusterView: parts.clusterView,
     countReachable: parts.countReachable,
     onCertificates: parts.onCertificates,

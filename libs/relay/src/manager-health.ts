@@ -7,6 +7,8 @@ export interface ManagerHealth {
   readonly cluster?: ClusterView | undefined
   /** How many brokers the manager is connected to. Absent if the manager or the load balancer is older than 0.6.0. */
   readonly reachableCount?: number | undefined
+  /** The cluster time. Only read managers report it, together with `reachableCount`. */
+  readonly time?: number | undefined
 }
 
 /** The cluster according to a manager's copy of the metadata. */
@@ -15,7 +17,7 @@ export interface ClusterView {
   readonly brokers: readonly { readonly host: string; readonly port: number }[]
 }
 
-const FIELDS = ['id', 'brokers', 'host', 'port', 'reachableCount']
+const FIELDS = ['id', 'brokers', 'host', 'port', 'reachableCount', 'time']
 
 /** Encodes one byte for each flag, followed by the other fields as JSON. */
 export function encodeHealth({
@@ -23,21 +25,26 @@ export function encodeHealth({
   hasAccessControl,
   cluster,
   reachableCount,
+  time,
 }: ManagerHealth): Uint8Array {
   const flags = Uint8Array.of(Number(isReady), Number(hasAccessControl))
   if (cluster === undefined && reachableCount === undefined) return flags
-  return Buffer.concat([flags, Buffer.from(JSON.stringify({ ...cluster, reachableCount }, FIELDS))])
+  return Buffer.concat([flags, Buffer.from(JSON.stringify({ ...cluster, reachableCount, time }, FIELDS))])
 }
 
 /** @throws Error if the cluster is malformed */
 export function decodeHealth(payload: Uint8Array): ManagerHealth {
   const flags = { isReady: payload[0] === 1, hasAccessControl: payload[1] === 1 }
   if (payload.length <= 2) return flags
-  const { id, brokers, reachableCount } = JSON.parse(asBuffer(payload).toString('utf8', 2)) as Record<
+  const { id, brokers, reachableCount, time } = JSON.parse(asBuffer(payload).toString('utf8', 2)) as Record<
     string,
     unknown
   >
-  const health = typeof reachableCount === 'number' ? { ...flags, reachableCount } : flags
+  const health = {
+    ...flags,
+    ...(typeof reachableCount === 'number' && { reachableCount }),
+    ...(typeof time === 'number' && { time }),
+  }
   if (id === undefined && reachableCount !== undefined) return health
   if (typeof id !== 'string' || !Array.isArray(brokers) || !brokers.every(isAddress))
     throw new Error('the response to a health check has no valid list of brokers')

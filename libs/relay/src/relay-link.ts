@@ -68,7 +68,7 @@ export class RelayLink {
     { withCluster = false } = {},
   ): Promise<ManagerHealth | 'timeout' | 'unknown'> {
     try {
-      // The second byte asks for `reachableCount`, which older load balancers cannot decode.
+      // The second byte asks for `reachableCount` and `time`, which older load balancers cannot decode.
       const payload = Uint8Array.of(Number(withCluster), 1)
       return decodeHealth(await this.#link.request(RelayMethod.HEALTH, payload, { timeoutMs }))
     } catch (error) {

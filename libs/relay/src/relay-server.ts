@@ -131,10 +131,10 @@ export class RelayServer {
       return response
     }
     if (method === RelayMethod.HEALTH && this.#options.health !== undefined) {
-      const { isReady, hasAccessControl } = this.#options.health()
+      const { isReady, hasAccessControl, time } = this.#options.health()
       const cluster = payload[0] === 1 ? this.#options.clusterView?.() : undefined
-      const reachableCount = payload[1] === 1 ? this.#options.countReachable?.() : undefined
-      return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster, reachableCount })
+      const details = payload[1] === 1 && { reachableCount: this.#options.countReachable?.(), time }
+      return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster, ...details })
     }
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)

@@ -129,3 +129,24 @@ test('a single broker ignores a short jump, and accepts one that lasts', async (
   const tickCount = await countOf('ticks')
   await eventually(async () => expect(await countOf('ticks')).toBeGreaterThan(tickCount), SERVICE_LIMIT_MS)
 })
+
+test('a consume request that went through a load balancer with a wrong clock can be retried through another', async () => {
+  cluster = await SupervisedCluster.start({ env: { SLUICE_LOAD_BALANCER_COUNT: '2' } })
+  sluice = new Sluice(cluster.simulated.url)
+  const { loadBalancers } = cluster.simulated
+  await sluice.publish('orders', 'order')
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic: 'orders' })
+  await cluster.whileDown(loadBalancers[0]!, () =>
+    Promise.resolve(void (loadBalancers[0]!.clockOffsetMs = DAY)),
+  )
+  await delay(2000)
+  for (const { url } of [...loadBalancers, ...loadBalancers]) {
+    const response = await fetch(`${url}/consumer/consume`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', 'idempotency-key': 'retried' },
+      body: JSON.stringify({ topic: 'orders', consumer_id }),
+    })
+    expect(await response.json()).toMatchObject({ message: 'order' })
+    await delay(2000)
+  }
+})

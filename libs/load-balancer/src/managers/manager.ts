@@ -49,8 +49,8 @@ interface ManagerOptions extends Pick<RelayLinkOptions, 'credentials' | 'onUntru
   readonly clusterId?: string | undefined
   /** Called after each successful health check over the relay connection. */
   readonly onCluster?: ((cluster: ClusterView) => void) | undefined
-  /** Called after each of those checks too, once `reachableCount` is current. */
-  readonly onReport?: (() => void) | undefined
+  /** Called after each of those checks too, once `reachableCount` is current, with the manager's cluster time. */
+  readonly onReport?: ((time: number | undefined) => void) | undefined
 }
 
 export type StreamedResponse = Pick<Dispatcher.ResponseData, 'statusCode' | 'headers' | 'body'>
@@ -360,12 +360,12 @@ export class Manager {
     else this.#set({ up: false, reason: 'is not ready' })
   }
 
-  #reported({ hasAccessControl, reachableCount, cluster }: ManagerHealth): void {
+  #reported({ hasAccessControl, reachableCount, cluster, time }: ManagerHealth): void {
     this.#hasAccessControl = hasAccessControl
     this.#reachableCount = reachableCount
     if (this.#clusterId !== undefined) this.#set({ up: true })
     if (cluster !== undefined) this.#onCluster?.(cluster)
-    this.#onReport?.()
+    this.#onReport?.(time)
   }
 
   #timedOut(): void {

@@ -89,9 +89,10 @@ export function residentBatch(batch: AppliedBatch): StoredBatch {
 export async function writeDeltas(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
+  now: number,
   load: LoadBatches = inMemory,
 ): Promise<void> {
-  const stored = await lockStates(transaction, deltas)
+  const stored = await lockStates(transaction, deltas, now)
   const slice = await newestSlice(transaction)
   const { fresh, inserts, totals } = planFlush(deltas, stored, slice)
   if (fresh.length === 0) return
@@ -111,7 +112,7 @@ export async function writeDeltas(
   await writeCompacted(transaction, fresh, load)
   await writeCursors(transaction, fresh)
   await writeSequences(transaction, fresh)
-  await writeFencedKeys(transaction, fresh)
+  await writeFencedKeys(transaction, fresh, now)
   await writeDedupKeys(transaction, fresh)
   await writeHeldKeys(transaction, fresh)
   await writeSources(transaction, fresh)
@@ -122,13 +123,14 @@ export async function writeDeltas(
 async function lockStates(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
+  now: number,
 ): Promise<Map<number, StoredState>> {
   const groupIds = deltas.map((delta) => delta.groupId)
   // The timestamp is capped, so that one batch from a fast clock does not affect all later batches.
   const { rows } = await sql<StoredState>`
     SELECT group_id, applied_index, applied_term, log_start, end_bytes, slice,
       CASE WHEN latest_timestamp IS NOT NULL
-        THEN least(latest_timestamp, (extract(epoch FROM now()) * 1000)::bigint + ${CLOCK_AHEAD_MAX_MS})
+        THEN least(latest_timestamp, ${now + CLOCK_AHEAD_MAX_MS}::bigint)
       END AS latest_timestamp
     FROM partition_state
     WHERE group_id = ANY(${groupIds}::integer[])

@@ -9,12 +9,12 @@ const ID_BYTES = 16
 const KEY_BYTES = ID_BYTES + 8
 /** Matches the time for which a partition keeps idempotency keys in memory. */
 export const FENCED_AGE_MAX_MS = 10 * 60_000
-const AGE_MAX = sql`interval ${sql.lit(`${FENCED_AGE_MAX_MS} milliseconds`)}`
 
 /** Stores the idempotency keys newly fenced against delayed produce requests, and deletes expired ones. */
 export async function writeFencedKeys(
   transaction: Transaction<Tables>,
   deltas: readonly PartitionDelta[],
+  now: number,
 ): Promise<void> {
   const rows = deltas.flatMap(({ groupId, fenced = [] }) =>
     fenced.length === 0 ? [] : [{ groupId, keys: encodeKeys(fenced) }],
@@ -23,10 +23,12 @@ export async function writeFencedKeys(
   const groupIds = int4Array(rows.map(({ groupId }) => groupId))
   await sql`
     DELETE FROM fenced_keys
-    WHERE group_id = ANY(${groupIds}::integer[]) AND fenced_at < now() - ${AGE_MAX}`.execute(transaction)
+    WHERE group_id = ANY(${groupIds}::integer[]) AND fenced_at < ${new Date(now - FENCED_AGE_MAX_MS)}`.execute(
+    transaction,
+  )
   await sql`
-    INSERT INTO fenced_keys (group_id, keys)
-    SELECT group_id, keys
+    INSERT INTO fenced_keys (group_id, keys, fenced_at)
+    SELECT group_id, keys, ${new Date(now)}::timestamptz
     FROM unnest(
       ${groupIds}::integer[],
       ${byteaArray(rows.map(({ keys }) => keys))}::bytea[]
@@ -37,6 +39,7 @@ export async function writeFencedKeys(
 export async function readFencedKeys(
   db: Database,
   groupIds: readonly number[],
+  now: number,
 ): Promise<ReadonlyMap<number, readonly FencedKey[]>> {
   const { rows } = await sql<{ group_id: number; keys: Buffer }>`
     SELECT group_id, keys
@@ -44,7 +47,7 @@ export async function readFencedKeys(
       SELECT group_id, keys, fenced_at,
         sum(octet_length(keys)) OVER (PARTITION BY group_id ORDER BY fenced_at DESC) - octet_length(keys) AS newer_bytes
       FROM fenced_keys
-      WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) AND fenced_at >= now() - ${AGE_MAX}
+      WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) AND fenced_at >= ${new Date(now - FENCED_AGE_MAX_MS)}
     ) AS fenced
     WHERE newer_bytes < ${DUPLICATE_WINDOW_CALLS * KEY_BYTES}
     ORDER BY group_id, fenced_at`.execute(db)
@@ -57,7 +60,7 @@ export async function readFencedKeys(
   return new Map(
     Array.from(found, ([groupId, fenced]) => [
       groupId,
-      // Sorted by offset, because the server's clock may have jumped back between rows.
+      // Sorted by offset, because the clock may have jumped back between rows.
       fenced.sort((a, b) => a.end - b.end).slice(-DUPLICATE_WINDOW_CALLS),
     ]),
   )

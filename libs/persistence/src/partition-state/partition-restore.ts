@@ -43,12 +43,13 @@ export async function restorePartition(
   db: Database,
   partition: RestoredPartition,
   { keepTo, batches }: RestoredContent,
+  now: () => number,
 ): Promise<void> {
   const pieces = batches[Symbol.asyncIterator]()
   const first = await pieces.next()
   const second = first.done === true ? first : await pieces.next()
   const put = async (target: Database, step: RunStep): Promise<void> => {
-    const restore = new Restore(target, step, partition)
+    const restore = new Restore(target, step, partition, now)
     const deltas = new RestoreDeltas(partition, keepTo)
     await restore.begin(keepTo)
     for (let piece = first, next = second; piece.done !== true; piece = next, next = await pieces.next())
@@ -69,9 +70,11 @@ class Restore {
   readonly #db: Database
   readonly #step: RunStep
   readonly #partition: RestoredPartition
+  readonly #now: () => number
 
-  constructor(db: Database, step: RunStep, partition: RestoredPartition) {
+  constructor(db: Database, step: RunStep, partition: RestoredPartition, now: () => number) {
     this.#db = db
+    this.#now = now
     this.#step = step
     this.#partition = partition
   }
@@ -99,7 +102,7 @@ class Restore {
   async add(delta: PartitionDelta): Promise<void> {
     const { groupId, nextOffset } = delta
     await this.#step(async (transaction) => {
-      await writeDeltas(transaction, [delta])
+      await writeDeltas(transaction, [delta], this.#now())
       await new CopiedBatches(transaction).removeBefore(groupId, nextOffset)
     })
   }
@@ -113,7 +116,7 @@ class Restore {
         .set({ applied_index: delta.previousIndex, stable_offset: null, dropped_aborts_end: null })
         .where('group_id', '=', groupId)
         .execute()
-      await writeDeltas(transaction, [delta])
+      await writeDeltas(transaction, [delta], this.#now())
       await transaction
         .updateTable('partition_state')
         .set({

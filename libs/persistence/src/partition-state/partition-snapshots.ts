@@ -20,9 +20,11 @@ export interface PartitionContent {
 /** New appends do not affect the batches before the snapshot's end offset. */
 export class PartitionSnapshots {
   readonly #db: Database
+  readonly #now: () => number
 
-  constructor(db: Database) {
+  constructor(db: Database, now: () => number) {
     this.#db = db
+    this.#now = now
   }
 
   measure(
@@ -56,7 +58,7 @@ export class PartitionSnapshots {
 
   /** See `partition-restore.ts`. */
   restore(partition: RestoredPartition, content: RestoredContent): Promise<void> {
-    return restorePartition(this.#db, partition, content)
+    return restorePartition(this.#db, partition, content, this.#now)
   }
 }
 

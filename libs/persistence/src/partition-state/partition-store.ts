@@ -26,9 +26,11 @@ export interface StoredPartition extends PartitionSnapshot {
 
 export class PartitionStore {
   readonly #db: Database
+  readonly #now: () => number
 
-  constructor(db: Database) {
+  constructor(db: Database, now: () => number) {
     this.#db = db
+    this.#now = now
   }
 
   async appliedIndexes(): Promise<ReadonlyMap<number, number>> {
@@ -67,7 +69,7 @@ export class PartitionStore {
         const clients = {
           cursors: await readCursors(transaction, ids),
           sequences: await readSequences(transaction, ids),
-          fenced: await readFencedKeys(transaction, ids),
+          fenced: await readFencedKeys(transaction, ids, this.#now()),
           dedupKeys: await readDedupKeys(transaction, ids),
           heldKeys: await readHeldKeys(transaction, ids),
           sources: await readSources(transaction, ids),
@@ -97,7 +99,7 @@ export class PartitionStore {
    */
   async flush(deltas: readonly PartitionDelta[], load: LoadBatches = inMemory): Promise<void> {
     if (deltas.length === 0) return
-    await this.#db.transaction().execute((transaction) => writeDeltas(transaction, deltas, load))
+    await this.#db.transaction().execute((transaction) => writeDeltas(transaction, deltas, this.#now(), load))
   }
 
   /**

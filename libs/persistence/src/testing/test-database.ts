@@ -44,7 +44,7 @@ export async function createTestDatabase(base: string = baseUrl()): Promise<Test
   }
   const reader = new BatchReader({ url, poolMax: 2, applicationName: 'test' })
   const storesOn = (db: Database): Stores =>
-    postgresStores({ url, db, reader, reports: new DamageReports() }, 'off')
+    postgresStores({ url, db, reader, reports: new DamageReports() }, 'off', () => Date.now())
   const db = await open()
   return {
     url,

@@ -16,7 +16,12 @@ import { readTransactionRows, writeTransactionRows } from './transaction-rows.js
 import type { Transaction } from './transaction.js'
 
 /** Writes what a partition stores about its consumers and producers. */
-export function writeClientRows(transaction: Transaction, rows: PartitionRows, delta: PartitionDelta): void {
+export function writeClientRows(
+  transaction: Transaction,
+  rows: PartitionRows,
+  delta: PartitionDelta,
+  now: number,
+): void {
   const { fenced = [], dedupKeys, heldKeys, sources } = delta
   for (const cursor of checkUpsertedOnce(delta.cursors, (row) => row.consumerId))
     writeCursor(transaction, rows, cursor)
@@ -29,7 +34,7 @@ export function writeClientRows(transaction: Transaction, rows: PartitionRows, d
   }
 
   if (fenced.length > 0)
-    transaction.update(rows, { fenced: [...unexpiredFences(rows), { at: Date.now(), keys: copyOf(fenced) }] })
+    transaction.update(rows, { fenced: [...unexpiredFences(rows, now), { at: now, keys: copyOf(fenced) }] })
 
   if (dedupKeys !== undefined) {
     for (const lastOffset of rows.dedupKeys.keys())
@@ -52,7 +57,7 @@ export function writeClientRows(transaction: Transaction, rows: PartitionRows, d
   if (delta.transactions !== undefined) writeTransactionRows(transaction, rows, delta.transactions)
 }
 
-export function readClientRows(partitions: readonly PartitionRows[]): ClientState {
+export function readClientRows(partitions: readonly PartitionRows[], now: number): ClientState {
   const byGroup = <T extends ArrayLike<unknown>>(read: (rows: PartitionRows) => T): Map<number, T> =>
     new Map(
       partitions
@@ -68,7 +73,7 @@ export function readClientRows(partitions: readonly PartitionRows[]): ClientStat
       })),
     ),
     fenced: byGroup((rows) =>
-      unexpiredFences(rows)
+      unexpiredFences(rows, now)
         .flatMap(({ keys }) => copyOf(keys))
         .sort((a, b) => a.end - b.end)
         .slice(-DUPLICATE_WINDOW_CALLS),
@@ -111,7 +116,7 @@ function readCursor({ cursor, leases, outcomes }: ConsumerRows): CursorRow {
   }
 }
 
-function unexpiredFences({ fenced }: PartitionRows): PartitionRows['fenced'] {
-  const oldest = Date.now() - FENCED_AGE_MAX_MS
+function unexpiredFences({ fenced }: PartitionRows, now: number): PartitionRows['fenced'] {
+  const oldest = now - FENCED_AGE_MAX_MS
   return fenced.filter(({ at }) => at >= oldest)
 }

@@ -56,13 +56,15 @@ export class MemoryDatabase {
   }
 
   /** Pass it to a broker as `openStores`. */
-  readonly open = async (): Promise<Stores> => {
+  readonly open = async (
+    { now }: { readonly now: () => number } = { now: () => Date.now() },
+  ): Promise<Stores> => {
     try {
       await this.#call(() => undefined)
     } catch (cause) {
       throw new DatabaseError(`cannot use the in-memory database: ${databaseReason(cause)}`, { cause })
     }
-    return memoryStores((work) => this.#call(work), this.#random, this.#serverId)
+    return memoryStores((work) => this.#call(work), this.#random, this.#serverId, now)
   }
 
   /** Returns stores for a test's own checks, which have no latency and no faults. */
@@ -71,6 +73,7 @@ export class MemoryDatabase {
       (work) => new Promise((resolve) => resolve(this.#commit(work, { isFull: false }))),
       this.#random,
       this.#serverId,
+      () => Date.now(),
     )
   }
 

@@ -17,8 +17,8 @@ const ONLY_SLICE = 0
 /** As in a slice, the batches before the log start offset stay until they waste this much space. */
 const WASTED_BYTES_MAX = 1024 * 1024
 
-export function planDeltas(tables: MemoryTables, deltas: readonly PartitionDelta[]): FlushPlan {
-  const timestampMax = Date.now() + CLOCK_AHEAD_MAX_MS
+export function planDeltas(tables: MemoryTables, deltas: readonly PartitionDelta[], now: number): FlushPlan {
+  const timestampMax = now + CLOCK_AHEAD_MAX_MS
   const stored = new Map<number, StoredState>()
   for (const { groupId } of deltas) {
     const state = readable(tables.partitions.get(groupId))?.state
@@ -32,10 +32,11 @@ export function planDeltas(tables: MemoryTables, deltas: readonly PartitionDelta
 export function writeDeltas(
   transaction: Transaction,
   deltas: readonly PartitionDelta[],
+  now: number,
   withBytes: (batch: AppliedBatch) => StoredBatch = residentBatch,
 ): void {
   const { tables } = transaction
-  const { fresh, inserts, totals } = planDeltas(tables, deltas)
+  const { fresh, inserts, totals } = planDeltas(tables, deltas, now)
   for (const delta of fresh)
     if (!tables.partitions.has(delta.groupId))
       transaction.set(tables.partitions, delta.groupId, emptyPartition(delta))
@@ -68,7 +69,7 @@ export function writeDeltas(
     for (const batch of delta.compacted ?? [])
       if (!replaceBatches(transaction, rows, withBytes(batch)))
         throw new StaleDeltaError(delta, `with other batches at offset ${batch.baseOffset}`)
-    writeClientRows(transaction, rows, delta)
+    writeClientRows(transaction, rows, delta, now)
     if (isTrimmed) reclaimSpace(transaction, rows)
   }
 }

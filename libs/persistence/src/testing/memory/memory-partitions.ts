@@ -15,7 +15,7 @@ import { readable } from './pg-errors.js'
 import { offsetAtTime } from './time-searches.js'
 import type { Transact } from './transaction.js'
 
-export function memoryPartitions(transact: Transact): Stores['partitions'] {
+export function memoryPartitions(transact: Transact, clusterTime: () => number): Stores['partitions'] {
   const column = (name: 'applied_index' | 'latest_timestamp'): Promise<ReadonlyMap<number, number>> =>
     transact(
       ({ tables }) =>
@@ -28,14 +28,14 @@ export function memoryPartitions(transact: Transact): Stores['partitions'] {
   return {
     appliedIndexes: () => column('applied_index'),
     newestTimestamps: () => column('latest_timestamp'),
-    load: (groupId) => transact(({ tables }) => loadAll(tables, [groupId]).get(groupId)),
-    loadAll: (groupIds) => transact(({ tables }) => loadAll(tables, groupIds)),
+    load: (groupId) => transact(({ tables }) => loadAll(tables, [groupId], clusterTime()).get(groupId)),
+    loadAll: (groupIds) => transact(({ tables }) => loadAll(tables, groupIds, clusterTime())),
     dedupEntries: (groupId) => transact(({ tables }) => dedupEntries(tables, groupId)),
 
     async flush(deltas, load = inMemory) {
       if (deltas.length === 0) return
       // A process that dies while it loads would never release a lock, so the commit checks the deltas again instead.
-      const { fresh, inserts } = await transact(({ tables }) => planDeltas(tables, deltas))
+      const { fresh, inserts } = await transact(({ tables }) => planDeltas(tables, deltas, clusterTime()))
       const loaded = new Map<AppliedBatch, StoredBatch>()
       const replacements = fresh.flatMap(({ groupId, compacted = [] }) =>
         compacted.map((batch) => [{ groupId, batch }]),
@@ -47,7 +47,9 @@ export function memoryPartitions(transact: Transact): Stores['partitions'] {
           invariant(found.length === wanted.length, 'every batch is loaded')
           for (const [at, batch] of wanted.entries()) loaded.set(batch, found[at]!)
         }
-      await transact((transaction) => writeDeltas(transaction, fresh, (batch) => loaded.get(batch)!))
+      await transact((transaction) =>
+        writeDeltas(transaction, fresh, clusterTime(), (batch) => loaded.get(batch)!),
+      )
     },
 
     async drop(groupId, moveId) {
@@ -74,9 +76,13 @@ export function memoryPartitions(transact: Transact): Stores['partitions'] {
   }
 }
 
-function loadAll(tables: MemoryTables, groupIds: readonly number[]): ReadonlyMap<number, StoredPartition> {
+function loadAll(
+  tables: MemoryTables,
+  groupIds: readonly number[],
+  now: number,
+): ReadonlyMap<number, StoredPartition> {
   const partitions = groupIds.flatMap((groupId) => readable(tables.partitions.get(groupId)) ?? [])
-  const clients = readClientRows(partitions)
+  const clients = readClientRows(partitions, now)
   return new Map(
     partitions.map(({ state }) => {
       const row = {

@@ -15,7 +15,7 @@ import { deleteLeftovers, removePartition } from './memory-removals.js'
 import { emptyPartition } from './memory-tables.js'
 import type { Transact, Transaction } from './transaction.js'
 
-export function memorySnapshots(transact: Transact): Stores['snapshots'] {
+export function memorySnapshots(transact: Transact, now: () => number): Stores['snapshots'] {
   return {
     measure: (groupId, { logStart, nextOffset }) =>
       transact(({ tables }) => {
@@ -34,7 +34,7 @@ export function memorySnapshots(transact: Transact): Stores['snapshots'] {
         }))
       }),
 
-    restore: (partition, content) => restore(transact, partition, content),
+    restore: (partition, content) => restore(transact, partition, content, now),
   }
 }
 
@@ -43,6 +43,7 @@ async function restore(
   transact: Transact,
   partition: RestoredPartition,
   { keepTo, batches }: RestoredContent,
+  now: () => number,
 ): Promise<void> {
   const { groupId } = partition
   const deltas = new RestoreDeltas(partition, keepTo)
@@ -51,7 +52,7 @@ async function restore(
   const add = (transaction: Transaction, chunk: readonly StoredBatch[]): void => {
     if (chunk.length === 0) return
     const delta = deltas.next(chunk)
-    writeDeltas(transaction, [delta])
+    writeDeltas(transaction, [delta], now())
     deleteBatches(transaction, copiedOf(transaction.tables, groupId), { to: delta.nextOffset })
   }
   const finish = (transaction: Transaction): void => {
@@ -64,7 +65,7 @@ async function restore(
         stable_offset: null,
         dropped_aborts_end: null,
       })
-    writeDeltas(transaction, [delta])
+    writeDeltas(transaction, [delta], now())
     const configuration = Buffer.from(partition.configuration)
     transaction.update(partitions.get(groupId)!.state, { configuration, log_configuration: configuration })
   }

@@ -14,7 +14,7 @@ import { memorySnapshots } from './memory-snapshots.js'
 import { poolClosed, readable } from './pg-errors.js'
 import type { Transact } from './transaction.js'
 
-export function memoryStores(server: Transact, random: Random, serverId: string): Stores {
+export function memoryStores(server: Transact, random: Random, serverId: string, now: () => number): Stores {
   let isClosed = false
   const reports = new DamageReports()
   const inFlight = new Set<Promise<unknown>>()
@@ -33,9 +33,9 @@ export function memoryStores(server: Transact, random: Random, serverId: string)
   }
   return {
     metadata: memoryMetadata(transact, reports),
-    partitions: memoryPartitions(transact),
+    partitions: memoryPartitions(transact, now),
     removals: memoryRemovals(transact),
-    snapshots: memorySnapshots(transact),
+    snapshots: memorySnapshots(transact, now),
     batches: memoryBatches(transact),
     ranges: memoryRanges(transact),
     copied: memoryCopied(transact),

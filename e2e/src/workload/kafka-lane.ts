@@ -1,8 +1,8 @@
 import { delay } from '@sluice/foundation'
-import kafkajs, { type Kafka, type Producer } from 'kafkajs'
+import type { Kafka, Producer } from 'kafkajs'
 import type { SentMessage } from './history.js'
 import type { Pacer } from './pacer.js'
-import { partitionName, SHORT_RETRIES } from './kafka-client.js'
+import { idempotentProducer, partitionName, rejectionOf } from './kafka-client.js'
 import { type LaneOptions, numberedMessages } from './producer-lane.js'
 
 interface KafkaLaneOptions extends Omit<LaneOptions, 'api' | 'producerId' | 'knownBy'> {
@@ -24,12 +24,7 @@ export class KafkaLane {
 
   constructor(options: KafkaLaneOptions) {
     this.#options = options
-    this.#producer = options.kafka.producer({
-      idempotent: true,
-      allowAutoTopicCreation: false,
-      createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
-      retry: SHORT_RETRIES,
-    })
+    this.#producer = idempotentProducer(options.kafka)
   }
 
   /**
@@ -80,12 +75,4 @@ export class KafkaLane {
     if (result === undefined) throw new Error('KafkaJS knows no leader, and has sent nothing')
     return Number(result.baseOffset)
   }
-}
-
-/** Returns the broker's error, if it is one that Kafka's protocol defines as not retriable. */
-function rejectionOf(error: unknown): { readonly status: number; readonly body: string } | undefined {
-  if (!(error instanceof Error)) return undefined
-  if (!(error instanceof kafkajs.KafkaJSProtocolError)) return rejectionOf(error.cause)
-  const { code, type, retriable } = error
-  return retriable ? undefined : { status: code, body: JSON.stringify({ code: type }) }
 }

@@ -115,7 +115,7 @@ function holdOf(kind: FaultKind, random: Random): number {
   return least + random.below(spread)
 }
 
-function shuffled<T>(items: readonly T[], random: Random): T[] {
+export function shuffled<T>(items: readonly T[], random: Random): T[] {
   const result = [...items]
   for (let i = result.length - 1; i > 0; i--) {
     const j = random.below(i + 1)

@@ -31,7 +31,11 @@ export const days: Scenario = async (world, { episodes: count, faults, brokers =
   keepLogs(cluster)
   const parts = { cluster, worker: new SimulatedFaultWorker(world, cluster, say), limitMs: RECOVERY_LIMIT_MS }
   const sluice = new Sluice(cluster.ports.map((port) => `http://127.0.0.1:${port}`))
-  const features = await startTimedFeatures({ sluice, cluster, random })
+  const features = await startTimedFeatures({
+    sluice,
+    databases: () => cluster.brokerIds.map((id) => cluster.broker(id).database),
+    random,
+  })
   const violations: Violation[] = []
   let played = 0
   for (; played < count && violations.length === 0; played++) {

@@ -1,8 +1,8 @@
 import type { Job, Message, Sluice } from '@sluice/client'
 import { isJoined } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
+import type { MemoryDatabase } from '@sluice/persistence/testing'
 import type { Violation } from '../../workload/history.js'
-import type { SimulatedChaosCluster } from '../chaos/simulated/cluster.js'
 
 export interface Finding extends Violation {
   /** True if the cluster may still catch up. */
@@ -18,7 +18,7 @@ export interface TimedFeature {
 
 interface Parts {
   readonly sluice: Sluice
-  readonly cluster: SimulatedChaosCluster
+  readonly databases: () => readonly MemoryDatabase[]
   readonly random: Random
 }
 
@@ -53,13 +53,13 @@ async function retention({ sluice }: Parts): Promise<TimedFeature> {
   }
 }
 
-async function joining({ sluice, cluster }: Parts): Promise<TimedFeature> {
+async function joining({ sluice, databases }: Parts): Promise<TimedFeature> {
   await sluice.createTopic('forever', { partitions: 1 })
   const times = new Map([['the first join', Date.now() + JOIN_AFTER_MS]])
   const sent: string[] = []
   const hasJoined = (): boolean =>
-    cluster.brokerIds
-      .flatMap((id) => cluster.broker(id).database.partitions())
+    databases()
+      .flatMap((database) => database.partitions())
       .some(({ topic, batches }) => topic === 'forever' && batches.some(isJoined))
   return {
     add: async (name) => {
@@ -137,7 +137,7 @@ async function jobResults({ sluice }: Parts): Promise<TimedFeature> {
   }
 }
 
-function clientExpiry({ sluice, cluster }: Parts): TimedFeature {
+function clientExpiry({ sluice, databases }: Parts): TimedFeature {
   const seen = new Set<string>()
   const times = new Map<string, number>()
   return {
@@ -150,9 +150,7 @@ function clientExpiry({ sluice, cluster }: Parts): TimedFeature {
     },
     check: (dueAt) => {
       // The tables lag, so a new producer may be missing until the faults have ended.
-      const ids = cluster.brokerIds.flatMap((id) => [
-        ...cluster.broker(id).database.metadataRows().producers.keys(),
-      ])
+      const ids = databases().flatMap((database) => [...database.metadataRows().producers.keys()])
       for (const id of ids) seen.add(`producer ${id}`)
       const hasExpired = (name: string): boolean =>
         (seen.has(name) || dueAt > 0) && !ids.some((id) => name === `producer ${id}`)
@@ -207,7 +205,7 @@ function checkEqual(
   return []
 }
 
-async function readValues(
+export async function readValues(
   sluice: Sluice,
   topic: string,
   valueOf = ({ text }: Message): string => text,

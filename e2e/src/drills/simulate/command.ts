@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 import { ALL_FAULT_KINDS, parseFaultKinds } from '../chaos/fault.js'
 import { parseBrokers, parseCount, parseDuration, parsePositive } from '../command-line.js'
+import { parseMachineFaults } from '../scenarios/degraded/machine-faults.js'
 import { type CampaignSettings, runCampaign } from './campaign.js'
 import { huntMutants, rerunWithMutant } from './mutant-hunt.js'
 import { MUTANT_VARIABLE } from './mutants.js'
@@ -22,7 +23,10 @@ export const simulateCommand = new Command('simulate')
   .option('--minutes <number>', 'start no seed after this much real time', parseDuration)
   .option('--episodes <count>', 'episodes of faults for each seed', parsePositive, 20)
   .addOption(
-    new Option('--faults <list>', 'fault kinds, prefixes or families from `chaos --list`').default('', 'all'),
+    new Option(
+      '--faults <list>',
+      'fault kinds, prefixes or families from `chaos --list`, or those of `degraded`',
+    ).default('', 'all'),
   )
   .option('--brokers <count>', '3 or 5 (default: the seed decides)', parseBrokers)
   .option('--trace <file>', 'write every event to this file, and save the logs of passing seeds too')
@@ -39,9 +43,14 @@ export const simulateCommand = new Command('simulate')
 
 async function run(flags: Flags): Promise<number> {
   const { faults, mutant, mutants } = flags
-  if (faults !== '' && !['chaos', 'transactions', 'days'].includes(flags.scenario))
+  if (flags.scenario === 'degraded') {
+    parseMachineFaults(faults)
+    if (flags.brokers === 5)
+      simulateCommand.error('error: the scenario degraded has three brokers; remove --brokers')
+  } else if (['chaos', 'transactions', 'days'].includes(flags.scenario))
+    parseFaultKinds(faults, ALL_FAULT_KINDS)
+  else if (faults !== '')
     simulateCommand.error(`error: the scenario ${flags.scenario} chooses its own faults; remove --faults`)
-  parseFaultKinds(faults, ALL_FAULT_KINDS)
   if (mutants !== undefined)
     return (await huntMutants(mutants === true ? undefined : mutants.split(','))) ? 0 : 1
   if (mutant !== undefined && mutant !== process.env[MUTANT_VARIABLE]) return rerunWithMutant(mutant)

@@ -1,5 +1,6 @@
 import { chaos, transactions } from '../scenarios/chaos.js'
 import { days } from '../scenarios/days.js'
+import { degraded } from '../scenarios/degraded/scenario.js'
 import { leasesAfterClockJump } from '../scenarios/leases-after-clock-jump.js'
 import { model } from '../scenarios/model.js'
 import { replicaCatchUp } from '../scenarios/replica-catch-up.js'
@@ -10,6 +11,7 @@ export const SCENARIOS = {
   chaos,
   transactions,
   days,
+  degraded,
   model,
   'revoked-keys': revokedKeys,
   'leases-after-clock-jump': leasesAfterClockJump,

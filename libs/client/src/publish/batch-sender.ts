@@ -28,7 +28,19 @@ export interface Sent<Message = QueuedMessage> {
 
 export interface Flight<Message = QueuedMessage> {
   readonly idempotencyKey: string
+  readonly batch: readonly Message[]
   readonly sent: Promise<Sent<Message>>
+}
+
+/** For each message of a batch in flight, its result, or the name of the partition that has not stored it yet. */
+type Progress = readonly (PublishResult | { readonly pendingIn: string })[]
+
+/** A produce request that is being sent or retried. */
+interface OpenRequest {
+  readonly head: string
+  readonly after: Flight | undefined
+  /** Set once a copy of the request has been sent. Resolves with false if the copy has certainly stored nothing. */
+  mayCopyHaveStored?: Promise<boolean>
 }
 
 interface SendOptions {
@@ -54,6 +66,9 @@ const PRODUCE = 'producer/produce'
 /** How long deregistering a producer is retried. */
 const END_MS = 2000
 
+/** How long the cluster waits for the partitions before it reports the progress of a batch. */
+const PROGRESS_MS = 100
+
 /** How long batches are sent one at a time after a pipelined batch has failed. */
 const PIPELINE_PAUSE_MS = 5000
 
@@ -61,6 +76,8 @@ const PIPELINE_PAUSE_MS = 5000
 export class BatchSender {
   readonly #parts: BatchSenderParts
   readonly #implicit: ImplicitProducer
+  /** By idempotency key. */
+  readonly #open = new Map<string, OpenRequest>()
   /** The monotonic time before which no batch is pipelined. */
   #pipelineAt = 0
 
@@ -69,9 +86,12 @@ export class BatchSender {
     this.#implicit = new ImplicitProducer(parts.requests, parts.topic)
   }
 
+  get isRegistered(): boolean {
+    return (this.#parts.producerId ?? this.#implicit.id) !== undefined
+  }
+
   get mayPipeline(): boolean {
-    if ((this.#parts.producerId ?? this.#implicit.id) === undefined) return false
-    return this.#parts.requests.isConnected && performance.now() >= this.#pipelineAt
+    return this.isRegistered && this.#parts.requests.isConnected && performance.now() >= this.#pipelineAt
   }
 
   /**
@@ -81,7 +101,29 @@ export class BatchSender {
   send<Message extends QueuedMessage>(batch: readonly Message[], after?: Flight): Flight<Message> {
     const idempotencyKey = newKey()
     const sent = this.#send(batch, { idempotencyKey, after }).then((results) => ({ batch, results }))
-    return { idempotencyKey, sent }
+    return { idempotencyKey, batch, sent }
+  }
+
+  /**
+   * Finds out which messages of a slow batch are stored, by retrying it with a short wait. Returns `undefined` if the
+   * batch has ended or the retry fails, as it does in a cluster before version 0.6.0.
+   */
+  async progressOf({ idempotencyKey, batch }: Flight): Promise<Progress | undefined> {
+    const open = this.#open.get(idempotencyKey)
+    await open?.after?.sent
+    if (open === undefined || this.#open.get(idempotencyKey) !== open || open.mayCopyHaveStored !== undefined)
+      return undefined
+    const { requests, topic } = this.#parts
+    const body = produceBody(`${open.head},"partial_after_ms":${PROGRESS_MS}`, batch)
+    const response = requests.postBody(PRODUCE, body, { deadline: 0, idempotencyKey, isRetry: true })
+    open.mayCopyHaveStored = response.then(
+      () => true,
+      (error: unknown) => !(error instanceof SluiceError) || error.outcome === 'unknown',
+    )
+    return response.then(
+      (reply) => progressIn(reply, batch, topic),
+      () => undefined,
+    )
   }
 
   close(): Promise<void> {
@@ -142,12 +184,27 @@ export class BatchSender {
   async #sendBatch(
     batch: readonly QueuedMessage[],
     producerId: number,
+    options: SendOptions,
+  ): Promise<readonly PublishResult[]> {
+    const open: OpenRequest = { head: this.#headOf(batch, producerId), after: options.after }
+    this.#open.set(options.idempotencyKey, open)
+    try {
+      return await this.#post(batch, open.head, options).finally(() =>
+        this.#open.delete(options.idempotencyKey),
+      )
+    } catch (error) {
+      throw error instanceof SluiceError && (await open.mayCopyHaveStored) === true ? inDoubt(error) : error
+    }
+  }
+
+  async #post(
+    batch: readonly QueuedMessage[],
+    head: string,
     { idempotencyKey, after, isRetry = false }: SendOptions,
   ): Promise<readonly PublishResult[]> {
     const { requests, topic } = this.#parts
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
-    const head = this.#headOf(batch, producerId)
     if (after === undefined)
       return positionsOf(
         await requests.postBody(PRODUCE, produceBody(head, batch), { deadline, idempotencyKey, isRetry }),
@@ -197,6 +254,17 @@ function positionsOf(
     retriable: false,
     outcome: 'unknown',
   })
+}
+
+function progressIn(response: Reply, batch: readonly QueuedMessage[], topic: string): Progress | undefined {
+  const results = publishedOf(response, batch, topic)
+  if (results === undefined) return undefined
+  const runs = response['messages'] as readonly { partition: string; pending?: true; count?: number }[]
+  const entries = runs.flatMap((run) => new Array<typeof run>(run.count ?? 1).fill(run))
+  // The original request stored the messages, so they are not duplicates for the caller.
+  return results.map(({ duplicate: _, ...result }, i) =>
+    entries[i]!.pending === true ? { pendingIn: entries[i]!.partition } : result,
+  )
 }
 
 /** Returns the weakest `acks` that satisfies every message of a batch, or undefined to use the topic's setting. */

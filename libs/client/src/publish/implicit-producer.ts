@@ -8,6 +8,7 @@ export class ImplicitProducer {
   #id: number | undefined
   /** The producer id under which the cluster deduplicates message ids. */
   #originalId: number | undefined
+  #registering: Promise<number> | undefined
 
   constructor(requests: ClusterRequests, topic: string) {
     this.#requests = requests
@@ -22,7 +23,12 @@ export class ImplicitProducer {
     return this.#originalId
   }
 
-  async register(options: RequestOptions): Promise<number> {
+  /** Concurrent calls share one registration. */
+  register(options: RequestOptions): Promise<number> {
+    return (this.#registering ??= this.#register(options).finally(() => (this.#registering = undefined)))
+  }
+
+  async #register(options: RequestOptions): Promise<number> {
     const body = { fields: { topic_name: this.#topic }, newer: { original_id: this.#originalId } }
     const { response, isEphemeral } = await registerEphemeral(
       this.#requests,

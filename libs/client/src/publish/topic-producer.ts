@@ -1,20 +1,14 @@
-import {
-  BatchSender,
-  type BatchSenderParts,
-  type Flight,
-  type QueuedMessage,
-  type Sent,
-} from './batch-sender.js'
+import { BatchSender, type BatchSenderParts, type Flight, type Sent } from './batch-sender.js'
+import { type BatchLimits, MessageQueue, type Waiting } from './message-queue.js'
+import { fetchLayout, type TopicLayout } from './message-route.js'
 import type { EncodedMessage, PublishResult } from './outgoing-message.js'
+import { PartitionLanes, SLOW_MS } from './partition-lanes.js'
 import type { QueueBytes } from './queue-bytes.js'
 
-interface BatchLimits {
-  readonly batchMessagesMax: number
-  readonly batchBytesMax: number
-  readonly batchWaitMs: number
-  /** How long a message is retried after `publish` was called, in milliseconds. */
-  readonly timeoutMs: number
-}
+/** How long a topic's layout is used, or not requested again after a failure. */
+const LAYOUT_MS = 5000
+/** Lanes cost throughput, so a producer with a backlog waits this long after they have found no slow partition. */
+const LANES_PAUSE_MS = 30_000
 
 export interface TopicProducerParts extends BatchSenderParts {
   readonly queueBytes: QueueBytes
@@ -23,22 +17,30 @@ export interface TopicProducerParts extends BatchSenderParts {
   readonly pendingCancel: (scheduleId: string) => Promise<void> | undefined
 }
 
-interface Waiting extends QueuedMessage {
-  readonly resolve: (place: PublishResult) => void
-  readonly reject: (error: unknown) => void
-  /** Set until the earlier `cancel` calls with the message's `scheduleId` have ended, because they would delete it. */
-  blockedBy?: Promise<void> | undefined
+interface Flush {
+  /** The flush waits for the messages with a lower `sequence`. */
+  readonly upTo: number
+  remainingCount: number
+  readonly resolve: () => void
 }
 
 /**
  * Publishes to one topic in batches, in the order of the `publish` calls. A full batch is pipelined: it is sent while
- * the previous one is in flight. Every other batch waits until the previous one has succeeded or failed.
+ * the previous one is in flight. Every other batch waits until the previous one has succeeded or failed. After a
+ * slow batch, `PartitionLanes` take over for a while.
  */
 export class TopicProducer {
   readonly #parts: TopicProducerParts
   readonly #sender: BatchSender
-  #queue: Waiting[] = []
-  #unsentBytes = 0
+  readonly #queue: MessageQueue
+  /** The batches in flight outside the lanes, oldest first, with the monotonic time of sending. */
+  readonly #flights = new Map<Flight<Waiting>, number>()
+  #watch: NodeJS.Timeout | undefined
+  #layout: TopicLayout | undefined
+  #layoutExpiresAt = 0
+  /** While they are open, the queue is empty. */
+  #lanes: PartitionLanes | undefined
+  #lanesPausedUntil = 0
   /** The newest unfinished publish of each `scheduleId`. The promises never reject. */
   readonly #scheduled = new Map<string, Promise<void>>()
   #queuedCount = 0
@@ -46,11 +48,12 @@ export class TopicProducer {
   #isRunning = false
   /** Ends the wait for more messages. It is called when a batch is full, and by `flush`. */
   #endLinger: (() => void) | undefined
-  #flushes: { readonly upTo: number; readonly resolve: () => void }[] = []
+  #flushes: Flush[] = []
 
   constructor(parts: TopicProducerParts) {
     this.#parts = parts
     this.#sender = new BatchSender(parts)
+    this.#queue = new MessageQueue(parts.limits)
   }
 
   /**
@@ -69,11 +72,10 @@ export class TopicProducer {
   }: EncodedMessage): Promise<PublishResult> {
     const { queueBytes, limits } = this.#parts
     queueBytes.take(sizeBytes)
-    this.#queuedCount++
-    this.#unsentBytes += sizeBytes
+    let message!: Waiting
     const result = new Promise<PublishResult>((resolve, reject) => {
       const deadline = performance.now() + limits.timeoutMs
-      this.#queue.push({
+      message = {
         value,
         valueBytes,
         fields,
@@ -82,11 +84,14 @@ export class TopicProducer {
         dedupGroup,
         sizeBytes,
         deadline,
+        sequence: this.#queuedCount++,
         resolve,
         reject,
-      })
+      }
     })
-    if (scheduleId !== undefined) this.#orderWithCancels(scheduleId, this.#queue.at(-1)!, result)
+    if (scheduleId !== undefined) this.#orderWithCancels(scheduleId, message, result)
+    if (this.#lanes?.add(message) === true) return result
+    this.#queue.push(message)
     if (!this.#isRunning) void this.#run()
     else if (this.#isBatchFull) this.#endLinger?.()
     return result
@@ -102,7 +107,11 @@ export class TopicProducer {
   flush(): Promise<void> {
     if (this.#settledCount === this.#queuedCount) return Promise.resolve()
     this.#endLinger?.()
-    return new Promise((resolve) => this.#flushes.push({ upTo: this.#queuedCount, resolve }))
+    this.#lanes?.sendNow()
+    const upTo = this.#queuedCount
+    return new Promise((resolve) =>
+      this.#flushes.push({ upTo, remainingCount: upTo - this.#settledCount, resolve }),
+    )
   }
 
   async close(): Promise<void> {
@@ -121,21 +130,18 @@ export class TopicProducer {
 
   async #run(): Promise<void> {
     this.#isRunning = true
-    while (this.#queue.length > 0) {
-      if (this.#queue[0]!.blockedBy !== undefined) await this.#queue[0]!.blockedBy
+    while (this.#queue.first !== undefined) {
+      if (this.#lanes !== undefined) await this.#leave(this.#lanes)
+      if (this.#queue.first.blockedBy !== undefined) await this.#queue.first.blockedBy
       await this.#gather()
-      for (
-        let flight: Flight<Waiting> | undefined = this.#sender.send(this.#takeBatch());
-        flight !== undefined;
-      ) {
+      for (let flight: Flight<Waiting> | undefined = this.#send(); flight !== undefined;) {
         await this.#untilFullOrSent(flight)
         let next: Flight<Waiting> | undefined =
-          this.#isBatchFull && this.#sender.mayPipeline
-            ? this.#sender.send(this.#takeBatch(), flight)
-            : undefined
+          this.#isBatchFull && this.#sender.mayPipeline ? this.#send(flight) : undefined
         const sent: Sent<Waiting> = await flight.sent
+        this.#flights.delete(flight)
         // A full batch is sent first, so that the cluster stores it while the callers of the previous one resume.
-        if (this.#isBatchFull) next ??= this.#sender.send(this.#takeBatch())
+        if (this.#isBatchFull) next ??= this.#send()
         this.#settle(sent)
         flight = next
       }
@@ -143,10 +149,55 @@ export class TopicProducer {
     this.#isRunning = false
   }
 
+  #send(after?: Flight): Flight<Waiting> {
+    const flight = this.#sender.send(this.#queue.takeBatch(), after)
+    this.#flights.set(flight, performance.now())
+    this.#watchFlights(SLOW_MS)
+    return flight
+  }
+
+  #watchFlights(delayMs: number): void {
+    this.#watch ??= setTimeout(() => void this.#checkFlights(), delayMs).unref()
+  }
+
+  /** Opens the lanes if a slow batch may be holding up messages for other partitions. */
+  async #checkFlights(): Promise<void> {
+    if (this.#isHeldUp && performance.now() >= this.#layoutExpiresAt) {
+      this.#layout = await fetchLayout(this.#parts.requests, this.#parts.topic)
+      this.#layoutExpiresAt = performance.now() + LAYOUT_MS
+    }
+    this.#watch = undefined
+    const layout = this.#layout
+    if (this.#isHeldUp && layout !== undefined && layout.partitionCount > 1) this.#openLanes(layout)
+    else if (this.#flights.size > 0) this.#watchFlights(SLOW_MS / 2)
+  }
+
+  get #isHeldUp(): boolean {
+    const [oldest] = this.#flights
+    if (oldest === undefined || this.#lanes !== undefined || !this.#sender.isRegistered) return false
+    const [{ batch }, sentAt] = oldest
+    const now = performance.now()
+    if (now < this.#lanesPausedUntil && (this.#queue.hasFullBatch || this.#flights.size > 1)) return false
+    return now - sentAt >= SLOW_MS && (batch.length > 1 || this.#queue.first !== undefined)
+  }
+
+  #openLanes(layout: TopicLayout): void {
+    const parts = { sender: this.#sender, layout, limits: this.#parts.limits, settle: this.#settle }
+    const lanes = new PartitionLanes(parts, this.#flights.keys())
+    this.#lanes = lanes
+    this.#queue.takeWhile((message) => lanes.add(message))
+  }
+
+  /** Waits until the closed lanes are drained, because a batch for any partition must not overtake theirs. */
+  async #leave(lanes: PartitionLanes): Promise<void> {
+    await lanes.drained
+    this.#lanes = undefined
+    if (!lanes.hasFoundSlow) this.#lanesPausedUntil = performance.now() + LANES_PAUSE_MS
+  }
+
+  /** True if a full batch can be sent now. */
   get #isBatchFull(): boolean {
-    const { batchMessagesMax, batchBytesMax } = this.#parts.limits
-    const isFull = this.#queue.length >= batchMessagesMax || this.#unsentBytes >= batchBytesMax
-    return isFull && this.#queue[0]!.blockedBy === undefined
+    return this.#lanes === undefined && this.#queue.hasFullBatch
   }
 
   async #untilFullOrSent({ sent }: Flight<Waiting>): Promise<void> {
@@ -158,7 +209,7 @@ export class TopicProducer {
     this.#endLinger = undefined
   }
 
-  #settle({ batch, results }: Sent<Waiting>): void {
+  readonly #settle = ({ batch, results }: Sent<Waiting>): void => {
     let sizeBytes = 0
     for (const [i, message] of batch.entries()) {
       const result = results[i]!
@@ -168,8 +219,11 @@ export class TopicProducer {
     }
     this.#settledCount += batch.length
     this.#parts.queueBytes.release(sizeBytes)
-    for (const { resolve } of this.#flushes.filter(({ upTo }) => upTo <= this.#settledCount)) resolve()
-    this.#flushes = this.#flushes.filter(({ upTo }) => upTo > this.#settledCount)
+    for (const flush of this.#flushes) {
+      flush.remainingCount -= batch.findLastIndex(({ sequence }) => sequence < flush.upTo) + 1
+      if (flush.remainingCount === 0) flush.resolve()
+    }
+    this.#flushes = this.#flushes.filter(({ remainingCount }) => remainingCount > 0)
   }
 
   /** Waits for more messages to batch: until the next turn of the event loop, or for `batchWaitMs`. */
@@ -188,19 +242,5 @@ export class TopicProducer {
       }
     })
     this.#endLinger = undefined
-  }
-
-  #takeBatch(): readonly Waiting[] {
-    const { batchMessagesMax, batchBytesMax } = this.#parts.limits
-    let count = 0
-    let bytes = 0
-    while (count < this.#queue.length && count < batchMessagesMax) {
-      const { sizeBytes, blockedBy } = this.#queue[count]!
-      bytes += sizeBytes
-      if (blockedBy !== undefined || (count > 0 && bytes > batchBytesMax)) break
-      this.#unsentBytes -= sizeBytes
-      count++
-    }
-    return this.#queue.splice(0, count)
   }
 }

@@ -13,6 +13,7 @@ import {
   HEADERS_MAX,
   MESSAGE_ID,
   MESSAGES_PER_REQUEST_MAX,
+  PARTIAL_AFTER_MS,
   SOURCE,
   TICKET,
 } from '../parsers/produce-request.js'
@@ -99,6 +100,10 @@ const body = {
     AFTER,
     "For pipelining: the `Idempotency-Key` of this producer's previous batch, which may still be in flight. This request is stored only after that one, and otherwise fails with `OUT_OF_ORDER`.",
   ),
+  partial_after_ms: optional(
+    PARTIAL_AFTER_MS,
+    'With `messages`: waits only this many milliseconds for the partitions, and marks the messages that are not stored by then as `pending`. Retry the request with the same `Idempotency-Key` until none is pending.',
+  ),
   source: optional(
     SOURCE,
     'The position of this request in an ordered source. A partition stores the messages only if `position` is higher than that of all earlier requests of the source, so the last request can be resent at any time. Send one request at a time.',
@@ -145,6 +150,13 @@ const sourcedMessage = {
   duplicate: Marker('An earlier request already stored the message, or its dedup key.'),
 }
 
+const pendingMessage = {
+  partition: messagePosition.partition,
+  pending: Type.Literal(true, {
+    description: 'With `partial_after_ms`: the message may or may not be stored.',
+  }),
+}
+
 const durability = Type.Enum(DURABILITIES, {
   description:
     "`quorum`: a majority of the replicas has every message on disk. `leader`: some messages may so far be only on their partition's leader.",
@@ -172,7 +184,12 @@ export const produce = defineOperation({
         count: Count('Number of messages in the request.'),
         durability,
         messages: List(
-          Type.Union([Strict(storedMessage), Strict(delayedMessage), Strict(sourcedMessage)]),
+          Type.Union([
+            Strict(storedMessage),
+            Strict(delayedMessage),
+            Strict(sourcedMessage),
+            Strict(pendingMessage),
+          ]),
           'The position of each message, or its due time if it is delayed, in request order. With `source`, a partition that receives a dedup key reports no offsets.',
         ),
       },

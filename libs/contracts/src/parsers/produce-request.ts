@@ -13,6 +13,7 @@ import {
   BASE64,
   BOOLEAN,
   choice,
+  integer,
   matching,
   NAME,
   nonEmptyString,
@@ -57,6 +58,8 @@ export interface ProduceRequest {
   readonly acks: Durability | undefined
   /** The idempotency key of the producer's previous request, which must be stored before this one. */
   readonly after: string | undefined
+  /** After this long, the response lists the messages that are not stored yet as pending. */
+  readonly partialAfterMs?: number | undefined
   /** The position of these messages in an ordered source. Without a token, their content identifies them. */
   readonly source:
     { readonly id: string; readonly position: number; readonly token: string | undefined } | undefined
@@ -69,6 +72,7 @@ export const HEADERS_MAX = 100
 export const CLOCK_OFFSET_MS_MAX = 86_400_000
 export const MESSAGE_ID = nonEmptyString(200)
 export const AFTER = matching(/^[0-9a-f]{32}$/, 'an idempotency key of 32 lowercase hex digits')
+export const PARTIAL_AFTER_MS = integer({ min: 0, max: 10_000 })
 export const TICKET = matching(/^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/, 'a UUID in lowercase')
 export const SOURCE = object({
   id: required(NAME, 'The name of the source.'),
@@ -106,6 +110,7 @@ const SINGLE: ReadonlySet<string> = new Set([
   'clock_offset_ms',
   'acks',
   'after',
+  'partial_after_ms',
   'source',
   'topic_name',
   'topic',
@@ -131,7 +136,12 @@ export function parseProduceRequest(body: unknown): ProduceRequest {
   const single = list === undefined
   const messages = single ? [parseMessage(fields, topic, '')] : parseList(fields, list, topic)
   const source = parseSource(fields.value('source'), messages)
-  return { producerId, topic, topicField, messages, clockOffsetMs, acks, after, source, single }
+  const request = { producerId, topic, topicField, messages, clockOffsetMs, acks, after, source, single }
+  const partial = fields.value('partial_after_ms')
+  if (partial === undefined) return request
+  if (single || source !== undefined)
+    throw invalidField('partial_after_ms', 'needs messages, and cannot be combined with source')
+  return { ...request, partialAfterMs: PARTIAL_AFTER_MS.parse(partial, 'partial_after_ms') }
 }
 
 function parseSource(value: unknown, messages: readonly MessageInput[]): ProduceRequest['source'] {

@@ -22,6 +22,7 @@ import { EarlierTries } from './earlier-tries.js'
 import { checkLevel } from './feature-check.js'
 import { MessagePartitioner, type PartLimits, type PlacedPart, type Placing } from './message-partitioner.js'
 import { partialFailure, type PartOutcome } from './partial-failure.js'
+import { partialResult } from './partial-result.js'
 import { type Published, publishedOf, withJobId } from './published.js'
 import { oncePerId } from './repeated-ids.js'
 import { RequestOrder } from './request-order.js'
@@ -115,7 +116,8 @@ export class Publishing {
    */
   publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
     const published = this.#publish(request, identity, this.#order.turnOf(request))
-    if (identity.isClients && !request.single) this.#order.remember(request, identity.requestId, published)
+    if (identity.isClients && !request.single && request.partialAfterMs === undefined)
+      this.#order.remember(request, identity.requestId, published)
     return published.then((result) =>
       result.messages.some(({ duplicate }) => duplicate === true)
         ? this.#withOriginals(request, result)
@@ -253,11 +255,13 @@ export class Publishing {
   }
 
   async #resultOf(request: ProduceRequest, storing: readonly Storing[]): Promise<PublishResult> {
+    const rules = () => topicRulesOf(this.#metadata.state.topic(request.topic))
+    const waitMs = request.partialAfterMs
+    if (waitMs !== undefined) return partialResult(request, storing, { waitMs, rules: rules() })
     if (request.messages.length > 1) return this.#awaitAll(request, storing)
     const { part } = storing[0]!
     const stored = await storing[0]!.stored
-    const rules = topicRulesOf(this.#metadata.state.topic(request.topic))
-    return { messages: publishedOf(request, part, stored, rules), durability: stored.stored.durability }
+    return { messages: publishedOf(request, part, stored, rules()), durability: stored.stored.durability }
   }
 
   /** Without the feature, a retry may reach an older write manager that uses one idempotency key per message. */

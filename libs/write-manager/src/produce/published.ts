@@ -22,6 +22,7 @@ interface Delayed {
 export type Published = (Position | Delayed | Pick<Position, 'partition'>) & {
   readonly duplicate?: true
   readonly retried?: true
+  readonly pending?: true
 }
 
 export function publishedOf(

@@ -26,7 +26,7 @@ export function outOfSyncBrokers({ brokers, partitions }: Snapshot): ReadonlyMap
 /**
  * Such a broker adds no more fault tolerance than one that is down.
  * @param earlier the brokers that were also out of sync at the last sample, which rules out a change of leader
- * @param known the other problems; an error that names the broker already gives the cause
+ * @param known the other problems; a broken link, or an error that names the broker, already gives the cause
  */
 export function outOfSyncProblems(
   snapshot: Snapshot,
@@ -34,7 +34,9 @@ export function outOfSyncProblems(
   known: readonly Problem[],
 ): readonly Problem[] {
   const isExplained = (id: number): boolean =>
-    known.some(({ severity, broker_id }) => severity === 'error' && broker_id === id)
+    known.some(
+      ({ kind, severity, broker_id }) => kind === 'link_broken' || (severity === 'error' && broker_id === id),
+    )
   return [...outOfSyncBrokers(snapshot)]
     .filter(([id]) => earlier.includes(id) && !isExplained(id))
     .map(([id, { missing, followed }]) => ({

@@ -150,6 +150,25 @@ test('a renewed certificate is reloaded, and an unusable one is ignored with a w
   }
 })
 
+test('a TLS port at any loopback address accepts plaintext from its own machine', async () => {
+  const logger = pino({ level: 'silent' })
+  const metrics = new Metrics({ component: 'broker', logger })
+  const app = createHttpService({
+    component: 'broker',
+    logger,
+    metrics,
+    bodyLimitBytes: 1,
+    ready: () => true,
+  })
+  secureService(app, readCredentials(new EnvReader(settingsOf(own))).tls, logger)
+  try {
+    const url = await app.listen({ host: '127.0.0.2', port: 0 })
+    expect((await fetch(`${url}/health/live`)).status).toBe(200)
+  } finally {
+    await app.close()
+  }
+})
+
 describe('a cluster with certificates', () => {
   let cluster: LocalCluster
 

@@ -81,8 +81,9 @@ function callerOf({ remoteAddress = '', remotePort = 0 }: Socket): string {
   return `${remoteAddress} ${remotePort}`
 }
 
+/** Linux connects to every loopback address from 127.0.0.1, and to its other addresses from the same address. */
 function isOfThisMachine({ remoteAddress, localAddress }: Socket): boolean {
-  return remoteAddress !== undefined && remoteAddress === localAddress
+  return remoteAddress !== undefined && (remoteAddress === localAddress || remoteAddress === '127.0.0.1')
 }
 
 function reject(socket: Socket): void {

@@ -42,7 +42,7 @@ export interface BrokerConfig {
   readonly bootstrap: readonly BrokerAddress[]
   /** Addresses of other brokers, which override those stored in the data directory. */
   readonly peers: readonly BrokerAddress[]
-  /** Where to look for the brokers that are not at their last known addresses. */
+  /** Addresses at which to look for brokers that have moved. */
   readonly seeds: readonly Omit<BrokerAddress, 'id'>[]
   /** Larger segments mean fewer files; smaller ones free space sooner. */
   readonly segmentBytes: number

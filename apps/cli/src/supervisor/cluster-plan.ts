@@ -42,7 +42,7 @@ export interface MachineShape {
   readonly brokerId: number | undefined
   /** The last known addresses of the other brokers. */
   readonly peers: readonly MachineAddress[]
-  /** Where the broker looks for its peers if they are not at those addresses. */
+  /** The address at which the broker looks for peers that have moved. */
   readonly peerHint?: MachineAddress | undefined
 }
 

@@ -10,6 +10,7 @@ import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
 import { openDelivery } from './delivery/open-delivery.js'
+import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
@@ -50,6 +51,7 @@ export class ClusterMember {
   readonly placement: Placement
   readonly upkeep: Upkeep
   readonly forced: ForcedRecovery
+  readonly elections: ElectionWatch
   readonly peers: BrokerPeers
   readonly health: Health
   readonly #parts: MemberParts
@@ -101,6 +103,7 @@ export class ClusterMember {
       isStallShared,
     })
     const { host, removeReceived } = raft
+    this.elections = new ElectionWatch({ ...parts, host })
     const placement = openPlacement({
       ...parts,
       host,
@@ -167,6 +170,7 @@ export class ClusterMember {
         schedulers,
         keyQueues: fetches.keyQueues,
         forced: this.forced,
+        elections: this.elections,
         kafka: this.#kafka.server,
       }),
       parts.logger,
@@ -307,6 +311,7 @@ export class ClusterMember {
     })
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
+    this.elections.describe(metrics)
     this.#limits.describe(metrics)
     this.health.describe(metrics)
   }

@@ -89,7 +89,7 @@ test.each([
       async () => expect((await brokerRows(cluster))[1]).toMatchObject({ replicas: 0 }),
       LIMIT_MS,
     )
-    await cluster.api.must('DELETE', '/broker/2')
+    await cluster.api.must('POST', '/broker/remove', { broker_id: 2 })
     await expectReplicas([1])
     expect((await checkLoad(load)).faults).toEqual([])
   },
@@ -113,6 +113,17 @@ test('a second broker that is cut off while it leads completes its join after it
   await expectReplicas([1, 2])
   await load.progress(10)
   expect((await checkLoad(load)).faults).toEqual([])
+})
+
+test('a second broker that leads the metadata completes its own join', async () => {
+  await startCluster(1)
+  const second = await startJoin(cluster)
+  await untilVoting(second, PARTITIONS + 1)
+  const first = cluster.simulated.brokers[0]!
+  await first.stop()
+  first.start()
+  await untilActive(cluster, [1, 2])
+  expect((await raftGroups())[0]).toMatchObject({ leader: 2 })
 })
 
 test('other brokers join although an abandoned one was never removed, and then tolerate the loss of the first', async () => {
@@ -152,7 +163,7 @@ test.each([2, 3])('a broker that disappears while it joins %i others is removed 
   last.kill()
   await expectService('during')
   const startedAt = performance.now()
-  await cluster.api.must('DELETE', `/broker/${last.id}?force=true`)
+  await cluster.api.must('POST', '/broker/remove', { broker_id: last.id, force: true })
   await expectReplicas([1, 2, 3].slice(0, count))
   expect(performance.now() - startedAt).toBeLessThan(30_000)
   expect((await checkLoad(load)).faults).toEqual([])

@@ -13,6 +13,7 @@ export const PROBLEM_KINDS = [
   'replicas_differ',
   'flush_stalled',
   'database_failing',
+  'broker_out_of_sync',
   'certificate_expiry',
   'disk_slow',
   'database_slow',

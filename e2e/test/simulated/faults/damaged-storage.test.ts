@@ -119,6 +119,7 @@ test('a broker starts and rejoins although its newest batches, its state and its
   })
   await untilStored([...TEXTS, 'later'])
   await until(() => leader.isReady(), LIMIT_MS)
+  expect(await consumed()).toEqual([...TEXTS, 'later'])
   await untilReported(leader, 'warning', /were repaired/)
 })
 
@@ -151,6 +152,7 @@ test('the scrub repairs replicas that are each damaged at other offsets', async 
   followers[0]!.database.damage({ kind: 'page', groupId, offset: 0, batchCount: 10 })
   followers[1]!.database.damage({ kind: 'bytes', groupId, offset: 10, batchCount: 20 })
   await untilStored(TEXTS, 3 * LIMIT_MS)
+  expect((await verify()).code).toBe(0)
   await untilReported(followers[0]!, 'warning', /were repaired/)
 })
 

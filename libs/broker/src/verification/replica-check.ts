@@ -148,7 +148,7 @@ export class ReplicaCheck {
       damaged: [],
     }
     if (from >= end) return { ...nothing, to: from }
-    const { range, responses, mended, damaged } = await this.#askIntact(
+    const { range, responses, hadDamage, damaged } = await this.#askIntact(
       replicas,
       { groupId, from, to: end },
       options,
@@ -163,7 +163,7 @@ export class ReplicaCheck {
     }
     const compared = responses.filter(({ digest }) => digest !== undefined)
     // Replicas with unrepaired damage must not outvote an intact one.
-    if (damaged.some(({ state }) => state !== 'skipped') || compared.length < (mended.length > 0 ? 1 : 2))
+    if (damaged.some(({ state }) => state !== 'skipped') || compared.length < (hadDamage.length > 0 ? 1 : 2))
       return found
     this.#rangesChecked++
     const digests = compared.map(({ digest }) => contentOf(digest!))
@@ -174,7 +174,7 @@ export class ReplicaCheck {
     const majority = compared.filter(({ digest }) => contentOf(digest!) === wanted)
     const matching = majority.map(({ broker }) => broker)
     const outvoted = compared.map(({ broker }) => broker).filter((broker) => !matching.includes(broker))
-    const same = matching.filter((broker) => !mended.includes(broker))
+    const same = matching.filter((broker) => !hadDamage.includes(broker))
     const different = compared.map(({ broker }) => broker).filter((broker) => !same.includes(broker))
     const copied = wanted === undefined ? [] : await this.#repair(outvoted, range, majority[0]!)
     const repaired = different.filter((broker) => matching.includes(broker) || copied.includes(broker))
@@ -194,37 +194,41 @@ export class ReplicaCheck {
   ): Promise<{
     readonly range: BatchRange
     readonly responses: readonly Reply[]
-    /** The brokers that had damage. */
-    readonly mended: readonly number[]
+    readonly hadDamage: readonly number[]
     readonly damaged: Damage
   }> {
     const self = this.#brokerId
-    const mended = new Set<number>()
+    const hadDamage = new Set<number>()
     const to = await this.#ranges.endOf(rest).catch(async (error: unknown) => {
       if (!isDamage(error)) throw error
-      mended.add(self)
+      hadDamage.add(self)
       await this.#inspect(self, { ...rest, to: rest.from })
       return this.#ranges.endOf(rest)
     })
     const range = { ...rest, to }
     const first = await this.#askAll(replicas, range, awaitReplicas)
-    for (const { broker, isDamaged } of first) if (isDamaged === true) mended.add(broker)
+    for (const { broker, isDamaged } of first) if (isDamaged === true) hadDamage.add(broker)
     const digests = new Set(first.flatMap(({ digest }) => digest?.digest ?? []))
-    const isSuspect = mended.size > 0 || digests.size > 1
+    const isSuspect = hadDamage.size > 0 || digests.size > 1
     const own = isSuspect || isThorough ? await this.#inspect(self, range, { skipsLost }) : []
-    if (!isSuspect && own.length === 0) return { range, responses: first, mended: [], damaged: [] }
-    if (own.some(({ state }) => state === 'repaired')) mended.add(self)
+    if (!isSuspect && own.length === 0) return { range, responses: first, hadDamage: [], damaged: [] }
+    if (own.some(({ state }) => state === 'repaired')) hadDamage.add(self)
     const isSkipped = own.some(({ state }) => state === 'skipped')
     await Promise.all(
       first.map(async ({ broker, digest, isDamaged }) => {
         if (broker === self || (digest === undefined && isDamaged !== true)) return
         // A broker of an older version is repaired from the majority instead.
         const damage = await this.#inspect(broker, range).catch(() => [])
-        if (damage.length > 0 && !isSkipped) mended.add(broker)
+        if (damage.length > 0 && !isSkipped) hadDamage.add(broker)
       }),
     )
     const responses = await this.#askAll(replicas, range, awaitReplicas)
-    return { range, responses, mended: [...mended], damaged: own.filter(({ state }) => state !== 'repaired') }
+    return {
+      range,
+      responses,
+      hadDamage: [...hadDamage],
+      damaged: own.filter(({ state }) => state !== 'repaired'),
+    }
   }
 
   /** Gets each replica's hash. A reply has a reason instead while only one of the two sides has applied a change to the range. */

@@ -30,6 +30,6 @@ export { type SearchStep, type TimedOffset, type TimestampSearch } from './batch
 export { type BatchArrival } from './batches/batch-arrivals.js'
 export type { OpenStores, Slices, Stores } from './stores.js'
 export { openPostgresStores } from './postgres-stores.js'
-export { damagedRelationOf, isDamage } from './damage/damage-error.js'
+export { damagedRelationOf, isDamage } from './connection/damage-error.js'
 export type { Salvage } from './damage/database-damage.js'
 export { isRestoring } from './partition-state/restore-deltas.js'

@@ -1,6 +1,6 @@
 import { type RawBuilder, sql } from 'kysely'
 import type { Database } from '../connection/database.js'
-import { isDamage } from './damage-error.js'
+import { isDamage } from '../connection/damage-error.js'
 
 /** More than the rows that fit on a page of any size. */
 const PLACES_PER_PAGE = 2048

@@ -28,15 +28,24 @@ export type Damage =
 
 export function injectDamage(tables: MemoryTables, damage: Damage): void {
   const transaction = new Transaction(tables)
-  if (damage.kind === 'metadata') return transaction.update(tables.metadata, { isUnreadable: true })
+  if (damage.kind === 'metadata') {
+    transaction.update(tables.metadata, { isUnreadable: true })
+    return
+  }
   const rows = tables.partitions.get(damage.groupId)
   invariant(rows !== undefined, 'the damaged partition is stored')
-  if (damage.kind === 'state') return transaction.update(rows, { isUnreadable: true })
+  if (damage.kind === 'state') {
+    transaction.update(rows, { isUnreadable: true })
+    return
+  }
   const { kind, groupId, offset, batchCount = 1 } = damage
   const batches = batchesOf(tables, groupId)
   const first = countBefore(batches, offset + 1) - 1
   invariant(first >= 0, 'the damaged offset is stored')
-  if (kind === 'missing') return transaction.deleteRange(batches, first, first + batchCount)
+  if (kind === 'missing') {
+    transaction.deleteRange(batches, first, first + batchCount)
+    return
+  }
   for (const row of batches.slice(first, first + batchCount))
     transaction.update<BatchRow>(
       row,

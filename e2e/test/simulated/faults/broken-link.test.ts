@@ -118,11 +118,13 @@ class Clients {
 
   #repeat(name: string, step: () => Promise<unknown>): void {
     const run = async (): Promise<void> => {
-      for (; !this.#isStopped; await delay(PACE_MS))
+      while (!this.#isStopped) {
         await step().then(
           () => this.#note(name),
           () => undefined,
         )
+        await delay(PACE_MS)
+      }
     }
     void run()
   }
@@ -144,7 +146,10 @@ class Clients {
     const messages = this.#partitions.map((partition) => ({ message: 'x', partition }))
     let ready = await readiness()
     const check = async (): Promise<void> => {
-      for (; !this.#isStopped; await delay(1000)) ready = await readiness()
+      while (!this.#isStopped) {
+        ready = await readiness()
+        await delay(1000)
+      }
     }
     void check()
     this.#repeat('HTTP publisher', () =>
@@ -164,7 +169,10 @@ class Clients {
     await Promise.all([producer.connect(), consumer.connect()])
     await consumer.subscribe({ topic: 'kafka', fromBeginning: true })
     await consumer.run({
-      eachMessage: ({ partition }) => Promise.resolve(this.#note(`Kafka consumer of ${partition}`)),
+      eachMessage: ({ partition }) => {
+        this.#note(`Kafka consumer of ${partition}`)
+        return Promise.resolve()
+      },
     })
     const messages = this.#partitions.map((number) => ({ value: 'x', partition: number - 1 }))
     this.#repeat('Kafka producer', () => producer.send({ topic: 'kafka', messages }))

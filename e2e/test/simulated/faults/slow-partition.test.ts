@@ -44,12 +44,14 @@ test.each([
     const index = metrics.findIndex((text) => /^sluice_metadata_leader\S* 0$/m.test(text))
     const heal = currentWorld().network.impair('write-manager-1', leaders[index]!.name, FAULTS[fault])
     const sent: Promise<Outcome>[] = []
-    for (let round = 0; round < ROUNDS; round++, await delay(PACE_MS))
+    for (let round = 0; round < ROUNDS; round++) {
+      await delay(PACE_MS)
       for (let i = 6 * round; i < 6 * round + 6; i++) {
         const startedAt = performance.now()
         const published = sluice.publish(topic, String(i), ROUTES[route]!(i))
         sent.push(published.then((result) => ({ ...result, latencyMs: performance.now() - startedAt })))
       }
+    }
     let settledCount = 0
     for (const one of sent) void one.then(() => settledCount++)
     const flushed = sluice.flush().then(() => delay(0))
@@ -84,7 +86,8 @@ test('every partition keeps the order of the calls while links become slow and c
   for (let episode = 0; episode < 8; episode++) {
     const broker = `broker-${random.below(3) + 1}`
     const heal = network.impair('write-manager-1', broker, { delayMs: 250 + random.below(500) })
-    for (let round = 0; round < 25; round++, await delay(random.below(2 * PACE_MS))) {
+    for (let round = 0; round < 25; round++) {
+      await delay(random.below(2 * PACE_MS))
       if (random.below(20) === 0)
         network.dropConnections(random.below(2) === 0 ? current.name : 'write-manager-1')
       for (let left = random.below(6); left > 0; left--) {

@@ -261,10 +261,14 @@ function progressIn(response: Reply, batch: readonly QueuedMessage[], topic: str
   if (results === undefined) return undefined
   const runs = response['messages'] as readonly { partition: string; pending?: true; count?: number }[]
   const entries = runs.flatMap((run) => new Array<typeof run>(run.count ?? 1).fill(run))
-  // The original request stored the messages, so they are not duplicates for the caller.
-  return results.map(({ duplicate: _, ...result }, i) =>
-    entries[i]!.pending === true ? { pendingIn: entries[i]!.partition } : result,
-  )
+  return results.map((result, i) => {
+    const { pending, partition } = entries[i]!
+    if (pending === true) return { pendingIn: partition }
+    // The original request stored the message, so it is no duplicate for the caller.
+    const original = { ...result }
+    delete original.duplicate
+    return original
+  })
 }
 
 /** Returns the weakest `acks` that satisfies every message of a batch, or undefined to use the topic's setting. */

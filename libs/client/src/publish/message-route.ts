@@ -7,7 +7,7 @@ import type { EncodedMessage } from './outgoing-message.js'
 export const SCHEDULE_LOG = 0
 
 /**
- * Where a message is stored: a partition number; `any` if the client may choose; `unknown` if only the cluster can tell.
+ * The destination of a message: a partition number; `any` if the client may choose; `unknown` if only the cluster can tell.
  */
 export type Route = number | 'any' | 'unknown'
 

@@ -35,7 +35,7 @@ export class TopicProducer {
   readonly #queue: MessageQueue
   /** The batches in flight outside the lanes, oldest first, with the monotonic time of sending. */
   readonly #flights = new Map<Flight<Waiting>, number>()
-  #watch: NodeJS.Timeout | undefined
+  #isWatching = false
   #layout: TopicLayout | undefined
   #layoutExpiresAt = 0
   /** While they are open, the queue is empty. */
@@ -157,7 +157,9 @@ export class TopicProducer {
   }
 
   #watchFlights(delayMs: number): void {
-    this.#watch ??= setTimeout(() => void this.#checkFlights(), delayMs).unref()
+    if (this.#isWatching) return
+    this.#isWatching = true
+    setTimeout(() => void this.#checkFlights(), delayMs).unref()
   }
 
   /** Opens the lanes if a slow batch may be holding up messages for other partitions. */
@@ -166,7 +168,7 @@ export class TopicProducer {
       this.#layout = await fetchLayout(this.#parts.requests, this.#parts.topic)
       this.#layoutExpiresAt = performance.now() + LAYOUT_MS
     }
-    this.#watch = undefined
+    this.#isWatching = false
     const layout = this.#layout
     if (this.#isHeldUp && layout !== undefined && layout.partitionCount > 1) this.#openLanes(layout)
     else if (this.#flights.size > 0) this.#watchFlights(SLOW_MS / 2)

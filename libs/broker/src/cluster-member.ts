@@ -10,10 +10,12 @@ import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
 import { openDelivery } from './delivery/open-delivery.js'
+import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
+import { joiningTasks } from './joining/joining-tasks.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
 import { LimitUsages } from './limits/limit-usage.js'
@@ -49,6 +51,7 @@ export class ClusterMember {
   readonly placement: Placement
   readonly upkeep: Upkeep
   readonly forced: ForcedRecovery
+  readonly elections: ElectionWatch
   readonly peers: BrokerPeers
   readonly health: Health
   readonly #parts: MemberParts
@@ -85,7 +88,9 @@ export class ClusterMember {
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
-    const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
+    const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
+    const { ranges, repair, reads } = copying
+    const stores = { ...parts.stores, batches: reads.batches }
     this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })
     const { fitness, storage } = this.health
     const isStallShared = (): boolean => storage.isStallShared
@@ -98,6 +103,7 @@ export class ClusterMember {
       isStallShared,
     })
     const { host, removeReceived } = raft
+    this.elections = new ElectionWatch({ ...parts, host })
     const placement = openPlacement({
       ...parts,
       host,
@@ -108,7 +114,7 @@ export class ClusterMember {
       dropped,
     })
     const { replicas, removal, reopen } = placement
-    this.upkeep = openUpkeep({ ...parts, partitions, ranges: copying.ranges, metadata, removal, reopen })
+    this.upkeep = openUpkeep({ ...parts, stores, partitions, ranges, repair, metadata, removal, reopen })
     this.forced = new ForcedRecovery({
       ...parts,
       host,
@@ -121,6 +127,7 @@ export class ClusterMember {
     })
     const fetches = openDelivery({
       ...parts,
+      reads,
       termsOf: (consumerId) => source.state.consumer(consumerId)?.leases,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
     })
@@ -133,6 +140,7 @@ export class ClusterMember {
     const { schedulers, client } = this.#scheduling
     this.#kafka = openKafka({
       ...parts,
+      stores,
       source,
       firstRefresh,
       replicas,
@@ -157,10 +165,12 @@ export class ClusterMember {
         metadata,
         upkeep: this.upkeep,
         health: this.health,
+        joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
         schedulers,
         keyQueues: fetches.keyQueues,
         forced: this.forced,
+        elections: this.elections,
         kafka: this.#kafka.server,
       }),
       parts.logger,
@@ -188,7 +198,8 @@ export class ClusterMember {
       activity: metadata.activity,
       copies: copying.copies,
       status,
-      ranges: copying.ranges,
+      ranges,
+      repair,
       stats: new StatsCalls({
         replicas: partitions.replicas,
         state: () => source.state,
@@ -207,6 +218,7 @@ export class ClusterMember {
           parts.clock,
         ),
         differences: () => this.upkeep.check.differences,
+        damage: () => repair.findings.stats,
         links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
@@ -299,6 +311,7 @@ export class ClusterMember {
     })
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
+    this.elections.describe(metrics)
     this.#limits.describe(metrics)
     this.health.describe(metrics)
   }
@@ -388,6 +401,7 @@ function openPeers(parts: MemberParts): BrokerPeers {
   return new BrokerPeers({
     self: brokerId,
     address: parts.address,
+    addressesGiven: parts.addressesGiven,
     identity: brokerIdentity(parts),
     random,
     logger,

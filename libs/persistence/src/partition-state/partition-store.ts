@@ -3,11 +3,12 @@ import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import { CopiedBatches } from '../batches/copied-batches.js'
 import { readCursors } from './consumer-cursors.js'
 import type { Database } from '../connection/database.js'
+import { checkNotRewritten } from '../damage/state-salvage.js'
 import { inMemory, type LoadBatches, writeDeltas } from './delta-writer.js'
 import { readFencedKeys } from './fenced-keys.js'
 import { removePartition } from '../batches/leftover-batches.js'
 import { offsetAtTime } from '../batches/offset-at-time.js'
-import { isRestoring } from './partition-restore.js'
+import { isRestoring } from './restore-deltas.js'
 import { readSources } from './source-positions.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
 import { readDedupKeys } from './stored-dedup-keys.js'
@@ -25,9 +26,11 @@ export interface StoredPartition extends PartitionSnapshot {
 
 export class PartitionStore {
   readonly #db: Database
+  readonly #now: () => number
 
-  constructor(db: Database) {
+  constructor(db: Database, now: () => number) {
     this.#db = db
+    this.#now = now
   }
 
   async appliedIndexes(): Promise<ReadonlyMap<number, number>> {
@@ -61,12 +64,12 @@ export class PartitionStore {
       .execute(async (transaction) => {
         const found = new Map<number, StoredPartition>()
         const states = await readStates(transaction, groupIds)
-        if (states.length === 0) return found
+        if (states.length === 0) return checkNotRewritten(transaction).then(() => found)
         const ids = states.map((state) => state.group_id)
         const clients = {
           cursors: await readCursors(transaction, ids),
           sequences: await readSequences(transaction, ids),
-          fenced: await readFencedKeys(transaction, ids),
+          fenced: await readFencedKeys(transaction, ids, this.#now()),
           dedupKeys: await readDedupKeys(transaction, ids),
           heldKeys: await readHeldKeys(transaction, ids),
           sources: await readSources(transaction, ids),
@@ -79,6 +82,7 @@ export class PartitionStore {
           const dedupEntries = await readStoredDedupEntries(transaction, state.group_id)
           found.set(state.group_id, toStoredPartition(state, clients, dedupEntries))
         }
+        await checkNotRewritten(transaction)
         return found
       })
   }
@@ -95,7 +99,7 @@ export class PartitionStore {
    */
   async flush(deltas: readonly PartitionDelta[], load: LoadBatches = inMemory): Promise<void> {
     if (deltas.length === 0) return
-    await this.#db.transaction().execute((transaction) => writeDeltas(transaction, deltas, load))
+    await this.#db.transaction().execute((transaction) => writeDeltas(transaction, deltas, this.#now(), load))
   }
 
   /**

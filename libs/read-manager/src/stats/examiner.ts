@@ -20,6 +20,7 @@ import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from '.
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
 import { withBrokenLinks } from './problems/link-problems.js'
+import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
 import {
   blockedShrinks,
   heldDeletions,
@@ -28,6 +29,7 @@ import {
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
+import { damagedStorage } from './problems/storage-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
 import { slowStorage } from './problems/slow-storage.js'
 import { lateSchedules, skewedClocks } from './problems/time-problems.js'
@@ -132,6 +134,7 @@ export class Examiner {
       ...slowStorage(snapshot),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
+      ...damagedStorage(snapshot),
       ...differingReplicas(snapshot),
       ...laggingReplicas(snapshot),
       ...skewedClocks(clocks),
@@ -147,6 +150,7 @@ export class Examiner {
       ...deadLetters.values(),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
+    problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
       if (clock === undefined) unchecked.push(`Broker ${id} did not report its clock.`)

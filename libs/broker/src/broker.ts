@@ -105,7 +105,7 @@ export class Broker implements Service {
       openStores,
       freeElsewhere: () => this.#membership?.member?.freeElsewhere() ?? Promise.resolve([]),
     })
-    await identity.update({ starts: identity.current.starts + 1 })
+    await identity.countStart({ isLogLost: storage.log.lost !== undefined })
 
     const membership = new Membership({
       ...shared,

@@ -86,7 +86,8 @@ export class ClusterMember {
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
     this.health = openHealth({ ...parts, peers, state: () => source.state })
     const { fitness } = this.health
-    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
+    const { catchUp, logRecovery } = copying
+    const raft = openRaftHost({ ...parts, peers, partitions, catchUp, logRecovery, fitness })
     const { host, removeReceived } = raft
     const placement = openPlacement({
       ...parts,

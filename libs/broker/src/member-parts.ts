@@ -1,7 +1,7 @@
 import type { BrokerStats } from '@sluice/contracts'
 import type { Clock, Random } from '@sluice/foundation'
 import type { Stores } from '@sluice/persistence'
-import type { SnapshotStore, Wal } from '@sluice/raft'
+import type { MarkStore, SnapshotStore, Wal } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
@@ -22,6 +22,7 @@ export interface MemberParts {
   readonly address: { readonly host: string; readonly port: number }
   readonly stores: Stores
   readonly wal: Wal
+  readonly marks: MarkStore
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
   readonly diskShortage: (write?: EssentialWrite) => string | undefined
   readonly diskStats: () => BrokerStats['disk']

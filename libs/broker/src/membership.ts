@@ -134,11 +134,20 @@ export class Membership {
       address: { host: config.advertisedHost, port: port() },
       stores,
       wal: log.wal,
+      marks: storage.marks,
       diskShortage: (write) => disk.shortageFor(write),
       diskStats: () => disk.stats,
       starts,
       restoredAt,
-      lostLog: { lost: log.lost, recovered: () => log.recovered() },
+      lostLog: {
+        lost: log.lost,
+        rolledBack: identity.current.rolledBack,
+        saveRollback: ({ evidence, epoch }) => identity.update({ rolledBack: evidence, starts: epoch }),
+        recovered: async () => {
+          await log.recovered()
+          await identity.update({ rolledBack: undefined })
+        },
+      },
       snapshots,
       clock,
       isClockWrong: this.#parts.isClockWrong,

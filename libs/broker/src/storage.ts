@@ -5,6 +5,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Closers, systemClock } from '@sluice/foundation'
 import { openPostgresStores, type OpenStores, type Stores } from '@sluice/persistence'
 import {
+  MarkFile,
   type OpenedLog,
   openOrReplaceWal,
   openSnapshotStore,
@@ -26,6 +27,7 @@ const DISK_CHECK_MS = 500
 export interface Storage {
   readonly stores: Stores
   readonly log: OpenedLog
+  readonly marks: MarkFile
   readonly snapshots: SnapshotStore
   readonly disk: DiskWatch
 }
@@ -47,6 +49,13 @@ export async function openStorage(needs: Needs): Promise<Storage> {
   const stores = await connect(needs)
   if (!identity.isPlaced && identity.restore === undefined) await checkUnused(stores, config)
   const { log, disk } = await openLog(needs)
+  const marks = await MarkFile.open(config.dataDirectory, (err) =>
+    logger.warn(
+      { err },
+      "could not read or write marks.json; another broker's rollback may be detected late",
+    ),
+  )
+  closers.add('marks', () => marks.close())
   const directory = path.join(config.dataDirectory, 'snapshots')
   // Installed snapshots are in the database, and leaders send the others again.
   await rm(directory, { recursive: true, force: true })
@@ -55,7 +64,7 @@ export async function openStorage(needs: Needs): Promise<Storage> {
     onEvent: (event) => logger.debug(event, 'snapshot store event'),
   })
   closers.add('snapshots', () => snapshots.close())
-  return { stores, log, snapshots, disk }
+  return { stores, log, marks, snapshots, disk }
 }
 
 export function logDirectory({ dataDirectory }: BrokerConfig): string {

@@ -1,53 +1,78 @@
-import type { RaftGroup } from '@sluice/raft'
+import type { RaftGroup, Rollback } from '@sluice/raft'
 import type { Logger } from 'pino'
 
 export interface LogRecoveryParts {
   /** Describes the data that the write-ahead log has lost, or `undefined` if the log is intact. */
   readonly lost: string | undefined
+  /** The evidence of a rollback from which the previous process did not finish recovering. */
+  readonly rolledBack: string | undefined
+  /** Records a rollback durably. */
+  readonly saveRollback: (rollback: Rollback) => Promise<void>
   /** Records that the recovery is complete, so that the next start is a normal one. */
   readonly recovered: () => Promise<void>
   readonly logger: Logger
 }
 
 /**
- * After a damaged or missing WAL, the broker has forgotten its votes and the entries that it acknowledged. It therefore
- * opens each Raft group in recovery mode, and does not vote until the other members have reported what it may have
- * lost. A restart before all have recovered starts over. Raft groups created since this process started are exempt.
+ * After a damaged, missing or rolled-back WAL, the broker has forgotten its votes and the entries that it acknowledged.
+ * Each Raft group therefore recovers, and does not vote until the other members have reported what it may have lost. A
+ * restart before all have recovered starts over. Raft groups created since the loss was detected are exempt.
  */
 export class LogRecovery {
   readonly #parts: LogRecoveryParts
-  #isRunning: boolean
-  /** Raft groups from this id on were created after this process started. */
+  #lost: string | undefined
+  #rolledBack: string | undefined
+  #rollbackCount = 0
+  /** Raft groups from this id on were created after the loss was detected. */
   #newFrom: number | undefined
   #waitingCount = -1
+  #finishing: Promise<void> = Promise.resolve()
 
   constructor(parts: LogRecoveryParts) {
     this.#parts = parts
-    this.#isRunning = parts.lost !== undefined
+    this.#lost = parts.lost
     if (parts.lost !== undefined)
       parts.logger.error(
         { lost: parts.lost },
         'the write-ahead log has lost durable data; this broker will not vote until it has recovered its Raft state from the other brokers',
       )
+    if (parts.rolledBack !== undefined) this.#beginRollbackRecovery(parts.rolledBack)
   }
 
   get isRunning(): boolean {
-    return this.#isRunning
+    return this.#lost !== undefined || this.#rolledBack !== undefined
   }
 
+  /** The number of rollbacks that this process has detected, or has continued to recover from. */
+  get rollbackCount(): number {
+    return this.#rollbackCount
+  }
+
+  /** Returns true if the Raft group's log may have been lost entirely. */
   concerns(groupId: number): boolean {
-    return this.#isRunning && (this.#newFrom === undefined || groupId < this.#newFrom)
+    return this.#lost !== undefined && !this.#isNew(groupId)
+  }
+
+  /** Returns true if the Raft group's log may have been rolled back. */
+  isStale(groupId: number): boolean {
+    return this.#rolledBack !== undefined && !this.#isNew(groupId)
   }
 
   /** `groups` counts the Raft groups that were still recovering at the last check. */
   get status(): { readonly lost: string; readonly groups: number } | undefined {
-    const { lost } = this.#parts
-    return this.#isRunning && lost !== undefined
-      ? { lost, groups: Math.max(0, this.#waitingCount) }
-      : undefined
+    const lost = this.#lost ?? (this.#rolledBack && `the data was rolled back: ${this.#rolledBack}`)
+    return lost === undefined ? undefined : { lost, groups: Math.max(0, this.#waitingCount) }
   }
 
-  /** @param newFrom the lowest id that a Raft group created since this process started can have */
+  /** Starts the recovery again, and resolves once it would also continue after a restart. */
+  async rolledBack(rollback: Rollback): Promise<void> {
+    this.#beginRollbackRecovery(rollback.evidence)
+    // The end of an earlier recovery must not erase this record.
+    await this.#finishing.catch(() => undefined)
+    await this.#parts.saveRollback(rollback)
+  }
+
+  /** @param newFrom the lowest id that a Raft group created since the loss was detected can have */
   exemptFrom(newFrom: number): void {
     this.#newFrom ??= newFrom
   }
@@ -58,7 +83,7 @@ export class LogRecovery {
 
   /** Ends the recovery if no Raft group is still recovering. All that existed before the loss must be open. */
   async check(groups: Iterable<Pick<RaftGroup, 'isRecovering'>>): Promise<void> {
-    if (!this.#isRunning || !this.knowsNew) return
+    if (!this.isRunning || !this.knowsNew) return
     let count = 0
     for (const group of groups) if (group.isRecovering) count++
     const { logger, recovered } = this.#parts
@@ -71,8 +96,27 @@ export class LogRecovery {
       this.#waitingCount = count
       return
     }
-    await recovered()
-    this.#isRunning = false
+    const rollbackCount = this.#rollbackCount
+    this.#finishing = recovered()
+    await this.#finishing
+    if (rollbackCount !== this.#rollbackCount) return
+    this.#lost = undefined
+    this.#rolledBack = undefined
     logger.info('recovered from the loss of the write-ahead log')
+  }
+
+  #isNew(groupId: number): boolean {
+    return this.#newFrom !== undefined && groupId >= this.#newFrom
+  }
+
+  #beginRollbackRecovery(evidence: string): void {
+    this.#rolledBack = evidence
+    this.#rollbackCount++
+    this.#newFrom = undefined
+    this.#waitingCount = -1
+    this.#parts.logger.error(
+      { evidence },
+      "this broker's data was rolled back to an earlier state; it will not vote until it has recovered its Raft state from the other brokers",
+    )
   }
 }

@@ -4,17 +4,19 @@ import type { BrokerPeers } from '../broker-peers.js'
 import type { Fitness } from '../health/fitness.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
+import type { LogRecovery } from './log-recovery.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
 import { snapshotExchange } from './partition-snapshot-exchange.js'
 import { SnapshotArrivals } from './snapshot-arrivals.js'
 
 interface Needs extends Pick<
   MemberParts,
-  'brokerId' | 'starts' | 'wal' | 'snapshots' | 'random' | 'logger' | 'onFatal'
+  'brokerId' | 'nodeUuid' | 'starts' | 'wal' | 'marks' | 'snapshots' | 'random' | 'logger' | 'onFatal'
 > {
   readonly peers: BrokerPeers
   readonly partitions: Pick<Partitions, 'replicas'>
   readonly catchUp: PartitionCatchUp
+  readonly logRecovery: Pick<LogRecovery, 'rolledBack' | 'isStale'>
   readonly fitness: Pick<Fitness, 'isImpaired'>
 }
 
@@ -46,6 +48,13 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     scheduler: { soon: (run) => void systemClock.setImmediate(run), every: sharedInterval },
     snapshots: exchange,
     isReluctant: () => needs.fitness.isImpaired,
+    rollbacks: {
+      uuid: Buffer.from(needs.nodeUuid, 'hex'),
+      position: () => wal.durableLsn,
+      marks: needs.marks,
+      onDetected: (rollback) => needs.logRecovery.rolledBack(rollback),
+      isStale: (groupId) => needs.logRecovery.isStale(groupId),
+    },
     onFatal,
     onSnapshotFailed: (groupId, peer, err) =>
       logger.warn({ err, groupId, peer }, 'could not create a snapshot; retrying'),

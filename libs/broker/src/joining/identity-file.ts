@@ -1,3 +1,4 @@
+import { nextGeneration } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { BrokerConfig } from '../config.js'
 import { type NodeIdentity, NodeIdentityError, openIdentity, saveIdentity } from './node-identity.js'
@@ -30,30 +31,39 @@ export class IdentityFile {
     return this.#savedLevel
   }
 
+  /** A new log numbers its batches from 1 again, which the peers would otherwise take for a rollback. */
+  countStart({ isLogLost }: { readonly isLogLost: boolean }): Promise<void> {
+    const { starts } = this.#current
+    return this.update({ starts: isLogLost ? nextGeneration(starts) : starts + 1 })
+  }
+
   /** Applies the change immediately, and resolves once it is durable. */
   async update(change: Partial<NodeIdentity>): Promise<void> {
     this.#current = { ...this.#current, ...change }
-    await this.#save(this.#current)
+    await this.#save(() => this.#current)
   }
 
   /** Applies the change only after it is durable. */
   async updateOnceSaved(change: Partial<NodeIdentity>): Promise<void> {
     const identity = { ...this.#current, ...change }
-    await this.#save(identity)
+    await this.#save(() => identity)
     this.#current = identity
   }
 
   /** Applies the change immediately. A failed write is logged. */
   updateInBackground(change: Partial<NodeIdentity>): void {
-    this.#current = { ...this.#current, ...change }
-    this.#saving = this.#saving
-      .then(() => this.#save(this.#current))
-      .catch((err: unknown) => this.#logger.warn({ err }, 'could not write node.json'))
+    this.update(change).catch((err: unknown) => this.#logger.warn({ err }, 'could not write node.json'))
   }
 
-  async #save(identity: NodeIdentity): Promise<void> {
-    await saveIdentity(this.#dataDirectory, identity)
-    this.#savedLevel = identity.featureLevel
+  /** Writes are serialised, because they share one temporary file. */
+  #save(latest: () => NodeIdentity): Promise<void> {
+    const saved = this.#saving.then(async () => {
+      const identity = latest()
+      await saveIdentity(this.#dataDirectory, identity)
+      this.#savedLevel = identity.featureLevel
+    })
+    this.#saving = saved.catch(() => undefined)
+    return saved
   }
 }
 

@@ -24,8 +24,10 @@ export interface NodeIdentity {
   readonly isPlaced: boolean
   /** Empty if this broker was added later, or bootstrapped by an older version. */
   readonly bootstrapMembers: readonly BootstrapMember[]
-  /** Number of times this broker has started. Raft uses it to tell a node's successive processes apart. */
+  /** Increases at each start, and jumps after a data loss. Raft uses it to tell a node's successive processes apart. */
   readonly starts: number
+  /** The evidence that this broker's data was rolled back. Set until it has recovered. */
+  readonly rolledBack?: string | undefined
   /** The last known broker addresses, used to find the cluster after a restart. */
   readonly brokers: readonly BrokerAddress[]
   /** The cluster's feature level, or 0 if unknown. It is saved before any data that requires the level is written. */
@@ -121,7 +123,16 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
   }
   const fields = (value ?? {}) as Record<string, unknown>
   checkVersion(fields, file, features)
-  const { nodeUuid, clusterId, brokerId, starts = 0, brokers, featureLevel = 0, restoredAt } = fields
+  const {
+    nodeUuid,
+    clusterId,
+    brokerId,
+    starts = 0,
+    brokers,
+    featureLevel = 0,
+    restoredAt,
+    rolledBack,
+  } = fields
   // Versions that did not record bootstrap members joined the cluster immediately.
   const { isPlaced = clusterId !== '', founders: bootstrapMembers = [], since = '', restore } = fields
   if (
@@ -151,6 +162,7 @@ function parseIdentity(text: string, file: string, features: FeatureRange): Node
     since,
     ...(restore === undefined ? {} : { restore }),
     ...(isCount(restoredAt) && { restoredAt }),
+    ...(typeof rolledBack === 'string' && { rolledBack }),
   }
 }
 

@@ -105,7 +105,7 @@ export function openMetadataGroup({
     ...(snapshot === undefined ? {} : { snapshot }),
     // Persists the commit index, so that a partition's log never exists without the committed command that created it.
     keepsCommit: true,
-    isRecovering: logRecovery.isRunning,
+    isRecovering: logRecovery.concerns(METADATA_GROUP),
     machine: replica,
   })
   replica.attach(group)

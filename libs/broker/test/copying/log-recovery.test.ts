@@ -10,6 +10,8 @@ const groups = (...recovering: readonly boolean[]): readonly { readonly isRecove
 const lost = (what: string | undefined): LogRecovery =>
   new LogRecovery({
     lost: what,
+    rolledBack: undefined,
+    saveRollback: () => Promise.resolve(),
     recovered: () => {
       noted++
       return Promise.resolve()

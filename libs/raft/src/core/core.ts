@@ -9,6 +9,7 @@ import {
   receiveHeartbeat,
   rejectStaleLeader,
   restoreSnapshot,
+  showsLoss,
 } from './follower.js'
 import { ForwardedReads } from './forwarded-reads.js'
 import {
@@ -292,19 +293,32 @@ export class RaftCore {
    */
   restoreSnapshot(snapshot: SnapshotMeta): void {
     const state = this.#state
-    if (this.#leader !== undefined || !this.takesLog) return
+    if (this.#leader !== undefined) return
     this.wake()
     // The snapshot may be the first sign of a later term. It also shows that another node leads, so an election under
     // an older configuration is pointless.
     if (snapshot.term > state.term) this.#follow(snapshot.term, 0)
     else if (this.#election !== undefined && snapshot.index > state.commit) this.#follow(state.term, 0)
     restoreSnapshot(state, snapshot)
-    if (state.leader !== 0) acknowledge(state, { from: state.leader }, Math.max(snapshot.index, state.commit))
+    if (state.leader !== 0 && this.takesLog)
+      acknowledge(state, { from: state.leader }, Math.max(snapshot.index, state.commit))
   }
 
   /** Call it after a delay, because the core then asks for the snapshot to be sent again. */
   snapshotFailed(peer: NodeId): void {
     this.#leader?.snapshotFailed(peer)
+  }
+
+  /**
+   * Starts recovery, or starts it again, because this node turns out to have lost durable state. The log is kept. The
+   * caller must drop the messages that it has taken but not sent.
+   */
+  recover(): void {
+    const state = this.#state
+    state.isQuiesced = false
+    this.#follow(state.term, 0)
+    state.outgoing.dropMessages()
+    this.#recovery = new Recovery(state)
   }
 
   /**
@@ -479,7 +493,8 @@ export class RaftCore {
         if (this.#hearLeader(message.from) && this.takesLog) receiveAppend(this.#state, message, entries)
         break
       case MessageKind.HEARTBEAT:
-        if (this.#hearLeader(message.from)) receiveHeartbeat(this.#state, this.#asFarAsKnown(message))
+        if (this.#recovery === undefined && showsLoss(this.#state, message)) this.recover()
+        else if (this.#hearLeader(message.from)) receiveHeartbeat(this.#state, this.#asFarAsKnown(message))
         // A quiesced group gets no ticks, so forwarded reads whose requests were lost would never time out.
         if (this.#state.isQuiesced) this.#forwardedReads?.rejectAll()
         break

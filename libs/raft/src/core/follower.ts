@@ -42,9 +42,24 @@ export function receiveAppend(state: NodeState, message: RaftMessage, entries: r
   acknowledge(state, message, last)
 }
 
-/** The commit index can be trusted: the leader only sends an index up to which it knows that the logs match. */
+/**
+ * Returns true if a heartbeat proves that this node has lost an entry. The entry at its commit index is committed, and
+ * this node has acknowledged it, so no correct log lacks it, however long the heartbeat was delayed.
+ */
+export function showsLoss({ log, commit }: NodeState, heartbeat: RaftMessage): boolean {
+  if (heartbeat.commit <= commit) return false
+  const term = log.term(heartbeat.commit)
+  return term === undefined || (heartbeat.logTerm !== 0 && term !== heartbeat.logTerm)
+}
+
+/**
+ * The leader only sends a commit index that this node has acknowledged. The logs must still be checked to match there,
+ * because this node may have been rolled back to a log with other entries.
+ */
 export function receiveHeartbeat(state: NodeState, message: RaftMessage): void {
-  state.commitTo(Math.min(message.commit, state.log.lastIndex))
+  const { log } = state
+  if (log.lastTerm === message.term || log.term(message.commit) === message.logTerm)
+    state.commitTo(Math.min(message.commit, log.lastIndex))
   state.heldByAll = Math.max(state.heldByAll, message.index)
   if (message.hint === QUIESCE && message.commit === state.log.lastIndex && state.commit === message.commit) {
     state.isQuiesced = true

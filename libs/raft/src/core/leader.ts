@@ -440,7 +440,8 @@ export class Leader {
   }
 
   #sendHeartbeat(peer: Progress, hint = 0): void {
-    const { id, term, commit, outgoing } = this.#state
+    const { id, term, commit, log, outgoing } = this.#state
+    const peerCommit = Math.min(peer.match, commit)
     outgoing.send({
       ...BLANK,
       kind: MessageKind.HEARTBEAT,
@@ -448,7 +449,8 @@ export class Leader {
       to: peer.id,
       term,
       index: Math.min(this.#replication.smallestMatch(), commit),
-      commit: Math.min(peer.match, commit),
+      logTerm: log.term(peerCommit) ?? 0,
+      commit: peerCommit,
       hint,
       context: this.#reads?.openRound ?? 0,
     })

@@ -83,6 +83,15 @@ export class Membership {
     return this.#changeAt(index).to.bytes
   }
 
+  /** Returns the configuration in effect at `index`, with the index of its entry. */
+  activeAt(index: LogIndex): {
+    readonly configuration: Configuration
+    readonly configurationIndex: LogIndex
+  } {
+    const change = this.#changeAt(index)
+    return { configuration: change.to.configuration, configurationIndex: change.index }
+  }
+
   /** Returns the entry to store, in which a configuration's data is replaced by the pooled copy. */
   appended(entry: Entry): Entry {
     const { index, term, kind } = entry

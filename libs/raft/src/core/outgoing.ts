@@ -55,6 +55,12 @@ export class Outgoing {
     this.#snapshotTo.push(peer)
   }
 
+  dropMessages(): void {
+    this.#now = undefined
+    this.#afterPersist = undefined
+    this.#snapshotTo = undefined
+  }
+
   takeNow(): readonly RaftMessage[] {
     const taken = this.#now ?? NONE
     this.#now = undefined

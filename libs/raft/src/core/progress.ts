@@ -20,7 +20,12 @@ export interface PeerProgress {
   readonly recentActive: boolean
   /** True if the connection to the peer broke and no message has arrived from it since. */
   readonly isLost: boolean
+  /** The number of snapshots that the leader has tried to send since the peer last acknowledged an entry. */
+  readonly snapshotAttempts: number
 }
+
+/** A peer that keeps rejecting the same append is probed after 2, 4, … and at most this many heartbeats. */
+const BACKOFF_HEARTBEATS_MAX = 32
 
 /** Created anew in every term. */
 export class Progress implements PeerProgress {
@@ -55,6 +60,9 @@ export class Progress implements PeerProgress {
   rejoinIndex: LogIndex = 0
   /** The id of the peer's last recovery request, or 0. */
   recovery = 0
+  snapshotAttempts = 0
+  #backoffHeartbeats = 0
+  #heartbeatsToWait = 0
   /** True if appends to the peer were in flight at the last two heartbeats, and none was acknowledged in between. */
   #stalled = false
   #matchAtHeartbeat: LogIndex = 0
@@ -88,6 +96,7 @@ export class Progress implements PeerProgress {
   acknowledge(index: LogIndex): void {
     if (index < this.match || (index === this.match && this.state === 'snapshot')) return
     this.match = index
+    this.#endBackoff()
     this.next = Math.max(this.next, index + 1)
     if (this.state === 'replicate') this.inflight.freeTo(index)
     else this.#replicate()
@@ -105,6 +114,12 @@ export class Progress implements PeerProgress {
       return true
     }
     if (this.state !== 'probe' || this.next - 1 !== rejected) return false
+    if (this.match > 0 && rejected === this.match) {
+      // The peer rejects an entry that it has acknowledged. Unless the rejection is stale, resending cannot succeed.
+      this.#backoffHeartbeats = Math.min(2 * Math.max(1, this.#backoffHeartbeats), BACKOFF_HEARTBEATS_MAX)
+      this.#heartbeatsToWait = this.#backoffHeartbeats
+      return false
+    }
     this.next = Math.max(Math.min(rejected, agreement + 1), this.match + 1)
     this.paused = false
     return true
@@ -118,6 +133,7 @@ export class Progress implements PeerProgress {
 
   needSnapshot(): void {
     this.state = 'snapshot'
+    this.snapshotAttempts++
     this.#clearFlight()
   }
 
@@ -129,6 +145,7 @@ export class Progress implements PeerProgress {
     this.match = 0
     this.readRound = 0
     this.commitSent = 0
+    this.#endBackoff()
     this.probe()
     this.next = next
   }
@@ -150,6 +167,7 @@ export class Progress implements PeerProgress {
   }
 
   heartbeatSent(): void {
+    if (this.#heartbeatsToWait > 0) this.#heartbeatsToWait--
     const waits = this.#waits
     this.#stalled = waits && this.#waitedAtHeartbeat && this.match === this.#matchAtHeartbeat
     this.#waitedAtHeartbeat = waits
@@ -159,7 +177,7 @@ export class Progress implements PeerProgress {
   /** Returns true if replication to the peer had stalled and should be retried. */
   heartbeatAcknowledged(): boolean {
     this.heard()
-    if (!this.#stalled) return false
+    if (!this.#stalled || this.#heartbeatsToWait > 0) return false
     this.#stalled = false
     this.paused = false
     this.nudged = this.state === 'replicate'
@@ -174,6 +192,12 @@ export class Progress implements PeerProgress {
     this.state = 'replicate'
     this.next = this.match + 1
     this.#clearFlight()
+  }
+
+  #endBackoff(): void {
+    this.snapshotAttempts = 0
+    this.#backoffHeartbeats = 0
+    this.#heartbeatsToWait = 0
   }
 
   #clearFlight(): void {

@@ -137,10 +137,13 @@ export class Recovery {
     return meetsEveryMajorityOf(this.#state.id, configuration, (id) => this.#responses.has(id))
   }
 
-  /** Includes the peers' configurations, because this node's own may be outdated or lost. */
+  /**
+   * Includes the peers' configurations, because this node's own may be outdated or lost. An uncommitted one of its own
+   * does not count: after a rollback, it may be one that the group has discarded.
+   */
   #newestConfiguration(): Configuration {
-    const { membership } = this.#state
-    let newest = { configuration: membership.configuration, configurationIndex: membership.index }
+    const { membership, commit } = this.#state
+    let newest = membership.activeAt(commit)
     for (const response of this.#responses.values())
       if (newest.configuration.voters.length === 0 || response.configurationIndex > newest.configurationIndex)
         newest = response
@@ -148,7 +151,8 @@ export class Recovery {
   }
 
   #others(): ReadonlySet<NodeId> {
-    const others = new Set([...membersOf(this.#newestConfiguration()), ...this.#unknownPeers])
+    const known = [...membersOf(this.#newestConfiguration()), ...this.#state.membership.peers]
+    const others = new Set([...known, ...this.#unknownPeers])
     others.delete(this.#state.id)
     return others
   }

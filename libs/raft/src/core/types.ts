@@ -60,7 +60,7 @@ export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind]
  * | …_RESPONSE | | | | rejected | | | | |
  * | APPEND | previous index | previous term | leader's commit | | | | | number of entries |
  * | APPEND_RESPONSE | last index verified, or the rejected previous index | | | rejected | index to try next | term at that index | | |
- * | HEARTBEAT | committed index that all members have | | min(match, commit) | | 1: quiesce | | read round | |
+ * | HEARTBEAT | committed index that all members have | term at `commit`, or 0 | min(match, commit) | | 1: quiesce | | read round | |
  * | HEARTBEAT_RESPONSE | | | | | | | read round, echoed | |
  * | TIMEOUT_NOW | | | | | | | | |
  * | READ_INDEX | | | | | | | request id | |

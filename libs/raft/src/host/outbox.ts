@@ -23,6 +23,9 @@ export interface RaftTransport {
   flush?(): void
 }
 
+/** Returns the message that must begin a frame, if any. */
+type StampFor = (peer: NodeId, priority: FramePriority) => RoutedMessage | undefined
+
 interface Waiting {
   urgent: RoutedMessage[]
   normal: RoutedMessage[]
@@ -34,19 +37,42 @@ interface Waiting {
  */
 export class Outbox {
   readonly #transport: RaftTransport
-  readonly #epoch: number
+  readonly #stampFor: StampFor | undefined
+  #epoch: number
+  #isMuted = false
   readonly #byPeer = new Map<NodeId, Waiting>()
   readonly #spokenTo = new Set<NodeId>()
   /** Up-to-date followers get identical frames, so the last encoding can often be reused. */
   #last: { readonly messages: readonly RoutedMessage[]; readonly frame: Uint8Array } | undefined
 
   /** @param epoch this process's restart counter, which every outgoing frame carries */
-  constructor(transport: RaftTransport, epoch: number) {
+  constructor(transport: RaftTransport, epoch: number, stampFor?: StampFor) {
     this.#transport = transport
+    this.#epoch = epoch
+    this.#stampFor = stampFor
+  }
+
+  get epoch(): number {
+    return this.#epoch
+  }
+
+  get isMuted(): boolean {
+    return this.#isMuted
+  }
+
+  /** Drops the waiting messages, and all others until `resume`. */
+  mute(): void {
+    this.#isMuted = true
+    this.#byPeer.clear()
+  }
+
+  resume(epoch: number): void {
+    this.#isMuted = false
     this.#epoch = epoch
   }
 
   add(routed: RoutedMessage): void {
+    if (this.#isMuted) return
     const { to, kind } = routed.message
     let waiting = this.#byPeer.get(to)
     if (waiting === undefined) {
@@ -76,7 +102,8 @@ export class Outbox {
 
   /** Sends an empty frame as a process-level heartbeat, unless the peer was sent Raft messages since the last call. */
   beat(peer: NodeId): void {
-    if (!this.#spokenTo.delete(peer)) this.#transport.send(peer, encodeFrame([], this.#epoch), 'urgent')
+    if (!this.#spokenTo.delete(peer)) this.#send(peer, [], 'urgent')
+    this.#last = undefined
   }
 
   /** Returns the messages that exceed `TURN_BYTES_MAX`. */
@@ -88,7 +115,7 @@ export class Outbox {
     for (let i = 0; i < messages.length; i++) {
       const size = messageSizeBytes(messages[i]!)
       if (frameBytes > 0 && frameBytes + size > FRAME_BYTES_MAX) {
-        this.#transport.send(peer, this.#encode(messages.slice(start, i)), priority)
+        this.#send(peer, messages.slice(start, i), priority)
         start = i
         frameBytes = 0
         if (turnBytes > TURN_BYTES_MAX) return messages.slice(i)
@@ -96,8 +123,14 @@ export class Outbox {
       frameBytes += size
       turnBytes += size
     }
-    this.#transport.send(peer, this.#encode(start === 0 ? messages : messages.slice(start)), priority)
+    this.#send(peer, start === 0 ? messages : messages.slice(start), priority)
     return []
+  }
+
+  #send(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): void {
+    if (this.#isMuted) return
+    const stamp = this.#stampFor?.(peer, priority)
+    this.#transport.send(peer, this.#encode(stamp === undefined ? messages : [stamp, ...messages]), priority)
   }
 
   #encode(messages: readonly RoutedMessage[]): Uint8Array {

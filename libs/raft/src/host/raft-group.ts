@@ -31,6 +31,8 @@ export interface GroupHost {
   /** Called when the group's membership may have changed. */
   membersChanged(group: RaftGroup): void
   recovered(group: RaftGroup): void
+  /** Called when a message has shown that the group's log lacks an entry that this node acknowledged. */
+  rolledBack(evidence: string): void
   fatal(error: Error): void
 }
 
@@ -330,6 +332,19 @@ export class RaftGroup {
   receive(message: RaftMessage, entries: readonly Entry[]): void {
     if (this.#closed) return
     this.#completed().step(message, entries)
+    this.#host.markDirty(this)
+    if (this.#isRecovering || !this.#core.isRecovering) return
+    this.#host.rolledBack(
+      `node ${message.from} has this node's acknowledgement of entry ${message.commit} of ${this.log.name}, which is not in the log`,
+    )
+  }
+
+  /** Starts recovery after a rollback. A sole voter continues, because no other member can restore what it has lost. */
+  recover(): void {
+    if (this.isSoleVoter && !this.#core.isRecovering) return
+    this.#completed().recover()
+    this.#isRecovering = true
+    for (const { messages } of this.#outstanding) messages.length = 0
     this.#host.markDirty(this)
   }
 

@@ -6,9 +6,11 @@ import { RaftCore } from '../core/core.js'
 import type { LogIndex, NodeId, RaftGroupId, SnapshotMeta } from '../core/types.js'
 import type { GroupStorage, LogStore, LogWrite } from '../storage/log-store.js'
 import { decodeFrame, epochOf, isMessageFrame } from './codec.js'
+import { generationOf, nextGeneration } from './node-mark.js'
 import { Outbox, type RaftTransport } from './outbox.js'
 import { PeerWatch } from './peer-watch.js'
 import { type Completion, type GroupHost, RaftGroup } from './raft-group.js'
+import { type RollbackOptions, RollbackWatch } from './rollback-watch.js'
 import type { SnapshotCarrier, SnapshotSource, StateMachine } from './state-machine.js'
 import { eventLoop, type TurnScheduler } from './turn-scheduler.js'
 
@@ -63,9 +65,14 @@ export interface RaftHostOptions {
    * accepts a leadership transfer, and keeps the leaderships that it has.
    */
   readonly isReluctant?: () => boolean
+  /**
+   * Detects that this node's storage was reverted to an earlier state, usually before the node votes, and keeps that
+   * knowledge across restarts. Without it, only a leader's heartbeat can show a rollback. Requires `epoch`.
+   */
+  readonly rollbacks?: RollbackOptions
   /** Called on an unrecoverable error. The process must exit. */
   readonly onFatal: (error: Error) => void
-  /** Called when a group that was opened with `isRecovering` has recovered from data loss. */
+  /** Called when a group has recovered from data loss. */
   readonly onRecovered?: (group: RaftGroupId) => void
   /** Called when a snapshot that a peer needs could not be opened. The attempt is retried automatically. */
   readonly onSnapshotFailed?: (group: RaftGroupId, peer: NodeId, error: Error) => void
@@ -113,6 +120,7 @@ const UNCOMMITTED_BYTES_MAX = 64 * 1024 * 1024
 /** Avoids thousands of simultaneous elections when a peer goes up or down. */
 const WAKES_PER_TICK = 256
 const SNAPSHOT_RETRY_TICKS = 10
+const SNAPSHOT_RETRY_TICKS_MAX = 40
 
 /**
  * Runs all Raft groups of a process on one timer and one write-ahead log. Events mark Raft groups as dirty. One turn
@@ -126,6 +134,7 @@ export class RaftHost implements GroupHost {
   readonly #scheduler: TurnScheduler
   readonly #outbox: Outbox
   readonly #watch: PeerWatch
+  readonly #rollbacks: RollbackWatch | undefined
   readonly #configurations = new ConfigurationPool()
   readonly #groups = new Map<RaftGroupId, RaftGroup>()
   readonly #awake = new Set<RaftGroup>()
@@ -159,7 +168,18 @@ export class RaftHost implements GroupHost {
       ...options.limits,
     })
     this.#scheduler = options.scheduler ?? eventLoop
-    this.#outbox = new Outbox(options.transport, options.epoch ?? 0)
+    const { nodeId: node, epoch = 0, random, rollbacks } = options
+    invariant(
+      rollbacks === undefined || options.epoch !== undefined,
+      'the option rollbacks requires an epoch',
+    )
+    this.#rollbacks = rollbacks && new RollbackWatch(rollbacks, { node, epoch, random })
+    this.#outbox = new Outbox(options.transport, epoch, (peer, priority) =>
+      this.#rollbacks?.stampFor(peer, {
+        isUrgent: priority === 'urgent',
+        peerEpoch: this.#epochs.get(peer) ?? 0,
+      }),
+    )
     this.#watch = new PeerWatch({
       silentTicksMax: this.#timings.electionTicks,
       onDown: (peer) => this.#onPeerDown(peer),
@@ -170,6 +190,8 @@ export class RaftHost implements GroupHost {
   start(): void {
     invariant(this.#stopTicker === undefined, 'a RaftHost can be started only once')
     this.#stopTicker = this.#scheduler.every(this.#timings.tickMs, () => this.tick())
+    const verdict = this.#rollbacks?.checkOwnMark()
+    if (verdict?.kind === 'rolled-back') this.rolledBack(verdict.evidence, verdict.epoch)
   }
 
   /**
@@ -177,6 +199,7 @@ export class RaftHost implements GroupHost {
    * the log store is closed.
    */
   stop(): void {
+    if (!this.#stopped && this.#stopTicker !== undefined) this.#rollbacks?.save()
     this.#stopped = true
     this.#stopTicker?.()
     for (const group of this.#groups.values()) group.close()
@@ -233,6 +256,7 @@ export class RaftHost implements GroupHost {
     const { machine, keepsCommit = false } = settings
     const group = new RaftGroup({ core, log, machine, keepsCommit, host: this, outbox: this.#outbox })
     this.#groups.set(settings.id, group)
+    if (this.#options.rollbacks?.isStale?.(settings.id) === true) group.recover()
     this.#watch.add(this.#othersIn(group))
     this.markDirty(group)
     return group
@@ -269,11 +293,16 @@ export class RaftHost implements GroupHost {
       return
     }
     const epoch = epochOf(frame)
+    const messages = decodeFrame(frame, { from, to: this.#options.nodeId })
+    const verdict = this.#rollbacks?.check(messages, epoch)
+    if (verdict?.kind === 'rolled-back') this.rolledBack(verdict.evidence, verdict.epoch)
+    if (verdict !== undefined && verdict.kind !== 'consistent') return
     if (epoch < (this.#epochs.get(from) ?? 0)) return
+    // The peer is recovering, and may not know its groups' members. Their leaders wake, as if it had been down.
+    if (generationOf(epoch) > generationOf(this.#epochs.get(from) ?? epoch)) this.#watch.lost(from)
     this.#epochs.set(from, epoch)
     this.#hear(from)
-    const to = this.#options.nodeId
-    for (const { group: id, incarnation, message, entries } of decodeFrame(frame, { from, to })) {
+    for (const { group: id, incarnation, message, entries } of messages) {
       const group = this.#groups.get(id)
       if (group?.incarnation === incarnation) group.receive(message, entries)
     }
@@ -298,12 +327,14 @@ export class RaftHost implements GroupHost {
 
   /**
    * Reports that a snapshot transfer to a peer ended, successfully or not. If the peer still needs a snapshot after a
-   * delay, one is sent again.
+   * delay, which grows with each attempt, one is sent again.
    */
   snapshotEnded(id: RaftGroupId, peer: NodeId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
-    this.#snapshotRetries.push({ group, peer, ticksLeft: SNAPSHOT_RETRY_TICKS })
+    const retries = Math.max(0, (group.progress(peer)?.snapshotAttempts ?? 0) - 1)
+    const ticksLeft = Math.min(SNAPSHOT_RETRY_TICKS * 2 ** retries, SNAPSHOT_RETRY_TICKS_MAX)
+    this.#snapshotRetries.push({ group, peer, ticksLeft })
   }
 
   /**
@@ -326,6 +357,7 @@ export class RaftHost implements GroupHost {
       }
       this.#forgetPeers()
       this.#watch.tick()
+      this.#rollbacks?.tick()
       this.#wakeSome()
       this.#retrySnapshots()
       this.#options.snapshots?.tick()
@@ -372,6 +404,29 @@ export class RaftHost implements GroupHost {
 
   recovered(group: RaftGroup): void {
     this.#options.onRecovered?.(group.id)
+  }
+
+  /**
+   * Makes every group recover, because they share the log store that went back. The node stays silent until that is
+   * durable, and then continues in an epoch that its peers have not seen.
+   */
+  rolledBack(evidence: string, seenEpoch = 0): void {
+    if (this.#outbox.isMuted) return
+    for (const group of this.#groups.values()) group.recover()
+    const { rollbacks } = this.#options
+    const epoch = nextGeneration(Math.max(this.#outbox.epoch, seenEpoch))
+    this.#outbox.mute()
+    if (rollbacks === undefined) {
+      this.#outbox.resume(this.#outbox.epoch)
+      return
+    }
+    rollbacks.onDetected({ evidence, epoch }).then(
+      () => {
+        this.#rollbacks?.enterEpoch(epoch)
+        this.#outbox.resume(epoch)
+      },
+      (error: unknown) => this.fatal(toError(error)),
+    )
   }
 
   fatal(error: Error): void {

@@ -35,5 +35,9 @@ export type NodeEvent =
    * acknowledged.
    */
   | { readonly kind: 'torn-tail-cut'; readonly file: string; readonly sizeBytes: number }
+  /** This node's data was reverted to an earlier state. It recovers from the other members before it votes again. */
+  | { readonly kind: 'rolled-back'; readonly evidence: string }
+  /** The file `marks.json` could not be read or written, so a peer's rollback may be detected later or not at all. */
+  | { readonly kind: 'marks-failed'; readonly error: Error }
   /** The node stopped after a fatal error. Acknowledged log entries are safe. The process must exit and restart. */
   | { readonly kind: 'failed'; readonly error: Error }

@@ -21,7 +21,7 @@ export interface NodeIdentity {
    * The list is permanent: different arguments at a later start do not change the group.
    */
   readonly members: readonly string[]
-  /** Counts starts from 1. The start time would not do, because the clock can go backwards. */
+  /** Increases at each start, from 1. The start time would not do, because the clock can go backwards. */
   readonly bootEpoch: number
   /** True if the data directory was empty at this start, or if the node has no data directory. */
   readonly isNew: boolean
@@ -38,7 +38,7 @@ export interface NodeIdentity {
  *
  *     blank ──── all initial members are blank ──────────────────────▶ member
  *       └─────── a group exists ──▶ recovering ── has recovered ──────────▲
- *                                       ▲────── its log is gone ──────────┘
+ *                                       ▲─ its log is gone or rolled back ┘
  *
  * Only a `member` votes. An identity file without this field belongs to a member.
  */

@@ -1,9 +1,12 @@
 import { readdir } from 'node:fs/promises'
 import type { Closers } from '@sluice/foundation'
+import { nextGeneration } from '../host/node-mark.js'
+import type { MarkStore } from '../host/rollback-watch.js'
 import { MemoryFiles } from '../snapshot/memory-files.js'
 import type { SnapshotStoreEvent } from '../snapshot/snapshot-event.js'
 import { openSnapshotStore, type SnapshotStore } from '../snapshot/snapshot-store.js'
 import type { LogStore } from '../storage/log-store.js'
+import { MarkFile } from '../storage/mark-file.js'
 import { VolatileStore } from '../storage/volatile-store.js'
 import { parseSegmentFileName } from '../wal/format.js'
 import { openWal } from '../wal/wal.js'
@@ -24,6 +27,9 @@ export interface NodeStorage {
   readonly identity: NodeIdentity
   readonly peers: KnownPeers
   readonly store: LogStore
+  /** See `RollbackOptions.position`. */
+  readonly position: () => number
+  readonly marks: MarkStore
   readonly snapshots: SnapshotStore
   /** Durable if the node has a data directory. */
   saveIdentity(identity: NodeIdentity): Promise<void>
@@ -48,6 +54,8 @@ export async function openNodeStorage(options: {
       identity: volatileIdentity(owner),
       peers: await KnownPeers.open(undefined),
       store: new VolatileStore(),
+      position: () => 0,
+      marks: { saved: [], save: () => undefined },
       snapshots: await openSnapshotStore({
         directory: '/',
         files: new MemoryFiles(),
@@ -67,6 +75,8 @@ export async function openNodeStorage(options: {
     },
   })
   closers.add('log', () => store.close())
+  const marks = await MarkFile.open(dataDirectory, (error) => onEvent({ kind: 'marks-failed', error }))
+  closers.add('marks', () => marks.close())
   const snapshots = await openSnapshotStore({
     directory: snapshotDirectory(dataDirectory),
     onEvent: onSnapshotEvent,
@@ -76,6 +86,8 @@ export async function openNodeStorage(options: {
     identity,
     peers,
     store,
+    position: () => store.durableLsn,
+    marks,
     snapshots,
     saveIdentity: (changed) => saveIdentity(dataDirectory, changed),
   }
@@ -92,7 +104,12 @@ async function withoutLostLog(dataDirectory: string, identity: NodeIdentity): Pr
   if (identity.participation !== 'member' || (await hasLog(dataDirectory))) return identity
   if (identity.members.length === 1)
     throw new IdentityError(`${walDirectory(dataDirectory)} is missing, and it was the only copy of the log`)
-  const recovering: NodeIdentity = { ...identity, participation: 'recovering', bootstrap: {} }
+  const recovering: NodeIdentity = {
+    ...identity,
+    participation: 'recovering',
+    bootstrap: {},
+    bootEpoch: nextGeneration(identity.bootEpoch),
+  }
   await saveIdentity(dataDirectory, recovering)
   return recovering
 }

@@ -1,5 +1,6 @@
 import { type Clock, deferred, type Deferred, toError } from '@sluice/foundation'
 import type { NodeId } from '../core/types.js'
+import type { Rollback } from '../host/rollback-watch.js'
 import type { BootstrapDecision } from './bootstrap.js'
 import { BootstrapTask } from './bootstrap-task.js'
 import type { HostedGroup } from './hosted-group.js'
@@ -33,6 +34,7 @@ export class Participation {
   readonly #missing: MissingMembers
   readonly #whole: Deferred<undefined> = deferred<undefined>()
   #identity: NodeIdentity
+  #noting: Promise<unknown> = Promise.resolve()
 
   constructor(parts: ParticipationParts) {
     const { storage, names, transport, clock, reportAfterMs, onEvent, failed } = parts
@@ -96,8 +98,18 @@ export class Participation {
 
   /** Durably marks the node as a full member once all its groups have recovered from data loss. */
   async groupRecovered(): Promise<void> {
-    if (this.#parts.groups().some(({ node }) => node.group.isRecovering)) return
-    await this.#note({ participation: 'member' })
+    if (!this.#isAnyRecovering) await this.#note({ participation: 'member' })
+  }
+
+  /** Durably records a rollback, so that the recovery continues after a restart. */
+  async rolledBack({ evidence, epoch }: Rollback): Promise<void> {
+    this.#parts.onEvent({ kind: 'rolled-back', evidence })
+    const participation = this.#isAnyRecovering ? 'recovering' : 'member'
+    await this.#note({ participation, bootEpoch: epoch })
+  }
+
+  get #isAnyRecovering(): boolean {
+    return this.#parts.groups().some(({ node }) => node.group.isRecovering)
   }
 
   async #begin(decision: BootstrapDecision): Promise<void> {
@@ -110,7 +122,14 @@ export class Participation {
     this.#parts.takePart()
   }
 
-  async #note(change: Partial<NodeIdentity>): Promise<boolean> {
+  /** Changes are saved in call order. */
+  #note(change: Partial<NodeIdentity>): Promise<boolean> {
+    const isNoted = this.#noting.then(() => this.#save(change))
+    this.#noting = isNoted
+    return isNoted
+  }
+
+  async #save(change: Partial<NodeIdentity>): Promise<boolean> {
     try {
       const identity = { ...this.#identity, ...change }
       await this.#parts.storage.saveIdentity(identity)

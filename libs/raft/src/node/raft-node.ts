@@ -159,6 +159,12 @@ export class RaftNode {
       timings: timingsOf(config),
       scheduler: this.#scheduler,
       snapshots: this.#exchange,
+      rollbacks: {
+        uuid: storage.identity.uuid,
+        position: storage.position,
+        marks: storage.marks,
+        onDetected: (rollback) => this.#participation.rolledBack(rollback),
+      },
       onRecovered: () => void this.#participation.groupRecovered(),
       onSnapshotFailed: (group, _peer, error) => options.onEvent?.({ kind: 'snapshot-failed', group, error }),
       onFatal: (error) => this.fail(error),
@@ -166,7 +172,7 @@ export class RaftNode {
   }
 
   /**
-   * True if this node started without data and has not completed bootstrap or recovery, so it cannot be the leader and
+   * True if this node started without data or was rolled back, and has not completed bootstrap or recovery, so it cannot be the leader and
    * withholds its vote.
    */
   get mayHaveLost(): boolean {

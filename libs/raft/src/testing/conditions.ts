@@ -110,8 +110,8 @@ const MEMBERSHIP = [
   'destroy',
 ] as const satisfies readonly DecisionKind[]
 
-/** The faults that erase a node's log. They need snapshots, because the other members may have truncated their logs. */
-const LOSSES = ['loseLog'] as const satisfies readonly DecisionKind[]
+/** The faults that lose durable writes. They need snapshots, because the other members may have truncated their logs. */
+const LOSSES = ['loseLog', 'rollBack'] as const satisfies readonly DecisionKind[]
 
 /** Distinguishes operator actions from faults. */
 export function isOperation(kind: DecisionKind): boolean {
@@ -171,7 +171,7 @@ function drawWeights(random: Random, snapshots: boolean): Conditions['weights'] 
   // Keep these rare, because a group that is constantly recreated or changing leaders makes no progress.
   for (const rare of ['recreate', 'destroy', 'loseLog'] as const)
     if (weights[rare] !== undefined) weights[rare] = 0.1
-  for (const rare of ['transfer', 'campaign', 'reopen'] as const)
+  for (const rare of ['transfer', 'campaign', 'reopen', 'rollBack'] as const)
     if (weights[rare] !== undefined) weights[rare] = 0.5
   return weights
 }

@@ -135,7 +135,16 @@ export class DecisionSource {
 
   #drawForProcess(
     kind:
-      'crash' | 'crashInTurn' | 'crashAll' | 'stop' | 'destroy' | 'loseLog' | 'pause' | 'clock' | 'diskStall',
+      | 'crash'
+      | 'crashInTurn'
+      | 'crashAll'
+      | 'stop'
+      | 'destroy'
+      | 'loseLog'
+      | 'rollBack'
+      | 'pause'
+      | 'clock'
+      | 'diskStall',
     node: number,
   ): Unplaced {
     const random = this.#random
@@ -153,6 +162,8 @@ export class DecisionSource {
         return { kind, node, joint: random.below(2) }
       case 'loseLog':
         return { kind, node, ms: this.#ms(300), machine: random.below(2) }
+      case 'rollBack':
+        return { kind, node, afterMs: 300 + this.#ms(600), ms: this.#ms(300), machine: random.below(2) }
       case 'pause':
         return { kind, node, ms: this.#ms(400), ticksFirst: random.below(2) }
       case 'clock':

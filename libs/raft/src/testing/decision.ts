@@ -29,6 +29,8 @@ const FIELDS = {
   destroy: ['node', 'joint'],
   // The whole log is lost, including synced writes. With `machine` 1, the state machine's own state survives.
   loseLog: ['node', 'ms', 'machine'],
+  // The disk is copied, and reverted to that copy after `afterMs`. With `machine` 0, the node keeps its epoch and marks.
+  rollBack: ['node', 'afterMs', 'ms', 'machine'],
   pause: ['node', 'ms', 'ticksFirst'],
   clock: ['node', 'percent'],
   diskStall: ['node', 'ms'],

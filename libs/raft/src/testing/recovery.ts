@@ -42,6 +42,7 @@ export class Recovery {
 
   /** @throws InvariantBroken if the cluster does not recover in time, or violates an invariant */
   async run(): Promise<void> {
+    this.#operator.heal()
     await this.#until(() => this.#withoutLeader(), 'every group has a leader', LEADER_MS_MAX)
     await this.#converge()
     await this.#writeAndRead()

@@ -17,6 +17,7 @@ export interface RunCounts {
   crashes: number
   nodesReplaced: number
   logsLost: number
+  rollbacks: number
   groupsRecreated: number
   framesReplayed: number
   framesDamaged: number
@@ -42,6 +43,7 @@ export function noCounts(): RunCounts {
     crashes: 0,
     nodesReplaced: 0,
     logsLost: 0,
+    rollbacks: 0,
     groupsRecreated: 0,
     framesReplayed: 0,
     framesDamaged: 0,

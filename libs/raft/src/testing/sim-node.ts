@@ -1,14 +1,17 @@
 import { invariant, type Random, toError } from '@sluice/foundation'
 import type { NodeId, RaftGroupId } from '../core/types.js'
 import { decodeFrame, incarnationOf, RaftDecodeError } from '../host/codec.js'
+import { nextGeneration, STAMP_GROUP } from '../host/node-mark.js'
 import { RaftHost } from '../host/raft-host.js'
+import type { Rollback } from '../host/rollback-watch.js'
 import type { SnapshotSource } from '../host/state-machine.js'
 import type { GroupIncarnation } from './group-incarnation.js'
 import { InvariantBroken } from './invariants/invariant-check.js'
 import { SimCarrier } from './sim-carrier.js'
+import { SimIdentity } from './sim-identity.js'
 import { emptyMachineDisk, type MachineDisk, SimMachine } from './sim-machine.js'
 import { SimReplica } from './sim-replica.js'
-import { SimStore, sameBytes } from './sim-store.js'
+import { SimStore, sameBytes, type StoreImage } from './sim-store.js'
 import type { Dependencies } from './dependencies.js'
 
 export const TICK_MS = 10
@@ -22,6 +25,13 @@ interface Waiting {
   readonly endsTurn?: boolean
 }
 
+/** A copy of a node's durable state. */
+interface NodeImage {
+  readonly identity: SimIdentity
+  readonly store: StoreImage
+  readonly machineDisks: ReadonlyMap<number, MachineDisk>
+}
+
 /** One simulated machine: a disk, and the processes that run on it in succession. */
 export class SimNode {
   readonly id: NodeId
@@ -29,9 +39,10 @@ export class SimNode {
   /** True if the node is permanently gone. Its last disk state is kept for the invariants. */
   isDestroyed = false
   hasLost = false
+  identity: SimIdentity
   readonly #around: Dependencies
   readonly #random: Random
-  readonly #machineDisks = new Map<number, MachineDisk>()
+  #machineDisks = new Map<number, MachineDisk>()
   #host: RaftHost | undefined
   #replicas = new Map<RaftGroupId, SimReplica>()
   /** Replicas that were closed, but may still send their last messages when the node next processes its output. */
@@ -55,9 +66,16 @@ export class SimNode {
   /** The tags of the groups whose lost logs have not been recovered. */
   readonly #recovering = new Set<number>()
   #dies: (() => void) | undefined
+  /** True if the node's last data loss was a rollback. */
+  #isRolledBack = false
+  /** Set from a rollback until the node has recorded it. */
+  #unnoticed: NodeImage | undefined
+  /** True once this process has detected a rollback. */
+  #hasDetected = false
 
   constructor(id: NodeId, around: Dependencies, streams: { readonly disk: Random; readonly node: Random }) {
     this.id = id
+    this.identity = new SimIdentity(id)
     this.#around = around
     this.#random = streams.node
     this.store = new SimStore({
@@ -87,6 +105,9 @@ export class SimNode {
   start(): void {
     invariant(!this.isUp && !this.isDestroyed, 'only a node that is down can start')
     const { conditions, groups } = this.#around
+    // Otherwise its own writes and restarts could overtake its peers' marks, and make the rollback undetectable.
+    if (this.#unnoticed !== undefined) this.#restore(this.#unnoticed)
+    this.identity.epoch++
     this.#processes++
     this.#ticks = 0
     this.#heardAtTick = new Map()
@@ -117,17 +138,32 @@ export class SimNode {
 
   /** Crashes the process, and erases its logs. With `keepsMachine`, the state machines' durable state survives. */
   loseLog(keepsMachine: boolean): void {
-    this.crash(0)
-    // A group needs no recovery if the node had no durable state for it.
-    for (const { id, uuid, tag } of this.#around.groups())
-      if (this.store.durable(id, uuid) !== undefined) this.#recovering.add(tag)
-    this.store.lose()
-    this.hasLost = true
+    this.#lose()
+    this.#isRolledBack = false
+    this.identity.epoch = nextGeneration(this.identity.epoch)
     if (!keepsMachine) this.#machineDisks.clear()
   }
 
+  /** Returns `undefined` while the node is recovering. */
+  image(): NodeImage | undefined {
+    if (this.#unnoticed !== undefined || this.#recovering.size > 0) return undefined
+    return {
+      identity: this.identity.copy(),
+      store: this.store.image(),
+      machineDisks: copyOf(this.#machineDisks),
+    }
+  }
+
+  /** Crashes the process, and reverts the disk without telling the node. */
+  rollBack(image: NodeImage): void {
+    this.#lose()
+    this.#isRolledBack = true
+    this.#unnoticed = image
+    this.#restore(image)
+  }
+
   isRecovering({ tag }: GroupIncarnation): boolean {
-    return this.#recovering.has(tag)
+    return this.#unnoticed !== undefined || this.#recovering.has(tag)
   }
 
   destroy(): void {
@@ -274,12 +310,55 @@ export class SimNode {
     return this.#pausedUntilMs > 0
   }
 
+  #lose(): void {
+    this.crash(0)
+    // A group needs no recovery if the node had no durable state for it.
+    for (const { id, uuid, tag } of this.#around.groups())
+      if (this.store.durable(id, uuid) !== undefined) this.#recovering.add(tag)
+    this.store.lose()
+    this.hasLost = true
+  }
+
+  #restore({ identity, store, machineDisks }: NodeImage): void {
+    this.identity = identity.copy()
+    this.store.restore(store)
+    this.#machineDisks = copyOf(machineDisks)
+  }
+
+  async #noteRollback({ evidence, epoch }: Rollback): Promise<void> {
+    const { failed, diskTimes } = this.#around
+    if (!this.#isRolledBack)
+      failed(new InvariantBroken(`only a real rollback is detected: node ${this.id}: ${evidence}`))
+    for (const { group, incarnation } of this.#replicas.values())
+      if (group.isRecovering) this.#recovering.add(incarnation.tag)
+    this.#hasDetected = true
+    await this.#slow(undefined, diskTimes().syncMs)
+    this.identity.epoch = epoch
+    this.#unnoticed = undefined
+  }
+
+  #isStale(id: RaftGroupId): boolean {
+    const isKnown = this.#unnoticed === undefined || this.#hasDetected
+    return (
+      this.#isRolledBack &&
+      isKnown &&
+      [...this.#around.groups()].some((one) => one.id === id && this.#recovering.has(one.tag))
+    )
+  }
+
   #newHost(): RaftHost {
     const { conditions, failed } = this.#around
     const { heartbeatTicks, quiesceTicks, limits, snapshots } = conditions
     const host: RaftHost = new RaftHost({
       nodeId: this.id,
-      epoch: this.#processes,
+      epoch: this.identity.epoch,
+      rollbacks: {
+        uuid: this.identity.uuid,
+        position: () => this.store.position,
+        marks: this.identity,
+        onDetected: (rollback) => this.#noteRollback(rollback),
+        isStale: (group) => this.#isStale(group),
+      },
       onRecovered: (group) => this.#recovered(group),
       store: this.store,
       transport: { send: (peer, frame) => this.#send(host, peer, frame) },
@@ -342,7 +421,7 @@ export class SimNode {
       applied: (entry, previous) => late.replica!.entryApplied(entry, previous),
       snapshot: (meta, about) => late.replica!.snapshotTaken(meta, about),
     })
-    const isRecovering = this.#recovering.has(tag) && sabotage !== 'hides-lost-logs'
+    const isRecovering = this.#recovering.has(tag) && !this.#isRolledBack && sabotage !== 'hides-lost-logs'
     const snapshot = startsFromSnapshot || isRecovering ? disk.snapshot?.meta : disk.restored
     const group = host.openGroup({
       id,
@@ -403,10 +482,12 @@ export class SimNode {
     if (this.#sendsLeft !== undefined && --this.#sendsLeft < 0) return false
     const { trace, now, send } = this.#around
     for (const { group, incarnation, message, entries } of decodeFrame(frame, { from: this.id, to: peer })) {
+      if (group === STAMP_GROUP) continue
       trace.message(now(), group, message)
       const replica = this.#replicas.get(group) ?? this.#closedReplicas.get(group)
       if (replica === undefined || incarnationOf(replica.incarnation.uuid) !== incarnation) continue
-      replica.incarnation.checks.sent(replica, message, entries)
+      // A node that does not know of its rollback may contradict itself. Its peers must drop those messages.
+      if (this.#unnoticed === undefined) replica.incarnation.checks.sent(replica, message, entries)
     }
     return send(this.id, peer, frame)
   }
@@ -488,6 +569,7 @@ export class SimNode {
     this.#replicas = new Map()
     this.#closedReplicas.clear()
     this.#turnScheduled = false
+    this.#hasDetected = false
     this.#held = new Set()
     this.#taking = new Set()
     this.#pausedUntilMs = 0
@@ -499,4 +581,8 @@ export class SimNode {
     this.#dies = undefined
     this.#around.processEnded(this.id)
   }
+}
+
+function copyOf(disks: NodeImage['machineDisks']): Map<number, MachineDisk> {
+  return new Map(Array.from(disks, ([tag, disk]) => [tag, { ...disk }]))
 }

@@ -5,6 +5,7 @@ import type { Cluster } from './cluster.js'
 import { nodeId } from './core-driver.js'
 import type { Decision, DecisionOf } from './decision.js'
 import { contextOf } from './invariants/fingerprint.js'
+import type { SimNode } from './sim-node.js'
 import type { SimReplica } from './sim-replica.js'
 import type { Dependencies } from './dependencies.js'
 
@@ -17,6 +18,7 @@ export class SimOperator {
   readonly #replacements: { readonly gone: NodeId; by: NodeId; readonly joint: boolean }[] = []
   /** Every configuration that a leader has accepted. */
   readonly #asked: { readonly tag: number; readonly configuration: Configuration }[] = []
+  #isHealed = false
 
   constructor(cluster: Cluster, around: Dependencies) {
     this.#cluster = cluster
@@ -26,6 +28,11 @@ export class SimOperator {
   /** The groups in which a destroyed node has not been replaced yet. */
   get groupsWithGone(): readonly number[] {
     return this.#replacements.flatMap(({ gone }) => this.#groupsWith(gone))
+  }
+
+  /** Cancels the rollbacks that are still due. */
+  heal(): void {
+    this.#isHealed = true
   }
 
   /** Returns false if the decision is not an operator action. */
@@ -67,6 +74,9 @@ export class SimOperator {
         return true
       case 'loseLog':
         this.#loseLog(decision)
+        return true
+      case 'rollBack':
+        this.#rollBack(decision)
         return true
       default:
         return false
@@ -194,6 +204,37 @@ export class SimOperator {
     if (target?.isDestroyed !== false || !this.#canSpare(target.id)) return
     target.loseLog(machine > 0)
     this.#around.counts.logsLost++
+    this.#startLater(target, ms)
+  }
+
+  /**
+   * Reverts a node under the same conditions as `#loseLog`, and only if every other node has stored a later mark of it.
+   * A node without such a mark cannot detect the rollback, and would count a stale vote.
+   */
+  #rollBack({ node, afterMs, ms, machine }: DecisionOf<'rollBack'>): void {
+    const target = this.#cluster.node(node)
+    const image = target?.image()
+    if (target === undefined || image === undefined) return
+    this.#around.later(afterMs, () => {
+      if (this.#isHealed || target.isDestroyed || !this.#canSpare(target.id)) return
+      // While members disagree on the configuration, the reverted node may be the only one that could be elected.
+      if (this.#isChangingMembers) return
+      const reverted = machine > 0 ? image : { ...image, identity: target.identity.copy() }
+      const others = this.#cluster.liveNodes.filter((other) => other !== target)
+      if (!others.every(({ identity }) => identity.detects(reverted.identity, image.store.position))) return
+      target.rollBack(reverted)
+      this.#around.counts.rollbacks++
+      this.#startLater(target, ms)
+    })
+  }
+
+  get #isChangingMembers(): boolean {
+    return [...this.#cluster.incarnations()].some((incarnation) =>
+      this.#cluster.replicas(incarnation).some(({ group }) => !group.isConfigurationCommitted),
+    )
+  }
+
+  #startLater(target: SimNode, ms: number): void {
     this.#around.later(ms, () => {
       if (!target.isUp && !target.isDestroyed) target.start()
     })

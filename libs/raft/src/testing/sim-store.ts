@@ -15,6 +15,11 @@ type Order =
   | { readonly kind: 'compact'; readonly log: SimLog; readonly index: LogIndex }
   | { readonly kind: 'remove'; readonly log: SimLog }
 
+export interface StoreImage {
+  readonly logs: ReadonlyMap<RaftGroupId, DurableLog>
+  readonly position: number
+}
+
 export interface SimStoreParts {
   readonly random: Random
   readonly times: () => DiskTimes
@@ -36,6 +41,8 @@ export interface SimStoreParts {
  * group commit as in the write-ahead log. A crash keeps a prefix of the unsynced operations, each one atomically.
  */
 export class SimStore implements LogStore {
+  /** The number of durable operations. */
+  position = 0
   readonly #parts: SimStoreParts
   #logs = new Map<RaftGroupId, SimLog>()
   readonly #durable = new Map<RaftGroupId, DurableLog>()
@@ -107,6 +114,19 @@ export class SimStore implements LogStore {
     for (const [id, durable] of this.#durable) this.#lost.set(id, durable)
     this.#durable.clear()
     this.#logs = new Map()
+    this.position = 0
+  }
+
+  image(): StoreImage {
+    return { logs: copyOf(this.#durable), position: this.position }
+  }
+
+  /** Replaces the disk's content. The node's process must be down. */
+  restore({ logs, position }: StoreImage): void {
+    this.#durable.clear()
+    for (const [id, durable] of copyOf(logs)) this.#durable.set(id, durable)
+    this.position = position
+    this.crash(0)
   }
 
   /** Records that a group has recovered from the loss of this disk's data, or no longer exists. */
@@ -179,6 +199,7 @@ export class SimStore implements LogStore {
   }
 
   #promote(order: Order): void {
+    this.position++
     switch (order.kind) {
       case 'append':
         for (const { log, write } of order.parts) {
@@ -202,6 +223,10 @@ export class SimStore implements LogStore {
     this.#durable.set(log.id, durable)
     return durable
   }
+}
+
+function copyOf(logs: StoreImage['logs']): StoreImage['logs'] {
+  return new Map(Array.from(logs, ([id, one]) => [id, new DurableLog(one, one.log.clone(), one.hardState)]))
 }
 
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {

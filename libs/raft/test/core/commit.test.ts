@@ -174,7 +174,8 @@ describe('what a follower commits', () => {
   test('a heartbeat that commits past the end of the log does no harm', () => {
     const driver = new CoreDriver({ log: MemoryLog.of(entriesOfTerms([1])) })
     driver.receive(from(2, MessageKind.HEARTBEAT, { term: 1, commit: 99 }))
-    expect(driver.core.commit).toBe(1)
+    driver.receive(from(2, MessageKind.HEARTBEAT, { term: 1, commit: 99 }))
+    expect([driver.core.commit, driver.core.isRecovering]).toEqual([0, true])
   })
 
   test('a leader’s heartbeat commits no further than the follower’s log is verified', () => {

@@ -148,13 +148,22 @@ describe('a node whose disk has lost its log', () => {
     driver.takeSent()
     const append = from(2, MessageKind.APPEND, { term: 4, count: 1 })
     driver.receive(append, entriesOfTerms([4]))
-    driver.core.restoreSnapshot({ index: 5, term: 4, configuration: driver.core.configurationAt(0) })
     driver.settle()
     expect([driver.takeSent(MessageKind.APPEND_RESPONSE), driver.log.lastIndex]).toEqual([[], 0])
     respond(driver, 2, { term: 4, number, leads: 1 })
     driver.receive(append, entriesOfTerms([4]))
     driver.settle()
     expect(driver.takeSent(MessageKind.APPEND_RESPONSE)).toMatchObject([{ index: 1, reject: false }])
+  })
+
+  test('follows a snapshot that its state machine has restored meanwhile, without acknowledging it', () => {
+    const { driver, number } = asking()
+    respond(driver, 2, { term: 4, number })
+    respond(driver, 3, { term: 4, number })
+    driver.receive(from(2, MessageKind.HEARTBEAT, { term: 4 }))
+    driver.core.restoreSnapshot({ index: 5, term: 4, configuration: driver.core.configurationAt(0) })
+    driver.settle()
+    expect([driver.takeSent(MessageKind.APPEND_RESPONSE), driver.log.lastIndex]).toEqual([[], 5])
   })
 
   test('enters the term of the leader that sends the rejoin index', () => {

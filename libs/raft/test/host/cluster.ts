@@ -2,7 +2,12 @@ import { invariant, SeededRandom } from '@sluice/foundation'
 import { isMessageFrame } from '../../src/host/codec.js'
 import type { FramePriority } from '../../src/host/outbox.js'
 import type { RaftGroup } from '../../src/host/raft-group.js'
-import { type GroupSettings, RaftHost, type RaftTimings } from '../../src/host/raft-host.js'
+import {
+  type GroupSettings,
+  RaftHost,
+  type RaftHostOptions,
+  type RaftTimings,
+} from '../../src/host/raft-host.js'
 import type {
   GroupState,
   SnapshotCarrier,
@@ -117,11 +122,14 @@ export class HostCluster {
       readonly snapshot?: SnapshotMeta
       readonly uuid?: Uint8Array
       readonly keepsCommit?: boolean
-    } = {},
+      readonly seed?: number
+    } & Pick<RaftHostOptions, 'epoch' | 'rollbacks'> = {},
   ): Node {
     const { store = new VolatileStore(), machine = new TextMachine() } = options
     const host: RaftHost = new RaftHost({
       nodeId: idOf(id),
+      epoch: options.epoch ?? 0,
+      ...(options.rollbacks && { rollbacks: options.rollbacks }),
       store,
       transport: {
         send: (to, frame, priority) => {
@@ -133,7 +141,7 @@ export class HostCluster {
           return true
         },
       },
-      random: new SeededRandom(id),
+      random: new SeededRandom(options.seed ?? id),
       timings: this.#timings,
       scheduler: { soon: (run) => void this.#queue.push(run), every: () => () => undefined },
       snapshots: this.#carrier(id),

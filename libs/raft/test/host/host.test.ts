@@ -394,7 +394,7 @@ describe('snapshots', () => {
     expect(hosts.failures).toEqual([])
   })
 
-  test('one that does not arrive is sent again', async () => {
+  test('one that does not arrive is sent again, after a growing delay', async () => {
     const hosts = await compacted()
     hosts.losesSnapshots = true
     hosts.heal()
@@ -403,6 +403,8 @@ describe('snapshots', () => {
     expect(hosts.texts(3)).toEqual([])
     hosts.losesSnapshots = false
     await hosts.tick(15)
+    expect(hosts.texts(3)).toEqual([])
+    await hosts.tick(10)
     expect(hosts.texts(3)).toEqual(['a', 'b', 'c', 'd'])
   })
 

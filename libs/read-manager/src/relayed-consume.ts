@@ -16,7 +16,7 @@ import { type SettlementParts, settlementHandlers } from './settlement-handlers.
 
 /** Serves consume and ack requests over relay connections, with the same responses as over HTTP. */
 export function relayedConsume(
-  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView'> &
+  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView' | 'onCertificates'> &
     SettlementParts & {
       readonly consumeService: ConsumeService
       readonly service: HttpServiceOptions
@@ -51,8 +51,9 @@ export function relayedConsume(
             caller,
           })
           const body = [consumeResponse(request, delivery), ...delivery.messages.values]
-          const { receipt } = delivery
-          return receipt === undefined ? { body } : { body, receipt: deliveryReceipt.encode(receipt) }
+          const { receipt, leased } = delivery
+          if (receipt === undefined) return { body }
+          return { body, receipt: deliveryReceipt.encode(receipt), isLeased: leased && true }
         },
       ],
     ]),
@@ -66,6 +67,7 @@ export function relayedConsume(
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
     health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
     clusterView: parts.clusterView,
+    onCertificates: parts.onCertificates,
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),
   })

@@ -16,6 +16,7 @@ interface Needs extends Pick<
   readonly peers: BrokerPeers
   readonly partitions: Pick<Partitions, 'replicas'>
   readonly catchUp: PartitionCatchUp
+  readonly isStallShared: () => boolean
   readonly logRecovery: Pick<LogRecovery, 'rolledBack' | 'isStale'>
   readonly fitness: Pick<Fitness, 'isImpaired'>
 }
@@ -48,6 +49,7 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     scheduler: { soon: (run) => void systemClock.setImmediate(run), every: sharedInterval },
     snapshots: exchange,
     isReluctant: () => needs.fitness.isImpaired,
+    isStallShared: needs.isStallShared,
     rollbacks: {
       uuid: Buffer.from(needs.nodeUuid, 'hex'),
       position: () => wal.durableLsn,

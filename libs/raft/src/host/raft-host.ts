@@ -27,8 +27,8 @@ export interface RaftTimings {
    */
   readonly quiesceTicks: number
   /**
-   * A Raft leader stops sending heartbeats, so that another is elected, when a disk write has stalled for this many
-   * milliseconds. Default 5000.
+   * A node sends no messages while a disk write has stalled for more than this many milliseconds, so that its groups
+   * elect other leaders. Default 5000.
    */
   readonly diskStallMs: number
 }
@@ -65,6 +65,8 @@ export interface RaftHostOptions {
    * accepts a leadership transfer, and keeps the leaderships that it has.
    */
   readonly isReluctant?: () => boolean
+  /** While it returns true, `diskStallMs` has no effect. Return true if the peers' disks are known to stall too. */
+  readonly isStallShared?: () => boolean
   /**
    * Detects that this node's storage was reverted to an earlier state, usually before the node votes, and keeps that
    * knowledge across restarts. Without it, only a leader's heartbeat can show a rollback. Requires `epoch`.
@@ -168,13 +170,15 @@ export class RaftHost implements GroupHost {
       ...options.limits,
     })
     this.#scheduler = options.scheduler ?? eventLoop
+    const send: RaftTransport['send'] = (peer, frame, priority) =>
+      !this.#isStalled && options.transport.send(peer, frame, priority)
     const { nodeId: node, epoch = 0, random, rollbacks } = options
     invariant(
       rollbacks === undefined || options.epoch !== undefined,
       'the option rollbacks requires an epoch',
     )
     this.#rollbacks = rollbacks && new RollbackWatch(rollbacks, { node, epoch, random })
-    this.#outbox = new Outbox(options.transport, epoch, (peer, priority) =>
+    this.#outbox = new Outbox({ send }, epoch, (peer, priority) =>
       this.#rollbacks?.stampFor(peer, {
         isUrgent: priority === 'urgent',
         peerEpoch: this.#epochs.get(peer) ?? 0,
@@ -227,6 +231,11 @@ export class RaftHost implements GroupHost {
     return this.#awake.size
   }
 
+  /** Returns true if a member of one of this node's groups has sent a frame within an election timeout. */
+  hears(peer: NodeId): boolean {
+    return this.#watch.isUp(peer)
+  }
+
   /** Opens a group on its existing log, which must have the same UUID, or on a new, empty log. */
   openGroup(settings: GroupSettings): RaftGroup {
     const { nodeId, store, random } = this.#options
@@ -266,6 +275,7 @@ export class RaftHost implements GroupHost {
   closeGroup(id: RaftGroupId): void {
     const group = this.#groups.get(id)
     if (group === undefined) return
+    if (group.isLeader && group.isQuiesced) group.wakeFollowers()
     group.close()
     if (group.isWriting) this.#holdUntilDurable(id)
     this.#groups.delete(id)
@@ -289,7 +299,7 @@ export class RaftHost implements GroupHost {
     if (this.#stopped) return
     if (!isMessageFrame(frame)) {
       this.#hear(from)
-      this.#options.snapshots?.receive(from, frame)
+      if (!this.#isStalled) this.#options.snapshots?.receive(from, frame)
       return
     }
     const epoch = epochOf(frame)
@@ -349,10 +359,8 @@ export class RaftHost implements GroupHost {
   tick(): void {
     if (this.#stopped) return
     try {
-      // A leader with a stalled disk stops sending heartbeats, so that the other members elect a new leader.
-      const isStalled = this.#options.store.stalledMs > this.#timings.diskStallMs
       for (const group of this.#awake) {
-        if (!(isStalled && group.isLeader)) group.tick()
+        group.tick()
         if (group.isQuiesced) this.#awake.delete(group)
       }
       this.#forgetPeers()
@@ -360,8 +368,8 @@ export class RaftHost implements GroupHost {
       this.#rollbacks?.tick()
       this.#wakeSome()
       this.#retrySnapshots()
-      this.#options.snapshots?.tick()
-      if (++this.#ticksToBeat < this.#timings.heartbeatTicks || isStalled) return
+      if (!this.#isStalled) this.#options.snapshots?.tick()
+      if (++this.#ticksToBeat < this.#timings.heartbeatTicks) return
       this.#ticksToBeat = 0
       for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
       this.#respondToUnknownPeers()
@@ -431,6 +439,15 @@ export class RaftHost implements GroupHost {
 
   fatal(error: Error): void {
     this.#options.onFatal(error)
+  }
+
+  /**
+   * True while this node must appear dead. Omitting only the periodic heartbeats is not enough: reads and proposals
+   * also send messages that postpone elections, and any frame keeps the quiesced groups that this node leads asleep.
+   */
+  get #isStalled(): boolean {
+    const { store, isStallShared } = this.#options
+    return store.stalledMs > this.#timings.diskStallMs && isStallShared?.() !== true
   }
 
   /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */

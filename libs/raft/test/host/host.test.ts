@@ -4,6 +4,7 @@ import type { ConfigurationResult } from '../../src/core/leader.js'
 import { BLANK } from '../../src/core/message.js'
 import { type Entry, MessageKind, type RaftGroupId, Role } from '../../src/core/types.js'
 import { encodeFrame, incarnationOf, RaftDecodeError } from '../../src/host/codec.js'
+import type { RaftGroup } from '../../src/host/raft-group.js'
 import type { LogWrite } from '../../src/storage/log-store.js'
 import { VolatileStore } from '../../src/storage/volatile-store.js'
 import { bytesOf, GROUP, HostCluster, idOf, TextMachine } from './cluster.js'
@@ -193,6 +194,25 @@ describe('a disk that hangs', () => {
     expect(hosts.leaders).toHaveLength(1)
     expect(hosts.leaders).not.toEqual([1])
   })
+
+  test.each([
+    ['serves reads', (group: RaftGroup) => group.readIndex(() => undefined)],
+    ['accepts proposals', (group: RaftGroup) => void group.propose([new Uint8Array(1)])],
+  ])('costs a leader its leadership although it %s', async (_, use) => {
+    const store = Object.assign(new VolatileStore(), { stalledMs: 0 })
+    const hosts = new HostCluster({ heartbeatTicks: 1, quiesceTicks: 3, diskStallMs: 1000 })
+    hosts.start(1, { store })
+    for (const id of [2, 3]) hosts.start(id)
+    await hosts.elect(1)
+    await hosts.tick(10)
+    Object.assign(store, { stalledMs: 1100 })
+    for (let i = 0; i < 50; i++) {
+      use(hosts.group(1))
+      await hosts.tick()
+    }
+    expect(hosts.leaders).toHaveLength(1)
+    expect(hosts.leaders).not.toEqual([1])
+  })
 })
 
 describe('quiescence', () => {
@@ -237,6 +257,17 @@ describe('quiescence', () => {
     expect(hosts.leaders).toHaveLength(1)
     await hosts.propose(hosts.leaders[0]!, 'a')
     expect(hosts.texts(2)).toEqual(['a'])
+  })
+
+  test('the followers elect another leader if theirs closes the group while its process keeps running', async () => {
+    const hosts = await cluster(quiescing)
+    await hosts.tick(10)
+    const { host } = hosts.node(1)
+    const other = { id: 2 as RaftGroupId, uuid: new Uint8Array(16), name: 'other', applied: 0 }
+    host.openGroup({ ...other, voters: [1, 2, 3].map(idOf), machine: new TextMachine() })
+    host.closeGroup(GROUP)
+    await hosts.tick(30)
+    expect([2, 3].filter((id) => hosts.group(id).isLeader)).toHaveLength(1)
   })
 
   test('the followers of a leader whose link breaks do not wait for silence', async () => {

@@ -8,11 +8,13 @@ import type { MessagePosition, StatsRequest } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
 import { erasedFrom } from '@sluice/metadata'
+import type { CertificateReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners } from './dead-letter-owners.js'
 import { type GroupStats, groupStats } from './group-stats.js'
 import type { History } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
+import { certificateProblems } from './problems/certificate-problems.js'
 import { differingVersions, missingListeners } from './problems/deployment-problems.js'
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
@@ -26,6 +28,7 @@ import {
 import type { Problem } from './problems/problem.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
+import { slowStorage } from './problems/slow-storage.js'
 import { lateSchedules, skewedClocks } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
 import { gapsOf, type Health, healthOf } from './problems/verdict.js'
@@ -38,6 +41,7 @@ export interface ExaminerParts {
   readonly activity: Pick<ActivityReporter, 'lastSeen'>
   readonly clock: Clock
   readonly expectsFaultTolerance: boolean
+  readonly certificates?: Pick<CertificateReports, 'current'>
 }
 
 interface ExaminedGroup {
@@ -124,6 +128,7 @@ export class Examiner {
     const faultTolerance = faultToleranceOf(snapshot, state, isRefreshed)
     const problems = [
       ...brokerProblems(snapshot, state.settings.featureLevel),
+      ...slowStorage(snapshot),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
       ...differingReplicas(snapshot),
@@ -133,6 +138,7 @@ export class Examiner {
       ...scheduleKeyProblems(snapshot, state),
       ...missingListeners(snapshot, state),
       ...differingVersions(snapshot),
+      ...certificateProblems(snapshot, this.#parts.certificates?.current ?? []),
       ...held.problems(),
       ...heldDeletions(snapshot, timeOf),
       ...blockedShrinks(snapshot),

@@ -2,7 +2,8 @@ import { databaseReason, delay, type Random, SeededRandom } from '@sluice/founda
 import type { AbortedRange } from '@sluice/partition'
 import { DatabaseError } from '../../connection/database.js'
 import type { Stores } from '../../stores.js'
-import { batchesOf, overlapping } from './batch-lists.js'
+import { batchesOf } from './batch-lists.js'
+import { type Damage, injectDamage } from './memory-damage.js'
 import { memoryStores } from './memory-stores.js'
 import { copyOf, emptyTables, type MemoryTables } from './memory-tables.js'
 import { connectionLost, connectionRefused, diskFull } from './pg-errors.js'
@@ -19,9 +20,11 @@ interface PartitionContents {
   readonly nextOffset: number
   readonly stableOffset: number
   readonly aborted: readonly AbortedRange[]
-  /** The stored bytes themselves, from the batch that contains `logStart`. Changing them simulates corruption. */
+  /** The stored bytes themselves, from the batch that contains `logStart`, without those on damaged pages. */
   readonly batches: readonly Uint8Array[]
 }
+
+let serverCount = 0
 
 /** One broker's PostgreSQL server, in memory and with injectable faults. It outlives the processes that open it. */
 export class MemoryDatabase {
@@ -30,6 +33,8 @@ export class MemoryDatabase {
   /** Inserts and updates fail. Reads and deletes succeed. */
   isFull = false
   readonly #random: Random
+  /** Its length is fixed, so that the sizes of simulated messages do not depend on earlier runs. */
+  readonly #serverId = String(++serverCount).padStart(10, '0')
   #tables = emptyTables()
   #isDown = false
   /** Increases whenever all connections break. */
@@ -57,7 +62,7 @@ export class MemoryDatabase {
     } catch (cause) {
       throw new DatabaseError(`cannot use the in-memory database: ${databaseReason(cause)}`, { cause })
     }
-    return memoryStores((work) => this.#call(work), this.#random)
+    return memoryStores((work) => this.#call(work), this.#random, this.#serverId)
   }
 
   /** Returns stores for a test's own checks, which have no latency and no faults. */
@@ -65,6 +70,7 @@ export class MemoryDatabase {
     return memoryStores(
       (work) => new Promise((resolve) => resolve(this.#commit(work, { isFull: false }))),
       this.#random,
+      this.#serverId,
     )
   }
 
@@ -77,9 +83,9 @@ export class MemoryDatabase {
       nextOffset: state.next_offset,
       stableOffset: state.stable_offset ?? state.next_offset,
       aborted: [...aborted.values()],
-      batches: overlapping(batchesOf(this.#tables, groupId), { from: state.log_start }).map(
-        ({ bytes }) => bytes,
-      ),
+      batches: batchesOf(this.#tables, groupId)
+        .filter(({ lastOffset, isUnreadable }) => lastOffset >= state.log_start && isUnreadable !== true)
+        .map(({ bytes }) => bytes),
     }))
   }
 
@@ -95,6 +101,11 @@ export class MemoryDatabase {
     this.#epoch++
     for (const { transaction } of this.#stillUnsynced().reverse()) transaction.rollBack()
     this.#unsynced = []
+  }
+
+  /** Damages stored rows, as a failing disk does. */
+  damage(damage: Damage): void {
+    injectDamage(this.#tables, damage)
   }
 
   snapshot(): MemoryTables {

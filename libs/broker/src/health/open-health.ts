@@ -8,6 +8,7 @@ import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
 import { ClockWatch } from './clock-watch.js'
 import { Fitness } from './fitness.js'
+import { LinkWatch } from './link-watch.js'
 import { PeerVitals, VITALS_MS } from './peer-vitals.js'
 import { StorageLatency, type StorageLatencyParts } from './storage-latency.js'
 
@@ -26,6 +27,7 @@ interface Needs
 /** Compares this broker's machine with its peers, to decide whether it is fit to lead. */
 export interface Health {
   readonly fitness: Fitness
+  readonly links: Pick<LinkWatch, 'stats'>
   readonly storage: StorageLatency
   /** Compares the clocks for the first time. Call it before any Raft group opens. */
   readonly start: () => Promise<void>
@@ -60,8 +62,10 @@ export function openHealth(needs: Needs): Health {
     peers.poll(peerIds())
   }
   const storage = new StorageLatency({ ...needs, fitness, peers, peerIds })
+  const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })
   return {
     fitness,
+    links,
     storage,
     async start() {
       await endedWithin(peers.poll(peerIds()), FIRST_VITALS_MS)
@@ -70,6 +74,7 @@ export function openHealth(needs: Needs): Health {
     tasks: [
       { name: 'storage latency', everyMs: VITALS_MS, run: () => storage.round() },
       { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
+      { name: 'links to peers', everyMs: VITALS_MS, run: () => links.check() },
       { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
     ],
     vitals: () => ({
@@ -77,7 +82,11 @@ export function openHealth(needs: Needs): Health {
       ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
       impairments: [...new Set([...fitness.impairments, ...storage.doubts])],
       storage: storage.vitals,
+      links: links.vitals,
     }),
-    describe: (metrics) => fitness.describe(metrics),
+    describe: (metrics) => {
+      fitness.describe(metrics)
+      links.describe(metrics)
+    },
   }
 }

@@ -1,4 +1,5 @@
 import type { RaftGroup, Rollback } from '@sluice/raft'
+import type { Metrics } from '@sluice/service'
 import type { Logger } from 'pino'
 
 export interface LogRecoveryParts {
@@ -41,11 +42,6 @@ export class LogRecovery {
 
   get isRunning(): boolean {
     return this.#lost !== undefined || this.#rolledBack !== undefined
-  }
-
-  /** The number of rollbacks that this process has detected, or has continued to recover from. */
-  get rollbackCount(): number {
-    return this.#rollbackCount
   }
 
   /** Returns true if the Raft group's log may have been lost entirely. */
@@ -103,6 +99,19 @@ export class LogRecovery {
     this.#lost = undefined
     this.#rolledBack = undefined
     logger.info('recovered from the loss of the write-ahead log')
+  }
+
+  describe(metrics: Metrics): void {
+    metrics.gauge(
+      'sluice_log_recovering',
+      '1 while the broker does not vote because its write-ahead log was lost or rolled back, otherwise 0',
+      () => (this.isRunning ? 1 : 0),
+    )
+    metrics.counter(
+      'sluice_log_rollbacks_total',
+      "Times that the broker's data turned out to be reverted to an earlier state",
+      () => this.#rollbackCount,
+    )
   }
 
   #isNew(groupId: number): boolean {

@@ -15,7 +15,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
   readonly kafkaLags: () => Promise<
     readonly { readonly group: string; readonly topic: string; readonly lag: number }[]
   >
-  readonly copying: Pick<Copying, 'recovery'>
+  readonly copying: Pick<Copying, 'recovery' | 'logRecovery'>
   readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check'>
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
@@ -39,6 +39,7 @@ export function describeMember(metrics: Metrics, needs: Needs): void {
   describeTopics(metrics, needs)
   describeConsumers(metrics, surveys, needs)
   describeDatabase(metrics, needs)
+  needs.copying.logRecovery.describe(metrics)
   metrics.gauge('sluice_brokers', 'Brokers in the cluster, by health status', () => {
     const brokers = state().brokers()
     const dead = brokers.filter(({ id }) => state().healthCheck('broker', id)?.status === 'dead').length

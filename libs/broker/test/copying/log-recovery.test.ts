@@ -45,6 +45,12 @@ describe('WAL recovery', () => {
     expect(recovery.concerns(1)).toBe(false)
   })
 
+  test('continues if a rollback is detected while an earlier recovery ends', async () => {
+    recovery.exemptFrom(8)
+    await Promise.all([recovery.check(groups(false)), recovery.rolledBack({ evidence: 'a mark', epoch: 9 })])
+    expect([recovery.isRunning, recovery.isStale(8), recovery.knowsNew]).toEqual([true, true, false])
+  })
+
   test('affects nothing if the log is intact', async () => {
     const whole = lost(undefined)
     expect([whole.isRunning, whole.concerns(1), whole.status]).toEqual([false, false, undefined])

@@ -179,6 +179,30 @@ tests:
             exp_annotations:
               summary: 'Broker 2 is lagging by 20000 log entries'
 
+  - name: a broker that was rolled back
+    interval: 1m
+    input_series:
+      - series: 'sluice_log_rollbacks_total{job="sluice",instance="b1:7001"}'
+        values: '0 0 1x8'
+      - series: 'sluice_log_recovering{job="sluice",instance="b1:7001"}'
+        values: '0 0 1x8'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SluiceBrokerRolledBack
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'The data of b1:7001 was rolled back'
+      - eval_time: 3m
+        alertname: SluiceBrokerRecovering
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: SluiceBrokerRecovering
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'b1:7001 has not recovered from a data loss, and does not vote'
+
   - name: replicas that differ
     interval: 1m
     input_series:

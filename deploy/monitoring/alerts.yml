@@ -65,6 +65,19 @@ groups:
         annotations:
           summary: 'Broker {{ $labels.follower }} is lagging by {{ $value }} log entries'
 
+      - alert: SluiceBrokerRolledBack
+        expr: increase(sluice_log_rollbacks_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The data of {{ $labels.instance }} was rolled back'
+
+      - alert: SluiceBrokerRecovering
+        expr: sluice_log_recovering == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} has not recovered from a data loss, and does not vote'
+
       - alert: SluiceReplicasDiffer
         expr: sum by (job) (increase(sluice_replica_differences_total[1h])) > 0
         labels: { severity: critical }

@@ -201,6 +201,7 @@ export class ClusterMember {
         metadataGroup: () => voterStats(metadata.replica.group),
         disk: parts.diskStats,
         storage: () => storage.stats,
+        lostLog: () => copying.logRecovery.status?.lost,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         databaseServer: () => this.upkeep.databaseWatch.server,

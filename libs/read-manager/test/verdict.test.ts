@@ -132,6 +132,7 @@ test.each<[string, Partial<BrokerStats>, string]>([
   ['an expired certificate', certificate(-1), 'error certificate_expiry'],
   ['an expired CA that it does not need', certificate(-1, false), 'warning certificate_expiry'],
   ['a slow disk under its database', { slowDisk: SLOW, slowDatabase: SLOW }, 'warning disk_slow'],
+  ['a rolled-back log', { lostLog: 'the data was rolled back' }, 'warning broker_recovering'],
   ['a hung disk', { diskStalledMs: 6000 }, 'error disk_slow'],
   ['a slow database', { slowDatabase: SLOW }, 'warning database_slow'],
   ['a limit at 80%', limit(80), 'healthy'],

@@ -4,6 +4,7 @@ import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
 
 const LIMIT_MS = 20_000
 /** Long enough for Raft groups to quiesce, and for brokers to store their peers' marks. */
@@ -127,6 +128,25 @@ test('a reverted broker does not help to elect one that lacks messages, although
   expect([await two.isReady(), await isRecovering(three)]).toEqual([false, true])
 
   one.start()
+  await expectRepaired()
+})
+
+test('health names a reverted broker that cannot reach a peer, and clients are served meanwhile', async () => {
+  const { network } = currentWorld()
+  const snapshot = three.snapshot()
+  await publish('orders')
+  const heal = network.impair(three.name, two.name, { isCut: true })
+
+  three.rollBack(snapshot)
+  three.start()
+  await eventually(async () => {
+    const { problems } = await cluster.api.must('GET', '/overview')
+    expect(problems).toContainEqual(expect.objectContaining({ kind: 'broker_recovering', broker_id: 3 }))
+  }, LIMIT_MS)
+  await publish('orders')
+  expect(await (await fetch(`${three.url}/metrics`)).text()).toMatch(/^sluice_log_rollbacks_total\S* 1$/m)
+
+  heal()
   await expectRepaired()
 })
 

@@ -29,6 +29,7 @@ interface StatsParts {
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly databaseFailure: () => string | undefined
+  readonly lostLog: () => string | undefined
   readonly databaseServer: () => string | null
   readonly certificates: CertificateReports
   readonly metadataGroup: () => BrokerStats['metadataGroup']
@@ -81,6 +82,7 @@ export class StatsCalls {
     const limits = await this.#parts.limits()
     const flushStall = this.#parts.flushStall()
     const databaseFailure = this.#parts.databaseFailure()
+    const lostLog = this.#parts.lostLog()
     const deletionHolds = this.#parts.deletionHolds()
     const rejection = this.#rejection()
     const metadataGroup = this.#parts.metadataGroup()
@@ -100,6 +102,7 @@ export class StatsCalls {
       databaseServer: this.#parts.databaseServer(),
       certificates: this.certificates.current,
       ...(databaseFailure !== undefined && { databaseFailure }),
+      ...(lostLog !== undefined && { lostLog }),
       ...(rejection !== undefined && { rejection }),
       ...(metadataGroup && { metadataGroup }),
       ...(disk && { disk }),

@@ -126,6 +126,8 @@ const brokerStats = object({
   databaseServer: optional(nullable(string)),
   /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */
   certificates: optional(certificateReports),
+  /** How the write-ahead log was lost or rolled back. Present until the broker has recovered. */
+  lostLog: optional(string),
   slowDisk: optional(slowLatency),
   slowDatabase: optional(slowLatency),
   /** Present once a write to the log has waited for five seconds. */

@@ -29,6 +29,7 @@ import {
 import type { Problem } from './problems/problem.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
+import { recoveringBrokers } from './problems/log-recovery.js'
 import { slowStorage } from './problems/slow-storage.js'
 import { lateSchedules, skewedClocks } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
@@ -130,6 +131,7 @@ export class Examiner {
     const problems = [
       ...withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel)),
       ...slowStorage(snapshot),
+      ...recoveringBrokers(snapshot),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
       ...differingReplicas(snapshot),

@@ -16,6 +16,7 @@ export const PROBLEM_KINDS = [
   'disk_slow',
   'database_slow',
   'limit_usage',
+  'broker_recovering',
   'under_replicated',
   'missing_replicas',
   'not_fault_tolerant',

@@ -23,6 +23,7 @@ const HOUR_MS = 3_600_000
 
 const status: BrokerStatus = {
   clusterId: 'a'.repeat(32),
+  brokerId: 2,
   version: '0.3.0',
   database_failure: null,
   partitions: [],
@@ -39,6 +40,7 @@ const view: BrokerView = {
   replicas: 3,
   preferred: 1,
   leads: 1,
+  leads_metadata: false,
   appended: 0,
   lag: 0,
   version: '0.3.0',

@@ -10,6 +10,7 @@ import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
 import { openDelivery } from './delivery/open-delivery.js'
+import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
@@ -50,6 +51,7 @@ export class ClusterMember {
   readonly placement: Placement
   readonly upkeep: Upkeep
   readonly forced: ForcedRecovery
+  readonly elections: ElectionWatch
   readonly peers: BrokerPeers
   readonly health: Health
   readonly #parts: MemberParts
@@ -86,7 +88,9 @@ export class ClusterMember {
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
-    const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
+    const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
+    const { ranges, repair, reads } = copying
+    const stores = { ...parts.stores, batches: reads.batches }
     this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })
     const { fitness, storage } = this.health
     const isStallShared = (): boolean => storage.isStallShared
@@ -100,6 +104,7 @@ export class ClusterMember {
       isStallShared,
     })
     const { host, removeReceived } = raft
+    this.elections = new ElectionWatch({ ...parts, host })
     const placement = openPlacement({
       ...parts,
       host,
@@ -110,7 +115,7 @@ export class ClusterMember {
       dropped,
     })
     const { replicas, removal, reopen } = placement
-    this.upkeep = openUpkeep({ ...parts, partitions, ranges: copying.ranges, metadata, removal, reopen })
+    this.upkeep = openUpkeep({ ...parts, stores, partitions, ranges, repair, metadata, removal, reopen })
     this.forced = new ForcedRecovery({
       ...parts,
       host,
@@ -123,6 +128,7 @@ export class ClusterMember {
     })
     const fetches = openDelivery({
       ...parts,
+      reads,
       termsOf: (consumerId) => source.state.consumer(consumerId)?.leases,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
     })
@@ -135,6 +141,7 @@ export class ClusterMember {
     const { schedulers, client } = this.#scheduling
     this.#kafka = openKafka({
       ...parts,
+      stores,
       source,
       firstRefresh,
       replicas,
@@ -164,6 +171,7 @@ export class ClusterMember {
         schedulers,
         keyQueues: fetches.keyQueues,
         forced: this.forced,
+        elections: this.elections,
         kafka: this.#kafka.server,
       }),
       parts.logger,
@@ -191,7 +199,8 @@ export class ClusterMember {
       activity: metadata.activity,
       copies: copying.copies,
       status,
-      ranges: copying.ranges,
+      ranges,
+      repair,
       stats: new StatsCalls({
         replicas: partitions.replicas,
         state: () => source.state,
@@ -211,6 +220,7 @@ export class ClusterMember {
           parts.clock,
         ),
         differences: () => this.upkeep.check.differences,
+        damage: () => repair.findings.stats,
         links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
@@ -303,6 +313,7 @@ export class ClusterMember {
     })
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
+    this.elections.describe(metrics)
     this.#limits.describe(metrics)
     this.health.describe(metrics)
   }

@@ -38,6 +38,7 @@ interface StatsParts {
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
+  readonly damage: () => NonNullable<BrokerStats['damage']>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
   readonly links: () => NonNullable<BrokerStats['links']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
@@ -94,6 +95,7 @@ export class StatsCalls {
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),
+      damage: this.#parts.damage(),
       lateSchedules: this.#parts.lateSchedules(),
       links: this.#parts.links(),
       scheduleKeys,

@@ -123,7 +123,8 @@ test('a wait for maintenance ends once nothing is led there, and fails if no bro
     code: 1,
     output: expect.stringContaining(`Broker ${third!} still leads`),
   })
-  for (const one of [third!, second!, `${id}`]) await printed('broker', 'maintenance', one, '--off')
+  for (const one of [third!, second!, `${id}`])
+    await printed('broker', 'maintenance', one, '--off', '--wait', '1m')
 })
 
 test('invalid arguments change nothing', async () => {

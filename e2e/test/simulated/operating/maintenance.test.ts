@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from '@jest/globals'
-import { until } from '@sluice/foundation/testing'
+import { eventually, until } from '@sluice/foundation/testing'
 import { checkLoad } from '../../../src/checks/load.js'
 import { BackgroundLoad } from '../../../src/workload/background-load.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
@@ -15,6 +15,7 @@ interface BrokerRow {
   readonly replicas: number
   readonly preferred: number
   readonly leads: number | null
+  readonly leads_metadata: boolean | null
 }
 
 let cluster: SupervisedCluster | undefined
@@ -73,4 +74,21 @@ test('a broker leads nothing during maintenance, even after a restart, and regai
   await api.must('POST', '/broker/2/maintenance', { enabled: false })
   await leads(before.preferred)
   expect((await checkLoad(load)).faults).toEqual([])
+})
+
+test('the metadata leader hands over every leadership for maintenance', async () => {
+  const { api } = (cluster = await SupervisedCluster.start({ env: FAULT_SETTINGS }))
+  await api.must('POST', '/topics', { topic_name: 'kept', partitions: PARTITIONS })
+  const rows = async (): Promise<BrokerRow[]> => (await api.must('GET', '/brokers'))['brokers'] as BrokerRow[]
+  const leaderIds = async (): Promise<number[]> =>
+    (await rows()).filter(({ leads_metadata: leads }) => leads === true).map(({ broker_id: id }) => id)
+  const [id] = await leaderIds()
+  await api.must('POST', `/broker/${id!}/maintenance`)
+  await eventually(async () => {
+    const all = await rows()
+    expect(all).toContainEqual(expect.objectContaining({ broker_id: id, leads: 0, leads_metadata: false }))
+    // `sluice broker maintenance --wait` relies on this sum.
+    expect(all.reduce((sum, { preferred, leads }) => sum + preferred - leads!, 0)).toBe(0)
+    expect(await leaderIds()).toHaveLength(1)
+  }, 10_000)
 })

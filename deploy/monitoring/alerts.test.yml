@@ -145,6 +145,24 @@ tests:
             exp_annotations:
               summary: '2 partitions have no leader, so produce and consume requests to them fail'
 
+  - name: an overdue election alerts although its cause changes
+    interval: 1m
+    input_series:
+      - series: 'sluice_leaderless_raft_groups{job="sluice",instance="b1:7001",component="broker",cause="slow_disk"}'
+        values: '0 3 0'
+      - series: 'sluice_leaderless_raft_groups{job="sluice",instance="b1:7001",component="broker",cause="late_votes"}'
+        values: '0 0 3'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceElectionOverdue
+        exp_alerts: []
+      - eval_time: 2m
+        alertname: SluiceElectionOverdue
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'b1:7001 knows no leader of 3 Raft groups. Run "sluice doctor" for the cause'
+
   - name: an unreachable replica
     interval: 1m
     input_series:
@@ -195,6 +213,33 @@ tests:
             exp_annotations:
               summary: 'Replicas of a partition stored different messages'
 
+  - name: damage that remains, and damage that was repaired before the first scrape
+    interval: 1m
+    input_series:
+      - series: 'sluice_storage_damaged{job="sluice",instance="b1:7001"}'
+        values: '0 0 1x70'
+      - series: 'sluice_storage_repairs_total{job="sluice",instance="b2:7001"}'
+        values: '_ _ 1x70'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceStorageDamaged
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: SluiceStorageDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'The database of b1:7001 is or was damaged'
+          - exp_labels: { severity: critical, job: sluice, instance: 'b2:7001' }
+            exp_annotations:
+              summary: 'The database of b2:7001 is or was damaged'
+      - eval_time: 70m
+        alertname: SluiceStorageDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001' }
+            exp_annotations:
+              summary: 'The database of b1:7001 is or was damaged'
+
   - name: a database that is down
     interval: 1m
     input_series:
@@ -225,6 +270,24 @@ tests:
           - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001', component: broker }
             exp_annotations:
               summary: 'b1:7001 has been unable to write to its database for 1m 0s'
+
+  - name: a slow disk alerts, and a brief episode or another impairment does not
+    interval: 30s
+    input_series:
+      - series: 'sluice_broker_impaired{job="sluice",instance="b1:7001",component="broker",cause="disk"}'
+        values: '0 1 1 1 1'
+      - series: 'sluice_broker_impaired{job="sluice",instance="b2:7001",component="broker",cause="database"}'
+        values: '0 0 0 0 1'
+      - series: 'sluice_broker_impaired{job="sluice",instance="b3:7001",component="broker",cause="clock"}'
+        values: '1 1 1 1 1'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SluiceStorageSlow
+        exp_alerts:
+          - exp_labels:
+              { severity: warning, job: sluice, instance: 'b1:7001', component: broker, cause: disk }
+            exp_annotations:
+              summary: 'b1:7001 avoids leading, because its disk is slow'
 
   - name: a large backlog of unflushed messages
     interval: 1m
@@ -362,6 +425,21 @@ tests:
           - exp_labels: { severity: warning, job: sluice, instance: 'b2:7001', component: broker }
             exp_annotations:
               summary: 'The clock of b2:7001 is off by 3s'
+
+  - name: a broken link
+    interval: 1m
+    input_series:
+      - series: 'sluice_broker_link_broken{job="sluice",instance="b1:7001",peer="2"}'
+        values: '1x5'
+      - series: 'sluice_broker_link_broken{job="sluice",instance="b1:7001",peer="3"}'
+        values: '0x5'
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SluiceLinkBroken
+        exp_alerts:
+          - exp_labels: { severity: critical, job: sluice, instance: 'b1:7001', peer: '2' }
+            exp_annotations:
+              summary: 'The network link between b1:7001 and broker 2 is broken'
 
   - name: late scheduled messages
     interval: 1m

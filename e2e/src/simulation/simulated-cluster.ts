@@ -10,6 +10,8 @@ import type { World } from './world/world.js'
 const CLUSTER_ID = 'simulated'
 const READY_LIMIT_MS = 120_000
 const POLL_MS = 100
+/** All simulated brokers have one host, so they hold a jump for a minute. */
+const CLOCK_JUMP_ACCEPTED_MS = 65_000
 
 const STATELESS = {
   'write-manager': { prefix: 'WRITE_MANAGER', firstPort: 7101, start: startWriteManager },
@@ -25,6 +27,8 @@ export interface SimulatedClusterOptions {
   /** Settings for every service. */
   readonly env?: Readonly<Record<string, string>>
   readonly kafka?: boolean
+  /** As with `sluice start --address`, load balancer n lists only the managers with id n, and discovers the others. */
+  readonly discovery?: boolean
 }
 
 /** The processes and settings of `sluice start`, in a simulated world. */
@@ -54,10 +58,14 @@ export class SimulatedCluster {
     this.readManagers = ids(readManagers).map((id) =>
       this.#service('read-manager', id, { ...seeds, READ_MANAGER_ID: String(id) }),
     )
+    const listed = (managers: readonly SimulatedService[], id: number): string =>
+      managers.flatMap((one) => (options.discovery === true && one.id !== id ? [] : one.url)).join()
+    const offsets = [this.writeManagers, this.readManagers].map(([first]) => first!.port - brokerPort(1))
     this.loadBalancers = ids(loadBalancers).map((id) =>
       this.#service('load-balancer', id, {
-        LOAD_BALANCER_WRITE_MANAGERS: this.writeManagers.map(({ url }) => url).join(),
-        LOAD_BALANCER_READ_MANAGERS: this.readManagers.map(({ url }) => url).join(),
+        LOAD_BALANCER_WRITE_MANAGERS: listed(this.writeManagers, id),
+        LOAD_BALANCER_READ_MANAGERS: listed(this.readManagers, id),
+        ...(options.discovery === true && { LOAD_BALANCER_DISCOVERY_PORT_OFFSETS: offsets.join() }),
       }),
     )
   }
@@ -83,6 +91,12 @@ export class SimulatedCluster {
 
   async untilReady(services: readonly SimulatedService[] = this.services): Promise<void> {
     for (const service of services) await untilHealthy(service, '/health/ready')
+  }
+
+  /** Sets every wall clock, and waits until the cluster has accepted the new time. */
+  async setClocks(offsetMs: number): Promise<void> {
+    for (const service of this.services) service.clockOffsetMs = offsetMs
+    await delay(CLOCK_JUMP_ACCEPTED_MS)
   }
 
   /** Starts an empty broker that waits to be added. The cluster may give it an id other than its `id` here. */

@@ -7,7 +7,7 @@ import type { BrokerAddress } from './broker-address.js'
 import { BrokerLinks } from './broker-links.js'
 import { predatesCredentials } from './cluster-age.js'
 import { type LeaseClient, leaseClient } from './lease-client.js'
-import { MetadataFollower } from './metadata-follower.js'
+import { MetadataFollower, type TimeListener } from './metadata-follower.js'
 import { NodeCalls } from './node-calls.js'
 import { type PartitionClient, partitionClient } from './partition-client.js'
 import { PartitionLeaders } from './partition-leaders.js'
@@ -23,6 +23,7 @@ export interface ClusterClientOptions {
   /** At least one broker address to bootstrap from. The other brokers are discovered through the metadata. */
   readonly seeds: readonly BrokerAddress[]
   readonly clock: Clock
+  readonly onTime?: TimeListener
   readonly random: Random
   readonly logger: Logger
 }
@@ -34,6 +35,7 @@ export class ClusterClient {
   readonly leaseClient: LeaseClient
   readonly activity: ActivityReporter
   readonly #options: ClusterClientOptions
+  readonly #links: BrokerLinks
   readonly #closers = new Closers()
   readonly #closing = new AbortController()
   #predates: Promise<boolean> | undefined
@@ -45,7 +47,8 @@ export class ClusterClient {
     const links = new BrokerLinks({ identity, random, logger })
     const parts = { links, clock, random, logger }
     this.#options = options
-    this.metadata = new MetadataFollower({ seeds, ...parts })
+    this.#links = links
+    this.metadata = new MetadataFollower({ seeds, onTime: options.onTime, ...parts })
     const leaders = new PartitionLeaders(this.metadata, parts)
     this.partitions = partitionClient(leaders)
     this.leaseClient = leaseClient(leaders, this.metadata, links)
@@ -62,6 +65,12 @@ export class ClusterClient {
   start(): void {
     this.metadata.start()
     this.activity.start()
+  }
+
+  /** Returns how many brokers this process is connected to. It connects to the others, to notice when they respond. */
+  countReachable(): number {
+    if (this.#links.closed) return 0
+    return this.metadata.state.brokers().filter((broker) => this.#links.to(broker).connected).length
   }
 
   /** Opens a separate connection to a broker process that may not belong to this cluster. The caller closes it. */

@@ -3,6 +3,7 @@ import { isLeaving } from '@sluice/metadata'
 import type { RaftHost } from '@sluice/raft'
 import type { Copying } from './copying/open-copying.js'
 import type { KeyQueues } from './delivery/key-queues.js'
+import type { ElectionWatch } from './elections/election-watch.js'
 import type { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import type { Health } from './health/open-health.js'
 import { registerBroker } from './joining/registration.js'
@@ -36,7 +37,7 @@ export interface BackgroundWorkParts extends Pick<
   | 'clock'
 > {
   readonly host: RaftHost
-  readonly copying: Pick<Copying, 'recovery' | 'logRecovery'>
+  readonly copying: Pick<Copying, 'recovery' | 'logRecovery' | 'repair'>
   readonly placement: Pick<Placement, 'replicas' | 'removal' | 'mover' | 'closer' | 'reportDropped'>
   readonly metadata: Pick<
     Metadata,
@@ -44,10 +45,12 @@ export interface BackgroundWorkParts extends Pick<
   >
   readonly upkeep: Upkeep
   readonly health: Pick<Health, 'fitness' | 'tasks'>
+  readonly joining: readonly BackgroundTask[]
   readonly ackedRetention: AckedRetention
   readonly schedulers: Schedulers
   readonly keyQueues: KeyQueues
   readonly forced: Pick<ForcedRecovery, 'observe'>
+  readonly elections: Pick<ElectionWatch, 'task'>
   readonly kafka: Pick<KafkaServer, 'addresses'>
 }
 
@@ -82,6 +85,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
   const leadership = leadershipBalancer(parts)
   return [
     ...parts.health.tasks,
+    ...parts.joining,
     // Starts immediately, because other brokers need this broker's address.
     {
       name: 'registration',
@@ -147,7 +151,9 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
         for (const one of some) parts.keyQueues.maintain(one)
       }),
     },
+    { ...parts.elections.task, isIdle },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
+    { name: 'repair of damage', everyMs: FREQUENT_MS, run: parts.copying.repair.run },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
     {
       name: 'retention',

@@ -102,6 +102,7 @@ export class Broker implements Service {
     const storage = await openStorage({
       ...shared,
       identity: identity.current,
+      clock: time.clusterClock,
       openStores,
       freeElsewhere: () => this.#membership?.member?.freeElsewhere() ?? Promise.resolve([]),
     })
@@ -112,8 +113,7 @@ export class Broker implements Service {
       identity,
       storage,
       port: () => this.#port,
-      clock: time.clock,
-      isClockWrong: () => time.isWrong,
+      time,
       signal: this.#stopping.signal,
     })
     this.#membership = membership

@@ -10,10 +10,12 @@ import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
 import { openDelivery } from './delivery/open-delivery.js'
+import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
+import { joiningTasks } from './joining/joining-tasks.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
 import { LimitUsages } from './limits/limit-usage.js'
@@ -49,6 +51,7 @@ export class ClusterMember {
   readonly placement: Placement
   readonly upkeep: Upkeep
   readonly forced: ForcedRecovery
+  readonly elections: ElectionWatch
   readonly peers: BrokerPeers
   readonly health: Health
   readonly #parts: MemberParts
@@ -69,7 +72,7 @@ export class ClusterMember {
       metadata: () => source.state,
       dedupWindowMsOf: (name) => {
         const topic = source.state.topic(name)
-        return topic === undefined ? undefined : dedupWindowMsOf(topic.settings)
+        return topic === undefined || parts.isClockWrong() ? undefined : dedupWindowMsOf(topic.settings)
       },
     })
     const status = (): Promise<BrokerStatus> =>
@@ -80,15 +83,27 @@ export class ClusterMember {
         batchBytes: () => parts.stores.partitions.batchBytes(),
         flushStall: this.flushStall,
       })
-    const metadata = openMetadata({ ...parts, loaded, peers, status })
+    const isLagging = (): boolean => this.health.storage.isLagging
+    const metadata = openMetadata({ ...parts, loaded, peers, status, isLagging })
     const { source, firstRefresh } = metadata
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
-    const copying = openCopying({ ...parts, peers, partitions, clusterLevel })
-    this.health = openHealth({ ...parts, peers, state: () => source.state })
-    const { fitness } = this.health
-    const raft = openRaftHost({ ...parts, peers, partitions, catchUp: copying.catchUp, fitness })
+    const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
+    const { ranges, repair, reads } = copying
+    const stores = { ...parts.stores, batches: reads.batches }
+    this.health = openHealth({ ...parts, peers, flusher: partitions.flusher, state: () => source.state })
+    const { fitness, storage } = this.health
+    const isStallShared = (): boolean => storage.isStallShared
+    const raft = openRaftHost({
+      ...parts,
+      peers,
+      partitions,
+      catchUp: copying.catchUp,
+      fitness,
+      isStallShared,
+    })
     const { host, removeReceived } = raft
+    this.elections = new ElectionWatch({ ...parts, host })
     const placement = openPlacement({
       ...parts,
       host,
@@ -99,7 +114,7 @@ export class ClusterMember {
       dropped,
     })
     const { replicas, removal, reopen } = placement
-    this.upkeep = openUpkeep({ ...parts, partitions, ranges: copying.ranges, metadata, removal, reopen })
+    this.upkeep = openUpkeep({ ...parts, stores, partitions, ranges, repair, metadata, removal, reopen })
     this.forced = new ForcedRecovery({
       ...parts,
       host,
@@ -112,6 +127,7 @@ export class ClusterMember {
     })
     const fetches = openDelivery({
       ...parts,
+      reads,
       termsOf: (consumerId) => source.state.consumer(consumerId)?.leases,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
     })
@@ -124,6 +140,7 @@ export class ClusterMember {
     const { schedulers, client } = this.#scheduling
     this.#kafka = openKafka({
       ...parts,
+      stores,
       source,
       firstRefresh,
       replicas,
@@ -148,10 +165,12 @@ export class ClusterMember {
         metadata,
         upkeep: this.upkeep,
         health: this.health,
+        joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
         schedulers,
         keyQueues: fetches.keyQueues,
         forced: this.forced,
+        elections: this.elections,
         kafka: this.#kafka.server,
       }),
       parts.logger,
@@ -172,13 +191,15 @@ export class ClusterMember {
       replicas,
       fetches,
       schedulers,
-      clock: parts.clock,
+      clock: parts.time.clusterClock,
       metadata: metadata.replica,
+      isLagging,
       isGone: (groupId) => source.state.wasRemoved(groupId),
       activity: metadata.activity,
       copies: copying.copies,
       status,
-      ranges: copying.ranges,
+      ranges,
+      repair,
       stats: new StatsCalls({
         replicas: partitions.replicas,
         state: () => source.state,
@@ -187,6 +208,7 @@ export class ClusterMember {
         flushStall: () => this.flushStall,
         metadataGroup: () => voterStats(metadata.replica.group),
         disk: parts.diskStats,
+        storage: () => storage.stats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         databaseServer: () => this.upkeep.databaseWatch.server,
@@ -196,6 +218,8 @@ export class ClusterMember {
           parts.clock,
         ),
         differences: () => this.upkeep.check.differences,
+        damage: () => repair.findings.stats,
+        links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
         limits: () => this.#limits.read(),
@@ -287,6 +311,7 @@ export class ClusterMember {
     })
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
+    this.elections.describe(metrics)
     this.#limits.describe(metrics)
     this.health.describe(metrics)
   }
@@ -316,7 +341,7 @@ export class ClusterMember {
   }
 
   async stop(): Promise<void> {
-    await handOver(this.host, this.#parts.brokerId, this.#parts.clock)
+    await handOver({ ...this.#parts, host: this.host, fitness: this.health.fitness })
     await this.#closers.closeAll()
   }
 
@@ -326,6 +351,7 @@ export class ClusterMember {
     const isFirstVoter = loaded.firstVoters.length > 0
     await this.upkeep.databaseWatch.identifyServer()
     this.peers.update(this.#parts.brokers)
+    await this.health.start()
     openMetadataGroup({ ...this.#parts, ...this.copying, host: this.host, loaded })
     await removal.open()
     await this.copying.catchUp.open()
@@ -375,6 +401,7 @@ function openPeers(parts: MemberParts): BrokerPeers {
   return new BrokerPeers({
     self: brokerId,
     address: parts.address,
+    addressesGiven: parts.addressesGiven,
     identity: brokerIdentity(parts),
     random,
     logger,

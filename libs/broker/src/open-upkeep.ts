@@ -5,6 +5,7 @@ import type { RangeCalls } from './copying/range-calls.js'
 import { OutcomeRetention } from './delivery/outcome-retention.js'
 import type { MemberParts } from './member-parts.js'
 import type { ReplicaRemoval } from './placement/replica-removal.js'
+import type { DamageRepair } from './repair/damage-repair.js'
 import { GroupSweep } from './replica/group-sweep.js'
 import type { Partitions } from './replica/open-partitions.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
@@ -22,10 +23,19 @@ const DATABASE_TIMEOUT_MS = 5000
 
 interface Needs extends Pick<
   MemberParts,
-  'brokerId' | 'config' | 'stores' | 'featureLevel' | 'clock' | 'random' | 'logger'
+  | 'brokerId'
+  | 'config'
+  | 'stores'
+  | 'latencyMeters'
+  | 'featureLevel'
+  | 'clock'
+  | 'isClockWrong'
+  | 'random'
+  | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flushSeconds'>
   readonly ranges: RangeCalls
+  readonly repair: DamageRepair
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
     readonly flusher: DatabaseWatchParts['metadata']
@@ -55,6 +65,8 @@ export function openUpkeep(needs: Needs): Upkeep {
   const check = new ReplicaCheck({
     brokerId,
     ranges,
+    inspect: (broker, range, options) =>
+      broker === brokerId ? needs.repair.inspect(range, options) : ranges.inspectAt(broker, range),
     now: () => clock.now(),
     logger: logger.child({ part: 'replica-check' }),
   })
@@ -78,7 +90,12 @@ export function openUpkeep(needs: Needs): Upkeep {
   const retention = new Retention({
     replicas: () => retentionSweep.nextRound(),
     settingsOf,
-    startOf: (groupId, limits) => retentionStart(stores.batches, groupId, limits),
+    startOf: (groupId, limits) =>
+      retentionStart(
+        stores.batches,
+        groupId,
+        needs.isClockWrong() ? { ...limits, oldestTimestamp: undefined } : limits,
+      ),
     tidy: () => reclamation.tidy(),
     clock,
     logger: logger.child({ part: 'retention' }),
@@ -88,7 +105,7 @@ export function openUpkeep(needs: Needs): Upkeep {
     storedVersion,
     retention,
     compaction: new TopicCompaction({
-      replicas: () => compacted.of(needs.metadata.source.state),
+      replicas: () => (needs.isClockWrong() ? [] : compacted.of(needs.metadata.source.state)),
       settingsOf,
       featureLevel: needs.featureLevel,
       clock,
@@ -111,7 +128,8 @@ export function openUpkeep(needs: Needs): Upkeep {
       isOpen: (replica) => partitions.replicas.get(replica.info.groupId) === replica,
       retentionMsOf(consumerId) {
         const terms = needs.metadata.source.state.consumer(consumerId)?.leases
-        return terms && (terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT)
+        if (terms === undefined || needs.isClockWrong()) return undefined
+        return terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT
       },
     }),
     replicaChecks: new ReplicaCheckRounds({
@@ -129,6 +147,7 @@ export function openUpkeep(needs: Needs): Upkeep {
 function openDatabaseWatch({
   config,
   stores,
+  latencyMeters,
   partitions,
   metadata,
   removal,
@@ -138,7 +157,7 @@ function openDatabaseWatch({
   const { replicas } = partitions
   return new DatabaseWatch({
     replicas: () => replicas.values(),
-    probe: () => stores.probe(),
+    probe: () => latencyMeters.database.measure(() => stores.probe()),
     appliedIndexes: () => stores.partitions.appliedIndexes(),
     mayBeOff: config.databaseMayBeOff,
     repairSchema: () => stores.repairSchema(),

@@ -16,8 +16,12 @@ import { type SettlementParts, settlementHandlers } from './settlement-handlers.
 
 /** Serves consume and ack requests over relay connections, with the same responses as over HTTP. */
 export function relayedConsume(
-  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView' | 'onCertificates'> &
+  parts: Pick<
+    RelayServerOptions,
+    'nodeId' | 'credentials' | 'clusterView' | 'countReachable' | 'onCertificates'
+  > &
     SettlementParts & {
+      readonly clusterTime: () => number | undefined
       readonly consumeService: ConsumeService
       readonly service: HttpServiceOptions
       readonly access: AccessControl
@@ -51,8 +55,9 @@ export function relayedConsume(
             caller,
           })
           const body = [consumeResponse(request, delivery), ...delivery.messages.values]
-          const { receipt } = delivery
-          return receipt === undefined ? { body } : { body, receipt: deliveryReceipt.encode(receipt) }
+          const { receipt, leased } = delivery
+          if (receipt === undefined) return { body }
+          return { body, receipt: deliveryReceipt.encode(receipt), isLeased: leased && true }
         },
       ],
     ]),
@@ -64,8 +69,9 @@ export function relayedConsume(
     credentials,
     handle,
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
-    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn }),
+    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn, time: parts.clusterTime() }),
     clusterView: parts.clusterView,
+    countReachable: parts.countReachable,
     onCertificates: parts.onCertificates,
     onManagerCount: (count) => access.limits.shareAmong(count),
     onUntrusted: strangerLog(service.logger),

@@ -1,13 +1,25 @@
 import type { Vitals } from '@sluice/contracts'
+import { endedWithin } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { Metrics } from '@sluice/service'
 import type { BackgroundTask } from '../background-tasks.js'
+import type { BrokerAddress } from '../broker-address.js'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
+import { ClockWatch } from './clock-watch.js'
 import { Fitness } from './fitness.js'
+import { LinkWatch } from './link-watch.js'
 import { PeerVitals, VITALS_MS } from './peer-vitals.js'
+import { StorageLatency, type StorageLatencyParts } from './storage-latency.js'
 
-interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'clock' | 'logger'> {
+const URGENT_VITALS_MS = 200
+/** How long a starting broker waits for its peers' clocks. */
+const FIRST_VITALS_MS = 1000
+
+interface Needs
+  extends
+    StorageLatencyParts,
+    Pick<MemberParts, 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
   readonly peers: BrokerPeers
   readonly state: () => MetadataState
 }
@@ -15,23 +27,66 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'brokers' | 'clock' | 'lo
 /** Compares this broker's machine with its peers, to decide whether it is fit to lead. */
 export interface Health {
   readonly fitness: Fitness
+  readonly links: Pick<LinkWatch, 'stats'>
+  readonly storage: StorageLatency
+  /** Compares the clocks for the first time. Call it before any Raft group opens. */
+  readonly start: () => Promise<void>
   readonly tasks: readonly BackgroundTask[]
   readonly vitals: () => Vitals
   readonly describe: (metrics: Metrics) => void
 }
 
 export function openHealth(needs: Needs): Health {
-  const { brokerId, clock, logger } = needs
+  const { brokerId, clock, time, logger } = needs
   const peers = new PeerVitals(needs)
   const fitness = new Fitness({ self: brokerId, peers, logger })
-  const peerIds = (): readonly number[] => {
-    const known = needs.state().brokers()
-    return (known.length > 0 ? known : needs.brokers).map(({ id }) => id).filter((id) => id !== brokerId)
+  const others = (): readonly BrokerAddress[] => {
+    const state = needs.state()
+    const known = state.broker(brokerId) === undefined ? needs.brokers : state.brokers()
+    return known.filter(({ id }) => id !== brokerId)
   }
+  const peerIds = (): readonly number[] => others().map(({ id }) => id)
+  const clocks = new ClockWatch({
+    host: needs.address.host,
+    clock: time.clusterClock,
+    ntp: time,
+    others,
+    state: needs.state,
+    peers,
+    fitness,
+    logger,
+  })
+  // Does not wait for the responses, so that a silent peer delays nothing.
+  const round = (): void => {
+    clocks.check()
+    peers.poll(peerIds())
+  }
+  const storage = new StorageLatency({ ...needs, fitness, peers, peerIds })
+  const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })
   return {
     fitness,
-    tasks: [{ name: 'vitals of peers', everyMs: VITALS_MS, run: () => peers.poll(peerIds()) }],
-    vitals: () => ({ machineTime: clock.now(), impairments: fitness.impairments }),
-    describe: (metrics) => fitness.describe(metrics),
+    links,
+    storage,
+    async start() {
+      await endedWithin(peers.poll(peerIds()), FIRST_VITALS_MS)
+      clocks.check()
+    },
+    tasks: [
+      { name: 'storage latency', everyMs: VITALS_MS, run: () => storage.round() },
+      { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
+      { name: 'links to peers', everyMs: VITALS_MS, run: () => links.check() },
+      { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
+    ],
+    vitals: () => ({
+      machineTime: time.clock.now(),
+      ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
+      impairments: [...new Set([...fitness.impairments, ...storage.doubts])],
+      storage: storage.vitals,
+      links: links.vitals,
+    }),
+    describe: (metrics) => {
+      fitness.describe(metrics)
+      links.describe(metrics)
+    },
   }
 }

@@ -12,6 +12,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { OutcomeQuery } from '@sluice/kafka-groups'
 import type { RpcConnection } from '@sluice/rpc'
+import type { ClusterClock } from '@sluice/service'
 import type { BackupReads } from '../backup/backup-reads.js'
 import type { DatabaseCopies } from '../copying/database-copies.js'
 import type { RangeCalls } from '../copying/range-calls.js'
@@ -22,6 +23,7 @@ import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { RateShares } from '../metadata/rate-shares.js'
 import type { SharedRateLimits } from '../metadata/shared-rate-limits.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
+import type { DamageRepair } from '../repair/damage-repair.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import type { SqlCalls } from './sql-calls.js'
@@ -34,8 +36,10 @@ export interface CallParts {
   readonly fetches: ConsumerFetches
   readonly subscriptions: Subscriptions
   readonly schedulers: Schedulers
-  readonly clock: Clock
+  readonly clock: Clock & Pick<ClusterClock, 'isAgreed'>
   readonly metadata: MetadataReplica
+  /** Returns true while this broker's disk delays its copy of the metadata. */
+  readonly isLagging: () => boolean
   /** Returns true if the Raft group belongs to a deleted partition. */
   readonly isGone: (raftGroupId: number) => boolean
   readonly activity: ActivityGatherer
@@ -45,6 +49,7 @@ export interface CallParts {
   readonly copies: DatabaseCopies
   readonly status: () => Promise<BrokerStatus>
   readonly ranges: RangeCalls
+  readonly repair: Pick<DamageRepair, 'suspect' | 'inspect'>
   readonly sql: SqlCalls
   readonly stats: StatsCalls
   readonly kafkaTransactions: {
@@ -77,7 +82,14 @@ export type Handlers = {
   readonly [
     Name in Exclude<
       RpcName,
-      'NODE_INFO' | 'NODE_JOIN' | 'CLOCK' | 'VITALS' | 'TRACED_BATCH' | 'PEER_ADDRESS' | 'RAFT'
+      | 'NODE_INFO'
+      | 'NODE_JOIN'
+      | 'CLOCK'
+      | 'VITALS'
+      | 'TRACED_BATCH'
+      | 'PEER_ADDRESS'
+      | 'CONNECTED_PEERS'
+      | 'RAFT'
     >
   ]: Handler<RpcRequest<Name>, RpcResponse<Name>>
 }

@@ -33,10 +33,13 @@ interface StatsParts {
   readonly certificates: CertificateReports
   readonly metadataGroup: () => BrokerStats['metadataGroup']
   readonly disk: () => BrokerStats['disk']
+  readonly storage: () => Pick<BrokerStats, 'slowDisk' | 'slowDatabase' | 'diskStalledMs'>
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
+  readonly damage: () => NonNullable<BrokerStats['damage']>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
+  readonly links: () => NonNullable<BrokerStats['links']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
@@ -86,10 +89,13 @@ export class StatsCalls {
     return {
       ...scanned,
       ...kafka,
+      ...this.#parts.storage(),
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),
+      damage: this.#parts.damage(),
       lateSchedules: this.#parts.lateSchedules(),
+      links: this.#parts.links(),
       scheduleKeys,
       version: BUILD_VERSION,
       limits,

@@ -1,6 +1,7 @@
 import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
 import { certificateReports } from './certificates.js'
+import { storageDamage } from './damage.js'
 import { KAFKA_GROUP, kafkaOffsets } from './groups.js'
 
 const { array, boolean, figure, nullable, number, object, optional, pair, string } = json
@@ -66,6 +67,9 @@ const attemptStats = object({
 })
 export type AttemptStats = json.Of<typeof attemptStats>
 
+/** The latency that impaired a broker, and that of its peers at the time. */
+const slowLatency = object({ latencyMs: figure, peersMs: figure })
+
 const diskStats = object({
   /** What the disk holds, such as `database`. */
   user: string,
@@ -123,6 +127,10 @@ const brokerStats = object({
   databaseServer: optional(nullable(string)),
   /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */
   certificates: optional(certificateReports),
+  slowDisk: optional(slowLatency),
+  slowDatabase: optional(slowLatency),
+  /** Present once a write to the log has waited for five seconds. */
+  diskStalledMs: optional(figure),
   attempts: optional(array(attemptStats)),
   /** The oldest message that `retention_acked_ms` cannot delete, with a phrase such as `group billing`. */
   deletionHolds: optional(array(object({ groupId: number, offset: figure, holder: string }))),
@@ -133,11 +141,15 @@ const brokerStats = object({
   /** Reported by the metadata leader, unless the voters are changing. `missing` ones are unreachable or catching up. */
   metadataGroup: optional(object({ voters: array(number), missing: array(number) })),
   differences: optional(array(difference)),
+  /** The worst first. */
+  damage: optional(array(storageDamage)),
   /** Log entries by follower, summed over the partitions. */
   replicationLags: optional(array(pair(number, figure))),
   lateSchedules: optional(array(object({ topic: string, latenessMs: figure }))),
   /** Only access keys that are rate-limited, expired or revoked. */
   scheduleKeys: optional(array(object({ keyId: string, topic: string, count: number, hourlyTicks: figure }))),
+  /** The running peers to which the link is broken, and the peers from which nothing arrives. Since version 0.6.0. */
+  links: optional(object({ broken: array(number), silent: array(number) })),
   version: optional(string),
   /** The number of the cluster's Sluice groups whose positions were left out. */
   groupsOmitted: optional(object({ idle: number, live: number })),

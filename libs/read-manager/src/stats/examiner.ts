@@ -19,6 +19,8 @@ import { differingVersions, missingListeners } from './problems/deployment-probl
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
 import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
+import { withBrokenLinks } from './problems/link-problems.js'
+import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
 import {
   blockedShrinks,
   heldDeletions,
@@ -27,7 +29,9 @@ import {
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
+import { damagedStorage } from './problems/storage-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
+import { slowStorage } from './problems/slow-storage.js'
 import { lateSchedules, skewedClocks } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
 import { gapsOf, type Health, healthOf } from './problems/verdict.js'
@@ -126,9 +130,11 @@ export class Examiner {
     const { state } = this.#parts.metadata
     const faultTolerance = faultToleranceOf(snapshot, state, isRefreshed)
     const problems = [
-      ...brokerProblems(snapshot, state.settings.featureLevel),
+      ...withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel)),
+      ...slowStorage(snapshot),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),
+      ...damagedStorage(snapshot),
       ...differingReplicas(snapshot),
       ...laggingReplicas(snapshot),
       ...skewedClocks(clocks),
@@ -144,6 +150,7 @@ export class Examiner {
       ...deadLetters.values(),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
+    problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
     const unchecked = [...gapsOf(snapshot)]
     for (const [id, clock] of clocks)
       if (clock === undefined) unchecked.push(`Broker ${id} did not report its clock.`)

@@ -2,7 +2,8 @@ import { databaseReason, delay, type Random, SeededRandom } from '@sluice/founda
 import type { AbortedRange } from '@sluice/partition'
 import { DatabaseError } from '../../connection/database.js'
 import type { Stores } from '../../stores.js'
-import { batchesOf, overlapping } from './batch-lists.js'
+import { batchesOf } from './batch-lists.js'
+import { type Damage, injectDamage } from './memory-damage.js'
 import { memoryStores } from './memory-stores.js'
 import { copyOf, emptyTables, type MemoryTables } from './memory-tables.js'
 import { connectionLost, connectionRefused, diskFull } from './pg-errors.js'
@@ -19,7 +20,7 @@ interface PartitionContents {
   readonly nextOffset: number
   readonly stableOffset: number
   readonly aborted: readonly AbortedRange[]
-  /** The stored bytes themselves, from the batch that contains `logStart`. Changing them simulates corruption. */
+  /** The stored bytes themselves, from the batch that contains `logStart`, without those on damaged pages. */
   readonly batches: readonly Uint8Array[]
 }
 
@@ -55,13 +56,15 @@ export class MemoryDatabase {
   }
 
   /** Pass it to a broker as `openStores`. */
-  readonly open = async (): Promise<Stores> => {
+  readonly open = async (
+    { now }: { readonly now: () => number } = { now: () => Date.now() },
+  ): Promise<Stores> => {
     try {
       await this.#call(() => undefined)
     } catch (cause) {
       throw new DatabaseError(`cannot use the in-memory database: ${databaseReason(cause)}`, { cause })
     }
-    return memoryStores((work) => this.#call(work), this.#random, this.#serverId)
+    return memoryStores((work) => this.#call(work), this.#random, this.#serverId, now)
   }
 
   /** Returns stores for a test's own checks, which have no latency and no faults. */
@@ -70,6 +73,7 @@ export class MemoryDatabase {
       (work) => new Promise((resolve) => resolve(this.#commit(work, { isFull: false }))),
       this.#random,
       this.#serverId,
+      () => Date.now(),
     )
   }
 
@@ -82,9 +86,9 @@ export class MemoryDatabase {
       nextOffset: state.next_offset,
       stableOffset: state.stable_offset ?? state.next_offset,
       aborted: [...aborted.values()],
-      batches: overlapping(batchesOf(this.#tables, groupId), { from: state.log_start }).map(
-        ({ bytes }) => bytes,
-      ),
+      batches: batchesOf(this.#tables, groupId)
+        .filter(({ lastOffset, isUnreadable }) => lastOffset >= state.log_start && isUnreadable !== true)
+        .map(({ bytes }) => bytes),
     }))
   }
 
@@ -100,6 +104,11 @@ export class MemoryDatabase {
     this.#epoch++
     for (const { transaction } of this.#stillUnsynced().reverse()) transaction.rollBack()
     this.#unsynced = []
+  }
+
+  /** Damages stored rows, as a failing disk does. */
+  damage(damage: Damage): void {
+    injectDamage(this.#tables, damage)
   }
 
   snapshot(): MemoryTables {

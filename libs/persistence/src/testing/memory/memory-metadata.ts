@@ -1,16 +1,17 @@
 import { jsonPieces, type MetadataChanges, SnapshotParser } from '@sluice/metadata'
-import { checkReached } from '../../metadata/metadata-store.js'
+import type { DamageReports } from '../../damage/database-damage.js'
+import { checkReached, MetadataLostError } from '../../metadata/metadata-store.js'
 import type { Stores } from '../../stores.js'
 import { emptyMetadata } from './memory-tables.js'
-import { uniqueViolation } from './pg-errors.js'
+import { readable, uniqueViolation } from './pg-errors.js'
 import type { Transact, Transaction } from './transaction.js'
 
-export function memoryMetadata(transact: Transact): Stores['metadata'] {
+export function memoryMetadata(transact: Transact, { salvaged }: DamageReports): Stores['metadata'] {
   return {
     load: () =>
       transact(({ tables }) => {
-        if (tables.metadata.snapshot === undefined) return undefined
-        const { appliedIndex, appliedTerm, pieces } = tables.metadata.snapshot
+        if (readable(tables.metadata).snapshot === undefined) return undefined
+        const { appliedIndex, appliedTerm, pieces } = tables.metadata.snapshot!
         const parser = new SnapshotParser()
         for (const piece of pieces) parser.write(Buffer.from(piece))
         return { appliedIndex, appliedTerm, state: parser.end() }
@@ -19,7 +20,9 @@ export function memoryMetadata(transact: Transact): Stores['metadata'] {
     flush: ({ appliedIndex, appliedTerm, snapshot, changes, previousIndex = 0, whole = false }) =>
       transact((transaction) => {
         const { metadata } = transaction.tables
+        if (whole && metadata.isUnreadable === true) salvaged.push({ table: 'metadata_state' })
         if (whole) transaction.update(metadata, emptyMetadata())
+        else if (metadata.isUnreadable === true) throw new MetadataLostError('the stored metadata is damaged')
         else checkReached(metadata.appliedIndex, previousIndex)
         if (snapshot !== undefined && (metadata.snapshot?.appliedIndex ?? -1) < appliedIndex)
           transaction.update(metadata, {

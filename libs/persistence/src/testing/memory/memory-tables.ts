@@ -20,13 +20,21 @@ export interface MemoryTables {
   readonly batches: ReadonlyMap<number, readonly BatchRow[]>
   readonly copied: ReadonlyMap<number, readonly StoredBatch[]>
   readonly leftovers: ReadonlyMap<number, true>
+  /** The partitions that have lost batches to a salvage. */
+  readonly quarantined: ReadonlyMap<number, true>
   readonly removed: ReadonlyMap<number, true>
   readonly droppedInMove: ReadonlyMap<number, number>
   readonly schedules: ReadonlyMap<number, ScheduleRows>
   readonly metadata: MetadataRows
 }
 
-export interface BatchRow extends StoredBatch, RunningTotals, Pick<RecordPositions, 'timestampDeltas'> {
+/** Stored on a page that may fail its checksum. */
+export interface Paged {
+  readonly isUnreadable?: boolean
+}
+
+export interface BatchRow
+  extends Paged, StoredBatch, RunningTotals, Pick<RecordPositions, 'timestampDeltas'> {
   readonly baseTimestamp: number
   readonly offsetDeltas: readonly number[] | undefined
   readonly runs: Buffer | null
@@ -35,7 +43,7 @@ export interface BatchRow extends StoredBatch, RunningTotals, Pick<RecordPositio
 
 type Json = string
 
-export interface PartitionRows {
+export interface PartitionRows extends Paged {
   readonly state: Readonly<Selectable<Tables['partition_state']>>
   /** By consumer id. */
   readonly consumers: ReadonlyMap<number, ConsumerRows>
@@ -68,7 +76,7 @@ export interface ScheduleRows {
 }
 
 /** The parts of the metadata tables that a broker or a check reads, or that can violate a constraint. */
-interface MetadataRows {
+interface MetadataRows extends Paged {
   readonly appliedIndex: number
   readonly snapshot: (Omit<StoredMetadata, 'state'> & { readonly pieces: readonly Json[] }) | undefined
   /** By broker id. */
@@ -87,6 +95,7 @@ export function emptyTables(): MemoryTables {
     batches: new Map(),
     copied: new Map(),
     leftovers: new Map(),
+    quarantined: new Map(),
     removed: new Map(),
     droppedInMove: new Map(),
     schedules: new Map(),
@@ -96,6 +105,7 @@ export function emptyTables(): MemoryTables {
 
 export function emptyMetadata(): MetadataRows {
   return {
+    isUnreadable: false,
     appliedIndex: 0,
     snapshot: undefined,
     brokers: new Map(),

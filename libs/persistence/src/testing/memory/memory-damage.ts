@@ -1,0 +1,131 @@
+import { invariant } from '@sluice/foundation'
+import type { BatchRange } from '../../batches/batch-ranges.js'
+import type { DamageReports, Salvage } from '../../damage/database-damage.js'
+import type { StateOwner } from '../../damage/state-salvage.js'
+import { RESTORING_INDEX } from '../../partition-state/restore-deltas.js'
+import type { Stores } from '../../stores.js'
+import { batchesOf, countBefore } from './batch-lists.js'
+import type { BatchRow, MemoryTables } from './memory-tables.js'
+import { type Transact, Transaction } from './transaction.js'
+
+export type Damage =
+  | {
+      /**
+       * `page`: the rows fail PostgreSQL's page checksum. `bytes`: a bit flips on a server without page checksums.
+       * `missing`: the rows disappear.
+       */
+      readonly kind: 'page' | 'bytes' | 'missing'
+      readonly groupId: number
+      /** Damages the stored batch that contains this offset. */
+      readonly offset: number
+      /** The number of consecutive batches. Defaults to 1. */
+      readonly batchCount?: number
+    }
+  /** A page with a partition's cursors fails its checksum. */
+  | { readonly kind: 'state'; readonly groupId: number }
+  /** A page of the metadata fails its checksum. */
+  | { readonly kind: 'metadata' }
+
+export function injectDamage(tables: MemoryTables, damage: Damage): void {
+  const transaction = new Transaction(tables)
+  if (damage.kind === 'metadata') return transaction.update(tables.metadata, { isUnreadable: true })
+  const rows = tables.partitions.get(damage.groupId)
+  invariant(rows !== undefined, 'the damaged partition is stored')
+  if (damage.kind === 'state') return transaction.update(rows, { isUnreadable: true })
+  const { kind, groupId, offset, batchCount = 1 } = damage
+  const batches = batchesOf(tables, groupId)
+  const first = countBefore(batches, offset + 1) - 1
+  invariant(first >= 0, 'the damaged offset is stored')
+  if (kind === 'missing') return transaction.deleteRange(batches, first, first + batchCount)
+  for (const row of batches.slice(first, first + batchCount))
+    transaction.update<BatchRow>(
+      row,
+      kind === 'page' ? { isUnreadable: true } : { bytes: flipped(row.bytes) },
+    )
+}
+
+/** Returns a copy, because snapshots of the tables share the stored bytes. */
+function flipped(bytes: Uint8Array): Uint8Array {
+  const copy = Buffer.from(bytes)
+  copy[copy.length - 2]! ^= 1
+  return copy
+}
+
+/** See `database-damage.ts`. One salvage covers all tables. */
+export function memoryDamage(transact: Transact, { relations, salvaged }: DamageReports): Stores['damage'] {
+  return {
+    isReported: () => relations.size + salvaged.length > 0,
+
+    async salvage(owner) {
+      const results = [
+        ...salvaged.splice(0),
+        ...(await transact(salvageBatches)),
+        ...(await salvageState(transact, owner)),
+      ]
+      if (await transact(({ tables }) => tables.metadata.isUnreadable))
+        results.push({ table: 'metadata_state', isMetadata: true })
+      if (results.every(({ irreplaceable }) => irreplaceable === undefined)) relations.clear()
+      return results
+    },
+
+    gaps: () =>
+      transact((transaction) =>
+        [...transaction.tables.quarantined.keys()].flatMap((groupId) => {
+          const gaps = gapsOf(transaction.tables, groupId)
+          if (gaps.length === 0) transaction.delete(transaction.tables.quarantined, groupId)
+          return gaps
+        }),
+      ),
+
+    nextBatchAfter: (groupId, offset) =>
+      transact(({ tables }) => {
+        const batches = batchesOf(tables, groupId)
+        return batches[countBefore(batches, offset + 1)]?.baseOffset
+      }),
+  }
+}
+
+function salvageBatches(transaction: Transaction): Salvage[] {
+  const { batches, quarantined } = transaction.tables
+  const damaged = [...batches].filter(([, rows]) => rows.some(({ isUnreadable }) => isUnreadable === true))
+  for (const [groupId, rows] of damaged) {
+    transaction.set(
+      batches,
+      groupId,
+      rows.filter(({ isUnreadable }) => isUnreadable !== true),
+    )
+    transaction.set(quarantined, groupId, true)
+  }
+  return damaged.length === 0 ? [] : [{ table: 'record_batches_0' }]
+}
+
+async function salvageState(transact: Transact, owner: StateOwner): Promise<Salvage[]> {
+  const table = 'consumer_cursors'
+  const lost = await transact(({ tables }) =>
+    [...tables.partitions].flatMap(([groupId, { isUnreadable }]) => (isUnreadable === true ? groupId : [])),
+  )
+  if (lost.length === 0) return []
+  const irreplaceable: number[] = []
+  for (const groupId of lost) if (!(await owner.isReplaceable(groupId))) irreplaceable.push(groupId)
+  if (irreplaceable.length > 0) return [{ table, irreplaceable }]
+  await transact((transaction) => {
+    for (const rows of lost.flatMap((groupId) => transaction.tables.partitions.get(groupId) ?? [])) {
+      transaction.update(rows, { isUnreadable: false, consumers: new Map() })
+      transaction.update(rows.state, { applied_index: RESTORING_INDEX, configuration: null })
+    }
+  })
+  return [{ table, discarded: lost }]
+}
+
+function gapsOf(tables: MemoryTables, groupId: number): BatchRange[] {
+  const state = tables.partitions.get(groupId)?.state
+  if (state === undefined) return []
+  const gaps: BatchRange[] = []
+  let from = state.log_start
+  const end = { baseOffset: state.next_offset, lastOffset: state.next_offset }
+  for (const { baseOffset, lastOffset } of [...batchesOf(tables, groupId), end]) {
+    if (baseOffset > from) gaps.push({ groupId, from, to: baseOffset })
+    from = Math.max(from, lastOffset + 1)
+  }
+  return gaps
+}

@@ -133,6 +133,7 @@ export class ClusterMember {
     this.#kafka = openKafka({
       ...parts,
       source,
+      isLagging,
       firstRefresh,
       replicas,
       reader: fetches.reader,

@@ -125,14 +125,14 @@ test.each([
   },
 )
 
-test('a broker with a hung disk responds to a Kafka client that asks for all topics', async () => {
+test('a broker with a hung disk refers Kafka clients to the other brokers', async () => {
   sick.disk.isHung = true
   await cluster.api.must('POST', '/topics', { topic: 'later' }).catch(() => undefined)
   await delay(RESUME_MS)
   const client = await WireClient.open(cluster.kafkaBrokers[0]!)
   const response = await Promise.race([client.send(METADATA, 9, { topics: null }), delay(3000)])
   client.socket.destroy()
-  expect(response?.brokers).toHaveLength(3)
+  expect(response).toMatchObject({ brokers: [{ nodeId: 2 }, { nodeId: 3 }], controllerId: 2 })
 })
 
 test('an intermittently slow disk loses its leadership once, and regains it after it has recovered', async () => {

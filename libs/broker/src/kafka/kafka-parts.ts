@@ -14,6 +14,8 @@ export interface KafkaParts {
   readonly brokerId: number
   readonly config: KafkaConfig
   readonly source: MetadataSource
+  /** Returns true while this broker's disk delays its copy of the metadata. */
+  readonly isLagging: () => boolean
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly reader: PartitionReader
   readonly stores: Stores

@@ -22,7 +22,7 @@ import { RequestRouter } from './request-router.js'
 interface Needs
   extends
     Pick<MemberParts, 'brokerId' | 'config' | 'stores' | 'clock' | 'random' | 'logger'>,
-    Pick<KafkaParts, 'source' | 'replicas' | 'reader' | 'client'> {
+    Pick<KafkaParts, 'source' | 'isLagging' | 'replicas' | 'reader' | 'client'> {
   readonly peers: BrokerPeers
   readonly firstRefresh: Pick<FirstRefresh, 'isDone'>
 }

@@ -190,15 +190,18 @@ function describeTopic(
 }
 
 function nodesOf(
-  { source, leaders }: KafkaParts,
+  { source, leaders, brokerId, isLagging }: KafkaParts,
   listener: string,
   leading: ReadonlySet<number>,
 ): readonly Node[] {
-  return source.state.brokers().flatMap(({ id, rack }) => {
+  const nodes = source.state.brokers().flatMap(({ id, rack }) => {
     const address = leaders.addressOf(id, listener)
     if (address === undefined || !(leaders.isReachable(id) || leading.has(id))) return []
     return { nodeId: id, host: address.host, port: address.port, rack: rack === '' ? null : rack }
   })
+  // Clients then send their next requests for the metadata, and their changes to it, to other brokers.
+  const omitsSelf = isLagging() && !leading.has(brokerId) && nodes.length > 1
+  return omitsSelf ? nodes.filter(({ nodeId }) => nodeId !== brokerId) : nodes
 }
 
 function topicOperations(access: KafkaAccess, topic: string): number {

@@ -2,7 +2,7 @@ import { noteClock } from '@sluice/broker-client'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { Closers } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
-import type { Metrics, SkewChange } from '@sluice/service'
+import { CertificateReports, type Metrics, type SkewChange } from '@sluice/service'
 import { dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
 import { brokerIdentity, BrokerPeers } from './broker-peers.js'
@@ -14,6 +14,7 @@ import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
+import { joiningTasks } from './joining/joining-tasks.js'
 import { isWhereKnown, lacksKafkaAddresses } from './joining/registration.js'
 import { type Kafka, openKafka } from './kafka/open-kafka.js'
 import { LimitUsages } from './limits/limit-usage.js'
@@ -76,6 +77,7 @@ export class ClusterMember {
       brokerStatus({
         directories: parts.config,
         replicas: partitions.replicas.values(),
+        leadsMetadata: this.#metadata.replica.group.isLeader,
         batchBytes: () => parts.stores.partitions.batchBytes(),
         flushStall: this.flushStall,
       })
@@ -157,6 +159,7 @@ export class ClusterMember {
         metadata,
         upkeep: this.upkeep,
         health: this.health,
+        joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
         schedulers,
         keyQueues: fetches.keyQueues,
@@ -200,6 +203,12 @@ export class ClusterMember {
         storage: () => storage.stats,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
+        databaseServer: () => this.upkeep.databaseWatch.server,
+        certificates: new CertificateReports(
+          `broker ${parts.brokerId}`,
+          [parts.config.credentials.tls, parts.config.kafka.certificates],
+          parts.clock,
+        ),
         differences: () => this.upkeep.check.differences,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
@@ -329,6 +338,7 @@ export class ClusterMember {
     const { removal } = this.placement
     const { replica, source } = this.#metadata
     const isFirstVoter = loaded.firstVoters.length > 0
+    await this.upkeep.databaseWatch.identifyServer()
     this.peers.update(this.#parts.brokers)
     await this.health.start()
     openMetadataGroup({ ...this.#parts, ...this.copying, host: this.host, loaded })
@@ -380,6 +390,7 @@ function openPeers(parts: MemberParts): BrokerPeers {
   return new BrokerPeers({
     self: brokerId,
     address: parts.address,
+    addressesGiven: parts.addressesGiven,
     identity: brokerIdentity(parts),
     random,
     logger,

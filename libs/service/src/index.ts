@@ -2,7 +2,9 @@ export { type FailureResponse, failureResponse, wantsProblem } from './http-fail
 export { BrowserGuard } from './browser-guard.js'
 export { ConfigError, EnvReader, type HostPort } from './env-reader.js'
 export { createHttpService, type HttpServiceOptions } from './http-service.js'
-export { type Certificates, readCertificates } from './certificates.js'
+export { describeCertificates } from './certificate-expiry.js'
+export { CertificateReports, processAt } from './certificate-reports.js'
+export { type Certificates, CLIENT_CERTIFICATE, readCertificates } from './certificates.js'
 export { type Credentials, readCredentials, secretFileOf } from './cluster-credentials.js'
 export { fetchWithProof, type HttpRequestInit, isProofRequired, requireProof } from './http-proof.js'
 export { checkLogLevel, createLogger } from './logger.js'
@@ -21,6 +23,7 @@ export {
   type RelayedSuccess,
 } from './relayed-requests.js'
 export { serve } from './serve-operation.js'
+export { detectTls } from './detect-tls.js'
 export { secureService } from './serve-tls.js'
 export { strangerLog } from './stranger-log.js'
 export {

@@ -11,6 +11,7 @@ export const PROBLEM_KINDS = [
   'replicas_differ',
   'flush_stalled',
   'database_failing',
+  'certificate_expiry',
   'disk_slow',
   'database_slow',
   'limit_usage',

@@ -24,6 +24,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   disk_slow: 'brokers have a slow disk',
   database_slow: 'brokers have a slow database',
   replicas_differ: 'partitions had replicas with different messages',
+  certificate_expiry: 'certificates have expired or expire soon',
   limit_usage: 'limits are nearly or fully used',
   replica_lagging: 'brokers are lagging in replication',
   clock_skew: 'brokers have clock skew',

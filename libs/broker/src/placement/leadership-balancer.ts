@@ -7,6 +7,8 @@ import type { NodeId, RaftGroup } from '@sluice/raft'
 export const LEADERSHIP_ROUND_MS = 500
 /** Number of transfers to one broker in the first round, and after a round in which a transfer did not complete. */
 const WINDOW_MIN = 4
+/** Replaces `WINDOW_MIN` on an unfit broker, whose partitions serve clients badly until they have moved. */
+const WINDOW_MIN_UNFIT = 32
 /** Maximum number of transfers to one broker in a round. */
 const WINDOW_MAX = 128
 /** Rounds before a failed transfer is retried. A partition rejects writes during each attempt. */
@@ -91,8 +93,9 @@ export class LeadershipBalancer {
 
   #nextWindow(brokerId: number): number {
     const groups = this.#previous.get(brokerId)?.groups ?? []
-    if (groups.some(({ state }) => state.leader !== brokerId)) return WINDOW_MIN
-    return Math.min(WINDOW_MAX, Math.max(WINDOW_MIN, 2 * groups.length))
+    const windowMin = this.#parts.isFit(this.#parts.self) ? WINDOW_MIN : WINDOW_MIN_UNFIT
+    if (groups.some(({ state }) => state.leader !== brokerId)) return windowMin
+    return Math.min(WINDOW_MAX, Math.max(windowMin, 2 * groups.length))
   }
 
   /** Returns the broker that should take over a partition from this one, if there is one that may be ready to. */

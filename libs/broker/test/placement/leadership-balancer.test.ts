@@ -121,3 +121,11 @@ test('a fit broker keeps a partition whose preferred leader is unfit', () => {
   Object.assign(partition.info, { replicas: [2, 3, SELF] })
   expect(roundsOf([partition], undefined, (id) => id !== 2)()).toBe(0)
 })
+
+test('an unfit broker starts with more transfers, and with the partitions that are awake', () => {
+  const idle = preferring(SELF, 100).map((one) => Object.assign(one, { isQuiesced: true }))
+  for (const one of idle) one.progress = () => new Partition(SELF).progress()
+  const awake = new Partition(SELF)
+  expect(roundsOf([...idle, awake], undefined, (id) => id === 2)()).toBe(32)
+  expect(awake.leader).toBe(2)
+})

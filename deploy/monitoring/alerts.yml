@@ -44,12 +44,26 @@ groups:
         annotations:
           summary: '{{ $value }} partitions have no leader, so produce and consume requests to them fail'
 
+      - alert: SluiceElectionOverdue
+        expr: sum by (job, instance) (sluice_leaderless_raft_groups) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} knows no leader of {{ $value }} Raft groups. Run "sluice doctor" for the cause'
+
       - alert: SluiceUnderReplicated
         expr: sum by (job) (sluice_under_replicated_partitions) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} partitions have a replica that is unreachable or needs a snapshot'
+
+      - alert: SluiceLinkBroken
+        expr: sluice_broker_link_broken == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The network link between {{ $labels.instance }} and broker {{ $labels.peer }} is broken'
 
       - alert: SluiceReplicaBehind
         expr: sum by (job, follower) (sluice_replication_lag_entries) > 10000
@@ -63,6 +77,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Replicas of a partition stored different messages'
+
+      - alert: SluiceStorageDamaged
+        expr: sluice_storage_damaged > 0 or increase(sluice_storage_repairs_total[1h]) > 0 or (sluice_storage_repairs_total > 0 unless sluice_storage_repairs_total offset 1h)
+        labels: { severity: critical }
+        annotations:
+          summary: 'The database of {{ $labels.instance }} is or was damaged'
 
       - alert: SluiceDatabaseDown
         expr: sluice_database_up == 0

@@ -37,7 +37,9 @@ interface StatsParts {
   readonly deletionHolds: () => NonNullable<BrokerStats['deletionHolds']>
   readonly shrinkBlocks: () => NonNullable<BrokerStats['shrinkBlocks']>
   readonly differences: () => NonNullable<BrokerStats['differences']>
+  readonly damage: () => NonNullable<BrokerStats['damage']>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
+  readonly links: () => NonNullable<BrokerStats['links']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
   readonly limits: () => Promise<readonly LimitUsage[]>
   /** Returns the size of each partition in the database, by Raft group id. */
@@ -91,7 +93,9 @@ export class StatsCalls {
       deletionHolds,
       shrinkBlocks: this.#parts.shrinkBlocks(),
       differences: this.#parts.differences(),
+      damage: this.#parts.damage(),
       lateSchedules: this.#parts.lateSchedules(),
+      links: this.#parts.links(),
       scheduleKeys,
       version: BUILD_VERSION,
       limits,

@@ -1,6 +1,7 @@
 import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
 import { certificateReports } from './certificates.js'
+import { storageDamage } from './damage.js'
 import { KAFKA_GROUP, kafkaOffsets } from './groups.js'
 
 const { array, boolean, figure, nullable, number, object, optional, pair, string } = json
@@ -140,11 +141,15 @@ const brokerStats = object({
   /** Reported by the metadata leader, unless the voters are changing. `missing` ones are unreachable or catching up. */
   metadataGroup: optional(object({ voters: array(number), missing: array(number) })),
   differences: optional(array(difference)),
+  /** The worst first. */
+  damage: optional(array(storageDamage)),
   /** Log entries by follower, summed over the partitions. */
   replicationLags: optional(array(pair(number, figure))),
   lateSchedules: optional(array(object({ topic: string, latenessMs: figure }))),
   /** Only access keys that are rate-limited, expired or revoked. */
   scheduleKeys: optional(array(object({ keyId: string, topic: string, count: number, hourlyTicks: figure }))),
+  /** The running peers to which the link is broken, and the peers from which nothing arrives. Since version 0.6.0. */
+  links: optional(object({ broken: array(number), silent: array(number) })),
   version: optional(string),
   /** The number of the cluster's Sluice groups whose positions were left out. */
   groupsOmitted: optional(object({ idle: number, live: number })),

@@ -20,9 +20,19 @@ export interface RestoredContent {
 const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
 
-export function isRestoring(appliedIndex: number): boolean {
-  return appliedIndex >= RESTORING_INDEX
-}
+/** The tables with a partition's state about its consumers and producers. */
+export const CLIENT_TABLES = [
+  'consumer_cursors',
+  'consumer_leases',
+  'job_outcomes',
+  'producer_sequences',
+  'fenced_keys',
+  'dedup_keys',
+  'held_keys',
+  'source_positions',
+  'producer_transactions',
+  'aborted_ranges',
+] as const
 
 /**
  * Replaces a stored partition with a snapshot. If the snapshot's batches come in one chunk, they are written in one
@@ -33,12 +43,13 @@ export async function restorePartition(
   db: Database,
   partition: RestoredPartition,
   { keepTo, batches }: RestoredContent,
+  now: () => number,
 ): Promise<void> {
   const pieces = batches[Symbol.asyncIterator]()
   const first = await pieces.next()
   const second = first.done === true ? first : await pieces.next()
   const put = async (target: Database, step: RunStep): Promise<void> => {
-    const restore = new Restore(target, step, partition)
+    const restore = new Restore(target, step, partition, now)
     const deltas = new RestoreDeltas(partition, keepTo)
     await restore.begin(keepTo)
     for (let piece = first, next = second; piece.done !== true; piece = next, next = await pieces.next())
@@ -59,9 +70,11 @@ class Restore {
   readonly #db: Database
   readonly #step: RunStep
   readonly #partition: RestoredPartition
+  readonly #now: () => number
 
-  constructor(db: Database, step: RunStep, partition: RestoredPartition) {
+  constructor(db: Database, step: RunStep, partition: RestoredPartition, now: () => number) {
     this.#db = db
+    this.#now = now
     this.#step = step
     this.#partition = partition
   }
@@ -74,7 +87,7 @@ class Restore {
       await new LeftoverBatches(this.#db).deleteOf([groupId])
       return
     }
-    await this.#step((transaction) => markRestoring(transaction, groupId, keepTo))
+    await this.#step((transaction) => markRestoring(transaction, this.#partition, keepTo))
     while (await this.#step((transaction) => cutPiece(transaction, groupId, keepTo)));
     await this.#step(async (transaction) => {
       const { latest_timestamp, end_bytes, slice } = await lastBefore(transaction, groupId, keepTo)
@@ -89,7 +102,7 @@ class Restore {
   async add(delta: PartitionDelta): Promise<void> {
     const { groupId, nextOffset } = delta
     await this.#step(async (transaction) => {
-      await writeDeltas(transaction, [delta])
+      await writeDeltas(transaction, [delta], this.#now())
       await new CopiedBatches(transaction).removeBefore(groupId, nextOffset)
     })
   }
@@ -103,7 +116,7 @@ class Restore {
         .set({ applied_index: delta.previousIndex, stable_offset: null, dropped_aborts_end: null })
         .where('group_id', '=', groupId)
         .execute()
-      await writeDeltas(transaction, [delta])
+      await writeDeltas(transaction, [delta], this.#now())
       await transaction
         .updateTable('partition_state')
         .set({
@@ -132,13 +145,15 @@ async function beginAnew(
 /** Marks the partition as being restored, and deletes its state but not its batches. */
 async function markRestoring(
   transaction: Transaction<Tables>,
-  groupId: number,
+  { groupId, topic, number }: RestoredPartition,
   keepTo: number,
 ): Promise<void> {
   // Updates the state row first, so that a concurrent slice move waits.
   await transaction
     .updateTable('partition_state')
     .set({
+      topic,
+      number,
       applied_index: RESTORING_INDEX,
       configuration: null,
       log_configuration: null,
@@ -150,18 +165,7 @@ async function markRestoring(
     .execute()
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   checkKeptEnd(groupId, last_offset, keepTo)
-  for (const table of [
-    'consumer_cursors',
-    'consumer_leases',
-    'job_outcomes',
-    'producer_sequences',
-    'fenced_keys',
-    'dedup_keys',
-    'held_keys',
-    'source_positions',
-    'producer_transactions',
-    'aborted_ranges',
-  ] as const)
+  for (const table of CLIENT_TABLES)
     await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 

@@ -143,6 +143,7 @@ export class ClusterMember {
       ...parts,
       stores,
       source,
+      isLagging,
       firstRefresh,
       replicas,
       reader: fetches.reader,

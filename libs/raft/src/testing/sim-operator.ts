@@ -219,6 +219,8 @@ export class SimOperator {
       if (this.#isHealed || target.isDestroyed || !this.#canSpare(target.id)) return
       // While members disagree on the configuration, the reverted node may be the only one that could be elected.
       if (this.#isChangingMembers) return
+      // A replacement that recovers could not be added while its predecessor is missing.
+      if (this.groupsWithGone.length > 0) return
       const reverted = machine > 0 ? image : { ...image, identity: target.identity.copy() }
       const others = this.#cluster.liveNodes.filter((other) => other !== target)
       if (!others.every(({ identity }) => identity.detects(reverted.identity, image.store.position))) return

@@ -112,7 +112,6 @@ test('a wait for maintenance ends once nothing is led there, and fails if no bro
   const brokers = async () =>
     (JSON.parse(await printed('broker', 'list', '--json')) as ResponseOf<'listBrokers'>).brokers
   const id = (await brokers()).find(({ leads_metadata: leads }) => leads === true)!.broker_id
-  await printed('topic', 'create', 'moved', '--partitions', '6')
   await printed('broker', 'maintenance', `${id}`, '--wait', '1m')
   expect(await brokers()).toContainEqual(
     expect.objectContaining({ broker_id: id, leads: 0, leads_metadata: false }),

@@ -99,6 +99,7 @@ export class ClusterMember {
       peers,
       partitions,
       catchUp: copying.catchUp,
+      logRecovery: copying.logRecovery,
       fitness,
       isStallShared,
     })
@@ -142,6 +143,7 @@ export class ClusterMember {
       ...parts,
       stores,
       source,
+      isLagging,
       firstRefresh,
       replicas,
       reader: fetches.reader,
@@ -209,6 +211,7 @@ export class ClusterMember {
         metadataGroup: () => voterStats(metadata.replica.group),
         disk: parts.diskStats,
         storage: () => storage.stats,
+        lostLog: () => copying.logRecovery.status?.lost,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         databaseServer: () => this.upkeep.databaseWatch.server,

@@ -133,12 +133,21 @@ export class Membership {
       address: { host: config.advertisedHost, port: port() },
       stores,
       wal: log.wal,
+      marks: storage.marks,
       diskShortage: (write) => disk.shortageFor(write),
       diskStats: () => disk.stats,
       latencyMeters: storage.latencyMeters,
       starts,
       restoredAt,
-      lostLog: { lost: log.lost, recovered: () => log.recovered() },
+      lostLog: {
+        lost: log.lost,
+        rolledBack: identity.current.rolledBack,
+        saveRollback: ({ evidence, epoch }) => identity.update({ rolledBack: evidence, starts: epoch }),
+        recovered: async () => {
+          await log.recovered()
+          await identity.update({ rolledBack: undefined })
+        },
+      },
       snapshots,
       time,
       clock: time.clusterClock,

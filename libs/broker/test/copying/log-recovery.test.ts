@@ -10,6 +10,8 @@ const groups = (...recovering: readonly boolean[]): readonly { readonly isRecove
 const lost = (what: string | undefined): LogRecovery =>
   new LogRecovery({
     lost: what,
+    rolledBack: undefined,
+    saveRollback: () => Promise.resolve(),
     recovered: () => {
       noted++
       return Promise.resolve()
@@ -41,6 +43,12 @@ describe('WAL recovery', () => {
     await recovery.check(groups(false, false))
     expect([recovery.isRunning, noted, recovery.status]).toEqual([false, 1, undefined])
     expect(recovery.concerns(1)).toBe(false)
+  })
+
+  test('continues if a rollback is detected while an earlier recovery ends', async () => {
+    recovery.exemptFrom(8)
+    await Promise.all([recovery.check(groups(false)), recovery.rolledBack({ evidence: 'a mark', epoch: 9 })])
+    expect([recovery.isRunning, recovery.isStale(8), recovery.knowsNew]).toEqual([true, true, false])
   })
 
   test('affects nothing if the log is intact', async () => {

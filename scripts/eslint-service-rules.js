@@ -71,6 +71,7 @@ const RESTRICTIONS = [
     imports: [{ regex: '^pg(-|/|$)' }],
     allowedIn: {
       persistence: [
+        'connection/damage-error',
         'connection/database',
         'connection/row-failure',
         'connection/verifying-client',

@@ -28,7 +28,7 @@ beforeEach(async () => {
   kafka = new TransactionClients(cluster)
   sick = cluster.simulated.brokers[0]!
   await sluice.createTopic('orders', { partitions: PARTITIONS.length })
-  void sluice.work('orders', { concurrency: 16 }, (message) => deliveries.get(message.json() as number)?.())
+  void sluice.work('orders', { concurrency: 16 }, (message) => deliveries.get(message.json<number>())?.())
   await until(async () => (await ledBy(sick)).length === 1, RESUME_MS)
   await deliver()
 })
@@ -53,10 +53,12 @@ function deliver(): Promise<unknown> {
 /** Repeats an operation with pauses, and returns its median latency. */
 async function medianMs(operation: () => Promise<unknown>, durationMs: number): Promise<number> {
   const latencies: number[] = []
-  for (const end = performance.now() + durationMs; performance.now() < end; await delay(PACE_MS)) {
+  const end = performance.now() + durationMs
+  while (performance.now() < end) {
     const startedAt = performance.now()
     await operation()
     latencies.push(performance.now() - startedAt)
+    await delay(PACE_MS)
   }
   return latencies.sort((a, b) => a - b)[latencies.length >> 1]!
 }

@@ -59,7 +59,7 @@ export function openHealth(needs: Needs): Health {
   // Does not wait for the responses, so that a silent peer delays nothing.
   const round = (): void => {
     clocks.check()
-    peers.poll(peerIds())
+    void peers.poll(peerIds())
   }
   const storage = new StorageLatency({ ...needs, fitness, peers, peerIds })
   const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })

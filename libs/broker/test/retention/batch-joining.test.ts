@@ -260,6 +260,7 @@ test('joining waits for an offline replica', async () => {
     state: 'probe' as const,
     recentActive: false,
     isLost: true,
+    snapshotAttempts: 0,
   }
   jest.spyOn(group, 'progress').mockReturnValue(peer)
   const task = joining()

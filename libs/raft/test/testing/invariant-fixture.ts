@@ -100,7 +100,15 @@ export function group(given: Partial<ObservedGroup> = {}): ObservedGroup {
 }
 
 export function progress(given: Partial<PeerProgress>): PeerProgress {
-  return { match: 0, next: 1, state: 'replicate', recentActive: true, isLost: false, ...given }
+  return {
+    match: 0,
+    next: 1,
+    state: 'replicate',
+    recentActive: true,
+    isLost: false,
+    snapshotAttempts: 0,
+    ...given,
+  }
 }
 
 export function message(given: Partial<RaftMessage>): RaftMessage {

@@ -156,9 +156,11 @@ test.each([300, 8000])('no leader moves while every disk takes %i ms per sync', 
   for (const { disk } of cluster.simulated.brokers) disk.latencyMs = latencyMs
   const delivered = deliver().catch(() => undefined)
   await delay(15_000)
+  // Afterwards, the syncs in flight end at different times, so one disk may well stall alone.
+  const during = await elections()
   for (const { disk } of cluster.simulated.brokers) disk.latencyMs = 1
   await delivered
-  expect(await elections()).toBe(before)
+  expect(during).toBe(before)
 })
 
 test.each([

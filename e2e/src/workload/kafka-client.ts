@@ -4,11 +4,10 @@ import kafkajs, { type Kafka, type Producer, type RetryOptions } from 'kafkajs'
 export const SHORT_RETRIES = { retries: 1, initialRetryTime: 50, maxRetryTime: 200 } satisfies RetryOptions
 
 /** Returns a KafkaJS client whose timeouts let it leave a paused or isolated broker during a fault. */
-export function kafkaClient(brokers: readonly string[], key?: string): Kafka {
+export function kafkaClient(brokers: readonly string[]): Kafka {
   return new kafkajs.Kafka({
     brokers: [...brokers],
     clientId: 'chaos',
-    ...(key !== undefined && { sasl: { mechanism: 'plain', username: 'chaos', password: key } }),
     connectionTimeout: 3000,
     requestTimeout: 10_000,
     retry: SHORT_RETRIES,

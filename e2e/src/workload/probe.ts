@@ -1,6 +1,6 @@
 import { Sluice } from '@sluice/client'
 import { delay, messageOf, type Random } from '@sluice/foundation'
-import type { Kafka } from 'kafkajs'
+import kafkajs from 'kafkajs'
 import type { Series, Wait } from '../checks/service.js'
 import type { Violation } from './history.js'
 import { idempotentProducer, rejectionOf } from './kafka-client.js'
@@ -98,7 +98,9 @@ export function libraryProbe(sluice: Sluice, topic: string, mode: 'subscribe' | 
 }
 
 /** Each partition has its own producer, because KafkaJS keeps its sequence numbers only with one request in flight. */
-export function kafkaProbe(kafka: Kafka, topic: string): Probe {
+export function kafkaProbe(brokers: string[], key: string, topic: string): Probe {
+  const sasl = { mechanism: 'plain', username: 'probe', password: key } as const
+  const kafka = new kafkajs.Kafka({ brokers, sasl, logLevel: kafkajs.logLevel.NOTHING })
   const producers = PROBE_PARTITIONS.map(() => idempotentProducer(kafka))
   return new Probe(topic, {
     publish: async (partition, value) => {
@@ -113,7 +115,6 @@ export function kafkaProbe(kafka: Kafka, topic: string): Probe {
       const consumer = kafka.consumer({
         groupId: topic,
         maxWaitTimeInMs: FETCH_WAIT_MS,
-        retry: { retries: 5 },
       })
       await consumer.connect()
       await consumer.subscribe({ topic, fromBeginning: true })

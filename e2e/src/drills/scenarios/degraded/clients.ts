@@ -3,7 +3,6 @@ import { delay, messageOf, type Random } from '@sluice/foundation'
 import { checkService, type Period, RESUME_MS } from '../../../checks/service.js'
 import type { SimulatedCluster } from '../../../simulation/simulated-cluster.js'
 import type { Violation } from '../../../workload/history.js'
-import { kafkaClient } from '../../../workload/kafka-client.js'
 import { kafkaProbe, libraryProbe, type Probe } from '../../../workload/probe.js'
 import { DAY_MS, startTimedFeatures, type TimedFeature } from '../timed-features.js'
 import { Deadlines } from './deadlines.js'
@@ -39,7 +38,7 @@ export class Clients {
         const mode = i % 2 === firstMode ? 'work' : 'subscribe'
         return libraryProbe(sluice, `${mode}-${i + 1}`, mode)
       }),
-      kafkaProbe(kafkaClient(cluster.kafkaBrokers, key), 'kafka'),
+      kafkaProbe(cluster.kafkaBrokers, key, 'kafka'),
     ]
     for (const { topic } of probes) await admin.createTopic(topic, { partitions: 3, retentionMs: DAY_MS })
     const deadlines = libraries.map((sluice, i) => new Deadlines(sluice, i + 1))
@@ -68,12 +67,10 @@ export class Clients {
     const { admin, probes } = this.#parts
     const replays = probes.map((probe) =>
       Promise.race([
-        probe
-          .replay(admin)
-          .catch((error: unknown) => ({
-            check: 'client-error',
-            detail: `replaying ${probe.topic}: ${messageOf(error)}`,
-          })),
+        probe.replay(admin).catch((error: unknown) => ({
+          check: 'client-error',
+          detail: `replaying ${probe.topic}: ${messageOf(error)}`,
+        })),
         delay(RESUME_MS).then(() => ({ check: 'service-stalled', detail: `replaying ${probe.topic}` })),
       ]),
     )

@@ -1,5 +1,5 @@
 import { callRpc, RPC } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, GROUP_LOG } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { KafkaAddress, PartitionInfo } from '@sluice/metadata'
 import type { BrokerPeers } from '../broker-peers.js'
@@ -51,6 +51,17 @@ export class KafkaLeaders {
   /** True if nothing has arrived from a broker for seconds. If it still leads, only the link to it is broken. */
   isSilent(brokerId: number): boolean {
     return this.#parts.peers.link(brokerId)?.isSilent === true
+  }
+
+  /** True if FindCoordinator names a broker although it is silent. */
+  isSilentCoordinator(brokerId: number): boolean {
+    const { source, replicas } = this.#parts
+    return (
+      this.isSilent(brokerId) &&
+      source.state
+        .partitionsOf(GROUP_LOG)
+        .some(({ groupId }) => replicas.get(groupId)?.group.state.leader === brokerId)
+    )
   }
 
   /**

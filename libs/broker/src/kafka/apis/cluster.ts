@@ -198,7 +198,9 @@ function nodesOf(
   const listsAll = leaders.isInMinority
   const nodes = source.state.brokers().flatMap(({ id, rack }) => {
     const address = leaders.addressOf(id, listener)
-    if (address === undefined || !(listsAll || leaders.isReachable(id) || leading.has(id))) return []
+    // A KafkaJS consumer stops permanently if its coordinator is not listed.
+    const isNeeded = leading.has(id) || leaders.isSilentCoordinator(id)
+    if (address === undefined || !(listsAll || leaders.isReachable(id) || isNeeded)) return []
     return { nodeId: id, host: address.host, port: address.port, rack: rack === '' ? null : rack }
   })
   // Clients then send their next requests for the metadata, and their changes to it, to other brokers.

@@ -70,6 +70,8 @@ class Producing {
     const pending = await this.#proposeAll(request, context)
     context.startNext()
     const results = await Promise.all(pending)
+    // KafkaJS asks a connected broker for the new leader, so it would never leave one that keeps the connection open.
+    if (results.length > 0 && results.every(isNotLeader)) this.#parts.leaders.checkNotCutOff()
     if (request.acks === 0) {
       disconnectOnFailure(results)
       return undefined
@@ -255,4 +257,8 @@ function appendFailureOf(error: unknown): Failure {
 /** A producer with acks=0 learns of a failure only by losing its connection, and then refreshes its metadata. */
 function disconnectOnFailure(results: readonly Result[]): void {
   for (const result of results) if ('errorCode' in result) throw new ProtocolError(result.errorMessage)
+}
+
+function isNotLeader(result: Result): boolean {
+  return 'errorCode' in result && result.errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER
 }

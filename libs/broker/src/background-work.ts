@@ -11,6 +11,7 @@ import type { KafkaServer } from './kafka/kafka-server.js'
 import type { MemberParts } from './member-parts.js'
 import type { Metadata } from './metadata/open-metadata.js'
 import { GROUPS_PER_ROUND, GroupSweep } from './replica/group-sweep.js'
+import { confirmIfCutOff } from './replica/missing-replicas.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
 import {
   type BalancedReplica,
@@ -152,6 +153,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       }),
     },
     { ...parts.elections.task, isIdle },
+    { name: 'idle leaders without a majority', everyMs: 1000, run: () => confirmAwaitedLeaders(parts) },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
     { name: 'repair of damage', everyMs: FREQUENT_MS, run: parts.copying.repair.run },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
@@ -219,6 +221,12 @@ function metadataToHandOver({ metadata, health, brokerId }: BackgroundWorkParts)
   return health.fitness.isImpaired || isInMaintenance
     ? [{ info: { replicas: group.configuration.voters }, group }]
     : []
+}
+
+/** Consumers would otherwise keep waiting at an idle leader that was cut off and replaced. */
+function confirmAwaitedLeaders({ metadata, health, placement }: BackgroundWorkParts): void {
+  if (metadata.source.state.brokers().every(({ id }) => health.fitness.isFit(id))) return
+  for (const replica of placement.replicas.all()) if (replica.isAwaited) confirmIfCutOff(replica)
 }
 
 function leadershipBalancer(parts: BackgroundWorkParts): LeadershipBalancer {

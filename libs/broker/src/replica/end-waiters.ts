@@ -33,6 +33,10 @@ export class EndWaiters {
     this.#clock = clock
   }
 
+  get isEmpty(): boolean {
+    return this.#waiters.length === 0 && (this.#listeners?.size ?? 0) === 0
+  }
+
   wait({ offset, consumerId = 0 }: AwaitedUpdate, waitMs: number): Promise<void> {
     if (this.#waiters.length >= WAITERS_MAX)
       throw new BrokerError(

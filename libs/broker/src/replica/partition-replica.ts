@@ -452,6 +452,11 @@ export class PartitionReplica implements StateMachine {
     return this.#state.stableOffset
   }
 
+  /** True while a long poll or a subscription waits for messages. */
+  get isAwaited(): boolean {
+    return !this.#waiters.isEmpty
+  }
+
   /** Calls `listener` whenever the end offset or the LSO advances or leadership is lost, until the result is called. */
   onAdvance(listener: () => void): () => void {
     return this.#waiters.listen(listener)

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
-import { toGroupId } from '@sluice/domain'
+import { BrokerError, toGroupId } from '@sluice/domain'
 import { delay, TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 
@@ -89,16 +89,22 @@ export class PartitionWatch {
       const mark = Math.min(...Array.from(watch.waiters, (waiter) => waiter.mark))
       try {
         watch.reached = Math.max(watch.reached, await poll(mark, { waitMs: POLL_MS, signal }))
-        for (const waiter of watch.waiters) {
-          if (waiter.mark >= watch.reached) continue
-          waiter.leave()
-          waiter.wake()
-        }
-      } catch {
+        wakeBelow(watch, watch.reached)
+      } catch (error) {
         // The pass that follows the wait reports this partition's error.
         await delay(RETRY_MS, signal).catch(() => undefined)
+        // Another machine may reach the leader, so the client must not wait for its timeout before it fails over.
+        if (error instanceof BrokerError && error.code === 'NO_QUORUM') wakeBelow(watch, Infinity)
       }
     }
     this.#watches.delete(key)
+  }
+}
+
+function wakeBelow({ waiters }: Watch, mark: number): void {
+  for (const waiter of waiters) {
+    if (waiter.mark >= mark) continue
+    waiter.leave()
+    waiter.wake()
   }
 }

@@ -53,6 +53,7 @@ const floors = {
     ],
     folders: [
       'replica',
+      'repair',
       'delivery',
       'jobs',
       'copying',
@@ -72,7 +73,7 @@ const floors = {
   },
   'libs/persistence/src': {
     base: [],
-    folders: ['connection', 'batches', 'partition-state', 'metadata', 'schedules'],
+    folders: ['connection', 'batches', 'partition-state', 'metadata', 'schedules', 'damage'],
   },
   'libs/load-balancer/src': { base: ['pages'], folders: ['managers', 'forwarding', 'connection', 'http'] },
   'libs/write-manager/src': { base: ['config'], folders: ['produce', 'scheduling', 'admin'] },

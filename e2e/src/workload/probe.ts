@@ -1,7 +1,7 @@
 import { Sluice } from '@sluice/client'
 import { delay, messageOf, type Random } from '@sluice/foundation'
 import kafkajs from 'kafkajs'
-import type { Series, Wait } from '../checks/service.js'
+import type { Series, Wait } from './waits.js'
 import type { Violation } from './history.js'
 import { idempotentProducer, rejectionOf } from './kafka-client.js'
 

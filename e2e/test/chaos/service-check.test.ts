@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals'
-import { checkService, type Wait } from '../../src/checks/service.js'
+import { checkService } from '../../src/checks/service.js'
+import type { Wait } from '../../src/workload/waits.js'
 
 const USUAL = { fromMs: 0, toMs: 10_000 }
 const FAULT = { fromMs: 10_000, toMs: 30_000 }

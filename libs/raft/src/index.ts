@@ -11,7 +11,7 @@ export {
 } from './core/types.js'
 export { nextGeneration, type NodeMark } from './host/node-mark.js'
 export type { MarkStore, Rollback, RollbackOptions } from './host/rollback-watch.js'
-export { MarkFile } from './storage/mark-file.js'
+export { MarkFile } from './host/mark-file.js'
 export { type ConfigurationChange, decodeConfiguration, encodeConfiguration } from './core/configuration.js'
 export { bestSurvivor, lastTermOf, type SurvivorLog, tailOf, type TermStart } from './core/survivor.js'
 export { type ForcedConfiguration, type ForceResult } from './core/forced.js'

@@ -1,7 +1,7 @@
 import { BrokerError, hasFeature } from '@sluice/domain'
 import type { RaftGroupId } from '@sluice/raft'
 import type { MemberParts } from '../member-parts.js'
-import { openRepair, type Repair, type RepairNeeds } from '../repair/open-repair.js'
+import { openRepair, type Repair, type RepairNeeds } from './open-repair.js'
 import { CopyRate } from './copy-rate.js'
 import { DatabaseCopies } from './database-copies.js'
 import { DatabaseRecovery } from './database-recovery.js'

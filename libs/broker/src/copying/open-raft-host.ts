@@ -1,7 +1,6 @@
 import { type NodeId, type RaftGroupId, RaftHost, type SnapshotExchange } from '@sluice/raft'
 import { sharedInterval, systemClock } from '@sluice/foundation'
 import type { BrokerPeers } from '../broker-peers.js'
-import type { Fitness } from '../health/fitness.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { LogRecovery } from './log-recovery.js'
@@ -18,7 +17,7 @@ interface Needs extends Pick<
   readonly catchUp: PartitionCatchUp
   readonly isStallShared: () => boolean
   readonly logRecovery: Pick<LogRecovery, 'rolledBack' | 'isStale'>
-  readonly fitness: Pick<Fitness, 'isImpaired'>
+  readonly fitness: { readonly isImpaired: boolean }
 }
 
 export interface OpenedRaftHost {

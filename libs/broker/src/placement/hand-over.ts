@@ -1,6 +1,5 @@
 import { type Clock, delay } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
-import type { Fitness } from '../health/fitness.js'
 
 const HAND_OVER_MS = 1000
 
@@ -8,7 +7,7 @@ const HAND_OVER_MS = 1000
 export async function handOver(parts: {
   readonly host: RaftHost
   readonly brokerId: number
-  readonly fitness: Pick<Fitness, 'isFit'>
+  readonly fitness: { isFit(brokerId: number): boolean }
   readonly clock: Clock
 }): Promise<void> {
   const { host, brokerId, fitness, clock } = parts

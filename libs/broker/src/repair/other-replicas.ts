@@ -1,8 +1,7 @@
 import { messageOf } from '@sluice/foundation'
 import { isLeaving, type MetadataState } from '@sluice/metadata'
 import type { StoredBatch } from '@sluice/partition'
-import type { BatchRange } from '@sluice/persistence'
-import type { RangeCalls } from '../copying/range-calls.js'
+import type { BatchRange, Stores } from '@sluice/persistence'
 
 export type Fetched =
   | { readonly kind: 'found'; readonly batches: readonly StoredBatch[] }
@@ -12,7 +11,10 @@ export type Fetched =
 
 export interface OtherReplicasParts {
   readonly brokerId: number
-  readonly ranges: Pick<RangeCalls, 'digestOf' | 'readFrom'>
+  readonly ranges: {
+    digestOf(brokerId: number, range: BatchRange): ReturnType<Stores['ranges']['digest']>
+    readFrom(brokerId: number, range: BatchRange): Promise<readonly StoredBatch[]>
+  }
   readonly metadata: () => MetadataState
   /** Returns true if that broker has a state of the partition from which this broker's Raft log can continue. */
   readonly hasState: (brokerId: number, groupId: number) => Promise<boolean>

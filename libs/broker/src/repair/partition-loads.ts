@@ -1,7 +1,7 @@
 import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import { damagedRelationOf, isDamage, type StoredPartition } from '@sluice/persistence'
-import { type LoadAll, SharedLoads } from '../placement/shared-loads.js'
+import { type LoadAll, SharedLoads } from '../replica/shared-loads.js'
 import type { DamageRepair } from './damage-repair.js'
 
 /** Makes the broker copy the state from another replica, which replaces the stored one only once it has arrived. */

@@ -6,7 +6,7 @@ import { batchAt } from './batch-at.js'
 import { BatchRows } from './batch-rows.js'
 import { inOneSnapshot, inSlices, newestSlice, rangeAt, slicesOf } from './batch-slices.js'
 import { joinRanges, markCompacted } from './compacted-batches.js'
-import { isRestoring } from '../partition-state/restore-deltas.js'
+import { isRestoring } from '../connection/restoring-index.js'
 import { readTransactionDigests, type TransactionDigests } from './transaction-digest.js'
 import type { Database } from '../connection/database.js'
 

@@ -7,7 +7,8 @@ import { METADATA_TABLES } from '../metadata/metadata-store.js'
 import { damagedRelationOf } from '../connection/damage-error.js'
 import { areReadable, copyReadableRows, lockTable, rewriteTable, salvaging } from './readable-rows.js'
 import { findGaps, QUARANTINE_PREFIX, salvageSlice } from './slice-salvage.js'
-import { salvageState, STATE_TABLES, type StateOwner, type StateSalvage } from './state-salvage.js'
+import { STATE_TABLES } from '../partition-state/state-tables.js'
+import { salvageState, type StateOwner, type StateSalvage } from './state-salvage.js'
 
 /** A broker reads these before it can contact its peers. Their readable rows are enough. */
 const STARTUP_TABLES = ['batch_slices', 'removed_groups', 'dropped_replicas', 'leftover_batches']

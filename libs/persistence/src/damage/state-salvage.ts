@@ -1,11 +1,7 @@
 import { sql } from 'kysely'
 import type { Database } from '../connection/database.js'
-import { CLIENT_TABLES } from '../partition-state/partition-restore.js'
-import { RESTORING_INDEX } from '../partition-state/restore-deltas.js'
+import { RESTORING_INDEX } from '../connection/restoring-index.js'
 import { areReadable, lockTable, rewriteTable, salvaging } from './readable-rows.js'
-
-/** Each has an index that begins with `group_id`. */
-export const STATE_TABLES: readonly string[] = ['partition_state', 'batch_ranges', ...CLIENT_TABLES]
 
 export interface StateOwner {
   /** The Raft groups in this broker's write-ahead log. */
@@ -47,18 +43,6 @@ export async function salvageState(db: Database, table: string, owner: StateOwne
     await restoreKeys()
   })
   return isDerived ? {} : { discarded: lost }
-}
-
-/**
- * Call it at the end of a repeatable-read transaction that has read partitions' state.
- * @throws Error if a table was rewritten after the transaction's snapshot, in which the table then appears empty
- */
-export async function checkNotRewritten(transaction: Database): Promise<void> {
-  const { rows } = await sql`
-    SELECT FROM pg_class
-    WHERE relname = ANY(${STATE_TABLES}::name[]) AND relnamespace = current_schema::regnamespace
-      AND relfilenode <> pg_relation_filenode(oid)`.execute(transaction)
-  if (rows.length > 0) throw new Error('a damaged table was rewritten while it was being read; retry')
 }
 
 async function groupIdsOf(

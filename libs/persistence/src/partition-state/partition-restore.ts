@@ -7,7 +7,8 @@ import type { Database } from '../connection/database.js'
 import { writeDeltas } from './delta-writer.js'
 import { LeftoverBatches, removePartition } from '../batches/leftover-batches.js'
 import type { Tables } from '../connection/tables.js'
-import { checkKeptEnd, RestoreDeltas, type RestoredPartition, RESTORING_INDEX } from './restore-deltas.js'
+import { RESTORING_INDEX } from '../connection/restoring-index.js'
+import { checkKeptEnd, RestoreDeltas, type RestoredPartition } from './restore-deltas.js'
 
 export interface RestoredContent {
   /** Stored batches before this offset match the snapshot, and are kept. `undefined` keeps none. */

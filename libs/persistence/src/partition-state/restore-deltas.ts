@@ -10,6 +10,7 @@ import {
   type TransactionsSnapshot,
 } from '@sluice/partition'
 import { openOffsetOf } from './stored-transactions.js'
+import { RESTORING_INDEX } from '../connection/restoring-index.js'
 
 export interface RestoredPartition {
   readonly groupId: number
@@ -18,16 +19,6 @@ export interface RestoredPartition {
   readonly state: PartitionSnapshot
   /** The encoded Raft configuration at the state's applied index. */
   readonly configuration: Uint8Array
-}
-
-/**
- * An applied index of at least this value marks an incomplete restore. No Raft log can continue from it, so a broker of
- * any version that finds it at startup copies the partition again.
- */
-export const RESTORING_INDEX = 2 ** 52
-
-export function isRestoring(appliedIndex: number): boolean {
-  return appliedIndex >= RESTORING_INDEX
 }
 
 /** Hides a partition's messages from SQL until its aborted ranges are restored too. */

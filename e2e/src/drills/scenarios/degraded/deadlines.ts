@@ -1,6 +1,7 @@
 import type { Sluice } from '@sluice/client'
 import { delay, messageOf } from '@sluice/foundation'
-import { RESUME_MS, type Series, type Wait } from '../../../checks/service.js'
+import { RESUME_MS } from '../../../checks/service.js'
+import type { Series, Wait } from '../../../workload/waits.js'
 import type { Violation } from '../../../workload/history.js'
 import { DAY_MS, readValues } from '../timed-features.js'
 

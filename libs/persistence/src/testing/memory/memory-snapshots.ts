@@ -1,12 +1,8 @@
 import type { StoredBatch } from '@sluice/partition'
 import type { RestoredContent } from '../../partition-state/partition-restore.js'
 import { READ_BATCHES_MAX, READ_BYTES } from '../../partition-state/partition-snapshots.js'
-import {
-  checkKeptEnd,
-  RestoreDeltas,
-  type RestoredPartition,
-  RESTORING_INDEX,
-} from '../../partition-state/restore-deltas.js'
+import { RESTORING_INDEX } from '../../connection/restoring-index.js'
+import { checkKeptEnd, RestoreDeltas, type RestoredPartition } from '../../partition-state/restore-deltas.js'
 import type { Stores } from '../../stores.js'
 import { batchAt, batchesOf, deleteBatches, overlapping, sizeOf } from './batch-lists.js'
 import { copiedOf, removeCopied } from './memory-copied.js'

@@ -2,13 +2,13 @@ import { METADATA_GROUP } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
 import type { RaftGroupId } from '@sluice/raft'
 import type { BrokerPeers } from '../broker-peers.js'
-import { openRemoteCopy } from '../copying/database-copies.js'
-import type { RangeCalls } from '../copying/range-calls.js'
+import { openRemoteCopy } from './database-copies.js'
+import type { RangeCalls } from './range-calls.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
-import { DamageRepair } from './damage-repair.js'
-import { OtherReplicas } from './other-replicas.js'
-import { type RepairingReads, repairingReads } from './repairing-reads.js'
+import { DamageRepair } from '../repair/damage-repair.js'
+import { OtherReplicas } from '../repair/other-replicas.js'
+import { type RepairingReads, repairingReads } from '../repair/repairing-reads.js'
 
 export interface RepairNeeds extends Pick<
   MemberParts,

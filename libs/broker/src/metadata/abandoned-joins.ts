@@ -2,7 +2,7 @@ import { isLeaving, type Joiners, wantedReplicas, withdrawals } from '@sluice/me
 import type { Configuration, NodeId, RaftGroup } from '@sluice/raft'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
-import type { MetadataReplica } from '../metadata/metadata-replica.js'
+import type { MetadataReplica } from './metadata-replica.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
 import { missingMembers } from '../replica/missing-replicas.js'
 

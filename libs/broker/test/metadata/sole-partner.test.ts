@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import type { NodeId } from '@sluice/raft'
-import { solePartner } from '../src/joining/abandoned-joins.js'
+import { solePartner } from '../../src/metadata/abandoned-joins.js'
 
 test.each<[number[], number[], number | undefined]>([
   [[1, 2], [], 2],

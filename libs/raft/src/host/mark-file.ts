@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { readIfPresent, toError, writeDurably } from '@sluice/foundation'
-import type { NodeMark } from '../host/node-mark.js'
-import type { MarkStore } from '../host/rollback-watch.js'
+import type { NodeMark } from './node-mark.js'
+import type { MarkStore } from './rollback-watch.js'
 
 const FILE = 'marks.json'
 const FORMAT = 1

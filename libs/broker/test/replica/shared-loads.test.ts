@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { SharedLoads } from '../../src/placement/shared-loads.js'
+import { SharedLoads } from '../../src/replica/shared-loads.js'
 
 test('the lookups of one turn share a query, and a missing id yields undefined', async () => {
   const questions: (readonly number[])[] = []

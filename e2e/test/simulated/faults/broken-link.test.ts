@@ -195,6 +195,50 @@ test.each([
   expect(await impairedBrokers()).toEqual([1, 2])
 })
 
+test('idle clients of one partition leave a machine that is cut off from both peers', async () => {
+  await startMachines(3)
+  const urls = cluster.loadBalancers.map(({ url }) => url)
+  const connect = (addresses: readonly string[]): Sluice => {
+    const sluice = new Sluice(addresses)
+    undo.push(() => sluice.close({ timeoutMs: 100 }).catch(() => undefined))
+    return sluice
+  }
+  const publisher = connect(urls.slice(1))
+  const topics = ['a', 'b', 'c']
+  const received: string[] = []
+  const kafka = new kafkajs.Kafka({ brokers: cluster.kafkaBrokers, logLevel: kafkajs.logLevel.NOTHING })
+  const sends: (() => Promise<unknown>)[] = []
+  for (const topic of topics) {
+    await publisher.createTopic(topic, { partitions: 1 })
+    const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
+    undo.push(() => producer.disconnect())
+    await producer.connect()
+    await producer.send({ topic, messages: [{ value: 'before' }] })
+    sends.push(() => producer.send({ topic, messages: [{ value: 'during' }] }))
+    const note = (mode: string, text: string): void => {
+      if (text === 'during') received.push(`${mode} ${topic}`)
+    }
+    const subscribe = async (): Promise<void> => {
+      for await (const { text } of connect(urls).subscribe(topic)) note('subscribe', text)
+    }
+    void connect(urls).work(topic, { onError: () => undefined }, ({ text }) => note('work', text))
+    subscribe().catch(() => undefined)
+  }
+  await delay(3000)
+  const described = await Promise.all(
+    topics.map((topic) => publisher.request('GET', `/topics/${topic}/partitions`)),
+  )
+  expect(described).toContainEqual(
+    expect.objectContaining({ partitions: [expect.objectContaining({ leader: 1 })] }),
+  )
+  cutBothWays(1, 2)
+  cutBothWays(1, 3)
+  await Promise.all([delay(OUTAGE_MS_MAX), ...sends.map((send) => send())])
+  expect(received.sort()).toEqual(
+    ['subscribe', 'work'].flatMap((mode) => topics.map((topic) => `${mode} ${topic}`)),
+  )
+})
+
 test('clients leave a machine that is cut off from both peers', async () => {
   await startMachines(3)
   const clients = await Clients.start()

@@ -13,7 +13,7 @@ const SLOW = [
   'apps/log-server/test/{http,simulation}.test.ts',
   'libs/persistence/test/contract/differential.test.ts',
   'libs/postgres/test/{postgres-server,template,upgrade}.test.ts',
-  'libs/broker/test/*/{aborted-ranges-limit,database-crash,fair-order,job-model,large-partition-state,partition,partition-catch-up}.test.ts',
+  'libs/broker/test/*/{aborted-ranges-limit,damaged-pages,database-crash,fair-order,job-model,large-partition-state,partition,partition-catch-up}.test.ts',
   'libs/raft/test/{example-atm,packed,readme,testing/sim,snapshot/crash}.test.ts',
   'libs/raft/test/wal/{copy-forward,crash,damage,damage-records,decode,incarnation}.test.ts',
 ]

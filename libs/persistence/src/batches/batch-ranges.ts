@@ -240,14 +240,14 @@ export function checkReplaceable(
   if (isRestoring(state.applied_index))
     throw new Error(`cannot repair offsets ${from} to ${to}: the partition is being restored`)
   invariant(to <= state.next_offset, 'only flushed batches are replaced')
+  if (begun !== undefined && begun < from)
+    throw new Error(
+      `cannot repair offsets ${from} to ${to}: compaction has since merged them into a batch that begins at offset ${begun}`,
+    )
   const end = batches.reduce(
     (at, { baseOffset, lastOffset }) => (baseOffset === at ? lastOffset + 1 : Number.NaN),
     from,
   )
   if (!(end >= Math.max(to, last + 1)))
     throw new Error(`cannot repair offsets ${from} to ${to}: the new batches do not cover the stored ones`)
-  if (begun !== undefined && begun < from)
-    throw new Error(
-      `cannot repair offsets ${from} to ${to}: compaction has since merged them into a batch that begins at offset ${begun}`,
-    )
 }

@@ -80,7 +80,7 @@ export class Api {
 
   /** Returns the response body, and throws unless the request succeeds. */
   async must(
-    method: 'GET' | 'POST' | 'PATCH',
+    method: 'GET' | 'POST' | 'PATCH' | 'DELETE',
     path: string,
     body?: unknown,
   ): Promise<Record<string, unknown>> {

@@ -1,4 +1,4 @@
-import { Sluice } from '@sluice/client'
+import type { Sluice } from '@sluice/client'
 import { delay, messageOf, type Random } from '@sluice/foundation'
 import kafkajs from 'kafkajs'
 import type { Series, Wait } from './waits.js'
@@ -118,7 +118,12 @@ export function kafkaProbe(brokers: string[], key: string, topic: string): Probe
       })
       await consumer.connect()
       await consumer.subscribe({ topic, fromBeginning: true })
-      await consumer.run({ eachMessage: ({ message }) => Promise.resolve(onValue(String(message.value))) })
+      await consumer.run({
+        eachMessage: ({ message }) => {
+          onValue(String(message.value))
+          return Promise.resolve()
+        },
+      })
     },
   })
 }

@@ -239,6 +239,20 @@ test('idle clients of one partition leave a machine that is cut off from both pe
   )
 })
 
+test('a new KafkaJS client skips a bootstrap server that is cut off from both peers', async () => {
+  await startMachines(3)
+  cutBothWays(1, 2)
+  cutBothWays(1, 3)
+  await delay(OUTAGE_MS_MAX)
+  const kafka = new kafkajs.Kafka({ brokers: cluster.kafkaBrokers, logLevel: kafkajs.logLevel.NOTHING })
+  const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
+  undo.push(() => producer.disconnect())
+  await producer.connect()
+  expect(await producer.send({ topic: 'new', messages: [{ value: 'one' }] })).toMatchObject([
+    { errorCode: 0 },
+  ])
+})
+
 test('clients leave a machine that is cut off from both peers', async () => {
   await startMachines(3)
   const clients = await Clients.start()

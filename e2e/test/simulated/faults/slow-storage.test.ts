@@ -39,10 +39,10 @@ afterEach(async () => {
   await cluster.destroy()
 })
 
-/** Publishes a message to each partition, and waits for the acknowledgements and the deliveries. */
-function deliver(): Promise<unknown> {
+/** Publishes a message to each of the partitions, and waits for the acknowledgements and the deliveries. */
+function deliver(partitions = PARTITIONS): Promise<unknown> {
   return Promise.all(
-    PARTITIONS.flatMap((partition) => {
+    partitions.flatMap((partition) => {
       const id = messageCount++
       const delivered = new Promise<void>((resolve) => deliveries.set(id, resolve))
       return [sluice.publish('orders', id, { partition }), delivered]
@@ -104,8 +104,18 @@ test.each([
     }
     const poll = (): Promise<unknown> => sluice.request('GET', '/topics/orders/partitions')
     const register = (): Promise<unknown> => cluster.api.registerProducer('orders')
-    const measure = (): Promise<number[]> =>
-      Promise.all([deliver, transact, poll, register].map((operation) => medianMs(operation, 1500)))
+    // One at a time, because concurrent deliveries take one to three consume requests, also on healthy disks.
+    const operations = [
+      ...PARTITIONS.map((partition) => () => deliver([partition])),
+      transact,
+      poll,
+      register,
+    ]
+    const measure = async (): Promise<number[]> => {
+      const medians: number[] = []
+      for (const operation of operations) medians.push(await medianMs(operation, 1000))
+      return medians
+    }
     const usual = await measure()
     await delay(IDLE_MS)
     const samples = await scrape(cluster, 'broker')

@@ -49,7 +49,7 @@ async function expectUnharmed(orderCount: number): Promise<void> {
   expect([5, 6, 7]).toContain((await countOf('ticks')) - tickCount)
   const ages: number[] = []
   for await (const { timestamp } of sluice.subscribe('orders', { follow: false }))
-    ages.push(Date.now() - Number(timestamp))
+    ages.push(Date.now() - timestamp)
   expect(ages).toHaveLength(orderCount)
   expect(ages.filter((ageMs) => ageMs < 0 || ageMs > 600_000)).toEqual([])
   expect(await Promise.all(DELAYED_TOPICS.map(countOf))).toEqual([0, 0, 0])
@@ -99,7 +99,10 @@ test('with one broker down, the wrong clock of a second one harms nothing', asyn
   await start(3)
   const [first, , third] = cluster.simulated.brokers
   await cluster.whileDown(third!, async () => {
-    await cluster.whileDown(first!, () => Promise.resolve(setClock(30 * DAY)))
+    await cluster.whileDown(first!, () => {
+      setClock(30 * DAY)
+      return Promise.resolve()
+    })
     await delay(SERVICE_LIMIT_MS)
     await expectUnharmed(6)
   })

@@ -34,7 +34,10 @@ test('Kafka clients work while a consumer holds a closing partition, and keep th
   const admin = await clients.admin()
   const producer = await clients.producer()
   const send = (round: string): Promise<unknown> =>
-    producer.send({ topic, messages: [0, 1].map((partition) => ({ partition, value: round + partition })) })
+    producer.send({
+      topic,
+      messages: [0, 1].map((partition) => ({ partition, value: `${round}${partition}` })),
+    })
   await send('a')
   const member = await clients.join('readers', topic)
   await eventually(async () => expect(await committed(admin, 'readers', topic)).toEqual([1, 1]), LIMIT_MS)

@@ -89,7 +89,7 @@ test.each([
       async () => expect((await brokerRows(cluster))[1]).toMatchObject({ replicas: 0 }),
       LIMIT_MS,
     )
-    await cluster.api.must('POST', '/broker/remove', { broker_id: 2 })
+    await cluster.api.must('DELETE', '/broker/remove', { broker_id: 2 })
     await expectReplicas([1])
     expect((await checkLoad(load)).faults).toEqual([])
   },
@@ -163,7 +163,7 @@ test.each([2, 3])('a broker that disappears while it joins %i others is removed 
   last.kill()
   await expectService('during')
   const startedAt = performance.now()
-  await cluster.api.must('POST', '/broker/remove', { broker_id: last.id, force: true })
+  await cluster.api.must('DELETE', '/broker/remove', { broker_id: last.id, force: true })
   await expectReplicas([1, 2, 3].slice(0, count))
   expect(performance.now() - startedAt).toBeLessThan(30_000)
   expect((await checkLoad(load)).faults).toEqual([])

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import { type Clock, messageOf } from '@sluice/foundation'
 import {
+  API_VERSIONS,
   FrameReader,
   LOGIN_BYTES_MAX,
   PRODUCE,
@@ -25,6 +26,10 @@ export interface ConnectionParts {
   readonly memory: RequestMemory
   readonly unsent: ResponseMemory
   readonly sentBytes: () => number
+  /** Returns true while new clients should use another broker. */
+  readonly isCutOff: () => boolean
+  /** Aborts the TCP connection. */
+  readonly reset: () => void
   readonly logins: PendingLogins
   readonly clock: Clock
   readonly logger: Logger
@@ -197,6 +202,11 @@ export class KafkaConnection implements MemoryHolder, Sender {
 
   #respond(exchange: Exchange, header: RequestHeader, frame: Uint8Array): Promise<readonly Uint8Array[]> {
     const { listener, access, router } = this.#parts
+    // KafkaJS begins with this request, and tries its next bootstrap server only after a reset.
+    if (header.apiKey === API_VERSIONS.key && this.#parts.isCutOff()) {
+      this.#parts.reset()
+      return Promise.reject(new BrokerError('NOT_READY', 'this broker is cut off from most other brokers'))
+    }
     const context = {
       version: header.apiVersion,
       clientId: header.clientId ?? '',

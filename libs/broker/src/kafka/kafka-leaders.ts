@@ -69,9 +69,12 @@ export class KafkaLeaders {
    * @throws BrokerError NOT_READY, which closes the connection, if most other machines are silent
    */
   checkNotCutOff(): void {
+    if (this.isCutOff) throw new BrokerError('NOT_READY', 'this broker is cut off from most other brokers')
+  }
+
+  get isCutOff(): boolean {
     const brokers = this.#parts.source.state.brokers()
-    if (2 * brokers.filter(({ id }) => this.isSilent(id)).length > brokers.length)
-      throw new BrokerError('NOT_READY', 'this broker is cut off from most other brokers')
+    return 2 * brokers.filter(({ id }) => this.isSilent(id)).length > brokers.length
   }
 
   /** True if this broker is connected to fewer than half of the brokers, so it cannot tell which of them are running. */

@@ -19,6 +19,7 @@ interface Parts {
   readonly config: Pick<BrokerConfig, 'kafka' | 'advertisedHost' | 'credentials'>
   readonly control: AccessControl
   readonly router: RequestRouter
+  readonly isCutOff: () => boolean
   /** Returns why the broker cannot serve Kafka clients at the moment, or `undefined` if it can. */
   readonly obstacle: () => string | undefined
   readonly clock: Clock
@@ -154,6 +155,7 @@ export class KafkaServer {
       memory: this.#memory,
       unsent: this.#unsent,
       sentBytes: () => sentBytesOf(plain),
+      reset: () => void plain.resetAndDestroy(),
       logins: this.#logins,
       onRejected: this.#onRejected,
     })

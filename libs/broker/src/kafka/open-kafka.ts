@@ -69,6 +69,7 @@ export function openKafka(needs: Needs): Kafka {
     control,
     router: new RequestRouter(handlers, clock, () => source.state.settings.featureLevel),
     obstacle,
+    isCutOff: () => parts.leaders.isCutOff,
     clock,
     logger,
   })

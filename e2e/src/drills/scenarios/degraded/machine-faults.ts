@@ -98,7 +98,10 @@ async function rollBack(target: Target): ReturnType<Inject> {
   const { machine, random } = target
   const snapshot = machine.broker.snapshot()
   await delay(random.below(SNAPSHOT_AGE_MS_MAX))
-  return atBoot(() => Promise.resolve(void machine.broker.rollBack(snapshot)))(target)
+  return atBoot(() => {
+    machine.broker.rollBack(snapshot)
+    return Promise.resolve(undefined)
+  })(target)
 }
 
 /** Damages one batch in each partition. */

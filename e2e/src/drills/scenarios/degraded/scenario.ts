@@ -111,10 +111,12 @@ async function awaitViews(
   limitMs: number,
   describe: (views: readonly (RecoveryView | undefined)[]) => readonly string[],
 ): Promise<readonly Violation[]> {
-  for (const endMs = performance.now() + limitMs; ; await delay(STALL_MS)) {
+  const endMs = performance.now() + limitMs
+  for (;;) {
     const [detail] = describe(await Promise.all(machines.map((machine) => machine.recoveryView())))
     if (detail === undefined) return []
     if (performance.now() > endMs) return [{ check: 'recovery', detail }]
+    await delay(STALL_MS)
   }
 }
 

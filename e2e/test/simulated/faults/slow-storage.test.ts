@@ -51,14 +51,18 @@ function deliver(partitions = PARTITIONS): Promise<unknown> {
 }
 
 /** Repeats an operation with pauses, and returns its median latency. */
-async function medianMs(operation: () => Promise<unknown>, durationMs: number): Promise<number> {
+async function medianMs(
+  operation: () => Promise<unknown>,
+  durationMs: number,
+  paceMs = PACE_MS,
+): Promise<number> {
   const latencies: number[] = []
   const end = performance.now() + durationMs
   while (performance.now() < end) {
     const startedAt = performance.now()
     await operation()
     latencies.push(performance.now() - startedAt)
-    await delay(PACE_MS)
+    await delay(paceMs)
   }
   return latencies.sort((a, b) => a - b)[latencies.length >> 1]!
 }
@@ -113,7 +117,7 @@ test.each([
     ]
     const measure = async (): Promise<number[]> => {
       const medians: number[] = []
-      for (const operation of operations) medians.push(await medianMs(operation, 1000))
+      for (const operation of operations) medians.push(await medianMs(operation, 500, 20))
       return medians
     }
     const usual = await measure()

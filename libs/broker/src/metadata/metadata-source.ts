@@ -169,8 +169,10 @@ export class FollowingSource implements MetadataSource {
 
   async propose(command: MetadataCommand): Promise<MetadataResult> {
     // The follower finds the leader by the addresses in the metadata, which this command may have to correct first.
-    if (command.kind === 'update-broker' && !this.ready && this.#direct.ready)
-      return this.#direct.propose(command)
+    if (command.kind === 'update-broker' && this.#direct.ready) {
+      const result = await this.#direct.propose(command).catch(() => undefined)
+      if (result !== undefined) return result
+    }
     const { version, result } = (await this.#callLeader(RPC.META_PROPOSE, command)) as Decision
     // Waits so that the next read of `state` includes this command.
     await this.#follower.awaitVersion(version, CALL_TIMEOUT_MS)

@@ -252,6 +252,13 @@ describe('there is no plan', () => {
     expect(planOf(view(1, 5, groups), view(2, 5, groups)).untouched).toBe(1)
   })
 
+  test('when the quorum depends on brokers that have lost data, which it names', () => {
+    const stale = everything().map((its) => ({ ...its, unfit: 'the write-ahead log has lost data' }))
+    const intact = view(3, 3, everything())
+    expect(() => planOf(view(1, 3, stale), view(2, 3, stale), intact)).toThrow(/stop broker 1 and broker 2,/)
+    expect(() => planOf(view(2, 3, stale), intact)).toThrow(/stop broker 2,/)
+  })
+
   test('when no broker is lost, nothing needs recovery, or the brokers belong to different clusters', () => {
     expect(() => planOf()).toThrow(/no broker responds/)
     expect(() => planOf(view(1, 1, everything()))).toThrow(/no broker is lost/)

@@ -91,6 +91,7 @@ export function createPlan(survivors: readonly Survivor[], now: Date): RecoveryP
   const known = informed(views)
   const alive = new Set(views.map((view) => view.broker_id))
   const lost = known.brokers.filter(({ broker_id: id }) => !alive.has(id))
+  if (lost.length === 0) checkNoneStranded(views)
   checkLost(views, lost)
   const lostIds = lost.map(({ broker_id: id }) => id)
   const metadata = decide(views, { name: METADATA }, lostIds)
@@ -110,12 +111,14 @@ export function createPlan(survivors: readonly Survivor[], now: Date): RecoveryP
     else if (decision.kind === 'force') partitions.push(decision.plan)
     else gone.push({ group_id, name, replicas, why: decision.why })
   }
-  if (metadata.kind === 'majority' && partitions.length === 0)
+  if (metadata.kind === 'majority' && partitions.length === 0) {
+    checkNoneStranded(views)
     throw new RecoveryError(
       gone.length === 0
         ? 'every Raft group has a quorum: there is nothing to recover'
         : `no replica survives of ${gone.map(({ name }) => name).join(', ')}, and every other Raft group has a quorum: there is nothing to recover`,
     )
+  }
   const rest = {
     made_at: now.toISOString(),
     cluster_id: first.cluster_id,
@@ -338,6 +341,17 @@ function checkSame(views: readonly RecoveryView[]): void {
   const ids = views.map(({ broker_id }) => broker_id)
   const twice = ids.find((id, i) => ids.indexOf(id) !== i)
   if (twice !== undefined) throw new RecoveryError(`broker ${twice} is listed twice`)
+}
+
+/** A broker that has lost data responds, but gives no quorum until it has recovered from a leader. */
+function checkNoneStranded(views: readonly RecoveryView[]): void {
+  const stranded = views
+    .filter(({ groups }) => groups.some((one) => one.unfit !== null && one.leader === 0))
+    .map(({ broker_id }) => `broker ${broker_id}`)
+  if (stranded.length === 0) return
+  throw new RecoveryError(
+    `data was lost on ${stranded.join(' and ')}, and there is no leader to recover it from. Start any broker that is down. If that does not help, stop ${stranded.join(' and ')}, and make the plan with the other brokers`,
+  )
 }
 
 function checkLost(views: readonly RecoveryView[], lost: RecoveryView['brokers']): void {

@@ -24,6 +24,10 @@ async function startCluster(brokers: number, addedCount: number): Promise<void> 
     cluster,
     cluster.simulated.brokers.map(({ id }) => id),
   )
+  await eventually(async () => {
+    const response = await fetch(`${cluster.simulated.brokers[0]!.url}/status`)
+    expect(((await response.json()) as { metadata: { voters: number[] } }).metadata.voters).toHaveLength(3)
+  }, LIMIT_MS)
   load = await BackgroundLoad.start(cluster.api, 'kept', { lanes: 0 })
   for (let i = 0; i < 6; i++) await load.publish({})
 }

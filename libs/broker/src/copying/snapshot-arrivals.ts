@@ -26,8 +26,9 @@ export class SnapshotArrivals {
   arrived(groupId: number, from: number, source: SnapshotSource): void {
     const { replica, deliver } = this.#parts
     const found = replica(groupId)
-    // A metadata snapshot is always complete.
-    if (found === undefined) {
+    // A metadata snapshot is always complete. A partition's cannot be compared with a database that is being restored,
+    // and the Raft group discards it.
+    if (found === undefined || found.group.isRestoring) {
       deliver(groupId, source)
       return
     }

@@ -48,6 +48,10 @@ export class Applier {
     if (!this.#restoring) this.#applyRange()
   }
 
+  get isRestoring(): boolean {
+    return this.#restoring
+  }
+
   /** Entries that are submitted in the meantime are not applied until `resume`. */
   async restore(source: SnapshotSource): Promise<void> {
     invariant(!this.#restoring, 'only one snapshot can be restored at a time')

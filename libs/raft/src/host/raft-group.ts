@@ -379,11 +379,18 @@ export class RaftGroup {
     this.#host.markDirty(this)
   }
 
+  /** True while the state machine is installing a snapshot. */
+  get isRestoring(): boolean {
+    return this.#applier.isRestoring
+  }
+
   /**
    * Installs a snapshot from another member of the group, unless the log entries that it covers are already committed
    * on this node.
    */
   async restore(source: SnapshotSource): Promise<void> {
+    // A slow restore can outlast the leader's delay before the next snapshot, which it sends again if it is still needed.
+    if (this.isRestoring) return source.close()
     const { meta } = source
     const mayTake = !this.#closed && !this.isLeader && this.#core.takesLog
     const isNews = mayTake && meta.index > this.#core.commit

@@ -414,6 +414,25 @@ describe('snapshots', () => {
     return hosts
   }
 
+  test('a second snapshot that arrives during a slow restore is discarded', async () => {
+    const hosts = await compacted()
+    const { host, machine } = hosts.node(3)
+    const restore = machine.restore.bind(machine)
+    let finish!: () => void
+    const slow = new Promise<void>((resolve) => (finish = resolve))
+    machine.restore = (source) => slow.then(() => restore(source))
+    hosts.heal()
+    await hosts.tick(5)
+    expect(hosts.group(3).isRestoring).toBe(true)
+    await hosts.propose(1, 'e')
+    host.snapshotReceived(GROUP, await hosts.node(1).machine.openSnapshot())
+    await hosts.tick(1)
+    finish()
+    await hosts.tick(5)
+    expect(machine.restoredCount).toBe(1)
+    expect(hosts.texts(3)).toEqual(['a', 'b', 'c', 'd', 'e'])
+  })
+
   test('a member whose entries are compacted gets one, and the log from there on', async () => {
     const hosts = await compacted()
     hosts.heal()

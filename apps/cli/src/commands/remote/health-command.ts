@@ -1,4 +1,4 @@
-import type { Sluice } from '@sluice/client'
+import { type Sluice, SluiceError } from '@sluice/client'
 import { type Command, Option } from 'commander'
 import { printable } from '../../terminal/printable.js'
 import {
@@ -51,10 +51,17 @@ export function addHealthCommand(program: Command, context: OperatorContext): vo
   remoteCommand<HealthQuery & StrictFlag & FaultToleranceFlags>(health, context, async (sluice, flags) => {
     if (flags.faultTolerant === true) return printFaultTolerance(sluice, flags, context)
     if (flags.wait !== undefined) throw new Error('--wait requires --fault-tolerant')
-    if (flags.type === undefined && flags.status === undefined) return printHealth(sluice, flags, context)
+    if (flags.type === undefined && flags.status === undefined)
+      return printHealth(sluice, flags, context).catch(referToDoctor)
     const checks = await allChecks(sluice, flags)
     printRows(context, flags, { rows: [HEADING, ...checks.map(rowOf)], response: { health_checks: checks } })
   })
+}
+
+/** Without a metadata leader, only `doctor` can find the cause, because it asks the brokers directly. */
+function referToDoctor(error: unknown): never {
+  if (!(error instanceof SluiceError) || !['TIMEOUT', 'NO_QUORUM'].includes(error.code)) throw error
+  throw new Error(`${error.message}. Run "sluice doctor" to find the cause.`, { cause: error })
 }
 
 async function printHealth(

@@ -108,7 +108,7 @@ function database(id: number, { flushStall, databaseFailure }: BrokerStats): Pro
       kind: 'flush_stalled',
       severity: 'error',
       summary: `Broker ${id} has been unable to write to its database for ${durationText(flushStall.durationMs)}`,
-      detail: `The messages are safe in its write-ahead log, but publishing stops when the backlog reaches its limit. The last error: ${flushStall.reason}`,
+      detail: `Check its PostgreSQL server, and restart it if it hangs. The messages are safe in the broker's write-ahead log, but publishing stops when the backlog reaches its limit. The last error: ${flushStall.reason}`,
       broker_id: id,
     }
   if (databaseFailure === undefined) return undefined

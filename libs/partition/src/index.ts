@@ -61,7 +61,17 @@ export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotati
 export { largestBacklogs } from './consumer/key-backlogs.js'
 export { NewestOfKeys } from './newest-of-keys.js'
 export { type BatchIdentity } from './dedup/producer-sequence.js'
-export { type AppendPlan, type EarlierDelivery, LeaderProjection } from './projection.js'
+export { type AppendPlan, type EarlierDelivery, LeaderProjection, SOURCES_MAX } from './projection.js'
+export {
+  mapParts,
+  type PartDeltas,
+  type PartitionDelta,
+  type PartitionSnapshot,
+  type PartName,
+  partNamesOf,
+  type PartSnapshots,
+} from './parts.js'
+export type { RowChanges } from './tracked-rows.js'
 export { RecentBatches, RecentBudget } from './recent-batches.js'
 export { resident } from './rows.js'
 export type {
@@ -71,10 +81,9 @@ export type {
   CursorRow,
   FencedKey,
   OpenTransaction,
-  PartitionDelta,
-  PartitionSnapshot,
   ResidentBatch,
   SequenceRow,
+  SourceRow,
   StoredBatch,
   StoredDedupEntries,
   TransactionOutcome,
@@ -93,7 +102,6 @@ export {
 } from './dedup/held-keys.js'
 export { type JobTicket, TICKETS_PER_PARTITION_MAX } from './dedup/job-tickets.js'
 export { unpackIds } from './entries/request-id.js'
-export { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 export { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from './schedule-changes.js'
 export type { StrictSequence } from './dedup/producer-sequence.js'
 export { decodeTransactionStep, encodeTransactionStep } from './entries/transaction-entry.js'

@@ -11,11 +11,13 @@ import {
   judgeStrictly,
   type StrictSequence,
 } from './dedup/producer-sequence.js'
-import { type SourceRow, SOURCES_MAX } from './dedup/source-positions.js'
 import { readRequestId, REQUEST_ID_BYTES } from './entries/request-id.js'
-import type { CursorDelivery, SequenceRow } from './rows.js'
+import type { CursorDelivery, SequenceRow, SourceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 import { ProjectedTransactions, type TransactionFault } from './transactions/projected-transactions.js'
+
+/** Per partition. */
+export const SOURCES_MAX = 1000
 
 /** Dedup key hashes share a map with idempotency keys, which clients choose freely, so the two could collide. */
 const KEY_HASH_PREFIX = 'k'
@@ -172,7 +174,7 @@ export class LeaderProjection {
 
   /** The committed position of each source. */
   get sources(): readonly SourceRow[] {
-    return this.#state.sources.all()
+    return [...this.#state.sources.all()]
   }
 
   appended(

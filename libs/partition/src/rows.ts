@@ -1,9 +1,7 @@
-import type { DedupEntry } from '@sluice/domain'
-import type { DedupKeysDelta } from './dedup/dedup-keys.js'
-import type { HeldKey, HeldKeysDelta } from './dedup/held-keys.js'
-import type { SourceRow, SourcesDelta } from './dedup/source-positions.js'
+import type { DedupEntry, SourcePosition } from '@sluice/domain'
 import type { OutcomePage } from './consumer/job-outcomes.js'
 import type { LastAck, Lease } from './consumer/lease.js'
+import type { RowChanges } from './tracked-rows.js'
 
 /** A lease in the storage format of feature level 4. */
 interface StoredLease {
@@ -75,6 +73,11 @@ export interface SequenceRow {
   readonly at: number
 }
 
+/** The newest batch that a partition has stored from an ordered source. It never expires; only an operator removes it. */
+export interface SourceRow extends SourcePosition {
+  readonly baseOffset: number
+}
+
 /** Identifies a Kafka transaction. `number` increases with each transaction of a producer id, also across epochs. */
 export interface TransactionRef {
   readonly producerId: bigint
@@ -124,9 +127,7 @@ export interface TransactionsSnapshot {
   readonly droppedEnd: number
 }
 
-export interface TransactionsDelta {
-  readonly changed: readonly TransactionRow[]
-  readonly removed: readonly bigint[]
+export interface TransactionsDelta extends RowChanges<bigint, TransactionRow> {
   /** The new ranges. Stored ranges that end before `droppedEnd` must be deleted. */
   readonly aborted: readonly AbortedRange[]
   readonly droppedEnd: number
@@ -157,57 +158,6 @@ export type ResidentBatch = AppliedBatch & StoredBatch
 
 export function resident(batch: StoredBatch): ResidentBatch {
   return { ...batch, sizeBytes: batch.bytes.length }
-}
-
-/** The changes that a range of Raft log entries made to one partition, to be written in one database transaction. */
-export interface PartitionDelta {
-  readonly groupId: number
-  readonly topic: string
-  readonly number: number
-  /** The last Raft log index that the database must have applied before these changes, or 0 for a new partition. */
-  readonly previousIndex: number
-  readonly appliedIndex: number
-  readonly appliedTerm: number
-  readonly nextOffset: number
-  readonly logStart: number
-  /** When the partition last appended or leased messages, in milliseconds since the epoch, if that was recorded. */
-  readonly appendedAt?: number
-  readonly isClosed?: boolean
-  readonly batches: readonly AppliedBatch[]
-  /** Each replaces all batches in its offset range, in this order. */
-  readonly compacted?: readonly AppliedBatch[]
-  readonly cursors: readonly CursorRow[]
-  readonly sequences: readonly SequenceRow[]
-  readonly expiredSequences: readonly bigint[]
-  readonly dedupKeys?: DedupKeysDelta
-  readonly heldKeys?: HeldKeysDelta
-  readonly sources?: SourcesDelta
-  /** Absent if none of its fields changed. */
-  readonly transactions?: TransactionsDelta
-  readonly fenced?: readonly FencedKey[]
-  /** The encoded membership of the partition's Raft group, if it changed since the previous flush. */
-  readonly configuration?: Uint8Array
-}
-
-export interface PartitionSnapshot {
-  readonly appliedIndex: number
-  readonly appliedTerm: number
-  readonly nextOffset: number
-  readonly logStart: number
-  /** When the partition last appended or leased messages, in milliseconds since the epoch, if known. */
-  readonly appendedAt?: number
-  readonly isClosed?: boolean
-  readonly cursors: readonly CursorRow[]
-  readonly sequences: readonly SequenceRow[]
-  /** The idempotency keys of the newest batches, oldest first, for detecting retries. */
-  readonly dedupEntries?: readonly StoredDedupEntries[]
-  /** Packed, oldest first. */
-  readonly dedupKeys?: Uint8Array
-  readonly heldKeys?: readonly HeldKey[]
-  readonly sources?: readonly SourceRow[]
-  readonly transactions?: TransactionsSnapshot
-  /** Oldest first. */
-  readonly fenced?: readonly FencedKey[]
 }
 
 /** An idempotency key under which no message was stored, and none may be stored later. */

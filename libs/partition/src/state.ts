@@ -1,8 +1,6 @@
 import {
   appendTimeOf,
-  type DedupEntry,
   freedKeysOf,
-  NO_IDEMPOTENCY_KEY,
   offsetsIn,
   readBatchHeader,
   readDedupEntries,
@@ -19,21 +17,23 @@ import { blankCursor, type Unread } from './consumer/cursor.js'
 import { DedupKeys } from './dedup/dedup-keys.js'
 import { HeldKeys } from './dedup/held-keys.js'
 import type { DuplicateBudget } from './dedup/duplicate-budget.js'
-import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from './dedup/duplicate-window.js'
+import { DuplicateWindow } from './dedup/duplicate-window.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
 import { LEASES } from './entries/lease-entry.js'
-import { loadRow, rowWithChanges, wholeRow } from './consumer/stored-leases.js'
+import { PartitionConsumers } from './consumer/partition-consumers.js'
 import { advanceSequence } from './dedup/producer-sequence.js'
-import { SourcePositions } from './dedup/source-positions.js'
-import type {
-  AppliedBatch,
-  CursorRow,
-  FencedKey,
-  PartitionDelta,
-  PartitionSnapshot,
-  ResidentBatch,
-  SequenceRow,
-} from './rows.js'
+import {
+  mapParts,
+  type Part,
+  type PartDeltas,
+  type PartitionDelta,
+  type PartitionOffsets,
+  type PartitionSnapshot,
+  type PartName,
+  type PartSnapshots,
+} from './parts.js'
+import type { AppliedBatch, CursorRow, ResidentBatch, SequenceRow, SourceRow } from './rows.js'
+import { TrackedRows } from './tracked-rows.js'
 import { PartitionTransactions } from './transactions/partition-transactions.js'
 
 /** Above this, the longest-idle producer is evicted. Producers with an open transaction are exempt. */
@@ -55,7 +55,6 @@ export type Applied =
 
 /** The shared, read-only state of consumers that have not read from the partition yet. */
 const NEW_CONSUMER = new Consumer(blankCursor(0))
-const NO_CONSUMERS: ReadonlyMap<number, Consumer> = new Map()
 
 /**
  * The deterministic state machine of one partition: the same Raft log entries produce the same state on every replica.
@@ -64,22 +63,15 @@ const NO_CONSUMERS: ReadonlyMap<number, Consumer> = new Map()
 export class PartitionState {
   readonly dedupKeys: DedupKeys
   readonly heldKeys: HeldKeys
-  readonly sources: SourcePositions
+  readonly sources: TrackedRows<string, SourceRow>
   #appliedIndex: number
   #appliedTerm: number
   #nextOffset: number
   #logStart: number
   #isClosed: boolean
   #appendedAt: number
-  readonly #consumers = new Map<number, Consumer>()
-  readonly #leasing = new Map<number, Consumer>()
-  #withJobs: Map<number, Consumer> | undefined
-  /**
-   * True once each lease has its own database row: when such rows are loaded, or a lease entry of feature level 5 is
-   * applied. By then no broker runs version 0.3.0, which cannot read them.
-   */
-  #hasLeaseRows = false
-  readonly #sequences = new Map<bigint, SequenceRow>()
+  readonly #consumers: PartitionConsumers
+  readonly #sequences: TrackedRows<bigint, SequenceRow>
   readonly #duplicates: DuplicateWindow
   #transactions: PartitionTransactions | undefined
 
@@ -88,19 +80,10 @@ export class PartitionState {
   #batches: AppliedBatch[] = []
   #batchBytes = 0
   #compacted: AppliedBatch[] = []
-  readonly #movedConsumers = new Map<number, Consumer>()
-  readonly #movedSequences = new Set<bigint>()
-  readonly #expiredSequences = new Set<bigint>()
-  #fenced: FencedKey[] = []
   #configuration: Uint8Array | undefined
 
   /** @param budget the limit on idempotency keys that all partitions of a broker share */
   constructor(snapshot?: PartitionSnapshot, budget?: DuplicateBudget) {
-    this.#duplicates = new DuplicateWindow(budget)
-    this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
-    this.heldKeys = new HeldKeys(snapshot?.heldKeys)
-    this.sources = new SourcePositions(snapshot?.sources)
-    this.#transactions = snapshot?.transactions && new PartitionTransactions(snapshot.transactions)
     this.#appliedIndex = snapshot?.appliedIndex ?? 0
     this.#appliedTerm = snapshot?.appliedTerm ?? 0
     this.#nextOffset = snapshot?.nextOffset ?? 0
@@ -108,16 +91,26 @@ export class PartitionState {
     this.#isClosed = snapshot?.isClosed ?? false
     this.#appendedAt = snapshot?.appendedAt ?? 0
     this.#drainedIndex = this.#appliedIndex
-    for (const stored of snapshot?.cursors ?? []) {
-      const { row, table } = loadRow(stored)
-      const consumer = new Consumer(row, table)
-      // A row of feature level 4 may list messages that retention has deleted.
-      consumer.trim(this.#logStart)
-      this.#keep(consumer)
-      this.#hasLeaseRows ||= (stored.leases ?? []).length > 0 || stored.knownFrom !== undefined
+    this.#consumers = new PartitionConsumers(snapshot?.cursors ?? [], this.#logStart)
+    this.#sequences = new TrackedRows(({ producerId }) => producerId, snapshot?.sequences)
+    this.#duplicates = new DuplicateWindow(budget)
+    this.#duplicates.load(snapshot?.dedupEntries, snapshot?.fenced)
+    this.sources = new TrackedRows(({ id }) => id, snapshot?.sources)
+    this.heldKeys = new HeldKeys(snapshot?.heldKeys)
+    this.dedupKeys = new DedupKeys(snapshot?.dedupKeys)
+    this.#transactions = snapshot?.transactions && new PartitionTransactions(snapshot.transactions)
+  }
+
+  #parts(): { readonly [Name in PartName]: Part<Name> | undefined } {
+    return {
+      cursors: this.#consumers,
+      sequences: this.#sequences,
+      fenced: this.#duplicates,
+      sources: this.sources,
+      heldKeys: this.heldKeys,
+      dedupKeys: this.dedupKeys,
+      transactions: this.#transactions,
     }
-    for (const row of snapshot?.sequences ?? []) this.#sequences.set(row.producerId, row)
-    this.#recall(snapshot)
   }
 
   get appliedIndex(): number {
@@ -157,7 +150,7 @@ export class PartitionState {
   }
 
   cursorRow(consumerId: number): CursorRow | undefined {
-    return this.#consumers.get(consumerId)?.row
+    return this.#consumers.all.get(consumerId)?.row
   }
 
   /** Returns whether an idempotency key was stored or fenced, if the partition remembers it. */
@@ -172,42 +165,42 @@ export class PartitionState {
 
   /** The caller must not change the result. */
   consumer(consumerId: number): Consumer | undefined {
-    return this.#consumers.get(consumerId)
+    return this.#consumers.all.get(consumerId)
   }
 
   unread(consumerId: number): Unread {
-    return (this.#consumers.get(consumerId) ?? NEW_CONSUMER).unread(this.#logStart)
+    return (this.#consumers.all.get(consumerId) ?? NEW_CONSUMER).unread(this.#logStart)
   }
 
   consumerIds(): Iterable<number> {
-    return this.#consumers.keys()
+    return this.#consumers.all.keys()
   }
 
   get consumerCount(): number {
-    return this.#consumers.size
+    return this.#consumers.all.size
   }
 
   /** The consumers that have unacknowledged messages, or cancelled ones after their cursor, by id. */
   get leasingConsumers(): ReadonlyMap<number, Consumer> {
-    return this.#leasing
+    return this.#consumers.leasing
   }
 
   /** The consumers that have outcomes, or jobs that are being cancelled, by id. */
   get jobConsumers(): ReadonlyMap<number, Consumer> {
-    return this.#withJobs ?? NO_CONSUMERS
+    return this.#consumers.withJobs
   }
 
   /** Estimates the size of all leases. Infinite while a consumer's leases share one row, which cannot hold many. */
   readonly leaseBytes = (): number => {
-    if (!this.#hasLeaseRows) return Infinity
+    if (!this.#consumers.hasLeaseRows) return Infinity
     let bytes = 0
-    for (const { table } of this.#leasing.values()) bytes += table!.index.counts.bytes
+    for (const { table } of this.#consumers.leasing.values()) bytes += table!.index.counts.bytes
     return bytes
   }
 
   /** @param now the leader's time, in milliseconds since the epoch */
   leases(consumerId: number, now: number): ConsumerLeases {
-    const { row, table } = this.#consumers.get(consumerId) ?? NEW_CONSUMER
+    const { row, table } = this.#consumers.all.get(consumerId) ?? NEW_CONSUMER
     return new ConsumerLeases({
       cursor: row.cursor,
       table,
@@ -219,12 +212,12 @@ export class PartitionState {
 
   /** Includes messages that are requeued, leased or backing off. */
   countUnread(consumerId: number, end = this.#nextOffset): number {
-    const consumer = this.#consumers.get(consumerId) ?? NEW_CONSUMER
+    const consumer = this.#consumers.all.get(consumerId) ?? NEW_CONSUMER
     return consumer.countUnread({ logStart: this.#logStart, end })
   }
 
   sequenceRows(): Iterable<SequenceRow> {
-    return this.#sequences.values()
+    return this.#sequences.all()
   }
 
   sequenceRow(producerId: bigint): SequenceRow | undefined {
@@ -251,14 +244,14 @@ export class PartitionState {
         this.#compact(index, term, command.batch)
         return { kind: 'compacted' }
       case 'cursors':
-        this.#hasLeaseRows ||= bytes[0] === LEASES
+        this.#consumers.hasLeaseRows ||= bytes[0] === LEASES
         return {
           kind: 'cursors',
           operations: command.operations,
           outcomes: command.operations.map((operation) => this.#move(operation)),
         }
       case 'fence':
-        for (const id of command.ids) this.#fence(id)
+        for (const id of command.ids) this.#duplicates.fence(id, this.#nextOffset)
         return { kind: 'fenced' }
       case 'trim':
         return { kind: 'trimmed', logStart: this.#trim(command.logStart) }
@@ -290,72 +283,46 @@ export class PartitionState {
     readonly number: number
   }): PartitionDelta | undefined {
     if (this.#appliedIndex === this.#drainedIndex) return undefined
-    const dedupKeys = this.dedupKeys.drain()
-    const heldKeys = this.heldKeys.drain()
-    const sources = this.sources.drain()
-    const transactions = this.#transactions?.drain()
+    const parts = this.#parts()
     const delta: PartitionDelta = {
       ...partition,
+      ...this.#offsets(),
+      ...mapParts<PartDeltas>(parts, (name) => parts[name]?.drain()),
       previousIndex: this.#drainedIndex,
-      appliedIndex: this.#appliedIndex,
-      appliedTerm: this.#appliedTerm,
-      nextOffset: this.#nextOffset,
-      logStart: this.#logStart,
-      ...(this.#appendedAt > 0 ? { appendedAt: this.#appendedAt } : {}),
-      ...(this.#isClosed ? { isClosed: true } : {}),
       // Batches that retention deleted before their flush are not written.
       batches: this.#batches.filter((batch) => batch.lastOffset >= this.#logStart),
       ...(this.#compacted.length === 0
         ? {}
         : { compacted: this.#compacted.filter((batch) => batch.lastOffset >= this.#logStart) }),
-      cursors: Array.from(this.#movedConsumers.values(), (consumer) => this.#changesOf(consumer)),
-      sequences: Array.from(this.#movedSequences, (id) => this.#sequences.get(id)!),
-      expiredSequences: [...this.#expiredSequences],
-      ...(dedupKeys === undefined ? {} : { dedupKeys }),
-      ...(heldKeys === undefined ? {} : { heldKeys }),
-      ...(sources === undefined ? {} : { sources }),
-      ...(transactions === undefined ? {} : { transactions }),
-      ...(this.#fenced.length > 0 ? { fenced: this.#fenced.slice(-DUPLICATE_WINDOW_CALLS) } : {}),
       ...(this.#configuration === undefined ? {} : { configuration: this.#configuration }),
     }
-    this.#fenced = []
     this.#configuration = undefined
     this.#drainedIndex = this.#appliedIndex
     this.#batches = []
     this.#batchBytes = 0
     this.#compacted = []
-    this.#movedConsumers.clear()
-    this.#movedSequences.clear()
-    this.#expiredSequences.clear()
     return delta
   }
 
-  snapshot(): PartitionSnapshot {
-    return { ...this.consumerSnapshot(), ...this.#producers() }
+  /** @param isWanted selects the parts */
+  snapshot(isWanted: (name: PartName) => boolean = () => true): PartitionSnapshot {
+    const parts = this.#parts()
+    const wanted = mapParts<PartSnapshots>(parts, (name) =>
+      isWanted(name) ? parts[name]?.snapshot(this.#nextOffset) : undefined,
+    )
+    return { ...this.#offsets(), cursors: [], sequences: [], ...wanted }
   }
 
   consumerSnapshot(): PartitionSnapshot {
-    const cursors = Array.from(this.#consumers.values(), ({ row, table }) =>
-      table === undefined ? row : wholeRow(row, table, !this.#hasLeaseRows),
-    )
-    return { ...this.#offsets(), cursors, sequences: [] }
+    return this.snapshot((name) => name === 'cursors')
   }
 
-  /** Returns the partition's offsets, and the deduplication state that cannot be rebuilt from its record batches. */
+  /** Returns everything that `consumerSnapshot` lacks. A backup takes the two at different times. */
   producerSnapshot(): PartitionSnapshot {
-    return {
-      ...this.#offsets(),
-      cursors: [],
-      ...this.#producers(),
-      dedupKeys: this.dedupKeys.packed(),
-      ...(this.heldKeys.size + this.heldKeys.tickets.size > 0
-        ? { heldKeys: [...this.heldKeys.all(), ...this.heldKeys.tickets.all()] }
-        : {}),
-      fenced: this.#duplicates.fencedIds().map((id) => ({ id, end: this.#nextOffset })),
-    }
+    return this.snapshot((name) => name !== 'cursors')
   }
 
-  #offsets(): Omit<PartitionSnapshot, 'cursors' | 'sequences'> {
+  #offsets(): PartitionOffsets {
     return {
       appliedIndex: this.#appliedIndex,
       appliedTerm: this.#appliedTerm,
@@ -363,14 +330,6 @@ export class PartitionState {
       logStart: this.#logStart,
       ...(this.#appendedAt > 0 ? { appendedAt: this.#appendedAt } : {}),
       ...(this.#isClosed ? { isClosed: true } : {}),
-    }
-  }
-
-  #producers(): Pick<PartitionSnapshot, 'sequences' | 'sources' | 'transactions'> {
-    return {
-      sequences: [...this.#sequences.values()],
-      ...(this.sources.size > 0 ? { sources: this.sources.all() } : {}),
-      ...(this.#transactions === undefined ? {} : { transactions: this.#transactions.snapshot() }),
     }
   }
 
@@ -408,7 +367,7 @@ export class PartitionState {
     }
     this.#nextOffset = batch.lastOffset + 1
     this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
-    this.#remember(entries, header.baseOffset)
+    this.#duplicates.addBatch(entries, header.baseOffset)
     this.dedupKeys.add(entries, header.baseOffset, this.#appendedAt)
     this.heldKeys.add(entries, batch, this.#appendedAt)
     this.#batches.push(batch)
@@ -417,10 +376,7 @@ export class PartitionState {
       const known = this.#sequences.get(header.producerId)
       // Uses the arrival time, because clients choose timestamps freely and one write manager batches many clients.
       const at = entries.at(-1)?.at ?? header.maxTimestamp
-      const row = advanceSequence(known, header, { baseOffset: header.baseOffset, at })
-      this.#sequences.set(header.producerId, row)
-      this.#movedSequences.add(header.producerId)
-      this.#expiredSequences.delete(header.producerId)
+      this.#sequences.set(advanceSequence(known, header, { baseOffset: header.baseOffset, at }))
       this.#transactions?.appended(header.producerId, header.baseOffset)
       if (this.#sequences.size > REMEMBERED_PRODUCERS_MAX + (this.#transactions?.openCount ?? 0))
         this.#forgetOldestProducer()
@@ -451,42 +407,13 @@ export class PartitionState {
     this.#batchBytes += bytes.length
   }
 
-  #fence(id: string): void {
-    if (this.#duplicates.get(id) !== undefined) return
-    this.#duplicates.add(id, { kind: 'fenced' })
-    this.#fenced.push({ id, end: this.#nextOffset })
-    // Older fenced keys would not fit in the window anyway, so the list is capped during a database outage.
-    if (this.#fenced.length >= 2 * DUPLICATE_WINDOW_CALLS)
-      this.#fenced = this.#fenced.slice(-DUPLICATE_WINDOW_CALLS)
-  }
-
-  /** Reloads the remembered idempotency keys from a snapshot, in log order, because the oldest are evicted first. */
-  #recall({ dedupEntries = [], fenced = [] }: Pick<PartitionSnapshot, 'dedupEntries' | 'fenced'> = {}): void {
-    let next = 0
-    const fenceUpTo = (end: number): void => {
-      for (; next < fenced.length && fenced[next]!.end <= end; next++)
-        this.#duplicates.add(fenced[next]!.id, { kind: 'fenced' })
-    }
-    for (const { baseOffset, entries } of dedupEntries) {
-      fenceUpTo(baseOffset)
-      this.#remember(entries, baseOffset)
-    }
-    fenceUpTo(Infinity)
-  }
-
-  #remember(entries: readonly DedupEntry[], baseOffset: number): void {
-    for (const { id, at, first, keyHash } of entries)
-      if (keyHash === undefined || id !== NO_IDEMPOTENCY_KEY)
-        this.#duplicates.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
-  }
-
   /**
    * Evicts the sequence numbers of the longest-idle producer. It is chosen by time and then id, both of which are
    * replicated, so that every replica evicts the same producer.
    */
   #forgetOldestProducer(): void {
     let oldest: SequenceRow | undefined
-    for (const row of this.#sequences.values())
+    for (const row of this.#sequences.all())
       if (
         (oldest === undefined ||
           row.at < oldest.at ||
@@ -494,9 +421,7 @@ export class PartitionState {
         this.#transactions?.latest(row.producerId)?.isOpen !== true
       )
         oldest = row
-    this.#sequences.delete(oldest!.producerId)
-    this.#movedSequences.delete(oldest!.producerId)
-    this.#expiredSequences.add(oldest!.producerId)
+    this.#sequences.remove(oldest!.producerId)
   }
 
   #trim(logStart: number): number {
@@ -506,43 +431,12 @@ export class PartitionState {
     )
     this.#logStart = Math.max(this.#logStart, logStart)
     this.#transactions?.trim(this.#logStart)
-    for (const consumer of this.#leasing.values()) if (consumer.trim(this.#logStart)) this.#moved(consumer)
+    this.#consumers.trim(this.#logStart)
     return this.#logStart
   }
 
   #move(operation: CursorOperation): ConsumerOutcome {
-    const { consumerId } = operation
-    // A consumer deleted since the last drain is reused, because it knows which of its leases are stored.
-    const consumer =
-      this.#consumers.get(consumerId) ??
-      this.#movedConsumers.get(consumerId) ??
-      new Consumer(blankCursor(consumerId))
-    const outcome = consumer.apply(operation, this.#logStart)
     if (operation.kind === 'lease') this.#appendedAt = Math.max(this.#appendedAt, operation.at)
-    if (outcome.changed) this.#moved(consumer)
-    if (operation.kind === 'forget') this.#consumers.delete(consumerId)
-    return outcome
-  }
-
-  #moved(consumer: Consumer): void {
-    this.#movedConsumers.set(consumer.row.consumerId, consumer)
-    this.#keep(consumer)
-  }
-
-  #keep(consumer: Consumer): void {
-    const { row, table } = consumer
-    this.#consumers.set(row.consumerId, consumer)
-    if (table === undefined) return
-    const { index, outcomes } = table
-    if ((outcomes?.bytes ?? 0) > 0 || index.hasCancelling)
-      (this.#withJobs ??= new Map()).set(row.consumerId, consumer)
-    else this.#withJobs?.delete(row.consumerId)
-    if (index.isEmpty && (outcomes?.aheadCount ?? 0) === 0) this.#leasing.delete(row.consumerId)
-    else this.#leasing.set(row.consumerId, consumer)
-  }
-
-  #changesOf({ row, table }: Consumer): CursorRow {
-    if (table === undefined) return row
-    return this.#hasLeaseRows ? rowWithChanges(row, table) : wholeRow(row, table, true)
+    return this.#consumers.apply(operation, this.#logStart)
   }
 }

@@ -161,8 +161,8 @@ describe('duplicate suppression', () => {
     expect(state.sequenceRow(0n)).toBeUndefined()
     expect(state.sequenceRow(1n)).toBeDefined()
     const delta = state.drain(ID)!
-    expect(delta.expiredSequences).toEqual([0n])
-    expect(delta.sequences).toHaveLength(1000)
+    expect(delta.sequences?.removed).toEqual([0n])
+    expect(delta.sequences?.changed).toHaveLength(1000)
   })
 
   test('a producer with old message timestamps does not count as idle', () => {

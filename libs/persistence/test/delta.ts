@@ -29,9 +29,6 @@ export function delta(change: Partial<PartitionDelta> = {}): PartitionDelta {
     nextOffset: last === undefined ? 0 : last.lastOffset + 1,
     logStart: 0,
     batches: [],
-    cursors: [],
-    sequences: [],
-    expiredSequences: [],
     ...change,
   }
 }

@@ -29,7 +29,10 @@ test('removing partitions deletes only their rows, and keeps tombstones until th
             outcomes: [{ from: 0, text: '\n[2,1,1,"cancelled",0]' }],
           },
         ],
-        sequences: [{ producerId: 7n, epoch: 0, lastSequence: 0, at: 1, batches: [] }],
+        sequences: {
+          changed: [{ producerId: 7n, epoch: 0, lastSequence: 0, at: 1, batches: [] }],
+          removed: [],
+        },
         fenced: [{ id: 'ab'.repeat(16), end: 0 }],
       }),
     ])

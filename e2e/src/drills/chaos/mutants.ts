@@ -156,8 +156,8 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/persistence/dist/partition-state/partition-store.js',
-        find: 'cursors: cursors.get(state.group_id) ?? [],',
-        replace: 'cursors: [],',
+        find: '...parts,',
+        replace: '...parts, cursors: [],',
       },
     ],
     faults: ['kill-all', 'rolling-restart'],

@@ -1,18 +1,9 @@
 import { BrokerError, readBatchHeader, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
-import { asBuffer, BUILD_VERSION, nextTurn } from '@sluice/foundation'
+import { BUILD_VERSION, nextTurn } from '@sluice/foundation'
 import { jsonPieces, LargeJsonParser } from '@sluice/metadata'
-import {
-  type CursorRow,
-  type FencedKey,
-  type HeldKey,
-  PACKED_DEDUP_KEY_BYTES,
-  type PartitionSnapshot,
-  type SequenceRow,
-  type SourceRow,
-  type StoredBatch,
-} from '@sluice/partition'
+import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
-import { parseTransactions, type TransactionFields, transactionFields } from './snapshot-transactions.js'
+import { corrupt, fieldsOf, toState } from './snapshot-state.js'
 
 /*
  * A partition's snapshot, little endian:
@@ -48,10 +39,6 @@ interface SnapshotParts {
   readonly state: PartitionSnapshot
   readonly content: { readonly batchCount: number; readonly batchBytes: number }
   readonly readBatches: ReadBatches
-}
-
-function corrupt(what: string): BrokerError {
-  return new BrokerError('CORRUPT_BATCH', `the partition snapshot ${what}`, { component: 'broker' })
 }
 
 /**
@@ -255,25 +242,8 @@ function encodeBatchHead(row: SnapshotRow): Buffer {
 
 /** Yields to the event loop between pieces, so that a large state does not cost the broker its leaderships. */
 async function encodeHead(version: number, state: PartitionSnapshot): Promise<Buffer> {
-  const { appliedIndex, appliedTerm, nextOffset, logStart, appendedAt, isClosed, cursors, fenced } = state
-  const sequences = state.sequences.map((row) => ({ ...row, producerId: String(row.producerId) }))
-  const pieces = jsonPieces({
-    appliedIndex,
-    appliedTerm,
-    nextOffset,
-    logStart,
-    appendedAt,
-    isClosed,
-    cursors,
-    sequences,
-    fenced,
-    sources: state.sources,
-    heldKeys: state.heldKeys,
-    dedupKeys: state.dedupKeys === undefined ? undefined : asBuffer(state.dedupKeys).toString('base64'),
-    ...(state.transactions && transactionFields(state.transactions)),
-  })
   const parts = [Buffer.alloc(HEAD_BYTES)]
-  for (const piece of pieces) {
+  for (const piece of jsonPieces(fieldsOf(state))) {
     if (parts.length > 1) await nextTurn()
     parts.push(Buffer.from(piece))
   }
@@ -281,68 +251,6 @@ async function encodeHead(version: number, state: PartitionSnapshot): Promise<Bu
   bytes.writeUInt8(version, 0)
   bytes.writeUInt32LE(bytes.length - HEAD_BYTES, 1)
   return bytes
-}
-
-function toState(parsed: unknown, meta: SnapshotMeta | undefined): PartitionSnapshot {
-  const { transactions, abortedRanges, droppedAbortsEnd, ...rest } = parsed as TransactionFields
-  const state = rest as Omit<PartitionSnapshot, 'sequences'> & { readonly sequences: unknown }
-  const numbers = [state.appliedIndex, state.appliedTerm, state.nextOffset, state.logStart]
-  if (!numbers.every(isNatural) || !Array.isArray(state.cursors) || !Array.isArray(state.sequences))
-    throw corrupt('has a malformed state')
-  if (meta !== undefined && (state.appliedIndex !== meta.index || state.appliedTerm !== meta.term))
-    throw corrupt(
-      `has index ${state.appliedIndex} and term ${state.appliedTerm}, but index ${meta.index} and term ${meta.term} were announced`,
-    )
-  if (!state.cursors.every((row: CursorRow) => isNatural(row.consumerId) && isNatural(row.cursor)))
-    throw corrupt('has a malformed cursor')
-  if (state.appendedAt !== undefined && !isNatural(state.appendedAt))
-    throw corrupt('has a malformed append time')
-  // Version 0.2.0 does not send fenced keys.
-  const { fenced = [] } = state
-  if (!Array.isArray(fenced) || !fenced.every(isFencedKey)) throw corrupt('has a malformed idempotency key')
-  const { sources = [], heldKeys = [] } = state
-  if (!Array.isArray(heldKeys) || !heldKeys.every(isHeldKey)) throw corrupt('has a malformed dedup key')
-  if (!Array.isArray(sources) || !sources.every(isSourceRow)) throw corrupt('has a malformed source position')
-  const sequences = state.sequences as (Omit<SequenceRow, 'producerId'> & { readonly producerId: string })[]
-  return {
-    ...state,
-    ...toTransactions({ transactions, abortedRanges, droppedAbortsEnd }, state.nextOffset),
-    ...(state.dedupKeys === undefined ? {} : { dedupKeys: parseDedupKeys(state.dedupKeys) }),
-    sequences: sequences.map((row) => ({ ...row, producerId: BigInt(row.producerId) })),
-  }
-}
-
-function toTransactions(
-  fields: TransactionFields,
-  nextOffset: number,
-): Pick<PartitionSnapshot, 'transactions'> {
-  if (Object.values(fields).every((field) => field === undefined)) return {}
-  const transactions = parseTransactions(fields, nextOffset)
-  if (transactions === undefined) throw corrupt('has malformed transactions')
-  return { transactions }
-}
-
-function parseDedupKeys(base64: unknown): Uint8Array {
-  const packed = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : undefined
-  if (packed === undefined || packed.length % PACKED_DEDUP_KEY_BYTES !== 0)
-    throw corrupt('has malformed dedup keys')
-  return packed
-}
-
-function isSourceRow({ id, position, token, baseOffset }: SourceRow): boolean {
-  return typeof id === 'string' && typeof token === 'string' && isNatural(position) && isNatural(baseOffset)
-}
-
-function isHeldKey({ hash, offset, at, appendedAt }: HeldKey): boolean {
-  return /^[0-9a-f]{32}$/.test(hash) && [offset, at, appendedAt].every(isNatural)
-}
-
-function isFencedKey({ id, end }: FencedKey): boolean {
-  return typeof id === 'string' && /^[0-9a-f]{32}$/.test(id) && isNatural(end)
-}
-
-function isNatural(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0
 }
 
 type ByteSource = Pick<SnapshotSource, 'sizeBytes' | 'read'>

@@ -1,7 +1,7 @@
 import type { AbortedRange, TransactionRow, TransactionsSnapshot } from '@sluice/partition'
 
 /** The transactions in a snapshot's JSON. The lists are top-level fields, because only those are streamed. */
-export interface TransactionFields {
+interface TransactionFields {
   readonly transactions?: unknown
   readonly abortedRanges?: unknown
   readonly droppedAbortsEnd?: unknown

@@ -17,6 +17,8 @@ import {
   encodeTransactionStep,
   encodeTrim,
   PartitionState,
+  type PartName,
+  partNamesOf,
 } from '@sluice/partition'
 
 const AT = 1_700_000_000_000
@@ -47,7 +49,7 @@ function append(offset: number, entry: Partial<DedupEntry> = {}, producerId = -1
 }
 
 /** For each part, Raft log entries that fill all of its tables. They are applied in this order. */
-const ENTRIES: Record<string, readonly Uint8Array[]> = {
+const ENTRIES: Record<PartName, readonly Uint8Array[]> = {
   sequences: [append(0, {}, 5n)],
   dedupKeys: [append(1, { keyHash: id('a') })],
   heldKeys: [append(2, { keyHash: id('b'), hold: { group: 'workers', ...WORKERS }, tickets: [id('c')] })],
@@ -81,6 +83,8 @@ const ENTRIES: Record<string, readonly Uint8Array[]> = {
     }),
   ],
 }
+
+export const PART_NAMES = partNamesOf(ENTRIES)
 
 /** Returns a state in which every part and every optional field has a value, and nothing is flushed. */
 export function filledPartition(): PartitionState {

@@ -154,9 +154,8 @@ describe('a replica that lacks part of a partition', () => {
     const restored = (await to.stores.partitions.load(2))!
     expect(restored.configuration).toBeDefined()
     const { appliedIndex, appliedTerm, nextOffset, logStart } = restored
-    const nothing = { batches: [], cursors: [], sequences: [], expiredSequences: [] }
     const place = { groupId: 2, topic: 'orders', number: 1, appliedTerm, nextOffset, logStart }
-    const delta = { ...place, ...nothing, previousIndex: appliedIndex, appliedIndex: appliedIndex + 1 }
+    const delta = { ...place, batches: [], previousIndex: appliedIndex, appliedIndex: appliedIndex + 1 }
     await to.stores.partitions.flush([delta])
     expect((await to.stores.partitions.load(2))?.configuration).toBeUndefined()
   })

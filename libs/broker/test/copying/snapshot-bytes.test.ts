@@ -7,7 +7,7 @@ import { filledPartition } from './filled-partition.js'
 const filled = filledPartition()
 const empty = new PartitionState()
 const STATES: Readonly<Record<string, PartitionSnapshot>> = {
-  whole: { ...filled.producerSnapshot(), cursors: filled.consumerSnapshot().cursors },
+  whole: filled.snapshot(),
   consumers: filled.consumerSnapshot(),
   producers: filled.producerSnapshot(),
   'no-consumers': empty.consumerSnapshot(),

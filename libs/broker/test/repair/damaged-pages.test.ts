@@ -52,8 +52,10 @@ function deltaAt(groupId: number, offset: number): PartitionDelta {
     logStart: 0,
     batches: [{ ...position, maxTimestamp: 1, sizeBytes: bytes.length, bytes }],
     cursors: [],
-    sequences: [{ producerId: 1n, epoch: 0, lastSequence: offset, at: 1, batches: [] }],
-    expiredSequences: [],
+    sequences: {
+      changed: [{ producerId: 1n, epoch: 0, lastSequence: offset, at: 1, batches: [] }],
+      removed: [],
+    },
   }
 }
 

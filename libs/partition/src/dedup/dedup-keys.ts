@@ -106,17 +106,20 @@ export class DedupKeys {
     this.#ring.shrink()
   }
 
-  /** Returns the changes since the last call, if any. */
+  snapshot(): Uint8Array {
+    return this.#packed(this.size)
+  }
+
   drain(): DedupKeysDelta | undefined {
     if (this.#addedCount === 0 && !this.#hasRemoved) return undefined
-    const added = this.packed(Math.min(this.#addedCount, this.size))
+    const added = this.#packed(Math.min(this.#addedCount, this.size))
     this.#addedCount = 0
     this.#hasRemoved = false
     return { added, keptFrom: this.#keptFrom }
   }
 
   /** Serialises the newest `count` dedup keys, oldest first. */
-  packed(count = this.size): Uint8Array {
+  #packed(count: number): Uint8Array {
     const packed = Buffer.allocUnsafe(count * PACKED_DEDUP_KEY_BYTES)
     for (let i = 0; i < count; i++) {
       const position = this.size - count + i

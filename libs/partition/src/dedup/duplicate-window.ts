@@ -1,4 +1,5 @@
-import type { KeyOutcome } from '@sluice/domain'
+import { type DedupEntry, type KeyOutcome, NO_IDEMPOTENCY_KEY } from '@sluice/domain'
+import type { FencedKey, StoredDedupEntries } from '../rows.js'
 import { DuplicateBudget } from './duplicate-budget.js'
 import { IdRing } from './id-ring.js'
 
@@ -21,6 +22,8 @@ export class DuplicateWindow {
   readonly #ring = new IdRing(2)
   /** The number of keys added in each minute, oldest first. */
   #ages = [0]
+  /** The keys that were fenced since the last `drain`. */
+  #fenced: FencedKey[] = []
 
   constructor(budget = new DuplicateBudget()) {
     this.#budget = budget
@@ -39,13 +42,46 @@ export class DuplicateWindow {
     return { kind: 'stored', baseOffset, at: this.#ring.field(position, AT) }
   }
 
-  /** Oldest first. */
-  fencedIds(): readonly string[] {
+  /** Returns the fenced keys, oldest first. The other keys are stored in their batches. */
+  snapshot(nextOffset: number): readonly FencedKey[] {
     const ids: string[] = []
     for (let position = 0; position < this.size; position++)
       if (this.#ring.field(position, OFFSET) === FENCED_OFFSET)
         ids.push(Buffer.from(this.#ring.idAt(position)).toString('hex'))
-    return ids.filter((id) => this.get(id)?.kind === 'fenced')
+    return ids.filter((id) => this.get(id)?.kind === 'fenced').map((id) => ({ id, end: nextOffset }))
+  }
+
+  drain(): readonly FencedKey[] | undefined {
+    return this.#fenced.length === 0 ? undefined : this.#fenced.splice(0).slice(-DUPLICATE_WINDOW_CALLS)
+  }
+
+  /** Adds stored keys in log order, because the oldest are evicted first. */
+  load(batches: readonly StoredDedupEntries[] = [], fenced: readonly FencedKey[] = []): void {
+    let next = 0
+    const fenceUpTo = (end: number): void => {
+      for (; next < fenced.length && fenced[next]!.end <= end; next++)
+        this.add(fenced[next]!.id, { kind: 'fenced' })
+    }
+    for (const { baseOffset, entries } of batches) {
+      fenceUpTo(baseOffset)
+      this.addBatch(entries, baseOffset)
+    }
+    fenceUpTo(Infinity)
+  }
+
+  addBatch(entries: readonly DedupEntry[], baseOffset: number): void {
+    for (const { id, at, first, keyHash } of entries)
+      if (keyHash === undefined || id !== NO_IDEMPOTENCY_KEY)
+        this.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
+  }
+
+  fence(id: string, nextOffset: number): void {
+    if (this.get(id) !== undefined) return
+    this.add(id, { kind: 'fenced' })
+    this.#fenced.push({ id, end: nextOffset })
+    // Older fenced keys would not fit in the window anyway, so the list is capped during a database outage.
+    if (this.#fenced.length >= 2 * DUPLICATE_WINDOW_CALLS)
+      this.#fenced = this.#fenced.slice(-DUPLICATE_WINDOW_CALLS)
   }
 
   /**

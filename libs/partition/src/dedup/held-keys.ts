@@ -1,4 +1,5 @@
 import { type DedupEntry, delayedTicket, type FreedKeys, keyHashes, ticketHash } from '@sluice/domain'
+import { type RowChanges, takeChanges } from '../tracked-rows.js'
 import { type JobTicket, JobTickets } from './job-tickets.js'
 
 /** About 40 MB per replica. */
@@ -27,11 +28,6 @@ export type HeldKeysChange =
   | { readonly group: string; readonly consumerId: number }
   /** Adds the tickets of duplicates. */
   | { readonly tickets: readonly JobTicket[] }
-
-export interface HeldKeysDelta {
-  readonly changed: readonly (HeldKey | JobTicket)[]
-  readonly removed: readonly string[]
-}
 
 /**
  * The dedup keys of a partition that do not expire with the deduplication window, oldest first. Finishing a job changes
@@ -141,15 +137,13 @@ export class HeldKeys {
     this.#searchedAt = windowStart
   }
 
-  /** Returns the changes since the last call, if any. */
-  drain(): HeldKeysDelta | undefined {
+  snapshot(): readonly (HeldKey | JobTicket)[] | undefined {
+    return this.size + this.tickets.size === 0 ? undefined : [...this.all(), ...this.tickets.all()]
+  }
+
+  drain(): RowChanges<string, HeldKey | JobTicket> | undefined {
     if (this.#changed.size === 0) return undefined
-    const hashes = [...this.#changed]
-    this.#changed.clear()
-    return {
-      changed: hashes.flatMap((hash) => this.#rows.get(hash) ?? this.tickets.get(hash) ?? []),
-      removed: hashes.filter((hash) => !this.#rows.has(hash) && this.tickets.get(hash) === undefined),
-    }
+    return takeChanges(this.#changed, (hash) => this.#rows.get(hash) ?? this.tickets.get(hash))
   }
 
   #set(row: HeldKey): void {

@@ -5,6 +5,7 @@ import type {
   TransactionsDelta,
   TransactionsSnapshot,
 } from '../rows.js'
+import { takeChanges } from '../tracked-rows.js'
 import { AbortedRanges } from './aborted-ranges.js'
 import { effectOf, type TransactionStep } from './transaction-step.js'
 
@@ -96,17 +97,13 @@ export class PartitionTransactions {
     this.#newRanges = this.#newRanges.filter(({ lastOffset }) => lastOffset >= logStart)
   }
 
-  /** Returns the changes since the last call, if any. */
   drain(): TransactionsDelta | undefined {
     if (this.#changed.size === 0 && !this.#hasDropped) return undefined
-    const ids = [...this.#changed]
     const aborted = this.#newRanges
-    this.#changed.clear()
     this.#newRanges = []
     this.#hasDropped = false
     return {
-      changed: ids.flatMap((id) => this.latest(id) ?? []),
-      removed: ids.filter((id) => this.latest(id) === undefined),
+      ...takeChanges(this.#changed, (id) => this.latest(id)),
       aborted,
       droppedEnd: this.#aborted.droppedEnd,
       firstOpenOffset: this.#firstOpenOffset,

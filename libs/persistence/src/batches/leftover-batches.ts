@@ -1,4 +1,4 @@
-import { sql, type Transaction } from 'kysely'
+import { sql } from 'kysely'
 import { deleteBatches } from './batch-deletion.js'
 import type { Database } from '../connection/database.js'
 import type { Tables } from '../connection/tables.js'
@@ -39,24 +39,6 @@ export class LeftoverBatches {
     )
     for (const row of rows) await deleteOne(this.#db, row)
   }
-}
-
-/** Deletes a partition's state, which hides its batches, and queues those batches for deletion. */
-export async function removePartition(transaction: Transaction<Tables>, groupId: number): Promise<void> {
-  // Locks the state row first, so that a concurrent slice move waits.
-  await sql`SELECT FROM partition_state WHERE group_id = ${groupId} FOR UPDATE`.execute(transaction)
-  await sql`
-    INSERT INTO leftover_batches (group_id, slice)
-    SELECT DISTINCT group_id, slice FROM batch_ranges WHERE group_id = ${groupId}
-    ON CONFLICT DO NOTHING`.execute(transaction)
-  for (const table of [
-    'consumer_cursors',
-    'consumer_leases',
-    'job_outcomes',
-    'producer_sequences',
-    'partition_state',
-  ] as const)
-    await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
 }
 
 async function deleteOne(

@@ -1,7 +1,10 @@
 import type { Generated } from 'kysely'
 import type { TopicSettingFields } from '@sluice/domain'
 
-/** The columns of every table. The files in `migrations/` document their meaning. A bigint is read as a number. */
+/**
+ * The columns of the tables, except for some that only SQL text names. The files in `migrations/` document their meaning. A
+ * bigint is read as a number.
+ */
 export interface Tables {
   record_batches: {
     group_id: number
@@ -58,28 +61,6 @@ export interface Tables {
     configuration: Buffer | null
     log_configuration: Buffer | null
   }
-  dedup_keys: { group_id: number; last_offset: number; keys: Buffer }
-  held_keys: {
-    group_id: number
-    hash: string
-    message_offset: number
-    message_at: number
-    appended_at: number
-    group_name: string | null
-    consumer_id: number | null
-    key_hash: number | null
-    is_cancelled: true | null
-    ticket_of: string | null
-  }
-  source_positions: {
-    group_id: number
-    source_id: string
-    position: number
-    token: string
-    base_offset: number
-  }
-  producer_transactions: { group_id: number; producer_id: string; first_offset: number | null; state: string }
-  aborted_ranges: { group_id: number; producer_id: string; first_offset: number; last_offset: number }
   schedule_indexes: {
     id: number
     group_id: number | null
@@ -89,7 +70,6 @@ export interface Tables {
     message_count: Generated<number>
     round: string | null
   }
-  fenced_keys: { group_id: number; fenced_at: Date; keys: Buffer }
   dropped_replicas: { group_id: number; move_id: number }
   removed_groups: { group_id: number }
   consumer_cursors: {
@@ -108,15 +88,6 @@ export interface Tables {
     lease: string
   }
   job_outcomes: { group_id: number; consumer_id: number; first_offset: number; outcomes: string }
-  producer_sequences: {
-    group_id: number
-    /** Uses all 64 bits, so it must be selected as text. */
-    producer_id: string
-    epoch: number
-    last_sequence: number
-    at: number
-    batches: unknown
-  }
   metadata_state: {
     single: boolean
     applied_index: number

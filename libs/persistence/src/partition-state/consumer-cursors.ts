@@ -1,4 +1,4 @@
-import { type CursorRow, isBlank, type PartitionDelta } from '@sluice/partition'
+import { type CursorRow, isBlank } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { readLeases, writeLeases } from './consumer-leases.js'
@@ -6,17 +6,45 @@ import { readOutcomes, writeOutcomes } from './job-outcomes.js'
 import { forEachRow } from '../connection/paged-rows.js'
 import { decodeDeliveries, encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from '../connection/tables.js'
+import type { StoredPart } from './stored-part.js'
 
 /** Keeps each statement far below the statement timeout and PostgreSQL's size limit for a parameter. */
 const WRITTEN_AT_ONCE = 1000
 
-export async function writeCursors(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-): Promise<void> {
-  const moved = deltas.flatMap(({ groupId, cursors }) => cursors.map((cursor) => ({ groupId, ...cursor })))
-  for (let at = 0; at < moved.length; at += WRITTEN_AT_ONCE)
-    await writeSome(transaction, moved.slice(at, at + WRITTEN_AT_ONCE))
+export const cursors: StoredPart<'cursors'> = {
+  tables: ['consumer_cursors', 'consumer_leases', 'job_outcomes'],
+  toDelta: (rows) => rows,
+
+  async write(transaction, changes) {
+    const moved = changes.flatMap(({ groupId, delta }) => delta.map((cursor) => ({ groupId, ...cursor })))
+    for (let at = 0; at < moved.length; at += WRITTEN_AT_ONCE)
+      await writeSome(transaction, moved.slice(at, at + WRITTEN_AT_ONCE))
+  },
+
+  async read(transaction, groupIds) {
+    const leasesOf = await readLeases(transaction, groupIds)
+    const outcomesOf = await readOutcomes(transaction, groupIds)
+    const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
+    const query = sql<{
+      group_id: number
+      consumer_id: number
+      cursor: number
+      known_from: number | null
+      last_acked: NonNullable<CursorRow['lastAcked']> | null
+      grants: unknown
+    }>`
+      SELECT group_id, consumer_id, cursor, known_from, last_acked, grants FROM consumer_cursors
+      WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
+    await forEachRow(transaction, query, (stored) => {
+      const { group_id: groupId, consumer_id: consumerId, cursor, last_acked: lastAcked, grants } = stored
+      const leases = leasesOf(groupId, consumerId)
+      const knownFrom = stored.known_from
+      const jobs = knownFrom !== null && { knownFrom, outcomes: outcomesOf(groupId, consumerId) }
+      const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }), ...jobs }
+      cursors.get(groupId)!.push(lastAcked === null ? row : { ...row, lastAcked })
+    })
+    return cursors
+  },
 }
 
 async function writeSome(
@@ -50,33 +78,4 @@ async function writeSome(
     ON CONFLICT (group_id, consumer_id)
     DO UPDATE SET cursor = excluded.cursor, known_from = excluded.known_from,
       last_acked = excluded.last_acked, grants = excluded.grants`.execute(transaction)
-}
-
-/** Returns the cursors of partitions, with their leases and outcomes, by Raft group id. */
-export async function readCursors(
-  transaction: Transaction<Tables>,
-  groupIds: readonly number[],
-): Promise<ReadonlyMap<number, readonly CursorRow[]>> {
-  const leasesOf = await readLeases(transaction, groupIds)
-  const outcomesOf = await readOutcomes(transaction, groupIds)
-  const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
-  const query = sql<{
-    group_id: number
-    consumer_id: number
-    cursor: number
-    known_from: number | null
-    last_acked: NonNullable<CursorRow['lastAcked']> | null
-    grants: unknown
-  }>`
-    SELECT group_id, consumer_id, cursor, known_from, last_acked, grants FROM consumer_cursors
-    WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
-  await forEachRow(transaction, query, (stored) => {
-    const { group_id: groupId, consumer_id: consumerId, cursor, last_acked: lastAcked, grants } = stored
-    const leases = leasesOf(groupId, consumerId)
-    const knownFrom = stored.known_from
-    const jobs = knownFrom !== null && { knownFrom, outcomes: outcomesOf(groupId, consumerId) }
-    const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }), ...jobs }
-    cursors.get(groupId)!.push(lastAcked === null ? row : { ...row, lastAcked })
-  })
-  return cursors
 }

@@ -3,15 +3,9 @@ import { invariant } from '@sluice/foundation'
 import { type AppliedBatch, type PartitionDelta, type StoredBatch } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { BatchRows, type RunningTotals } from '../batches/batch-rows.js'
-import { textArray } from '../connection/binary-array.js'
 import { newestSlice } from '../batches/batch-slices.js'
 import { markCompacted, replaceBatches } from '../batches/compacted-batches.js'
-import { writeCursors } from './consumer-cursors.js'
-import { writeFencedKeys } from './fenced-keys.js'
-import { writeSources } from './source-positions.js'
-import { writeDedupKeys } from './stored-dedup-keys.js'
-import { writeHeldKeys } from './stored-held-keys.js'
-import { writeTransactions } from './stored-transactions.js'
+import { writeParts } from './stored-parts.js'
 import type { Tables } from '../connection/tables.js'
 
 /**
@@ -110,13 +104,7 @@ export async function writeDeltas(
   }
   await writeRanges(transaction, fresh, stored, slice)
   await writeCompacted(transaction, fresh, load)
-  await writeCursors(transaction, fresh)
-  await writeSequences(transaction, fresh)
-  await writeFencedKeys(transaction, fresh, now)
-  await writeDedupKeys(transaction, fresh)
-  await writeHeldKeys(transaction, fresh)
-  await writeSources(transaction, fresh)
-  await writeTransactions(transaction, fresh)
+  await writeParts(transaction, fresh, now)
 }
 
 /** Locks the partitions' state rows in id order, which prevents deadlocks between writers. */
@@ -279,40 +267,6 @@ async function writeStates(
   const written = new Set(rows.map((row) => row.group_id))
   for (const delta of deltas)
     if (!written.has(delta.groupId)) throw new StaleDeltaError(delta, 'up to the index of another writer')
-}
-
-async function writeSequences(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-): Promise<void> {
-  const expired = deltas.flatMap(({ groupId, expiredSequences }) =>
-    expiredSequences.map((producerId) => ({ groupId, producerId: String(producerId) })),
-  )
-  if (expired.length > 0) {
-    await sql`
-      DELETE FROM producer_sequences AS stored
-      USING unnest(
-        ${expired.map((row) => row.groupId)}::integer[], ${expired.map((row) => row.producerId)}::bigint[]
-      ) AS row (group_id, producer_id)
-      WHERE stored.group_id = row.group_id AND stored.producer_id = row.producer_id`.execute(transaction)
-  }
-  const rows = deltas.flatMap(({ groupId, sequences }) => sequences.map((row) => ({ groupId, ...row })))
-  if (rows.length === 0) return
-  await sql`
-    INSERT INTO producer_sequences (group_id, producer_id, epoch, last_sequence, at, batches)
-    SELECT group_id, producer_id, epoch, last_sequence, at, batches::jsonb
-    FROM unnest(
-      ${rows.map((row) => row.groupId)}::integer[],
-      ${rows.map((row) => String(row.producerId))}::bigint[],
-      ${rows.map((row) => row.epoch)}::integer[],
-      ${rows.map((row) => row.lastSequence)}::bigint[],
-      ${rows.map((row) => row.at)}::bigint[],
-      ${textArray(rows.map((row) => JSON.stringify(row.batches)))}::text[]
-    ) AS row (group_id, producer_id, epoch, last_sequence, at, batches)
-    ON CONFLICT (group_id, producer_id) DO UPDATE SET
-      epoch = excluded.epoch, last_sequence = excluded.last_sequence, at = excluded.at, batches = excluded.batches`.execute(
-    transaction,
-  )
 }
 
 /** Adds a range for each partition that starts writing to this slice. */

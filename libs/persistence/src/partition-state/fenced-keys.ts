@@ -1,8 +1,7 @@
-import { DUPLICATE_WINDOW_CALLS, type FencedKey, type PartitionDelta } from '@sluice/partition'
-import { sql, type Transaction } from 'kysely'
+import { DUPLICATE_WINDOW_CALLS, type FencedKey } from '@sluice/partition'
+import { sql } from 'kysely'
 import { byteaArray, int4Array } from '../connection/binary-array.js'
-import type { Database } from '../connection/database.js'
-import type { Tables } from '../connection/tables.js'
+import type { StoredPart } from './stored-part.js'
 
 /** A fenced key is stored as these bytes, followed by the partition's end offset as a big-endian u64. */
 const ID_BYTES = 16
@@ -10,65 +9,62 @@ const KEY_BYTES = ID_BYTES + 8
 /** Matches the time for which a partition keeps idempotency keys in memory. */
 export const FENCED_AGE_MAX_MS = 10 * 60_000
 
-/** Stores the idempotency keys newly fenced against delayed produce requests, and deletes expired ones. */
-export async function writeFencedKeys(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-  now: number,
-): Promise<void> {
-  const rows = deltas.flatMap(({ groupId, fenced = [] }) =>
-    fenced.length === 0 ? [] : [{ groupId, keys: encodeKeys(fenced) }],
-  )
-  if (rows.length === 0) return
-  const groupIds = int4Array(rows.map(({ groupId }) => groupId))
-  await sql`
-    DELETE FROM fenced_keys
-    WHERE group_id = ANY(${groupIds}::integer[]) AND fenced_at < ${new Date(now - FENCED_AGE_MAX_MS)}`.execute(
-    transaction,
-  )
-  await sql`
-    INSERT INTO fenced_keys (group_id, keys, fenced_at)
-    SELECT group_id, keys, ${new Date(now)}::timestamptz
-    FROM unnest(
-      ${groupIds}::integer[],
-      ${byteaArray(rows.map(({ keys }) => keys))}::bytea[]
-    ) AS row (group_id, keys)`.execute(transaction)
+export const fenced: StoredPart<'fenced'> = {
+  tables: ['fenced_keys'],
+  toDelta: (keys) => keys,
+
+  /** Stores the idempotency keys newly fenced against delayed produce requests, and deletes expired ones. */
+  async write(transaction, changes, now) {
+    const rows = changes.flatMap(({ groupId, delta }) =>
+      delta.length === 0 ? [] : [{ groupId, keys: encodeKeys(delta) }],
+    )
+    if (rows.length === 0) return
+    const groupIds = int4Array(rows.map(({ groupId }) => groupId))
+    await sql`
+      DELETE FROM fenced_keys
+      WHERE group_id = ANY(${groupIds}::integer[]) AND fenced_at < ${new Date(now - FENCED_AGE_MAX_MS)}`.execute(
+      transaction,
+    )
+    await sql`
+      INSERT INTO fenced_keys (group_id, keys, fenced_at)
+      SELECT group_id, keys, ${new Date(now)}::timestamptz
+      FROM unnest(
+        ${groupIds}::integer[],
+        ${byteaArray(rows.map(({ keys }) => keys))}::bytea[]
+      ) AS row (group_id, keys)`.execute(transaction)
+  },
+
+  /** Returns the keys oldest first. */
+  async read(transaction, groupIds, now) {
+    const { rows } = await sql<{ group_id: number; keys: Buffer }>`
+      SELECT group_id, keys
+      FROM (
+        SELECT group_id, keys, fenced_at,
+          sum(octet_length(keys)) OVER (PARTITION BY group_id ORDER BY fenced_at DESC) - octet_length(keys) AS newer_bytes
+        FROM fenced_keys
+        WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) AND fenced_at >= ${new Date(now - FENCED_AGE_MAX_MS)}
+      ) AS fenced
+      WHERE newer_bytes < ${DUPLICATE_WINDOW_CALLS * KEY_BYTES}
+      ORDER BY group_id, fenced_at`.execute(transaction)
+    const found = new Map<number, FencedKey[]>()
+    for (const { group_id, keys } of rows) {
+      const known = found.get(group_id) ?? []
+      found.set(group_id, known)
+      for (const key of decodeKeys(keys)) known.push(key)
+    }
+    return new Map(
+      Array.from(found, ([groupId, keys]) => [
+        groupId,
+        // Sorted by offset, because the clock may have jumped back between rows.
+        keys.sort((a, b) => a.end - b.end).slice(-DUPLICATE_WINDOW_CALLS),
+      ]),
+    )
+  },
 }
 
-/** Returns the keys oldest first, by Raft group id. Partitions without any are omitted. */
-export async function readFencedKeys(
-  db: Database,
-  groupIds: readonly number[],
-  now: number,
-): Promise<ReadonlyMap<number, readonly FencedKey[]>> {
-  const { rows } = await sql<{ group_id: number; keys: Buffer }>`
-    SELECT group_id, keys
-    FROM (
-      SELECT group_id, keys, fenced_at,
-        sum(octet_length(keys)) OVER (PARTITION BY group_id ORDER BY fenced_at DESC) - octet_length(keys) AS newer_bytes
-      FROM fenced_keys
-      WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) AND fenced_at >= ${new Date(now - FENCED_AGE_MAX_MS)}
-    ) AS fenced
-    WHERE newer_bytes < ${DUPLICATE_WINDOW_CALLS * KEY_BYTES}
-    ORDER BY group_id, fenced_at`.execute(db)
-  const found = new Map<number, FencedKey[]>()
-  for (const { group_id, keys } of rows) {
-    const fenced = found.get(group_id) ?? []
-    found.set(group_id, fenced)
-    for (const key of decodeKeys(keys)) fenced.push(key)
-  }
-  return new Map(
-    Array.from(found, ([groupId, fenced]) => [
-      groupId,
-      // Sorted by offset, because the clock may have jumped back between rows.
-      fenced.sort((a, b) => a.end - b.end).slice(-DUPLICATE_WINDOW_CALLS),
-    ]),
-  )
-}
-
-function encodeKeys(fenced: readonly FencedKey[]): Buffer {
-  const bytes = Buffer.allocUnsafe(fenced.length * KEY_BYTES)
-  for (const [i, { id, end }] of fenced.entries()) {
+function encodeKeys(keys: readonly FencedKey[]): Buffer {
+  const bytes = Buffer.allocUnsafe(keys.length * KEY_BYTES)
+  for (const [i, { id, end }] of keys.entries()) {
     bytes.write(id, i * KEY_BYTES, 'hex')
     bytes.writeBigUInt64BE(BigInt(end), i * KEY_BYTES + ID_BYTES)
   }

@@ -1,7 +1,8 @@
-import { sql } from 'kysely'
+import { sql, type Transaction } from 'kysely'
 import { CopiedBatches } from '../batches/copied-batches.js'
 import type { Database } from '../connection/database.js'
-import { removePartition } from '../batches/leftover-batches.js'
+import type { Tables } from '../connection/tables.js'
+import { deleteParts } from './stored-parts.js'
 
 export class PartitionRemovals {
   readonly #db: Database
@@ -44,4 +45,16 @@ export class PartitionRemovals {
       SELECT group_id FROM partition_state UNION SELECT group_id FROM copied_batches`.execute(this.#db)
     return rows.map((row) => row.group_id)
   }
+}
+
+/** Deletes a partition's state, which hides its batches, and queues those batches for deletion. */
+export async function removePartition(transaction: Transaction<Tables>, groupId: number): Promise<void> {
+  // Locks the state row first, so that a concurrent slice move waits.
+  await sql`SELECT FROM partition_state WHERE group_id = ${groupId} FOR UPDATE`.execute(transaction)
+  await sql`
+    INSERT INTO leftover_batches (group_id, slice)
+    SELECT DISTINCT group_id, slice FROM batch_ranges WHERE group_id = ${groupId}
+    ON CONFLICT DO NOTHING`.execute(transaction)
+  await deleteParts(transaction, groupId)
+  await transaction.deleteFrom('partition_state').where('group_id', '=', groupId).execute()
 }

@@ -5,10 +5,12 @@ import { rangeAt } from '../batches/batch-slices.js'
 import { CopiedBatches } from '../batches/copied-batches.js'
 import type { Database } from '../connection/database.js'
 import { writeDeltas } from './delta-writer.js'
-import { LeftoverBatches, removePartition } from '../batches/leftover-batches.js'
+import { LeftoverBatches } from '../batches/leftover-batches.js'
 import type { Tables } from '../connection/tables.js'
 import { RESTORING_INDEX } from '../connection/restoring-index.js'
 import { checkKeptEnd, RestoreDeltas, type RestoredPartition } from './restore-deltas.js'
+import { removePartition } from './partition-removals.js'
+import { deleteParts } from './stored-parts.js'
 
 export interface RestoredContent {
   /** Stored batches before this offset match the snapshot, and are kept. `undefined` keeps none. */
@@ -20,20 +22,6 @@ export interface RestoredContent {
 /** Limits of one transaction, which always deletes at least one batch. */
 const PIECE_BATCHES = 5_000
 const PIECE_BYTES = 32 * 1024 * 1024
-
-/** The tables with a partition's state about its consumers and producers. */
-export const CLIENT_TABLES = [
-  'consumer_cursors',
-  'consumer_leases',
-  'job_outcomes',
-  'producer_sequences',
-  'fenced_keys',
-  'dedup_keys',
-  'held_keys',
-  'source_positions',
-  'producer_transactions',
-  'aborted_ranges',
-] as const
 
 /**
  * Replaces a stored partition with a snapshot. If the snapshot's batches come in one chunk, they are written in one
@@ -166,8 +154,7 @@ async function markRestoring(
     .execute()
   const { last_offset } = await lastBefore(transaction, groupId, keepTo)
   checkKeptEnd(groupId, last_offset, keepTo)
-  for (const table of CLIENT_TABLES)
-    await transaction.deleteFrom(table).where('group_id', '=', groupId).execute()
+  await deleteParts(transaction, groupId)
 }
 
 /** Deletes one chunk of the newest batches after `keepTo`. Returns false if there are none. */

@@ -1,19 +1,14 @@
-import type { PartitionDelta, PartitionSnapshot, SequenceRow, StoredDedupEntries } from '@sluice/partition'
-import { type RawBuilder, sql, type SqlBool } from 'kysely'
+import type { PartitionDelta, PartitionSnapshot, PartSnapshots, StoredDedupEntries } from '@sluice/partition'
+import { sql } from 'kysely'
 import { CopiedBatches } from '../batches/copied-batches.js'
-import { readCursors } from './consumer-cursors.js'
 import type { Database } from '../connection/database.js'
 import { checkNotRewritten } from './state-tables.js'
 import { inMemory, type LoadBatches, writeDeltas } from './delta-writer.js'
-import { readFencedKeys } from './fenced-keys.js'
-import { removePartition } from '../batches/leftover-batches.js'
+import { removePartition } from './partition-removals.js'
 import { offsetAtTime } from '../batches/offset-at-time.js'
 import { isRestoring } from '../connection/restoring-index.js'
-import { readSources } from './source-positions.js'
 import { readStoredDedupEntries } from './stored-dedup-entries.js'
-import { readDedupKeys } from './stored-dedup-keys.js'
-import { readHeldKeys } from './stored-held-keys.js'
-import { readTransactions, type TransactionLists } from './stored-transactions.js'
+import { readParts } from './stored-parts.js'
 
 export interface StoredPartition extends PartitionSnapshot {
   /** Set if the broker stopped during a snapshot restore, so that the partition is incomplete. */
@@ -66,21 +61,10 @@ export class PartitionStore {
         const states = await readStates(transaction, groupIds)
         if (states.length === 0) return checkNotRewritten(transaction).then(() => found)
         const ids = states.map((state) => state.group_id)
-        const clients = {
-          cursors: await readCursors(transaction, ids),
-          sequences: await readSequences(transaction, ids),
-          fenced: await readFencedKeys(transaction, ids, this.#now()),
-          dedupKeys: await readDedupKeys(transaction, ids),
-          heldKeys: await readHeldKeys(transaction, ids),
-          sources: await readSources(transaction, ids),
-          transactions: await readTransactions(
-            transaction,
-            states.flatMap((state) => (state.dropped_aborts_end === null ? [] : state.group_id)),
-          ),
-        }
+        const partsOf = await readParts(transaction, ids, this.#now())
         for (const state of states) {
           const dedupEntries = await readStoredDedupEntries(transaction, state.group_id)
-          found.set(state.group_id, toStoredPartition(state, clients, dedupEntries))
+          found.set(state.group_id, toStoredPartition(state, partsOf(state.group_id), dedupEntries))
         }
         await checkNotRewritten(transaction)
         return found
@@ -137,28 +121,16 @@ export class PartitionStore {
   }
 }
 
-/** What partitions store about their consumers and producers, by Raft group id. */
-export type ClientState = {
-  readonly [Part in 'cursors' | 'sequences' | 'fenced' | 'dedupKeys' | 'heldKeys' | 'sources']: ReadonlyMap<
-    number,
-    NonNullable<PartitionSnapshot[Part]>
-  >
-} & { readonly transactions: ReadonlyMap<number, TransactionLists> }
-
 export function toStoredPartition(
   state: Awaited<ReturnType<typeof readStates>>[number],
-  { cursors, sequences, fenced, dedupKeys, heldKeys, sources, transactions }: ClientState,
+  parts: Partial<PartSnapshots>,
   dedupEntries: readonly StoredDedupEntries[],
 ): StoredPartition {
   return {
     dedupEntries,
-    ...(dedupKeys.has(state.group_id) ? { dedupKeys: dedupKeys.get(state.group_id)! } : {}),
-    ...(heldKeys.has(state.group_id) ? { heldKeys: heldKeys.get(state.group_id)! } : {}),
-    ...(fenced.has(state.group_id) ? { fenced: fenced.get(state.group_id)! } : {}),
-    ...(sources.has(state.group_id) ? { sources: sources.get(state.group_id)! } : {}),
-    ...(state.dropped_aborts_end === null
-      ? {}
-      : { transactions: { ...transactions.get(state.group_id)!, droppedEnd: state.dropped_aborts_end } }),
+    cursors: [],
+    sequences: [],
+    ...parts,
     appliedIndex: state.applied_index,
     ...(isRestoring(state.applied_index) ? { isRestoring: true } : {}),
     appliedTerm: state.applied_term,
@@ -168,8 +140,6 @@ export function toStoredPartition(
     ...(state.closed ? { isClosed: true } : {}),
     ...(state.configuration === null ? {} : { configuration: state.configuration }),
     ...(state.log_configuration === null ? {} : { logConfiguration: state.log_configuration }),
-    cursors: cursors.get(state.group_id) ?? [],
-    sequences: sequences.get(state.group_id) ?? [],
   }
 }
 
@@ -182,37 +152,11 @@ function readStates(db: Database, groupIds: readonly number[]) {
       'applied_term',
       'next_offset',
       'log_start',
-      'dropped_aborts_end',
       'closed',
       'appended_at',
       'configuration',
       'log_configuration',
     ])
-    .where(isOneOf(groupIds))
+    .where(sql<boolean>`group_id = ANY(${groupIds}::integer[])`)
     .execute()
-}
-
-async function readSequences(db: Database, groupIds: readonly number[]): Promise<ClientState['sequences']> {
-  const rows = await db
-    .selectFrom('producer_sequences')
-    .select(['group_id', 'epoch', 'last_sequence', 'at', 'batches'])
-    .select(sql<string>`producer_id::text`.as('producer_id'))
-    .where(isOneOf(groupIds))
-    .orderBy('producer_sequences.producer_id')
-    .execute()
-  const sequences = new Map(groupIds.map((groupId): [number, SequenceRow[]] => [groupId, []]))
-  for (const row of rows)
-    sequences.get(row.group_id)!.push({
-      producerId: BigInt(row.producer_id),
-      epoch: row.epoch,
-      lastSequence: row.last_sequence,
-      at: row.at,
-      batches: row.batches as SequenceRow['batches'],
-    })
-  return sequences
-}
-
-/** One array parameter keeps the statement the same for any number of ids. */
-function isOneOf(groupIds: readonly number[]): RawBuilder<SqlBool> {
-  return sql<SqlBool>`group_id = ANY(${groupIds}::integer[])`
 }

@@ -7,9 +7,8 @@ import {
   resident,
   type StoredBatch,
   type TransactionsDelta,
-  type TransactionsSnapshot,
 } from '@sluice/partition'
-import { openOffsetOf } from './stored-transactions.js'
+import { toPartDeltas } from './stored-parts.js'
 import { RESTORING_INDEX } from '../connection/restoring-index.js'
 
 export interface RestoredPartition {
@@ -63,7 +62,7 @@ export class RestoreDeltas {
   /** Returns the snapshot's state. The stored applied index must first be set to the delta's `previousIndex`. */
   last(): PartitionDelta {
     const { groupId, state } = this.#partition
-    const { appliedTerm, nextOffset, appendedAt, isClosed, cursors, sequences, fenced = [] } = state
+    const { appliedTerm, nextOffset, appendedAt, isClosed } = state
     if (this.#end !== undefined && this.#end !== nextOffset)
       throw new Error(
         `cannot restore Raft group ${groupId}: the snapshot's batches end at offset ${this.#end}, not at ${nextOffset}`,
@@ -72,21 +71,14 @@ export class RestoreDeltas {
       ...this.#delta(state.appliedIndex),
       appliedTerm,
       nextOffset,
-      cursors,
-      sequences,
-      fenced,
       ...(appendedAt === undefined ? {} : { appendedAt }),
       ...(isClosed === true ? { isClosed } : {}),
-      ...(state.dedupKeys === undefined ? {} : { dedupKeys: { added: state.dedupKeys, keptFrom: 0 } }),
-      ...(state.heldKeys === undefined ? {} : { heldKeys: { changed: state.heldKeys, removed: [] } }),
-      ...(state.sources === undefined ? {} : { sources: { changed: state.sources, removed: [] } }),
-      ...(state.transactions && { transactions: deltaOf(state.transactions) }),
+      ...toPartDeltas(state),
     }
   }
 
   #delta(appliedIndex: number): Omit<PartitionDelta, 'appliedTerm' | 'nextOffset'> {
     const { groupId, topic, number, state } = this.#partition
-    const nothing = { batches: [], cursors: [], sequences: [], expiredSequences: [] }
     return {
       groupId,
       topic,
@@ -94,14 +86,9 @@ export class RestoreDeltas {
       logStart: state.logStart,
       previousIndex: appliedIndex - 1,
       appliedIndex,
-      ...nothing,
+      batches: [],
     }
   }
-}
-
-function deltaOf({ producers, aborted, droppedEnd }: TransactionsSnapshot): TransactionsDelta {
-  const [firstOpenOffset] = producers.flatMap((row) => openOffsetOf(row) ?? []).sort((a, b) => a - b)
-  return { changed: producers, removed: [], aborted, droppedEnd, firstOpenOffset }
 }
 
 export function checkKeptEnd(groupId: number, lastOffset: number, keepTo: number): void {

@@ -1,9 +1,9 @@
 import { sql } from 'kysely'
 import type { Database } from '../connection/database.js'
-import { CLIENT_TABLES } from './partition-restore.js'
+import { PART_TABLES } from './stored-parts.js'
 
 /** Each has an index that begins with `group_id`. */
-export const STATE_TABLES: readonly string[] = ['partition_state', 'batch_ranges', ...CLIENT_TABLES]
+export const STATE_TABLES: readonly string[] = ['partition_state', 'batch_ranges', ...PART_TABLES]
 
 /**
  * Call it at the end of a repeatable-read transaction that has read partitions' state.

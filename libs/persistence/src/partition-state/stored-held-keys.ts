@@ -1,52 +1,48 @@
-import type { HeldKey, PartitionDelta } from '@sluice/partition'
-import { sql, type Transaction } from 'kysely'
+import type { HeldKey } from '@sluice/partition'
+import { sql } from 'kysely'
 import { int4Array, textArray } from '../connection/binary-array.js'
-import type { Database } from '../connection/database.js'
-import type { Tables } from '../connection/tables.js'
+import { allChanged, type StoredPart } from './stored-part.js'
 
 const ROWS_AT_ONCE = 10_000
 
-export async function writeHeldKeys(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-): Promise<void> {
-  for (const { groupId, heldKeys } of deltas)
-    if (heldKeys !== undefined && heldKeys.removed.length > 0)
-      await sql`
-        DELETE FROM held_keys
-        WHERE group_id = ${groupId} AND hash = ANY(${textArray(heldKeys.removed)}::text[]::uuid[])`.execute(
-        transaction,
-      )
-  const rows = deltas.flatMap(
-    ({ groupId, heldKeys }) => heldKeys?.changed.map((row) => ({ groupId, ...row })) ?? [],
-  )
-  for (let from = 0; from < rows.length; from += ROWS_AT_ONCE)
-    await sql`
-      INSERT INTO held_keys
-        (group_id, hash, message_offset, message_at, appended_at, group_name, consumer_id, key_hash, is_cancelled, ticket_of)
-      SELECT * FROM json_to_recordset(${JSON.stringify(rows.slice(from, from + ROWS_AT_ONCE))}::json) AS changed (
-        "groupId" integer, hash uuid, "offset" bigint, at bigint, "appendedAt" bigint, "group" text,
-        "consumerId" bigint, key bigint, "isCancelled" boolean, "ticketOf" uuid
-      )
-      ON CONFLICT (group_id, hash) DO UPDATE SET
-        message_offset = excluded.message_offset, message_at = excluded.message_at, appended_at = excluded.appended_at,
-        group_name = excluded.group_name, consumer_id = excluded.consumer_id, key_hash = excluded.key_hash,
-        is_cancelled = excluded.is_cancelled`.execute(transaction)
-}
+export const heldKeys: StoredPart<'heldKeys'> = {
+  tables: ['held_keys'],
+  toDelta: allChanged,
 
-/** Returns each partition's keys, oldest first, by Raft group id. Partitions without any are omitted. */
-export async function readHeldKeys(
-  db: Database,
-  groupIds: readonly number[],
-): Promise<ReadonlyMap<number, readonly HeldKey[]>> {
-  const { rows } = await sql<{ group_id: number; keys: HeldKey[] }>`
-    SELECT group_id, json_agg(json_strip_nulls(json_build_object(
-      'hash', replace(hash::text, '-', ''), 'offset', message_offset, 'at', message_at, 'appendedAt', appended_at,
-      'group', group_name, 'consumerId', consumer_id, 'key', key_hash, 'isCancelled', is_cancelled,
-      'ticketOf', replace(ticket_of::text, '-', '')
-    )) ORDER BY message_offset) AS keys
-    FROM held_keys
-    WHERE group_id = ANY(${int4Array(groupIds)}::integer[])
-    GROUP BY group_id`.execute(db)
-  return new Map(rows.map(({ group_id, keys }) => [group_id, keys]))
+  async write(transaction, changes) {
+    for (const { groupId, delta } of changes)
+      if (delta.removed.length > 0)
+        await sql`
+          DELETE FROM held_keys
+          WHERE group_id = ${groupId} AND hash = ANY(${textArray(delta.removed)}::text[]::uuid[])`.execute(
+          transaction,
+        )
+    const rows = changes.flatMap(({ groupId, delta }) => delta.changed.map((row) => ({ groupId, ...row })))
+    for (let from = 0; from < rows.length; from += ROWS_AT_ONCE)
+      await sql`
+        INSERT INTO held_keys
+          (group_id, hash, message_offset, message_at, appended_at, group_name, consumer_id, key_hash, is_cancelled, ticket_of)
+        SELECT * FROM json_to_recordset(${JSON.stringify(rows.slice(from, from + ROWS_AT_ONCE))}::json) AS changed (
+          "groupId" integer, hash uuid, "offset" bigint, at bigint, "appendedAt" bigint, "group" text,
+          "consumerId" bigint, key bigint, "isCancelled" boolean, "ticketOf" uuid
+        )
+        ON CONFLICT (group_id, hash) DO UPDATE SET
+          message_offset = excluded.message_offset, message_at = excluded.message_at, appended_at = excluded.appended_at,
+          group_name = excluded.group_name, consumer_id = excluded.consumer_id, key_hash = excluded.key_hash,
+          is_cancelled = excluded.is_cancelled`.execute(transaction)
+  },
+
+  /** Returns the keys oldest first. */
+  async read(transaction, groupIds) {
+    const { rows } = await sql<{ group_id: number; keys: HeldKey[] }>`
+      SELECT group_id, json_agg(json_strip_nulls(json_build_object(
+        'hash', replace(hash::text, '-', ''), 'offset', message_offset, 'at', message_at, 'appendedAt', appended_at,
+        'group', group_name, 'consumerId', consumer_id, 'key', key_hash, 'isCancelled', is_cancelled,
+        'ticketOf', replace(ticket_of::text, '-', '')
+      )) ORDER BY message_offset) AS keys
+      FROM held_keys
+      WHERE group_id = ANY(${int4Array(groupIds)}::integer[])
+      GROUP BY group_id`.execute(transaction)
+    return new Map(rows.map(({ group_id, keys }) => [group_id, keys]))
+  },
 }

@@ -1,60 +1,87 @@
-import type {
-  AbortedRange,
-  PartitionDelta,
-  TransactionRow,
-  TransactionsDelta,
-  TransactionsSnapshot,
-} from '@sluice/partition'
+import type { AbortedRange, TransactionRow, TransactionsDelta } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { RANGE_COLUMNS, type RangeRow, toRange } from '../batches/aborted-range-row.js'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { forEachRow } from '../connection/paged-rows.js'
 import type { Tables } from '../connection/tables.js'
+import { allChanged, type StoredPart } from './stored-part.js'
 
 const ROWS_AT_ONCE = 5000
 
-type Change = TransactionsDelta & { readonly groupId: number }
+interface Change {
+  readonly groupId: number
+  readonly delta: TransactionsDelta
+}
 
-export type TransactionLists = Omit<TransactionsSnapshot, 'droppedEnd'>
+export const transactions: StoredPart<'transactions'> = {
+  tables: ['producer_transactions', 'aborted_ranges'],
 
-/** Writes the changes to the partitions' Kafka transactions. */
-export async function writeTransactions(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-): Promise<void> {
-  const changes = deltas.flatMap(({ groupId, transactions }) =>
-    transactions === undefined ? [] : { groupId, ...transactions },
-  )
-  if (changes.length === 0) return
-  await writeProducers(transaction, changes)
-  await insertRanges(transaction, changes)
-  await sql`
-    WITH changed AS (
-      UPDATE partition_state AS state
-      SET stable_offset = nullif(row.stable_offset, -1), dropped_aborts_end = row.dropped_end
-      FROM unnest(
-        ${int4Array(changes.map(({ groupId }) => groupId))}::integer[],
-        ${int8Array(changes.map(({ firstOpenOffset }) => firstOpenOffset ?? -1))}::bigint[],
-        ${int8Array(changes.map(({ droppedEnd }) => droppedEnd))}::bigint[]
-      ) AS row (group_id, stable_offset, dropped_end)
-      WHERE state.group_id = row.group_id
-      RETURNING row.group_id, row.dropped_end
+  toDelta({ producers, aborted, droppedEnd }) {
+    const [firstOpenOffset] = producers.flatMap((row) => openOffsetOf(row) ?? []).sort((a, b) => a - b)
+    return { ...allChanged(producers), aborted, droppedEnd, firstOpenOffset }
+  },
+
+  async write(transaction, changes) {
+    await writeProducers(transaction, changes)
+    await insertRanges(transaction, changes)
+    await sql`
+      WITH changed AS (
+        UPDATE partition_state AS state
+        SET stable_offset = nullif(row.stable_offset, -1), dropped_aborts_end = row.dropped_end
+        FROM unnest(
+          ${int4Array(changes.map(({ groupId }) => groupId))}::integer[],
+          ${int8Array(changes.map(({ delta }) => delta.firstOpenOffset ?? -1))}::bigint[],
+          ${int8Array(changes.map(({ delta }) => delta.droppedEnd))}::bigint[]
+        ) AS row (group_id, stable_offset, dropped_end)
+        WHERE state.group_id = row.group_id
+        RETURNING row.group_id, row.dropped_end
+      )
+      -- OFFSET 0 forces an index lookup for each partition. A join could read every range in every flush.
+      DELETE FROM aborted_ranges WHERE ctid = ANY(ARRAY(
+        SELECT dropped.ctid FROM changed CROSS JOIN LATERAL (
+          SELECT ctid FROM aborted_ranges
+          WHERE group_id = changed.group_id AND last_offset BETWEEN 0 AND changed.dropped_end - 1 OFFSET 0
+        ) AS dropped
+      ))`.execute(transaction)
+  },
+
+  /** Returns the producers in id order, and the ranges in the order of their ends. */
+  async read(transaction, groupIds) {
+    const { rows } = await sql<{ group_id: number; dropped: number }>`
+      SELECT group_id, dropped_aborts_end AS dropped FROM partition_state
+      WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) AND dropped_aborts_end IS NOT NULL`.execute(
+      transaction,
     )
-    -- OFFSET 0 forces an index lookup for each partition. A join could read every range in every flush.
-    DELETE FROM aborted_ranges WHERE ctid = ANY(ARRAY(
-      SELECT dropped.ctid FROM changed CROSS JOIN LATERAL (
-        SELECT ctid FROM aborted_ranges
-        WHERE group_id = changed.group_id AND last_offset BETWEEN 0 AND changed.dropped_end - 1 OFFSET 0
-      ) AS dropped
-    ))`.execute(transaction)
+    const found = new Map<
+      number,
+      { producers: TransactionRow[]; aborted: AbortedRange[]; droppedEnd: number }
+    >(rows.map((row) => [row.group_id, { producers: [], aborted: [], droppedEnd: row.dropped }]))
+    if (found.size === 0) return found
+    const isWanted = sql`group_id = ANY(${int4Array([...found.keys()])}::integer[])`
+    await forEachRow(
+      transaction,
+      sql<{ group_id: number; producer: string; state: string }>`
+        SELECT group_id, producer_id::text AS producer, state FROM producer_transactions
+        WHERE ${isWanted} ORDER BY group_id, producer_id`,
+      (row) => found.get(row.group_id)!.producers.push(decodeTransaction(BigInt(row.producer), row.state)),
+    )
+    await forEachRow(
+      transaction,
+      sql<RangeRow & { group_id: number }>`
+        SELECT group_id, ${RANGE_COLUMNS} FROM aborted_ranges
+        WHERE ${isWanted} ORDER BY group_id, last_offset, first_offset`,
+      (row) => found.get(row.group_id)!.aborted.push(toRange(row)),
+    )
+    return found
+  },
 }
 
 async function writeProducers(transaction: Transaction<Tables>, changes: readonly Change[]): Promise<void> {
-  for (const { groupId, removed } of changes)
-    if (removed.length > 0)
+  for (const { groupId, delta } of changes)
+    if (delta.removed.length > 0)
       await sql`
         DELETE FROM producer_transactions
-        WHERE group_id = ${groupId} AND producer_id = ANY(${removed.map(String)}::bigint[])`.execute(
+        WHERE group_id = ${groupId} AND producer_id = ANY(${delta.removed.map(String)}::bigint[])`.execute(
         transaction,
       )
   for (const rows of inChunks(changes, ({ changed }) => changed))
@@ -84,40 +111,12 @@ async function insertRanges(transaction: Transaction<Tables>, changes: readonly 
 
 function* inChunks<Row>(
   changes: readonly Change[],
-  rowsOf: (change: Change) => readonly Row[],
+  rowsOf: (delta: TransactionsDelta) => readonly Row[],
 ): Generator<readonly { readonly groupId: number; readonly row: Row }[]> {
   const chunk = []
-  for (const change of changes)
-    for (const row of rowsOf(change))
-      if (chunk.push({ groupId: change.groupId, row }) === ROWS_AT_ONCE) yield chunk.splice(0)
+  for (const { groupId, delta } of changes)
+    for (const row of rowsOf(delta)) if (chunk.push({ groupId, row }) === ROWS_AT_ONCE) yield chunk.splice(0)
   if (chunk.length > 0) yield chunk
-}
-
-/** Returns each partition's producers in id order and its ranges in the order of their ends, by Raft group id. */
-export async function readTransactions(
-  transaction: Transaction<Tables>,
-  groupIds: readonly number[],
-): Promise<ReadonlyMap<number, TransactionLists>> {
-  const found = new Map<number, { producers: TransactionRow[]; aborted: AbortedRange[] }>(
-    groupIds.map((groupId) => [groupId, { producers: [], aborted: [] }]),
-  )
-  if (groupIds.length === 0) return found
-  const isWanted = sql`group_id = ANY(${int4Array(groupIds)}::integer[])`
-  await forEachRow(
-    transaction,
-    sql<{ group_id: number; producer: string; state: string }>`
-      SELECT group_id, producer_id::text AS producer, state FROM producer_transactions
-      WHERE ${isWanted} ORDER BY group_id, producer_id`,
-    (row) => found.get(row.group_id)!.producers.push(decodeTransaction(BigInt(row.producer), row.state)),
-  )
-  await forEachRow(
-    transaction,
-    sql<RangeRow & { group_id: number }>`
-      SELECT group_id, ${RANGE_COLUMNS} FROM aborted_ranges
-      WHERE ${isWanted} ORDER BY group_id, last_offset, first_offset`,
-    (row) => found.get(row.group_id)!.aborted.push(toRange(row)),
-  )
-  return found
 }
 
 /** Returns the offset at which a transaction holds back consumers, if it does. */
@@ -125,10 +124,10 @@ export function openOffsetOf(row: TransactionRow): number | undefined {
   return row.isOpen ? row.firstOffset : undefined
 }
 
-export function encodeTransaction(row: TransactionRow): string {
+function encodeTransaction(row: TransactionRow): string {
   return JSON.stringify({ ...row, producerId: undefined })
 }
 
-export function decodeTransaction(producerId: bigint, json: string): TransactionRow {
+function decodeTransaction(producerId: bigint, json: string): TransactionRow {
   return { ...(JSON.parse(json) as TransactionRow), producerId }
 }

@@ -53,10 +53,13 @@ onBoth(() => {
             { consumerId: 7, cursor: 1, grants: [] },
             { consumerId: 8, cursor: 2, grants: deliveries },
           ],
-          sequences: [
-            { producerId: 1n, epoch: 0, lastSequence: 1, batches, at: BASE_TIME },
-            { producerId: huge, epoch: 3, lastSequence: 2_147_483_647, batches: [], at: BASE_TIME },
-          ],
+          sequences: {
+            removed: [],
+            changed: [
+              { producerId: 1n, epoch: 0, lastSequence: 1, batches, at: BASE_TIME },
+              { producerId: huge, epoch: 3, lastSequence: 2_147_483_647, batches: [], at: BASE_TIME },
+            ],
+          },
         }),
       )
       await flush(
@@ -66,8 +69,10 @@ onBoth(() => {
           appliedTerm: 4,
           nextOffset: 2,
           cursors: [{ consumerId: 7, cursor: 2, grants: deliveries }],
-          sequences: [{ producerId: 2n, epoch: 1, lastSequence: 0, batches: [], at: BASE_TIME + 1 }],
-          expiredSequences: [1n, 99n],
+          sequences: {
+            changed: [{ producerId: 2n, epoch: 1, lastSequence: 0, batches: [], at: BASE_TIME + 1 }],
+            removed: [1n, 99n],
+          },
         }),
       )
       expect(await stores.partitions.load(2)).toEqual({

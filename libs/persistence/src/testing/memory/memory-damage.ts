@@ -119,7 +119,7 @@ async function salvageState(transact: Transact, owner: StateOwner): Promise<Salv
   if (irreplaceable.length > 0) return [{ table, irreplaceable }]
   await transact((transaction) => {
     for (const rows of lost.flatMap((groupId) => transaction.tables.partitions.get(groupId) ?? [])) {
-      transaction.update(rows, { isUnreadable: false, consumers: new Map() })
+      transaction.update(rows, { isUnreadable: false, parts: { ...rows.parts, [table]: new Map() } })
       transaction.update(rows.state, { applied_index: RESTORING_INDEX, configuration: null })
     }
   })

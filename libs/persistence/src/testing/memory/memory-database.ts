@@ -4,6 +4,7 @@ import { DatabaseError } from '../../connection/database.js'
 import type { Stores } from '../../stores.js'
 import { batchesOf } from './batch-lists.js'
 import { type Damage, injectDamage } from './memory-damage.js'
+import { transactionsOf } from './memory-parts.js'
 import { memoryStores } from './memory-stores.js'
 import { copyOf, emptyTables, type MemoryTables } from './memory-tables.js'
 import { connectionLost, connectionRefused, diskFull } from './pg-errors.js'
@@ -78,14 +79,14 @@ export class MemoryDatabase {
   }
 
   partitions(): readonly PartitionContents[] {
-    return Array.from(this.#tables.partitions, ([groupId, { state, aborted }]) => ({
+    return Array.from(this.#tables.partitions, ([groupId, { state, parts }]) => ({
       groupId,
       topic: state.topic,
       number: state.number,
       logStart: state.log_start,
       nextOffset: state.next_offset,
       stableOffset: state.stable_offset ?? state.next_offset,
-      aborted: [...aborted.values()],
+      aborted: transactionsOf({ state, parts }).aborted,
       batches: batchesOf(this.#tables, groupId)
         .filter(({ lastOffset, isUnreadable }) => lastOffset >= state.log_start && isUnreadable !== true)
         .map(({ bytes }) => bytes),

@@ -8,7 +8,7 @@ import {
   type StoredState,
 } from '../../partition-state/delta-writer.js'
 import { batchesOf, deleteBatches, insertBatch, overlapping, toBatchRow } from './batch-lists.js'
-import { writeClientRows } from './client-rows.js'
+import { writeParts } from './memory-parts.js'
 import { emptyPartition, type MemoryTables, type PartitionRows } from './memory-tables.js'
 import { checkBigints, readable } from './pg-errors.js'
 import type { Transaction } from './transaction.js'
@@ -69,7 +69,7 @@ export function writeDeltas(
     for (const batch of delta.compacted ?? [])
       if (!replaceBatches(transaction, rows, withBytes(batch)))
         throw new StaleDeltaError(delta, `with other batches at offset ${batch.baseOffset}`)
-    writeClientRows(transaction, rows, delta, now)
+    writeParts(transaction, rows, delta, now)
     if (isTrimmed) reclaimSpace(transaction, rows)
   }
 }

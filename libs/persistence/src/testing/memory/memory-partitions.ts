@@ -6,7 +6,7 @@ import { type StoredPartition, toStoredPartition } from '../../partition-state/p
 import { RecentDedupEntries } from '../../partition-state/stored-dedup-entries.js'
 import type { Stores } from '../../stores.js'
 import { batchesOf, sizeOf } from './batch-lists.js'
-import { readClientRows } from './client-rows.js'
+import { readParts } from './memory-parts.js'
 import { removeCopied } from './memory-copied.js'
 import { planDeltas, writeDeltas } from './memory-deltas.js'
 import { removePartition } from './memory-removals.js'
@@ -82,15 +82,18 @@ function loadAll(
   now: number,
 ): ReadonlyMap<number, StoredPartition> {
   const partitions = groupIds.flatMap((groupId) => readable(tables.partitions.get(groupId)) ?? [])
-  const clients = readClientRows(partitions, now)
   return new Map(
-    partitions.map(({ state }) => {
+    partitions.map((rows) => {
+      const { state } = rows
       const row = {
         ...state,
         configuration: state.configuration && Buffer.from(state.configuration),
         log_configuration: state.log_configuration && Buffer.from(state.log_configuration),
       }
-      return [state.group_id, toStoredPartition(row, clients, dedupEntries(tables, state.group_id))]
+      return [
+        state.group_id,
+        toStoredPartition(row, readParts(rows, now), dedupEntries(tables, state.group_id)),
+      ]
     }),
   )
 }

@@ -19,7 +19,9 @@ import {
   sizeOf,
   toBatchRow,
 } from './batch-lists.js'
-import { digestTransactionRows } from './transaction-rows.js'
+import { transactionsOf } from './memory-parts.js'
+import { transactionDigests } from '../../batches/transaction-digest.js'
+import { openOffsetOf } from '../../partition-state/stored-transactions.js'
 import type { Transact } from './transaction.js'
 
 export function memoryRanges(transact: Transact): Stores['ranges'] {
@@ -42,6 +44,7 @@ export function memoryRanges(transact: Transact): Stores['ranges'] {
         const stored = batchesOf(tables, range.groupId)
         const batches = beginningIn(stored, range)
         const begun = batchAt(stored, range.from)?.index ?? 0
+        const { producers, aborted } = transactionsOf(rows)
         return {
           digest: digestOf(batches.map(digestRow)),
           appliedIndex: state.applied_index,
@@ -49,7 +52,12 @@ export function memoryRanges(transact: Transact): Stores['ranges'] {
           batchCount: batches.length,
           logStart: state.log_start,
           nextOffset: state.next_offset,
-          ...digestTransactionRows(rows, range),
+          ...transactionDigests(
+            producers.flatMap((row) => openOffsetOf(row) ?? []).filter((offset) => offset < range.to),
+            aborted.filter(
+              ({ firstOffset, lastOffset }) => firstOffset < range.to && lastOffset >= range.from,
+            ),
+          ),
         }
       }),
 

@@ -1,16 +1,10 @@
 import type { RecordPositions } from '@sluice/domain'
-import type {
-  AbortedRange,
-  FencedKey,
-  IndexedMessage,
-  PartitionDelta,
-  SourceRow,
-  StoredBatch,
-} from '@sluice/partition'
+import type { IndexedMessage, PartitionDelta, StoredBatch } from '@sluice/partition'
 import type { Selectable } from 'kysely'
 import type { RunningTotals } from '../../batches/batch-rows.js'
 import type { Tables } from '../../connection/tables.js'
 import type { StoredMetadata } from '../../metadata/metadata-snapshots.js'
+import { PART_TABLES } from '../../partition-state/stored-parts.js'
 import type { ScheduleIndexState } from '../../schedules/schedule-indexes.js'
 
 /** Plain data, which only a `Transaction` changes. Unless stated otherwise, the keys are Raft group ids. */
@@ -45,26 +39,8 @@ type Json = string
 
 export interface PartitionRows extends Paged {
   readonly state: Readonly<Selectable<Tables['partition_state']>>
-  /** By consumer id. */
-  readonly consumers: ReadonlyMap<number, ConsumerRows>
-  /** By producer id. */
-  readonly sequences: ReadonlyMap<bigint, Json>
-  readonly fenced: readonly { readonly at: number; readonly keys: readonly FencedKey[] }[]
-  /** By last offset. */
-  readonly dedupKeys: ReadonlyMap<number, Buffer>
-  readonly heldKeys: ReadonlyMap<string, Json>
-  readonly sources: ReadonlyMap<string, SourceRow>
-  /** By producer id. */
-  readonly transactions: ReadonlyMap<bigint, Json>
-  /** By first offset. */
-  readonly aborted: ReadonlyMap<number, AbortedRange>
-}
-
-/** The keys are first offsets. */
-export interface ConsumerRows {
-  readonly cursor: Json
-  readonly leases: ReadonlyMap<number, Json>
-  readonly outcomes: ReadonlyMap<number, string>
+  /** The rows of the state's parts, by table name. */
+  readonly parts: Readonly<Record<string, ReadonlyMap<unknown, unknown>>>
 }
 
 export interface ScheduleRows {
@@ -142,14 +118,7 @@ export function emptyPartition(
       log_configuration: null,
       ...state,
     },
-    consumers: new Map(),
-    sequences: new Map(),
-    fenced: [],
-    dedupKeys: new Map(),
-    heldKeys: new Map(),
-    sources: new Map(),
-    transactions: new Map(),
-    aborted: new Map(),
+    parts: Object.fromEntries(PART_TABLES.map((table) => [table, new Map()])),
   }
 }
 

@@ -1,0 +1,79 @@
+import { Readable } from 'node:stream'
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import type { PartitionInfo } from '@sluice/metadata'
+import { PartitionState } from '@sluice/partition'
+import type { Stores } from '@sluice/persistence'
+import { createTestDatabase, MemoryDatabase, type TestDatabase } from '@sluice/persistence/testing'
+import { sql } from 'kysely'
+import { DatabaseSnapshots } from '../../src/copying/database-snapshots.js'
+import { filledPartition, PART_NAMES } from './filled-partition.js'
+
+const CONFIGURATION = Uint8Array.of(1)
+
+let database: TestDatabase
+
+beforeAll(async () => {
+  database = await createTestDatabase()
+})
+
+afterAll(() => database.drop())
+
+const infoOf = (groupId: number) => ({ groupId, topic: 'orders', number: groupId }) as PartitionInfo
+
+/** Restores a state without parts, and keeps the batches. */
+async function restoreBlank(stores: Stores, groupId: number): Promise<void> {
+  const state = filledPartition().snapshot(() => false)
+  await stores.snapshots.restore(
+    { ...infoOf(groupId), state, configuration: CONFIGURATION },
+    { keepTo: state.nextOffset, batches: Readable.from([]) },
+  )
+}
+
+async function tablesWithRowsOf(groupId: number): Promise<readonly string[]> {
+  const { rows: tables } = await sql<{ name: string }>`
+    SELECT relname::text AS name FROM pg_class JOIN pg_attribute ON attrelid = pg_class.oid
+    WHERE relkind = 'r' AND NOT relispartition AND attname = 'group_id' ORDER BY relname`.execute(database.db)
+  const found: string[] = []
+  for (const { name } of tables) {
+    const { rows } = await sql`SELECT FROM ${sql.table(name)} WHERE group_id = ${groupId}`.execute(
+      database.db,
+    )
+    if (rows.length > 0) found.push(name)
+  }
+  return found
+}
+
+test.each(PART_NAMES)('the filled partition has the part %s', (name) => {
+  expect(filledPartition().snapshot()[name]).not.toEqual(new PartitionState().snapshot()[name])
+})
+
+test.each([
+  ['PostgreSQL', () => Promise.resolve(database.stores)],
+  ['memory', () => new MemoryDatabase().open()],
+])('in %s, every part survives a flush, a snapshot and a restore', async (_name, open) => {
+  const stores = await open()
+  const reload = async (groupId: number) => {
+    const state = new PartitionState(await stores.partitions.load(groupId))
+    return state.snapshot()
+  }
+  const filled = filledPartition()
+  await stores.partitions.flush([filled.drain(infoOf(2))!])
+  expect(await reload(2)).toEqual(filled.snapshot())
+
+  const snapshots = new DatabaseSnapshots(stores, () => false)
+  const restored = await snapshots.restore(infoOf(3), await snapshots.open(infoOf(2), () => CONFIGURATION))
+  expect(new PartitionState(restored).snapshot()).toEqual(filled.snapshot())
+  expect(await reload(3)).toEqual(filled.snapshot())
+
+  await restoreBlank(stores, 3)
+  expect(await reload(3)).toEqual(new PartitionState(filled.snapshot(() => false)).snapshot())
+})
+
+test('a restore and a removal empty the tables of every part', async () => {
+  const { stores } = database
+  await stores.partitions.flush([4, 5].map((groupId) => filledPartition().drain(infoOf(groupId))!))
+  await restoreBlank(stores, 4)
+  expect(await tablesWithRowsOf(4)).toEqual(['batch_ranges', 'partition_state'])
+  await stores.removals.remove([5])
+  expect(await tablesWithRowsOf(5)).toEqual(['leftover_batches', 'removed_groups'])
+})

@@ -1,0 +1,84 @@
+import type { CursorRow } from '../rows.js'
+import { Consumer, type ConsumerOutcome } from './consumer.js'
+import type { CursorOperation } from './cursor-operation.js'
+import { blankCursor } from './cursor.js'
+import { loadRow, rowWithChanges, wholeRow } from './stored-leases.js'
+
+const NO_CONSUMERS: ReadonlyMap<number, Consumer> = new Map()
+
+/** The consumers of one partition, by id. Only this class may change its maps. */
+export class PartitionConsumers {
+  readonly all = new Map<number, Consumer>()
+  readonly leasing = new Map<number, Consumer>()
+  /**
+   * True once each lease has its own database row: when such rows are loaded, or a lease entry of feature level 5 is
+   * applied. By then no broker runs version 0.3.0, which cannot read them.
+   */
+  hasLeaseRows = false
+  #withJobs: Map<number, Consumer> | undefined
+  /** The consumers that have changed since the last `drain`. */
+  readonly #moved = new Map<number, Consumer>()
+
+  constructor(rows: readonly CursorRow[], logStart: number) {
+    for (const stored of rows) {
+      const { row, table } = loadRow(stored)
+      const consumer = new Consumer(row, table)
+      // A row of feature level 4 may list messages that retention has deleted.
+      consumer.trim(logStart)
+      this.#keep(consumer)
+      this.hasLeaseRows ||= (stored.leases ?? []).length > 0 || stored.knownFrom !== undefined
+    }
+  }
+
+  get withJobs(): ReadonlyMap<number, Consumer> {
+    return this.#withJobs ?? NO_CONSUMERS
+  }
+
+  apply(operation: CursorOperation, logStart: number): ConsumerOutcome {
+    const { consumerId } = operation
+    // A consumer deleted since the last drain is reused, because it knows which of its leases are stored.
+    const consumer =
+      this.all.get(consumerId) ?? this.#moved.get(consumerId) ?? new Consumer(blankCursor(consumerId))
+    const outcome = consumer.apply(operation, logStart)
+    if (outcome.changed) this.#noteChange(consumer)
+    if (operation.kind === 'forget') this.all.delete(consumerId)
+    return outcome
+  }
+
+  trim(logStart: number): void {
+    for (const consumer of this.leasing.values()) if (consumer.trim(logStart)) this.#noteChange(consumer)
+  }
+
+  snapshot(): readonly CursorRow[] {
+    return Array.from(this.all.values(), ({ row, table }) =>
+      table === undefined ? row : wholeRow(row, table, !this.hasLeaseRows),
+    )
+  }
+
+  drain(): readonly CursorRow[] | undefined {
+    if (this.#moved.size === 0) return undefined
+    const rows = Array.from(this.#moved.values(), ({ row, table }) => {
+      if (table === undefined) return row
+      return this.hasLeaseRows ? rowWithChanges(row, table) : wholeRow(row, table, true)
+    })
+    this.#moved.clear()
+    return rows
+  }
+
+  #noteChange(consumer: Consumer): void {
+    this.#moved.set(consumer.row.consumerId, consumer)
+    this.#keep(consumer)
+  }
+
+  #keep(consumer: Consumer): void {
+    const { row, table } = consumer
+    this.all.set(row.consumerId, consumer)
+    if (table === undefined) return
+    const { index, outcomes } = table
+    if ((outcomes?.bytes ?? 0) > 0 || index.hasCancelling)
+      (this.#withJobs ??= new Map()).set(row.consumerId, consumer)
+    else this.#withJobs?.delete(row.consumerId)
+    if (index.isEmpty && (outcomes?.aheadCount ?? 0) === 0) this.leasing.delete(row.consumerId)
+    else this.leasing.set(row.consumerId, consumer)
+  }
+}

@@ -1,0 +1,52 @@
+import type { SequenceRow } from '@sluice/partition'
+import { sql } from 'kysely'
+import { textArray } from '../connection/binary-array.js'
+import { allChanged, type StoredPart } from './stored-part.js'
+
+export const sequences: StoredPart<'sequences'> = {
+  tables: ['producer_sequences'],
+  toDelta: allChanged,
+
+  async write(transaction, changes) {
+    const expired = changes.flatMap(({ groupId, delta }) =>
+      delta.removed.map((producerId) => ({ groupId, producerId: String(producerId) })),
+    )
+    if (expired.length > 0)
+      await sql`
+        DELETE FROM producer_sequences AS stored
+        USING unnest(
+          ${expired.map((row) => row.groupId)}::integer[], ${expired.map((row) => row.producerId)}::bigint[]
+        ) AS row (group_id, producer_id)
+        WHERE stored.group_id = row.group_id AND stored.producer_id = row.producer_id`.execute(transaction)
+    const rows = changes.flatMap(({ groupId, delta }) => delta.changed.map((row) => ({ groupId, ...row })))
+    if (rows.length === 0) return
+    await sql`
+      INSERT INTO producer_sequences (group_id, producer_id, epoch, last_sequence, at, batches)
+      SELECT group_id, producer_id, epoch, last_sequence, at, batches::jsonb
+      FROM unnest(
+        ${rows.map((row) => row.groupId)}::integer[],
+        ${rows.map((row) => String(row.producerId))}::bigint[],
+        ${rows.map((row) => row.epoch)}::integer[],
+        ${rows.map((row) => row.lastSequence)}::bigint[],
+        ${rows.map((row) => row.at)}::bigint[],
+        ${textArray(rows.map((row) => JSON.stringify(row.batches)))}::text[]
+      ) AS row (group_id, producer_id, epoch, last_sequence, at, batches)
+      ON CONFLICT (group_id, producer_id) DO UPDATE SET
+        epoch = excluded.epoch, last_sequence = excluded.last_sequence, at = excluded.at, batches = excluded.batches`.execute(
+      transaction,
+    )
+  },
+
+  async read(transaction, groupIds) {
+    // A producer id uses all 64 bits, so it must be selected as text.
+    const { rows } = await sql<Omit<SequenceRow, 'producerId'> & { group_id: number; producer: string }>`
+      SELECT group_id, producer_id::text AS producer, epoch, last_sequence AS "lastSequence", at, batches
+      FROM producer_sequences WHERE group_id = ANY(${groupIds}::integer[]) ORDER BY producer_id`.execute(
+      transaction,
+    )
+    const found = new Map(groupIds.map((groupId): [number, SequenceRow[]] => [groupId, []]))
+    for (const { group_id, producer, ...row } of rows)
+      found.get(group_id)!.push({ producerId: BigInt(producer), ...row })
+    return found
+  },
+}

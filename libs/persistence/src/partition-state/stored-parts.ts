@@ -1,0 +1,76 @@
+import {
+  mapParts,
+  type PartDeltas,
+  type PartitionDelta,
+  type PartName,
+  partNamesOf,
+  type PartSnapshots,
+} from '@sluice/partition'
+import { sql, type Transaction } from 'kysely'
+import type { Tables } from '../connection/tables.js'
+import { cursors } from './consumer-cursors.js'
+import { fenced } from './fenced-keys.js'
+import { sequences } from './producer-sequences.js'
+import { sources } from './source-positions.js'
+import { dedupKeys } from './stored-dedup-keys.js'
+import { heldKeys } from './stored-held-keys.js'
+import type { StoredPart } from './stored-part.js'
+import { transactions } from './stored-transactions.js'
+
+const PARTS: { readonly [Name in PartName]: StoredPart<Name> } = {
+  cursors,
+  sequences,
+  fenced,
+  dedupKeys,
+  heldKeys,
+  sources,
+  transactions,
+}
+
+export const PART_TABLES = Object.values(PARTS).flatMap(({ tables }) => tables)
+
+export async function writeParts(
+  transaction: Transaction<Tables>,
+  deltas: readonly PartitionDelta[],
+  now: number,
+): Promise<void> {
+  const write = <Name extends PartName>(name: Name): Promise<void> | undefined => {
+    const changes = deltas.flatMap((all) => {
+      const parts: Partial<PartDeltas> = all
+      const delta: PartDeltas[Name] | undefined = parts[name]
+      return delta === undefined ? [] : { groupId: all.groupId, delta }
+    })
+    return changes.length === 0 ? undefined : PARTS[name].write(transaction, changes, now)
+  }
+  for (const name of partNamesOf(PARTS)) await write(name)
+}
+
+/** Returns a lookup of one partition's parts. */
+export async function readParts(
+  transaction: Transaction<Tables>,
+  groupIds: readonly number[],
+  now: number,
+): Promise<(groupId: number) => Partial<PartSnapshots>> {
+  const found = new Map<PartName, ReadonlyMap<number, unknown>>()
+  for (const name of partNamesOf(PARTS)) found.set(name, await PARTS[name].read(transaction, groupIds, now))
+  return (groupId) =>
+    mapParts<PartSnapshots>(
+      PARTS,
+      (name) => found.get(name)!.get(groupId) as PartSnapshots[typeof name] | undefined,
+    )
+}
+
+export async function deleteParts(transaction: Transaction<Tables>, groupId: number): Promise<void> {
+  const deletions = PART_TABLES.map(
+    (table) => sql`${sql.id(`of_${table}`)} AS (DELETE FROM ${sql.table(table)} WHERE group_id = ${groupId})`,
+  )
+  await sql`WITH ${sql.join(deletions)} SELECT`.execute(transaction)
+}
+
+/** Returns the deltas that restore a snapshot's parts into empty tables. */
+export function toPartDeltas(state: Partial<PartSnapshots>): Partial<PartDeltas> {
+  return mapParts<PartDeltas>(PARTS, (name) => {
+    const part: PartSnapshots[typeof name] | undefined = state[name]
+    return part === undefined ? undefined : PARTS[name].toDelta(part)
+  })
+}

@@ -97,6 +97,9 @@ export const FEATURE_LEVELS = {
   clientExpiry: 6,
   /** Old, small batches are replaced by one that lists their append times. */
   joinedBatches: 6,
+
+  /** A new partition's only replica is not placed on a joining broker. */
+  soleReplicaPlacement: 7,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -106,6 +106,16 @@ function colocated(featureLevel?: number): Cluster {
 
 const countOf = <T>(list: readonly T[], wanted: T): number => list.filter((it) => it === wanted).length
 
+test.each([
+  [6, [1, 2]],
+  [7, [1, 1]],
+])('at level %i, sole replicas are placed on the brokers %j while broker 2 joins', (level, brokerIds) => {
+  const cluster = new Cluster([''], level)
+  cluster.do({ kind: 'add-broker', at: AT, host: 'h2', port: 7000, uuid: 'new' })
+  cluster.do({ kind: 'create-topic', at: AT, topic: 'sole', partitions: 2, replicationFactor: 1 })
+  expect(cluster.partitions.flatMap(({ replicas }) => replicas)).toEqual(brokerIds)
+})
+
 describe('a new partition', () => {
   test('has one replica in each rack, however it is created, and brokers share the load evenly', () => {
     const cluster = new Cluster(NINE)

@@ -152,6 +152,20 @@ test("a second broker gets a partition's only replica no sooner than its join is
   expect((await brokerRows(cluster))[1]).toMatchObject({ state: 'active' })
 })
 
+test('a topic with one replica that is created during a join survives the joining broker', async () => {
+  await startCluster(1)
+  const second = await startJoin(cluster)
+  await untilVoting(second, 1)
+  await cluster.api.must('POST', '/topics', { topic_name: 'sole', partitions: 4, replication_factor: 1 })
+  expect((await brokerRows(cluster))[1]).toMatchObject({ state: 'joining' })
+  second.kill()
+  await expectService('during')
+  await eventually(
+    async () => expect((await brokerRows(cluster))[1]).toMatchObject({ replicas: 0 }),
+    LIMIT_MS,
+  )
+})
+
 test.each([2, 3])('a broker that disappears while it joins %i others is removed at once', async (count) => {
   await startCluster(count)
   const last = await startJoin(cluster)

@@ -12,10 +12,16 @@ export interface MetadataStart {
   readonly snapshot?: SnapshotMeta
 }
 
+/** Holds the entries after `compactedIndex` up to `lastIndex`. */
+interface MetadataLog {
+  readonly compactedIndex: number
+  readonly lastIndex: number
+  term(index: number): number | undefined
+}
+
 export interface MetadataRecoveryParts {
   readonly stored: StoredMetadata | undefined
-  /** The Raft log, which holds the entries after `compactedIndex` up to `lastIndex`. */
-  readonly log: { readonly compactedIndex: number; readonly lastIndex: number } | undefined
+  readonly log: MetadataLog | undefined
   /** True if the write-ahead log has lost durable data, so a missing metadata log does not mean that the broker is new. */
   readonly isLogLost: boolean
   readonly links: readonly RpcLink[]
@@ -29,16 +35,13 @@ const RETRY_MS = 500
 
 /**
  * Returns the database's metadata if the Raft log continues from it. An emptied or restored database would leave a gap,
- * so the metadata is then copied from another broker, with retries until one responds.
+ * and a reverted log may hold entries that were never committed. The metadata is then copied from another broker, with
+ * retries until one responds.
  */
 export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<MetadataStart> {
   const { stored, log, isLogLost, links, logger, signal } = parts
   const storedIndex = stored?.appliedIndex ?? 0
-  if (
-    (log === undefined && !isLogLost) ||
-    (log !== undefined && storedIndex >= log.compactedIndex && storedIndex <= log.lastIndex)
-  )
-    return { stored }
+  if (log === undefined ? !isLogLost : continuesFrom(log, stored)) return { stored }
   logger.error(
     { storedIndex, compactedIndex: log?.compactedIndex, lastIndex: log?.lastIndex },
     'the metadata in the database does not match the Raft log; copying it from another broker',
@@ -54,6 +57,11 @@ export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<Met
       await delay(RETRY_MS, signal)
     }
   }
+}
+
+function continuesFrom(log: MetadataLog, stored: StoredMetadata | undefined): boolean {
+  if (stored === undefined || stored.appliedIndex === 0) return log.compactedIndex === 0
+  return log.term(stored.appliedIndex) === stored.appliedTerm
 }
 
 async function copyFrom(

@@ -152,7 +152,7 @@ export class ClusterTables {
     replicationFactor: number,
     at: number,
   ): PartitionInfo | undefined {
-    const replicas = placeReplicas(this.placeable(), replicationFactor)
+    const replicas = placeReplicas(this.#candidates(replicationFactor), replicationFactor)
     if (replicas.length === 0) return undefined
     const groupId = this.nextIds.group++ as GroupId
     const partition: PartitionInfo = {
@@ -169,6 +169,14 @@ export class ClusterTables {
     }
     this.countPartition(partition)
     return partition
+  }
+
+  /** A join may be abandoned, which would lose a partition whose only replica is on the joining broker. */
+  #candidates(replicationFactor: number): readonly BrokerLoad[] {
+    const loads = this.placeable()
+    if (replicationFactor > 1 || !hasFeature(this.settings.featureLevel, 'soleReplicaPlacement')) return loads
+    const active = loads.filter(({ id }) => this.brokers.get(id)!.state === 'active')
+    return active.length > 0 ? active : loads
   }
 
   putBroker(broker: BrokerInfo): void {

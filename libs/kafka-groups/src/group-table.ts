@@ -1,13 +1,13 @@
 import { ErrorCode } from '@sluice/kafka-protocol'
+import { ClassicGroup } from './classic-group.js'
 import { ConsumerGroup, type ConsumerGroupDescription } from './consumer/consumer-group.js'
 import { type ConsumerHeartbeat, type HeartbeatResult, isLeave } from './consumer/consumer-heartbeat.js'
 import { GroupCapacity } from './group-capacity.js'
 import type { Admission, GroupHost } from './group-host.js'
 import type { GroupLimits } from './group-limits.js'
+import { GroupOffsets } from './group-offsets.js'
 import {
-  type CommittedOffset,
   type GroupRecord,
-  isCommitted,
   longNameBytes,
   offsetBytes,
   type PartitionKey,
@@ -24,17 +24,15 @@ import {
   type SyncRequest,
   type SyncResult,
 } from './group-requests.js'
-import { ANONYMOUS, GroupShares, type Principal } from './group-shares.js'
+import { ANONYMOUS, GroupShares } from './group-shares.js'
 import { GroupTransactions } from './group-transactions.js'
-import { Group } from './group.js'
 import { IdleGroups } from './idle-groups.js'
-import { deletionRecords, offsetRecords, type StoredGroups } from './stored-groups.js'
-import { missingPlaceholders, resubscribedOffsets } from './subscription-offsets.js'
+import type { StoredGroups } from './stored-groups.js'
 import type { RemovalCause, TableEnvironment } from './table-environment.js'
 import type { LowestOffset } from './topic-readers.js'
 
 /** Only a group without members can change its protocol. It keeps its offsets. */
-type AnyGroup = Group | ConsumerGroup
+type AnyGroup = ClassicGroup | ConsumerGroup
 
 /** Bounds the work of one tick. */
 const EXPIRIES_PER_TICK = 500
@@ -50,6 +48,7 @@ const SWEEPS_PER_RETENTION = 10
  */
 export class GroupTable {
   readonly stored: Omit<StoredGroups, 'apply'>
+  readonly offsets: GroupOffsets
   readonly transactions: GroupTransactions
   readonly #limits: GroupLimits
   readonly #host: GroupHost
@@ -99,11 +98,32 @@ export class GroupTable {
       storedMembers: (name) => stored.members(name).values(),
       store: this.#write,
     }
-    this.transactions = this.#openTransactions()
+    const parts = {
+      ...environment,
+      stored,
+      groups: this.#groups,
+      capacity: this.#capacity,
+      shares: this.#shares,
+      write: this.#write,
+      isValidName: (name: string) => this.#isValidName(name),
+      checkEmpty: (name: string) => this.checkEmpty(name),
+      checkCommit: (name: string, claim: MemberClaim, offsets: readonly PartitionKey[]) =>
+        this.#groupOrNew(name).checkCommit(claim, offsets),
+      trackDeletion: (name: string) => this.#track(name, this.#groups.get(name)!),
+      track: (name: string) => {
+        this.#idle.delete(name)
+        this.#track(name, this.#groupOrNew(name))
+      },
+    }
+    this.transactions = new GroupTransactions({
+      ...parts,
+      writeOffsets: (name, offsets) => this.offsets.store(name, offsets, !this.#active.has(name)),
+    })
+    this.offsets = new GroupOffsets({ ...parts, transactions: this.transactions })
     const names = stored.names().filter((name) => stored.exists(name))
     for (const name of names.sort((a, b) => stored.usedAt(a)! - stored.usedAt(b)!)) {
       this.#shares.set(name, { ownership: stored.ownership(name), sizeBytes: 0 })
-      const Protocol = stored.generation(name)?.type === 'consumer' ? ConsumerGroup : Group
+      const Protocol = stored.generation(name)?.type === 'consumer' ? ConsumerGroup : ClassicGroup
       this.#track(name, new Protocol(name, this.#host), Math.max(date() - stored.usedAt(name)!, 0))
     }
   }
@@ -117,7 +137,7 @@ export class GroupTable {
   }
 
   /** The groups that have or expect members. */
-  get active(): ReadonlyMap<string, Pick<Group, 'memberCount' | 'sizeBytes'>> {
+  get active(): ReadonlyMap<string, Pick<ClassicGroup, 'memberCount' | 'sizeBytes'>> {
     return this.#active
   }
 
@@ -177,7 +197,7 @@ export class GroupTable {
       respond(failedJoin(errorCode, request.member.memberId))
       return
     }
-    const group = this.#classic(name) ?? new Group(name, this.#host)
+    const group = this.#classic(name) ?? new ClassicGroup(name, this.#host)
     group.join(request, respond)
     if (!group.isIdle) this.#trackSubscriptions(name, group)
   }
@@ -185,7 +205,7 @@ export class GroupTable {
   /** Joins, continues or leaves a membership under the consumer protocol. The caller validates the request's fields. */
   consumerHeartbeat(name: string, request: ConsumerHeartbeat): HeartbeatResult {
     const known = this.#groups.get(name)
-    if (known instanceof Group && !known.isIdle)
+    if (known instanceof ClassicGroup && !known.isIdle)
       return {
         errorCode: ErrorCode.INCONSISTENT_GROUP_PROTOCOL,
         errorMessage:
@@ -194,13 +214,13 @@ export class GroupTable {
     const group = known instanceof ConsumerGroup ? known : new ConsumerGroup(name, this.#host)
     if (request.isReadOnly === true) return group.heartbeat(request)
     // A topic may have just become a work queue.
-    if (isLeave(request.epoch)) this.#holdQueuesOf(name)
+    if (isLeave(request.epoch)) this.offsets.holdQueues(name)
     const generation = this.stored.generation(name)
     const result = group.heartbeat(request)
     // Most heartbeats store nothing.
     if (this.stored.generation(name) !== generation) {
       this.#trackSubscriptions(name, group)
-      this.#expireUnsubscribed(name, group)
+      this.offsets.expireUnsubscribed(name, group)
     }
     return result
   }
@@ -213,7 +233,7 @@ export class GroupTable {
       group.sync(request, respond)
       this.#measure(name, group)
       // A short-lived member may leave before the next sweep.
-      this.#expireUnsubscribed(name, group)
+      this.offsets.expireUnsubscribed(name, group)
     }
   }
 
@@ -224,22 +244,8 @@ export class GroupTable {
   /** Removes members, and returns an error code for each. */
   leave(name: string, members: readonly MemberName[]): number[] {
     // A topic may have just become a work queue.
-    this.#holdQueuesOf(name)
+    this.offsets.holdQueues(name)
     return members.map((member) => this.#groups.get(name)?.leave(member) ?? ErrorCode.UNKNOWN_MEMBER_ID)
-  }
-
-  /** Commits offsets unless the client is fenced, and returns an error code for each. */
-  commit(
-    name: string,
-    claim: MemberClaim,
-    offsets: readonly CommittedOffset[],
-    principal = ANONYMOUS,
-  ): number[] {
-    if (!this.#isValidName(name)) return offsets.map(() => ErrorCode.INVALID_GROUP_ID)
-    const group = this.#groupOrNew(name)
-    const errorCode = group.checkCommit(claim, offsets)
-    if (errorCode !== ErrorCode.NONE) return offsets.map(() => errorCode)
-    return this.#storeOffsets(name, offsets, group.isEmpty && this.stored.hasOffsets(name), principal)
   }
 
   /** Returns whether a client may fetch offsets. Only the consumer protocol checks a claim to be a member. */
@@ -260,23 +266,6 @@ export class GroupTable {
     return group.isEmpty ? ErrorCode.NONE : ErrorCode.NON_EMPTY_GROUP
   }
 
-  /** Sets offsets of an empty group: all of them, or none. */
-  moveOffsets(name: string, offsets: readonly CommittedOffset[]): number {
-    const errorCode = this.checkEmpty(name)
-    if (errorCode !== ErrorCode.NONE) return errorCode
-    if (!this.#capacity.makeRoomForOffsets(name, offsets)) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE
-    this.#writeOffsets(name, offsets, false)
-    this.transactions.supersede(name, offsets)
-    return ErrorCode.NONE
-  }
-
-  /** Gives an existing group its starting offsets, even without room. A partition with a committed offset keeps it. */
-  seedOffsets(name: string, offsets: readonly CommittedOffset[]): void {
-    if (!this.#groups.has(name)) return
-    const missing = offsets.filter((offset) => !isCommitted(this.stored.offset(name, offset)))
-    this.#writeOffsets(name, missing, this.stored.isStandalone(name))
-  }
-
   deleteGroup(name: string): number {
     const errorCode = this.checkEmpty(name)
     if (errorCode !== ErrorCode.NONE) return errorCode
@@ -293,44 +282,13 @@ export class GroupTable {
     const deleted = all.filter((offset) => offset.topic === topic)
     return isEmpty && deleted.length === all.length
       ? this.deleteGroup(name)
-      : this.deleteOffsets(name, deleted).errorCode
-  }
-
-  /** Deletes the offsets of topics that no member subscribes to. Returns an error code for the group, and one for each. */
-  deleteOffsets(
-    name: string,
-    keys: readonly (PartitionKey & { readonly topic: string })[],
-  ): { readonly errorCode: number; readonly errorCodes: readonly number[] } {
-    const topics = this.#groups.get(name)?.topics
-    if (topics === undefined) return { errorCode: ErrorCode.GROUP_ID_NOT_FOUND, errorCodes: [] }
-    if (topics.has(null)) return { errorCode: ErrorCode.NON_EMPTY_GROUP, errorCodes: [] }
-    const unsubscribed = keys.filter((key) => !topics.has(key.topic))
-    const deleted = unsubscribed.filter((key) => this.stored.offset(name, key) !== undefined)
-    this.#deleteOffsets(name, deleted)
-    this.transactions.supersede(name, unsubscribed)
-    return {
-      errorCode: ErrorCode.NONE,
-      errorCodes: keys.map(({ topic }) =>
-        topics.has(topic) ? ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC : ErrorCode.NONE,
-      ),
-    }
-  }
-
-  /** Deletes every group's offsets for topics that have been deleted. */
-  dropTopics(isDeleted: (topicId: string) => boolean): void {
-    this.transactions.dropTopics(isDeleted)
-    for (const [topicId, readers] of this.stored.readers)
-      if (isDeleted(topicId))
-        for (const name of readers.names()) {
-          const { partitions } = this.stored.topics(name).find((topic) => topic.topicId === topicId)!
-          this.#deleteOffsets(name, [...partitions.values()])
-        }
+      : this.offsets.delete(name, deleted).errorCode
   }
 
   /** Stores the subscriptions to new work queues, and has new partitions assigned. Call it when topics change. */
   followTopics(): void {
     for (const [name, group] of this.#active) {
-      this.#holdQueuesOf(name)
+      this.offsets.holdQueues(name)
       group.followTopics()
     }
   }
@@ -353,24 +311,7 @@ export class GroupTable {
   /** Ends all parked joins and syncs with NOT_COORDINATOR. The table must not be used afterwards. */
   close(): void {
     for (const group of this.#active.values())
-      if (group instanceof Group) group.failParked(ErrorCode.NOT_COORDINATOR)
-  }
-
-  #openTransactions(): GroupTransactions {
-    return new GroupTransactions({
-      limits: this.#limits,
-      stored: this.stored,
-      capacity: this.#capacity,
-      shares: this.#shares,
-      write: this.#write,
-      isValidName: (name) => this.#isValidName(name),
-      checkCommit: (name, claim, offsets) => this.#groupOrNew(name).checkCommit(claim, offsets),
-      writeOffsets: (name, offsets) => this.#writeOffsets(name, offsets, !this.#active.has(name)),
-      track: (name) => {
-        this.#idle.delete(name)
-        this.#track(name, this.#groupOrNew(name))
-      },
-    })
+      if (group instanceof ClassicGroup) group.failParked(ErrorCode.NOT_COORDINATOR)
   }
 
   #checkJoin(name: string, { protocolType, member: { sessionTimeoutMs } }: JoinRequest): number {
@@ -387,7 +328,7 @@ export class GroupTable {
     const typeBytes =
       longNameBytes(name, protocolType) - longNameBytes(name, this.#groups.get(name)?.protocolType)
     const topics = member.topics ?? []
-    const placeholders = missingPlaceholders(this.stored.topics(name), topics, this.#environment.queueIdOf)
+    const placeholders = this.offsets.missingPlaceholders(name, topics)
     const totalBytes = placeholders.reduce(
       (sum, offset) => sum + offsetBytes(offset),
       growthBytes + typeBytes,
@@ -399,15 +340,8 @@ export class GroupTable {
 
   #trackSubscriptions(name: string, group: AnyGroup): void {
     this.#track(name, group)
-    this.#holdQueuesOf(name)
-    this.#writeOffsets(name, resubscribedOffsets(this.stored.topics(name), group.topics), false)
-  }
-
-  #holdQueuesOf(name: string): void {
-    const stored = this.stored.topics(name)
-    const topics = this.subscriptions(name)
-    const placeholders = missingPlaceholders(stored, topics, this.#environment.queueIdOf)
-    this.#writeOffsets(name, placeholders, false)
+    this.offsets.holdQueues(name)
+    this.offsets.cancelExpiry(name, group.topics)
   }
 
   #sweepIfDue(): void {
@@ -415,62 +349,7 @@ export class GroupTable {
     const now = this.#environment.now()
     if (now - this.#sweptAt < Math.min(offsetsRetentionMs / SWEEPS_PER_RETENTION, inUseMs)) return
     this.#sweptAt = now
-    for (const [name, group] of this.#active) this.#expireUnsubscribed(name, group)
-  }
-
-  /** Starts or completes the expiry of each topic that the members of a group no longer subscribe to. */
-  #expireUnsubscribed(name: string, { isStable, topics }: AnyGroup): void {
-    const { offsetsRetentionMs } = this.#limits
-    const { date, mayEvict, onRemoved } = this.#environment
-    if (offsetsRetentionMs === Infinity || !isStable || topics.has(null) || !mayEvict()) return
-    const at = date()
-    for (const { topic, partitions } of this.stored.topics(name)) {
-      if (topics.has(topic)) continue
-      const offsets = [...partitions.values()]
-      if (offsets.every(({ unsubscribedAt = at }) => at - unsubscribedAt >= offsetsRetentionMs)) {
-        this.#deleteOffsets(name, offsets)
-        onRemoved('expired', [`${name} in ${topic}`])
-      } else {
-        const marked = offsets.flatMap((offset) =>
-          offset.unsubscribedAt === undefined ? { ...offset, unsubscribedAt: at } : [],
-        )
-        this.#writeOffsets(name, marked, false)
-      }
-    }
-  }
-
-  #storeOffsets(
-    name: string,
-    offsets: readonly CommittedOffset[],
-    isStandalone: boolean,
-    principal: Principal,
-  ): number[] {
-    const isValid = ({ metadata }: CommittedOffset): boolean =>
-      metadata.length <= this.#limits.offsetMetadataLengthMax
-    const hasRoom = this.#capacity.makeRoomForOffsets(name, offsets.filter(isValid), principal)
-    const errorCodes = offsets.map((offset) => {
-      if (!isValid(offset)) return ErrorCode.OFFSET_METADATA_TOO_LARGE
-      return hasRoom || this.#capacity.growthBytes(name, offset) <= 0
-        ? ErrorCode.NONE
-        : ErrorCode.INVALID_COMMIT_OFFSET_SIZE
-    })
-    const accepted = offsets.filter((_, i) => errorCodes[i] === ErrorCode.NONE)
-    if (accepted.length > 0) this.#shares.addOwner(name, principal.id, accepted[0]!.topic)
-    this.#writeOffsets(name, accepted, isStandalone)
-    this.transactions.supersede(name, accepted)
-    return errorCodes
-  }
-
-  #writeOffsets(name: string, offsets: readonly CommittedOffset[], isStandalone: boolean): void {
-    if (offsets.length === 0) return
-    offsetRecords(name, offsets, isStandalone).forEach(this.#write)
-    this.#idle.delete(name)
-    this.#track(name, this.#groupOrNew(name))
-  }
-
-  #deleteOffsets(name: string, keys: readonly PartitionKey[]): void {
-    deletionRecords(name, keys).forEach(this.#write)
-    this.#track(name, this.#groups.get(name)!)
+    for (const [name, group] of this.#active) this.offsets.expireUnsubscribed(name, group)
   }
 
   #measure(name: string, group: AnyGroup): void {
@@ -480,14 +359,14 @@ export class GroupTable {
     this.#shares.resize(name, storedBytes + liveBytes + longNameBytes(name, group.protocolType))
   }
 
-  #classic(name: string): Group | undefined {
+  #classic(name: string): ClassicGroup | undefined {
     const group = this.#groups.get(name)
-    return group instanceof Group ? group : undefined
+    return group instanceof ClassicGroup ? group : undefined
   }
 
   /** Returns a group, or a new one that is not in the table yet. */
   #groupOrNew(name: string): AnyGroup {
-    return this.#groups.get(name) ?? new Group(name, this.#host)
+    return this.#groups.get(name) ?? new ClassicGroup(name, this.#host)
   }
 
   /** Files a new or changed group as active or idle, or drops it if nothing is left of it. */

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import { Group } from '../src/group.js'
+import { ClassicGroup } from '../src/classic-group.js'
 import {
   ANONYMOUS,
   type CommittedOffset,
@@ -171,7 +171,7 @@ describe('joining', () => {
     load({ groupsMax: 1, membersMax: 2 })
     expect(join()).toMatchObject([{ errorCode: ErrorCode.GROUP_MAX_SIZE_REACHED }])
     expect(join({}, { group: 'new' })).toMatchObject([{ errorCode: ErrorCode.GROUP_MAX_SIZE_REACHED }])
-    expect(table.commit('new', NO_MEMBER, [offset()])).toEqual([ErrorCode.INVALID_COMMIT_OFFSET_SIZE])
+    expect(table.offsets.commit('new', NO_MEMBER, [offset()])).toEqual([ErrorCode.INVALID_COMMIT_OFFSET_SIZE])
     expect(join({ memberId: a.memberId })).toEqual([])
   })
 
@@ -227,7 +227,7 @@ describe('static members', () => {
     load()
     expect(sync(claimOf(restarted, 'a'))).toMatchObject([{ assignment: 'first' }])
     expect(table.heartbeat(GROUP, b)).toBe(ErrorCode.NONE)
-    expect(table.commit(GROUP, a, [offset()])).toEqual([ErrorCode.FENCED_INSTANCE_ID])
+    expect(table.offsets.commit(GROUP, a, [offset()])).toEqual([ErrorCode.FENCED_INSTANCE_ID])
     expect(join({ memberId: a.memberId, instanceId: 'a' })).toMatchObject([
       { errorCode: ErrorCode.FENCED_INSTANCE_ID },
     ])
@@ -243,7 +243,9 @@ describe('static members', () => {
 
   test('a member that commits without its member id is told to rejoin, and is not fenced', () => {
     const [a] = formGroup(['a', 'b'])
-    expect(table.commit(GROUP, { ...a, memberId: '' }, [offset()])).toEqual([ErrorCode.UNKNOWN_MEMBER_ID])
+    expect(table.offsets.commit(GROUP, { ...a, memberId: '' }, [offset()])).toEqual([
+      ErrorCode.UNKNOWN_MEMBER_ID,
+    ])
   })
 
   test('a restart with other topics causes a rebalance', () => {
@@ -268,53 +270,52 @@ describe('offsets', () => {
   test('a member commits while a rebalance is prepared, but not once the next generation has begun', () => {
     const [a, b] = formGroup()
     const rejoined = join({ memberId: a.memberId })
-    expect(table.commit(GROUP, b, [offset()])).toEqual([ErrorCode.NONE])
+    expect(table.offsets.commit(GROUP, b, [offset()])).toEqual([ErrorCode.NONE])
     join({ memberId: b.memberId })
     const late = [offset({ offset: 9 })]
-    expect(table.commit(GROUP, b, late)).toEqual([ErrorCode.ILLEGAL_GENERATION])
-    expect(table.commit(GROUP, claimOf(rejoined), late)).toEqual([ErrorCode.REBALANCE_IN_PROGRESS])
+    expect(table.offsets.commit(GROUP, b, late)).toEqual([ErrorCode.ILLEGAL_GENERATION])
+    expect(table.offsets.commit(GROUP, claimOf(rejoined), late)).toEqual([ErrorCode.REBALANCE_IN_PROGRESS])
     expect(table.stored.offsets(GROUP)).toEqual([offset()])
   })
 
   test('a client without membership commits only while the group is empty', () => {
-    expect(table.commit(GROUP, NO_MEMBER, [offset()])).toEqual([ErrorCode.NONE])
+    expect(table.offsets.commit(GROUP, NO_MEMBER, [offset()])).toEqual([ErrorCode.NONE])
     formGroup()
-    expect(table.commit(GROUP, NO_MEMBER, [offset()])).toEqual([ErrorCode.UNKNOWN_MEMBER_ID])
+    expect(table.offsets.commit(GROUP, NO_MEMBER, [offset()])).toEqual([ErrorCode.UNKNOWN_MEMBER_ID])
   })
 
   test('an oversized offset is rejected alone, and a full table still accepts newer offsets', () => {
     const oversized = offset({ partition: 1, metadata: 'x'.repeat(4097) })
-    expect(table.commit(GROUP, NO_MEMBER, [oversized, offset()])).toEqual([
+    expect(table.offsets.commit(GROUP, NO_MEMBER, [oversized, offset()])).toEqual([
       ErrorCode.OFFSET_METADATA_TOO_LARGE,
       ErrorCode.NONE,
     ])
     load({ stateBytesMax: table.stored.sizeBytes })
-    expect(table.commit(GROUP, NO_MEMBER, [offset({ partition: 1 }), offset({ offset: 9 })])).toEqual([
-      ErrorCode.INVALID_COMMIT_OFFSET_SIZE,
-      ErrorCode.NONE,
-    ])
+    expect(table.offsets.commit(GROUP, NO_MEMBER, [offset({ partition: 1 }), offset({ offset: 9 })])).toEqual(
+      [ErrorCode.INVALID_COMMIT_OFFSET_SIZE, ErrorCode.NONE],
+    )
   })
 
   test('starting offsets create no group, and never replace a commit', () => {
     const seeds = [offset({ offset: 1 }), offset({ partition: 1, offset: 1 })]
-    table.seedOffsets(GROUP, seeds)
+    table.offsets.seed(GROUP, seeds)
     expect(table.stored.offsets(GROUP)).toEqual([])
-    table.commit(GROUP, NO_MEMBER, [offset()])
-    table.seedOffsets(GROUP, seeds)
+    table.offsets.commit(GROUP, NO_MEMBER, [offset()])
+    table.offsets.seed(GROUP, seeds)
     expect(table.stored.offsets(GROUP)).toEqual([offset(), seeds[1]])
   })
 
   test('offsets are deleted only for topics that no member subscribes to', () => {
     const [a] = formGroup()
     const offsets = [offset(), offset({ topicId: 'other', topic: 'refunds' })]
-    table.commit(GROUP, a, offsets)
-    expect(table.deleteOffsets(GROUP, offsets).errorCodes).toEqual([
+    table.offsets.commit(GROUP, a, offsets)
+    expect(table.offsets.delete(GROUP, offsets).errorCodes).toEqual([
       ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC,
       ErrorCode.NONE,
     ])
     load()
     expect(table.stored.offsets(GROUP)).toEqual([offset()])
-    expect(table.deleteOffsets('unknown', offsets).errorCode).toBe(ErrorCode.GROUP_ID_NOT_FOUND)
+    expect(table.offsets.delete('unknown', offsets).errorCode).toBe(ErrorCode.GROUP_ID_NOT_FOUND)
   })
 
   test('a group can be deleted as soon as its last session has expired', () => {
@@ -325,7 +326,7 @@ describe('offsets', () => {
 
   test('a group is deleted only when it is empty', () => {
     const [a] = formGroup()
-    table.commit(GROUP, a, [offset()])
+    table.offsets.commit(GROUP, a, [offset()])
     expect(table.deleteGroup(GROUP)).toBe(ErrorCode.NON_EMPTY_GROUP)
     advance(10_000)
     expect(table.deleteGroup(GROUP)).toBe(ErrorCode.NONE)
@@ -336,12 +337,12 @@ describe('offsets', () => {
 
   test('an empty group keeps its offsets permanently, and is dropped once their topic is deleted', () => {
     const [a, b] = formGroup()
-    table.commit(GROUP, a, [offset()])
+    table.offsets.commit(GROUP, a, [offset()])
     table.leave(GROUP, [a])
     table.leave(GROUP, [b])
     advance(365 * 24 * 3_600_000)
     expect(table.describe(GROUP)).toMatchObject({ state: 'Empty', protocolType: 'consumer' })
-    table.dropTopics((topicId) => topicId === 'id')
+    table.offsets.dropTopics((topicId) => topicId === 'id')
     advance(1)
     load()
     expect(table.names()).toEqual([])
@@ -352,7 +353,7 @@ describe('idle groups', () => {
   function commitEach(...groups: string[]): number[] {
     return groups.flatMap((group) => {
       advance(1)
-      return table.commit(group, NO_MEMBER, [offset()])
+      return table.offsets.commit(group, NO_MEMBER, [offset()])
     })
   }
 
@@ -360,7 +361,7 @@ describe('idle groups', () => {
     commitEach('a', 'b')
     table.leave('b', [claimOf(join({}, { group: 'b', canRetryWithId: true }))])
     formGroup()
-    const tick = jest.spyOn(Group.prototype, 'tick')
+    const tick = jest.spyOn(ClassicGroup.prototype, 'tick')
     advance(1)
     expect(tick).toHaveBeenCalledTimes(1)
     tick.mockRestore()
@@ -380,11 +381,11 @@ describe('idle groups', () => {
   test('growth evicts only as many as it needs, and none if that would not be enough', () => {
     commitEach('a', 'b', 'c', 'd')
     load({ stateBytesMax: table.shares.peakLoad.sizeBytes })
-    expect(table.commit('a', NO_MEMBER, [offset({ metadata: 'x'.repeat(4000) })])).toEqual([
+    expect(table.offsets.commit('a', NO_MEMBER, [offset({ metadata: 'x'.repeat(4000) })])).toEqual([
       ErrorCode.INVALID_COMMIT_OFFSET_SIZE,
     ])
     expect(removed).toEqual([])
-    table.commit(
+    table.offsets.commit(
       'a',
       NO_MEMBER,
       [1, 2, 2].map((partition) => offset({ partition })),
@@ -396,15 +397,15 @@ describe('idle groups', () => {
   test('a rejected request evicts none', () => {
     commitEach('a')
     load({ groupsMax: 1 })
-    table.commit('b', { ...NO_MEMBER, generation: 3 }, [offset()])
-    table.commit('b', NO_MEMBER, [offset({ metadata: 'x'.repeat(4097) })])
+    table.offsets.commit('b', { ...NO_MEMBER, generation: 3 }, [offset()])
+    table.offsets.commit('b', NO_MEMBER, [offset({ metadata: 'x'.repeat(4097) })])
     join({ memberId: 'unknown' })
     join({ protocols: [] })
     expect(table.names()).toEqual(['a'])
   })
 
   test('a group with members, a connected client or repeated commits is not evicted', () => {
-    table.commit(GROUP, formGroup()[0], [offset()])
+    table.offsets.commit(GROUP, formGroup()[0], [offset()])
     commitEach('quiet', 'busy', 'busy')
     connected.set('quiet', 1)
     load({ groupsMax: 3 })
@@ -416,7 +417,7 @@ describe('idle groups', () => {
 
   test('they expire after their last commit or member, and a failover does not restart that time', () => {
     const limits = { offsetsRetentionMs: 5000, inUseMs: 100 }
-    table.commit(GROUP, formGroup()[0], [offset()])
+    table.offsets.commit(GROUP, formGroup()[0], [offset()])
     commitEach('gone', 'renewed')
     advance(4000)
     load(limits)
@@ -450,16 +451,16 @@ describe('idle groups', () => {
 test('the lowest offset follows every change, and is 0 where a consuming group has no offset', () => {
   const lowest = (partition = 0) => table.lowestOffsets([offset({ partition })])[0]
   expect(lowest()).toBeUndefined()
-  table.commit('a', NO_MEMBER, [offset()])
+  table.offsets.commit('a', NO_MEMBER, [offset()])
   expect([lowest(), lowest(1)]).toEqual([
     { group: 'a', offset: 7 },
     { group: 'a', offset: 0 },
   ])
-  table.commit('b', NO_MEMBER, [offset({ partition: 1 })])
+  table.offsets.commit('b', NO_MEMBER, [offset({ partition: 1 })])
   expect(lowest()).toEqual({ group: 'b', offset: 0 })
-  table.commit('b', NO_MEMBER, [offset({ offset: 9 })])
+  table.offsets.commit('b', NO_MEMBER, [offset({ offset: 9 })])
   expect(lowest()).toEqual({ group: 'a', offset: 7 })
-  table.moveOffsets('b', [offset({ offset: 2 })])
+  table.offsets.move('b', [offset({ offset: 2 })])
   expect(lowest()).toEqual({ group: 'b', offset: 2 })
   table.deleteGroup('b')
   expect(lowest()).toEqual({ group: 'a', offset: 7 })
@@ -472,8 +473,8 @@ describe('a work queue', () => {
   beforeEach(() => void queueIds.set('orders', 'id'))
 
   test.each<[string, () => unknown, number | undefined]>([
-    ['commits', () => table.commit(GROUP, NO_MEMBER, [offset()]), 7],
-    ['inherits offsets', () => table.seedOffsets(GROUP, [offset()]), 7],
+    ['commits', () => table.offsets.commit(GROUP, NO_MEMBER, [offset()]), 7],
+    ['inherits offsets', () => table.offsets.seed(GROUP, [offset()]), 7],
     ['is deleted', () => table.deleteTopic(GROUP, 'orders'), undefined],
     ['expires', () => advance(GROUP_LIMITS.emptyRetentionMs), undefined],
   ])('is held by a group that left before its first commit, until it %s', (_, release, expected) => {
@@ -507,9 +508,9 @@ describe('a work queue', () => {
 
   test('has its groups evicted last', () => {
     load({ groupsMax: 2 })
-    table.commit('worker', NO_MEMBER, [offset()])
-    table.commit('tail', NO_MEMBER, [offset({ topicId: 'other', topic: 'logs' })])
-    for (const group of ['a', 'b']) table.commit(group, NO_MEMBER, [offset()])
+    table.offsets.commit('worker', NO_MEMBER, [offset()])
+    table.offsets.commit('tail', NO_MEMBER, [offset({ topicId: 'other', topic: 'logs' })])
+    for (const group of ['a', 'b']) table.offsets.commit(group, NO_MEMBER, [offset()])
     expect(removed).toEqual(['evicted tail', 'evicted worker'])
   })
 })
@@ -520,7 +521,7 @@ describe('a topic that a live group no longer subscribes to', () => {
   let members: MemberClaim[]
   beforeEach(() => {
     load(limits)
-    table.commit(GROUP, NO_MEMBER, [offset(), old])
+    table.offsets.commit(GROUP, NO_MEMBER, [offset(), old])
     members = formGroup()
     advance(4000)
   })
@@ -540,7 +541,7 @@ describe('a topic that a live group no longer subscribes to', () => {
   })
 
   test.each<[string, () => unknown]>([
-    ['commit', () => table.commit(GROUP, members[0]!, [old])],
+    ['commit', () => table.offsets.commit(GROUP, members[0]!, [old])],
     ['subscriber', () => join({ topics: ['refunds'] })],
   ])('is renewed by a %s', (_, renew) => {
     renew()
@@ -594,7 +595,7 @@ describe('shares', () => {
   const limits = { groupsMax: 30, stateBytesMax: 60_000 }
   const key = (id: string, mayConsume = true): Principal => ({ id, mayConsume: () => mayConsume })
   const commit = (group: string, principal: Principal, metadata = '') =>
-    table.commit(group, NO_MEMBER, [offset({ metadata })], principal)[0]
+    table.offsets.commit(group, NO_MEMBER, [offset({ metadata })], principal)[0]
   const names = Array.from({ length: 300 }, (_, i) => `run-${i}`)
   const flood = (principal: Principal) => names.map((name) => commit(`${principal.id}-${name}`, principal))
   const principal = key('greedy')
@@ -693,7 +694,7 @@ describe('shares', () => {
   })
 
   test('a token does not evict the groups that its subject uses with other scopes', () => {
-    table.commit(GROUP, NO_MEMBER, [offset({ topic: 'payments' })], principal)
+    table.offsets.commit(GROUP, NO_MEMBER, [offset({ topic: 'payments' })], principal)
     flood({ ...principal, mayConsume: (topic) => topic !== 'payments' })
     expect([table.has(GROUP), table.groupCount]).toEqual([true, 30])
   })
@@ -719,7 +720,7 @@ describe('shares', () => {
   test('inherited offsets are stored even without room, because a consumer could skip messages otherwise', () => {
     commit(GROUP, principal)
     load({ stateBytesMax: table.stored.sizeBytes })
-    table.seedOffsets(GROUP, [offset({ partition: 1 })])
+    table.offsets.seed(GROUP, [offset({ partition: 1 })])
     expect(table.stored.offsets(GROUP)).toHaveLength(2)
   })
 

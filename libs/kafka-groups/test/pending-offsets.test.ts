@@ -126,7 +126,7 @@ test('a named member needs the current generation, but may send offsets before i
 
 test('a group with a pending offset is neither evicted nor expired, and commits in a full coordinator', () => {
   coordinator = new SimulatedCoordinator({ groupsMax: 1, stateBytesMax: 200, offsetsRetentionMs: 1000 })
-  coordinator.table.commit(GROUP, NO_MEMBER, [at(1)])
+  coordinator.table.offsets.commit(GROUP, NO_MEMBER, [at(1)])
   begin(first)
   begin(transaction(2))
   expect(send(first)).toBe(ErrorCode.NONE)
@@ -134,7 +134,7 @@ test('a group with a pending offset is neither evicted nor expired, and commits 
     Array(2).fill(ErrorCode.INVALID_COMMIT_OFFSET_SIZE),
   )
   advance(2 * GROUP_LIMITS.inUseMs)
-  expect(coordinator.table.commit('other', NO_MEMBER, [at(1)])).toEqual([
+  expect(coordinator.table.offsets.commit('other', NO_MEMBER, [at(1)])).toEqual([
     ErrorCode.INVALID_COMMIT_OFFSET_SIZE,
   ])
   expect(committed()).toBe(1)
@@ -145,11 +145,11 @@ test('a group with a pending offset is neither evicted nor expired, and commits 
 })
 
 test.each<[string, (table: GroupTable) => unknown, number | undefined]>([
-  ['a seek', (table) => table.moveOffsets(GROUP, [at(2)]), 2],
-  ['an inherited offset', (table) => table.seedOffsets(GROUP, [at(2)]), 5],
+  ['a seek', (table) => table.offsets.move(GROUP, [at(2)]), 2],
+  ['an inherited offset', (table) => table.offsets.seed(GROUP, [at(2)]), 5],
   ['deleting the group', (table) => table.deleteGroup(GROUP), undefined],
-  ['deleting the offset', (table) => table.deleteOffsets(GROUP, [at(0)]), undefined],
-  ['deleting the topic', (table) => table.dropTopics(() => true), undefined],
+  ['deleting the offset', (table) => table.offsets.delete(GROUP, [at(0)]), undefined],
+  ['deleting the topic', (table) => table.offsets.dropTopics(() => true), undefined],
   ["deleting another topic's offsets", (table) => table.deleteTopic(GROUP, 'other'), 5],
 ])('%s during a transaction leaves the expected offset', (_name, change, expected) => {
   begin(first)
@@ -214,7 +214,7 @@ test.each(Array.from({ length: 25 }, (_, i) => i + 1))(
           for (const i of [0, 1]) expected[i] = Math.max(expected[i]!, current.offsets[i]!)
         open.delete(producer)
       } else if (choice === 6) {
-        withCrash(() => coordinator.table.commit(GROUP, NO_MEMBER, [at(round, partition)]))
+        withCrash(() => coordinator.table.offsets.commit(GROUP, NO_MEMBER, [at(round, partition)]))
         expected[partition] = round
       } else withCrash(steps[random.below(steps.length)]!)
       const { stored, transactions } = coordinator.table

@@ -120,7 +120,7 @@ class World {
           const offset = this.#nextOffset++
           const fields = { topicId: 'id', topic: 'orders', offset, leaderEpoch: 1, metadata: '' }
           const offsets = partitions.map((partition) => ({ ...fields, partition }))
-          const errorCode = this.coordinator.table.commit(GROUP, claim, offsets)[0]!
+          const errorCode = this.coordinator.table.offsets.commit(GROUP, claim, offsets)[0]!
           if (errorCode === ErrorCode.NONE) this.#checkNotFenced(claim)
           this.#whenCommitted(respond, [errorCode, lost.errorCode], () => {
             if (errorCode !== ErrorCode.NONE) return

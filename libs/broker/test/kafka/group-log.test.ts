@@ -46,7 +46,7 @@ function commit(coordinator: Coordinator, group: string, offset: number): Promis
   const fields = { topicId: 'id', topic: 'orders', offset, leaderEpoch: 1, metadata: 'x'.repeat(4000) }
   const offsets = Array.from({ length: 50 }, (_, partition) => ({ ...fields, partition }))
   const claim = { memberId: '', instanceId: null, generation: -1 }
-  return coordinator.change((table) => table.commit(group, claim, offsets))
+  return coordinator.change((table) => table.offsets.commit(group, claim, offsets))
 }
 
 /** Returns each group's distinct offsets. */
@@ -123,7 +123,7 @@ test('a rewrite keeps idle times, and is not due again if long names make up mos
   const names = Array.from({ length: 1000 }, (_, i) => String(i).padEnd(1024, 'x'))
   const offset = { topicId: 'id', topic: 'orders', partition: 0, offset: 1, leaderEpoch: 1, metadata: '' }
   const claim = { memberId: '', instanceId: null, generation: -1 }
-  await coordinator.change((table) => names.map((name) => table.commit(name, claim, [offset])))
+  await coordinator.change((table) => names.map((name) => table.offsets.commit(name, claim, [offset])))
   const later = single.clock.now() + 3_600_000
   const now = jest.spyOn(single.clock, 'now').mockReturnValue(later)
   await log.rewrite(stored)
@@ -137,7 +137,7 @@ test('a rewrite keeps idle times, and is not due again if long names make up mos
 test('a rewrite also trims the deletions that are still uncommitted when it starts', async () => {
   const { coordinator, log } = await load()
   await commit(coordinator, 'a', 1)
-  coordinator.table.dropTopics(() => true)
+  coordinator.table.offsets.dropTopics(() => true)
   await log.rewrite(coordinator.table.stored)
   expect(single.replica.logStart).toBe(single.replica.nextOffset)
   await commit(await restart(), 'b', 2)

@@ -33,7 +33,7 @@ const offsetsIn = (partition: number) => [
   { topicId: 't', topic: 't', partition, offset: 1, leaderEpoch: -1, metadata: '' },
 ]
 const commit = (memberId: string, generation: number, partition: number) =>
-  coordinator.table.commit('g', { memberId, generation, instanceId: null }, offsetsIn(partition))[0]
+  coordinator.table.offsets.commit('g', { memberId, generation, instanceId: null }, offsetsIn(partition))[0]
 
 function pass(ms: number): void {
   coordinator.now += ms

@@ -169,7 +169,7 @@ class Model {
     const offset = { ...keyOf(name), topic: name[0]!, offset: 0, leaderEpoch: -1, metadata: '' }
     this.#delayed.push(() => {
       if (!this.#exists(name)) return
-      const isAccepted = this.coordinator.table.commit('g', claim, [offset])[0] === ErrorCode.NONE
+      const isAccepted = this.coordinator.table.offsets.commit('g', claim, [offset])[0] === ErrorCode.NONE
       const isSameTenure = this.#tenures.get(name) === tenure
       this.counts[isAccepted ? 'acceptedCommits' : 'rejectedCommits']++
       if (isAccepted && !isSameTenure) this.violations.push(`a former owner committed ${name}`)

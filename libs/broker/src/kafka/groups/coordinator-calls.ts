@@ -104,7 +104,7 @@ export class CoordinatorCalls {
         )
       return { topicId: topics.idOf(topic), topic: name, partition, offset, leaderEpoch: -1, metadata: '' }
     })
-    return table.moveOffsets(group, moved)
+    return table.offsets.move(group, moved)
   }
 
   async #with<Result>(logId: number, run: (coordinator: Coordinator) => Promise<Result>): Promise<Result> {

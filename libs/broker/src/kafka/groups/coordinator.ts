@@ -106,7 +106,7 @@ export class Coordinator {
     if (this.isReadOnly) return
     if (this.#topicsVersion !== source.state.topicsVersion) {
       this.#topicsVersion = source.state.topicsVersion
-      this.#table.dropTopics((topicId) => this.#isDeleted(topicId))
+      this.#table.offsets.dropTopics((topicId) => this.#isDeleted(topicId))
       this.#table.followTopics()
     }
     this.#table.tick()

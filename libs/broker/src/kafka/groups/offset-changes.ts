@@ -126,8 +126,8 @@ async function commit(
   return coordinator.change((table) => {
     checkUse(access, table, groupId)
     checkName(access, table, groupId, source.state)
-    const errorCodes = table.commit(groupId, claim, accepted, access.principal)
-    if (errorCodes.includes(ErrorCode.NONE)) table.seedOffsets(groupId, inherited)
+    const errorCodes = table.offsets.commit(groupId, claim, accepted, access.principal)
+    if (errorCodes.includes(ErrorCode.NONE)) table.offsets.seed(groupId, inherited)
     return withRejections(offsets, resets, errorCodes)
   })
 }
@@ -152,7 +152,7 @@ async function commitPending(
       offsets,
       principal: access.principal,
     })
-    if (codes.includes(ErrorCode.NONE)) table.seedOffsets(groupId, inherited)
+    if (codes.includes(ErrorCode.NONE)) table.offsets.seed(groupId, inherited)
     return codes
   })
   // A rejection can be fatal to the producer, and a deposed coordinator may not know its transaction.
@@ -176,7 +176,7 @@ async function remove(
     const accepted = keys.filter(({ topic }) => !standIns.has(topic))
     if (standIns.size > 0 && accepted.length === 0)
       return { errorCode: ErrorCode.POLICY_VIOLATION, errorCodes: [] }
-    const { errorCode, errorCodes } = table.deleteOffsets(groupId, accepted)
+    const { errorCode, errorCodes } = table.offsets.delete(groupId, accepted)
     return {
       errorCode,
       errorCodes: errorCode === ErrorCode.NONE ? withRejections(keys, standIns, errorCodes) : [],

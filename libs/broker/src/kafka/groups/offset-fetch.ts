@@ -155,7 +155,7 @@ async function readOffsets(
   const subscribed = inherited.filter(({ topic }) => coordinator.table.subscriptions(groupId).has(topic))
   if (subscribed.length > 0 && mayUse(access, coordinator.table, groupId)) {
     for (const topic of new Set(subscribed.map(({ topic }) => topic))) await topics.use(topic)
-    await coordinator.change((table) => table.seedOffsets(groupId, subscribed))
+    await coordinator.change((table) => table.offsets.seed(groupId, subscribed))
   }
   return coordinator.read((table) => {
     checkRead(access, table, groupId)

@@ -21,7 +21,7 @@ import { selectProtocol } from './protocol-selection.js'
 const ID_PREFIX_LENGTH_MAX = 128
 
 /** The membership of one group under Kafka's classic protocol. `GroupState` shows its transitions. */
-export class Group {
+export class ClassicGroup {
   /** The monotonic time at which the group was created or loaded. */
   readonly knownSince: number
   readonly #name: string

@@ -1,4 +1,6 @@
+import { invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
+import { checkDerived } from './consistency.js'
 import type { GroupHost } from './group-host.js'
 import { generationBytes, memberBytes, type MemberRecord } from './group-record.js'
 import {
@@ -96,9 +98,7 @@ export class ClassicGroup {
 
   /** The topics that members subscribe to. It includes `null` if a member's subscription is unknown. */
   get topics(): ReadonlySet<string | null> {
-    return (this.#topics ??= new Set(
-      this.#records().flatMap<string | null>(({ topics }) => topics ?? [null]),
-    ))
+    return (this.#topics ??= topicsOf(this.#records()))
   }
 
   describe(): GroupDescription {
@@ -186,6 +186,11 @@ export class ClassicGroup {
     for (const member of this.#members.values()) member.failParked(errorCode)
   }
 
+  checkConsistency(): void {
+    invariant(this.isEmpty === (this.#members.size === 0), 'only a group without members is Empty')
+    checkDerived("a group's topics", this.topics, topicsOf(this.#records()))
+  }
+
   #checkJoin(request: JoinRequest, known: Member | undefined): number {
     const { member, protocolType } = request
     const { limits, admit } = this.#host
@@ -251,6 +256,7 @@ export class ClassicGroup {
     const leader = this.#leader
     if (replaced !== undefined) this.#remove(replaced, ErrorCode.FENCED_INSTANCE_ID)
     if (replaced?.id === leader) this.#leader = member.id
+    invariant(!this.#members.has(member.id), 'a new member has a new id')
     this.#members.set(member.id, member)
     this.#topics = undefined
     this.#protocolType = request.protocolType
@@ -334,6 +340,7 @@ export class ClassicGroup {
   }
 
   #assign(leader: Member, { assignments, principal }: SyncRequest): void {
+    invariant(this.#state === 'CompletingRebalance', 'a generation is assigned once')
     const { limits, makeRoom, storedGeneration } = this.#host
     const members = this.#all()
     const sizeBytes = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
@@ -412,6 +419,10 @@ export class ClassicGroup {
   #records(): MemberRecord[] {
     return this.#all().map(({ record }) => record)
   }
+}
+
+function topicsOf(members: readonly MemberRecord[]): ReadonlySet<string | null> {
+  return new Set(members.flatMap<string | null>(({ topics }) => topics ?? [null]))
 }
 
 function isSameJson(a: unknown, b: unknown): boolean {

@@ -1,3 +1,4 @@
+import { checkDerived } from './consistency.js'
 import type { Ownership } from './group-record.js'
 
 /** The access key or token subject behind a request. */
@@ -120,6 +121,13 @@ export class GroupShares {
     const entry = this.#groups.get(group)
     if (entry !== undefined) this.#count(entry, -1)
     this.#groups.delete(group)
+  }
+
+  checkConsistency(groups: readonly string[]): void {
+    const copy = new GroupShares(this.#max, this.#isRevoked)
+    for (const [group, entry] of this.#groups) copy.set(group, entry)
+    checkDerived('the names that count towards shares', new Set(this.#groups.keys()), new Set(groups))
+    checkDerived("the principals' usage", [this.#usage, this.#total], [copy.#usage, copy.#total])
   }
 
   #count({ ownership, sizeBytes }: Entry, sign: 1 | -1): void {

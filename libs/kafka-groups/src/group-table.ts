@@ -1,5 +1,7 @@
+import { invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { ClassicGroup } from './classic-group.js'
+import { checkDerived } from './consistency.js'
 import { ConsumerGroup, type ConsumerGroupDescription } from './consumer/consumer-group.js'
 import { type ConsumerHeartbeat, type HeartbeatResult, isLeave } from './consumer/consumer-heartbeat.js'
 import { GroupCapacity } from './group-capacity.js'
@@ -314,6 +316,30 @@ export class GroupTable {
       if (group instanceof ClassicGroup) group.failParked(ErrorCode.NOT_COORDINATOR)
   }
 
+  /** Recomputes all counters and indexes, which takes as long as a load. @throws InvariantError if one differs */
+  checkConsistency(): void {
+    const { stored } = this
+    const names = this.names()
+    stored.checkConsistency()
+    invariant(
+      stored.names().every((name) => this.has(name) || !stored.exists(name)),
+      'every stored group is in the table',
+    )
+    invariant(
+      [...this.#active].every(([name, group]) => group === this.#groups.get(name)),
+      'every active group is in the table',
+    )
+    this.#shares.checkConsistency(names)
+    this.#idle.checkConsistency(names.filter((name) => !this.#active.has(name)))
+    for (const [name, group] of this.#groups) {
+      group.checkConsistency()
+      // An active group is measured and filed again in the next tick.
+      if (this.#active.has(name)) continue
+      invariant(group.isIdle, 'a group with members is active')
+      checkDerived("an idle group's size", this.#shares.sizeBytesOf(name), this.#sizeBytesOf(name, group))
+    }
+  }
+
   #checkJoin(name: string, { protocolType, member: { sessionTimeoutMs } }: JoinRequest): number {
     const { nameLengthMax, sessionTimeoutMsMin, sessionTimeoutMsMax } = this.#limits
     if (!this.#isValidName(name)) return ErrorCode.INVALID_GROUP_ID
@@ -353,10 +379,14 @@ export class GroupTable {
   }
 
   #measure(name: string, group: AnyGroup): void {
+    this.#shares.resize(name, this.#sizeBytesOf(name, group))
+  }
+
+  #sizeBytesOf(name: string, group: AnyGroup): number {
     // Any producer can add any group to its transaction, which must not use up the share of the group's owner.
     const storedBytes = this.stored.sizeBytesOf(name) - this.stored.pending.recordBytesOf(name)
     const liveBytes = group.sizeBytes + (group instanceof ConsumerGroup ? group.targetBytes : 0)
-    this.#shares.resize(name, storedBytes + liveBytes + longNameBytes(name, group.protocolType))
+    return storedBytes + liveBytes + longNameBytes(name, group.protocolType)
   }
 
   #classic(name: string): ClassicGroup | undefined {
@@ -390,6 +420,7 @@ export class GroupTable {
   }
 
   #drop(name: string): void {
+    invariant(!this.stored.pending.hasOffsets(name), 'a group with pending offsets is not dropped')
     this.#groups.delete(name)
     this.#shares.delete(name)
     this.#active.delete(name)

@@ -1,3 +1,4 @@
+import { checkDerived } from './consistency.js'
 import type { GroupLimits } from './group-limits.js'
 import type { GroupShares } from './group-shares.js'
 import type { StoredGroups } from './stored-groups.js'
@@ -84,6 +85,12 @@ export class IdleGroups {
       if (freedBytes >= neededBytes) return [...names]
     }
     return []
+  }
+
+  checkConsistency(idle: readonly string[]): void {
+    const withoutOffsets = idle.filter((name) => !this.#parts.stored.hasOffsets(name))
+    checkDerived('the idle groups', new Set(this.#since.keys()), new Set(idle))
+    checkDerived('the groups without offsets', this.#withoutOffsets, new Set(withoutOffsets))
   }
 
   /** A group without offsets loses nothing, whereas one that holds a work queue may lose its unfinished messages. */

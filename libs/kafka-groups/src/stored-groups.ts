@@ -1,4 +1,5 @@
 import { unreachable } from '@sluice/foundation'
+import { checkDerived } from './consistency.js'
 import { type ConsumerMember, consumerMemberBytes } from './consumer/consumer-member.js'
 import {
   type CommittedOffset,
@@ -184,6 +185,19 @@ export class StoredGroups {
     )
       this.#groups.delete(record.group)
     else this.#groups.set(record.group, stored)
+  }
+
+  /** Compares the counters and indexes with those that a load after a rewrite would compute. */
+  checkConsistency(): void {
+    const copy = new StoredGroups()
+    for (const name of this.names()) for (const record of this.recordsOf(name)) copy.apply(record, 0)
+    checkDerived("the stored groups' counters and indexes", this.#derived(), copy.#derived())
+  }
+
+  #derived(): unknown {
+    const sizes = new Map(Array.from(this.#groups, ([name, { sizeBytes }]) => [name, sizeBytes]))
+    const readers = new Map(Array.from(this.#readers, ([topicId, one]) => [topicId, one.derived()]))
+    return [this.#sizeBytes, sizes, readers, this.#pending.derived()]
   }
 
   #setGeneration(stored: StoredGroup, generation: GenerationRecord | undefined): void {

@@ -100,6 +100,16 @@ export class StoredPending {
     else for (const key of record.partitions) this.#setOffset(known, keyOf(key), undefined)
   }
 
+  /** Returns the counters and the sizes of the indexes, for comparison with a copy. */
+  derived(): unknown {
+    const groups = Array.from(
+      this.#groups,
+      ([name, { withOffsets, recordBytes, offsetBytes }]) =>
+        [name, [withOffsets.size, recordBytes, offsetBytes]] as const,
+    )
+    return [this.#sizeBytes, this.#open.size, this.#ended.size, this.#openCounts, new Map(groups)]
+  }
+
   #replace(known: Participation | undefined, next: Participation): void {
     const { group, producerId, epoch, number, open } = next.record
     const isCopy = open !== undefined && known?.record.epoch === epoch && known.record.number === number

@@ -40,6 +40,14 @@ export class TopicReaders {
     if (lowest !== undefined) this.#lowest.set(partition, lowest)
     return lowest
   }
+
+  /** Returns the index and the cached offsets, for comparison with a copy. It leaves the cache unchanged. */
+  derived(): unknown {
+    const isCurrent = ([partition, { group, offset }]: [number, LowestOffset]): boolean =>
+      positionIn(this.#groups.get(group)!, partition) === offset &&
+      [...this.#groups.values()].every((offsets) => positionIn(offsets, partition) >= offset)
+    return { groups: this.#groups, outdated: [...this.#lowest].filter((entry) => !isCurrent(entry)) }
+  }
 }
 
 /** A group without an offset in a partition may still need all of its messages. */

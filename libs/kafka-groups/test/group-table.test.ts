@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, jest, test } from '@jest/globals'
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { ClassicGroup } from '../src/classic-group.js'
 import {
@@ -39,6 +39,8 @@ beforeEach(() => {
   queueIds = new Map()
   load()
 })
+
+afterEach(() => table.checkConsistency())
 
 function load(limits: Partial<GroupLimits> = {}): void {
   const stored = new StoredGroups()

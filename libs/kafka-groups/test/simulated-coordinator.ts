@@ -1,7 +1,10 @@
 import { GROUP_LIMITS, type GroupLimits, type GroupRecord, GroupTable, StoredGroups } from '../src/index.js'
 import type { TableEnvironment } from '../src/table-environment.js'
 
-/** A coordinator whose log commits records only when it is told to, and that follows the contract of `GroupTable`. */
+/**
+ * A coordinator whose log commits records only when it is told to, and that follows the contract of `GroupTable`. It
+ * checks the table's consistency before each rewrite and failover.
+ */
 export class SimulatedCoordinator {
   now = 0
   table: GroupTable
@@ -33,6 +36,7 @@ export class SimulatedCoordinator {
 
   /** Appends a copy of the state, and trims the log once the copy is committed. */
   rewrite(): void {
+    this.table.checkConsistency()
     const superseded = this.#log.length
     const log = this.#log
     const { stored } = this.table
@@ -44,6 +48,7 @@ export class SimulatedCoordinator {
 
   /** Replaces the leader. The first `survivorCount` uncommitted items turn out to have been replicated. */
   failOver(survivorCount: number): void {
+    this.table.checkConsistency()
     this.table.close()
     for (const [i, item] of this.#queue.splice(0).entries())
       if (typeof item === 'function') item(false)

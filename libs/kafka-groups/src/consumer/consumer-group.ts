@@ -1,4 +1,6 @@
+import { invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
+import { checkDerived } from '../consistency.js'
 import type { GroupHost } from '../group-host.js'
 import type { PartitionKey } from '../group-record.js'
 import type { MemberClaim, MemberName } from '../group-requests.js'
@@ -210,6 +212,25 @@ export class ConsumerGroup {
     this.#target.followTopics()
   }
 
+  checkConsistency(): void {
+    const members = this.#members()
+    const owned = new PartitionSet()
+    const instances = new Map<string | null, Session>()
+    let sizeBytes = 0
+    for (const session of this.#sessions.values()) {
+      const { member } = session
+      invariant(owned.split(ownedBy(member)).inside.length === 0, 'a partition has one owner')
+      invariant(member.epoch <= this.#epoch, "no member is ahead of its group's epoch")
+      owned.add(ownedBy(member))
+      sizeBytes += profileBytes(member.profile)
+      if (member.profile.instanceId !== null) instances.set(member.profile.instanceId, session)
+    }
+    checkDerived("a group's members", new Set(members), new Set(this.#host.storedMembers(this.#name)))
+    checkDerived('the owned partitions', new Set(this.#owned.toList()), new Set(owned.toList()))
+    checkDerived("a group's instances and size", [this.#instances, this.#sizeBytes], [instances, sizeBytes])
+    this.#target.checkConsistency()
+  }
+
   /** A member that rejoins, or that replaces a static member, consumes nothing yet. It inherits the assignment. */
   #join(request: ConsumerHeartbeat): HeartbeatResult {
     const known = this.#sessions.get(request.memberId)
@@ -317,6 +338,7 @@ export class ConsumerGroup {
     const { memberId, instanceId } = member.profile
     const now = this.#host.now()
     const session = { member, seenAt: now, advancedAt: now, hasRevoked: false }
+    invariant(!this.#sessions.has(memberId), 'a member has one session')
     this.#sessions.set(memberId, session)
     if (instanceId !== null) this.#instances.set(instanceId, session)
     this.#index(undefined, member)

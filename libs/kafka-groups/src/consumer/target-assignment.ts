@@ -1,3 +1,4 @@
+import { checkDerived } from '../consistency.js'
 import type { TableEnvironment } from '../table-environment.js'
 import { assign, type AssignableTopic, type Assignor, selectAssignor } from './assignors.js'
 import { type ConsumerMember, type ConsumerProfile, hasReached, topicsOf } from './consumer-member.js'
@@ -133,6 +134,27 @@ export class TargetAssignment {
     }
     this.#isOutdated = false
     this.#pausedUntil = now + Math.floor(work / WORK_PER_MS)
+  }
+
+  checkConsistency(): void {
+    const members = this.#members()
+    const subscriptions = new Map<string, Subscription>()
+    for (const name of members.flatMap(({ profile }) => topicsOf(profile))) {
+      const memberCount = (subscriptions.get(name)?.memberCount ?? 0) + 1
+      subscriptions.set(name, { memberCount, topic: this.#subscriptions.get(name)?.topic })
+    }
+    const sizeBytes = [...subscriptions.values()].reduce((sum, { topic }) => sum + topicBytes(topic), 0)
+    const reconciling = members.filter((member) => !hasReached(member, this.of(member)))
+    checkDerived(
+      "a group's subscriptions",
+      [this.#subscriptions, this.#topics, this.#sizeBytes],
+      [subscriptions, new Set(subscriptions.keys()), sizeBytes],
+    )
+    checkDerived(
+      'the reconciling members',
+      this.#reconciling,
+      new Set(reconciling.map(({ profile }) => profile.memberId)),
+    )
   }
 
   #lookUp(name: string): AssignableTopic | undefined {

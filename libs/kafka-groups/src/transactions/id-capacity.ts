@@ -1,3 +1,4 @@
+import { checkDerived } from '../consistency.js'
 import { GroupShares } from '../group-shares.js'
 import type { TransactionLimits } from './transaction-limits.js'
 
@@ -68,6 +69,17 @@ export class IdCapacity {
     for (const [id, since] of this.#idle)
       if (now - since < this.#limits.retentionMs || expired.push(id) === countMax) break
     return expired
+  }
+
+  /** @param expected has the same ids, each set once */
+  checkConsistency(expected: IdCapacity, ids: readonly string[]): void {
+    this.#shares.checkConsistency(ids)
+    checkDerived("the ids' shares and idle lists", this.#derived(ids), expected.#derived(ids))
+  }
+
+  #derived(ids: readonly string[]): unknown {
+    const charges = ids.map((id) => [this.#ownerOf(id), this.#shares.sizeBytesOf(id)])
+    return [charges, new Set(this.#idle.keys()), this.#idleByOwner]
   }
 
   #ownerOf(id: string): string | undefined {

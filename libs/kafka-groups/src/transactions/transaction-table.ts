@@ -1,5 +1,6 @@
 import { invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
+import { checkDerived } from '../consistency.js'
 import { IdCapacity } from './id-capacity.js'
 import type { StoredTransactions } from './stored-transactions.js'
 import type { TransactionLimits } from './transaction-limits.js'
@@ -209,9 +210,10 @@ export class TransactionTable {
    * Notes that all participants have ended a transaction. The record is delayed, because the next transaction's first
    * record would queue behind it, and usually replaces it. Without it, a new coordinator only repeats the `end`.
    */
-  complete({ transactionalId: id, outcome }: Ending): void {
+  complete({ transactionalId: id, number, outcome }: Ending): void {
     const record = this.#stored.get(id)!
     invariant(isEnding(record), 'only a decided transaction is completed')
+    invariant(record.number === number, 'only the latest transaction is completed')
     this.#apply({ ...record, state: outcome === 'commit' ? 'CompleteCommit' : 'CompleteAbort' })
     this.#unlogged.set(id, this.#environment.now())
   }
@@ -249,6 +251,19 @@ export class TransactionTable {
       this.#log(id)
     }
     for (const id of this.#capacity.expired(now, EXPIRIES_PER_TICK)) this.#delete(id)
+  }
+
+  /** Recomputes all counters and indexes, which takes as long as a load. @throws InvariantError if one differs */
+  checkConsistency(): void {
+    const stored = this.#stored
+    const ids = stored.names()
+    const copy = new TransactionTable(stored, { ...this.#environment, onEnding: () => undefined })
+    const sizeBytes = ids.reduce((sum, id) => sum + recordBytes(stored.get(id)!), 0)
+    checkDerived("the ids' size", stored.sizeBytes, sizeBytes)
+    checkDerived('the unfinished ids', new Set(this.unfinishedIds()), new Set(copy.unfinishedIds()))
+    this.#capacity.checkConsistency(copy.#capacity, ids)
+    for (const id of [...this.#sessions.keys(), ...this.#unlogged.keys()])
+      invariant(stored.get(id) !== undefined, 'a deleted id leaves nothing behind')
   }
 
   #recordOf(id: string, { producerId, epoch }: ProducerEpoch): TransactionalIdRecord | Rejected {
@@ -305,6 +320,7 @@ export class TransactionTable {
   }
 
   #decide(open: TransactionalIdRecord, cause: EndCause): void {
+    invariant(open.state === 'Ongoing', 'a transaction is decided once')
     const record: TransactionalIdRecord = {
       ...open,
       state: cause === 'committed' ? 'PrepareCommit' : 'PrepareAbort',
@@ -354,6 +370,7 @@ export class TransactionTable {
   }
 
   #delete(id: string): void {
+    invariant(!this.#unfinished.has(id), 'an id with an unfinished transaction is not deleted')
     const record = { kind: 'delete-transactional-id', transactionalId: id } as const
     const at = this.#environment.date()
     this.#stored.apply(record, at)

@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { type ConsumerHeartbeat, GROUP_LIMITS, type GroupLimits } from '../../src/index.js'
 import type { TableEnvironment } from '../../src/table-environment.js'
@@ -16,6 +16,7 @@ function start(limits: Partial<GroupLimits> = {}, environment: Partial<TableEnvi
   })
 }
 beforeEach(() => start())
+afterEach(() => coordinator.table.checkConsistency())
 
 const of = (...partitions: number[]) => [{ topicId: 't', partitions }]
 const beat = (memberId: string, epoch: number, fields: Partial<ConsumerHeartbeat> = {}) =>

@@ -22,10 +22,15 @@ export class LoggedTable {
 
   constructor(limits: Partial<TransactionLimits> = {}) {
     this.#limits = { ...TRANSACTION_LIMITS, ...limits }
-    this.reload()
+    this.#load('cluster')
   }
 
   reload(clusterId = 'cluster'): void {
+    this.table.checkConsistency()
+    this.#load(clusterId)
+  }
+
+  #load(clusterId: string): void {
     const stored = new StoredTransactions(clusterId)
     for (const [record, at] of this.log) stored.apply(record, at)
     this.endings = []

@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { type AddRequest, type InitRequest, type ProducerEpoch, TRANSACTION_LIMITS } from '../../src/index.js'
@@ -12,6 +12,7 @@ let host: LoggedTable
 beforeEach(() => {
   host = new LoggedTable()
 })
+afterEach(() => host.table.checkConsistency())
 
 const tryInit = (fields: Partial<InitRequest> = {}, id = 'a') =>
   host.table.init(id, { principal: 'key', timeoutMs: 10_000, current: undefined, ...fields })

@@ -115,6 +115,11 @@ export class Coordinator {
     if (clock.monotonic() >= this.#rewriteAt && this.#log.needsRewrite(stateBytes)) void this.#rewrite()
   }
 
+  checkConsistency(): void {
+    this.#table.checkConsistency()
+    this.transactions.table.checkConsistency()
+  }
+
   /** Ends parked joins and syncs with NOT_COORDINATOR. A rewrite in flight ends with the leadership. */
   close(): void {
     this.#isClosed = true

@@ -77,6 +77,11 @@ export class Coordinators {
     throw new KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, 'The coordinator is loading its groups.')
   }
 
+  /** Recomputes the counters and indexes of every coordinator, and changes nothing. @throws InvariantError */
+  checkConsistency(): void {
+    for (const { coordinator } of this.#leaderships.values()) coordinator?.checkConsistency()
+  }
+
   close(): void {
     this.#isClosed = true
     this.#stopTicks()

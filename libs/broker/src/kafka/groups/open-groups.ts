@@ -33,6 +33,7 @@ export function openGroups(kafka: KafkaParts): {
   readonly lowestOffsets: (
     partitions: readonly PartitionInfo[],
   ) => Promise<ReadonlyMap<number, KafkaLowestOffset>>
+  checkConsistency(): void
   close(): Promise<void>
 } {
   const { offsetsRetentionMs, consumerSessionTimeoutMs } = kafka.config
@@ -86,6 +87,7 @@ export function openGroups(kafka: KafkaParts): {
     transactionReports: new TransactionReports(parts),
     operatorCalls: new OperatorCalls(parts),
     lowestOffsets: (partitions) => lowestOffsets(parts, partitions),
+    checkConsistency: () => coordinators.checkConsistency(),
     close: () => {
       overdue.close()
       coordinators.close()

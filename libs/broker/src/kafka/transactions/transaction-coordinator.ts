@@ -38,7 +38,10 @@ export interface Requester {
   readonly signal: AbortSignal
 }
 
-type TableView = Pick<TransactionTable, 'ids' | 'unfinishedIds' | 'describe' | 'outcomeFor' | 'peakLoad'>
+type TableView = Pick<
+  TransactionTable,
+  'ids' | 'unfinishedIds' | 'describe' | 'outcomeFor' | 'peakLoad' | 'checkConsistency'
+>
 
 /**
  * How long a request waits for participants. It outlasts an election, because KafkaJS does not retry EndTxn, and is

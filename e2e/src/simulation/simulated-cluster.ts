@@ -1,4 +1,4 @@
-import { delay } from '@sluice/foundation'
+import { delay, messageOf } from '@sluice/foundation'
 import { startService as startLoadBalancer } from '@sluice/load-balancer'
 import { startService as startReadManager } from '@sluice/read-manager'
 import { startService as startWriteManager } from '@sluice/write-manager'
@@ -91,6 +91,18 @@ export class SimulatedCluster {
 
   async untilReady(services: readonly SimulatedService[] = this.services): Promise<void> {
     for (const service of services) await untilHealthy(service, '/health/ready')
+  }
+
+  /** Recomputes the counters and indexes of every replica, and returns a violation for each broker on which one differs. */
+  inconsistencies(): readonly { readonly check: string; readonly detail: string }[] {
+    return this.brokers.flatMap((broker) => {
+      try {
+        broker.checkConsistency()
+        return []
+      } catch (error) {
+        return { check: 'inconsistent-state', detail: `${broker.name} violates "${messageOf(error)}"` }
+      }
+    })
   }
 
   /** Sets every wall clock, and waits until the cluster has accepted the new time. */

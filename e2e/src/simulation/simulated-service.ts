@@ -1,4 +1,4 @@
-import { createLogger, logStartFailure, type Service, type StartService } from '@sluice/service'
+import { createLogger, logStartFailure, type Service, type ServiceContext } from '@sluice/service'
 import { HOST } from './network/simulated-network.js'
 import type { ProcessExit, SimulatedProcess } from './world/simulated-process.js'
 import type { World } from './world/world.js'
@@ -9,12 +9,16 @@ const READY_TIMEOUT_MS = 2000
 /** The monotonic clock of a process once Node has loaded its modules. */
 const STARTED_AT_MS = 300
 
+interface CheckedService extends Service {
+  checkConsistency?(): void
+}
+
 export interface ServicePlan {
   readonly kind: 'broker' | 'write-manager' | 'read-manager' | 'load-balancer'
   readonly id: number
   readonly port: number
   readonly env: Record<string, string>
-  readonly start: StartService
+  readonly start: (context: ServiceContext) => Promise<CheckedService>
 }
 
 /** One service across its restarts. Each start runs the service's real entry point in a new simulated process. */
@@ -35,7 +39,8 @@ export class SimulatedService {
   process!: SimulatedProcess
   readonly #world: World
   readonly #supervisor: SimulatedProcess
-  readonly #start: StartService
+  readonly #start: ServicePlan['start']
+  #service: CheckedService | undefined
   #stop: (() => Promise<void>) | undefined
   #clockOffsetMs = 0
   #shouldRun = false
@@ -117,6 +122,11 @@ export class SimulatedService {
     }
   }
 
+  /** @throws InvariantError if the running service has a counter or an index that differs from its recomputed value */
+  checkConsistency(): void {
+    this.#service?.checkConsistency?.()
+  }
+
   async #run(process: SimulatedProcess, signal: AbortSignal): Promise<Service | undefined> {
     const env = { ...this.env }
     const write = (line: string): void => {
@@ -129,6 +139,7 @@ export class SimulatedService {
     })
     try {
       const service = await this.#start({ env, logger, signal })
+      if (process.isAlive) this.#service = service
       void service.failed?.then((err) => {
         logger.fatal({ err }, `cannot continue: ${err.message}`)
         process.exit({ code: 1 })
@@ -143,7 +154,7 @@ export class SimulatedService {
   }
 
   #noteExit(exit: ProcessExit): void {
-    this.#stop = undefined
+    this.#stop = this.#service = undefined
     if ((exit.code ?? 0) === 0) return
     if (exit.error !== undefined) this.logs.push(JSON.stringify({ level: 60, msg: exit.error.stack }))
     this.failures.push({ ...exit, log: this.logs.at(-1) ?? '' })

@@ -145,15 +145,17 @@ export class SupervisedCluster extends Cluster {
     return new Map(partitions.map(({ name, replicas }) => [name, replicas]))
   }
 
-  /** Rejects if a service has crashed with an uncaught error. */
+  /** Rejects if a service has crashed with an uncaught error, or a broker's state is inconsistent. */
   destroy(): Promise<void> {
     const { services, brokers } = this.simulated
+    const [inconsistency] = this.simulated.inconsistencies()
     this.api.close()
     for (const service of services) this.#keepDown(service)
     for (const { disk } of brokers) currentWorld().disks.unmount(disk)
     for (const heal of this.#heals) heal()
     const crash = services.flatMap(({ failures }) => failures).find(({ error }) => error !== undefined)?.error
-    return crash === undefined ? Promise.resolve() : Promise.reject(crash)
+    const error = crash ?? (inconsistency && new Error(inconsistency.detail))
+    return error === undefined ? Promise.resolve() : Promise.reject(error)
   }
 
   #storedPartitions(brokerId: number, topics: readonly string[]): ReturnType<MemoryDatabase['partitions']> {

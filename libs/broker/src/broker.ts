@@ -73,6 +73,14 @@ export class Broker implements Service {
     return this.#port
   }
 
+  /**
+   * Recomputes the counters and indexes of every replica and Kafka coordinator, for tests.
+   * @throws InvariantError
+   */
+  checkConsistency(): void {
+    if (!this.#stopping.signal.aborted) this.#membership?.member?.checkConsistency()
+  }
+
   stop(): Promise<void> {
     this.#stopping.abort(new Error('the broker is stopping'))
     return this.#closers.closeAll()

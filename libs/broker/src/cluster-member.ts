@@ -9,6 +9,7 @@ import { brokerIdentity, BrokerPeers } from './broker-peers.js'
 import { brokerStatus } from './broker-status.js'
 import { type Copying, openCopying } from './copying/open-copying.js'
 import { type OpenedRaftHost, openRaftHost } from './copying/open-raft-host.js'
+import type { KeyQueues } from './delivery/key-queues.js'
 import { openDelivery } from './delivery/open-delivery.js'
 import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
@@ -58,6 +59,7 @@ export class ClusterMember {
   readonly #metadata: Metadata
   readonly #scheduling: ReturnType<typeof openScheduling>
   readonly #kafka: Kafka
+  readonly #keyQueues: KeyQueues
   readonly #limits: LimitUsages
   readonly #tasks: BackgroundTasks
   readonly #closers = new Closers()
@@ -132,6 +134,7 @@ export class ClusterMember {
       termsOf: (consumerId) => source.state.consumer(consumerId)?.leases,
       wasDeregistered: (consumerId) => source.state.wasDeregistered(consumerId),
     })
+    this.#keyQueues = fetches.keyQueues
     this.#scheduling = openScheduling({
       ...parts,
       replicas: partitions.replicas,
@@ -341,6 +344,14 @@ export class ClusterMember {
       return "the cluster metadata does not have this broker's Kafka addresses yet"
     if (openingCount > 0) return `${openingCount} partitions are being opened`
     return true
+  }
+
+  checkConsistency(): void {
+    for (const replica of this.partitions.replicas.values()) {
+      replica.committed.checkConsistency()
+      this.#keyQueues.checkConsistency(replica)
+    }
+    this.#kafka.groups.checkConsistency()
   }
 
   async stop(): Promise<void> {

@@ -21,7 +21,7 @@ interface Substitutes {
 export async function startService(
   { env, logger, signal }: ServiceContext,
   { openStores }: Substitutes = {},
-): Promise<Service> {
+): Promise<Service & Pick<Broker, 'checkConsistency'>> {
   const config = readBrokerConfig(env)
   const tracing = await openTracing(env, { component: 'broker', logger })
   const onFatal = (err: Error): void => {

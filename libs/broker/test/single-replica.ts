@@ -77,6 +77,7 @@ export class SingleReplica {
   replica!: PartitionReplica
   fetches!: PartitionFetches
   leases!: MessageLeases
+  checkConsistency!: () => void
   inOrder!: TimeOrderedLeases
   jobs!: () => PartitionJobs
   /** The clock for leases and append times. */
@@ -183,6 +184,10 @@ export class SingleReplica {
     this.fetches = fetches.of(this.replica)
     const { reader, fences, delivered, keyQueues } = fetches
     const parts = { reader, fences, keyQueues, clock: this.clock }
+    this.checkConsistency = () => {
+      this.replica.committed.checkConsistency()
+      keyQueues.checkConsistency(this.replica)
+    }
     this.leases = new MessageLeases(this.replica, parts)
     this.inOrder = new TimeOrderedLeases(this.replica, parts, delivered)
     this.jobs = () => new PartitionJobs(this.replica, parts)

@@ -1,6 +1,5 @@
-import { invariant } from '@sluice/foundation'
+import { checkDerived, invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import { checkDerived } from './consistency.js'
 import type { GroupHost } from './group-host.js'
 import { generationBytes, memberBytes, type MemberRecord } from './group-record.js'
 import {

@@ -1,4 +1,4 @@
-import { checkDerived } from './consistency.js'
+import { checkDerived } from '@sluice/foundation'
 import type { Ownership } from './group-record.js'
 
 /** The access key or token subject behind a request. */

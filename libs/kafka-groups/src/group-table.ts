@@ -1,7 +1,6 @@
-import { invariant } from '@sluice/foundation'
+import { checkDerived, invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { ClassicGroup } from './classic-group.js'
-import { checkDerived } from './consistency.js'
 import { ConsumerGroup, type ConsumerGroupDescription } from './consumer/consumer-group.js'
 import { type ConsumerHeartbeat, type HeartbeatResult, isLeave } from './consumer/consumer-heartbeat.js'
 import { GroupCapacity } from './group-capacity.js'

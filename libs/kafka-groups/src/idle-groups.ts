@@ -1,4 +1,4 @@
-import { checkDerived } from './consistency.js'
+import { checkDerived } from '@sluice/foundation'
 import type { GroupLimits } from './group-limits.js'
 import type { GroupShares } from './group-shares.js'
 import type { StoredGroups } from './stored-groups.js'

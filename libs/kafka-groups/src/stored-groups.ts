@@ -1,5 +1,4 @@
-import { unreachable } from '@sluice/foundation'
-import { checkDerived } from './consistency.js'
+import { checkDerived, unreachable } from '@sluice/foundation'
 import { type ConsumerMember, consumerMemberBytes } from './consumer/consumer-member.js'
 import {
   type CommittedOffset,

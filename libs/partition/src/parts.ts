@@ -39,6 +39,8 @@ export interface Part<Name extends PartName> {
   snapshot(nextOffset: number): PartSnapshots[Name] | undefined
   /** Returns the changes since the last call, if any. */
   drain(): PartDeltas[Name] | undefined
+  /** Recomputes the part's counters and indexes, if it has any. */
+  checkConsistency?(): void
 }
 
 export interface PartitionOffsets {

@@ -322,6 +322,14 @@ export class PartitionState {
     return this.snapshot((name) => name !== 'cursors')
   }
 
+  /**
+   * Recomputes all counters and indexes, and changes nothing. It reads the whole state, so only tests call it.
+   * @throws InvariantError
+   */
+  checkConsistency(): void {
+    for (const part of Object.values(this.#parts())) part?.checkConsistency?.()
+  }
+
   #offsets(): PartitionOffsets {
     return {
       appliedIndex: this.#appliedIndex,

@@ -24,6 +24,7 @@ test('outcomes keep any text, and a copy and a reloaded replica evict the same o
     reloaded.load(original.pages(), Infinity)
     const copy = new JobOutcomes(original)
     for (const replica of [copy, reloaded]) replica.evict(eviction)
+    for (const replica of [original, copy]) replica.checkConsistency(Infinity)
     expect(all.map(({ offset }) => original.get(offset))).toEqual(all)
     expect([reloaded.pages(), reloaded.bytes]).toEqual([copy.pages(), copy.bytes])
     expect(copy.bytes).toBeLessThanOrEqual(eviction.bytesMax)

@@ -458,6 +458,7 @@ test.each([4, 5].flatMap((level) => [1, 2, 3, 4, 5, 6].map((seed) => [level, see
       } else if (dice === 95) partition.restart()
       else if (dice > 95) partition.flush()
       dropDeleted()
+      if (step % 20 === 0) partition.state.checkConsistency()
       assert.equal(partition.leases(now).skipped, skipped - reported)
       assert.equal(
         partition.state.countUnread(CONSUMER) - (1e8 - messages.length),

@@ -467,6 +467,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
       expect(leader.logStart).toBe(projectedStart)
       for (let i = 0; i < log.length; i++) follower.apply(i + 1, 1, log[i]!)
       expect(follower.snapshot()).toEqual(leader.snapshot())
+      leader.checkConsistency()
       expect([1, 2, 3].map((id) => leader.unread(id))).toEqual(projected)
     }),
   )

@@ -347,6 +347,7 @@ test.each(Array.from({ length: 25 }, (_, i) => i + 1))(
       advance()
       disturbances[random.below(disturbances.length)]!()
       checkAgainst(log)
+      state.checkConsistency()
     }
   },
 )

@@ -1,7 +1,7 @@
 import type { RecoveryView } from '@sluice/contracts'
 import type { Random } from '@sluice/foundation'
 import { Api } from '../../harness/api.js'
-import type { MetadataContents, StoredMessage } from '../../workload/history.js'
+import type { MetadataContents, StoredMessage, Violation } from '../../workload/history.js'
 import type { BrokerLog } from './broker-log.js'
 import type { LinkEnd, LinkFault } from './link-proxy.js'
 import { poll } from './poll.js'
@@ -111,6 +111,8 @@ export abstract class ChaosCluster {
   /** Discards a random part of what held brokers have not fsynced, and describes the loss. */
   abstract loseUnsynced(brokerIds: readonly number[], random: Random): Promise<string>
   abstract brokerSaid(brokerId: number, lines: number): readonly string[]
+  /** Only a simulated cluster can inspect its brokers' memory. */
+  inconsistencies?(): readonly Violation[]
   protected abstract startExtraBroker(): Promise<SpareBroker>
 
   async isReady(kind: string, id: number): Promise<boolean> {

@@ -47,6 +47,7 @@ export async function playEpisode(
       .map((text) => `${text}: ${cluster.brokerSaid(Number(text.slice(7)), 3).join(' ')}`)
     fail(`${missing.join(', ')} did not become ready within ${limitMs} ms. ${last.join(' ')}`)
   }
+  violations.push(...(cluster.inconsistencies?.() ?? []))
   return { span, violations }
 }
 

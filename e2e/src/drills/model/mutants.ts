@@ -187,8 +187,8 @@ export const MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed: number
     changes: [
       {
         file: 'libs/partition/dist/consumer/key-rotation.js',
-        find: 'state.ticket = ++this.#tickets;',
-        replace: 'state.ticket = key;',
+        find: 'state.turn = ++this.#lastTurn;',
+        replace: 'state.turn = key;',
       },
     ],
     caughtBy: ['key-starved'],

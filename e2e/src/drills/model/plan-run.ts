@@ -55,10 +55,11 @@ export class PlanRun {
     }
   }
 
-  async run(): Promise<ScenarioResult> {
+  async run(checkBrokers: () => readonly Violation[]): Promise<ScenarioResult> {
     try {
       await this.#topics.create()
-      for (const round of this.#plan.rounds) if (this.#violations.length === 0) await this.#runRound(round)
+      for (const round of this.#plan.rounds)
+        if (this.#violations.length === 0) await this.#runRound(round, checkBrokers)
       this.#violations.push(...(await this.#topics.checkOtherConsumers(this.#app.published)))
     } catch (error) {
       this.#app.report('scenario-failed', messageOf(error))
@@ -89,7 +90,7 @@ export class PlanRun {
     return this.#histories.at(-1)!
   }
 
-  async #runRound(round: Round): Promise<void> {
+  async #runRound(round: Round, checkBrokers: () => readonly Violation[]): Promise<void> {
     const history = new History()
     this.#histories.push(history)
     this.#callCounts.clear()
@@ -109,6 +110,8 @@ export class PlanRun {
         jobs?.watch()
         for (const id of history.due.keys()) if (!history.dueAt.has(id)) history.dueAt.set(id, history.now())
       }
+      // A drained group has no leases left to check.
+      this.#violations.push(...checkBrokers())
       await this.#outages.untilOver()
       await this.#awaitDrained()
     } finally {
@@ -122,7 +125,7 @@ export class PlanRun {
     await jobs?.readAll()
     await this.#topics.finishRound(history)
     const terms = { ...this.#plan, deliveriesMax: this.#deliveriesMax }
-    this.#violations.push(...checkRound(history, terms))
+    this.#violations.push(...checkRound(history, terms), ...checkBrokers())
     if (round.isFlood) this.#violations.push(...checkFairness(history))
   }
 

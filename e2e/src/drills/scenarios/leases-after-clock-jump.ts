@@ -80,6 +80,7 @@ export const leasesAfterClockJump: Scenario = async (world, context) => {
       })
     await sluice.request('POST', '/consumer/ack', { ...consumer, ack_ids: [second.ackId] })
     await sluice.publish(TOPIC, 'next')
+    violations.push(...cluster.inconsistencies())
   }
   return { violations: [...violations, ...checkExits(cluster)], episodes }
 }

@@ -20,6 +20,8 @@ export const model: Scenario = async (world, context) => {
   })
   const relay = await Relay.open(cluster.loadBalancers[0]!.port, say)
   const outages = new Outages(world, cluster, relay, say)
-  const result = await new PlanRun(plan, new Sluice(cluster.url), relay, outages).run()
+  const result = await new PlanRun(plan, new Sluice(cluster.url), relay, outages).run(() =>
+    cluster.inconsistencies(),
+  )
   return { ...result, violations: [...checkExits(cluster), ...result.violations] }
 }

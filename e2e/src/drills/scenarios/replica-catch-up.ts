@@ -47,6 +47,7 @@ export const replicaCatchUp: Scenario = async (world, context) => {
       })
     clearInterval(publishing)
     await Promise.all(publishes)
+    violations.push(...cluster.inconsistencies())
   }
   return { violations: [...violations, ...checkExits(cluster)], episodes }
 }

@@ -48,7 +48,10 @@ export const revokedKeys: Scenario = async (world, context) => {
   const violations: Violation[] = []
   let episodes = 0
   for (; episodes < context.episodes && violations.length === 0; episodes++)
-    violations.push(...(await runEpisode({ world, cluster, admin, entries, say: context.say })))
+    violations.push(
+      ...(await runEpisode({ world, cluster, admin, entries, say: context.say })),
+      ...cluster.inconsistencies(),
+    )
   return { violations: [...violations, ...checkExits(cluster)], episodes }
 }
 

@@ -47,6 +47,12 @@ export class KeyQueues {
       } else queues.delete(consumerId)
   }
 
+  checkConsistency(replica: PartitionReplica): void {
+    if (!replica.isLeading) return
+    for (const queue of this.#byTerm.get(replica.projection())?.values() ?? [])
+      queue.rotation.checkConsistency()
+  }
+
   #isNeeded(replica: PartitionReplica, asker: Asker): boolean {
     const terms = this.#termsOf(asker.consumerId)
     const order = terms?.order ?? asker.order

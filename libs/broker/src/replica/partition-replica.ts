@@ -280,6 +280,7 @@ export class PartitionReplica implements StateMachine {
   /** The state without uncommitted proposals. */
   get committed(): Pick<
     PartitionState,
+    | 'checkConsistency'
     | 'consumerSnapshot'
     | 'sequenceRows'
     | 'producerSnapshot'

@@ -54,6 +54,7 @@ test.each([
   const stores = await open()
   const reload = async (groupId: number) => {
     const state = new PartitionState(await stores.partitions.load(groupId))
+    state.checkConsistency()
     return state.snapshot()
   }
   const filled = filledPartition()

@@ -229,6 +229,7 @@ describe('keyConcurrency', () => {
         } else if ((await settle(EXTEND, [held])).length === 0)
           model.set(held.text, { held, until: now() + LEASE_MS })
         expect(Math.max(...keys.map(activeOf))).toBeLessThanOrEqual(keyConcurrency)
+        partition.checkConsistency()
       }
       partition.clock.advance(LEASE_MS)
       configure()

@@ -50,6 +50,7 @@ class Model {
   }
 
   async check(): Promise<void> {
+    partition.checkConsistency()
     for (const { offset, state, result, attempts, worker } of await this.#queue.statuses()) {
       const job = this.jobs[offset]!
       if (state === 'unknown' && job.mayBeUnknown === true) this.jobs[offset] = { state, attempts: 0 }

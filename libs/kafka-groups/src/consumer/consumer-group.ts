@@ -1,6 +1,5 @@
-import { invariant } from '@sluice/foundation'
+import { checkDerived, invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import { checkDerived } from '../consistency.js'
 import type { GroupHost } from '../group-host.js'
 import type { PartitionKey } from '../group-record.js'
 import type { MemberClaim, MemberName } from '../group-requests.js'

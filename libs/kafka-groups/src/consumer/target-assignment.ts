@@ -1,4 +1,4 @@
-import { checkDerived } from '../consistency.js'
+import { checkDerived } from '@sluice/foundation'
 import type { TableEnvironment } from '../table-environment.js'
 import { assign, type AssignableTopic, type Assignor, selectAssignor } from './assignors.js'
 import { type ConsumerMember, type ConsumerProfile, hasReached, topicsOf } from './consumer-member.js'

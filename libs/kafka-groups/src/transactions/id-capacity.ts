@@ -1,4 +1,4 @@
-import { checkDerived } from '../consistency.js'
+import { checkDerived } from '@sluice/foundation'
 import { GroupShares } from '../group-shares.js'
 import type { TransactionLimits } from './transaction-limits.js'
 

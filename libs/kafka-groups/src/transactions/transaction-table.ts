@@ -1,6 +1,5 @@
-import { invariant } from '@sluice/foundation'
+import { checkDerived, invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import { checkDerived } from '../consistency.js'
 import { IdCapacity } from './id-capacity.js'
 import type { StoredTransactions } from './stored-transactions.js'
 import type { TransactionLimits } from './transaction-limits.js'

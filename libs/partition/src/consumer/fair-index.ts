@@ -32,6 +32,11 @@ export class FairIndex {
     this.#activeCount += sign
   }
 
+  /** For comparison with a recomputed index. */
+  contents(): readonly unknown[] {
+    return [this.#activeCount, ...this.#active.values(), ...this.#due.values()]
+  }
+
   addDue(lease: LeaseRange): void {
     this.#due.set(lease.key!, lease.from, lease)
   }

@@ -1,3 +1,4 @@
+import { checkDerived, invariant } from '@sluice/foundation'
 import { findLine, headOf, type JobOutcome, lineOf, linesOf, parseLine } from './outcome-line.js'
 import { PairTree } from './pair-tree.js'
 
@@ -117,7 +118,13 @@ export class JobOutcomes {
     const page = this.#pageOf(from)
     const line = lineOf(outcome)
     const kind = kindOf(outcome.state)
-    if (isAhead) this.#addAhead(outcome.offset)
+    if (isAhead) {
+      invariant(
+        this.nextAhead(outcome.offset) > outcome.offset,
+        'a job after the cursor is cancelled only once',
+      )
+      this.#addAhead(outcome.offset)
+    }
     this.#replace(page, {
       from,
       text: (page?.text ?? '') + line,
@@ -129,7 +136,8 @@ export class JobOutcomes {
   /** Records that the cursor has passed a cancelled offset. */
   pass(offset: number): void {
     const page = this.#pageOf(offset)!
-    if (this.#ahead.delete(offset, 0)) this.#aheadCount--
+    invariant(this.#ahead.delete(offset, 0), 'the cursor passes a cancelled job only once')
+    this.#aheadCount--
     const { at } = headOf(findLine(page.text, offset)!)
     const oldestAt = including(page.oldestAt, 'unsuccessful', at)
     if (oldestAt !== page.oldestAt) this.#replace(page, { ...page, oldestAt })
@@ -175,6 +183,24 @@ export class JobOutcomes {
     this.#changed = new Map()
     if (changed === undefined) return this.pages()
     return Array.from(changed.keys(), (from) => ({ from, text: this.#pageOf(from)?.text ?? '' }))
+  }
+
+  checkConsistency(cursor: number): void {
+    const pages = this.pages()
+    const offsets = pages.flatMap(({ text }) => linesOf(text).map((line) => headOf(line).offset))
+    invariant(new Set(offsets).size === offsets.length, 'a job has at most one outcome')
+    const reloaded = new JobOutcomes()
+    reloaded.load(pages, cursor)
+    checkDerived('the sizes and indexes of job outcomes', this.#derived(), reloaded.#derived())
+  }
+
+  #derived(): object {
+    return {
+      pages: [...this.#pages.values()],
+      ages: KINDS.map((kind) => [...this.#ages[kind].values()]),
+      ahead: [this.#aheadCount, ...this.#ahead.values()],
+      bytes: [this.#bytes, this.#unsuccessfulBytes],
+    }
   }
 
   #oldestAtOf(kind: Kind): number {
@@ -232,7 +258,10 @@ export class JobOutcomes {
     if (old?.oldestAt !== oldestAt)
       for (const kind of KINDS) {
         if (old !== undefined && old.oldestAt[kind] < Infinity)
-          this.#ages[kind].delete(old.oldestAt[kind], from)
+          invariant(
+            this.#ages[kind].delete(old.oldestAt[kind], from),
+            'a page of outcomes is indexed by its age',
+          )
         if (oldestAt[kind] < Infinity) this.#ages[kind].set(oldestAt[kind], from, from)
       }
     this.#unsuccessfulBytes += unsuccessfulSizeOf(page) - unsuccessfulSizeOf(old)

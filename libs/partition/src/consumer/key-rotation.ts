@@ -1,4 +1,5 @@
 import type { KeyLimits } from '@sluice/domain'
+import { checkDerived, invariant } from '@sluice/foundation'
 import { LEASED_MESSAGES_MAX } from './consumer-leases.js'
 import { isFairKey } from './fair-keys.js'
 import type { KeyedLeases } from './lease-index.js'
@@ -17,7 +18,7 @@ interface KeyState {
   place: 'ready' | 'throttled' | 'none'
   active: number
   /** Orders the keys that have the same number of active messages. 0 for a new key. */
-  ticket: number
+  turn: number
   /** When the last permit that the key has used was due. */
   permitAt: number | undefined
 }
@@ -49,7 +50,7 @@ export class KeyRotation {
   readonly #ready = new PairTree<KeyState>()
   readonly #throttled = new PairTree<KeyState>()
   readonly #inheritedAt: number
-  #tickets = 0
+  #lastTurn = 0
   #now = 0
   #activeMax = Infinity
   /** The time between two permits of a key, or 0 without a rate limit. */
@@ -80,7 +81,7 @@ export class KeyRotation {
     for (const key of leases.changedKeys.take(this.#id) ?? this.#allKeys(leases)) {
       const state = this.#keys.get(key)
       if (state !== undefined) known.push(state)
-      else this.#place({ key, place: 'none', active: 0, ticket: 0, permitAt: undefined }, leases)
+      else this.#place({ key, place: 'none', active: 0, turn: 0, permitAt: undefined }, leases)
     }
     for (const state of known) if (state.place !== 'throttled') this.#place(state, leases)
     for (
@@ -131,11 +132,24 @@ export class KeyRotation {
 
   /** Uses one of the key's permits, and ends its turn. */
   served(key: number, leases: KeyedLeases): void {
-    const state = this.#keys.get(key)!
+    const state = this.#keys.get(key)
+    invariant(state !== undefined, 'a served key is in the rotation')
     this.#unplace(state)
     state.permitAt = this.#permitMs === 0 ? undefined : this.#firstPermitAt(state)
     // The key must return to the rotation even if its lease could not be proposed.
     leases.changedKeys.add(key)
+  }
+
+  checkConsistency(): void {
+    const keysIn = (place: KeyState['place']) => [...this.#keys.values()].filter((key) => key.place === place)
+    checkDerived(
+      'the order of rotating keys',
+      { ready: [...this.#ready.values()], throttled: [...this.#throttled.values()] },
+      {
+        ready: keysIn('ready').sort((a, b) => a.active - b.active || a.turn - b.turn),
+        throttled: keysIn('throttled').sort((a, b) => a.permitAt! - b.permitAt! || a.key - b.key),
+      },
+    )
   }
 
   get #startsAt(): number {
@@ -160,15 +174,20 @@ export class KeyRotation {
     } else if (hasMessage) {
       state.place = 'ready'
       state.active = active
-      if (state.ticket === 0) this.#keys.set(key, state)
-      state.ticket = ++this.#tickets
-      this.#ready.set(active, state.ticket, state)
+      if (state.turn === 0) this.#keys.set(key, state)
+      state.turn = ++this.#lastTurn
+      this.#ready.set(active, state.turn, state)
     } else this.#keys.delete(key)
   }
 
   #unplace(state: KeyState): void {
-    if (state.place === 'ready') this.#ready.delete(state.active, state.ticket)
-    else if (state.place === 'throttled') this.#throttled.delete(state.permitAt!, state.key)
+    if (state.place === 'ready')
+      invariant(this.#ready.delete(state.active, state.turn), 'a ready key is indexed by its turn')
+    else if (state.place === 'throttled')
+      invariant(
+        this.#throttled.delete(state.permitAt!, state.key),
+        'a throttled key is indexed by its permit',
+      )
     state.place = 'none'
   }
 

@@ -1,3 +1,4 @@
+import { checkDerived } from '@sluice/foundation'
 import { ChangedKeys } from './changed-keys.js'
 import { FairIndex } from './fair-index.js'
 import { isFairKey } from './fair-keys.js'
@@ -225,10 +226,7 @@ export class LeaseIndex {
       const first = this.#waiting.first!
       const lease = first.until <= now ? first : this.#waiting.last!
       if (!isExpired(lease.until, now)) return
-      this.#stopWaiting(lease)
-      this.changedKeys.add(lease.key)
-      if (lease.cancellation === undefined) this.#makeAvailable(lease)
-      else (this.#lapsed ??= new PairTree()).set(lease.from, 0, lease)
+      this.#expire(lease)
     }
   }
 
@@ -288,6 +286,36 @@ export class LeaseIndex {
     this.#keyed.delete(keyRankOf(lease), lease.from)
     const first = this.#firstOfKey(lease.key)
     if (first !== undefined && byKey(lease, first) < 0) this.#schedule(first)
+  }
+
+  checkConsistency(): void {
+    const rebuilt = new LeaseIndex()
+    for (const lease of this.#all.values()) rebuilt.add(lease)
+    // Which leases have expired depends on when `advance` was called.
+    for (const lease of [...rebuilt.waiting()])
+      if (this.#waiting.get(lease.until, lease.from) === undefined) rebuilt.#expire(lease)
+    checkDerived('the lease index', this.#derived(), rebuilt.#derived())
+  }
+
+  #derived(): object {
+    return {
+      keyed: [...this.#keyed.values()],
+      leased: [...this.#leased.values()],
+      waiting: [...this.#waiting.values()],
+      available: [...this.#available.values()],
+      failed: [...this.#failed.values()],
+      lapsed: this.lapsed(),
+      multiKeyed: new Set(this.#multiKeyed),
+      fair: (this.#fair ?? new FairIndex()).contents(),
+      counts: [this.#counts, this.#cancellingCount, this.#deadCount, this.#unkeyedAvailableCount],
+    }
+  }
+
+  #expire(lease: LeaseRange): void {
+    this.#stopWaiting(lease)
+    this.changedKeys.add(lease.key)
+    if (lease.cancellation === undefined) this.#makeAvailable(lease)
+    else (this.#lapsed ??= new PairTree()).set(lease.from, 0, lease)
   }
 
   #schedule(lease: Lease): void {

@@ -1,3 +1,4 @@
+import { invariant } from '@sluice/foundation'
 import { acknowledged, cancelled, isFailure } from './job-endings.js'
 import { JobOutcomes } from './job-outcomes.js'
 import { LeaseIndex } from './lease-index.js'
@@ -298,6 +299,21 @@ export class LeaseTable {
       } else if (lease.state !== 'leased') count += countOf(this.#cutOut(lease, 0, offset))
       else if (lease.to > offset) this.add(this.#cutOut(lease, 0, offset))
     return count
+  }
+
+  checkConsistency(cursor: number): void {
+    this.#index.checkConsistency()
+    this.outcomes?.checkConsistency(cursor)
+    const ranges = this.#index
+      .within(0, Infinity)
+      .flatMap((lease) =>
+        lease.state === 'blocked' ? lease.offsets.map((from) => ({ from, to: from + 1 })) : lease,
+      )
+      .sort((a, b) => a.from - b.from)
+    invariant(
+      ranges.every(({ to }, at) => to <= (ranges[at + 1]?.from ?? cursor)),
+      'leases do not overlap, and end before the cursor',
+    )
   }
 
   /** Returns a function that settles a range, which has been removed from the table. */

@@ -1,3 +1,4 @@
+import { checkDerived } from '@sluice/foundation'
 import type { CursorRow } from '../rows.js'
 import { Consumer, type ConsumerOutcome } from './consumer.js'
 import type { CursorOperation } from './cursor-operation.js'
@@ -63,6 +64,16 @@ export class PartitionConsumers {
     })
     this.#moved.clear()
     return rows
+  }
+
+  checkConsistency(): void {
+    const rebuilt = new PartitionConsumers([], 0)
+    for (const consumer of this.all.values()) {
+      consumer.table?.checkConsistency(consumer.row.cursor)
+      rebuilt.#keep(consumer)
+    }
+    const indexesOf = ({ leasing, withJobs }: PartitionConsumers) => ({ leasing, withJobs })
+    checkDerived('the indexes of consumers', indexesOf(this), indexesOf(rebuilt))
   }
 
   #noteChange(consumer: Consumer): void {

@@ -1,4 +1,5 @@
 import type { DedupEntry, KeyOutcome } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import { IdRing } from './id-ring.js'
 import { REQUEST_ID_BYTES } from '../entries/request-id.js'
 
@@ -116,6 +117,12 @@ export class DedupKeys {
     this.#addedCount = 0
     this.#hasRemoved = false
     return { added, keptFrom: this.#keptFrom }
+  }
+
+  checkConsistency(): void {
+    this.#ring.checkConsistency()
+    invariant(this.#expiredCount <= this.size, 'only stored dedup keys count as expired')
+    invariant(this.#keptFrom <= this.firstOffset, 'a flush deletes only dedup keys that were removed')
   }
 
   /** Serialises the newest `count` dedup keys, oldest first. */

@@ -1,4 +1,5 @@
 import { type DedupEntry, type KeyOutcome, NO_IDEMPOTENCY_KEY } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import type { FencedKey, StoredDedupEntries } from '../rows.js'
 import { DuplicateBudget } from './duplicate-budget.js'
 import { IdRing } from './id-ring.js'
@@ -114,6 +115,14 @@ export class DuplicateWindow {
   close(): void {
     this.#budget.close(this)
     this.#ring.clear()
+  }
+
+  checkConsistency(): void {
+    this.#ring.checkConsistency()
+    invariant(
+      this.#ages.reduce((sum, count) => sum + count) === this.size,
+      'each idempotency key has one age',
+    )
   }
 
   #forgetOldest(): void {

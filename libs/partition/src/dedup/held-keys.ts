@@ -1,4 +1,5 @@
 import { type DedupEntry, delayedTicket, type FreedKeys, keyHashes, ticketHash } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import { type RowChanges, takeChanges } from '../tracked-rows.js'
 import { type JobTicket, JobTickets } from './job-tickets.js'
 
@@ -144,6 +145,16 @@ export class HeldKeys {
   drain(): RowChanges<string, HeldKey | JobTicket> | undefined {
     if (this.#changed.size === 0) return undefined
     return takeChanges(this.#changed, (hash) => this.#rows.get(hash) ?? this.tickets.get(hash))
+  }
+
+  checkConsistency(): void {
+    this.tickets.checkConsistency()
+    let previous = 0
+    for (const { hash, offset } of this.#rows.values()) {
+      invariant(offset >= previous, 'held keys are in offset order')
+      invariant(this.tickets.get(hash) === undefined, 'a held key and a ticket never share a hash')
+      previous = offset
+    }
   }
 
   #set(row: HeldKey): void {

@@ -93,6 +93,15 @@ export class IdRing {
     this.#resize(0)
   }
 
+  checkConsistency(): void {
+    const newest = new Map<string, number>()
+    for (let position = 0; position < this.#count; position++)
+      newest.set(Buffer.from(this.idAt(position)).toString('hex'), position)
+    for (const [id, position] of newest)
+      invariant(this.find(id) === position, "an id's newest entry is found")
+    invariant(this.#slots.filter((slot) => slot !== 0).length === newest.size, 'each id has one slot')
+  }
+
   #placeOf(position: number): number {
     return (this.#first + position) & (this.#capacity - 1)
   }

@@ -1,3 +1,5 @@
+import { invariant } from '@sluice/foundation'
+
 /** About 20 MB per replica. */
 export const TICKETS_PER_PARTITION_MAX = 100_000
 const EVICTED_AT_ONCE = 5000
@@ -71,8 +73,12 @@ export class JobTickets {
       }
   }
 
+  checkConsistency(): void {
+    for (const hash of this.#orphanedAt.keys()) invariant(this.#rows.has(hash), 'an orphaned ticket exists')
+  }
+
   #remove(hash: string): void {
-    this.#rows.delete(hash)
+    invariant(this.#rows.delete(hash), 'a ticket is removed only once')
     this.#orphanedAt.delete(hash)
     this.#onChange(hash)
   }

@@ -1,3 +1,4 @@
+import { checkDerived, invariant } from '@sluice/foundation'
 import type { AbortedRange } from '../rows.js'
 
 type Span = Pick<AbortedRange, 'firstOffset' | 'lastOffset'>
@@ -24,6 +25,7 @@ export class AbortedRanges {
   }
 
   add(range: AbortedRange): void {
+    invariant(range.lastOffset >= (this.#all.at(-1)?.lastOffset ?? 0), 'aborted ranges are added in order')
     this.#all.push(range)
     const own = this.#byProducer.get(range.producerId)
     if (own === undefined) this.#byProducer.set(range.producerId, [range])
@@ -58,6 +60,22 @@ export class AbortedRanges {
       if (own.length === 0) this.#byProducer.delete(producerId)
     }
     return true
+  }
+
+  checkConsistency(): void {
+    // The union may still cover dropped ranges, which is harmless.
+    const indexesOf = (ranges: AbortedRanges) => ({
+      byProducer: ranges.#byProducer,
+      union: ranges.#union.map(({ firstOffset, lastOffset }) => [
+        Math.max(firstOffset, this.#droppedEnd),
+        lastOffset,
+      ]),
+    })
+    checkDerived(
+      'the indexes of aborted ranges',
+      indexesOf(this),
+      indexesOf(new AbortedRanges(this.#all, this.#droppedEnd)),
+    )
   }
 }
 

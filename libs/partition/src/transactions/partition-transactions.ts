@@ -1,3 +1,4 @@
+import { checkDerived } from '@sluice/foundation'
 import type {
   AbortedRange,
   OpenTransaction,
@@ -116,6 +117,19 @@ export class PartitionTransactions {
       aborted: this.#aborted.all.slice(),
       droppedEnd: this.#aborted.droppedEnd,
     }
+  }
+
+  checkConsistency(): void {
+    this.#aborted.checkConsistency()
+    checkDerived(
+      'the indexes of transactions',
+      this.#derived(),
+      new PartitionTransactions(this.snapshot()).#derived(),
+    )
+  }
+
+  #derived(): object {
+    return { open: this.#open, ended: [...this.#ended], firstOpenOffset: this.#firstOpenOffset }
   }
 
   #set(row: TransactionRow): void {

@@ -47,6 +47,7 @@ export class RandomPartition {
     if (random.below(15) === 0) await this.#remove()
     else await pick(random, [rewrite, () => this.#trim(), () => this.#repair(), () => this.#restore()])()
     await this.#flush()
+    this.#state.checkConsistency()
     await this.#readBatches()
     await this.#readState()
   }

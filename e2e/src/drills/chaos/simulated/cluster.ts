@@ -125,6 +125,10 @@ export class SimulatedChaosCluster extends ChaosCluster {
     return this.broker(brokerId).logs.slice(-lines)
   }
 
+  override inconsistencies(): readonly Violation[] {
+    return this.#cluster.inconsistencies()
+  }
+
   /** Reports each service's first uncaught error, or exit that no fault explains. */
   checkExits(): readonly Violation[] {
     return this.services.flatMap(({ name, failures }) => {

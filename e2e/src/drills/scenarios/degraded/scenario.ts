@@ -56,7 +56,10 @@ export const degraded: Scenario = async (world, context) => {
   const violations: Violation[] = []
   let episodes = 0
   for (; episodes < context.episodes && violations.length === 0; episodes++)
-    violations.push(...(await runEpisode(stage, names[episodes % names.length]!)))
+    violations.push(
+      ...(await runEpisode(stage, names[episodes % names.length]!)),
+      ...cluster.inconsistencies(),
+    )
   return { violations: [...checkExits(cluster), ...violations], episodes }
 }
 

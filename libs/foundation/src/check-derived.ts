@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { invariant } from '@sluice/foundation'
+import { invariant } from './invariant.js'
 
 /** Asserts that a counter or an index equals its recomputed value. Maps and sets may differ in order. */
 export function checkDerived<T>(name: string, kept: T, recomputed: T): void {

@@ -83,10 +83,7 @@ export class KafkaLeaders {
     return 2 * brokers.filter(({ id }) => this.isReachable(id)).length < brokers.length
   }
 
-  /**
-   * Returns the leadership of each partition, by Raft group id. Where this broker knows no leader, it asks the replicas,
-   * and the highest term wins.
-   */
+  /** Returns the leadership of each partition, by Raft group id. Where this broker knows no leader, it asks the replicas. */
   async of(partitions: readonly PartitionInfo[]): Promise<ReadonlyMap<number, Leadership>> {
     const found = new Map<number, Leadership>()
     const questions = new Map<number, number[]>()
@@ -103,15 +100,17 @@ export class KafkaLeaders {
         questions.set(id, groupIds)
       }
     }
+    const views = new Map<number, Leadership[]>()
     await Promise.all(
       Array.from(questions, async ([brokerId, groupIds]) => {
-        for (const [i, told] of (await this.#ask(brokerId, groupIds)).entries()) {
-          const known = found.get(groupIds[i]!)!
-          if (told.term > known.term || (told.term === known.term && known.leader === 0))
-            found.set(groupIds[i]!, told)
-        }
+        for (const [i, told] of (await this.#ask(brokerId, groupIds)).entries())
+          views.set(groupIds[i]!, [...(views.get(groupIds[i]!) ?? []), told])
       }),
     )
+    for (const { groupId, replicas } of partitions) {
+      const told = views.get(groupId)
+      if (told !== undefined) found.set(groupId, likeliest([found.get(groupId)!, ...told], replicas.length))
+    }
     return found
   }
 
@@ -147,4 +146,20 @@ export class KafkaLeaders {
     // After a failure, the other replicas may know the leader.
     return callRpc(link, RPC.LEADERS, groupIds, { timeoutMs: ASK_MS }).catch(() => [])
   }
+}
+
+/**
+ * Returns the leader that most replicas follow, or else the view with the highest term. The term alone is not enough: a
+ * candidate whose disk hangs keeps a term that no other replica ever learns.
+ */
+export function likeliest(views: readonly Leadership[], replicaCount: number): Leadership {
+  const isFollowed = ({ leader, term }: Leadership): boolean =>
+    leader !== 0 &&
+    2 * views.filter((view) => view.leader === leader && view.term === term).length > replicaCount
+  return (
+    views.find(isFollowed) ??
+    views.reduce((best, view) =>
+      view.term > best.term || (view.term === best.term && best.leader === 0) ? view : best,
+    )
+  )
 }

@@ -1,30 +1,30 @@
 import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
+import { AREAS } from './scripts/test-areas.js'
 
 /** The one test of a whole cluster that `npm test` runs. */
 const CLUSTER = ['e2e/test/api/real-input.test.ts']
 
-/** Faults in clusters of several processes, exhaustive crash tests and simulations, and packaging. */
-const SLOW = [
-  'e2e/test/!(chaos)/*.test.ts',
-  'examples/chat/test/{chat-client,failover,tcp,terminal}.test.ts',
-  'examples/logging/test/{nodes,proof}.test.ts',
-  'loadtest/test/bench/bench.test.ts',
-  'apps/cli/test/{client-connection,client-scheduling,client-tokens,run-cluster,test-broker}.test.ts',
-  'apps/log-server/test/{http,simulation}.test.ts',
-  'libs/persistence/test/contract/differential.test.ts',
-  'libs/postgres/test/{postgres-server,template,upgrade}.test.ts',
-  'libs/broker/test/*/{aborted-ranges-limit,damaged-pages,database-crash,fair-order,job-model,large-partition-state,partition,partition-catch-up}.test.ts',
-  'libs/raft/test/{example-atm,packed,readme,testing/sim,snapshot/crash}.test.ts',
-  'libs/raft/test/wal/{copy-forward,crash,damage,damage-records,decode,incarnation}.test.ts',
-]
+const { browser: BROWSER, ...SLOW_AREAS } = AREAS
+const SLOW = Object.values(SLOW_AREAS).flat()
+
+/** `.ci/run <area>` selects the slow tests of some areas. */
+const selected = process.env.SLUICE_TEST_AREAS?.split(' ').flatMap((area) => SLOW_AREAS[area] ?? []) ?? SLOW
 
 /** Tests that fake the timers of Jest's sandbox, which a module outside it would not notice. */
 const SANDBOXED = ['partition-flusher', 'removal-audit', 'request-memory', 'shared-budgets']
 
 /** The packages that take longer to load than most of their test files take to run. */
-const SERVICES = [
-  `libs/{broker,broker-client,contracts,load-balancer,persistence,*-manager}/test/**/!(${SANDBOXED.join('|')}).test.ts`,
+const PACKAGES = [
+  'broker',
+  'broker-client',
+  'contracts',
+  'load-balancer',
+  'persistence',
+  'read-manager',
+  'write-manager',
 ]
+const SERVICES = [`libs/{${PACKAGES.join()}}/test/**/!(${SANDBOXED.join('|')}).test.ts`]
+const loadsServices = (pattern) => PACKAGES.includes(pattern.split('/')[1])
 
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
 const shared = {
@@ -60,7 +60,7 @@ const fromBuild = {
   ...shared.transform,
 }
 
-/** `npm test` has just built the packages, so a worker can load them once from `dist`, instead of once per test file. */
+/** `npm run test:all` has just built the packages, so a worker can load them once from `dist`, instead of once per test file. */
 const services = process.env.SLUICE_TEST_FROM_BUILD === 'true' && {
   testEnvironmentOptions: { sharesClasses: true },
   transform: fromBuild,
@@ -73,14 +73,16 @@ const simulated = {
   transform: fromBuild,
 }
 
-/** A file belongs to the first project that matches it, so every test runs exactly once. */
+/** A file belongs to the first entry that matches it, so every test runs exactly once. An entry without a name is not run. */
 const PROJECTS = [
   ['cluster', CLUSTER],
   ['simulated', ['e2e/test/simulated/**/*.test.ts'], simulated],
-  ['slow', SLOW],
+  ['slow', selected.filter(loadsServices), services],
+  ['slow', selected],
+  [undefined, SLOW],
   ['services', SERVICES, services],
   ['unit', ['test/**/*.test.ts']],
-  ['browser', ['test/**/*.browser.ts']],
+  ['browser', BROWSER],
 ]
 
 export default {
@@ -88,7 +90,7 @@ export default {
   globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
   testSequencer: '<rootDir>/scripts/jest-sequencer.js',
   // For tests of whole clusters. `npm test` uses four, because its tests wait more than they compute.
-  maxWorkers: 2,
+  maxWorkers: 3,
   // Node never frees the ES modules of a finished test file. A worker would grow beyond a gigabyte, and need longer to exit
   // than Jest waits.
   workerIdleMemoryLimit: '400MB',
@@ -102,5 +104,5 @@ export default {
       ...files.map((file) => `**/${file}`),
       ...PROJECTS.slice(0, at).flatMap(([, earlier]) => earlier.map((file) => `!**/${file}`)),
     ],
-  })),
+  })).filter(({ displayName, testMatch }) => displayName !== undefined && !testMatch[0].startsWith('!')),
 }

@@ -14,6 +14,7 @@ for (const { name, message } of failed) {
   const text = stripVTControlCharacters(message).replaceAll(/\s+/g, ' ')
   const place = /[\w/-]+\.(?:test|browser)\.ts:\d+/.exec(text)?.[0] ?? relative('.', name)
   console.log(`FAIL ${place}\n ${text.slice(0, FAILURE_CHARACTERS_MAX)}`)
+  console.log(`  repeat with: .ci/run ${relative('.', name)}`)
 }
 const sum = (count) => runs.reduce((total, run) => total + run[count], 0)
 console.log(

@@ -1,0 +1,57 @@
+# Installs the project's dependencies, and the outside programs that the tests run.
+
+cache=$PWD/node_modules/.cache
+
+# Each Debian package, with the programs of which any one makes it unnecessary.
+declare -A DEBIAN_PACKAGES=(
+  [chromium-headless-shell]='chromium-headless-shell chromium chromium-browser google-chrome'
+  [iproute2]='ip /usr/sbin/ip'
+  [kcat]='kcat'
+  [nginx-light]='nginx /usr/sbin/nginx'
+  [pgbouncer]='pgbouncer /usr/sbin/pgbouncer'
+  [postgresql-15]='/usr/lib/postgresql/15/bin/postgres'
+  [procps]='pkill'
+  [prometheus]='promtool'
+  [systemd]='systemd-analyze'
+)
+
+install_dependencies() {
+  if [ package-lock.json -nt node_modules/.package-lock.json ]; then npm ci --no-audit --no-fund; fi
+}
+
+install_debian_packages() {
+  local package missing=()
+  for package in "$@"; do
+    # shellcheck disable=SC2086
+    command -v ${DEBIAN_PACKAGES[$package]} >/dev/null || missing+=("$package")
+  done
+  if ((${#missing[@]} == 0)); then return; fi
+  apt-get update -qq &&
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Arguments: a conda-forge package, and the program that it installs into a folder of that name in the cache.
+install_conda_package() {
+  [ -x "$cache/$2/bin/$2" ] || micromamba create -y -q -p "$cache/$2" -c conda-forge "$1" >/dev/null
+}
+
+install_to_path() {
+  if command -v "$2" >/dev/null; then return; fi
+  export PATH="$PATH:$cache/$2/bin"
+  install_conda_package "$1" "$2"
+}
+
+# The package's smoke test also runs on Node 24, the version of the Docker image.
+install_node_24() {
+  export SLUICE_TEST_OTHER_NODE=$cache/node/bin/node
+  install_conda_package nodejs=24 node && "$SLUICE_TEST_OTHER_NODE" --version | grep '^v24\.'
+}
+
+install_confluent_kafka() {
+  export SLUICE_TEST_PYTHON=$cache/python/bin/python
+  install_conda_package python-confluent-kafka=2.14 python
+}
+
+install_database_drivers() {
+  node -e "import('./e2e/dist/harness/drivers/packages.js').then(({ installDrivers }) => installDrivers())"
+}

@@ -149,7 +149,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 1000,
       isIdle: isSweepIdle,
       run: sweeping((some) => {
-        for (const one of some) parts.keyQueues.maintain(one)
+        for (const one of some) if (one.isLeading) parts.keyQueues.maintain(one.leader())
       }),
     },
     { ...parts.elections.task, isIdle },
@@ -226,7 +226,8 @@ function metadataToHandOver({ metadata, health, brokerId }: BackgroundWorkParts)
 /** Consumers would otherwise keep waiting at an idle leader that was cut off and replaced. */
 function confirmAwaitedLeaders({ metadata, health, placement }: BackgroundWorkParts): void {
   if (metadata.source.state.brokers().every(({ id }) => health.fitness.isFit(id))) return
-  for (const replica of placement.replicas.all()) if (replica.isAwaited) confirmIfCutOff(replica)
+  for (const replica of placement.replicas.all())
+    if (replica.isLeading && replica.leader().isAwaited) confirmIfCutOff(replica)
 }
 
 function leadershipBalancer(parts: BackgroundWorkParts): LeadershipBalancer {

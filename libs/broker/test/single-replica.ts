@@ -180,12 +180,6 @@ export class SingleReplica {
       (consumerId) => this.deregistered.has(consumerId),
       (consumerId) => this.terms.get(consumerId),
     )
-    this.fetches = fetches.of(this.replica)
-    const { reader, fences, delivered, keyQueues } = fetches
-    const parts = { reader, fences, keyQueues, clock: this.clock }
-    this.leases = new MessageLeases(this.replica, parts)
-    this.inOrder = new TimeOrderedLeases(this.replica, parts, delivered)
-    this.jobs = () => new PartitionJobs(this.replica, parts)
     const group = this.#host.openGroup({
       id: this.info.groupId as number as RaftGroupId,
       uuid: new Uint8Array(16).fill(9),
@@ -196,7 +190,13 @@ export class SingleReplica {
     })
     this.replica.attach(group)
     this.#host.start()
-    await eventually(() => this.replica.projection())
+    const leader = await eventually(() => this.replica.leader())
+    this.fetches = fetches.of(leader)
+    const { reader, fences, delivered, keyQueues } = fetches
+    const parts = { reader, fences, keyQueues, clock: this.clock }
+    this.leases = new MessageLeases(leader, parts)
+    this.inOrder = new TimeOrderedLeases(leader, parts, delivered)
+    this.jobs = () => new PartitionJobs(leader, parts)
   }
 
   /** Stops everything but the database. Unflushed entries stay in the log. */

@@ -32,7 +32,7 @@ async function passDays(count: number): Promise<void> {
     partition().aheadMs += DAY_MS
     partition().replica.growOlder()
     // It commits after whatever the sweep has proposed.
-    await partition().replica.appends.removeSource('none')
+    await partition().replica.leader().appends.removeSource('none')
   }
 }
 
@@ -79,7 +79,7 @@ test('a full table rejects new keys, and evicts only free ones', async () => {
     await partition().produce(encodeSourceBatch(records, { id: 's', position, token: 't' }, 1))
   }
   const { replica } = partition()
-  expect(() => replica.holds.checkRoom(1)).toThrow('A.1 has reached its limit of 200000')
+  expect(() => replica.leader().holds.checkRoom(1)).toThrow('A.1 has reached its limit of 200000')
   await partition().trim(1)
   await eventually(async () => expect(await produce(UNIQUE)).toMatchObject({ offset: KEYS_MAX }), 30_000)
   expect(await produce({ ...UNIQUE, dedup_key: 'held' })).toMatchObject({ offset: 1, duplicate: true })

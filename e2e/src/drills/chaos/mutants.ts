@@ -95,7 +95,7 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'A deposed leader serves stale reads to consumers.',
     changes: [
       {
-        file: 'libs/broker/dist/replica/partition-replica.js',
+        file: 'libs/broker/dist/replica/partition-leader.js',
         find: 'barrier() {',
         replace: 'barrier() { return new Promise((resolve) => setImmediate(resolve));',
       },
@@ -110,9 +110,8 @@ export const MUTANTS: readonly Mutant[] = [
     changes: [
       {
         file: 'libs/broker/dist/replica/partition-replica.js',
-        find: 'if (role !== Role.LEADER)',
-        replace:
-          'if (role === Role.LEADER) this.#projection = new LeaderProjection(this.#state);\n        else',
+        find: 'this.#limits.counts.elections++;',
+        replace: 'this.#leader = new Leader(this, this.#state, this.#limits);',
       },
     ],
     faults: ['kill-one', 'pause-one', 'cut-both'],

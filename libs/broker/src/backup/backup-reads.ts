@@ -41,13 +41,13 @@ export class BackupReads {
    * @throws BrokerError NOT_LEADER
    */
   async batches(replica: PartitionReplica, offset: number): Promise<BackupChunk<BackupBatchesHead>> {
-    await replica.barrier()
+    const leader = await replica.confirmedLeader()
     for (;;) {
-      const projection = replica.projection()
       const { logStart: start, nextOffset: end, term } = replica
       const from = Math.max(offset, start)
       const batches = from < end ? await this.#reader.storedBatchesAt(replica, from, PAGE) : []
-      if (batches === undefined || replica.projection() !== projection) continue
+      leader.checkCurrent()
+      if (batches === undefined) continue
       return {
         head: { start, end, term, compactedIndex: replica.compactedIndex },
         bytes: Buffer.concat(batches.map(({ bytes }) => bytes)),
@@ -98,8 +98,7 @@ export class BackupReads {
 }
 
 async function snapshotOf(replica: PartitionReplica, { part }: BackupStateCall): Promise<Snapshot> {
-  await replica.barrier()
-  replica.projection()
+  await replica.confirmedLeader()
   const state =
     part === 'consumers' ? replica.committed.consumerSnapshot() : replica.committed.producerSnapshot()
   const head = {

@@ -11,7 +11,7 @@ import type {
 import { BrokerError } from '@sluice/domain'
 import { endedWithin, invariant } from '@sluice/foundation'
 import type { CursorDelivery, CursorOperation, EarlierDelivery } from '@sluice/partition'
-import { confirmConsumer, proposedLeases } from './consumer-state.js'
+import { confirmConsumer } from './consumer-state.js'
 import { DeliveredTimes } from './delivered-times.js'
 import { FetchFences } from './fetch-fences.js'
 import { ForgottenDeliveries } from './forgotten-deliveries.js'
@@ -24,7 +24,7 @@ import { AttemptOutcomes } from './attempt-outcomes.js'
 import { RateLimits } from './rate-limits.js'
 import { RecentAcks } from './recent-acks.js'
 import { KeyQueues, type TermsOf } from './key-queues.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 
 type RequestAttempt = Pick<RequeueRequest, 'consumerId' | 'requestId' | 'attempt'>
 
@@ -49,12 +49,13 @@ export class ConsumerFetches {
     this.fences = new FetchFences(wasDeregistered)
   }
 
-  of(replica: PartitionReplica): PartitionFetches {
-    return new PartitionFetches(replica, this)
+  of(leader: PartitionLeader): PartitionFetches {
+    return new PartitionFetches(leader, this)
   }
 }
 
 export class PartitionFetches {
+  readonly #leader: PartitionLeader
   readonly #replica: PartitionReplica
   readonly #raftGroupId: number
   readonly #reader: PartitionReader
@@ -62,9 +63,10 @@ export class PartitionFetches {
   readonly #forgotten: ForgottenDeliveries
   readonly #delivered: DeliveredTimes
 
-  constructor(replica: PartitionReplica, { reader, fences, forgotten, delivered }: ConsumerFetches) {
-    this.#replica = replica
-    this.#raftGroupId = replica.info.groupId
+  constructor(leader: PartitionLeader, { reader, fences, forgotten, delivered }: ConsumerFetches) {
+    this.#leader = leader
+    this.#replica = leader.replica
+    this.#raftGroupId = leader.replica.info.groupId
     this.#reader = reader
     this.#fences = fences
     this.#forgotten = forgotten
@@ -87,7 +89,7 @@ export class PartitionFetches {
 
   /** True if a fetch would return neither messages nor an error about deleted ones. */
   async isEmpty({ consumerId, skipDeleted }: Omit<IsEmptyRequest, 'isLeased'>): Promise<IsEmptyResponse> {
-    const { from, skipped } = this.#replica.projection().unread(consumerId)
+    const { from, skipped } = this.#leader.projection.unread(consumerId)
     const mayBeEmpty = from >= this.#replica.stableOffset && (skipped === 0 || skipDeleted)
     const empty = mayBeEmpty ? await this.#confirmEmpty(consumerId) : undefined
     return { isEmpty: empty !== undefined, end: empty?.end ?? this.#replica.stableOffset }
@@ -99,8 +101,7 @@ export class PartitionFetches {
    * @throws BrokerError OFFSET_OUT_OF_RANGE if the offset is after the end of the partition
    */
   async read({ offset, ...bounds }: ReadRequest): Promise<FetchResponse> {
-    // projection() throws unless this replica is a leader that has applied all entries of earlier terms.
-    this.#replica.projection()
+    this.#leader.checkCurrent()
     for (;;) {
       const { logStart, stableOffset: end } = this.#replica
       if (offset > this.#replica.nextOffset) throw outOfRange(this.#replica, offset)
@@ -120,14 +121,14 @@ export class PartitionFetches {
   async requeue(request: RequeueRequest): Promise<void> {
     this.#fences.requeued(this.#raftGroupId, request)
     const earlier = this.#earlierDelivery(request)
-    const leases = proposedLeases(this.#replica, request.consumerId)
+    const leases = this.#leader.proposedLeases(request.consumerId)
     if (earlier === undefined && !leases.hasReceived(request.requestId)) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#requeueForgotten(request, forgotten, request.from)
       // An earlier attempt of this requeue may be in flight, so success is reported only after that one commits.
-      return confirmConsumer(this.#replica, request.consumerId)
+      return confirmConsumer(this.#leader, request.consumerId)
     }
-    await this.#replica.updateConsumer({ kind: 'requeue', ...request })
+    await this.#leader.updateConsumer({ kind: 'requeue', ...request })
   }
 
   /** A retry with the same request id returns the same offset. */
@@ -140,7 +141,7 @@ export class PartitionFetches {
     const offset = await this.#resolve(target)
     this.#forgotten.moved(this.#raftGroupId, consumerId)
     const forwardOnly = target.kind === 'acknowledge'
-    const moved = await this.#replica.updateConsumer({
+    const moved = await this.#leader.updateConsumer({
       kind: 'set',
       consumerId,
       requestId,
@@ -155,10 +156,9 @@ export class PartitionFetches {
 
   /** Confirms leadership first. */
   async offsets(consumerId: number): Promise<PositionResponse> {
-    this.#replica.projection()
     const search = this.#reader.findAbortedTail(this.#replica)
     if (search !== undefined) await endedWithin([search], TAIL_SEARCH_MS)
-    await this.#replica.barrier()
+    await this.#leader.barrier()
     return {
       logStart: this.#replica.logStart,
       end: this.#replica.nextOffset,
@@ -170,7 +170,7 @@ export class PartitionFetches {
 
   /** Synchronous, so that a duplicate request cannot get a delivery between this check and the caller's next step. */
   #earlierDelivery(request: RequestAttempt): EarlierDelivery | undefined {
-    return this.#replica.projection().earlierDelivery(request.consumerId, request.requestId)
+    return this.#leader.projection.earlierDelivery(request.consumerId, request.requestId)
   }
 
   /**
@@ -180,12 +180,12 @@ export class PartitionFetches {
   async #repeatDelivery(request: FetchRequest, earlier: EarlierDelivery): Promise<FetchResponse> {
     const { holder: attempt } = earlier
     if (request.autoAck && attempt !== undefined && attempt < request.attempt) {
-      const held = await this.#replica.updateConsumer(holdOf(request))
+      const held = await this.#leader.updateConsumer(holdOf(request))
       // The delivery was requeued in the meantime, so there is nothing to repeat.
       if (held.to !== earlier.to || held.from !== earlier.from) return this.fetch(request)
-    } else await this.#replica.appliedTo(earlier.index)
+    } else await this.#leader.appliedTo(earlier.index)
     // Confirms leadership, because a deposed leader might not know about a deletion.
-    await this.#replica.barrier()
+    await this.#leader.barrier()
     const { from: delivered, to, skipped = 0 } = earlier
     for (;;) {
       const from = Math.min(Math.max(delivered, this.#replica.logStart), to)
@@ -221,13 +221,13 @@ export class PartitionFetches {
     // The range includes the deleted messages that the delivery skipped, so that they are reported again.
     const from = start > forgotten.from ? start : forgotten.from - skipped
     if (from < to)
-      await this.#replica.updateConsumer({ kind: 'requeue-range', consumerId, requestId, from, to })
+      await this.#leader.updateConsumer({ kind: 'requeue-range', consumerId, requestId, from, to })
   }
 
   /** Returns false if a seek has made the requeue impossible. */
   async #requeueEarlier(request: FetchRequest): Promise<boolean> {
     const { consumerId, requestId, attempt } = request
-    await this.#replica.updateConsumer({
+    await this.#leader.updateConsumer({
       kind: 'requeue',
       consumerId,
       requestId,
@@ -239,7 +239,7 @@ export class PartitionFetches {
   }
 
   async #lookUp(request: FetchRequest): Promise<FetchResponse> {
-    await this.#replica.barrier()
+    await this.#leader.barrier()
     this.#fences.pass(this.#raftGroupId, request)
     const earlier = this.#earlierDelivery(request)
     if (earlier !== undefined) return this.#repeatDelivery(request, earlier)
@@ -248,7 +248,7 @@ export class PartitionFetches {
 
   /** For `ack: manual`: moves the cursor only past gaps. */
   async #browse(request: FetchRequest): Promise<FetchResponse> {
-    await this.#replica.barrier()
+    await this.#leader.barrier()
     for (let gaps = 0; gaps < GAPS_PER_REQUEST;) {
       const unread = this.#replica.consumers.unread(request.consumerId)
       const { from, skipped } = unread
@@ -269,10 +269,10 @@ export class PartitionFetches {
 
   /** Moves the cursor past offsets without messages, which the consumer would be unable to acknowledge. */
   async #skipGap(consumerId: number, { from, to: offset }: MessageRange): Promise<void> {
-    if (this.#replica.projection().unread(consumerId).from !== from)
-      return confirmConsumer(this.#replica, consumerId)
+    if (this.#leader.projection.unread(consumerId).from !== from)
+      return confirmConsumer(this.#leader, consumerId)
     const requestId = unusedRequestId()
-    await this.#replica.updateConsumer({ kind: 'set', consumerId, requestId, offset, forwardOnly: true })
+    await this.#leader.updateConsumer({ kind: 'set', consumerId, requestId, offset, forwardOnly: true })
   }
 
   /** For `ack: auto`: moves the cursor past the messages. */
@@ -283,7 +283,7 @@ export class PartitionFetches {
       // A concurrent duplicate of this request may have received a delivery in the meantime.
       const earlier = this.#earlierDelivery(request)
       if (earlier !== undefined) return this.#repeatDelivery(request, earlier)
-      const unread = this.#replica.projection().unread(request.consumerId)
+      const unread = this.#leader.projection.unread(request.consumerId)
       const { from } = unread
       if (unread.skipped > 0 && !request.skipDeleted) {
         await this.#confirmDeleted(request.consumerId)
@@ -308,7 +308,7 @@ export class PartitionFetches {
       invariant(range !== undefined, `offset ${from} is committed`)
       // A gap is skipped by delivering it to an unused request id, unless the response has to report deleted messages.
       const isGap = range.count === 0 && unread.skipped === 0
-      const given = await this.#replica.updateConsumer({
+      const given = await this.#leader.updateConsumer({
         kind: 'deliver',
         consumerId: request.consumerId,
         requestId: isGap ? unusedRequestId() : request.requestId,
@@ -339,22 +339,21 @@ export class PartitionFetches {
    * in flight that could still fail and leave messages unread. Returns `undefined` if the caller must check again.
    */
   async #confirmEmpty(consumerId: number): Promise<FetchResponse | undefined> {
-    await confirmConsumer(this.#replica, consumerId)
+    await confirmConsumer(this.#leader, consumerId)
     if (this.#committedStart(consumerId) < this.#replica.stableOffset) return undefined
     return this.#nothing(consumerId)
   }
 
   /** @throws BrokerError OFFSET_OUT_OF_RANGE if confirmed, committed state shows that unread messages were deleted */
   async #confirmDeleted(consumerId: number): Promise<void> {
-    await this.#replica.appliedTo(this.#replica.projection().cursorIndex(consumerId))
-    await this.#replica.barrier()
+    await this.#leader.appliedTo(this.#leader.projection.cursorIndex(consumerId))
+    await this.#leader.barrier()
     const unread = this.#replica.consumers.unread(consumerId)
     if (unread.skipped > 0) throw deletedUnread(this.#replica, unread.position)
   }
 
   async #resolve(target: SeekTarget): Promise<number> {
-    this.#replica.projection()
-    await this.#replica.barrier()
+    await this.#leader.barrier()
     switch (target.kind) {
       case 'earliest':
         return this.#replica.logStart

@@ -1,9 +1,8 @@
 import type { LeasedRange, Settlement } from '@sluice/contracts'
 import { JOB_RESULT_BYTES_MAX, requireFeature } from '@sluice/domain'
 import { type ConsumerLeases, type ConsumerOutcome, type FinishedJob, isFailure } from '@sluice/partition'
-import { proposedLeases } from './consumer-state.js'
 import type { PartitionReader } from './partition-reader.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import { JobMessages } from './job-messages.js'
 import { evictExcess } from './outcome-retention.js'
 
@@ -32,19 +31,21 @@ const TOO_LARGE: Result = {
  * read from storage, the ack is proposed before this function returns.
  */
 export function acknowledge(
-  replica: PartitionReplica,
+  leader: PartitionLeader,
   reader: PartitionReader,
   ack: Ack,
   rules: AckRules = {},
 ): Promise<ConsumerOutcome> {
   const { consumerId, messages, logEpoch, results } = ack
-  if (results !== undefined) requireFeature(replica.featureLevel, 'jobs', 'Storing a result')
+  if (results !== undefined) requireFeature(leader.replica.featureLevel, 'jobs', 'Storing a result')
   const plain = { kind: 'acknowledge', consumerId, messages } as const
   const operation = logEpoch === undefined ? plain : { ...plain, logEpoch }
-  const stored = replica.hasJobs ? resultsToStore(proposedLeases(replica, consumerId), ack, rules) : undefined
-  if (stored === undefined || stored.size === 0) return replica.updateConsumer(operation)
+  const stored = leader.replica.hasJobs
+    ? resultsToStore(leader.proposedLeases(consumerId), ack, rules)
+    : undefined
+  if (stored === undefined || stored.size === 0) return leader.updateConsumer(operation)
   const finish = async (): Promise<ConsumerOutcome> => {
-    const jobMessages = new JobMessages(replica, reader)
+    const jobMessages = new JobMessages(leader.replica, reader)
     const jobs: FinishedJob[] = []
     for (const [offset, { isError, text }] of stored) {
       const loading = jobMessages.seek(offset)
@@ -59,8 +60,8 @@ export function acknowledge(
       const timestamp = jobMessages.timestampAt(offset)
       if (timestamp !== undefined) jobs.push({ offset, timestamp, isError, text })
     }
-    const decided = replica.updateConsumer({ ...operation, finished: { at: replica.appendTime, jobs } })
-    evictExcess(replica, consumerId)
+    const decided = leader.updateConsumer({ ...operation, finished: { at: leader.replica.appendTime, jobs } })
+    evictExcess(leader, consumerId)
     return decided
   }
   return finish()

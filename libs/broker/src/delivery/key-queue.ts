@@ -1,20 +1,19 @@
 import type { LeasedRange } from '@sluice/contracts'
 import type { KeyLimits, LeaseTerms } from '@sluice/domain'
 import { type ConsumerLeases, fairKeyOf, KeyRotation, ROTATING_KEYS_MAX } from '@sluice/partition'
-import type { PartitionReplica } from '../replica/partition-replica.js'
-import { proposedLeases } from './consumer-state.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import { type Gap, gapsIn } from './gaps.js'
 import { KeyRuns } from './key-runs.js'
 import { passGaps } from './lease-cleanup.js'
 import type { MessageRange, PartitionReader } from './partition-reader.js'
 
 /** The limits of one filing operation. */
-const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 1024 * 1024, isWhole: true, withProposed: true }
+const FILED_AT_ONCE = { messagesMax: 4096, bytesMax: 1024 * 1024, isWhole: true }
 /** How long the limits in a lease request apply, and how soon a waiting request notices a raised limit. */
 const LIMITS_MS = 1000
 
 export interface KeyQueueParts {
-  readonly replica: PartitionReplica
+  readonly leader: PartitionLeader
   readonly reader: PartitionReader
   readonly consumerId: number
   readonly isFair: boolean
@@ -34,7 +33,7 @@ export class KeyQueue {
 
   constructor(parts: KeyQueueParts) {
     this.#parts = parts
-    this.rotation = new KeyRotation(parts.replica.projection().inheritedAt)
+    this.rotation = new KeyRotation(parts.leader.projection.inheritedAt)
     this.update()
   }
 
@@ -49,22 +48,22 @@ export class KeyQueue {
 
   /** Whether a lease request has recently brought limits. */
   get isRequested(): boolean {
-    return this.#requested !== undefined && this.#parts.replica.appendTime < this.#requested.until
+    return this.#requested !== undefined && this.#parts.leader.replica.appendTime < this.#requested.until
   }
 
   /** The time at which a waiting request must check again, even if no lease has changed or expired. */
   get wakeAt(): number {
     if (this.rotation.size === 0) return Infinity
-    return Math.min(this.rotation.nextPermitAt, this.#parts.replica.appendTime + LIMITS_MS)
+    return Math.min(this.rotation.nextPermitAt, this.#parts.leader.replica.appendTime + LIMITS_MS)
   }
 
   requested(limits: KeyLimits): void {
-    this.#requested = { limits, until: this.#parts.replica.appendTime + LIMITS_MS }
+    this.#requested = { limits, until: this.#parts.leader.replica.appendTime + LIMITS_MS }
   }
 
   /** Brings the rotation up to date, and returns the leases that it is based on. */
-  update(now = this.#parts.replica.appendTime): ConsumerLeases {
-    const leases = this.#parts.replica.projection().leases(this.#parts.consumerId, now)
+  update(now = this.#parts.leader.replica.appendTime): ConsumerLeases {
+    const leases = this.#parts.leader.projection.leases(this.#parts.consumerId, now)
     this.rotation.update(leases.keyed, this.limits, now)
     return leases
   }
@@ -83,21 +82,22 @@ export class KeyQueue {
 
   /** The number of offsets that can be filed now. */
   get unfiledCount(): number {
-    const { replica, consumerId } = this.#parts
+    const { leader, consumerId } = this.#parts
     if (this.rotation.size >= ROTATING_KEYS_MAX) return 0
-    const leases = proposedLeases(replica, consumerId)
-    const count = replica.projection().stableOffset - leases.cursor
+    const leases = leader.proposedLeases(consumerId)
+    const count = leader.projection.stableOffset - leases.cursor
     return count <= 0 ? 0 : Math.min(count, leases.room)
   }
 
   /** Synchronously proposes to file the next messages, or else loads them. Returns `undefined` if there are none. */
   file(): Promise<unknown> | undefined {
-    const { replica, reader, consumerId } = this.#parts
+    const { leader, reader, consumerId } = this.#parts
     const count = this.unfiledCount
     if (count === 0) return undefined
-    const from = proposedLeases(replica, consumerId).cursor
-    const { range, missing } = reader.peek(replica, from, { ...FILED_AT_ONCE, end: from + count })
-    if (range === undefined) return reader.load(replica, missing!)
+    const from = leader.proposedLeases(consumerId).cursor
+    const bounds = { ...FILED_AT_ONCE, end: from + count, withProposed: leader.projection }
+    const { range, missing } = reader.peek(leader.replica, from, bounds)
+    if (range === undefined) return reader.load(leader.replica, missing!)
     const filed = this.#fileRange(range)
     this.update()
     return filed
@@ -113,7 +113,7 @@ export class KeyQueue {
     messages: readonly LeasedRange[],
   ): Record<'admitted' | 'displaced', readonly LeasedRange[]> {
     const { keyConcurrency = Infinity } = this.limits
-    const { keyed } = proposedLeases(this.#parts.replica, this.#parts.consumerId)
+    const { keyed } = this.#parts.leader.proposedLeases(this.#parts.consumerId)
     const admitted: LeasedRange[] = []
     const displaced: LeasedRange[] = []
     const activeCounts = new Map<number, number>()
@@ -135,17 +135,14 @@ export class KeyQueue {
   }
 
   async #fileAll(countMin: number): Promise<void> {
-    const { replica, terms } = this.#parts
-    const projection = replica.projection()
     // The caller may be applying log entries, and must not propose any meanwhile.
     await Promise.resolve()
-    while (replica.projection() === projection && terms() !== undefined && this.unfiledCount >= countMin)
-      await this.file()
+    while (this.#parts.terms() !== undefined && this.unfiledCount >= countMin) await this.file()
   }
 
   /** Passes aborted offsets separately, because a filing with a gap makes the status of all earlier jobs unknown. */
   #fileRange(range: MessageRange): Promise<unknown> {
-    const { replica, consumerId } = this.#parts
+    const { leader, consumerId } = this.#parts
     const hashes = new KeyRuns(range)
     const proposed: Promise<unknown>[] = []
     let { from } = range
@@ -155,8 +152,9 @@ export class KeyQueue {
       if (!gap.isAborted) continue
       const keys = Array.from(this.#offsetsByKey(hashes, from, gaps), ([key, offsets]) => ({ key, offsets }))
       if (from < gap.from)
-        proposed.push(replica.updateConsumer({ kind: 'block', consumerId, from, to: gap.from, keys }))
-      if (gap.from < gap.to) proposed.push(passGaps(replica, { consumerId, now: replica.appendTime }, [gap]))
+        proposed.push(leader.updateConsumer({ kind: 'block', consumerId, from, to: gap.from, keys }))
+      if (gap.from < gap.to)
+        proposed.push(passGaps(leader, { consumerId, now: leader.replica.appendTime }, [gap]))
       from = gap.to
       gaps = []
     }

@@ -1,8 +1,6 @@
 import type { LeaseRequest } from '@sluice/contracts'
 import type { LeaseTerms } from '@sluice/domain'
-import type { LeaderProjection } from '@sluice/partition'
-import type { PartitionReplica } from '../replica/partition-replica.js'
-import { proposedLeases } from './consumer-state.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import { KeyQueue } from './key-queue.js'
 import type { PartitionReader } from './partition-reader.js'
 
@@ -16,7 +14,7 @@ type Asker = Pick<LeaseRequest, 'consumerId'> & Partial<Pick<LeaseRequest, 'orde
 export class KeyQueues {
   readonly #reader: PartitionReader
   readonly #termsOf: TermsOf
-  readonly #byTerm = new WeakMap<LeaderProjection, Map<number, KeyQueue>>()
+  readonly #byTerm = new WeakMap<PartitionLeader, Map<number, KeyQueue>>()
 
   constructor(reader: PartitionReader, termsOf: TermsOf) {
     this.#reader = reader
@@ -27,51 +25,49 @@ export class KeyQueues {
    * Returns `undefined` unless the consumer has fair order or a rate limit per key.
    * @throws BrokerError NOT_LEADER
    */
-  of(replica: PartitionReplica, asker: Asker): KeyQueue | undefined {
-    const known = this.#byTerm.get(replica.projection())?.get(asker.consumerId)
-    const queue = known ?? (this.#isNeeded(replica, asker) ? this.#open(replica, asker) : undefined)
+  of(leader: PartitionLeader, asker: Asker): KeyQueue | undefined {
+    leader.checkCurrent()
+    const known = this.#byTerm.get(leader)?.get(asker.consumerId)
+    const queue = known ?? (this.#isNeeded(leader, asker) ? this.#open(leader, asker) : undefined)
     if (asker.keyLimits !== undefined) queue?.requested(asker.keyLimits)
     return queue
   }
 
   /** Resumes filing after a failover or a seek, and frees the queues and permits that are no longer needed. */
-  maintain(replica: PartitionReplica): void {
-    if (!replica.isLeading) return
-    for (const consumerId of replica.consumers.leasingIds()) this.of(replica, { consumerId })
-    const queues = this.#byTerm.get(replica.projection())
+  maintain(leader: PartitionLeader): void {
+    for (const consumerId of leader.replica.consumers.leasingIds()) this.of(leader, { consumerId })
+    const queues = this.#byTerm.get(leader)
     if (queues === undefined) return
     for (const [consumerId, queue] of queues)
-      if (queue.isRequested || this.#isNeeded(replica, { consumerId })) {
+      if (queue.isRequested || this.#isNeeded(leader, { consumerId })) {
         queue.update()
         fileAhead(queue)
       } else queues.delete(consumerId)
   }
 
-  #isNeeded(replica: PartitionReplica, asker: Asker): boolean {
+  #isNeeded(leader: PartitionLeader, asker: Asker): boolean {
     const terms = this.#termsOf(asker.consumerId)
     const order = terms?.order ?? asker.order
     if (order !== 'key') return order === 'fair'
     if ((terms?.keyRateLimit ?? asker.keyLimits) !== undefined) return true
     // Messages without a key stay filed under a fair key when the rate limit is removed.
-    return proposedLeases(replica, asker.consumerId).keyed.hasFairKeys
+    return leader.proposedLeases(asker.consumerId).keyed.hasFairKeys
   }
 
-  #open(replica: PartitionReplica, { consumerId, order }: Asker): KeyQueue {
+  #open(leader: PartitionLeader, { consumerId, order }: Asker): KeyQueue {
     const terms = (): LeaseTerms | undefined => this.#termsOf(consumerId)
     const isFair = (terms()?.order ?? order) === 'fair'
-    const queue = new KeyQueue({ replica, reader: this.#reader, consumerId, isFair, terms })
-    const queues = this.#byTerm.get(replica.projection()) ?? this.#watch(replica)
+    const queue = new KeyQueue({ leader, reader: this.#reader, consumerId, isFair, terms })
+    const queues = this.#byTerm.get(leader) ?? this.#watch(leader)
     queues.set(consumerId, queue)
     return queue
   }
 
-  #watch(replica: PartitionReplica): Map<number, KeyQueue> {
-    const projection = replica.projection()
+  #watch(leader: PartitionLeader): Map<number, KeyQueue> {
     const queues = new Map<number, KeyQueue>()
-    this.#byTerm.set(projection, queues)
-    const stop = replica.onAdvance(() => {
-      if (replica.isLeading && replica.projection() === projection) queues.forEach(fileAhead)
-      else stop()
+    this.#byTerm.set(leader, queues)
+    leader.onAdvance(() => {
+      if (leader.isCurrent) queues.forEach(fileAhead)
     })
     return queues
   }

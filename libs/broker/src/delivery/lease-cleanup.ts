@@ -1,12 +1,11 @@
 import type { LeaseRequest } from '@sluice/contracts'
-import { proposedLeases } from './consumer-state.js'
 import type { Gap } from './gaps.js'
 import { unusedRequestId } from './ids.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 
 /** Acknowledges leased offsets that have no message. If that fails, they are found again when the lease expires. */
 export function settleGaps(
-  replica: PartitionReplica,
+  leader: PartitionLeader,
   { consumerId, requestId }: { readonly consumerId: number; readonly requestId: string },
   gaps: readonly Gap[],
 ): void {
@@ -15,20 +14,20 @@ export function settleGaps(
   // Another leader or a backup may still have compacted messages, and must not report them as completed. Aborted
   // messages are hidden everywhere, so the earlier jobs keep their status.
   const knownFrom = gaps.reduce((end, { to, isAborted }) => (isAborted ? end : Math.max(end, to)), 0)
-  if (knownFrom > 0 && replica.hasJobs)
-    replica.updateConsumer({ kind: 'track', consumerId, knownFrom }).catch(() => undefined)
-  replica.updateConsumer({ kind: 'acknowledge', consumerId, messages }).catch(() => undefined)
+  if (knownFrom > 0 && leader.replica.hasJobs)
+    leader.updateConsumer({ kind: 'track', consumerId, knownFrom }).catch(() => undefined)
+  leader.updateConsumer({ kind: 'acknowledge', consumerId, messages }).catch(() => undefined)
 }
 
 /** Moves a consumer past offsets that have no message, by leasing and immediately acknowledging them. */
 export async function passGaps(
-  replica: PartitionReplica,
+  leader: PartitionLeader,
   { consumerId, now }: { readonly consumerId: number; readonly now: number },
   gaps: readonly Gap[],
 ): Promise<void> {
   const requestId = unusedRequestId()
   const leased = gaps.map(({ from, to }) =>
-    replica.updateConsumer({
+    leader.updateConsumer({
       kind: 'lease',
       consumerId,
       requestId,
@@ -39,22 +38,22 @@ export async function passGaps(
       until: now,
     }),
   )
-  settleGaps(replica, { consumerId, requestId }, gaps)
+  settleGaps(leader, { consumerId, requestId }, gaps)
   await Promise.all(leased)
 }
 
 /** Ends the expired leases of deleted or cancelled messages. Returns `undefined` if there are none. */
-export function dropAbandoned(replica: PartitionReplica, consumerId: number): Promise<unknown> | undefined {
-  const messages = proposedLeases(replica, consumerId).abandoned()
+export function dropAbandoned(leader: PartitionLeader, consumerId: number): Promise<unknown> | undefined {
+  const messages = leader.proposedLeases(consumerId).abandoned()
   if (messages.length === 0) return undefined
-  return replica.updateConsumer({ kind: 'nack', consumerId, messages, until: 0, error: '' })
+  return leader.updateConsumer({ kind: 'nack', consumerId, messages, until: 0, error: '' })
 }
 
 /** Requeues what an earlier attempt of the request leased. Returns `undefined` if there is nothing. */
 export function requeueEarlier(
-  replica: PartitionReplica,
+  leader: PartitionLeader,
   { consumerId, requestId, attempt }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt'>,
 ): Promise<unknown> | undefined {
-  if (!proposedLeases(replica, consumerId).hasReceived(requestId)) return undefined
-  return replica.updateConsumer({ kind: 'requeue', consumerId, requestId, attempt, from: 0, orEarlier: true })
+  if (!leader.proposedLeases(consumerId).hasReceived(requestId)) return undefined
+  return leader.updateConsumer({ kind: 'requeue', consumerId, requestId, attempt, from: 0, orEarlier: true })
 }

@@ -3,7 +3,7 @@ import { BrokerError, RECORDS_BYTES_MAX } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { replacesAborted } from './aborted-messages.js'
-import { confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
+import { confirmedLeases, confirmEmpty } from './consumer-state.js'
 import { dropAbandoned } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
 import { GAPS_PER_REQUEST } from './gaps.js'
@@ -15,7 +15,7 @@ import { LeasedMessages } from './leased-messages.js'
 import { deletedUnleased } from './offset-errors.js'
 import { type MessageRange, PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import { TurnPass } from './turn-pass.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 
 /** The limits of one read that finds the keys of messages. */
 const KEYS_AT_ONCE = 1000
@@ -47,6 +47,7 @@ interface Run {
  * committed yet, because the response waits for the lease, which follows them in the Raft log.
  */
 export class LeasePass {
+  readonly #leader: PartitionLeader
   readonly #replica: PartitionReplica
   readonly #reader: PartitionReader
   readonly #fences: FetchFences
@@ -64,20 +65,21 @@ export class LeasePass {
   #blockedAtLastYield = 0
 
   constructor(
-    replica: PartitionReplica,
+    leader: PartitionLeader,
     parts: { readonly reader: PartitionReader; readonly fences: FetchFences; readonly keyQueues: KeyQueues },
     request: LeaseRequest,
   ) {
-    this.#replica = replica
+    this.#leader = leader
+    this.#replica = leader.replica
     this.#reader = parts.reader
     this.#fences = parts.fences
     this.#request = request
-    this.#leased = new LeasedMessages(replica, request)
-    const queue = parts.keyQueues.of(replica, request)
+    this.#leased = new LeasedMessages(leader, request)
+    const queue = parts.keyQueues.of(leader, request)
     this.#turns =
       queue &&
       new TurnPass({
-        replica,
+        leader,
         reader: parts.reader,
         queue,
         request,
@@ -108,7 +110,7 @@ export class LeasePass {
         const now = this.#replica.appendTime
         // The request's own messages are available again, and another step would lease them a second time.
         if (now >= leased.expiresAt) break
-        next = step(this.#replica.projection().leases(consumerId, now), now)
+        next = step(this.#leader.projection.leases(consumerId, now), now)
         if (typeof next === 'string') continue
         next = await next
         this.#checkNotOvertaken()
@@ -122,14 +124,14 @@ export class LeasePass {
   #step(leases: ConsumerLeases, now: number): Step {
     const { consumerId, requestId, order, skipDeleted } = this.#request
     const isFirst = this.#leased.count === 0
-    const dropping = isFirst ? dropAbandoned(this.#replica, consumerId) : undefined
+    const dropping = isFirst ? dropAbandoned(this.#leader, consumerId) : undefined
     if (dropping !== undefined) return dropping.then(() => 'continue')
     if (order === 'partition' && leases.isBusy(requestId))
-      return isFirst ? this.#replica.barrier().then(() => 'done') : 'done'
+      return isFirst ? this.#leader.barrier().then(() => 'done') : 'done'
     if (this.#turns !== undefined && leases.skipped === 0) return this.#turns.step()
     const next = leases.next(this.#deferredTo)
     // If keys take turns, deleted messages are reported in a response of their own.
-    const isEmpty = this.#turns !== undefined || next.from >= this.#replica.projection().stableOffset
+    const isEmpty = this.#turns !== undefined || next.from >= this.#leader.projection.stableOffset
     if (isEmpty && this.#deferred > 0) return 'done'
     // Below feature level 5, deleted messages are reported only together with the next delivered messages.
     if (leases.skipped > 0 && (!isEmpty || this.#replica.hasLeaseTable)) {
@@ -141,7 +143,7 @@ export class LeasePass {
     }
     if (isEmpty)
       return isFirst
-        ? confirmEmpty(this.#replica, consumerId).then((is) => (is ? 'done' : 'continue'))
+        ? confirmEmpty(this.#leader, consumerId).then((is) => (is ? 'done' : 'continue'))
         : 'done'
     if (order !== 'key' || next.earlier !== undefined)
       return this.#lease(this.#preferIsolated(next, leases), leases, now)
@@ -195,7 +197,7 @@ export class LeasePass {
       bytesMax: this.#request.bytesMax - leased.bytes,
       // At the cursor, the limit counts messages rather than offsets, because compaction leaves gaps.
       end: earlier === undefined ? (run?.to ?? leases.nextCancelled) : to,
-      withProposed: true,
+      withProposed: this.#leader.projection,
     }
     const { range, missing } = this.#reader.peek(this.#replica, from, bounds)
     if (missing !== undefined && this.#loads >= PAGES_PER_READ && range === undefined && leased.count > 0)
@@ -228,7 +230,7 @@ export class LeasePass {
       leases.counts.leased >= MANY_IN_FLIGHT && leases.wasKeyLeasedWithin(keys.keyAt(from)!, RECENT_MS)
     if (isFreeSoon && leased.count > 0) return 'done'
     if (isFreeSoon && this.#keyWaits++ < KEY_WAITS.countMax)
-      return this.#replica.awaitNews(consumerId, KEY_WAITS.eachMs).then(() => 'continue')
+      return this.#leader.awaitNews(consumerId, KEY_WAITS.eachMs).then(() => 'continue')
     if (this.#blocked - this.#blockedAtLastYield >= KEYS_AT_ONCE) {
       leased.hasMore = leased.count === 0 && this.#blocked >= BLOCKED_MAX
       if (leased.count > 0 || leased.hasMore) return 'done'
@@ -260,7 +262,7 @@ export class LeasePass {
       messagesMax: Math.min(to - from, KEYS_AT_ONCE),
       bytesMax: KEYS_BYTES,
       isWhole: true,
-      withProposed: true,
+      withProposed: this.#leader.projection,
     }
     const { range, missing } = this.#reader.peek(this.#replica, from, bounds)
     if (range === undefined) return this.#load(missing!)
@@ -275,7 +277,7 @@ export class LeasePass {
 
   /** @throws BrokerError OFFSET_OUT_OF_RANGE if committed state confirms that unread messages were deleted */
   async #confirmSkipped(): Promise<Next> {
-    const { skipped } = await confirmedLeases(this.#replica, this.#request.consumerId)
+    const { skipped } = await confirmedLeases(this.#leader, this.#request.consumerId)
     if (skipped > 0) throw deletedUnleased(this.#replica, skipped)
     return 'continue'
   }
@@ -284,7 +286,7 @@ export class LeasePass {
   #checkNotOvertaken(): void {
     const { consumerId, requestId } = this.#request
     this.#fences.pass(this.#replica.info.groupId, this.#request)
-    const leases = proposedLeases(this.#replica, consumerId)
+    const leases = this.#leader.proposedLeases(consumerId)
     if (leases.countHeldBy(requestId) !== this.#leased.count)
       throw new BrokerError(
         'MANAGER_UNAVAILABLE',

@@ -13,7 +13,7 @@ import { type Gap, gapsIn } from './gaps.js'
 import { lastAttemptOf } from './last-attempts.js'
 import { settleGaps } from './lease-cleanup.js'
 import type { MessageRange } from './partition-reader.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 
 /** Offset ranges per response. The next request gets the remaining messages. */
 const PARTS_MAX = 256
@@ -52,15 +52,15 @@ export class LeasedMessages {
   /** The record batches that are counted in `bytes`. */
   readonly #batches = new Set<Uint8Array>()
   readonly #planned: (Offsets & { readonly decided: Promise<ConsumerOutcome> })[] = []
-  readonly #replica: PartitionReplica
+  readonly #leader: PartitionLeader
   readonly #request: Request
   readonly #worker: string | undefined
   #skipped = 0
 
-  constructor(replica: PartitionReplica, request: Request) {
-    this.#replica = replica
+  constructor(leader: PartitionLeader, request: Request) {
+    this.#leader = leader
     this.#request = request
-    this.#worker = replica.hasJobs ? request.worker?.slice(0, WORKER_NAME_MAX) : undefined
+    this.#worker = leader.replica.hasJobs ? request.worker?.slice(0, WORKER_NAME_MAX) : undefined
   }
 
   get count(): number {
@@ -77,9 +77,9 @@ export class LeasedMessages {
     const { from, to, batches, count } = range
     const dead = isDead(earlier, deliveriesMax)
     // A lease that only moves messages to the dead-letter topic does not count as a delivery.
-    const isMove = dead && this.#replica.hasLeaseTable
+    const isMove = dead && this.#leader.replica.hasLeaseTable
     const until = now + Math.min(leaseMs, LEASE_MS_MAX)
-    const isShared = lastAttemptOf(this.#replica, this.#request, earlier) === 'shared'
+    const isShared = lastAttemptOf(this.#leader.replica, this.#request, earlier) === 'shared'
     const isolation = isShared ? 'waived' : earlier?.isolation
     this.propose({
       kind: 'lease',
@@ -92,10 +92,10 @@ export class LeasedMessages {
       until,
       ...(keys === undefined ? {} : to - from === 1 ? { key: keys[0]! } : { keys: keys.slice(0, to - from) }),
       ...(isMove ? { isDead: true } : {}),
-      ...(isolation !== undefined && !isMove && this.#replica.refundsAttempts ? { isolation } : {}),
+      ...(isolation !== undefined && !isMove && this.#leader.replica.refundsAttempts ? { isolation } : {}),
       worker: isMove ? undefined : this.#worker,
     })
-    settleGaps(this.#replica, this.#request, gapsIn(range))
+    settleGaps(this.#leader, this.#request, gapsIn(range))
     if (!isMove) this.#skipped += skipped
     if (count === 0) return
     this.expiresAt = Math.min(this.expiresAt, until)
@@ -150,7 +150,7 @@ export class LeasedMessages {
       worker: this.#worker,
     })
     const gaps = ranges.flatMap(gapsIn)
-    settleGaps(this.#replica, this.#request, gaps)
+    settleGaps(this.#leader, this.#request, gaps)
     return gaps
   }
 
@@ -202,7 +202,7 @@ export class LeasedMessages {
   }
 
   #plan(operation: CursorOperation, { from, to }: Offsets): void {
-    const decided = this.#replica.updateConsumer(operation)
+    const decided = this.#leader.updateConsumer(operation)
     // A failure is reported by `committed()`. This prevents an unhandled rejection until then.
     decided.catch(() => undefined)
     this.#planned.push({ from, to, decided })

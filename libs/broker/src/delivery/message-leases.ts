@@ -16,7 +16,7 @@ import type {
 import { BrokerError, JOB_PROGRESS_BYTES_MAX, type LeaseTerms, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, leaseKeyOf, type LoggedSettlement } from '@sluice/partition'
-import { confirmConsumer, confirmedLeases, confirmEmpty, proposedLeases } from './consumer-state.js'
+import { confirmConsumer, confirmedLeases, confirmEmpty } from './consumer-state.js'
 import { requeueEarlier } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
 import type { KeyQueues } from './key-queues.js'
@@ -25,7 +25,7 @@ import { LeasePass } from './lease-pass.js'
 import type { PartitionReader } from './partition-reader.js'
 import { acknowledge, type AckRules } from './job-acks.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 
 export interface LeaseParts {
   readonly reader: PartitionReader
@@ -42,11 +42,11 @@ const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batche
  * timestamps the partition's appends, which never runs backwards.
  */
 export class MessageLeases {
-  readonly #replica: PartitionReplica
+  readonly #leader: PartitionLeader
   readonly #parts: LeaseParts
 
-  constructor(replica: PartitionReplica, parts: LeaseParts) {
-    this.#replica = replica
+  constructor(leader: PartitionLeader, parts: LeaseParts) {
+    this.#leader = leader
     this.#parts = parts
   }
 
@@ -55,41 +55,41 @@ export class MessageLeases {
    * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a retry has superseded the request
    */
   async lease(request: LeaseRequest): Promise<LeaseResponse> {
-    this.#parts.fences.pass(this.#replica.info.groupId, request)
-    const requeueing = requeueEarlier(this.#replica, request)
+    this.#parts.fences.pass(this.#leader.replica.info.groupId, request)
+    const requeueing = requeueEarlier(this.#leader, request)
     if (requeueing !== undefined) await requeueing
-    if (!request.lookupOnly) return new LeasePass(this.#replica, this.#parts, request).leaseNext()
-    await this.#replica.barrier()
+    if (!request.lookupOnly) return new LeasePass(this.#leader, this.#parts, request).leaseNext()
+    await this.#leader.barrier()
     return NOTHING
   }
 
   /** Leases messages for the move to the dead-letter topic. Below feature level 5, only `lease` returns those. */
   async leaseDead(request: LeaseRequest): Promise<LeaseResponse> {
-    if (!this.#replica.hasLeaseTable) return NOTHING
-    await requeueEarlier(this.#replica, request)
-    return new LeasePass(this.#replica, this.#parts, request).leaseDead()
+    if (!this.#leader.replica.hasLeaseTable) return NOTHING
+    await requeueEarlier(this.#leader, request)
+    return new LeasePass(this.#leader, this.#parts, request).leaseDead()
   }
 
   /** Acknowledges the parked messages. Call it once the consumer's settings no longer ask for parking. */
   async unpark(consumerId: number): Promise<void> {
-    const messages = proposedLeases(this.#replica, consumerId).parked().slice(0, UNPARKED_AT_ONCE)
-    if (messages.length > 0) await acknowledge(this.#replica, this.#parts.reader, { consumerId, messages })
+    const messages = this.#leader.proposedLeases(consumerId).parked().slice(0, UNPARKED_AT_ONCE)
+    if (messages.length > 0) await acknowledge(this.#leader, this.#parts.reader, { consumerId, messages })
   }
 
   /** True if `lease` would neither return messages nor report deleted ones. */
   async isEmpty({ consumerId }: Pick<IsEmptyRequest, 'consumerId'>): Promise<IsEmptyResponse> {
-    const replica = this.#replica
-    const hasTurn = this.#parts.keyQueues.of(replica, { consumerId })?.hasLeasable()
-    const leases = proposedLeases(replica, consumerId)
+    const leader = this.#leader
+    const hasTurn = this.#parts.keyQueues.of(leader, { consumerId })?.hasLeasable()
+    const leases = leader.proposedLeases(consumerId)
     const hasNews =
-      (hasTurn ?? leases.next().from < replica.stableOffset) ||
+      (hasTurn ?? leases.next().from < leader.replica.stableOffset) ||
       leases.skipped > 0 ||
       leases.abandoned().length > 0
-    if (hasNews) return { isEmpty: false, end: replica.stableOffset }
+    if (hasNews) return { isEmpty: false, end: leader.replica.stableOffset }
     if (hasTurn === undefined)
-      return { isEmpty: await confirmEmpty(replica, consumerId), end: replica.stableOffset }
-    await confirmConsumer(replica, consumerId)
-    return { isEmpty: true, end: replica.stableOffset }
+      return { isEmpty: await confirmEmpty(leader, consumerId), end: leader.replica.stableOffset }
+    await confirmConsumer(leader, consumerId)
+    return { isEmpty: true, end: leader.replica.stableOffset }
   }
 
   /** @returns the messages that are no longer leased to the given requests. Finished ones count only for an extension. */
@@ -99,12 +99,12 @@ export class MessageLeases {
   ): Promise<readonly LeasedRange[]> {
     if (settlement.kind === 'acknowledge') {
       const ack = { consumerId, messages, ...settlement }
-      return (await acknowledge(this.#replica, this.#parts.reader, ack, rules)).rejected ?? []
+      return (await acknowledge(this.#leader, this.#parts.reader, ack, rules)).rejected ?? []
     }
     const queue =
-      settlement.kind === 'extend' ? this.#parts.keyQueues.of(this.#replica, { consumerId }) : undefined
+      settlement.kind === 'extend' ? this.#parts.keyQueues.of(this.#leader, { consumerId }) : undefined
     const extensions = queue?.admitExtensions(messages)
-    const { rejected = [] } = await this.#replica.updateConsumer({
+    const { rejected = [] } = await this.#leader.updateConsumer({
       consumerId,
       messages: extensions?.admitted ?? messages,
       ...this.#toOperation(settlement),
@@ -120,18 +120,17 @@ export class MessageLeases {
     { consumerId, action, offsets }: ResolveDeadRequest,
     terms: Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax'>,
   ): Promise<readonly ResolveDeadOutcome[]> {
-    const replica = this.#replica
-    requireFeature(replica.featureLevel, 'leaseTable', `A ${action} of one group's dead letters`)
-    await confirmConsumer(replica, consumerId)
+    const leader = this.#leader
+    requireFeature(leader.replica.featureLevel, 'leaseTable', `A ${action} of one group's dead letters`)
+    await confirmConsumer(leader, consumerId)
     const keys = new Map<number, number | undefined>()
-    for (const offset of offsets.filter((one) => one < replica.stableOffset)) {
-      const range = await this.#parts.reader.readExactly(replica, offset, offset + 1)
+    for (const offset of offsets.filter((one) => one < leader.replica.stableOffset)) {
+      const range = await this.#parts.reader.readExactly(leader.replica, offset, offset + 1)
       if (range?.count === 1) keys.set(offset, new KeyRuns(range).keyAt(offset))
     }
     const proposed: Promise<unknown>[] = []
     const resolve = (offset: number): ResolveDeadOutcome => {
-      const projection = replica.projection()
-      const leases = projection.leases(consumerId, replica.appendTime)
+      const leases = leader.proposedLeases(consumerId)
       const key = leaseKeyOf(terms, keys.get(offset))
       const lease = leases.find(offset, keys.get(offset))
       // A message can be in the dead-letter topic before its lease is acknowledged. One with attempts left is being
@@ -143,16 +142,16 @@ export class MessageLeases {
       if (action === 'discard') {
         if (!isDead) return 'done'
         const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
-        proposed.push(acknowledge(replica, this.#parts.reader, { consumerId, messages }))
+        proposed.push(acknowledge(leader, this.#parts.reader, { consumerId, messages }))
         return 'done'
       }
-      if (!keys.has(offset) || offset < projection.logStart) return 'deleted'
+      if (!keys.has(offset) || offset < leader.projection.logStart) return 'deleted'
       if (offset >= leases.cursor || (lease !== undefined && !isDead)) return 'done'
       // The job was redriven before, and then cancelled.
       if (leases.outcomes?.get(offset)?.state === 'cancelled') return 'done'
       if (lease === undefined && leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX) return 'full'
       proposed.push(
-        replica.updateConsumer({
+        leader.updateConsumer({
           kind: 'redrive',
           consumerId,
           offset,
@@ -162,18 +161,15 @@ export class MessageLeases {
       return 'done'
     }
     const outcomes = offsets.map(resolve)
-    await Promise.all([...proposed, confirmConsumer(replica, consumerId)])
+    await Promise.all([...proposed, confirmConsumer(leader, consumerId)])
     return outcomes
   }
 
   async counts(consumerId: number): Promise<LeaseCounts> {
-    const { counts, cursor, lastAcked, cancelledAheadCount } = await confirmedLeases(
-      this.#replica,
-      consumerId,
-    )
+    const { counts, cursor, lastAcked, cancelledAheadCount } = await confirmedLeases(this.#leader, consumerId)
     const { untried, leased, blocked, parked, 'backing-off': backingOff } = counts
     const undelivered =
-      untried + Math.max(abortedTailOf(this.#replica).from - cursor, 0) - cancelledAheadCount
+      untried + Math.max(abortedTailOf(this.#leader.replica).from - cursor, 0) - cancelledAheadCount
     return { undelivered, leased, backingOff, blocked, parked, ...(lastAcked && { lastAcked }) }
   }
 
@@ -182,19 +178,19 @@ export class MessageLeases {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs
     for (;;) {
-      const queue = this.#parts.keyQueues.of(this.#replica, { consumerId })
-      const leases = this.#replica.consumers.leases(consumerId)
+      const queue = this.#parts.keyQueues.of(this.#leader, { consumerId })
+      const leases = this.#leader.replica.consumers.leases(consumerId)
       if (leases.abandoned().length > 0) return true
       if (
         queue?.hasLeasable() ??
-        (!(isOrdered && leases.isBusy()) && leases.next().from < this.#replica.stableOffset)
+        (!(isOrdered && leases.isBusy()) && leases.next().from < this.#leader.replica.stableOffset)
       )
         return true
       const leftMs = deadline - clock.monotonic()
       if (leftMs <= 0) return false
       const expiresInMs =
-        Math.min(leases.nextExpiry() ?? Infinity, queue?.wakeAt ?? Infinity) - this.#replica.appendTime
-      await this.#replica.awaitNews(consumerId, Math.min(leftMs, Math.max(expiresInMs, 1)))
+        Math.min(leases.nextExpiry() ?? Infinity, queue?.wakeAt ?? Infinity) - this.#leader.replica.appendTime
+      await this.#leader.awaitNews(consumerId, Math.min(leftMs, Math.max(expiresInMs, 1)))
     }
   }
 
@@ -203,8 +199,8 @@ export class MessageLeases {
     const { clock } = this.#parts
     const deadline = clock.monotonic() + waitMs
     for (;;) {
-      this.#replica.projection()
-      const held = this.#replica.consumers.leases(consumerId).heldBy(requestIds)
+      this.#leader.checkCurrent()
+      const held = this.#leader.replica.consumers.leases(consumerId).heldBy(requestIds)
       let count = 0
       let nextEndMs = Infinity
       for (const { from, to, leftMs } of held) {
@@ -213,17 +209,17 @@ export class MessageLeases {
       }
       const leftMs = deadline - clock.monotonic()
       if (count === 0 || count < whileCount || nextEndMs === 0 || leftMs <= 0) return held
-      await this.#replica.awaitNews(consumerId, Math.min(leftMs, nextEndMs))
+      await this.#leader.awaitNews(consumerId, Math.min(leftMs, nextEndMs))
     }
   }
 
   #toOperation(settlement: Exclude<Settlement, { kind: 'acknowledge' }>): LoggedSettlement {
-    const after = (ms: number): number => this.#replica.appendTime + Math.min(ms, LEASE_MS_MAX)
+    const after = (ms: number): number => this.#leader.replica.appendTime + Math.min(ms, LEASE_MS_MAX)
     switch (settlement.kind) {
       case 'extend': {
         const { forMs, progress } = settlement
         if (progress === undefined) return { kind: 'extend', until: after(forMs) }
-        requireFeature(this.#replica.featureLevel, 'jobs', 'Reporting progress')
+        requireFeature(this.#leader.replica.featureLevel, 'jobs', 'Reporting progress')
         if (progress.some(({ text }) => Buffer.byteLength(text) > JOB_PROGRESS_BYTES_MAX))
           throw new BrokerError('INVALID_REQUEST', `progress is limited to ${JOB_PROGRESS_BYTES_MAX} bytes`)
         return { kind: 'extend', until: after(forMs), progress }
@@ -231,7 +227,7 @@ export class MessageLeases {
       case 'nack':
         return { kind: 'nack', until: after(settlement.afterMs), error: settlement.error }
       case 'postpone':
-        requireFeature(this.#replica.featureLevel, 'postponing', 'Postponing a message')
+        requireFeature(this.#leader.replica.featureLevel, 'postponing', 'Postponing a message')
         return { kind: 'postpone', until: after(settlement.afterMs) }
       case 'release':
       case 'reject':

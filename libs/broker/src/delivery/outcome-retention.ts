@@ -1,6 +1,5 @@
-import { proposedLeases } from './consumer-state.js'
 import { dropAbandoned } from './lease-cleanup.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 
 /** Per consumer and partition. That is about 200,000 small results. */
 export const CONSUMER_OUTCOME_BYTES_MAX = 16 * 1024 * 1024
@@ -8,22 +7,22 @@ export const CONSUMER_OUTCOME_BYTES_MAX = 16 * 1024 * 1024
 const KEPT_SHARE = 15 / 16
 
 /** Call it after proposing outcomes. */
-export function evictExcess(replica: PartitionReplica, consumerId: number): void {
-  if (replica.isLeading) evict(replica, consumerId, { before: 0, bytesMax: CONSUMER_OUTCOME_BYTES_MAX })
+export function evictExcess(leader: PartitionLeader, consumerId: number): void {
+  if (leader.isCurrent) evict(leader, consumerId, { before: 0, bytesMax: CONSUMER_OUTCOME_BYTES_MAX })
 }
 
 /** A failure is ignored, because the next round of `OutcomeRetention` repeats the eviction. */
 function evict(
-  replica: PartitionReplica,
+  leader: PartitionLeader,
   consumerId: number,
   limits: { readonly before: number; readonly bytesMax: number },
 ): void {
-  const { bytes = 0, oldestAt = Infinity } = proposedLeases(replica, consumerId).outcomes ?? {}
+  const { bytes = 0, oldestAt = Infinity } = leader.proposedLeases(consumerId).outcomes ?? {}
   const { before } = limits
   const isTooLarge = bytes > limits.bytesMax
   if (oldestAt >= (isTooLarge ? Infinity : before)) return
   const bytesMax = Math.floor(limits.bytesMax * (isTooLarge ? KEPT_SHARE : 1))
-  replica.updateConsumer({ kind: 'evict', consumerId, before, bytesMax }).catch(() => undefined)
+  leader.updateConsumer({ kind: 'evict', consumerId, before, bytesMax }).catch(() => undefined)
 }
 
 interface OutcomeRetentionParts {
@@ -53,14 +52,17 @@ export class OutcomeRetention {
       else for (const { table } of jobConsumers.values()) sizes.push(table!.outcomes!.bytes)
     }
     const bytesMax = Math.min(fairShare(sizes, this.#parts.bytesMax), CONSUMER_OUTCOME_BYTES_MAX)
-    for (const replica of this.#holders) if (replica.isLeading) this.#enforceIn(replica, bytesMax)
+    for (const replica of this.#holders) if (replica.isLeading) this.#enforceIn(replica.leader(), bytesMax)
   }
 
-  #enforceIn(replica: PartitionReplica, bytesMax: number): void {
-    for (const [consumerId, { table }] of replica.committed.jobConsumers) {
-      if (table!.index.hasCancelling) dropAbandoned(replica, consumerId)?.catch(() => undefined)
-      const before = Math.max(replica.appendTime - (this.#parts.retentionMsOf(consumerId) ?? Infinity), 0)
-      evict(replica, consumerId, { before, bytesMax })
+  #enforceIn(leader: PartitionLeader, bytesMax: number): void {
+    for (const [consumerId, { table }] of leader.replica.committed.jobConsumers) {
+      if (table!.index.hasCancelling) dropAbandoned(leader, consumerId)?.catch(() => undefined)
+      const before = Math.max(
+        leader.replica.appendTime - (this.#parts.retentionMsOf(consumerId) ?? Infinity),
+        0,
+      )
+      evict(leader, consumerId, { before, bytesMax })
     }
   }
 }

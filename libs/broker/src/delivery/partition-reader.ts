@@ -9,7 +9,7 @@ import {
   sliceBatch,
 } from '@sluice/domain'
 import { invariant, nextTurn } from '@sluice/foundation'
-import type { StoredBatch } from '@sluice/partition'
+import type { LeaderProjection, StoredBatch } from '@sluice/partition'
 import { WalRangeError } from '@sluice/raft'
 import { type VisibleBatch, withoutAborted } from './aborted-messages.js'
 import { withoutErased } from './erased-messages.js'
@@ -46,8 +46,8 @@ interface BoundsTo extends IsolatedBounds {
   readonly isWhole?: boolean
   /** Returns an empty range after loading many pages without finding a message. */
   readonly mayEndInGap?: boolean
-  /** Includes proposed batches. The caller must not reveal their messages before a later log entry is committed. */
-  readonly withProposed?: boolean
+  /** Includes its proposed batches. The caller must not reveal their messages before a later log entry is committed. */
+  readonly withProposed?: LeaderProjection
 }
 
 interface Found {
@@ -90,7 +90,7 @@ export class PartitionReader {
    */
   peek(replica: PartitionReplica, from: number, bounds: BoundsTo): Found {
     const batches: VisibleBatch[] = []
-    const projection = bounds.withProposed === true ? replica.projection() : undefined
+    const projection = bounds.withProposed
     let end = Math.min(bounds.end ?? Number.POSITIVE_INFINITY, readableEnd(projection ?? replica, bounds))
     let bytesLeft = bounds.bytesMax
     let sizeBytes = 0

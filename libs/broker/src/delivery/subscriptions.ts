@@ -2,8 +2,7 @@ import type { LeaseRequest, SubscribeCall, SubscribeResponse, SubscriptionId } f
 import { BrokerError } from '@sluice/domain'
 import { systemClock, toError } from '@sluice/foundation'
 import type { RpcConnection } from '@sluice/rpc'
-import type { PartitionReplica } from '../replica/partition-replica.js'
-import { proposedLeases } from './consumer-state.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { type LeaseParts, MessageLeases } from './message-leases.js'
 
 /** The credit of one waiting consume request, for all partitions of its topic that this broker leads. */
@@ -31,11 +30,11 @@ export class Subscriptions {
   readonly #replicaOf: (raftGroupId: number) => PartitionReplica | undefined
   readonly #byId = new Map<string, Subscription>()
   /** By partition and consumer. */
-  readonly #queues = new WeakMap<PartitionReplica, Map<number, Set<Subscription>>>()
+  readonly #queues = new WeakMap<PartitionLeader, Map<number, Set<Subscription>>>()
   /** The limit on a connection's requests in flight bounds their number. */
   readonly #byConnection = new WeakMap<RpcConnection, Set<Subscription>>()
-  /** The monotonic time at which each replica last began to confirm its leadership. */
-  readonly #confirmedMs = new WeakMap<PartitionReplica, number>()
+  /** The monotonic time at which each leader last began to confirm its leadership. */
+  readonly #confirmedMs = new WeakMap<PartitionLeader, number>()
 
   constructor(parts: LeaseParts, replicaOf: (raftGroupId: number) => PartitionReplica | undefined) {
     this.#parts = parts
@@ -49,17 +48,16 @@ export class Subscriptions {
    */
   subscribe(call: SubscribeCall, connection: RpcConnection): Promise<SubscribeResponse> {
     this.unsubscribe(call.request)
-    const empty: PartitionReplica[] = []
+    const empty: PartitionLeader[] = []
     const raftGroupIds: number[] = []
     for (const raftGroupId of call.raftGroupIds) {
-      const replica = this.#replicaOf(raftGroupId)
-      if (replica?.isLeading === true && !hasNews(replica, call.request, this.#parts)) empty.push(replica)
+      const leader = this.#leaderOf(raftGroupId)
+      if (leader !== undefined && !hasNews(leader, call.request, this.#parts)) empty.push(leader)
       else raftGroupIds.push(raftGroupId)
     }
     if (raftGroupIds.length === 0 && !connection.isClosed) return this.#wait(call, empty, connection)
-    const only =
-      call.isOnlyBroker && raftGroupIds.length === 1 ? this.#replicaOf(raftGroupIds[0]!) : undefined
-    if (only?.isLeading === true) return this.#lease(only, call.request)
+    const only = call.isOnlyBroker && raftGroupIds.length === 1 ? this.#leaderOf(raftGroupIds[0]!) : undefined
+    if (only !== undefined) return this.#lease(only, call.request)
     return Promise.resolve({ kind: 'ended', raftGroupIds })
   }
 
@@ -67,9 +65,14 @@ export class Subscriptions {
     if (this.#byId.size > 0) this.#byId.get(keyOf(id))?.end(NOTHING)
   }
 
+  #leaderOf(raftGroupId: number): PartitionLeader | undefined {
+    const replica = this.#replicaOf(raftGroupId)
+    return replica?.isLeading === true ? replica.leader() : undefined
+  }
+
   #wait(
     { request, waitMs, waitedMs }: SubscribeCall,
-    replicas: readonly PartitionReplica[],
+    leaders: readonly PartitionLeader[],
     connection: RpcConnection,
   ): Promise<SubscribeResponse> {
     return new Promise((resolve) => {
@@ -89,9 +92,9 @@ export class Subscriptions {
       const timer = systemClock.setTimeout(() => subscription.end(NOTHING), waitMs)
       this.#byId.set(key, subscription)
       sets[0]!.add(subscription)
-      for (const replica of replicas) {
-        sets.push(this.#enqueue(replica, subscription))
-        this.#confirmLeader(replica, nowMs)
+      for (const leader of leaders) {
+        sets.push(this.#enqueue(leader, subscription))
+        this.#confirmLeader(leader, nowMs)
       }
     })
   }
@@ -100,10 +103,10 @@ export class Subscriptions {
    * Wakes an idle Raft group from time to time. Its leader sends no heartbeats, so it would not notice that it was cut
    * off and replaced. A leader that finds no quorum steps down, which ends its subscriptions.
    */
-  #confirmLeader(replica: PartitionReplica, nowMs: number): void {
-    if (nowMs - (this.#confirmedMs.get(replica) ?? -Infinity) < CONFIRM_MS) return
-    this.#confirmedMs.set(replica, nowMs)
-    replica.barrier().catch(() => undefined)
+  #confirmLeader(leader: PartitionLeader, nowMs: number): void {
+    if (nowMs - (this.#confirmedMs.get(leader) ?? -Infinity) < CONFIRM_MS) return
+    this.#confirmedMs.set(leader, nowMs)
+    leader.barrier().catch(() => undefined)
   }
 
   #subscriptionsOf(connection: RpcConnection): Set<Subscription> {
@@ -117,31 +120,31 @@ export class Subscriptions {
     return subscriptions
   }
 
-  #enqueue(replica: PartitionReplica, subscription: Subscription): Set<Subscription> {
-    const queues = this.#queues.get(replica) ?? new Map<number, Set<Subscription>>()
-    this.#queues.set(replica, queues)
+  #enqueue(leader: PartitionLeader, subscription: Subscription): Set<Subscription> {
+    const queues = this.#queues.get(leader) ?? new Map<number, Set<Subscription>>()
+    this.#queues.set(leader, queues)
     const { consumerId } = subscription.request
     const known = queues.get(consumerId)
     if (known !== undefined) return known.add(subscription)
     const queue = new Set([subscription])
     queues.set(consumerId, queue)
-    void this.#serve(replica, queue, () => queues.delete(consumerId))
+    void this.#serve(leader, queue, () => queues.delete(consumerId))
     return queue
   }
 
   /** Serves a consumer's subscriptions in one partition until none is left. Never rejects. */
-  async #serve(replica: PartitionReplica, queue: Set<Subscription>, forget: () => void): Promise<void> {
+  async #serve(leader: PartitionLeader, queue: Set<Subscription>, forget: () => void): Promise<void> {
     try {
       // A new subscription must be in all of its queues before it is served, so that it is removed from each.
       await Promise.resolve()
       for (let next = nextOf(queue); next !== undefined; next = nextOf(queue)) {
         const { request } = next
-        if (hasNews(replica, request, this.#parts)) next.end(this.#lease(replica, request))
+        if (hasNews(leader, request, this.#parts)) next.end(this.#lease(leader, request))
         else {
-          const expiry = proposedLeases(replica, request.consumerId).nextExpiry() ?? Infinity
-          const wakeAt = Math.min(expiry, this.#parts.keyQueues.of(replica, request)?.wakeAt ?? Infinity)
-          const waitMs = Math.min(Math.max(wakeAt - replica.appendTime, 1), SLEEP_MS_MAX)
-          await replica.awaitNews(request.consumerId, waitMs)
+          const expiry = leader.proposedLeases(request.consumerId).nextExpiry() ?? Infinity
+          const wakeAt = Math.min(expiry, this.#parts.keyQueues.of(leader, request)?.wakeAt ?? Infinity)
+          const waitMs = Math.min(Math.max(wakeAt - leader.replica.appendTime, 1), SLEEP_MS_MAX)
+          await leader.awaitNews(request.consumerId, waitMs)
         }
       }
     } catch (error) {
@@ -150,7 +153,7 @@ export class Subscriptions {
       for (const { end } of queue)
         end(
           isDeposed
-            ? { kind: 'ended', raftGroupIds: [replica.info.groupId] }
+            ? { kind: 'ended', raftGroupIds: [leader.replica.info.groupId] }
             : Promise.reject(toError(error)),
         )
     } finally {
@@ -159,15 +162,15 @@ export class Subscriptions {
   }
 
   /** The lease is proposed to Raft before this method returns its promise. */
-  async #lease(replica: PartitionReplica, request: LeaseRequest): Promise<SubscribeResponse> {
-    const { groupId } = replica.info
+  async #lease(leader: PartitionLeader, request: LeaseRequest): Promise<SubscribeResponse> {
+    const { groupId } = leader.replica.info
     // A lease would requeue what the request already holds. A delayed subscription must not do that.
-    if (proposedLeases(replica, request.consumerId).hasReceived(request.requestId))
+    if (leader.proposedLeases(request.consumerId).hasReceived(request.requestId))
       return { kind: 'ended', raftGroupIds: [groupId] }
     return {
       kind: 'leased',
       raftGroupId: groupId,
-      response: await new MessageLeases(replica, this.#parts).lease(request),
+      response: await new MessageLeases(leader, this.#parts).lease(request),
     }
   }
 }
@@ -177,15 +180,13 @@ export class Subscriptions {
  * committed.
  * @throws BrokerError NOT_LEADER
  */
-function hasNews(replica: PartitionReplica, request: LeaseRequest, { keyQueues }: LeaseParts): boolean {
+function hasNews(leader: PartitionLeader, request: LeaseRequest, { keyQueues }: LeaseParts): boolean {
   const { consumerId, order } = request
-  const leases = proposedLeases(replica, consumerId)
+  const leases = leader.proposedLeases(consumerId)
   if (leases.abandoned().length > 0) return true
   if (order === 'partition' && leases.isBusy()) return false
   if (leases.skipped > 0) return true
-  return (
-    keyQueues.of(replica, request)?.hasLeasable() ?? leases.next().from < replica.projection().stableOffset
-  )
+  return keyQueues.of(leader, request)?.hasLeasable() ?? leases.next().from < leader.projection.stableOffset
 }
 
 /** Idle workers come before busy ones, and then the one that has waited longest. */

@@ -5,8 +5,8 @@ import type {
   LeaseResponse,
   LeaseChosenRequest,
 } from '@sluice/contracts'
-import type { Available, ConsumerLeases } from '@sluice/partition'
-import { proposedLeases } from './consumer-state.js'
+import type { Available } from '@sluice/partition'
+import { confirmAll } from './consumer-state.js'
 import { dropAbandoned, passGaps, requeueEarlier } from './lease-cleanup.js'
 import type { DeliveredTimes } from './delivered-times.js'
 import { addGap, type Gap } from './gaps.js'
@@ -16,7 +16,7 @@ import type { LeaseParts } from './message-leases.js'
 import { boundedTime, newestTime, timesOfBatch } from './message-times.js'
 import { deletedUnleased } from './offset-errors.js'
 import { type MessageRange, partOf } from './partition-reader.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 
 /** Messages scanned per request and partition. If more arrived within the reordering window, the window is shortened. */
 const ARRIVALS_MAX = 10_000
@@ -35,12 +35,14 @@ const END_OF_TIME = Number.MAX_SAFE_INTEGER
  * replicated.
  */
 export class TimeOrderedLeases {
+  readonly #leader: PartitionLeader
   readonly #replica: PartitionReplica
   readonly #parts: LeaseParts
   readonly #delivered: DeliveredTimes
 
-  constructor(replica: PartitionReplica, parts: LeaseParts, delivered: DeliveredTimes) {
-    this.#replica = replica
+  constructor(leader: PartitionLeader, parts: LeaseParts, delivered: DeliveredTimes) {
+    this.#leader = leader
+    this.#replica = leader.replica
     this.#parts = parts
     this.#delivered = delivered
   }
@@ -52,21 +54,18 @@ export class TimeOrderedLeases {
   async arrivals(request: ArrivalsRequest): Promise<ArrivalsResponse> {
     const { consumerId } = request
     this.#parts.fences.pass(this.#replica.info.groupId, { ...request, lookupOnly: request.isRetry })
-    await requeueEarlier(this.#replica, request)
-    await dropAbandoned(this.#replica, consumerId)
+    await requeueEarlier(this.#leader, request)
+    await dropAbandoned(this.#leader, consumerId)
     for (let looks = 0; looks < LOOKS_MAX; looks++) {
-      const projection = this.#replica.projection()
       // Entries in flight were appended before `completeTo`, so they must be applied before the scan.
       const completeTo = this.#replica.appendTime
-      const inFlight = projection.newestIndex
-      await this.#replica.barrier()
-      await this.#replica.appliedTo(inFlight)
-      const { skipped, cursor } = this.#leases(consumerId)
+      await confirmAll(this.#leader)
+      const { skipped, cursor } = this.#leader.proposedLeases(consumerId)
       if (skipped > 0 && !request.skipDeleted) throw deletedUnleased(this.#replica, skipped)
       const gaps: Gap[] = []
       const arrivals = await this.#look({ ...request, completeTo }, gaps)
       if (gaps.length > 0) {
-        await passGaps(this.#replica, { consumerId, now: this.#replica.appendTime }, gaps)
+        await passGaps(this.#leader, { consumerId, now: this.#replica.appendTime }, gaps)
         continue
       }
       const newest = await this.#newest(request, cursor)
@@ -83,7 +82,7 @@ export class TimeOrderedLeases {
     const { consumerId } = request
     const { groupId } = this.#replica.info
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
-    await requeueEarlier(this.#replica, request)
+    await requeueEarlier(this.#leader, request)
     const found: MessageRange[] = []
     for (const { from, to } of request.ranges) {
       const range = await this.#parts.reader.readExactly(this.#replica, from, to)
@@ -91,7 +90,7 @@ export class TimeOrderedLeases {
     }
     // No await is allowed until everything is proposed, or two requests could get the same messages.
     this.#parts.fences.pass(groupId, { ...request, lookupOnly: false })
-    const leased = new LeasedMessages(this.#replica, request)
+    const leased = new LeasedMessages(this.#leader, request)
     const now = this.#replica.appendTime
     for (const range of found)
       for (const { from, to: end, earlier } of this.#available(consumerId, range.from)) {
@@ -99,11 +98,11 @@ export class TimeOrderedLeases {
         const to = Math.min(end, range.to)
         // Another worker's attempt ended after this message was chosen. The next request sees its new delivery count.
         if (!request.isAlone && lastAttemptOf(this.#replica, request, earlier) === 'alone') continue
-        const { cursor, skipped } = this.#leases(consumerId)
+        const { cursor, skipped } = this.#leader.proposedLeases(consumerId)
         if (from > cursor) leased.propose({ kind: 'set-aside', consumerId, from: cursor, to: from })
         leased.lease(partOf(range, from, to), { earlier, now, skipped })
       }
-    const leases = this.#leases(consumerId)
+    const leases = this.#leader.proposedLeases(consumerId)
     // With no message to carry it, the count of deleted messages is reported alone.
     if (request.ranges.length === 0 && leases.skipped > 0 && this.#replica.hasLeaseTable)
       leased.reportSkipped(leases)
@@ -112,20 +111,17 @@ export class TimeOrderedLeases {
     return leased.toResponse()
   }
 
-  #leases(consumerId: number): ConsumerLeases {
-    return proposedLeases(this.#replica, consumerId)
-  }
-
   /** Each range reflects the leases at the moment when it is yielded. */
   *#available(consumerId: number, offset: number): Generator<Available> {
     for (
-      let next = this.#leases(consumerId).next(offset);
+      let next = this.#leader.proposedLeases(consumerId).next(offset);
       next.from < Infinity;
-      next = this.#leases(consumerId).next(next.to)
+      next = this.#leader.proposedLeases(consumerId).next(next.to)
     ) {
       // New messages continue after a cancelled one.
       const isLast =
-        next.earlier === undefined && this.#leases(consumerId).outcomes?.get(next.to) === undefined
+        next.earlier === undefined &&
+        this.#leader.proposedLeases(consumerId).outcomes?.get(next.to) === undefined
       // Rejected messages are leased only by the dead-letter mover.
       if (next.earlier?.isDead !== true) yield next
       if (isLast) return
@@ -166,7 +162,8 @@ export class TimeOrderedLeases {
               const gap = { from: at, to: earlier === undefined ? offset : Math.min(offset, to), isAborted }
               // A gap must not span two leases. Undelivered offsets must be skipped in order, starting at the cursor.
               if (at > from && gaps.at(-1)?.to === at) addGap(gaps, gap)
-              else if (earlier !== undefined || at === this.#leases(request.consumerId).cursor) gaps.push(gap)
+              else if (earlier !== undefined || at === this.#leader.proposedLeases(request.consumerId).cursor)
+                gaps.push(gap)
             }
             at = offset + 1
             if (offset >= end) break
@@ -192,7 +189,7 @@ export class TimeOrderedLeases {
     const known = this.#delivered.get(groupId, consumerId)
     if (known !== undefined) return known
     const wasDelivered = (offset: number): boolean =>
-      offset < cursor && this.#leases(consumerId).next(offset).from !== offset
+      offset < cursor && this.#leader.proposedLeases(consumerId).next(offset).from !== offset
     let newest = 0
     const end = Math.min(cursor, this.#replica.stableOffset)
     for (let at = Math.max(this.#replica.logStart, cursor - BEFORE_MAX); at < end;) {

@@ -1,6 +1,6 @@
 import type { LeaseRequest } from '@sluice/contracts'
 import { type Available, availableOf, type ConsumerLeases, type Lease, type Turn } from '@sluice/partition'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import { confirmConsumer } from './consumer-state.js'
 import type { KeyQueue } from './key-queue.js'
 import { lastAttemptOf } from './last-attempts.js'
@@ -18,7 +18,7 @@ const LOADS = { atOnce: 8, roundsMax: 4 } as const
 const EMPTY_LEASES_MAX = 100
 
 export interface TurnPassParts {
-  readonly replica: PartitionReplica
+  readonly leader: PartitionLeader
   readonly reader: PartitionReader
   readonly queue: KeyQueue
   readonly request: LeaseRequest
@@ -48,7 +48,7 @@ export class TurnPass {
   }
 
   step(): Step {
-    const { replica, queue, request, leased, redeliver } = this.#parts
+    const { leader, queue, request, leased, redeliver } = this.#parts
     if (leased.liveCount >= request.messagesMax) return 'done'
     const filed = leased.count === 0 && this.#filings < FILINGS_MAX ? queue.file() : undefined
     if (filed !== undefined && queue.unfiledCount > 0) {
@@ -58,7 +58,7 @@ export class TurnPass {
     // The lease, or the confirmation that there is none, follows it in the log and fails with it.
     filed?.catch(() => undefined)
     // Filing has read the clock, and returning to an earlier time would make the index reschedule its leases.
-    const now = replica.appendTime
+    const now = leader.replica.appendTime
     if (now >= leased.expiresAt) return 'done'
     const leases = queue.update(now)
     const dead = leases.nextDead(request.deliveriesMax)
@@ -77,16 +77,16 @@ export class TurnPass {
   }
 
   #isSkipped({ from }: Lease): boolean {
-    return this.#tried.has(from) || from < this.#parts.replica.projection().logStart
+    return this.#tried.has(from) || from < this.#parts.leader.projection.logStart
   }
 
   /** An idle worker may have drained for a last attempt that must run alone, so it receives that out of turn. */
   #isolated(leases: ConsumerLeases): Lease | undefined {
-    const { replica, queue, request, leased } = this.#parts
+    const { leader, queue, request, leased } = this.#parts
     if (request.hasOthers || leased.count > 0) return undefined
     let count = 0
     for (const lease of leases.keyed.failed()) {
-      const attempt = lastAttemptOf(replica, request, availableOf(lease).earlier)
+      const attempt = lastAttemptOf(leader.replica, request, availableOf(lease).earlier)
       if (attempt === undefined || ++count > TURNS_MAX) break
       if (attempt === 'alone' && !this.#isSkipped(lease) && queue.rotation.allows(lease.key!)) return lease
     }
@@ -105,14 +105,14 @@ export class TurnPass {
 
   /** Leases as long a prefix of the turns as is in memory and fits into the response. */
   #leaseFiled(turns: readonly Turn[], leases: ConsumerLeases, now: number): Step {
-    const { replica, reader, request, leased } = this.#parts
+    const { leader, reader, request, leased } = this.#parts
     const runs = runsOf(turns)
     const ranges: MessageRange[] = []
     const batches = new Set<Uint8Array>()
     let bytesLeft = request.bytesMax - leased.bytes
     for (const { from, to, rank } of runs) {
-      const bounds = { messagesMax: to - from, bytesMax: bytesLeft, end: to, withProposed: true }
-      const { range, missing } = reader.peek(replica, from, bounds)
+      const bounds = { messagesMax: to - from, bytesMax: bytesLeft, end: to, withProposed: leader.projection }
+      const { range, missing } = reader.peek(leader.replica, from, bounds)
       const isOnly = turns.length === 1 && leased.count === 0
       if (missing !== undefined && (isOnly || this.#loadRounds < LOADS.roundsMax))
         return this.#load(runs.slice(ranges.length))
@@ -141,7 +141,7 @@ export class TurnPass {
   }
 
   async #load(runs: readonly Run[]): Promise<'continue'> {
-    const { replica, reader, request } = this.#parts
+    const { leader, reader, request } = this.#parts
     const loads: Promise<void>[] = []
     this.#loadRounds++
     for (const { from, to } of runs) {
@@ -150,21 +150,21 @@ export class TurnPass {
         bytesMax: request.bytesMax,
         end: to,
         isWhole: true,
-        withProposed: true,
+        withProposed: leader.projection,
       }
-      const { missing } = reader.peek(replica, from, bounds)
-      if (missing !== undefined && loads.push(reader.load(replica, missing)) === LOADS.atOnce) break
+      const { missing } = reader.peek(leader.replica, from, bounds)
+      if (missing !== undefined && loads.push(reader.load(leader.replica, missing)) === LOADS.atOnce) break
     }
     await Promise.all(loads)
     return 'continue'
   }
 
   #end(): Step {
-    const { replica, queue, request, leased } = this.#parts
+    const { leader, queue, request, leased } = this.#parts
     if (leased.count > 0 || leased.lastWaits) return 'done'
     leased.hasMore = queue.unfiledCount > 0
     // No message was available once the operations in flight, which this waits for, were committed.
-    return leased.hasMore ? 'done' : confirmConsumer(replica, request.consumerId).then(() => 'done')
+    return leased.hasMore ? 'done' : confirmConsumer(leader, request.consumerId).then(() => 'done')
   }
 }
 

@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, systemClock } from '@sluice/foundation'
 import { type ConsumerLeases, jobStatusOf } from '@sluice/partition'
 import { confirmAll } from '../delivery/consumer-state.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import type { JobMessages } from '../delivery/job-messages.js'
 import { reportOf, RESPONSE_LIMITS, sizeOf, versionOf } from './job-report.js'
 
@@ -14,7 +14,7 @@ const NO_CONSUMER = -1
 
 /** One request for the status of jobs, which waits until one of them changes. It reports only committed state. */
 export class JobPoll {
-  readonly #replica: PartitionReplica
+  readonly #leader: PartitionLeader
   readonly #messages: JobMessages
   readonly #request: JobStatusRequest
   readonly #consumerId: number
@@ -26,10 +26,10 @@ export class JobPoll {
   #expiresAt = Infinity
   #wake: (() => void) | undefined
 
-  constructor(replica: PartitionReplica, messages: JobMessages, request: JobStatusRequest) {
+  constructor(leader: PartitionLeader, messages: JobMessages, request: JobStatusRequest) {
     if (request.jobs.length > JOBS_MAX)
       throw new BrokerError('INVALID_REQUEST', `a status request can name at most ${JOBS_MAX} jobs`)
-    this.#replica = replica
+    this.#leader = leader
     this.#messages = messages
     this.#request = request
     this.#consumerId = request.consumerId ?? NO_CONSUMER
@@ -41,23 +41,23 @@ export class JobPoll {
 
   /** @throws BrokerError NOT_LEADER, OVERLOADED */
   async run(clock: Clock): Promise<readonly ChangedJob[]> {
-    const replica = this.#replica
+    const leader = this.#leader
     const deadline = clock.monotonic() + this.#request.waitMs
-    await confirmAll(replica)
-    const unwatch = replica.jobWatchers.watch(this.#consumerId, new Set(this.#indexes.keys()), (offset) => {
+    await confirmAll(leader)
+    const unwatch = leader.jobWatchers.watch(this.#consumerId, new Set(this.#indexes.keys()), (offset) => {
       this.#unchecked.add(offset)
       this.#wake?.()
     })
     try {
       this.#uncheckAll()
       for (;;) {
-        replica.projection()
+        leader.checkCurrent()
         const changed = await this.#check()
         const leftMs = deadline - clock.monotonic()
         if (changed.length > 0 || leftMs <= 0) return changed
         if (this.#unchecked.size === 0)
-          await this.#sleep(Math.min(leftMs, this.#expiresAt - replica.appendTime))
-        if (this.#expiresAt <= replica.appendTime) this.#uncheckAll()
+          await this.#sleep(Math.min(leftMs, this.#expiresAt - leader.replica.appendTime))
+        if (this.#expiresAt <= leader.replica.appendTime) this.#uncheckAll()
       }
     } finally {
       unwatch()
@@ -95,14 +95,14 @@ export class JobPoll {
   /** Usually avoids reading the message of an unfinished job, which the client's previous request has identified. */
   #isUnchanged(offset: number): boolean {
     const status = jobStatusOf(this.#leasesFor(offset), { offset }, { timestamp: 0, keyHash: undefined })
-    if (offset >= this.#replica.nextOffset || !UNFINISHED.has(status.state)) return false
+    if (offset >= this.#leader.replica.nextOffset || !UNFINISHED.has(status.state)) return false
     const version = versionOf(status)
     return this.#indexes.get(offset)!.every((index) => this.#request.jobs[index]!.version === version)
   }
 
   /** Also records when the job's lease or backoff ends. */
   #leasesFor(offset: number): ConsumerLeases {
-    const leases = this.#replica.consumers.leases(this.#consumerId)
+    const leases = this.#leader.replica.consumers.leases(this.#consumerId)
     const [lease] = leases.within(offset, offset + 1)
     if (lease !== undefined && lease.state !== 'blocked' && lease.until > leases.now)
       this.#expiresAt = Math.min(this.#expiresAt, lease.until)

@@ -11,9 +11,9 @@ import type {
 import { BrokerError, type LeaseTerms, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { CONSUMER_LEASE_BYTES_MAX, jobStatusOf, leaseKeyOf, type LeaseOperation } from '@sluice/partition'
-import { confirmAll, confirmConsumer, confirmedLeases, proposedLeases } from '../delivery/consumer-state.js'
+import { confirmAll, confirmConsumer, confirmedLeases } from '../delivery/consumer-state.js'
 import type { PartitionReader } from '../delivery/partition-reader.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import { isListed, listedOffsets } from './job-listing.js'
 import { JobMessages, type KeyedMessage } from '../delivery/job-messages.js'
 import { JobPoll } from './job-poll.js'
@@ -24,28 +24,28 @@ export const CANCELLED_AHEAD_MAX = 10_000
 
 /** Serves one request about jobs on a partition's leader. */
 export class PartitionJobs {
-  readonly #replica: PartitionReplica
+  readonly #leader: PartitionLeader
   readonly #messages: JobMessages
   readonly #clock: Clock
 
   /** @throws BrokerError UNSUPPORTED_VERSION */
-  constructor(replica: PartitionReplica, parts: { readonly reader: PartitionReader; readonly clock: Clock }) {
-    requireFeature(replica.featureLevel, 'jobs', 'The status of a job')
-    this.#replica = replica
-    this.#messages = new JobMessages(replica, parts.reader)
+  constructor(leader: PartitionLeader, parts: { readonly reader: PartitionReader; readonly clock: Clock }) {
+    requireFeature(leader.replica.featureLevel, 'jobs', 'The status of a job')
+    this.#leader = leader
+    this.#messages = new JobMessages(leader.replica, parts.reader)
     this.#clock = parts.clock
   }
 
   status(request: JobStatusRequest): Promise<readonly ChangedJob[]> {
-    return new JobPoll(this.#replica, this.#messages, request).run(this.#clock)
+    return new JobPoll(this.#leader, this.#messages, request).run(this.#clock)
   }
 
   /** @throws BrokerError JOB_LIMIT */
   async cancel(job: JobRequest): Promise<JobReport> {
     const { consumerId, offset } = job
-    await confirmAll(this.#replica)
+    await confirmAll(this.#leader)
     const message = await this.#messages.read(offset)
-    const leases = proposedLeases(this.#replica, consumerId)
+    const leases = this.#leader.proposedLeases(consumerId)
     const { state } = jobStatusOf(leases, job, message)
     if (message === undefined || state === 'unknown' || leases.isFinished(offset, message.keyHash))
       return this.#reportAfter(undefined, job, message)
@@ -65,9 +65,9 @@ export class PartitionJobs {
   /** @throws BrokerError JOB_LIMIT */
   async retry(job: RetryJobRequest, terms: Pick<LeaseTerms, 'order' | 'keyRateLimit'>): Promise<RetriedJob> {
     const { consumerId, offset, redrives = false } = job
-    await confirmAll(this.#replica)
+    await confirmAll(this.#leader)
     const message = await this.#messages.read(offset)
-    const leases = proposedLeases(this.#replica, consumerId)
+    const leases = this.#leader.proposedLeases(consumerId)
     const { state } = jobStatusOf(leases, job, message)
     let operation: LeaseOperation | undefined
     if (state === 'retrying') operation = { kind: 'end-backoff', consumerId, offset }
@@ -82,7 +82,7 @@ export class PartitionJobs {
 
   async list(request: ListJobsRequest): Promise<JobPage> {
     const { consumerId } = request
-    const { offsets, next } = listedOffsets(await confirmedLeases(this.#replica, consumerId), request)
+    const { offsets, next } = listedOffsets(await confirmedLeases(this.#leader, consumerId), request)
     const jobs: JobReport[] = []
     let bytes = 0
     for (const offset of offsets) {
@@ -101,21 +101,19 @@ export class PartitionJobs {
     job: JobRequest,
     message: KeyedMessage | undefined,
   ): Promise<JobReport> {
-    await (operation
-      ? this.#replica.updateConsumer(operation)
-      : confirmConsumer(this.#replica, job.consumerId))
+    await (operation ? this.#leader.updateConsumer(operation) : confirmConsumer(this.#leader, job.consumerId))
     return this.#report(job, message)
   }
 
   #report(job: JobRequest, message: KeyedMessage | undefined): JobReport {
-    const leases = this.#replica.consumers.leases(job.consumerId)
+    const leases = this.#leader.replica.consumers.leases(job.consumerId)
     return reportOf(job.offset, jobStatusOf(leases, job, message), message?.key)
   }
 
   #full(limit: string): BrokerError {
     return new BrokerError(
       'JOB_LIMIT',
-      `in ${this.#replica.info.name}, the group has reached its limit of ${limit}`,
+      `in ${this.#leader.replica.info.name}, the group has reached its limit of ${limit}`,
       {
         component: 'broker',
         outcome: 'no',

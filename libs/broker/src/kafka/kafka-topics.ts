@@ -7,7 +7,7 @@ import { type MetadataCommand, openPartitions, type TopicChange, type TopicInfo 
 import { checkRacksAreKnown } from '../joining/registration.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader } from '../replica/partition-replica.js'
 import { KafkaError } from './kafka-errors.js'
 
 /** Kafka producers hash keys over the current number of partitions, so that number must not change automatically. */
@@ -90,8 +90,8 @@ export class KafkaTopics {
     return this.find(name)
   }
 
-  /** Returns this broker's replica of a partition, if it is the leader. @throws KafkaError, BrokerError NOT_LEADER */
-  leaderReplica(topic: TopicInfo, index: number): PartitionReplica {
+  /** @throws KafkaError, BrokerError NOT_LEADER unless this broker leads the partition */
+  leaderOf(topic: TopicInfo, index: number): PartitionLeader {
     const partition = topic.partitions[index]
     if (partition === undefined)
       throw new KafkaError(
@@ -104,8 +104,7 @@ export class KafkaTopics {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
         `This broker has no replica of ${partition.name}.`,
       )
-    replica.projection()
-    return replica
+    return replica.leader()
   }
 
   /**

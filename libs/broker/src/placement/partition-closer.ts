@@ -73,7 +73,7 @@ export class PartitionCloser {
   }
 
   async #step(led: PartitionReplica): Promise<void> {
-    await led.closePermanently()
+    await led.leader().closePermanently()
     const { groupId } = led.info
     const { propose, now, graceMs } = this.#parts
     const isExpired = led.logStart === led.nextOffset

@@ -1,13 +1,12 @@
 import { BrokerError, type KeyHold, type KeyOutcome, UNNAMED_GROUP } from '@sluice/domain'
-import { awaitedGroups, type MetadataState, type PartitionInfo } from '@sluice/metadata'
+import { awaitedGroups, type MetadataState } from '@sluice/metadata'
 import {
   encodeHeldKeys,
   HELD_KEYS_PER_PARTITION_MAX,
   type HeldKey,
-  type HeldKeys,
   type HeldKeysChange,
 } from '@sluice/partition'
-import type { CommittedConsumers } from './committed-consumers.js'
+import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'
 
@@ -17,16 +16,6 @@ const WARNINGS_MAX = 10
 /** The pause after a search that found few keys to evict. */
 const EVICTION_GAP_MS = 1000
 
-/** Documented in `PartitionReplica`. */
-interface Replica {
-  readonly info: PartitionInfo
-  readonly heldKeys: HeldKeys
-  readonly consumers: CommittedConsumers
-  readonly logStart: number
-  readonly appliedIndex: number
-  readonly isLeading: boolean
-}
-
 type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy'>
 
 /**
@@ -34,7 +23,7 @@ type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy'>
  * one more deduplication window, so that its job can be found, unless the table is more than half full.
  */
 export class KeyHolds {
-  readonly #replica: Replica
+  readonly #replica: LedReplica
   readonly #proposals: PartitionProposals
   readonly #limits: Limits
   /** When a sweep first found each key free. A new leader starts again, and so keeps them longer. */
@@ -47,7 +36,7 @@ export class KeyHolds {
   #missing: ReadonlySet<string> = new Set()
   #unnamed: { readonly version: number; readonly ids: readonly number[] } | undefined
 
-  constructor(replica: Replica, proposals: PartitionProposals, limits: Limits) {
+  constructor(replica: LedReplica, proposals: PartitionProposals, limits: Limits) {
     this.#replica = replica
     this.#proposals = proposals
     this.#limits = limits
@@ -161,7 +150,7 @@ export class KeyHolds {
   /** If the change is not committed, a later sweep repeats it. */
   async #log(change: HeldKeysChange): Promise<void> {
     try {
-      if (this.#replica.isLeading) await this.#proposals.propose(encodeHeldKeys(change)).decided
+      await this.#proposals.propose(encodeHeldKeys(change)).decided
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error
     }

@@ -1,9 +1,12 @@
 import type { KeyedJob } from '@sluice/contracts'
 import type { MetadataChanges, MetadataState } from '@sluice/metadata'
-import type { PartitionReplica } from './partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from './partition-replica.js'
 
 /** Returns the committed messages that a partition remembers under these hashes of dedup keys or tickets. */
-export function keyedJobsOf(replica: PartitionReplica, hashes: readonly string[]): readonly KeyedJob[] {
+export function keyedJobsOf(
+  { replica, holds }: PartitionLeader,
+  hashes: readonly string[],
+): readonly KeyedJob[] {
   const jobs: KeyedJob[] = []
   for (const hash of hashes) {
     const unheld = replica.dedupKeys.locate(hash) ?? replica.heldKeys.tickets.get(hash)
@@ -12,7 +15,7 @@ export function keyedJobsOf(replica: PartitionReplica, hashes: readonly string[]
     const row = replica.heldKeys.get(hash)
     if (row === undefined) continue
     const { offset, at, appendedAt } = row
-    jobs.push({ hash, offset, at, appendedAt, isHeld: replica.holds.isHeld(row) })
+    jobs.push({ hash, offset, at, appendedAt, isHeld: holds.isHeld(row) })
   }
   return jobs
 }
@@ -27,7 +30,7 @@ export function bindNewGroups(
     if (groupName === undefined) continue
     for (const { groupId } of state.partitionsOf(topic)) {
       const replica = replicas.get(groupId)
-      if (replica?.isLeading === true && replica.heldKeys.size > 0) replica.holds.bind(groupName, id)
+      if (replica?.isLeading === true && replica.heldKeys.size > 0) replica.leader().holds.bind(groupName, id)
     }
   }
 }

@@ -12,7 +12,8 @@ export function confirmIfCutOff(replica: PartitionReplica): void {
   const { group } = replica
   if (!group.isLeader || !group.isQuiesced) return
   const { voters } = group.configuration
-  if (2 * missingMembers(group, voters).length >= voters.length) replica.barrier().catch(() => undefined)
+  if (2 * missingMembers(group, voters).length >= voters.length)
+    replica.confirmedLeader().catch(() => undefined)
 }
 
 /** Returns `undefined` on a follower, and while the voters are changing. */

@@ -17,27 +17,22 @@ import {
   verifyRecordBatch,
 } from '@sluice/domain'
 import { invariant, systemRandom } from '@sluice/foundation'
-import type { PartitionInfo, TopicRules } from '@sluice/metadata'
 import {
   batchOf,
-  type DedupKeys,
   encodeAdvanceSource,
   encodeAppend,
   encodeFence,
   encodeHeldKeys,
   encodeRemoveSource,
-  type HeldKeys,
   type JobTicket,
   type LeaderProjection,
   SOURCES_MAX,
   type StrictSequence,
   unpackIds,
 } from '@sluice/partition'
-import type { RaftGroup } from '@sluice/raft'
-import type { EssentialWrite } from '../disk-budget.js'
-import type { CommittedConsumers } from './committed-consumers.js'
 import { DelayedReplication } from './delayed-replication.js'
 import type { KeyHolds } from './key-holds.js'
+import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'
 import { TransactionRejected } from './transaction-rejected.js'
@@ -59,21 +54,12 @@ export interface RepeatedKeys {
   readonly repeated: ReadonlyMap<number, KeyOutcome>
 }
 
-/** Documented in `PartitionReplica`. */
-interface Replica {
-  readonly info: PartitionInfo
-  readonly group: Pick<RaftGroup, 'replicate' | 'onPersisted'>
-  readonly rules: TopicRules
-  readonly term: number
-  readonly nextOffset: number
-  readonly appendTime: number
-  readonly shortage: string | undefined
-  readonly dedupKeys: DedupKeys
-  readonly heldKeys: HeldKeys
+/** Documented in `partition-leader.ts`. */
+interface Leader {
+  readonly replica: LedReplica
+  readonly isCurrent: boolean
+  readonly projection: LeaderProjection
   readonly holds: KeyHolds
-  readonly consumers: CommittedConsumers
-  shortageFor(write: EssentialWrite): string | undefined
-  projection(): LeaderProjection
   batchProposed(): void
   barrier(): Promise<void>
   appliedTo(index: number): Promise<void>
@@ -85,23 +71,18 @@ type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy' | 'earlyResponses'>
 
 /** Serves produce requests on a partition's leader: rejects duplicates, assigns offsets, and proposes batches to Raft. */
 export class PartitionAppends {
-  readonly #replica: Replica
+  readonly #leader: Leader
+  readonly #replica: LedReplica
   readonly #proposals: PartitionProposals
   readonly #limits: Limits
   readonly #replication = new DelayedReplication()
-  #epoch: { readonly term: number; readonly id: number } | undefined
+  #logEpoch: number | undefined
 
-  constructor(replica: Replica, proposals: PartitionProposals, limits: Limits) {
-    this.#replica = replica
+  constructor(leader: Leader, proposals: PartitionProposals, limits: Limits) {
+    this.#leader = leader
+    this.#replica = leader.replica
     this.#proposals = proposals
     this.#limits = limits
-  }
-
-  #logEpoch(): number {
-    const { term } = this.#replica
-    if (this.#epoch?.term !== term)
-      this.#epoch = { term, id: newLogEpoch(this.#limits.clock.now(), systemRandom()) }
-    return this.#epoch.id
   }
 
   /**
@@ -124,7 +105,7 @@ export class PartitionAppends {
         component: 'broker',
         outcome: 'no',
       })
-    const projection = this.#replica.projection()
+    const { projection } = this.#leader
     let { shortage } = this.#replica
     if (shortage !== undefined && isDeadLetterBatch(batch))
       shortage = this.#replica.shortageFor('dead-letters')
@@ -140,16 +121,17 @@ export class PartitionAppends {
     const entries = readDedupEntries(stored)
     const repeated = strict === undefined ? this.#repeated(projection, entries, source) : undefined
     if (repeated !== undefined) {
-      await this.#replica.appliedTo(repeated.index)
+      await this.#leader.appliedTo(repeated.index)
       // A deposed leader would not know that a key has become free.
-      if (this.#replica.heldKeys.size > 0) await this.#replica.barrier()
+      if (this.#replica.heldKeys.size > 0) await this.#leader.barrier()
       return { repeated: repeated.known }
     }
     const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
     if (isKeyed) this.#checkRoom(entries, plan.baseOffset - this.#replica.nextOffset, source)
     const command = encodeAppend(stored)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#replica.term)
-    stampAppendTime(batchOf(command), appendTime, this.#logEpoch())
+    this.#logEpoch ??= newLogEpoch(this.#limits.clock.now(), systemRandom())
+    stampAppendTime(batchOf(command), appendTime, this.#logEpoch)
     const isEarly =
       acks === 'leader' &&
       strict?.transactionalId === undefined &&
@@ -159,7 +141,7 @@ export class PartitionAppends {
     if (source !== undefined)
       projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
     projection.keepBatch(plan.baseOffset, batchOf(command))
-    this.#replica.batchProposed()
+    this.#leader.batchProposed()
     if (isEarly) {
       this.#replication.soon(this.#replica.group)
       const onPersisted = (done: () => void): void => this.#replica.group.onPersisted(index, done)
@@ -172,7 +154,8 @@ export class PartitionAppends {
     }
     const applied = await decided
     invariant(applied.kind === 'appended', 'the log entry of a produced batch is applied as an append')
-    if (isKeyed) this.#bindGroups(entries)
+    // The batch is committed, so the end of the term must not fail the request.
+    if (isKeyed && this.#leader.isCurrent) this.#bindGroups(entries)
     return this.#produced(applied.batch.baseOffset, header.recordCount, { duplicate: false, logAppendTime })
   }
 
@@ -183,7 +166,7 @@ export class PartitionAppends {
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async resolveKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
-    const projection = this.#replica.projection()
+    const { projection } = this.#leader
     const known = ids.map((id) => projection.keyOutcome(id))
     const unknown = ids.filter((_id, i) => known[i] === undefined)
     const last = known.reduce((max, one) => Math.max(max, one?.index ?? 0), 0)
@@ -191,7 +174,7 @@ export class PartitionAppends {
       const { index, decided } = this.#proposals.propose(encodeFence(unknown))
       projection.fenced(index, unknown)
       await decided
-    } else await this.#replica.appliedTo(last)
+    } else await this.#leader.appliedTo(last)
     return known.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
@@ -203,7 +186,7 @@ export class PartitionAppends {
   findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyOutcome[]> {
     return this.#find(() => {
       const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
-      const found = this.#replica.projection().dedupKeyOutcomes(keyHashes, expiredAt)
+      const found = this.#leader.projection.dedupKeyOutcomes(keyHashes, expiredAt)
       if (this.#replica.heldKeys.size === 0) return found
       return unpackIds(keyHashes).map((hash, i) => found[i] ?? this.#holderOf(hash))
     })
@@ -211,17 +194,16 @@ export class PartitionAppends {
 
   /** Like `findDedupKeys`, for idempotency keys. */
   findIdempotencyKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
-    return this.#find(() => ids.map((id) => this.#replica.projection().keyOutcome(id)))
+    return this.#find(() => ids.map((id) => this.#leader.projection.keyOutcome(id)))
   }
 
   async #find(
     lookUp: () => readonly ({ readonly known: KeyOutcome; readonly index: number } | undefined)[],
   ): Promise<readonly KeyOutcome[]> {
-    this.#replica.projection()
     // A deposed leader may lack the newest keys.
-    await this.#replica.barrier()
+    await this.#leader.barrier()
     const found = lookUp()
-    await this.#replica.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
+    await this.#leader.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
     const missing = { kind: 'fenced' } as const
     return found.map((one) => one?.known ?? missing)
   }
@@ -231,7 +213,7 @@ export class PartitionAppends {
    * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
    */
   async removeSource(id: string): Promise<void> {
-    const projection = this.#replica.projection()
+    const { projection } = this.#leader
     const { index, decided } = this.#proposals.propose(encodeRemoveSource(id))
     projection.sourceChanged(index, id, undefined)
     await decided
@@ -242,7 +224,7 @@ export class PartitionAppends {
    * @throws BrokerError NOT_LEADER, OVERLOADED, SOURCE_BEHIND, SOURCE_LIMIT
    */
   async advanceSource(source: SourcePosition): Promise<ProduceResult> {
-    const projection = this.#replica.projection()
+    const { projection } = this.#leader
     const plan = projection.planSourceAppend(source)
     if (plan.kind !== 'append') return this.#decline(plan, 0)
     const { index, decided } = this.#proposals.propose(encodeAdvanceSource(source))
@@ -253,7 +235,6 @@ export class PartitionAppends {
 
   /** @throws BrokerError NOT_LEADER, OVERLOADED */
   async addTickets(added: readonly Omit<JobTicket, 'appendedAt'>[]): Promise<void> {
-    this.#replica.projection()
     const appendedAt = this.#replica.appendTime
     await this.#proposals.propose(encodeHeldKeys({ tickets: added.map((row) => ({ ...row, appendedAt })) }))
       .decided
@@ -267,11 +248,11 @@ export class PartitionAppends {
   async #decline(plan: Exclude<Plan, { readonly kind: 'append' }>, count: number): Promise<ProduceResult> {
     if (plan.kind === 'rejected') {
       // The error is fatal to a producer, and a deposed leader may not know its transaction.
-      await this.#replica.barrier()
+      await this.#leader.barrier()
       throw new TransactionRejected(plan.fault, this.#replica.info.name)
     }
     if (plan.kind === 'behind') {
-      await this.#replica.appliedTo(plan.index)
+      await this.#leader.appliedTo(plan.index)
       throw this.#behind(plan.known)
     }
     if (plan.kind === 'too-many-sources')
@@ -297,7 +278,7 @@ export class PartitionAppends {
           outcome: 'no',
         },
       )
-    await this.#replica.appliedTo(plan.index)
+    await this.#leader.appliedTo(plan.index)
     return this.#produced(plan.baseOffset, count, { duplicate: true })
   }
 
@@ -336,7 +317,7 @@ export class PartitionAppends {
   }
 
   #holderOf(hash: string, next?: DedupEntry['hold']): Known {
-    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#replica.holds.holderOf(hash, next)
+    const known = this.#replica.heldKeys.size === 0 ? undefined : this.#leader.holds.holderOf(hash, next)
     return known && { known, index: 0 }
   }
 
@@ -346,7 +327,7 @@ export class PartitionAppends {
     source: SourcePosition | undefined,
   ): void {
     const heldCount = entries.filter(({ hold }) => hold !== undefined).length
-    if (heldCount > 0) this.#replica.holds.checkRoom(uncommittedCount + heldCount, isRelease(source))
+    if (heldCount > 0) this.#leader.holds.checkRoom(uncommittedCount + heldCount, isRelease(source))
     if (entries.some(({ keyHash, hold }) => keyHash !== undefined && hold === undefined))
       this.#limits.dedupKeyPolicy.checkRoom(
         this.#replica,
@@ -360,7 +341,7 @@ export class PartitionAppends {
     const groups = new Set<string>()
     for (const { hold } of entries)
       if (hold?.group !== undefined && hold.consumerId === undefined) groups.add(hold.group)
-    for (const group of groups) this.#replica.holds.bind(group)
+    for (const group of groups) this.#leader.holds.bind(group)
   }
 
   #produced(

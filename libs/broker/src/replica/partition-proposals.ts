@@ -12,7 +12,8 @@ import {
   joinCompactCursors,
   joinLeases,
 } from '@sluice/partition'
-import type { Entry, ProposeResult, RaftGroup } from '@sluice/raft'
+import type { Entry, ProposeResult } from '@sluice/raft'
+import type { LedReplica } from './led-replica.js'
 import { PendingProposals } from './pending-proposals.js'
 
 export interface Proposed {
@@ -26,10 +27,9 @@ export interface ProposedMove extends Proposed {
   readonly place: number
 }
 
-interface Proposer {
-  readonly group: Pick<RaftGroup, 'propose' | 'reserve'>
-  readonly info: { readonly name: string }
-  notLeader(): BrokerError
+interface Leader {
+  readonly replica: LedReplica
+  checkCurrent(): void
 }
 
 /**
@@ -63,20 +63,19 @@ const LEASES: SharedForm = { bytesMax: 32 * 1024, join: joinLeases }
  * one log entry.
  */
 export class PartitionProposals {
-  readonly #replica: Proposer
-  readonly #featureLevel: () => number
+  readonly #leader: Leader
   readonly #pending = new PendingProposals<Applied>()
   #shared: SharedEntry | undefined
 
-  constructor(replica: Proposer, featureLevel: () => number) {
-    this.#replica = replica
-    this.#featureLevel = featureLevel
+  constructor(leader: Leader) {
+    this.#leader = leader
   }
 
   /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
   propose(command: Uint8Array, options?: { readonly mayWait: boolean }): Proposed {
-    checkEntryLevel(command, this.#featureLevel())
-    return this.#accepted(this.#replica.group.propose([command], options))
+    this.#leader.checkCurrent()
+    checkEntryLevel(command, this.#leader.replica.featureLevel)
+    return this.#accepted(this.#leader.replica.group.propose([command], options))
   }
 
   /**
@@ -84,7 +83,8 @@ export class PartitionProposals {
    * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
    */
   move(operation: CursorOperation): ProposedMove {
-    const level = this.#featureLevel()
+    this.#leader.checkCurrent()
+    const level = this.#leader.replica.featureLevel
     switch (operation.kind) {
       case 'requeue-range':
         return this.#alone(encodeRequeueRange(operation))
@@ -108,7 +108,6 @@ export class PartitionProposals {
 
   /** Fails all proposals in flight with an unknown outcome. @param leader the new leader, or 0 if none is known */
   leadershipLost(leader: number): void {
-    this.#shared = undefined
     this.#pending.leadershipLost(leader)
   }
 
@@ -133,7 +132,7 @@ export class PartitionProposals {
 
   #reserve(form: SharedForm, bytesMax: number): SharedEntry {
     const moves: Uint8Array[] = []
-    const outcome = this.#replica.group.reserve(bytesMax, () => {
+    const outcome = this.#leader.replica.group.reserve(bytesMax, () => {
       invariant(moves.length > 0, 'a reserved log entry holds at least one operation')
       if (this.#shared?.moves === moves) this.#shared = undefined
       return form.join(moves)
@@ -147,7 +146,7 @@ export class PartitionProposals {
       case 'accepted':
         return { index: outcome.firstIndex, decided: this.#pending.wait(outcome.firstIndex, outcome.term) }
       case 'overloaded': {
-        const { name } = this.#replica.info
+        const { name } = this.#leader.replica.info
         throw new BrokerError(
           'OVERLOADED',
           `partition ${name} has too much data waiting for replication; retry later`,
@@ -158,7 +157,7 @@ export class PartitionProposals {
       }
       case 'transferring':
       case 'not-leader':
-        throw this.#replica.notLeader()
+        throw this.#leader.replica.notLeader()
     }
   }
 }

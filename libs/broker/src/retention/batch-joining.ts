@@ -106,14 +106,14 @@ export class BatchJoining {
   async #takeTurn(replica: PartitionReplica, cutoff: number, signal: AbortSignal): Promise<Wait | undefined> {
     const { stores, clock, logger } = this.#parts
     const { groupId } = replica.info
-    const projection = replica.projection()
+    const leader = replica.leader()
     const end = stableEndOf(replica)
     const from = Math.max(await stores.batches.readJoinedTo(groupId), replica.logStart)
     const joiner = new BatchJoiner()
     let joinedCount = 0
     const put = async (joined: Uint8Array): Promise<boolean> => {
       if (!this.#mayJoin(replica)) return false
-      await replica.compact(joined, projection)
+      await leader.compact(joined)
       joinedCount++
       return true
     }

@@ -40,7 +40,7 @@ export class DepartedConsumers {
       const departed = this.#departedFrom(replica)
       try {
         await Promise.all(
-          departed.map((consumerId) => replica.updateConsumer({ kind: 'forget', consumerId })),
+          departed.map((consumerId) => replica.leader().updateConsumer({ kind: 'forget', consumerId })),
         )
       } catch (error) {
         // A leader change or an overloaded partition must not delay the other partitions.

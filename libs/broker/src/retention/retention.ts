@@ -58,12 +58,13 @@ export class Retention {
   async #trim(replica: PartitionReplica, settings: TopicSettings, marks: ArrivalMarks): Promise<void> {
     const { startOf, clock, logger } = this.#parts
     try {
+      const leader = replica.leader()
       const arrivals = marks.bounds(clock.monotonic(), ageMsOf(settings))
       const limits = { ...limitsOf(settings, clock.now()), arrivals }
       const start = Math.min(await startOf(replica.info.groupId, limits), replica.stableOffset)
       const before = replica.logStart
       if (start <= before) return
-      await replica.trim(start)
+      await leader.trim(start)
       logger.info(
         { partition: replica.info.name, from: before, to: start },
         'deleted messages that exceeded the retention limits',

@@ -9,9 +9,9 @@ import {
 } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { tombstoneRetentionMsOf, type TopicRules } from '@sluice/metadata'
-import { arrivalOf, BatchCompactor, type LeaderProjection, NewestOfKeys } from '@sluice/partition'
+import { arrivalOf, BatchCompactor, NewestOfKeys } from '@sluice/partition'
 import type { Logger } from 'pino'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { isAbortedBatch, stableEndOf } from './stable-batches.js'
 import { TombstoneExpiry } from './tombstone-expiry.js'
 
@@ -54,7 +54,7 @@ interface KeyScan {
 type Lags = Pick<TopicRules, 'compactionLagMsMin' | 'compactionLagMsMax'>
 
 interface Progress extends KeyScan {
-  readonly projection: LeaderProjection
+  readonly leader: PartitionLeader
   readonly lags: Lags
   readonly featureLevel: number
   /** Monotonic time before which the next round must not start. */
@@ -64,7 +64,7 @@ interface Progress extends KeyScan {
 }
 
 interface Round {
-  readonly projection: LeaderProjection
+  readonly leader: PartitionLeader
   readonly lags: Lags
   readonly compactor: BatchCompactor
   readonly to: number
@@ -109,14 +109,14 @@ export class TopicCompaction {
     const { clock, logger, settingsOf } = this.#parts
     const featureLevel = this.#parts.featureLevel()
     const lags = replica.rules
-    const projection = replica.projection()
+    const leader = replica.leader()
     const known = this.#progress.get(replica)
-    const inTerm = known?.projection === projection ? known : undefined
+    const inTerm = known?.leader === leader ? known : undefined
     // Rounds at a lower feature level or with other lags may have left messages that are now due, so the scan starts over.
     const before = inTerm?.featureLevel === featureLevel && isSame(inTerm.lags, lags) ? inTerm : undefined
     const expiry =
       inTerm?.expiry ?? (hasFeature(featureLevel, 'tombstoneExpiry') ? new TombstoneExpiry() : undefined)
-    const basis = { projection, lags, featureLevel, expiry }
+    const basis = { leader, lags, featureLevel, expiry }
     const retentionMs = tombstoneRetentionMsOf(settingsOf(replica.info.topic))
     const hasExpired = expiry?.isDue(clock.now(), retentionMs) === true
     const startedMs = clock.monotonic()
@@ -135,7 +135,7 @@ export class TopicCompaction {
     const isExhaustive = lags.compactionLagMsMax < Infinity
     const compactor = new BatchCompactor(newest, policy, isExhaustive)
     const includesLastBatch = isExhaustive && hasFeature(featureLevel, 'topicRules')
-    const round = { projection, lags, compactor, to: scanned.to, includesLastBatch }
+    const round = { leader, lags, compactor, to: scanned.to, includesLastBatch }
     const replaced = await this.#replace(replica, round, signal)
     if (replaced === undefined) return
     const { to, count } = replaced
@@ -190,7 +190,7 @@ export class TopicCompaction {
     let to = replica.logStart
     const put = async (made: Uint8Array | undefined): Promise<void> => {
       if (made === undefined) return
-      await replica.compact(made, round.projection)
+      await round.leader.compact(made)
       count++
     }
     for await (const { bytes, end, isAborted } of this.#batches(replica, replica.logStart, signal)) {

@@ -24,7 +24,7 @@ import type { RateShares } from '../metadata/rate-shares.js'
 import type { SharedRateLimits } from '../metadata/shared-rate-limits.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
 import type { DamageRepair } from '../repair/damage-repair.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import type { SqlCalls } from './sql-calls.js'
 import type { StatsCalls } from './stats-calls.js'
@@ -108,6 +108,11 @@ export function replicaOf({ replicas, isGone }: CallParts, raftGroupId: number):
   throw new BrokerError('NOT_LEADER', `this broker has no replica of Raft group ${raftGroupId}`, {
     outcome: 'no',
   })
+}
+
+/** @throws BrokerError TOPIC_NOT_FOUND, NOT_LEADER */
+export function leaderOf(parts: CallParts, raftGroupId: number): PartitionLeader {
+  return replicaOf(parts, raftGroupId).leader()
 }
 
 /**

@@ -1,6 +1,6 @@
 import { type FetchResponse, WAIT_MS_MAX } from '@sluice/contracts'
 import type { PartitionFetches } from '../delivery/consumer-fetches.js'
-import { bounded, type CallParts, handlers, reading, replicaOf } from './call-parts.js'
+import { bounded, type CallParts, handlers, leaderOf, reading } from './call-parts.js'
 
 export const CURSOR_HANDLERS = handlers({
   FETCH: (parts, { raftGroupId, request }) =>
@@ -8,8 +8,8 @@ export const CURSOR_HANDLERS = handlers({
   READ: (parts, { raftGroupId, request }) =>
     counted(parts, raftGroupId, (fetches) => fetches.read(bounded(request, 'read'))),
   async OFFSETS(parts, { raftGroupId, request }) {
-    const replica = replicaOf(parts, raftGroupId)
-    return { ...(await parts.fetches.of(replica).offsets(request)), end: replica.stableOffset }
+    const leader = leaderOf(parts, raftGroupId)
+    return { ...(await parts.fetches.of(leader).offsets(request)), end: leader.replica.stableOffset }
   },
   POSITION: (parts, { raftGroupId, request }) => fetchesOf(parts, raftGroupId).offsets(request),
   SEEK: (parts, { raftGroupId, request }) => reading(() => fetchesOf(parts, raftGroupId).seek(request)),
@@ -17,11 +17,11 @@ export const CURSOR_HANDLERS = handlers({
     reading(() => fetchesOf(parts, raftGroupId).timeOffset(request)),
   REQUEUE: (parts, { raftGroupId, request }) => fetchesOf(parts, raftGroupId).requeue(request),
   AWAIT: (parts, { raftGroupId, request }) =>
-    replicaOf(parts, raftGroupId).awaitEnd(request.offset, Math.min(request.waitMs, WAIT_MS_MAX)),
+    leaderOf(parts, raftGroupId).awaitEnd(request.offset, Math.min(request.waitMs, WAIT_MS_MAX)),
 })
 
 export function fetchesOf(parts: CallParts, raftGroupId: number): PartitionFetches {
-  return parts.fetches.of(replicaOf(parts, raftGroupId))
+  return parts.fetches.of(leaderOf(parts, raftGroupId))
 }
 
 async function counted(
@@ -29,8 +29,8 @@ async function counted(
   raftGroupId: number,
   read: (fetches: PartitionFetches) => Promise<FetchResponse>,
 ): Promise<FetchResponse> {
-  const replica = replicaOf(parts, raftGroupId)
-  const response = await reading(() => read(parts.fetches.of(replica)))
-  replica.wasRead(response.to - response.from)
+  const leader = leaderOf(parts, raftGroupId)
+  const response = await reading(() => read(parts.fetches.of(leader)))
+  leader.replica.wasRead(response.to - response.from)
   return response
 }

@@ -1,5 +1,5 @@
 import { PartitionJobs } from '../jobs/partition-jobs.js'
-import { type CallParts, handlers, reading, replicaOf } from './call-parts.js'
+import { type CallParts, handlers, leaderOf, reading } from './call-parts.js'
 import { leaseParts, termsOf, withBoundedWait } from './lease-calls.js'
 
 export const JOB_HANDLERS = handlers({
@@ -12,5 +12,5 @@ export const JOB_HANDLERS = handlers({
 })
 
 function jobsOf(parts: CallParts, raftGroupId: number): PartitionJobs {
-  return new PartitionJobs(replicaOf(parts, raftGroupId), leaseParts(parts))
+  return new PartitionJobs(leaderOf(parts, raftGroupId), leaseParts(parts))
 }

@@ -4,7 +4,7 @@ import { largestBacklogs } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
 import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
-import { bounded, type CallParts, handlers, reading, replicaOf } from './call-parts.js'
+import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 import { fetchesOf } from './cursor-calls.js'
 
 const DEAD_BACKLOGS_MAX = 10_000
@@ -58,12 +58,12 @@ export const LEASE_HANDLERS = handlers({
   },
 
   async KEY_BACKLOGS(parts, { raftGroupId, request: { consumerId, countMax } }) {
-    const replica = replicaOf(parts, raftGroupId)
-    await reading(async () => parts.fetches.keyQueues.of(replica, { consumerId })?.file())
-    const { keyed, cursor } = await confirmedLeases(replica, consumerId)
+    const leader = leaderOf(parts, raftGroupId)
+    await reading(async () => parts.fetches.keyQueues.of(leader, { consumerId })?.file())
+    const { keyed, cursor } = await confirmedLeases(leader, consumerId)
     return {
-      keys: largestBacklogs(keyed, { countMax, now: replica.appendTime }),
-      uncounted: replica.nextOffset - cursor,
+      keys: largestBacklogs(keyed, { countMax, now: leader.replica.appendTime }),
+      uncounted: leader.replica.nextOffset - cursor,
     }
   },
 
@@ -129,11 +129,11 @@ function countLeased({ replicas }: CallParts, raftGroupId: number, response: Lea
 }
 
 function leasesOf(parts: CallParts, raftGroupId: number): MessageLeases {
-  return new MessageLeases(replicaOf(parts, raftGroupId), leaseParts(parts))
+  return new MessageLeases(leaderOf(parts, raftGroupId), leaseParts(parts))
 }
 
 function timeOrderedOf(parts: CallParts, raftGroupId: number): TimeOrderedLeases {
-  return new TimeOrderedLeases(replicaOf(parts, raftGroupId), leaseParts(parts), parts.fetches.delivered)
+  return new TimeOrderedLeases(leaderOf(parts, raftGroupId), leaseParts(parts), parts.fetches.delivered)
 }
 
 export function leaseParts({ fetches, clock }: Pick<CallParts, 'fetches' | 'clock'>): LeaseParts {

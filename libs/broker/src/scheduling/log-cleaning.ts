@@ -24,7 +24,8 @@ export async function cleanLog(
   turn: ScheduleTurn,
   { reader, messages, clock }: SchedulingParts,
 ): Promise<number> {
-  const { replica, state } = turn
+  const { leader, state } = turn
+  const { replica } = leader
   const now = clock.now()
   const keys: ScheduledKey[] = []
   let end: number | undefined
@@ -46,6 +47,6 @@ export async function cleanLog(
     .map((message): ScheduleEntry => ({ kind: 'add', message, sequence: message.sequence }))
   // The empty round keeps the newest position in the log, for a replica that rebuilds its index.
   await turn.append([{ kind: 'round', round: turn.nextRound([], now) }, ...copies])
-  await replica.trim(end)
+  await leader.trim(end)
   return now
 }

@@ -51,7 +51,7 @@ export async function beginRound(
   }
   // This broker may learn of a raised feature level later than the write manager that accepted a dedup key.
   const hasNames =
-    hasFeature(turn.replica.featureLevel, 'heldKeys') ||
+    hasFeature(turn.leader.replica.featureLevel, 'heldKeys') ||
     messages.some(({ details }) => (details.dedupKey ?? details.dedupGroup) !== undefined)
   const round = turn.nextRound(messages.map(scheduledKeyOf), now, hasNames ? namesOf(messages) : undefined)
   await turn.append([{ kind: 'round', round }, ...nextTicks])

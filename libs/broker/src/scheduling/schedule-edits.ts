@@ -96,7 +96,7 @@ class EditBatch {
     readonly requestId: string
   } {
     const isNew =
-      !this.#requestIds.has(requestId) && this.#turn.replica.projection().keyOutcome(requestId) === undefined
+      !this.#requestIds.has(requestId) && this.#turn.leader.projection.keyOutcome(requestId) === undefined
     this.#requestIds.add(requestId)
     if (isNew && this.#isWaiting(name) && (offset === undefined || this.#holdsKey(name, offset))) {
       this.#removals.set(requestId, this.#entries.length)
@@ -109,17 +109,17 @@ class EditBatch {
 
   /** Returns the request ids of the cancellations that removed a message, now or in an earlier attempt. */
   async commit(): Promise<ReadonlySet<string>> {
-    const { replica } = this.#turn
-    await (this.#entries.length > 0 ? this.#turn.append(this.#entries, this.#removals) : replica.barrier())
+    const { leader } = this.#turn
+    await (this.#entries.length > 0 ? this.#turn.append(this.#entries, this.#removals) : leader.barrier())
     const others = [...this.#requestIds].filter((id) => !this.#removals.has(id))
     // Fencing a request id keeps a delayed attempt from cancelling a later message with the same name.
-    const outcomes = others.length > 0 ? await replica.appends.resolveKeys(others) : []
+    const outcomes = others.length > 0 ? await leader.appends.resolveKeys(others) : []
     return new Set([...this.#removals.keys(), ...others.filter((_, i) => outcomes[i]!.kind === 'stored')])
   }
 
   /** The committed row suffices, because no successor is proposed while it holds the key. */
   #holdsKey(name: string, offset: number): boolean {
-    const row = this.#turn.replica.heldKeys.get(scheduleIdOf(name))
+    const row = this.#turn.leader.replica.heldKeys.get(scheduleIdOf(name))
     return row?.offset === offset && row.isCancelled !== true
   }
 

@@ -15,9 +15,8 @@ import {
   withFreedKeys,
 } from '@sluice/domain'
 import { randomId } from '@sluice/foundation'
-import type { LeaderProjection } from '@sluice/partition'
 import type { ScheduleIndexState } from '@sluice/persistence'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
@@ -27,20 +26,13 @@ import type { SchedulingParts } from './scheduling-parts.js'
  * valid at its position in the log, and replicas apply it without a condition.
  */
 export class ScheduleTurn {
-  readonly replica: PartitionReplica
+  readonly leader: PartitionLeader
   readonly state: ScheduleIndexState
-  readonly #projection: LeaderProjection
   readonly #parts: SchedulingParts
 
-  private constructor(
-    replica: PartitionReplica,
-    state: ScheduleIndexState,
-    projection: LeaderProjection,
-    parts: SchedulingParts,
-  ) {
-    this.replica = replica
+  private constructor(leader: PartitionLeader, state: ScheduleIndexState, parts: SchedulingParts) {
+    this.leader = leader
     this.state = state
-    this.#projection = projection
     this.#parts = parts
   }
 
@@ -50,10 +42,10 @@ export class ScheduleTurn {
     parts: SchedulingParts,
     decide: (turn: ScheduleTurn) => Promise<T>,
   ): Promise<T> {
-    const projection = replica.projection()
+    const leader = replica.leader()
     return index.upToDate((state) => {
-      if (state === undefined || replica.projection() !== projection) throw replica.notLeader()
-      return decide(new ScheduleTurn(replica, state, projection, parts))
+      if (state === undefined || !leader.isCurrent) throw replica.notLeader()
+      return decide(new ScheduleTurn(leader, state, parts))
     })
   }
 
@@ -64,10 +56,9 @@ export class ScheduleTurn {
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   unindexed(): ReadonlyMap<string, ScheduledMessage | undefined> {
-    const { replica, state } = this
-    this.#checkLeadership()
-    const bounds = { messagesMax: Infinity, bytesMax: Infinity, isWhole: true, withProposed: true }
-    const { range, missing } = this.#parts.reader.peek(replica, state.indexedTo, bounds)
+    const { replica, projection } = this.leader
+    const bounds = { messagesMax: Infinity, bytesMax: Infinity, isWhole: true, withProposed: projection }
+    const { range, missing } = this.#parts.reader.peek(replica, this.state.indexedTo, bounds)
     if (missing !== undefined)
       throw new BrokerError(
         'OVERLOADED',
@@ -104,14 +95,13 @@ export class ScheduleTurn {
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   async append(entries: readonly ScheduleEntry[], requestIds?: ReadonlyMap<string, number>): Promise<void> {
-    this.#checkLeadership()
     const now = this.#parts.clock.now()
     const records = withFreedKeys(
       entries.map((entry) => scheduleRecord(entry, now)),
       this.#freedBy(entries),
     )
     const keys = Array.from(requestIds ?? [], ([id, first]) => ({ id, at: now, first, count: 1 }))
-    await this.replica.appends.produce(
+    await this.leader.appends.produce(
       encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) }),
     )
   }
@@ -126,10 +116,6 @@ export class ScheduleTurn {
       entry.kind === 'cancel' ? (keyHashOfName(entry.name) ?? []) : [],
     )
     return { released, cancelled }
-  }
-
-  #checkLeadership(): void {
-    if (this.replica.projection() !== this.#projection) throw this.replica.notLeader()
   }
 }
 

@@ -1,8 +1,7 @@
 import type { CancelScheduledCall, ScheduledPage, ScheduledQuery, ScheduleSet } from '@sluice/contracts'
 import { BrokerError, type ScheduledMessage, scheduledName, type ScheduleUsage } from '@sluice/domain'
 import { delay, endedWithin, systemClock } from '@sluice/foundation'
-import type { LeaderProjection } from '@sluice/partition'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { EditBatcher } from './edit-batcher.js'
 import { cleanLog, needsCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
@@ -43,7 +42,7 @@ export class Scheduler {
   )
   #keyUsage: readonly ScheduleUsage[] = []
   /** The leadership in which `#keyUsage` was counted, unless a schedule has been edited since. */
-  #countedIn: LeaderProjection | undefined
+  #countedIn: PartitionLeader | undefined
   #running: Promise<void> | undefined
   #timer: NodeJS.Timeout | undefined
   /** The token of the last round that this scheduler has sent completely. */
@@ -54,7 +53,7 @@ export class Scheduler {
   #pausedUntil = 0
   #cleanAt = 0
   /** The leadership and the time at the last look at the clock. */
-  #looked: { readonly projection: LeaderProjection; readonly at: number } | undefined
+  #looked: { readonly leader: PartitionLeader; readonly at: number } | undefined
   /** The last schedule whose next tick was corrected, while a correction is in progress. */
   #correctedTo: string | undefined
   #isFailing = false
@@ -80,11 +79,11 @@ export class Scheduler {
 
   /** Counts the schedules of each access key, if they may have changed. @throws BrokerError NOT_LEADER */
   async countKeyUsage(): Promise<void> {
-    const projection = this.replica.projection()
-    if (this.#countedIn === projection || this.#isClosed) return
+    const leader = this.replica.leader()
+    if (this.#countedIn === leader || this.#isClosed) return
     await this.#turn(async ({ state }) => {
       this.#keyUsage = await this.#parts.messages.usageByKey(state)
-      this.#countedIn = projection
+      this.#countedIn = leader
     })
   }
 
@@ -105,10 +104,9 @@ export class Scheduler {
 
   /**
    * Waits until the log can take more messages from producers.
-   * @throws BrokerError NOT_LEADER, OVERLOADED, SCHEDULE_LIMIT
+   * @throws BrokerError OVERLOADED, SCHEDULE_LIMIT
    */
   async admit(): Promise<void> {
-    this.replica.projection()
     if (this.index.lag > INDEX_LAG_MAX)
       await endedWithin([this.index.upToDate(() => undefined).catch(() => delay(RETRY_MS))], INDEX_WAIT_MS)
     if (this.index.lag > 100 * INDEX_LAG_MAX)
@@ -131,6 +129,7 @@ export class Scheduler {
     const { clock } = this.#parts
     const rows = hashes.flatMap((hash) => replica.heldKeys.get(hash) ?? [])
     if (rows.length === 0) return
+    const leader = replica.leader()
     const inFlight = new Set(await this.#turn(({ state }) => Promise.resolve(keyHashesOf(state.round))))
     const deadline = clock.monotonic() + RELEASE_WAIT_MS
     while (rows.some((row) => inFlight.has(row.hash) && replica.heldKeys.get(row.hash) === row)) {
@@ -141,7 +140,7 @@ export class Scheduler {
           `${replica.info.name} is still releasing the message with this dedup key; retry with backoff`,
           { component: 'broker', outcome: 'no' },
         )
-      await replica.awaitEnd(replica.nextOffset, waitMs)
+      await leader.awaitEnd(replica.nextOffset, waitMs)
     }
   }
 
@@ -158,7 +157,7 @@ export class Scheduler {
   /** Returns a page of the waiting messages, which includes every change that was acknowledged before the call. */
   async list(query: ScheduledQuery): Promise<ScheduledPage> {
     const { messages } = this.#parts
-    await this.replica.barrier()
+    await this.replica.confirmedLeader()
     return this.#turn(async ({ state }) => ({
       waitingCount: this.index.waitingCount,
       messages:
@@ -190,9 +189,9 @@ export class Scheduler {
 
   /** Starts to correct the schedules if the clock has been set back, in this leadership or before it. */
   #watchClock(now: number): void {
-    const projection = this.replica.projection()
-    const latest = this.#looked?.projection === projection ? this.#looked.at : this.replica.appendTime
-    this.#looked = { projection, at: now }
+    const leader = this.replica.leader()
+    const latest = this.#looked?.leader === leader ? this.#looked.at : this.replica.appendTime
+    this.#looked = { leader, at: now }
     if (latest - now < CORRECTION_MS_MIN) return
     this.#correctedTo = ''
     this.#cleanAt = 0

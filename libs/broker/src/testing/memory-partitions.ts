@@ -13,7 +13,7 @@ import { LeaderCounts } from '../replica/leader-counts.js'
 import { PageCache } from '../replica/page-cache.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
 import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
-import { PartitionReplica } from '../replica/partition-replica.js'
+import { type PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
 
 const NODE = 1 as NodeId
@@ -143,9 +143,9 @@ export class MemoryPartition {
     return this.replica.nextOffset
   }
 
-  async leader(): Promise<PartitionReplica> {
+  async leader(): Promise<PartitionLeader> {
     while (!this.replica.isLeading && !this.#isClosed) await setImmediate()
-    return this.replica
+    return this.replica.leader()
   }
 
   records(): readonly StoredRecord[] {

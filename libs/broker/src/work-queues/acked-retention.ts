@@ -1,11 +1,10 @@
 import type { BrokerStats } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo, TopicInfo } from '@sluice/metadata'
-import type { LeaderProjection } from '@sluice/partition'
 import type { Logger } from 'pino'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
-import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { ReplicasBySetting } from '../metadata/replicas-by-setting.js'
 import { DeadLetterIndex, type DeadLetterIndexParts, type IndexedLetter } from './dead-letter-index.js'
 import { type Hold, QueueProgress, type Readers } from './queue-progress.js'
@@ -24,7 +23,7 @@ interface AckedRetentionParts extends DeadLetterIndexParts {
 /** A partition of a work queue, during one term in which this broker leads it. */
 interface Queue {
   readonly replica: PartitionReplica
-  readonly projection: LeaderProjection
+  readonly leader: PartitionLeader
   readonly progress: QueueProgress
   /** The dead letter that limited the last deletion. */
   letter?: IndexedLetter | undefined
@@ -46,7 +45,7 @@ export class AckedRetention {
   readonly #parts: AckedRetentionParts
   readonly #replicas: ReplicasBySetting<PartitionReplica>
   readonly #letters: DeadLetterIndex
-  #queues = new Map<LeaderProjection, Queue>()
+  #queues = new Map<PartitionLeader, Queue>()
   #holds: NonNullable<BrokerStats['deletionHolds']> = []
 
   constructor(parts: AckedRetentionParts) {
@@ -95,13 +94,13 @@ export class AckedRetention {
     this.#queues = new Map()
     for (const replica of this.#replicas.of(source.state)) {
       if (!replica.isLeading || replica.logStart === replica.nextOffset) continue
-      const projection = replica.projection()
-      const queue = known.get(projection) ?? {
+      const leader = replica.leader()
+      const queue = known.get(leader) ?? {
         replica,
-        projection,
-        progress: new QueueProgress(projection, isGroup),
+        leader,
+        progress: new QueueProgress(leader.projection, isGroup),
       }
-      this.#queues.set(projection, queue)
+      this.#queues.set(leader, queue)
     }
     return [...this.#queues.values()]
   }
@@ -149,9 +148,9 @@ export class AckedRetention {
 
   /** Checks the consumers and proposes the deletion in one turn, so that a concurrent seek or redrive wins. */
   async #trim(queue: Queue, kafka: KafkaOffsets, indexed: Indexed): Promise<void> {
-    const { replica, projection, progress } = queue
+    const { replica, leader, progress } = queue
     const { info, logStart } = replica
-    if (!replica.isLeading || replica.projection() !== projection) return
+    if (!leader.isCurrent) return
     const partitions = this.#deadLetterTopicsOf(info).flatMap((topic) => topic.partitions)
     for (const { groupId } of partitions) {
       const outcome = indexed.get(groupId)
@@ -170,17 +169,17 @@ export class AckedRetention {
       queue.letter?.originalOffset ?? Infinity,
     )
     if (start <= logStart) return
-    await replica.trim(start)
+    await leader.trim(start)
     this.#parts.logger.debug({ partition: info.name, from: logStart, to: start }, 'deleted finished messages')
   }
 
   /** Returns true if the same consumer still holds the oldest message, so that the others need not be sampled. */
-  #isStillHeld({ replica: { logStart }, projection, progress }: Queue): boolean {
+  #isStillHeld({ replica: { logStart }, leader, progress }: Queue): boolean {
     const { consumer, offset } = progress.hold
     if (consumer === undefined) return false
     const current = this.#parts.source.state.consumer(consumer.id)
     if (current === undefined || current.groupName !== consumer.groupName) return false
-    return Math.max(offset, projection.firstUnfinished(consumer.id)) <= logStart
+    return Math.max(offset, leader.projection.firstUnfinished(consumer.id)) <= logStart
   }
 
   #consumersOf({ topic }: PartitionInfo): readonly ConsumerInfo[] {

@@ -38,13 +38,13 @@ describe('reading a partition for a backup', () => {
       offsetAtTime: () => Promise.resolve(undefined),
     })
     reads = new BackupReads(reader, 50)
-    for (let i = 0; i < 3; i++) await single.replica.appends.produce(batchAt(0))
+    for (let i = 0; i < 3; i++) await single.replica.leader().appends.produce(batchAt(0))
   })
 
   afterEach(() => single.destroy())
 
   test('returns the retained batches as they are stored, with erased messages', async () => {
-    await single.replica.trim(1)
+    await single.replica.leader().trim(1)
     const { head, bytes } = await reads.batches(single.replica, 0)
     expect(head).toMatchObject({ start: 1, end: 3 })
     expect(splitBatches(bytes).batches.map(({ length }) => length)).toEqual([
@@ -56,9 +56,9 @@ describe('reading a partition for a backup', () => {
 
   test('the chunks of a state belong to one instant, and include the fenced idempotency keys', async () => {
     const id = 'f'.repeat(32)
-    await single.replica.appends.resolveKeys([id])
+    await single.replica.leader().appends.resolveKeys([id])
     const { head, bytes: first } = await reads.state(single.replica, FIRST_CHUNK)
-    await single.replica.appends.produce(batchAt(0))
+    await single.replica.leader().appends.produce(batchAt(0))
     let bytes = first
     while (bytes.length < head.sizeBytes) {
       const next = await reads.state(single.replica, {

@@ -58,12 +58,13 @@ test('a partition at the limit of aborted ranges is restored, restarts, and acce
   )
   await one.open()
 
-  const begin = (): Promise<void> => one.replica.transactions.begin({ ...TRANSACTION, number: 2 })
+  const begin = (): Promise<void> =>
+    one.replica.leader().stepTransaction({ kind: 'begin', transaction: { ...TRANSACTION, number: 2 } })
   expect(one.replica.transactions.abortedCount).toBe(ABORTED_RANGES_MAX)
   await expect(begin()).rejects.toMatchObject({ fault: 'too-many-aborted' })
   expect(await one.messagesInDatabase()).toEqual(['kept'])
 
-  await one.replica.trim(ABORTED_RANGES_MAX - BATCH_MESSAGES)
+  await one.replica.leader().trim(ABORTED_RANGES_MAX - BATCH_MESSAGES)
   await one.flushed()
   await one.close()
   await one.open()

@@ -52,7 +52,8 @@ afterEach(async () => {
 })
 
 async function produce(replica: SingleReplica, texts: readonly string[]): Promise<void> {
-  for (const text of texts) await replica.replica.appends.produce(batchOf([`${text}a`, `${text}b ${LARGE}`]))
+  for (const text of texts)
+    await replica.replica.leader().appends.produce(batchOf([`${text}a`, `${text}b ${LARGE}`]))
   await replica.flushed()
 }
 
@@ -61,7 +62,7 @@ async function compactedAt(partition: SingleReplica, first: number, end: number)
   const { replica } = partition
   const bytes = encodeSparseBatch({ records: [], offsetCount: end - first, maxTimestamp: 5 })
   stampBatch(bytes, toOffset(first), 1)
-  await replica.compact(bytes, replica.projection())
+  await replica.leader().compact(bytes)
   await partition.flushed()
   expect(replica.hasFlushedCompaction).toBe(true)
 }
@@ -140,7 +141,7 @@ describe('a replica that lacks part of a partition', () => {
       to: 7,
       attempt: 1,
     } as const
-    await from.replica.updateConsumer(move)
+    await from.replica.leader().updateConsumer(move)
     await from.flushed()
     const second = catchUp()
     await bringUp(second, await snapshot())
@@ -164,7 +165,7 @@ describe('a replica that lacks part of a partition', () => {
   test('receives no batches when only the state has changed', async () => {
     await produce(from, ['1', '2'])
     await bringUp(catchUp(), await snapshot())
-    await from.replica.appends.resolveKeys([requestId(7)])
+    await from.replica.leader().appends.resolveKeys([requestId(7)])
     await from.flushed()
     const second = catchUp()
     await bringUp(second, await snapshot())
@@ -177,9 +178,9 @@ describe('a replica that lacks part of a partition', () => {
     const keyHash = 'ab'.repeat(16)
     const record = { timestamp: 0, key: null, value: Buffer.from('1'), headers: [] }
     const entry = { id: requestId(1), keyHash, at: 5, first: 0, count: 1 }
-    await from.replica.appends.produce(
-      encodeRecordBatch({ records: withAppendTime(withDedupEntries([record], [entry])) }),
-    )
+    await from.replica
+      .leader()
+      .appends.produce(encodeRecordBatch({ records: withAppendTime(withDedupEntries([record], [entry])) }))
     await from.flushed()
     await bringUp(catchUp(), await snapshot())
     const keys = new DedupKeys((await to.stores.partitions.load(2))!.dedupKeys)
@@ -193,7 +194,9 @@ describe('a replica that lacks part of a partition', () => {
         ...job,
         keyHash: String(position + i).padStart(32, 'f'),
       }))
-      await from.replica.appends.produce(encodeSourceBatch(records, { id: 's', position, token: 't' }, 1))
+      await from.replica
+        .leader()
+        .appends.produce(encodeSourceBatch(records, { id: 's', position, token: 't' }, 1))
       await from.flushed()
     }
     await bringUp(catchUp(), await snapshot())
@@ -297,7 +300,7 @@ describe('a replica that lacks part of a partition', () => {
 
   test('receives the whole batch that contains the log start offset', async () => {
     await produce(from, ['1', '2', '3', '4'])
-    await from.replica.trim(3)
+    await from.replica.leader().trim(3)
     await from.flushed()
     const source = await snapshot()
     diesAt = 1

@@ -24,10 +24,10 @@ const CONFIGURATION = Uint8Array.from([1, 2, 3])
 
 async function filled(): Promise<SnapshotSource> {
   for (let i = 0; i < 30; i++)
-    await from.replica.appends.produce(
-      batchOf([`${i}a`, `${i}b ${'x'.repeat(i * 100)}`], { sequence: 2 * i }),
-    )
-  await from.replica.updateConsumer({
+    await from.replica
+      .leader()
+      .appends.produce(batchOf([`${i}a`, `${i}b ${'x'.repeat(i * 100)}`], { sequence: 2 * i }))
+  await from.replica.leader().updateConsumer({
     kind: 'deliver',
     consumerId: 4,
     requestId: requestId(1),
@@ -35,7 +35,7 @@ async function filled(): Promise<SnapshotSource> {
     to: 7,
     attempt: 1,
   })
-  await from.replica.appends.resolveKeys([requestId(2)])
+  await from.replica.leader().appends.resolveKeys([requestId(2)])
   await from.flushed()
   return snapshots(from).open(from.replica.info, () => CONFIGURATION)
 }
@@ -63,7 +63,7 @@ function sourceOf(bytes: Uint8Array, meta: SnapshotSource['meta']): SnapshotSour
 describe('a snapshot of a partition', () => {
   test("replaces whatever another broker's database had", async () => {
     const source = await filled()
-    await to.replica.appends.produce(batchOf(['something else']))
+    await to.replica.leader().appends.produce(batchOf(['something else']))
     await to.flushed()
     const state = await snapshots(to).restore(to.replica.info, source)
     expect(state.appliedIndex).toBe(from.replica.appliedIndex)
@@ -89,7 +89,7 @@ describe('a snapshot of a partition', () => {
   test('is unaffected by later appends', async () => {
     const source = await filled()
     const before = await contentOf(source, 3000)
-    await from.replica.appends.produce(batchOf(['later']))
+    await from.replica.leader().appends.produce(batchOf(['later']))
     await from.flushed()
     expect(await contentOf(source, 3000)).toEqual(before)
   })
@@ -137,7 +137,7 @@ describe('a snapshot of a partition', () => {
 describe('a replica that receives a snapshot', () => {
   test('serves what the snapshot holds, and keeps nothing of its own', async () => {
     const source = await filled()
-    await to.replica.appends.produce(batchOf(['mine']))
+    await to.replica.leader().appends.produce(batchOf(['mine']))
     await to.replica.restore(source)
     expect(to.replica.nextOffset).toBe(60)
     expect(to.replica.flushedIndex).toBe(from.replica.appliedIndex)

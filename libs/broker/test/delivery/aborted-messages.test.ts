@@ -23,7 +23,7 @@ const requestOf = (mode: Mode) => ({
   consumerId: idOf(mode),
   requestId: requestId(++lastId),
 })
-const publish = (value: string) => one.replica.appends.produce(batchOf([value]))
+const publish = (value: string) => one.replica.leader().appends.produce(batchOf([value]))
 
 beforeEach(async () => {
   one = await SingleReplica.start(ROOMY)
@@ -34,7 +34,7 @@ afterEach(() => one.destroy())
 async function begin() {
   const producerId = BigInt(++lastId)
   const start = { producerId, epoch: 0, number: 1, transactionalId: 'id', startedAt: 0, timeoutMs: 1000 }
-  await one.replica.transactions.begin(start)
+  await one.replica.leader().stepTransaction({ kind: 'begin', transaction: start })
   let baseSequence = 0
   return {
     send(...values: readonly string[]) {
@@ -46,9 +46,12 @@ async function begin() {
       }))
       const batch = encodeRecordBatch({ records, producerId, producerEpoch: 0, baseSequence })
       baseSequence += values.length
-      return one.replica.appends.produce(batch, 'quorum', { firstSequence: undefined, transactionalId: 'id' })
+      return one.replica
+        .leader()
+        .appends.produce(batch, 'quorum', { firstSequence: undefined, transactionalId: 'id' })
     },
-    end: (outcome: TransactionOutcome) => one.replica.transactions.end(start, outcome),
+    end: (outcome: TransactionOutcome) =>
+      one.replica.leader().stepTransaction({ kind: outcome, transaction: start }),
   }
 }
 
@@ -183,7 +186,7 @@ test.each(['auto', 'manual'] as const)(
     const transaction = await begin()
     await transaction.send('aborted')
     await transaction.end('abort')
-    await one.replica.trim(1)
+    await one.replica.leader().trim(1)
     const fetch = () => one.fetches.fetch({ ...requestOf(mode), autoAck: mode === 'auto' })
     expect([await fetch(), await fetch()]).toMatchObject([{ skipped: 1 }, { skipped: 0, cursor: 2 }])
   },

@@ -30,7 +30,7 @@ beforeEach(async () => {
   partition.clock.advance(100_000)
   consumerId++
   const offset = partition.replica.nextOffset
-  await partition.replica.updateConsumer({
+  await partition.replica.leader().updateConsumer({
     kind: 'set',
     consumerId,
     requestId: id(++requestCount),
@@ -50,7 +50,7 @@ async function produce(texts: readonly string[], keyLength = 1): Promise<void> {
     value: Buffer.from(text),
     headers: [],
   }))
-  await partition.replica.appends.produce(encodeRecordBatch({ records }))
+  await partition.replica.leader().appends.produce(encodeRecordBatch({ records }))
 }
 
 const many = (key: string, length: number): string[] => Array.from({ length }, (_, i) => `${key}${i}`)
@@ -129,7 +129,7 @@ describe('fair order', () => {
     configure()
     await produce(many('a', 4))
     await settle(ACK, await take(1))
-    await partition.replica.trim(partition.replica.nextOffset - 1)
+    await partition.replica.leader().trim(partition.replica.nextOffset - 1)
     await expect(take(1, { skipDeleted: false })).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
     expect(textsOf([...(await take(5)), ...(await take(5))])).toEqual(['a3'])
   })

@@ -26,7 +26,8 @@ describe('leased messages', () => {
   })
   afterEach(() => partition.destroy())
 
-  const produce = (...values: readonly string[]) => partition.replica.appends.produce(batchOf(values))
+  const produce = (...values: readonly string[]) =>
+    partition.replica.leader().appends.produce(batchOf(values))
 
   const lease = (call: number, fields: Partial<LeaseRequest> = {}): Promise<LeaseResponse> =>
     partition.leases.lease({
@@ -107,7 +108,7 @@ describe('leased messages', () => {
 
   test('that are postponed keep their attempt and block their key, across a retry and a restart', async () => {
     const terms = { order: 'key', messagesMax: 9, deliveriesMax: 1 } as const
-    await partition.replica.appends.produce(keyedBatch(['a1', 'a2']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'a2']))
     await take(1, terms)
     for (let time = 0; time < 2; time++) await settle({ kind: 'postpone', afterMs: 60_000 }, [[1, 0]])
     await restart()
@@ -239,17 +240,18 @@ describe('leased messages', () => {
 
   /** Advances the clock when the next lease is proposed, which is in the middle of a lease request. */
   const advanceDuringLease = (ms: number): void => {
-    const { replica, clock } = partition
-    jest.spyOn(replica, 'updateConsumer').mockImplementationOnce((operation) => {
-      clock.advance(ms)
-      return replica.updateConsumer(operation)
+    const leader = partition.replica.leader()
+    jest.spyOn(leader, 'updateConsumer').mockImplementationOnce((operation) => {
+      partition.clock.advance(ms)
+      return leader.updateConsumer(operation)
     })
   }
 
   test.each(['any', 'key'] as const)(
     'are returned in offset order when a backoff ends during the lease request (order: %s)',
     async (order) => {
-      for (const value of ['a', 'b', 'c']) await partition.replica.appends.produce(keyedBatch([value]))
+      for (const value of ['a', 'b', 'c'])
+        await partition.replica.leader().appends.produce(keyedBatch([value]))
       await take(1, { order })
       await settle({ kind: 'nack', afterMs: 50, error: '' }, [[1, 0]])
       advanceDuringLease(50)
@@ -315,8 +317,8 @@ describe('leased messages', () => {
   })
 
   test('with the same key are delivered one at a time, and block no others', async () => {
-    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'a3', 'b1', '-1', '-2']))
-    await partition.replica.appends.produce(keyedBatch(['a4', 'b2', 'c1']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'a2', 'a3', 'b1', '-1', '-2']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a4', 'b2', 'c1']))
     const next = (call: number) => take(call, { order: 'key', messagesMax: 9 })
     expect(await next(1)).toEqual(['a1', 'b1', '-1', '-2', 'c1'])
     expect(await next(2)).toEqual([])
@@ -364,7 +366,7 @@ describe('leased messages', () => {
     const random = new SeededRandom(seed)
     const values = Array.from({ length: 200 }, (_, i) => `${'abc-'.charAt(random.below(4))}${i}`)
     for (let at = 0; at < values.length; at += 20)
-      await partition.replica.appends.produce(keyedBatch(values.slice(at, at + 20)))
+      await partition.replica.leader().appends.produce(keyedBatch(values.slice(at, at + 20)))
     const done = new Set<number>()
     const isFree = (offset: number): boolean =>
       values[offset]!.startsWith('-') ||
@@ -410,10 +412,10 @@ describe('leased messages', () => {
   test('of other keys are found after a long backlog, in requests of bounded work, and the backlog survives a restart', async () => {
     const backlog = keyedBatch(Array.from({ length: 2000 }, (_, i) => 'ab'.charAt(i % 2)))
     for (let i = 0; i < 30; i++) {
-      await partition.replica.appends.produce(backlog)
+      await partition.replica.leader().appends.produce(backlog)
       await partition.flushed()
     }
-    await partition.replica.appends.produce(keyedBatch(['c']))
+    await partition.replica.leader().appends.produce(keyedBatch(['c']))
     expect(await take(1, byKey)).toEqual(['a', 'b'])
     expect(await lease(2, byKey)).toMatchObject({ parts: [], hasMore: true })
     expect(await take(3, byKey)).toEqual(['c'])
@@ -451,7 +453,7 @@ describe('leased messages', () => {
   })
 
   test('that are parked block their key until they are redriven or discarded', async () => {
-    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'b1', 'b2']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'a2', 'b1', 'b2']))
     await take(1, byKey)
     await settle({ kind: 'reject', error: '', stack: '' }, [
       [1, 0],
@@ -469,7 +471,7 @@ describe('leased messages', () => {
   })
 
   test('that are redriven wait for the message of their key that is in flight, and survive a late mover and a retry', async () => {
-    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'b1']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'a2', 'b1']))
     await take(1, byKey)
     await settle({ kind: 'reject', error: '', stack: '' }, [
       [1, 0],
@@ -487,10 +489,10 @@ describe('leased messages', () => {
   })
 
   test('that retention deletes while they back off, are blocked or have expired are reported without a next message', async () => {
-    await partition.replica.appends.produce(keyedBatch(['a1', 'a2', 'b1', 'c1']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'a2', 'b1', 'c1']))
     await take(1, byKey)
     await settle({ kind: 'nack', afterMs: 60_000, error: '' }, [[1, 0]])
-    await partition.replica.trim(4)
+    await partition.replica.leader().trim(4)
     await settle(ACK, [[1, 3]])
     partition.clock.advance(LEASE_MS)
     await expect(lease(2, { ...byKey, skipDeleted: false })).rejects.toMatchObject({
@@ -504,7 +506,7 @@ describe('leased messages', () => {
 
   test('with many recently leased keys are not skipped at once, but a stuck key holds up no others', async () => {
     const keys = Array.from({ length: 300 }, (_, i) => String.fromCodePoint(0x100 + i))
-    await partition.replica.appends.produce(keyedBatch([...keys, `${keys[0]}2`, `${keys[1]}2`, 'a']))
+    await partition.replica.leader().appends.produce(keyedBatch([...keys, `${keys[0]}2`, `${keys[1]}2`, 'a']))
     const keyed = { order: 'key', messagesMax: 1000 } as const
     const first = await lease(1, keyed)
     expect(first.parts).toMatchObject([{ from: 0, to: 300 }])
@@ -517,7 +519,7 @@ describe('leased messages', () => {
   })
 
   test('of many keys share one log entry', async () => {
-    await partition.replica.appends.produce(keyedBatch('a b c d e f g h'.split(' ')))
+    await partition.replica.leader().appends.produce(keyedBatch('a b c d e f g h'.split(' ')))
     const before = partition.replica.appliedIndex
     expect(await take(1, byKey)).toHaveLength(8)
     expect(partition.replica.appliedIndex).toBe(before + 1)
@@ -527,7 +529,7 @@ describe('leased messages', () => {
     await partition.usePostgres()
     await partition.close()
     await partition.open({ ...LIMITS, featureLevel: () => 4 })
-    await partition.replica.appends.produce(keyedBatch(['a1', 'b1', 'a2', 'b2']))
+    await partition.replica.leader().appends.produce(keyedBatch(['a1', 'b1', 'a2', 'b2']))
     expect(await take(1, byKey)).toEqual(['a1', 'b1'])
     await expect(settle({ kind: 'release' }, [[1, 0]])).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
     await partition.flushed()

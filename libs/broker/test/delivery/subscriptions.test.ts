@@ -151,7 +151,7 @@ async function passTime(): Promise<void> {
   }
 }
 
-const leases = (): MessageLeases => new MessageLeases(partition.replica, parts)
+const leases = (): MessageLeases => new MessageLeases(partition.replica.leader(), parts)
 
 /** Settles the message at offset 0, which request 1 holds. */
 const settle = (settlement: Settlement): Promise<unknown> =>
@@ -186,7 +186,7 @@ describe('a lease of a batch that is not committed yet', () => {
     stores[0]!.entryCounts.length = 0
     const produced = Promise.allSettled([produce()])
     await until(() => stores[0]!.entryCounts.length > 0, 10_000)
-    expect(partition.replica.projection().leases(CONSUMER, Date.now()).countHeldBy(id(1))).toBe(1)
+    expect(partition.replica.leader().projection.leases(CONSUMER, Date.now()).countHeldBy(id(1))).toBe(1)
     await passTime()
     isLeaderIsolated = false
     await passTime()
@@ -223,7 +223,7 @@ describe('a subscription is served', () => {
     [
       'a seek',
       () =>
-        partition.replica.updateConsumer({
+        partition.replica.leader().updateConsumer({
           kind: 'set',
           consumerId: CONSUMER,
           requestId: id(9),
@@ -236,7 +236,7 @@ describe('a subscription is served', () => {
       'a redrive',
       async () => {
         await settle({ kind: 'acknowledge' })
-        await partition.replica.updateConsumer({ kind: 'redrive', consumerId: CONSUMER, offset: 0 })
+        await partition.replica.leader().updateConsumer({ kind: 'redrive', consumerId: CONSUMER, offset: 0 })
       },
       1,
     ],
@@ -257,7 +257,7 @@ describe('a subscription is served', () => {
       expect(await first).toMatchObject(leased(0))
       expect(await leases().lease(requestOf(2, { order }))).toMatchObject({ parts: [] })
       const second = subscribe(2, { order })
-      expect(await Promise.race([second, partition.replica.barrier()])).toBeUndefined()
+      expect(await Promise.race([second, partition.replica.leader().barrier()])).toBeUndefined()
       await settle({ kind: 'acknowledge' })
       expect(await second).toMatchObject(leased(1))
     },

@@ -18,7 +18,7 @@ async function append(value: string, agoMs: number, offMs = 0): Promise<void> {
   const headers = offMs === 0 ? [] : [clockOffsetHeader(-offMs)]
   const timestamp = one.clock.now() - agoMs + offMs
   const records = withAppendTime([{ timestamp, key: null, value: Buffer.from(value), headers }])
-  await one.replica.appends.produce(encodeRecordBatch({ records }))
+  await one.replica.leader().appends.produce(encodeRecordBatch({ records }))
 }
 
 let call = 1
@@ -92,7 +92,7 @@ test('messages that others have leased are left out, and a retried request gets 
 
 test('messages that were deleted unread are counted', async () => {
   for (const value of ['a', 'b', 'c']) await append(value, 0)
-  await one.replica.trim(1)
+  await one.replica.leader().trim(1)
   expect(offsetsOf(await arrivals())).toEqual([1, 2])
   expect(await lease([2])).toMatchObject({ skipped: 1, parts: [{ from: 2, to: 3 }] })
   expect(offsetsOf(await arrivals())).toEqual([1])
@@ -100,7 +100,7 @@ test('messages that were deleted unread are counted', async () => {
 
 test('deleted messages are reported when no message is left', async () => {
   for (const value of ['a', 'b']) await append(value, 0)
-  await one.replica.trim(2)
+  await one.replica.leader().trim(2)
   expect(await arrivals()).toMatchObject({ arrivals: [], hasSkipped: true })
   expect(await lease([])).toMatchObject({ skipped: 2, parts: [] })
   expect(await arrivals()).not.toHaveProperty('hasSkipped')

@@ -147,7 +147,7 @@ class Model {
   async #trim(): Promise<void> {
     while (this.#held.length > 0) await this.#settle(1)
     const logStart = this.#recentOffset()
-    await partition.replica.trim(logStart)
+    await partition.replica.leader().trim(logStart)
     for (const [offset, job] of this.jobs.entries())
       if (offset < logStart && isOpen(job)) job.state = 'unknown'
       else if (offset < logStart && job.state === 'completed' && job.result === undefined)

@@ -28,14 +28,14 @@ export class JobQueue {
 
   /** Publishes a message for each letter, which is its key. A dash stands for no key. */
   async publish(keys: string): Promise<void> {
-    const { appends, nextOffset } = this.#partition.replica
+    const { nextOffset } = this.#partition.replica
     const records = Array.from(keys, (key, i) => ({
       timestamp: timestampOf(nextOffset + i),
       key: key === '-' ? null : Buffer.from(key),
       value: Buffer.from('job'),
       headers: [],
     }))
-    await appends.produce(encodeRecordBatch({ records }))
+    await this.#partition.replica.leader().appends.produce(encodeRecordBatch({ records }))
   }
 
   /** Includes the messages that are due for the dead-letter topic. */
@@ -91,7 +91,7 @@ export class JobQueue {
   }
 
   async seek(offset: number): Promise<void> {
-    await this.#partition.replica.updateConsumer({
+    await this.#partition.replica.leader().updateConsumer({
       ...this.#request(1),
       kind: 'set',
       offset,
@@ -104,7 +104,7 @@ export class JobQueue {
     new OutcomeRetention({ bytesMax, isOpen: () => true, retentionMsOf: () => retentionMs }).enforce([
       replica,
     ])
-    await replica.appliedTo(replica.projection().newestIndex)
+    await replica.leader().appliedTo(replica.leader().projection.newestIndex)
   }
 
   async restart(limits = LIMITS): Promise<void> {

@@ -47,7 +47,7 @@ test('only the first result of the lease holder is stored, and it outlives its m
   const held = await queue.lease()
   expect(await queue.complete(expired, '1')).toBe(false)
   await Promise.all([queue.complete(held, '"\ud83d\ude00"'), queue.complete(held, '3')])
-  await partition.replica.trim(1)
+  await partition.replica.leader().trim(1)
   await queue.restart()
   partition.clock.advance(5000)
   await queue.enforceRetention({ retentionMs: 5000 })
@@ -99,7 +99,7 @@ test('a parked job stays failed when it is cancelled, discarded or unparked', as
   )
   await partition.leases.unpark(1)
   expect(await queue.states()).toBe('failed failed')
-  await partition.replica.updateConsumer({ kind: 'forget', consumerId: 1 })
+  await partition.replica.leader().updateConsumer({ kind: 'forget', consumerId: 1 })
   expect(await rowCount()).toBe(0)
 })
 
@@ -147,7 +147,7 @@ test.each([
 
 test('a long poll ends when its job changes, when its lease expires, and when the replica closes', async () => {
   await queue.publish('ab')
-  const watch = jest.spyOn(partition.replica.jobWatchers, 'watch')
+  const watch = jest.spyOn(partition.replica.leader().jobWatchers, 'watch')
   const statusAfter = async (change: () => unknown) => {
     const { version } = await queue.status(1)
     watch.mockClear()
@@ -171,7 +171,7 @@ test('a long poll ends when its job changes, when its lease expires, and when th
 
 test('long polls for too many jobs are rejected until others have ended', async () => {
   const offsets = new Set(Array.from({ length: WATCHED_JOBS_MAX }).keys())
-  const unwatch = partition.replica.jobWatchers.watch(1, offsets, () => undefined)
+  const unwatch = partition.replica.leader().jobWatchers.watch(1, offsets, () => undefined)
   await expect(queue.status(0)).rejects.toMatchObject({ code: 'OVERLOADED' })
   unwatch()
   expect((await queue.status(0)).state).toBe('unknown')

@@ -38,7 +38,7 @@ async function load(): Promise<{ readonly log: GroupLog; readonly coordinator: C
     audit: { add: () => undefined },
     logger: pino({ level: 'silent' }),
   }
-  const log = new GroupLog(single.replica, parts)
+  const log = new GroupLog(single.replica.leader(), parts)
   return { log, coordinator: new Coordinator(log, await log.load(), parts) }
 }
 
@@ -68,11 +68,11 @@ test('an offset whose append fails is never returned, and nothing is appended af
   const { coordinator, log } = await load()
   await commit(coordinator, 'a', 1)
   const append = deferred<never>()
-  const produce = jest.spyOn(single.replica.appends, 'produce').mockReturnValueOnce(append.promise)
+  const produce = jest.spyOn(single.replica.leader().appends, 'produce').mockReturnValueOnce(append.promise)
   const first = commit(coordinator, 'a', 2)
   await eventually(() => expect(produce).toHaveBeenCalled())
   const results = Promise.allSettled([first, commit(coordinator, 'b', 3), offsetsOf(coordinator)])
-  await single.replica.barrier()
+  await single.replica.leader().barrier()
   append.reject(new BrokerError('OVERLOADED', 'too much data is waiting for replication'))
 
   expect((await results).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected'])
@@ -85,7 +85,7 @@ test('a rewrite loses nothing, whichever of its appends is the last', async () =
   const expected = { a: [1], b: [1], c: [1], d: [1], e: [1] }
   let loaded = await load()
   for (const group of Object.keys(expected)) await commit(loaded.coordinator, group, 1)
-  const { appends } = single.replica
+  const { appends } = single.replica.leader()
   const produce = appends.produce.bind(appends)
   let attemptCount = 0
   for (let isDone = false; !isDone; attemptCount++) {

@@ -21,7 +21,7 @@ const CONTEXT = {
 let one: SingleReplica
 beforeAll(async () => {
   one = await SingleReplica.start()
-  await one.replica.appends.produce(batchOf(['x'.repeat(MIB / 2)]))
+  await one.replica.leader().appends.produce(batchOf(['x'.repeat(MIB / 2)]))
 })
 afterAll(() => one.destroy())
 

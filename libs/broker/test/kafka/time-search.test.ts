@@ -30,9 +30,9 @@ async function store(batches: readonly (readonly number[])[]): Promise<void> {
   for (const [i, timestamps] of batches.entries()) {
     const records = timestamps.map((timestamp) => ({ timestamp, key: null, value: null, headers: [] }))
     const entry = { id: requestId(one.replica.nextOffset), at: NOW, first: 0, count: records.length }
-    await one.replica.appends.produce(
-      encodeRecordBatch({ records: i === 0 ? records : withDedupEntries(records, [entry]) }),
-    )
+    await one.replica
+      .leader()
+      .appends.produce(encodeRecordBatch({ records: i === 0 ? records : withDedupEntries(records, [entry]) }))
   }
   await one.flushed()
   await new BatchSlices(one.database, { sliceBytes: 1 }).openNext()
@@ -52,7 +52,7 @@ test.each([
     const batches = Array.from({ length: 4 }, () => [anyTime(), anyTime()])
     all.push(...batches.flat())
     await store(batches)
-    await one.replica.trim(5 * round)
+    await one.replica.leader().trim(5 * round)
     const kept = all
       .map((timestamp, offset) => ({ offset, timestamp }))
       .filter(({ offset }) => offset >= 5 * round && !ERASED.includes(offset))

@@ -56,8 +56,8 @@ test('a closing partition of a work queue stays until it is empty', async () => 
   const consumerId = Number(
     propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })['consumerId'],
   )
-  await one.replica.appends.produce(batchOf(['a']))
-  await one.replica.updateConsumer({
+  await one.replica.leader().appends.produce(batchOf(['a']))
+  await one.replica.leader().updateConsumer({
     kind: 'set',
     consumerId,
     requestId: requestId(1),
@@ -67,7 +67,7 @@ test('a closing partition of a work queue stays until it is empty', async () => 
   propose({ kind: 'close-partition', ...command })
   await rounds()
   expect(isThere()).toBe(true)
-  await one.replica.trim(1)
+  await one.replica.leader().trim(1)
   await rounds()
   expect(isThere()).toBe(false)
 })
@@ -78,14 +78,14 @@ test('a closing partition rejects messages, and is removed a grace period after 
       'consumerId'
     ],
   )
-  await one.replica.appends.produce(batchOf(['a']))
+  await one.replica.leader().appends.produce(batchOf(['a']))
   await rounds()
   expect(isThere()).toBe(true)
   propose({ kind: 'close-partition', at: clock.now(), topic: 'orders' })
   await rounds()
   expect(isThere()).toBe(true)
-  await expect(one.replica.appends.produce(batchOf(['b']))).rejects.toMatchObject({ outcome: 'no' })
-  await one.replica.updateConsumer({
+  await expect(one.replica.leader().appends.produce(batchOf(['b']))).rejects.toMatchObject({ outcome: 'no' })
+  await one.replica.leader().updateConsumer({
     kind: 'set',
     consumerId,
     requestId: requestId(1),
@@ -105,11 +105,11 @@ test('a closing partition rejects messages, and is removed a grace period after 
 })
 
 test('a closing partition with messages stays while it has no consumer', async () => {
-  await one.replica.appends.produce(batchOf(['a']))
+  await one.replica.leader().appends.produce(batchOf(['a']))
   propose({ kind: 'close-partition', at: clock.now(), topic: 'orders' })
   await rounds()
   expect(isThere()).toBe(true)
-  await one.replica.trim(1)
+  await one.replica.leader().trim(1)
   await rounds()
   expect(isThere()).toBe(false)
 })
@@ -118,7 +118,7 @@ test('dead consumers that keep a closing partition are reported until they are d
   const command = { at: clock.now(), topic: 'orders' }
   for (let i = 0; i < 2; i++)
     propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })
-  await one.replica.appends.produce(batchOf(['a']))
+  await one.replica.leader().appends.produce(batchOf(['a']))
   propose({ kind: 'close-partition', ...command })
   propose({ kind: 'mark', at: clock.now(), marks: [{ type: 'consumer', id: 2, status: 'dead', reason: '' }] })
   await rounds()

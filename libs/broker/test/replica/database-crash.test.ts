@@ -57,7 +57,7 @@ test(
     for (let round = 0; round < CRASHES; round++) {
       const { replica } = partition
       const messages = Array.from({ length: MESSAGES }, (_, i) => `${round}-${i}`)
-      await Promise.all(messages.map((message) => replica.appends.produce(batchOf([message]))))
+      await Promise.all(messages.map((message) => replica.leader().appends.produce(batchOf([message]))))
       produced.push(...messages)
       await eventually(() => expect(replica.flushedIndex).toBe(replica.appliedIndex))
       partition.freeLog()

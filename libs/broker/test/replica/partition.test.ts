@@ -44,16 +44,16 @@ function valuesOf(response: FetchResponse): string[] {
 test('acks: leader assigns the same offsets, and a retried batch waits for the commit', async () => {
   one = await SingleReplica.start()
   const first = batchOf(['a', 'b'], { sequence: 0 })
-  expect(await one.replica.appends.produce(first, 'leader')).toMatchObject({
+  expect(await one.replica.leader().appends.produce(first, 'leader')).toMatchObject({
     baseOffset: 0,
     durability: 'leader',
   })
-  expect(await one.replica.appends.produce(first, 'leader')).toMatchObject({
+  expect(await one.replica.leader().appends.produce(first, 'leader')).toMatchObject({
     baseOffset: 0,
     duplicate: true,
     durability: 'quorum',
   })
-  const last = await one.replica.appends.produce(batchOf(['c'], { sequence: 2 }))
+  const last = await one.replica.leader().appends.produce(batchOf(['c'], { sequence: 2 }))
   expect(last).toMatchObject({ baseOffset: 2, duplicate: false, durability: 'quorum' })
   expect(valuesOf(await one.fetches.fetch(request({ messagesMax: 10 })))).toEqual(['a', 'b', 'c'])
 })
@@ -64,7 +64,7 @@ describe('deliveries of one turn', () => {
   test('share log entries, and each request receives its own message, also after a restart', async () => {
     one = await SingleReplica.start()
     const texts = numbers(MOVES_PER_ENTRY_MAX + 10)
-    await one.replica.appends.produce(batchOf([...texts, 'next']))
+    await one.replica.leader().appends.produce(batchOf([...texts, 'next']))
     const indexBefore = one.replica.appliedIndex
     const calls = [...texts.map(() => request()), request({ consumerId: 2, messagesMax: 2 })]
     const responses = await Promise.all(calls.map((call) => one.fetches.fetch(call)))
@@ -78,10 +78,10 @@ describe('deliveries of one turn', () => {
 
   test('keep their order relative to a deletion', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(numbers(5)))
+    await one.replica.leader().appends.produce(batchOf(numbers(5)))
     const [before, , behind] = await Promise.all([
       one.fetches.fetch(request()),
-      one.replica.trim(3),
+      one.replica.leader().trim(3),
       one.fetches.fetch(request()),
     ])
     expect([valuesOf(before), valuesOf(behind), behind.skipped]).toEqual([['0'], ['3'], 2])
@@ -93,7 +93,7 @@ describe('whether a partition is empty for a consumer', () => {
 
   test('is checked without consuming a message, and includes uncommitted changes', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['a']))
+    await one.replica.leader().appends.produce(batchOf(['a']))
     expect(await ask()).toEqual({ isEmpty: false, end: 1 })
     const call = request()
     const fetched = one.fetches.fetch(call)
@@ -107,8 +107,8 @@ describe('whether a partition is empty for a consumer', () => {
 
   test('is false for a consumer that must be told of deleted messages', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['a']))
-    await one.replica.trim(1)
+    await one.replica.leader().appends.produce(batchOf(['a']))
+    await one.replica.leader().trim(1)
     expect([await ask(true), await ask(false)]).toMatchObject([{ isEmpty: true }, { isEmpty: false }])
   })
 })
@@ -126,15 +126,15 @@ describe('append times', () => {
   test('never decrease, even if the clock goes back or the broker restarts', async () => {
     one = await SingleReplica.start()
     const start = one.clock.now()
-    await one.replica.appends.produce(appended('a'))
+    await one.replica.leader().appends.produce(appended('a'))
     one.clock.advance(-1000)
-    await one.replica.appends.produce(appended('b'))
+    await one.replica.leader().appends.produce(appended('b'))
     await eventually(() => expect(one.replica.flushedOffset).toBe(2))
     await one.close()
     await one.open()
-    await one.replica.appends.produce(appended('c'))
+    await one.replica.leader().appends.produce(appended('c'))
     one.clock.advance(3000)
-    await one.replica.appends.produce(appended('d'))
+    await one.replica.leader().appends.produce(appended('d'))
     expect(await times()).toEqual([start, start, start, start + 2000])
   })
 })
@@ -142,15 +142,15 @@ describe('append times', () => {
 describe('produce', () => {
   test('assigns consecutive offsets, and the same ones to a retried batch', async () => {
     one = await SingleReplica.start()
-    expect(await one.replica.appends.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
+    expect(await one.replica.leader().appends.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
       baseOffset: 0,
       duplicate: false,
     })
-    expect(await one.replica.appends.produce(batchOf(['c'], { sequence: 2 }))).toMatchObject({
+    expect(await one.replica.leader().appends.produce(batchOf(['c'], { sequence: 2 }))).toMatchObject({
       baseOffset: 2,
       duplicate: false,
     })
-    expect(await one.replica.appends.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
+    expect(await one.replica.leader().appends.produce(batchOf(['a', 'b'], { sequence: 0 }))).toMatchObject({
       baseOffset: 0,
       duplicate: true,
     })
@@ -160,7 +160,7 @@ describe('produce', () => {
   test('stores concurrent copies of a batch once', async () => {
     one = await SingleReplica.start()
     const responses = await Promise.all(
-      Array.from({ length: 10 }, () => one.replica.appends.produce(batchOf(['a'], { sequence: 0 }))),
+      Array.from({ length: 10 }, () => one.replica.leader().appends.produce(batchOf(['a'], { sequence: 0 }))),
     )
     expect(responses).toMatchObject(new Array(10).fill({ baseOffset: 0 }))
     expect(responses.filter((response) => 'duplicate' in response && !response.duplicate)).toHaveLength(1)
@@ -168,13 +168,17 @@ describe('produce', () => {
 
   test('rejects a stale sequence number and a corrupt batch, and stores neither', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['new'], { sequence: 10 }))
-    await expect(one.replica.appends.produce(batchOf(['old'], { sequence: 4 }))).rejects.toMatchObject({
+    await one.replica.leader().appends.produce(batchOf(['new'], { sequence: 10 }))
+    await expect(
+      one.replica.leader().appends.produce(batchOf(['old'], { sequence: 4 })),
+    ).rejects.toMatchObject({
       code: 'STALE_SEQUENCE',
     })
     const damaged = batchOf(['x'])
     damaged[damaged.length - 1]! ^= 1
-    await expect(one.replica.appends.produce(damaged)).rejects.toMatchObject({ code: 'CORRUPT_BATCH' })
+    await expect(one.replica.leader().appends.produce(damaged)).rejects.toMatchObject({
+      code: 'CORRUPT_BATCH',
+    })
     expect(one.replica.nextOffset).toBe(1)
   })
 })
@@ -203,14 +207,14 @@ describe('a retried produce', () => {
 
   test('through another write manager stores nothing, and returns the original offsets', async () => {
     one = await SingleReplica.start()
-    const first = one.replica.appends.produce(
+    const first = one.replica.leader().appends.produce(
       batchUnderIds(1n, [
         ['a', 1],
         ['b', 2],
       ]),
     )
     // Both are in flight at the same time.
-    const again = one.replica.appends.produce(
+    const again = one.replica.leader().appends.produce(
       batchUnderIds(2n, [
         ['c', 3],
         ['b', 2],
@@ -219,35 +223,39 @@ describe('a retried produce', () => {
     expect(await first).toMatchObject({ baseOffset: 0, duplicate: false })
     expect(await again).toEqual({ repeated: new Map([[1, { kind: 'stored', baseOffset: 1, at }]]) })
     expect(one.replica.nextOffset).toBe(2)
-    expect(await one.replica.appends.produce(batchUnderIds(3n, [['c', 3]]))).toMatchObject({ baseOffset: 2 })
+    expect(await one.replica.leader().appends.produce(batchUnderIds(3n, [['c', 3]]))).toMatchObject({
+      baseOffset: 2,
+    })
   })
 
   test('is recognised after a restart, whether or not it was flushed', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
-    await one.replica.appends.produce(batchUnderIds(2n, [['b', 2]]))
+    await one.replica.leader().appends.produce(batchUnderIds(1n, [['a', 1]]))
+    await one.replica.leader().appends.produce(batchUnderIds(2n, [['b', 2]]))
     await eventually(() => expect(one.replica.flushedOffset).toBe(2))
     one.databaseFault = new Error('down')
-    await one.replica.appends.produce(batchUnderIds(3n, [['c', 3]]))
+    await one.replica.leader().appends.produce(batchUnderIds(3n, [['c', 3]]))
     await one.close()
     one.databaseFault = undefined
     await one.open()
     for (const id of [1, 2, 3])
-      expect(await one.replica.appends.produce(batchUnderIds(BigInt(10 + id), [['again', id]]))).toEqual({
+      expect(
+        await one.replica.leader().appends.produce(batchUnderIds(BigInt(10 + id), [['again', id]])),
+      ).toEqual({
         repeated: new Map([[0, { kind: 'stored', baseOffset: id - 1, at }]]),
       })
   })
 
   test('resolveKeys reports the stored keys, and fences the others', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
+    await one.replica.leader().appends.produce(batchUnderIds(1n, [['a', 1]]))
     const stored = { kind: 'stored', baseOffset: 0, at }
-    expect(await one.replica.appends.resolveKeys([requestId(1), requestId(2)])).toEqual([
+    expect(await one.replica.leader().appends.resolveKeys([requestId(1), requestId(2)])).toEqual([
       stored,
       { kind: 'fenced' },
     ])
-    expect(await one.replica.appends.resolveKeys([requestId(1)])).toEqual([stored])
-    expect(await one.replica.appends.produce(batchUnderIds(2n, [['late', 2]]))).toEqual({
+    expect(await one.replica.leader().appends.resolveKeys([requestId(1)])).toEqual([stored])
+    expect(await one.replica.leader().appends.produce(batchUnderIds(2n, [['late', 2]]))).toEqual({
       repeated: new Map([[0, { kind: 'fenced' }]]),
     })
     expect(one.replica.nextOffset).toBe(1)
@@ -257,18 +265,23 @@ describe('a retried produce', () => {
     'keys that resolveKeys has fenced stay fenced after a restart from %s',
     async (source) => {
       one = await SingleReplica.start()
-      await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
+      await one.replica.leader().appends.produce(batchUnderIds(1n, [['a', 1]]))
       if (source === 'the log') one.databaseFault = new Error('down')
-      await one.replica.appends.resolveKeys([requestId(2), requestId(3)])
-      await one.replica.appends.resolveKeys([requestId(4)])
+      await one.replica.leader().appends.resolveKeys([requestId(2), requestId(3)])
+      await one.replica.leader().appends.resolveKeys([requestId(4)])
       // A batch triggers a flush. Cursors and keys alone are flushed only every five seconds.
-      await one.replica.appends.produce(batchUnderIds(2n, [['b', 5]])).catch(() => undefined)
+      await one.replica
+        .leader()
+        .appends.produce(batchUnderIds(2n, [['b', 5]]))
+        .catch(() => undefined)
       if (source === 'the database') await one.flushed()
       await one.close()
       one.databaseFault = undefined
       await one.open()
       for (const id of [2, 3, 4])
-        expect(await one.replica.appends.produce(batchUnderIds(BigInt(10 + id), [['late', id]]))).toEqual({
+        expect(
+          await one.replica.leader().appends.produce(batchUnderIds(BigInt(10 + id), [['late', id]])),
+        ).toEqual({
           repeated: new Map([[0, { kind: 'fenced' }]]),
         })
       expect(one.replica.nextOffset).toBe(2)
@@ -277,13 +290,19 @@ describe('a retried produce', () => {
 
   test('old idempotency keys expire', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchUnderIds(1n, [['a', 1]]))
+    await one.replica.leader().appends.produce(batchUnderIds(1n, [['a', 1]]))
     for (let minute = 0; minute < 9; minute++) one.replica.growOlder()
-    await one.replica.appends.produce(batchUnderIds(2n, [['b', 2]]))
-    expect(await one.replica.appends.produce(batchUnderIds(3n, [['a', 1]]))).toHaveProperty('repeated')
+    await one.replica.leader().appends.produce(batchUnderIds(2n, [['b', 2]]))
+    expect(await one.replica.leader().appends.produce(batchUnderIds(3n, [['a', 1]]))).toHaveProperty(
+      'repeated',
+    )
     one.replica.growOlder()
-    expect(await one.replica.appends.produce(batchUnderIds(4n, [['a', 1]]))).toMatchObject({ baseOffset: 2 })
-    expect(await one.replica.appends.produce(batchUnderIds(5n, [['b', 2]]))).toHaveProperty('repeated')
+    expect(await one.replica.leader().appends.produce(batchUnderIds(4n, [['a', 1]]))).toMatchObject({
+      baseOffset: 2,
+    })
+    expect(await one.replica.leader().appends.produce(batchUnderIds(5n, [['b', 2]]))).toHaveProperty(
+      'repeated',
+    )
   })
 })
 
@@ -291,7 +310,8 @@ describe('consume', () => {
   test('delivers each message once to concurrent requests', async () => {
     one = await SingleReplica.start()
     const all = Array.from({ length: 200 }, (_, i) => `m${i}`)
-    for (let i = 0; i < 200; i += 20) await one.replica.appends.produce(batchOf(all.slice(i, i + 20)))
+    for (let i = 0; i < 200; i += 20)
+      await one.replica.leader().appends.produce(batchOf(all.slice(i, i + 20)))
     const responses = await Promise.all(all.map(() => one.fetches.fetch(request())))
     expect(responses.flatMap(valuesOf).sort()).toEqual([...all].sort())
     const empty = await one.fetches.fetch(request())
@@ -300,7 +320,7 @@ describe('consume', () => {
 
   test('returns the same messages to a retry, even a concurrent one', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['a', 'b', 'c']))
+    await one.replica.leader().appends.produce(batchOf(['a', 'b', 'c']))
     const id = requestId(9_000_000)
     const twice = await Promise.all([
       one.fetches.fetch(request({ requestId: id })),
@@ -315,7 +335,7 @@ describe('consume', () => {
 
   test('delivers requeued messages to the next request, unless a later attempt has them', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['a', 'b', 'c', 'd']))
+    await one.replica.leader().appends.produce(batchOf(['a', 'b', 'c', 'd']))
     const [first, second] = [requestId(7_000_001), requestId(7_000_002)]
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
     const release = (id: string, attempt: number) =>
@@ -339,7 +359,7 @@ describe('consume', () => {
   test('requeues each undelivered message once, however many deliveries followed', async () => {
     one = await SingleReplica.start()
     const all = Array.from({ length: 400 }, (_, i) => `m${i}`)
-    await one.replica.appends.produce(batchOf(all))
+    await one.replica.leader().appends.produce(batchOf(all))
     const random = new SeededRandom(64)
     const lost: { readonly id: string; readonly from: number }[] = []
     const read: string[] = []
@@ -368,7 +388,7 @@ describe('consume', () => {
 
   test('does not requeue an evicted delivery below the feature level that can read the entry', async () => {
     one = await SingleReplica.start({ ...LIMITS, featureLevel: () => 3 })
-    await one.replica.appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
+    await one.replica.leader().appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
     const first = requestId(8_200_000)
     await one.fetches.fetch(request({ requestId: first }))
     await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
@@ -378,7 +398,7 @@ describe('consume', () => {
 
   test('does not redeliver messages from before a seek', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
+    await one.replica.leader().appends.produce(batchOf(Array.from({ length: 100 }, (_, i) => `m${i}`)))
     const first = requestId(8_100_000)
     await one.fetches.fetch(request({ requestId: first }))
     await Promise.all(Array.from({ length: 79 }, () => one.fetches.fetch(request())))
@@ -390,7 +410,7 @@ describe('consume', () => {
 
   test('delivers nothing to an attempt after a later one has looked the request up', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['a']))
+    await one.replica.leader().appends.produce(batchOf(['a']))
     const id = requestId(7_000_003)
     const fetch = (fields: Partial<FetchRequest>) => one.fetches.fetch(request(fields))
     expect(await fetch({ requestId: id, attempt: 2, lookupOnly: true })).toMatchObject({ delivered: false })
@@ -410,7 +430,7 @@ describe('consume', () => {
 
   test('with manual acknowledgement moves the cursor only on an ack', async () => {
     one = await SingleReplica.start()
-    await one.replica.appends.produce(batchOf(['a', 'b']))
+    await one.replica.leader().appends.produce(batchOf(['a', 'b']))
     const look = () => one.fetches.fetch(request({ autoAck: false }))
     expect(valuesOf(await look())).toEqual(['a'])
     expect(valuesOf(await look())).toEqual(['a'])
@@ -429,7 +449,7 @@ describe('consume', () => {
 
   test('delivers nothing to a request that was abandoned during its database read', async () => {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax: 0 })
-    await one.replica.appends.produce(batchOf(['a', 'b']))
+    await one.replica.leader().appends.produce(batchOf(['a', 'b']))
     await eventually(() => expect(one.replica.recent.firstOffset).toBeUndefined())
     const slow = request({ requestId: requestId(90), messagesMax: 1 })
     const given = one.fetches.fetch(slow)
@@ -449,7 +469,7 @@ describe('consume', () => {
   test('reads from the database what memory no longer holds', async () => {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax: 0 })
     const all = Array.from({ length: 50 }, (_, i) => `m${i}`)
-    await one.replica.appends.produce(batchOf(all))
+    await one.replica.leader().appends.produce(batchOf(all))
     await eventually(() => expect(one.replica.recent.firstOffset).toBeUndefined())
     expect(valuesOf(await one.fetches.fetch(request({ messagesMax: 3 })))).toEqual(all.slice(0, 3))
     const rest = await Promise.all([1, 2, 3].map(() => one.fetches.fetch(request({ messagesMax: 20 }))))
@@ -473,7 +493,7 @@ describe('an unflushed message that was evicted from memory', () => {
         value: new TextEncoder().encode(value),
         headers: [],
       }))
-      await one.replica.appends.produce(encodeRecordBatch({ records }))
+      await one.replica.leader().appends.produce(encodeRecordBatch({ records }))
       if (at % 9 === 0) await one.fetches.fetch(request({ consumerId: 9 }))
     }
     expect(one.replica.flushedOffset).toBe(0)
@@ -548,11 +568,11 @@ describe('deleted messages', () => {
   async function trimmed(recentBytesMax: number): Promise<void> {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax })
     await one.usePostgres()
-    for (const value of values) await one.replica.appends.produce(batchOf([value]))
+    for (const value of values) await one.replica.leader().appends.produce(batchOf([value]))
     await eventually(() => expect(one.replica.flushedOffset).toBe(10))
     const first = await one.fetches.fetch(request({ messagesMax: 2, requestId: requestId(77) }))
     expect(valuesOf(first)).toEqual(['m0', 'm1'])
-    await one.replica.trim(6)
+    await one.replica.leader().trim(6)
   }
 
   test.each([
@@ -598,7 +618,7 @@ describe('deleted messages', () => {
     })
     const first = await one.fetches.fetch(request(strict))
     expect(valuesOf(first)).toEqual(['m6', 'm7'])
-    await one.replica.trim(start + 1)
+    await one.replica.leader().trim(start + 1)
     for (const more of [{}, { requestId: requestId(nextRequest++) }])
       await expect(one.fetches.fetch(request({ ...strict, ...more }))).rejects.toMatchObject({
         code: 'OFFSET_OUT_OF_RANGE',
@@ -647,9 +667,9 @@ describe('deleted messages', () => {
 
   test('are reported with the next message if the partition was emptied', async () => {
     await trimmed(0)
-    await one.replica.trim(10)
+    await one.replica.leader().trim(10)
     expect(await one.fetches.fetch(request())).toMatchObject({ batches: [], skipped: 0 })
-    await one.replica.appends.produce(batchOf(['new']))
+    await one.replica.leader().appends.produce(batchOf(['new']))
     const next = await one.fetches.fetch(request())
     expect(valuesOf(next)).toEqual(['new'])
     expect(next.skipped).toBe(8)
@@ -657,10 +677,10 @@ describe('deleted messages', () => {
 
   test('are never delivered by a concurrent read, in any interleaving', async () => {
     one = await SingleReplica.start({ ...LIMITS, recentBytesMax: 0 })
-    for (let i = 0; i < 100; i++) await one.replica.appends.produce(batchOf([`m${i}`]))
+    for (let i = 0; i < 100; i++) await one.replica.leader().appends.produce(batchOf([`m${i}`]))
     await eventually(() => expect(one.replica.flushedOffset).toBe(100))
     const reads = Array.from({ length: 40 }, async (_, i) => {
-      if (i % 4 === 0) await one.replica.trim(i * 2)
+      if (i % 4 === 0) await one.replica.leader().trim(i * 2)
       const startBefore = one.replica.logStart
       const response = await one.fetches.fetch(request({ messagesMax: 3 }))
       expect(response.from).toBeGreaterThanOrEqual(startBefore)
@@ -677,15 +697,15 @@ describe('deleted messages', () => {
 test('a broker with a full disk rejects messages with the reason, and still serves reads', async () => {
   let shortage: string | undefined
   one = await SingleReplica.start({ ...LIMITS, diskShortage: () => shortage })
-  await one.replica.appends.produce(batchOf(['a']))
+  await one.replica.leader().appends.produce(batchOf(['a']))
   expect(await one.fetches.offsets(0)).toMatchObject({ end: 1, takesMessages: true })
   shortage = 'the disk is full'
   const rejection = { code: 'OVERLOADED', retriable: true, outcome: 'no', message: shortage }
-  await expect(one.replica.appends.produce(batchOf(['b']))).rejects.toMatchObject(rejection)
+  await expect(one.replica.leader().appends.produce(batchOf(['b']))).rejects.toMatchObject(rejection)
   expect(await one.fetches.offsets(0)).toMatchObject({ end: 1, takesMessages: false })
   expect((await one.fetches.fetch(request())).to).toBe(1)
   shortage = undefined
-  expect(await one.replica.appends.produce(batchOf(['c']))).toMatchObject({ baseOffset: 1 })
+  expect(await one.replica.leader().appends.produce(batchOf(['c']))).toMatchObject({ baseOffset: 1 })
 })
 
 describe('the database', () => {
@@ -695,7 +715,7 @@ describe('the database', () => {
     const acknowledged: string[] = []
     for (let i = 0; ; i++) {
       try {
-        await one.replica.appends.produce(batchOf([`m${i}`]))
+        await one.replica.leader().appends.produce(batchOf([`m${i}`]))
         acknowledged.push(`m${i}`)
       } catch (error) {
         expect(error).toMatchObject({ code: 'OVERLOADED', retriable: true })
@@ -707,7 +727,7 @@ describe('the database', () => {
     await eventually(async () =>
       expect((await one.messagesInDatabase()).sort()).toEqual([...acknowledged].sort()),
     )
-    expect(await one.replica.appends.produce(batchOf(['after']))).toMatchObject({
+    expect(await one.replica.leader().appends.produce(batchOf(['after']))).toMatchObject({
       baseOffset: acknowledged.length,
     })
   })
@@ -719,10 +739,10 @@ describe('the database', () => {
   ])('that %s is detected by the next flush, which writes nothing', async (_what, spoil) => {
     one = await SingleReplica.start()
     await one.usePostgres()
-    await one.replica.appends.produce(batchOf(['a']))
+    await one.replica.leader().appends.produce(batchOf(['a']))
     await eventually(() => expect(one.replica.flushedOffset).toBe(1))
     await spoil()
-    await one.replica.appends.produce(batchOf(['b']))
+    await one.replica.leader().appends.produce(batchOf(['b']))
     await eventually(() => expect(one.stale).toEqual([one.replica]))
     await eventually(() => expect(one.flusher.unflushedBytes).toBe(0))
     expect(await one.messagesInDatabase()).not.toContain('b')
@@ -734,7 +754,8 @@ describe('the database', () => {
     async (name) => {
       one = await SingleReplica.start()
       if (name === 'with nothing in the database') one.databaseFault = new Error('down')
-      for (let i = 0; i < 20; i++) await one.replica.appends.produce(batchOf([`m${i}`], { sequence: i }))
+      for (let i = 0; i < 20; i++)
+        await one.replica.leader().appends.produce(batchOf([`m${i}`], { sequence: i }))
       const id = requestId(8_000_000)
       expect(valuesOf(await one.fetches.fetch(request({ requestId: id, messagesMax: 5 })))).toHaveLength(5)
       if (one.databaseFault === undefined) await eventually(() => expect(one.replica.flushedOffset).toBe(20))
@@ -742,7 +763,7 @@ describe('the database', () => {
       one.databaseFault = undefined
       await one.open()
       expect(one.replica.nextOffset).toBe(20)
-      expect(await one.replica.appends.produce(batchOf(['m19'], { sequence: 19 }))).toMatchObject({
+      expect(await one.replica.leader().appends.produce(batchOf(['m19'], { sequence: 19 }))).toMatchObject({
         baseOffset: 19,
         duplicate: true,
       })

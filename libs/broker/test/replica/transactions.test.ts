@@ -15,39 +15,44 @@ let one: SingleReplica
 
 beforeEach(async () => {
   one = await SingleReplica.start()
-  await one.replica.transactions.begin(TRANSACTION)
+  await one.replica.leader().stepTransaction({ kind: 'begin', transaction: TRANSACTION })
 })
 afterEach(() => one.destroy())
 
 function produce(baseSequence: number): Promise<unknown> {
   const records = [{ timestamp: 1, key: null, value: null, headers: [] }]
   const batch = encodeRecordBatch({ records, producerId: 7n, producerEpoch: 0, baseSequence })
-  return one.replica.appends.produce(batch, 'leader', { firstSequence: undefined, transactionalId: 'app' })
+  return one.replica
+    .leader()
+    .appends.produce(batch, 'leader', { firstSequence: undefined, transactionalId: 'app' })
 }
 
 test('a transactional batch waits for a quorum, and holds trims and long polls from its proposal to its commit', async () => {
-  const { replica } = one
-  const polling = replica.awaitEnd(0, 600_000)
+  const leader = one.replica.leader()
+  const polling = leader.awaitEnd(0, 600_000)
   const producing = produce(0)
-  await expect(replica.trim(1)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
+  await expect(leader.trim(1)).rejects.toMatchObject({ code: 'OFFSET_OUT_OF_RANGE' })
   expect(await producing).toMatchObject({ durability: 'quorum' })
   await produce(1)
-  const news = replica.awaitNews(1, 600_000)
-  await replica.transactions.end(TRANSACTION, 'commit')
+  const news = leader.awaitNews(1, 600_000)
+  await leader.stepTransaction({ kind: 'commit', transaction: TRANSACTION })
   expect(await polling).toBe(2)
   await news
-  await replica.trim(1)
+  await leader.trim(1)
 })
 
 test('a transaction survives a restart, and ends on a closed partition with a nearly full disk', async () => {
   await produce(0)
-  await one.replica.closePermanently()
+  await one.replica.leader().closePermanently()
   await one.close()
   await one.open({ ...LIMITS, diskShortage: () => 'the disk is nearly full' })
   const { transactions } = one.replica
+  const leader = one.replica.leader()
   expect(transactions.open()).toMatchObject([{ ...TRANSACTION, firstOffset: 0 }])
   await expect(produce(1)).rejects.toMatchObject({ code: 'OVERLOADED' })
-  await transactions.end(TRANSACTION, 'abort')
+  await leader.stepTransaction({ kind: 'abort', transaction: TRANSACTION })
   expect([one.replica.stableOffset, transactions.isAborted(7n, 0)]).toEqual([1, true])
-  await expect(transactions.begin(TRANSACTION)).rejects.toMatchObject({ fault: 'not-open' })
+  await expect(leader.stepTransaction({ kind: 'begin', transaction: TRANSACTION })).rejects.toMatchObject({
+    fault: 'not-open',
+  })
 })

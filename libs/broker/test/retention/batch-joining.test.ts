@@ -61,9 +61,11 @@ async function produce(
     sequence += count
     const entry = { id: String(sequence).padStart(32, '0'), at, first: 0, count }
     const records = withAppendTime(withDedupEntries(plain, [entry]))
-    return one.replica.appends.produce(
-      encodeRecordBatch({ records, producerId: 1n, producerEpoch: 0, baseSequence: sequence - count }),
-    )
+    return one.replica
+      .leader()
+      .appends.produce(
+        encodeRecordBatch({ records, producerId: 1n, producerEpoch: 0, baseSequence: sequence - count }),
+      )
   })
   await Promise.all(appends)
   await one.flushed()
@@ -194,7 +196,7 @@ test('retention continues from the middle of a joined batch', async () => {
   await produce(10)
   const oldestTimestamp = one.clock.now() - 250
   await joinAfter(HOUR_MS)
-  await one.replica.trim(3)
+  await one.replica.leader().trim(3)
   await one.flushed()
   expect(await one.messagesInDatabase()).toHaveLength(7)
   expect(await retentionStart(one.stores.batches, one.info.groupId, { oldestTimestamp })).toBe(7)

@@ -8,7 +8,7 @@ let one: SingleReplica
 beforeEach(async () => {
   one = await SingleReplica.start()
   await one.usePostgres()
-  await one.replica.appends.produce(batchOf(['a', 'b', 'c']))
+  await one.replica.leader().appends.produce(batchOf(['a', 'b', 'c']))
 })
 afterEach(() => one.destroy())
 

@@ -18,7 +18,7 @@ beforeEach(async () => {
   settings = {}
   asked = []
   tidied = 0
-  await one.replica.appends.produce(batchOf(['a', 'b', 'c']))
+  await one.replica.leader().appends.produce(batchOf(['a', 'b', 'c']))
 })
 afterEach(() => one.destroy())
 
@@ -70,7 +70,7 @@ test('messages with which a snapshot has replaced older ones do not count as old
     clock.advance(2000)
     await rounds.enforce(signal)
     expect(asked.at(-1)?.arrivals?.olderBefore).toBe(3)
-    await other.replica.appends.produce(batchOf(['d', 'e', 'f', 'g']))
+    await other.replica.leader().appends.produce(batchOf(['d', 'e', 'f', 'g']))
     await eventually(() => expect([one.replica.flushedOffset, other.replica.flushedOffset]).toEqual([3, 4]))
     await one.replica.restore(await other.replica.openSnapshot())
     await rounds.enforce(signal)

@@ -47,7 +47,7 @@ async function produce(...values: readonly string[]): Promise<void> {
   for (const value of values) {
     const key = value.startsWith('-') ? null : Buffer.from(value.charAt(0))
     const record = { timestamp: one.clock.now(), key, value: Buffer.from(value), headers: [] }
-    await one.replica.appends.produce(encodeRecordBatch({ records: withAppendTime([record]) }))
+    await one.replica.leader().appends.produce(encodeRecordBatch({ records: withAppendTime([record]) }))
   }
   await flushed()
 }
@@ -184,7 +184,7 @@ describe('a partition that keeps the newest message of each key', () => {
   test('keeps its order and its gaps when it is trimmed', async () => {
     await produce(...manyUpdates)
     await compact()
-    await one.replica.trim(37)
+    await one.replica.leader().trim(37)
     await produce('a40', 'b41')
     await compact()
     await restart()
@@ -203,7 +203,7 @@ async function append(...messages: readonly string[]): Promise<void> {
     value: message.length === 1 ? null : Buffer.from(message.slice(2)),
     headers: [],
   }))
-  await one.replica.appends.produce(encodeRecordBatch({ records: withAppendTime(records) }))
+  await one.replica.leader().appends.produce(encodeRecordBatch({ records: withAppendTime(records) }))
   await flushed()
 }
 
@@ -252,7 +252,7 @@ describe('a compaction lag', () => {
     const at = one.clock.now()
     const record = { timestamp: at, key: Buffer.from('a'), value: Buffer.from('333'), headers: [] }
     const records = withDedupEntries([record], [{ id: requestId(1), at, first: 0, count: 1 }])
-    await one.replica.appends.produce(encodeRecordBatch({ records }))
+    await one.replica.leader().appends.produce(encodeRecordBatch({ records }))
     await append('a=4444')
     one.clock.advance(1000)
     await compaction.compact(signal)

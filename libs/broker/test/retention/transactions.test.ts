@@ -38,7 +38,7 @@ async function begin(...values: readonly string[]): Promise<TransactionStart> {
     startedAt: 0,
     timeoutMs: 1000,
   }
-  await one.replica.transactions.begin(transaction)
+  await one.replica.leader().stepTransaction({ kind: 'begin', transaction })
   for (const [baseSequence, value] of values.entries()) {
     const timestamp = one.clock.now()
     const record = {
@@ -48,17 +48,18 @@ async function begin(...values: readonly string[]): Promise<TransactionStart> {
       headers: [],
     }
     const records = withAppendTime(withArrivalTime([record], timestamp))
-    await one.replica.appends.produce(
-      encodeRecordBatch({ records, producerId, producerEpoch: 0, baseSequence }),
-      'quorum',
-      { firstSequence: undefined, transactionalId: 'id' },
-    )
+    await one.replica
+      .leader()
+      .appends.produce(encodeRecordBatch({ records, producerId, producerEpoch: 0, baseSequence }), 'quorum', {
+        firstSequence: undefined,
+        transactionalId: 'id',
+      })
   }
   return transaction
 }
 
 async function transact(outcome: TransactionOutcome, ...values: readonly string[]): Promise<void> {
-  await one.replica.transactions.end(await begin(...values), outcome)
+  await one.replica.leader().stepTransaction({ kind: outcome, transaction: await begin(...values) })
 }
 
 const parts = () => ({
@@ -120,7 +121,7 @@ describe.each([{}, { 'max.compaction.lag.ms': '1000' }])('compaction with the se
     await transact('commit', 'd1')
     await compact()
     expect(await one.messagesInDatabase()).toEqual(['a1', 'b1', 'c1', 'a2', '', 'c2', 'd1'])
-    await one.replica.transactions.end(open, outcome)
+    await one.replica.leader().stepTransaction({ kind: outcome, transaction: open })
     await compact()
     expect(await one.messagesInDatabase()).toHaveLength(left.length)
     expect(await consumed()).toEqual(left)
@@ -154,7 +155,7 @@ test('only committed batches are joined, and joining continues when a transactio
   const open = await begin('x1', 'x2')
   await transact('commit', ...second)
   expect(await join()).toEqual([4, 1, 1, 1, 1, 1, 1, 1, 1])
-  await one.replica.transactions.end(open, 'abort')
+  await one.replica.leader().stepTransaction({ kind: 'abort', transaction: open })
   expect(await join()).toEqual([4, 1, 1, 1, 4, 1])
   expect((await one.messagesInDatabase()).toSorted()).toEqual([...first, ...second])
   expect(await consumed()).toEqual([...first, ...second])

@@ -66,7 +66,7 @@ beforeEach(async () => {
     logger: pino({ level: 'silent' }),
   }
   await parts.indexes.abandon(log.replica.info.groupId)
-  scheduler = new Scheduler(await log.leader(), parts)
+  scheduler = new Scheduler((await log.leader()).replica, parts)
 })
 
 afterEach(async () => {
@@ -160,7 +160,7 @@ test('a new leader releases a keyed message even if the topic has its key, and o
   onSend = (send) => send()
   await until(() => scheduler.awaitRelease([keyHash]))
   expect([released(), log.replica.heldKeys.size]).toEqual([['rival', 'job'], 0])
-  expect(topic.replica.holds.holderOf(keyHash)).toMatchObject({ baseOffset: 1 })
+  expect(topic.replica.leader().holds.holderOf(keyHash)).toMatchObject({ baseOffset: 1 })
 })
 
 test('ticks keep their schedule id through a failover, and are skipped while the previous one is unfinished', async () => {
@@ -295,7 +295,7 @@ describe('concurrent edits', () => {
     (await scheduler.setSchedule(messageOf(text, now + HOUR_MS, name, { recurrence }))).isChanged
 
   test('share commits, fail alone at the limit, and append nothing if unchanged', async () => {
-    const produce = jest.spyOn(log.replica.appends, 'produce')
+    const produce = jest.spyOn(log.replica.leader().appends, 'produce')
     const setAll = () =>
       Promise.all(
         Array.from({ length: 1001 }, (_, n) =>

@@ -49,7 +49,7 @@ beforeEach(async () => {
   propose({ kind: 'create-topic', at, topic: 'failed', partitions: 1 })
   jobs = await SingleReplica.start(LIMITS, state.partition(topic, 1))
   dead = await SingleReplica.start(LIMITS, state.partition('failed', 1))
-  await jobs.replica.appends.produce(batchOf(Array<string>(COUNT).fill('job')))
+  await jobs.replica.leader().appends.produce(batchOf(Array<string>(COUNT).fill('job')))
   retention = open()
 })
 afterEach(() => Promise.all([jobs.destroy(), dead.destroy()]))
@@ -90,12 +90,14 @@ function register(groupName?: string): number {
 /** Leases messages, and returns what identifies them in an ack or a nack. */
 async function lease(consumerId: number, from: number, to: number) {
   const range = { requestId: requestId(++requestCount), from, to }
-  await jobs.replica.updateConsumer({ kind: 'lease', consumerId, ...range, attempt: 1, at, until: at + 1 })
+  await jobs.replica
+    .leader()
+    .updateConsumer({ kind: 'lease', consumerId, ...range, attempt: 1, at, until: at + 1 })
   return { consumerId, messages: [range] }
 }
 
 async function finish(consumerId: number, from = 0, to = COUNT): Promise<number> {
-  await jobs.replica.updateConsumer({ kind: 'acknowledge', ...(await lease(consumerId, from, to)) })
+  await jobs.replica.leader().updateConsumer({ kind: 'acknowledge', ...(await lease(consumerId, from, to)) })
   return consumerId
 }
 
@@ -105,9 +107,9 @@ async function storeLetter(consumerId: number, offset: number, originHeader = OR
     [DEAD_LETTER_HEADERS.offset]: offset,
     [DEAD_LETTER_HEADERS.consumer]: consumerId,
   }).map(([key, value]) => ({ key, value: Buffer.from(String(value)) }))
-  await dead.replica.appends.produce(
-    encodeRecordBatch({ records: [{ timestamp: at, key: null, value: null, headers }] }),
-  )
+  await dead.replica
+    .leader()
+    .appends.produce(encodeRecordBatch({ records: [{ timestamp: at, key: null, value: null, headers }] }))
 }
 
 /** Runs a round after `ms`, and returns the log start. */
@@ -140,12 +142,12 @@ test('leased, nacked and parked messages are kept', async () => {
   const mail = await finish(register('mail'), 0, 1)
   await finish(register('audit'))
   const unfinished = [await lease(mail, 1, 2), await lease(mail, 2, 3), await lease(mail, 3, 4)] as const
-  await jobs.replica.updateConsumer({ kind: 'nack', until: at + 1, error: 'busy', ...unfinished[1] })
-  await jobs.replica.updateConsumer({ kind: 'park', ...unfinished[2] })
+  await jobs.replica.leader().updateConsumer({ kind: 'nack', until: at + 1, error: 'busy', ...unfinished[1] })
+  await jobs.replica.leader().updateConsumer({ kind: 'park', ...unfinished[2] })
   await finish(mail, 4)
   for (const [i, message] of unfinished.entries()) {
     expect([await period(), holders()]).toEqual([i + 1, ['group mail']])
-    await jobs.replica.updateConsumer({ kind: 'acknowledge', ...message })
+    await jobs.replica.leader().updateConsumer({ kind: 'acknowledge', ...message })
   }
   expect([await period(), holders()]).toEqual([COUNT, []])
 })
@@ -188,7 +190,7 @@ test('a dead letter holds its original until it is erased or deleted, also in a 
   await finish(register('audit'))
   for (const offset of [6, 4, 8, 0]) await storeLetter(mail, offset)
   await storeLetter(mail, 2, DEAD_LETTER_HEADERS.partition)
-  await jobs.replica.trim(1)
+  await jobs.replica.leader().trim(1)
   propose({ kind: 'alter-consumer', at, topic, id: mail, change: { deadLetterTopic: toTopicName('other') } })
   expect([await period(), await period(), holders()]).toEqual([
     4,
@@ -197,7 +199,7 @@ test('a dead letter holds its original until it is erased or deleted, also in a 
   ])
   propose({ kind: 'erase-message', at, groupId: dead.info.groupId, offset: 1, logStart: 0 })
   expect(await round()).toBe(6)
-  await dead.replica.trim(1)
+  await dead.replica.leader().trim(1)
   expect(await round()).toBe(8)
   propose({ kind: 'deregister', at, actor: 'consumer', id: mail, topic })
   expect(await round()).toBe(COUNT)
@@ -216,8 +218,8 @@ test('a message that is redriven and fails again during a round is kept', async 
   const mail = await finish(register('mail'))
   await storeLetter(mail, 3)
   hooks.set('offsets', async () => {
-    await jobs.replica.updateConsumer({ kind: 'redrive', consumerId: mail, offset: 3 })
-    await dead.replica.trim(1)
+    await jobs.replica.leader().updateConsumer({ kind: 'redrive', consumerId: mail, offset: 3 })
+    await dead.replica.leader().trim(1)
     hooks.set('refresh', async () => {
       await storeLetter(mail, 3)
       await finish(mail, 3, 4)
@@ -231,7 +233,7 @@ test('a dead letter that a redrive moves to the end during a round still holds i
   for (const offset of [3, 7]) await storeLetter(mail, offset)
   hooks.set('read', async () => {
     await storeLetter(mail, 3)
-    await dead.replica.trim(1)
+    await dead.replica.leader().trim(1)
   })
   expect([await period(), await round()]).toEqual([0, 3])
 })
@@ -239,7 +241,7 @@ test('a dead letter that a redrive moves to the end during a round still holds i
 test('a seek, the removal of the setting and a new group win against a round in progress', async () => {
   const consumerId = await finish(register('mail'))
   hooks.set('offsets', () =>
-    jobs.replica.updateConsumer({
+    jobs.replica.leader().updateConsumer({
       kind: 'set',
       consumerId,
       requestId: requestId(0),
@@ -261,8 +263,8 @@ test('a seek, the removal of the setting and a new group win against a round in 
 test('an open transaction holds its own messages, and the originals of the dead letters that it hides', async () => {
   const start = { producerId: 5n, epoch: 0, number: 1, transactionalId: 'id', startedAt: at, timeoutMs: 1000 }
   for (const { replica } of [jobs, dead]) {
-    await replica.transactions.begin(start)
-    await replica.appends.produce(batchOf(['open'], { sequence: 0 }), 'quorum', {
+    await replica.leader().stepTransaction({ kind: 'begin', transaction: start })
+    await replica.leader().appends.produce(batchOf(['open'], { sequence: 0 }), 'quorum', {
       firstSequence: 0,
       transactionalId: 'id',
     })
@@ -270,8 +272,8 @@ test('an open transaction holds its own messages, and the originals of the dead 
   const mail = await finish(register('mail'), 0, COUNT + 1)
   await storeLetter(mail, 3)
   expect([await period(), holders()]).toEqual([0, [expect.stringContaining('an open transaction')]])
-  await dead.replica.transactions.end(start, 'abort')
+  await dead.replica.leader().stepTransaction({ kind: 'abort', transaction: start })
   expect(await period()).toBe(3)
-  await dead.replica.trim(2)
+  await dead.replica.leader().trim(2)
   expect(await period()).toBe(COUNT)
 })

@@ -155,9 +155,9 @@ class Fetching {
 
   async #read(draft: Draft, source: Source, deadline: number): Promise<void> {
     const replica = source.replica!
-    replica.projection()
+    const leader = replica.leader()
     // A deposed leader may lack the newest messages, and must not make the consumer reset its position.
-    if (source.offset > replica.nextOffset) await replica.barrier()
+    if (source.offset > replica.nextOffset) await leader.barrier()
     if (source.offset > replica.nextOffset || source.offset < replica.logStart)
       throw outOfRange(source, replica)
     if (source.offset >= readableEnd(replica, draft)) return
@@ -231,7 +231,7 @@ class Fetching {
       const timer = systemClock.setTimeout(resolve, Math.ceil(Math.min(waitMs, CONFIRM_MS)))
       undo.push(() => systemClock.clearTimeout(timer), onAbort(signal, resolve))
       for (const { replica } of sources) {
-        undo.push(replica!.onAdvance(resolve))
+        undo.push(replica!.leader().onAdvance(resolve))
         this.#confirmLeadership(replica!)
       }
     })
@@ -243,7 +243,7 @@ class Fetching {
     if (now - (this.#confirmedAt.get(replica) ?? -Infinity) < CONFIRM_MS) return
     this.#confirmedAt.set(replica, now)
     // If it fails, the replica has stepped down, which ends the wait.
-    replica.barrier().catch(() => undefined)
+    replica.confirmedLeader().catch(() => undefined)
   }
 }
 

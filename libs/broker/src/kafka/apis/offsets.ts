@@ -2,7 +2,7 @@ import { nextTurn } from '@sluice/foundation'
 import { DELETE_RECORDS, ErrorCode, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from '@sluice/kafka-protocol'
 import type { TimedOffset } from '@sluice/persistence'
 import { readableEnd } from '../../delivery/partition-reader.js'
-import type { PartitionReplica } from '../../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import { mapInSteps } from '../in-steps.js'
 import type { Verb } from '../kafka-access.js'
@@ -39,11 +39,7 @@ interface Operation<Wanted, Result> {
   readonly verb: Verb
   /** If true, a repeated partition is rejected. Otherwise its last entry wins. */
   readonly rejectsRepeats?: boolean
-  readonly run: (
-    replica: PartitionReplica,
-    wanted: Wanted,
-    mustStop: () => boolean,
-  ) => Result | Promise<Result>
+  readonly run: (leader: PartitionLeader, wanted: Wanted, mustStop: () => boolean) => Result | Promise<Result>
 }
 
 export function offsetHandlers(kafka: KafkaParts): readonly Handler[] {
@@ -54,7 +50,7 @@ export function offsetHandlers(kafka: KafkaParts): readonly Handler[] {
       topics: await atLeaders(parts, request.topics, context, {
         verb: 'describe',
         rejectsRepeats: true,
-        run: async (replica, { timestamp }, mustStop) => {
+        run: async ({ replica }, { timestamp }, mustStop) => {
           // A search by time reveals the timestamps of messages.
           if (timestamp !== LATEST && timestamp !== EARLIEST)
             context.access.check('consume', replica.info.topic)
@@ -76,7 +72,7 @@ export function offsetHandlers(kafka: KafkaParts): readonly Handler[] {
       }))
       const topics = await atLeaders(parts, wanted, context, {
         verb: 'describe',
-        run: (replica, { leaderEpoch }) => endOfEpoch(replica, leaderEpoch),
+        run: ({ replica }, { leaderEpoch }) => endOfEpoch(replica, leaderEpoch),
       })
       return {
         topics: topics.map(({ name, partitions }) => ({
@@ -88,7 +84,7 @@ export function offsetHandlers(kafka: KafkaParts): readonly Handler[] {
     handle(DELETE_RECORDS, async (request, context) => {
       const topics = await atLeaders(parts, request.topics, context, {
         verb: 'admin',
-        run: (replica, { offset }) => attempt(() => deleteRecords(parts, replica, offset, context)),
+        run: (leader, { offset }) => attempt(() => deleteRecords(parts, leader, offset, context)),
       })
       return {
         topics: topics.map(({ name, partitions }) => ({
@@ -128,9 +124,9 @@ async function atLeaders<Wanted extends Indexed, Result extends object>(
       }
       tasks.push(async () => {
         try {
-          const replica = topics.leaderReplica(topic, partitionIndex)
-          await replica.barrier()
-          Object.assign(result, { errorCode: ErrorCode.NONE }, await run(replica, wanted, mustStop))
+          const leader = topics.leaderOf(topic, partitionIndex)
+          await leader.barrier()
+          Object.assign(result, { errorCode: ErrorCode.NONE }, await run(leader, wanted, mustStop))
         } catch (error) {
           result.errorCode = errors.codeOf(error)
         }
@@ -192,10 +188,11 @@ function endOfEpoch(
 /** Deletes the messages before an offset, where −1 stands for the last stable offset. It rejects a later offset. */
 async function deleteRecords(
   { topics, clock }: KafkaParts,
-  replica: PartitionReplica,
+  leader: PartitionLeader,
   offset: number,
   { access }: RequestContext,
 ): Promise<{ readonly lowWatermark: number }> {
+  const { replica } = leader
   const logStart = offset === LATEST ? replica.stableOffset : offset
   const { topic, name } = replica.info
   if (logStart < 0 || logStart > replica.nextOffset)
@@ -207,6 +204,6 @@ async function deleteRecords(
     )
   if (topics.named(topic)?.trimmed === false)
     await topics.propose({ kind: 'alter-topic', at: clock.now(), topic, trimmed: true, by: access.name })
-  await replica.trim(logStart)
+  await leader.trim(logStart)
   return { lowWatermark: Math.max(logStart, replica.logStart) }
 }

@@ -154,7 +154,7 @@ class Producing {
   ): PartitionReplica | Failure {
     if (budget.isSpent) return DEFERRED
     try {
-      const replica = this.#parts.topics.leaderReplica(topic, index)
+      const { replica } = this.#parts.topics.leaderOf(topic, index)
       if (seen.has(replica)) return REPEATED
       seen.add(replica)
       return replica
@@ -209,7 +209,7 @@ class Producing {
     acks: number,
     producer: StrictSequence,
   ): Promise<Result> {
-    const replica = this.#parts.topics.leaderReplica(topic, index)
+    const { replica, appends } = this.#parts.topics.leaderOf(topic, index)
     const header = readBatchHeader(batch)
     if (header.producerId >= 0n && (header.baseSequence < 0 || header.producerEpoch < 0))
       throw new KafkaError(
@@ -219,7 +219,7 @@ class Producing {
     const durability = acks === 1 ? topic.settings.acks : 'quorum'
     const append = async (): Promise<ProduceResult> => {
       const isCompared = isRetry(replica, header)
-      const committing = replica.appends.produce(batch, durability, producer)
+      const committing = appends.produce(batch, durability, producer)
       if (!isCompared) freeBuffer(batch)
       const result = (await committing) as ProduceResult
       if (result.duplicate) await checkRetry(this.#parts.reader, replica, batch, result.baseOffset)

@@ -31,7 +31,7 @@ export function producersHandler({ topics }: KafkaParts): Handler {
       topic: TopicInfo,
       index: number,
     ): Promise<{ readonly activeProducers: readonly ActiveProducer[] }> => {
-      const replica = topics.leaderReplica(topic, index)
+      const { replica } = topics.leaderOf(topic, index)
       if (producerCount >= PRODUCERS_MAX)
         throw new KafkaError(ErrorCode.MESSAGE_TOO_LARGE, 'The response is full. Ask for fewer partitions.')
       const activeProducers = producersOf(replica)

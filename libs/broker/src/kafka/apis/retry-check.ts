@@ -10,7 +10,7 @@ const RECORDS_PER_TURN = 20_000
 
 export function isRetry(replica: PartitionReplica, batch: BatchIdentity | undefined): boolean {
   if (batch === undefined || !replica.isLeading) return false
-  return replica.projection().isRetry(batch)
+  return replica.leader().projection.isRetry(batch)
 }
 
 /**

@@ -110,10 +110,11 @@ export class TimeSearch {
     const { flushedOffset, info } = replica
     const isCached = to - from <= CACHED_OFFSETS_MAX && replica.recent.read(from, 1, 1) !== undefined
     if (isCached || from >= flushedOffset) return this.#searchPage(replica, search)
+    const leader = replica.leader()
     const stored = { ...search, to: Math.min(to, flushedOffset), erased: info.erased ?? [] }
     const step = await this.#parts.stores.batches.searchTimestamps(info.groupId, stored)
     // The rows of a replica that has lost the leadership may have been deleted or replaced meanwhile.
-    replica.projection()
+    leader.checkCurrent()
     return step
   }
 

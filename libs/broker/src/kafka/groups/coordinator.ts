@@ -75,13 +75,13 @@ export class Coordinator {
 
   /** True while the log has no room, so that `change` fails. */
   get isReadOnly(): boolean {
-    return this.#log.replica.shortage !== undefined
+    return this.#log.leader.replica.shortage !== undefined
   }
 
   /** Changes the groups, and resolves with the result once the change is committed. @throws KafkaError, BrokerError */
   async change<Result>(run: (table: GroupTable) => Result | Promise<Result>): Promise<Result> {
     // An append that is certain to fail would force a reload of the log.
-    const { shortage } = this.#log.replica
+    const { shortage } = this.#log.leader.replica
     if (shortage !== undefined) throw new KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, shortage)
     const result = await run(this.table)
     await this.#log.committed()
@@ -94,7 +94,7 @@ export class Coordinator {
    * @throws KafkaError, BrokerError
    */
   async read<Result>(look: (table: GroupTable) => Result | Promise<Result>): Promise<Result> {
-    await this.#log.replica.barrier()
+    await this.#log.leader.barrier()
     const result = await look(this.table)
     await this.#log.committed()
     return result
@@ -135,7 +135,7 @@ export class Coordinator {
     } catch (err) {
       this.#rewriteAt = clock.monotonic() + REWRITE_RETRY_MS
       const level = this.#log.isWritable ? 'warn' : 'debug'
-      logger[level]({ err, partition: this.#log.replica.info.name }, 'could not rewrite the group log')
+      logger[level]({ err, partition: this.#log.leader.replica.info.name }, 'could not rewrite the group log')
     }
   }
 }

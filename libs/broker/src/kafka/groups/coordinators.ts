@@ -69,7 +69,7 @@ export class Coordinators {
   async ofPartition(raftGroupId: number | undefined): Promise<Coordinator> {
     const replica = raftGroupId === undefined ? undefined : this.#ledReplica(raftGroupId)
     // A new leader must first apply the entries of earlier terms.
-    if (replica?.isLeading === false) await replica.barrier()
+    if (replica?.isLeading === false) await replica.confirmedLeader()
     const leadership = replica && this.#current(replica.info.groupId)
     if (leadership === undefined) throw notCoordinator()
     if (leadership.coordinator === undefined) await endedWithin([leadership.loading!], LOAD_WAIT_MS)
@@ -105,7 +105,7 @@ export class Coordinators {
     this.#leaderships.delete(raftGroupId)
     const replica = this.#parts.replicas.get(raftGroupId)
     if (replica?.isLeading !== true || this.#isClosed) return undefined
-    const leadership: Leadership = { log: new GroupLog(replica, this.#parts) }
+    const leadership: Leadership = { log: new GroupLog(replica.leader(), this.#parts) }
     this.#leaderships.set(raftGroupId, leadership)
     leadership.loading = this.#load(raftGroupId, leadership)
     return leadership
@@ -120,7 +120,7 @@ export class Coordinators {
     } catch (err) {
       if (!isCurrent()) return
       this.#parts.logger.warn(
-        { err, partition: log.replica.info.name },
+        { err, partition: log.leader.replica.info.name },
         'could not load the group log; retrying',
       )
       await delay(LOAD_RETRY_MS)

@@ -7,8 +7,7 @@ import {
   StoredTransactions,
   type TransactionRecord,
 } from '@sluice/kafka-groups'
-import type { LeaderProjection } from '@sluice/partition'
-import type { PartitionReplica } from '../../replica/partition-replica.js'
+import type { PartitionLeader } from '../../replica/partition-replica.js'
 import type { KafkaParts } from '../kafka-parts.js'
 
 type Parts = Pick<KafkaParts, 'reader' | 'source'>
@@ -40,8 +39,7 @@ interface Batch {
  * appends, and none is written after one has failed, so the log always holds a prefix of them.
  */
 export class GroupLog {
-  readonly replica: PartitionReplica
-  readonly #projection: LeaderProjection
+  readonly leader: PartitionLeader
   readonly #parts: Parts
   /** The batch that collects records while the one before it is being committed. */
   #open: Batch | undefined
@@ -55,21 +53,19 @@ export class GroupLog {
    */
   #inflation = 1
 
-  /** @throws BrokerError NOT_LEADER */
-  constructor(replica: PartitionReplica, parts: Parts) {
-    this.replica = replica
-    this.#projection = replica.projection()
+  constructor(leader: PartitionLeader, parts: Parts) {
+    this.leader = leader
     this.#parts = parts
   }
 
   /** False once leadership has changed or an append has failed. */
   get isWritable(): boolean {
-    return !this.#hasFailed && this.replica.isLeading && this.replica.projection() === this.#projection
+    return !this.#hasFailed && this.leader.isCurrent
   }
 
   /** Reads the whole log. Call it once, before the first append. */
   async load(): Promise<LogContents> {
-    const { replica } = this
+    const { replica } = this.leader
     const groups = new StoredGroups()
     const transactions = new StoredTransactions(this.#parts.source.state.clusterId)
     for (let offset = replica.logStart; offset < replica.nextOffset;) {
@@ -115,7 +111,7 @@ export class GroupLog {
   async rewrite(...states: readonly Copyable[]): Promise<void> {
     const supersededBytes = this.#sizeBytes
     await this.#committed
-    const start = this.replica.nextOffset
+    const start = this.leader.replica.nextOffset
     let copiedBytes = 0
     let estimatedBytes = 0
     for (const stored of states)
@@ -129,7 +125,7 @@ export class GroupLog {
         if (this.#sizeBytes >= pageEnd) await this.#committed
       }
     await this.#committed
-    await this.replica.trim(start)
+    await this.leader.trim(start)
     this.#sizeBytes -= supersededBytes
     this.#inflation = copiedBytes > estimatedBytes ? copiedBytes / estimatedBytes : 1
   }
@@ -138,8 +134,8 @@ export class GroupLog {
     const batch: Batch = { records: [], sizeBytes: 0 }
     this.#committed = this.#committed.then(async () => {
       if (this.#open === batch) this.#open = undefined
-      if (!this.isWritable) throw this.replica.notLeader()
-      await this.replica.appends.produce(encodeRecordBatch({ records: withAppendTime(batch.records) }))
+      if (!this.isWritable) throw this.leader.replica.notLeader()
+      await this.leader.appends.produce(encodeRecordBatch({ records: withAppendTime(batch.records) }))
     })
     this.#committed.catch(() => (this.#hasFailed = true))
     return batch

@@ -45,8 +45,7 @@ async function stepPartition({ replicas }: Parts, step: TransactionStep, raftGro
       ErrorCode.NOT_LEADER_OR_FOLLOWER,
       `This broker has no replica of Raft group ${raftGroupId}.`,
     )
-  if (step.kind === 'begin') await replica.transactions.begin(step.transaction)
-  else await replica.transactions.end(step.transaction, step.kind)
+  await replica.leader().stepTransaction(step)
 }
 
 async function stepGroup({ coordinators }: Parts, step: TransactionStep, group: string): Promise<void> {

@@ -165,7 +165,7 @@ export class TransactionCoordinator {
 
   #change<Result>(run: () => Result): Change<Result> {
     this.#checkLeading()
-    const { shortage } = this.#log.replica
+    const { shortage } = this.#log.leader.replica
     if (shortage !== undefined) throw new KafkaError(ErrorCode.COORDINATOR_NOT_AVAILABLE, shortage)
     const countBefore = this.#appendCount
     const result = run()
@@ -248,7 +248,7 @@ export class TransactionCoordinator {
   }
 
   async #confirmLeadership(): Promise<void> {
-    await this.#log.replica.barrier()
+    await this.#log.leader.barrier()
     this.#checkLeading()
   }
 

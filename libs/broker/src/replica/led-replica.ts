@@ -1,0 +1,28 @@
+import type { BrokerError } from '@sluice/domain'
+import type { PartitionInfo, TopicRules } from '@sluice/metadata'
+import type { DedupKeys, HeldKeys } from '@sluice/partition'
+import type { RaftGroup } from '@sluice/raft'
+import type { EssentialWrite } from '../disk-budget.js'
+import type { CommittedConsumers } from './committed-consumers.js'
+
+/** What a leader and its parts use of their `PartitionReplica`, which documents the members. */
+export interface LedReplica {
+  readonly info: PartitionInfo
+  readonly group: RaftGroup
+  readonly rules: TopicRules
+  readonly term: number
+  readonly appliedIndex: number
+  readonly logStart: number
+  readonly nextOffset: number
+  readonly stableOffset: number
+  readonly appendTime: number
+  readonly featureLevel: number
+  readonly hasJobs: boolean
+  readonly shortage: string | undefined
+  readonly dedupKeys: DedupKeys
+  readonly heldKeys: HeldKeys
+  readonly consumers: CommittedConsumers
+  compactedIndex: number
+  shortageFor(write: EssentialWrite): string | undefined
+  notLeader(): BrokerError
+}

@@ -349,7 +349,7 @@ export class ClusterMember {
   checkConsistency(): void {
     for (const replica of this.partitions.replicas.values()) {
       replica.committed.checkConsistency()
-      this.#keyQueues.checkConsistency(replica)
+      if (replica.isLeading) this.#keyQueues.checkConsistency(replica.leader())
     }
     this.#kafka.groups.checkConsistency()
   }

@@ -486,7 +486,7 @@ test('deltas add up: draining at any points gives the same rows as draining once
   expect(parts).toEqual([0, 1, 1, 3])
   expect(first.batches).toHaveLength(1)
   expect(second.batches).toHaveLength(0)
-  expect(second.cursors.map((row) => row.cursor)).toEqual([2])
+  expect(second.cursors!.map((row) => row.cursor)).toEqual([2])
   expect(second.appliedTerm).toBe(2)
 })
 

@@ -51,17 +51,12 @@ async function writeSome(
   transaction: Transaction<Tables>,
   moved: readonly (CursorRow & { readonly groupId: number })[],
 ): Promise<void> {
+  const cleared = moved.filter((row) => row.removedLeases === 'all' || isBlank(row))
+  await deleteConsumers(transaction, 'consumer_leases', cleared)
+  await deleteConsumers(transaction, 'job_outcomes', cleared)
   await writeLeases(transaction, moved)
   await writeOutcomes(transaction, moved)
-  const blank = moved.filter(isBlank)
-  if (blank.length > 0)
-    await sql`
-      DELETE FROM consumer_cursors AS stored
-      USING unnest(
-        ${int4Array(blank.map((row) => row.groupId))}::integer[],
-        ${int8Array(blank.map((row) => row.consumerId))}::bigint[]
-      ) AS row (group_id, consumer_id)
-      WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
+  await deleteConsumers(transaction, 'consumer_cursors', moved.filter(isBlank))
   const rows = moved.filter((row) => !isBlank(row))
   if (rows.length === 0) return
   await sql`
@@ -78,4 +73,19 @@ async function writeSome(
     ON CONFLICT (group_id, consumer_id)
     DO UPDATE SET cursor = excluded.cursor, known_from = excluded.known_from,
       last_acked = excluded.last_acked, grants = excluded.grants`.execute(transaction)
+}
+
+async function deleteConsumers(
+  transaction: Transaction<Tables>,
+  table: keyof Tables,
+  consumers: readonly { readonly groupId: number; readonly consumerId: number }[],
+): Promise<void> {
+  if (consumers.length === 0) return
+  await sql`
+    DELETE FROM ${sql.table(table)} AS stored
+    USING unnest(
+      ${int4Array(consumers.map((row) => row.groupId))}::integer[],
+      ${int8Array(consumers.map((row) => row.consumerId))}::bigint[]
+    ) AS row (group_id, consumer_id)
+    WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
 }

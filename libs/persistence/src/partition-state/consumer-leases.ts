@@ -1,4 +1,4 @@
-import { type CursorRow, isBlank, type Lease } from '@sluice/partition'
+import type { CursorRow, Lease } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { forEachRow } from '../connection/paged-rows.js'
@@ -8,20 +8,10 @@ import type { Tables } from '../connection/tables.js'
 /** Each statement is serialised in one turn of the event loop, and a lease with a stack trace has up to 24 kB. */
 const STATEMENT_BYTES = 256 * 1024
 
-/** A cursor row with no state, as for a deregistered consumer, deletes all of that consumer's leases. */
 export async function writeLeases(
   transaction: Transaction<Tables>,
   rows: readonly (CursorRow & { readonly groupId: number })[],
 ): Promise<void> {
-  const cleared = rows.filter((row) => row.removedLeases === 'all' || isBlank(row))
-  if (cleared.length > 0)
-    await sql`
-      DELETE FROM consumer_leases AS stored
-      USING unnest(
-        ${int4Array(cleared.map((row) => row.groupId))}::integer[],
-        ${int8Array(cleared.map((row) => row.consumerId))}::bigint[]
-      ) AS row (group_id, consumer_id)
-      WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
   const removed = rows.flatMap(({ groupId, consumerId, removedLeases = [] }) =>
     removedLeases === 'all' ? [] : removedLeases.map((from) => ({ groupId, consumerId, from })),
   )

@@ -1,4 +1,4 @@
-import { type CursorRow, isBlank, type OutcomePage } from '@sluice/partition'
+import type { CursorRow, OutcomePage } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { forEachRow } from '../connection/paged-rows.js'
@@ -11,15 +11,6 @@ export async function writeOutcomes(
   transaction: Transaction<Tables>,
   rows: readonly (CursorRow & { readonly groupId: number })[],
 ): Promise<void> {
-  const cleared = rows.filter((row) => row.removedLeases === 'all' || isBlank(row))
-  if (cleared.length > 0)
-    await sql`
-      DELETE FROM job_outcomes AS stored
-      USING unnest(
-        ${int4Array(cleared.map((row) => row.groupId))}::integer[],
-        ${int8Array(cleared.map((row) => row.consumerId))}::bigint[]
-      ) AS row (group_id, consumer_id)
-      WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
   const pages = rows.flatMap(({ groupId, consumerId, outcomes = [] }) =>
     outcomes.map(({ from, text }) => ({ groupId, consumerId, from, text })),
   )

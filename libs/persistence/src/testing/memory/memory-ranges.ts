@@ -7,6 +7,8 @@ import {
   RANGE_BYTES_MAX,
   RANGE_OFFSETS_MAX,
 } from '../../batches/batch-ranges.js'
+import { transactionDigests } from '../../batches/transaction-digest.js'
+import { openOffsetOf } from '../../partition-state/stored-transactions.js'
 import type { Stores } from '../../stores.js'
 import {
   baseOffsetAt,
@@ -20,8 +22,6 @@ import {
   toBatchRow,
 } from './batch-lists.js'
 import { transactionsOf } from './memory-parts.js'
-import { transactionDigests } from '../../batches/transaction-digest.js'
-import { openOffsetOf } from '../../partition-state/stored-transactions.js'
 import type { Transact } from './transaction.js'
 
 export function memoryRanges(transact: Transact): Stores['ranges'] {

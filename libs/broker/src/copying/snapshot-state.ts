@@ -13,6 +13,7 @@ import type { SnapshotMeta } from '@sluice/raft'
 import { parseTransactions, transactionFields } from './snapshot-transactions.js'
 
 type Fields = Readonly<Record<string, unknown>>
+type EncodedSequence = Omit<SequenceRow, 'producerId'> & { readonly producerId: string }
 
 interface PartCodec<Part> {
   /** Returns the part's top-level fields in the JSON. */
@@ -27,7 +28,7 @@ const CODECS: { readonly [Name in PartName]: PartCodec<PartSnapshots[Name]> } = 
   sequences: {
     encode: (rows) => ({ sequences: rows.map((row) => ({ ...row, producerId: String(row.producerId) })) }),
     decode: ({ sequences }) =>
-      (sequences as SequenceRow[]).map((row) => ({ ...row, producerId: BigInt(row.producerId) })),
+      (sequences as EncodedSequence[]).map((row) => ({ ...row, producerId: BigInt(row.producerId) })),
   },
   fenced: listOf('fenced', 'idempotency key', ({ id, end }) => isHash(id) && isNatural(end)),
   sources: listOf(

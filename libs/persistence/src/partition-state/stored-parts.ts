@@ -34,15 +34,17 @@ export async function writeParts(
   deltas: readonly PartitionDelta[],
   now: number,
 ): Promise<void> {
-  const write = <Name extends PartName>(name: Name): Promise<void> | undefined => {
+  const write = <Name extends PartName>(
+    name: Name,
+    deltaOf: (all: PartitionDelta) => PartDeltas[Name] | undefined,
+  ) => {
     const changes = deltas.flatMap((all) => {
-      const parts: Partial<PartDeltas> = all
-      const delta: PartDeltas[Name] | undefined = parts[name]
+      const delta = deltaOf(all)
       return delta === undefined ? [] : { groupId: all.groupId, delta }
     })
     return changes.length === 0 ? undefined : PARTS[name].write(transaction, changes, now)
   }
-  for (const name of partNamesOf(PARTS)) await write(name)
+  for (const name of partNamesOf(PARTS)) await write(name, (all) => all[name])
 }
 
 /** Returns a lookup of one partition's parts. */

@@ -41,6 +41,19 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     caughtBy: ['aborted-read'],
   },
   {
+    id: 'rewrite-drops-pending-offsets',
+    bug: 'A rewrite of the group log omits the offsets of open transactions.',
+    changes: [
+      {
+        file: 'libs/broker/dist/kafka/groups/group-log.js',
+        find: 'of stored.recordsOf(name))',
+        replace: "of stored.recordsOf(name).filter(({ kind }) => kind !== 'pending-offsets'))",
+      },
+    ],
+    faults: ['kill-all'],
+    caughtBy: ['exactly-once'],
+  },
+  {
     id: 'rejects-unknown-outcome',
     bug: 'A coordinator that loses its leadership during a request returns INVALID_TXN_STATE.',
     changes: [

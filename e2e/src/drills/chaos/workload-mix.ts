@@ -29,6 +29,8 @@ export interface WorkloadMix {
   readonly paddingLength: number
   /** The number of keys of each lane that workers consume. Messages with one key may be delivered one at a time. */
   readonly keys: number
+  /** Every other transaction of one processor forces a rewrite of the group log, and stays open during a fault. */
+  readonly hasLongTransactions?: boolean
 }
 
 export const FULL_MIX: WorkloadMix = {

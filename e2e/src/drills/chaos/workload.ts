@@ -348,6 +348,7 @@ export class Workload {
       brokers: this.#parts.cluster.kafkaBrokers,
       urls: this.#urls(),
       paddingLength: this.#parts.mix.paddingLength,
+      hasLongTransactions: this.#parts.mix.hasLongTransactions === true,
       stop: this.#stopProducing.signal,
       giveUp: this.#giveUp.signal,
     })

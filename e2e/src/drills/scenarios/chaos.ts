@@ -36,7 +36,7 @@ export const transactions: Scenario = (world, context) =>
   runChaos(
     world,
     context,
-    { ...drawMix(world.random), clients: ['transactions'] },
+    { ...drawMix(world.random), clients: ['transactions'], hasLongTransactions: true },
     ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised'),
   )
 

@@ -10,6 +10,7 @@ import { type PlannedBatch, TransactionLane, type TransactionLaneOptions } from 
 
 interface TransactionClientsOptions extends TransactionLaneOptions {
   readonly urls: readonly string[]
+  readonly hasLongTransactions: boolean
   readonly onWrongResponse: (response: WrongResponse) => void
 }
 
@@ -21,6 +22,18 @@ type Topic = (typeof TRANSACTION_TOPICS)[number]
 /** Also the first processor's transactional id, so that one partition of the group log has both kinds of records. */
 const PROCESSOR_GROUP = 'processor-0'
 const METADATA_LENGTH_MAX = 4000
+/** Escaped characters fill the group log quickly, so that it is rewritten while transactions are open. */
+const ESCAPED = '\x01'
+/** Offsets in a topic that the group does not read. They exceed the megabyte at which the group log is rewritten. */
+const LOG_FILLER = Array.from({ length: 44 }, (_, offset) => ({
+  groupId: PROCESSOR_GROUP,
+  topic: OUTPUT.topic,
+  index: 0,
+  offset,
+  metadata: ESCAPED.repeat(METADATA_LENGTH_MAX),
+}))
+/** Longer than most episodes, so that a new coordinator loads the rewritten log before the transaction ends. */
+const LONG_TRANSACTION_MS = 8000
 const WRITERS = 3
 const BATCHES_MAX = 4
 const BATCH_MESSAGES_MAX = 3
@@ -89,9 +102,8 @@ export class TransactionClients {
 
   /** Resumes at the group's offset after every transaction, so a wrong offset duplicates or loses outputs. */
   async #process(input: TopicPartition): Promise<void> {
-    const { brokers, pacer, paddingLength, stop, giveUp } = this.#options
-    // Escaped characters fill the group log quickly, so that it is rewritten while transactions are open.
-    const metadata = '\x01'.repeat(Math.min(paddingLength, METADATA_LENGTH_MAX))
+    const { brokers, pacer, paddingLength, hasLongTransactions, stop, giveUp } = this.#options
+    const metadata = ESCAPED.repeat(Math.min(paddingLength, METADATA_LENGTH_MAX))
     const lane = this.#newLane(`processor-${input.index}`)
     const router = new KafkaRouter(brokers, giveUp)
     for (;;) {
@@ -105,12 +117,10 @@ export class TransactionClients {
           sources: values.filter((_, i) => i % OUTPUT.partitions === output.index),
         }))
         .filter(({ sources }) => sources.length > 0)
-      await lane.transact(batches, {
-        ...input,
-        groupId: PROCESSOR_GROUP,
-        offset: fetched.nextOffset,
-        metadata,
-      })
+      const next = { ...input, groupId: PROCESSOR_GROUP, offset: fetched.nextOffset, metadata }
+      if (hasLongTransactions && input.index === 0 && lane.sent.length % 2 === 0 && !stop.aborted)
+        await lane.transact(batches, [next, ...LOG_FILLER], LONG_TRANSACTION_MS)
+      else await lane.transact(batches, [next])
       await pacer.pause(PACE_MS, stop)
     }
   }

@@ -1,6 +1,6 @@
 import { delay, type Random } from '@sluice/foundation'
 import { partitionName } from '../kafka-client.js'
-import type { Pacer } from '../pacer.js'
+import { type Pacer, STEADY } from '../pacer.js'
 import type { SentTransaction, TransactionalWrite } from './history.js'
 import { KafkaRejection, KafkaRouter, type TopicPartition } from './kafka-router.js'
 import { type GroupOffset, TransactionalProducer } from './producer.js'
@@ -56,8 +56,15 @@ export class TransactionLane {
     this.#options = options
   }
 
-  /** @throws KafkaRejection unless the producer was fenced, which a timeout can cause at any time */
-  async transact(batches: readonly PlannedBatch[], offset?: GroupOffset): Promise<SentTransaction> {
+  /**
+   * @param openMs how long the transaction stays open at least, after its offsets were sent
+   * @throws KafkaRejection unless the producer was fenced, which a timeout can cause at any time
+   */
+  async transact(
+    batches: readonly PlannedBatch[],
+    offsets: readonly GroupOffset[] = [],
+    openMs = 0,
+  ): Promise<SentTransaction> {
     const { random, pacer, stop } = this.#options
     const ending = stop.aborted ? 'commit' : WEIGHTED_ENDINGS[random.below(WEIGHTED_ENDINGS.length)]!
     const name = `${this.#name}-t${this.sent.length}-${ending}`
@@ -68,7 +75,8 @@ export class TransactionLane {
       : (this.#producer ??= await this.#open())
     try {
       for (const batch of batches) await this.#write(producer, transaction, batch)
-      if (offset !== undefined) await producer.sendOffset(offset)
+      for (const offset of offsets) await producer.sendOffset(offset)
+      if (openMs > 0) await STEADY.pause(openMs, stop)
       // A simulated fault begins just after a pause, and would otherwise never meet the end of a transaction.
       if (random.below(2) === 0) await pacer.pause(OPEN_MS, stop)
       await this.#end(producer, transaction, ending, batches[0]!)

@@ -39,6 +39,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'forgets-outcomes': 5,
   'deletes-too-much': 45,
   'gives-ids-twice': 2,
+  'rewrite-drops-pending-offsets': 1,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

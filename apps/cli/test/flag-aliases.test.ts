@@ -4,11 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { expect, test } from '@jest/globals'
 import { Command } from 'commander'
-import {
-  type GroupSettingsFlags,
-  settingsFields,
-  withGroupSettings,
-} from '../src/commands/remote/group-settings.js'
+import { settingsFields, withGroupSettings } from '../src/commands/remote/group-settings.js'
 import { addTopicCommands } from '../src/commands/remote/topic-commands.js'
 import { addRunCommand } from '../src/commands/run-command.js'
 
@@ -17,7 +13,7 @@ test.each([
   ['--deliveries-max', '7'],
 ])('%s sets the delivery limit of a group', (flag, value) => {
   for (const words of [[flag, value], [`${flag}=${value}`]]) {
-    const flags = withGroupSettings(new Command()).parse(words, { from: 'user' }).opts<GroupSettingsFlags>()
+    const flags = withGroupSettings(new Command()).parse(words, { from: 'user' }).opts()
     expect(settingsFields(flags)).toEqual({ deliveries_max: 7 })
   }
 })

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import { groupSettings } from '@sluice/domain'
 import { Sluice, type SubscribeOptions } from '../src/index.js'
 import { failure, StubCluster } from './stub-cluster.js'
 
@@ -28,6 +29,37 @@ test.each([{ maxDeliveries: 3 }, { deliveriesMax: 3 }, { maxDeliveries: 3, deliv
     })
   },
 )
+
+test('every group setting has an option, which is validated and sent as its API field', async () => {
+  const options: SubscribeOptions = {
+    autoOffsetReset: 'none',
+    leaseMs: 1000,
+    maxDeliveries: 2,
+    deadLetterTopic: 'd',
+    onDeadLetter: 'block',
+    retryDelayMs: 3,
+    retryBackoff: 'fixed',
+    retryDelayMaxMs: 4,
+    retryJitter: true,
+    order: 'fair',
+    windowMs: 5,
+    rateLimit: 6,
+    keyConcurrency: 7,
+    keyRateLimit: 8,
+    resultRetentionMs: 9000,
+  }
+  const body = await registrationWith(options)
+  const settings = groupSettings()
+  expect(Object.keys(options)).toHaveLength(settings.length)
+  for (const [i, [name, value]] of Object.entries(options).entries()) {
+    const { field, type } = settings[i]!
+    const subscribeWith = (given: unknown) => () => sluice.subscribe('t', { [name]: given })
+    expect(body).toHaveProperty(field, value)
+    expect(subscribeWith(-1)).toThrow(
+      `${name} must be ${'min' in type ? `an integer from ${type.min} to ${type.max},` : ''}`,
+    )
+  }
+})
 
 test("autoOffsetReset: 'latest', which 0.3.0 ignored, is still ignored", async () => {
   const options = { autoOffsetReset: 'latest' } as unknown as SubscribeOptions

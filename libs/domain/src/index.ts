@@ -65,16 +65,26 @@ export { DEFAULT_GROUP, type KeyHold, UNNAMED_GROUP } from './key-hold.js'
 export { releasedRecord } from './released-record.js'
 export { DURABILITIES, type Durability } from './durability.js'
 export { keyHashes } from './key-hashes.js'
-export { type LeaseChange, withLeaseChange } from './lease-change.js'
 export {
-  LEASE_ORDERS,
+  GROUP_SETTINGS,
+  type GroupSetting,
+  type GroupSettingFields,
+  groupSettings,
+  type GroupSettingsChange,
+  isInEffect,
+  LEASE_DEFAULTS,
+  LEASE_SETTINGS,
+  type LeaseOrder,
+  RESULT_RETENTION_MS_DEFAULT,
+} from './group-settings.js'
+export {
   isLastDelivery,
   type KeyLimits,
-  type LeaseOrder,
+  leaseSettingOf,
   type LeaseTerms,
-  RESULT_RETENTION_MS_DEFAULT,
   retryDelayMs,
   type RetryTerms,
+  withLeaseChange,
 } from './lease-terms.js'
 export { type Offset, toOffset } from './offset.js'
 export { logEpochOf, newLogEpoch, withLogEpoch } from './log-epoch.js'

@@ -1,44 +1,43 @@
+import {
+  type GroupSetting,
+  type GroupSettingsChange,
+  isInEffect,
+  isRemovable,
+  LEASE_SETTINGS,
+  type LeaseSettings,
+} from './group-settings.js'
 import type { TopicName } from './ids.js'
 
-export const RESULT_RETENTION_MS_DEFAULT = 24 * 3_600_000
-
-/** Limits that apply to each key, across all workers. */
-export interface KeyLimits {
-  /** With order `fair`: the maximum number of unexpired leases. */
-  readonly keyConcurrency?: number
-  /** With order `fair` or `key`: the maximum number of deliveries per second. */
-  readonly keyRateLimit?: number
-}
-
-/** The delivery settings of a consumer with per-message acknowledgement. */
-export interface LeaseTerms extends KeyLimits {
+/** The stored settings of a consumer with per-message acknowledgement. `GROUP_SETTINGS` describes them. */
+export interface LeaseTerms extends LeaseSettings {
   readonly leaseMs: number
-  /** Maximum number of deliveries, after which an unacknowledged message goes to the dead-letter topic. */
   readonly deliveriesMax: number
   readonly deadLetterTopic: TopicName
   readonly retry: RetryTerms
-  /** Defaults to `any`. */
-  readonly order?: LeaseOrder
-  /** The reordering window of order `time`. */
-  readonly windowMs?: number
-  /** With order `key` or `partition`: a dead letter blocks its key or partition until it is redriven or discarded. */
-  readonly parksDead?: true
-  /** The maximum number of deliveries per second to all workers together. */
-  readonly rateLimit?: number
-  /** How long the outcome of a job is kept. Defaults to `RESULT_RETENTION_MS_DEFAULT`. */
-  readonly resultRetentionMs?: number
 }
 
-/**
- * The ordering guarantees for leased messages.
- * - `any`: messages never wait for each other.
- * - `key`: a message waits until earlier messages with the same key are finished.
- * - `partition`: a message waits for earlier messages of its partition, so a partition has one worker at a time.
- * - `time`: messages of all partitions wait until those with earlier timestamps have had time to arrive.
- * - `fair`: the keys of a partition take turns, starting with the one that has the fewest leased messages.
- */
-export const LEASE_ORDERS = ['any', 'key', 'partition', 'time', 'fair'] as const
-export type LeaseOrder = (typeof LEASE_ORDERS)[number]
+/** Limits that apply to each key, across all workers. */
+export type KeyLimits = Pick<LeaseTerms, 'keyConcurrency' | 'keyRateLimit'>
+
+export function leaseSettingOf(
+  terms: LeaseTerms,
+  { key, retryKey }: GroupSetting,
+): string | number | boolean | undefined {
+  return retryKey === undefined ? terms[key as keyof LeaseSettings] : terms.retry[retryKey]
+}
+
+export function withLeaseChange(terms: LeaseTerms, change: GroupSettingsChange): LeaseTerms {
+  const removable = LEASE_SETTINGS.filter(isRemovable).map(({ key }): string => key)
+  const kept = Object.entries(terms).filter(([key]) => key !== 'retry' && !removable.includes(key))
+  const retry: Record<string, unknown> = { ...terms.retry }
+  const changed: Record<string, unknown> = { ...Object.fromEntries(kept), retry }
+  for (const setting of LEASE_SETTINGS) {
+    const value = change[setting.key] ?? leaseSettingOf(terms, setting)
+    if (setting.retryKey !== undefined) retry[setting.retryKey] = value
+    else if (isInEffect(setting, value)) changed[setting.key] = value
+  }
+  return changed as unknown as LeaseTerms
+}
 
 /**
  * Returns true if this is the final attempt of a message that has failed before. Such a message is delivered alone, so

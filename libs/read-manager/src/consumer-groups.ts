@@ -3,7 +3,6 @@ import {
   type AlterGroupRequest,
   checkSettings,
   type MembersResponse,
-  type NamedSettings,
   type RegisterConsumerRequest,
   type SeekTarget,
 } from '@sluice/contracts'
@@ -12,6 +11,7 @@ import {
   type ConsumerId,
   FEATURE_LEVELS,
   type GroupId,
+  type GroupSettingsChange,
   hasFeature,
   requireFeature,
   type TopicName,
@@ -154,7 +154,7 @@ export class ConsumerGroups {
     )
   }
 
-  async #change({ id, topic }: ConsumerInfo, change: NamedSettings, by: string): Promise<void> {
+  async #change({ id, topic }: ConsumerInfo, change: GroupSettingsChange, by: string): Promise<void> {
     await this.#metadata.propose(
       { kind: 'alter-consumer', at: this.#clock.now(), id, topic, change, by },
       { timeoutMs: this.#timeoutMs, retriable: true },
@@ -210,7 +210,7 @@ export function groupNotFound(groupName: string, topic?: TopicName): BrokerError
 }
 
 /** The `order` setting cannot change, because the partitions track unacknowledged messages differently for each order. */
-function checkChange(consumer: ConsumerInfo, settings: NamedSettings): void {
+function checkChange(consumer: ConsumerInfo, settings: GroupSettingsChange): void {
   const from = consumer.leases?.order ?? 'any'
   const to = settings.order ?? from
   if (to !== from) throw mismatch(consumer, { field: 'order', from, to }, RECREATE)

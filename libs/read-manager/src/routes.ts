@@ -5,11 +5,10 @@ import {
   pageOf,
   clientHostOf,
   type MembersResponse,
-  type NamedSettings,
   type ResponseOf,
 } from '@sluice/contracts'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, type GroupSettingsChange } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
@@ -147,7 +146,7 @@ function addConsumeRoutes(
  */
 function checkDeadLetterTopic(
   topic: string,
-  { deadLetterTopic }: NamedSettings,
+  { deadLetterTopic }: GroupSettingsChange,
   caller: Caller | undefined,
 ): void {
   if (deadLetterTopic !== undefined && deadLetterTopic !== `${topic}.dead`)

@@ -6,94 +6,50 @@ import { type Setting, SettingsForm } from './settings-form.js'
 
 type Values = GroupTopic['settings']
 
-interface GroupSetting extends Setting<Values> {
-  /** By default, a setting applies to the groups that report a value for it. */
+/** By default, a setting has the same name in requests and responses, and applies to the groups that report it. */
+interface Input extends Partial<Setting<Values>> {
+  readonly label: string
   readonly appliesTo?: (topic: GroupTopic) => boolean
 }
 
 const RESULT_RETENTION_MS_DEFAULT = 86_400_000
 
-const SETTINGS: readonly GroupSetting[] = [
-  { field: 'lease_ms', label: 'Lease (ms)', read: (values) => values.lease_ms, format: duration },
-  { field: 'max_deliveries', label: 'Maximum deliveries', read: (values) => values.deliveries_max },
-  {
-    field: 'retry_delay_ms',
-    label: 'Retry delay (ms)',
-    read: (values) => values.retry_delay_ms,
-    format: duration,
-  },
-  {
-    field: 'retry_backoff',
-    label: 'Retry backoff',
-    read: (values) => values.retry_backoff,
-    choices: ['fixed', 'exponential'],
-  },
-  {
-    field: 'retry_delay_max_ms',
-    label: 'Maximum retry delay (ms)',
-    read: (values) => values.retry_delay_max_ms,
-    format: duration,
-  },
-  {
-    field: 'retry_jitter',
-    label: 'Retry jitter',
-    read: (values) => values.retry_jitter,
-    choices: ['false', 'true'],
-  },
-  {
-    field: 'dead_letter_topic',
-    label: 'Dead-letter topic',
-    read: (values) => values.dead_letter_topic,
-    isText: true,
-  },
-  {
-    field: 'on_dead_letter',
-    label: 'After a dead letter',
-    read: (values) => values.on_dead_letter,
-    choices: ['skip', 'block'],
-  },
-  {
-    field: 'window_ms',
-    label: 'Reordering window (ms)',
-    read: (values) => values.window_ms,
-    format: duration,
-  },
-  {
-    field: 'rate_limit',
-    label: 'Rate limit (msg/s)',
-    read: (values) => values.rate_limit,
-    unset: 'unlimited',
-    appliesTo: ({ ack }) => ack === 'each',
-  },
-  {
-    field: 'key_concurrency',
+const INPUTS: Record<Exclude<keyof Values, 'order'>, Input> = {
+  lease_ms: { label: 'Lease (ms)', format: duration },
+  deliveries_max: { label: 'Maximum deliveries', field: 'max_deliveries' },
+  retry_delay_ms: { label: 'Retry delay (ms)', format: duration },
+  retry_backoff: { label: 'Retry backoff', choices: ['fixed', 'exponential'] },
+  retry_delay_max_ms: { label: 'Maximum retry delay (ms)', format: duration },
+  retry_jitter: { label: 'Retry jitter', choices: ['false', 'true'] },
+  dead_letter_topic: { label: 'Dead-letter topic', isText: true },
+  on_dead_letter: { label: 'After a dead letter', choices: ['skip', 'block'] },
+  window_ms: { label: 'Reordering window (ms)', format: duration },
+  rate_limit: { label: 'Rate limit (msg/s)', unset: 'unlimited', appliesTo: ({ ack }) => ack === 'each' },
+  key_concurrency: {
     label: 'Concurrency per key',
-    read: (values) => values.key_concurrency,
     unset: 'unlimited',
     appliesTo: ({ settings }) => settings.order === 'fair',
   },
-  {
-    field: 'key_rate_limit',
+  key_rate_limit: {
     label: 'Rate per key (msg/s)',
-    read: (values) => values.key_rate_limit,
     unset: 'unlimited',
     appliesTo: ({ settings }) => settings.order === 'fair' || settings.order === 'key',
   },
-  {
-    field: 'result_retention_ms',
+  result_retention_ms: {
     label: 'Result retention (ms)',
     read: (values) => values.result_retention_ms ?? RESULT_RETENTION_MS_DEFAULT,
     format: duration,
     warning: 'Results that are older than the retention are deleted, and their jobs become unknown.',
     appliesTo: ({ ack }) => ack === 'each',
   },
-  {
-    field: 'auto_offset_reset',
-    label: 'Auto offset reset',
-    read: (values) => values.auto_offset_reset,
-    choices: ['earliest', 'none'],
-  },
-]
+  auto_offset_reset: { label: 'Auto offset reset', choices: ['earliest', 'none'] },
+}
+
+const SETTINGS = Object.entries(INPUTS).map(([field, input]) => ({
+  field,
+  read: (values: Values) => values[field as keyof Values],
+  ...input,
+}))
 
 export interface GroupParts {
   readonly group: string

@@ -1,15 +1,15 @@
-import { BrokerError, type TopicName } from '@sluice/domain'
+import { BrokerError, type GroupSettingsChange, type TopicName } from '@sluice/domain'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
-import { consumerSettingFields, type NamedSettings, namedSettingsOf } from './shared/consumer-settings.js'
+import { consumerSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
 import { groupInTopic, GroupName, groupParams, optionalTopicName } from './shared/group.js'
 
 export interface AlterGroupRequest {
   readonly groupName: string
   /** If absent, the settings change in every topic that the group consumes. */
   readonly topic: TopicName | undefined
-  readonly settings: NamedSettings
+  readonly settings: GroupSettingsChange
 }
 
 export const alterGroup = defineOperation({
@@ -25,7 +25,7 @@ export const alterGroup = defineOperation({
   request: validated(
     { params: groupParams, body: { topic_name: optionalTopicName, ...consumerSettingFields } },
     (values): AlterGroupRequest => {
-      const settings = namedSettingsOf(values)
+      const settings = settingsChangeOf(values)
       if (Object.values(settings).every((value) => value === undefined))
         throw new BrokerError(
           'INVALID_REQUEST',

@@ -1,4 +1,4 @@
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, type GroupSettingsChange } from '@sluice/domain'
 import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
@@ -18,8 +18,7 @@ import {
   checkSettings,
   consumerSettingFields,
   EffectiveSettings,
-  type NamedSettings,
-  namedSettingsOf,
+  settingsChangeOf,
 } from './shared/consumer-settings.js'
 import { type ConsumerStart, position } from './shared/consumer.js'
 import { GroupName } from './shared/group.js'
@@ -30,7 +29,7 @@ export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart | { readonly kind: 'kafka' } | undefined
   readonly ack: 'auto' | 'manual' | 'each'
   readonly isEphemeral: boolean
-  readonly settings: NamedSettings
+  readonly settings: GroupSettingsChange
   /** If absent, the client gets a consumer id of its own. */
   readonly groupName: string | undefined
 }
@@ -80,7 +79,7 @@ export const registerConsumer = defineOperation({
           'start: kafka needs a group: set group to the name of the Kafka group',
           { field: 'start' },
         )
-      const settings = namedSettingsOf(values)
+      const settings = settingsChangeOf(values)
       if (ack !== 'each') checkSettings(settings, { topic: topic_name.topic })
       return { ...topic_name, start, ack, settings, groupName: group, isEphemeral: ephemeral }
     },

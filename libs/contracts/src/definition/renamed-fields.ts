@@ -7,15 +7,18 @@ import type { Field } from './fields.js'
  * name.
  */
 const FORMER_NAMES = { max_deliveries: 'deliveries_max', compacted: 'retention_by_key' } as const
-type NewName = keyof typeof FORMER_NAMES
 
-export function newNameOf(formerName: string): NewName | undefined {
-  return (Object.keys(FORMER_NAMES) as NewName[]).find((name) => FORMER_NAMES[name] === formerName)
+export function currentNameOf(storedName: string): string {
+  return Object.entries(FORMER_NAMES).find(([, former]) => former === storedName)?.[0] ?? storedName
 }
 
-/** Declares a field that is also accepted under its former name. A request may have both if their values are equal. */
-export function renamed<Name extends NewName, T>(name: Name, field: Field<T>): Record<Name, Field<T>> {
-  const formerName = FORMER_NAMES[name]
+/**
+ * Returns the request field for a stored name. A renamed field is also accepted under its former name, and a request may
+ * have both if their values are equal.
+ */
+export function withCurrentName<T>(formerName: string, field: Field<T>): [name: string, field: Field<T>] {
+  const name = currentNameOf(formerName)
+  if (name === formerName) return [name, field]
   const read: Field<T>['read'] = (input) => {
     const [value, former] = [field.read(input, name), field.read(input, formerName)]
     if (value === undefined || value === null) return former === undefined ? value : former
@@ -25,8 +28,7 @@ export function renamed<Name extends NewName, T>(name: Name, field: Field<T>): R
       `is ${shown(value)}, but its former name ${formerName} is ${shown(former)}; send only ${name}`,
     )
   }
-  const withAlias: Field<T> = { ...field, aliases: [formerName], read }
-  return { [name]: withAlias } as Record<Name, Field<T>>
+  return [name, { ...field, aliases: [formerName], read }]
 }
 
 /**

@@ -1,4 +1,12 @@
-import { BrokerError, LEASE_ORDERS, type LeaseTerms, toBrokerId, toTopicName } from '@sluice/domain'
+import {
+  BrokerError,
+  GROUP_SETTINGS,
+  type GroupSetting,
+  LEASE_SETTINGS,
+  type LeaseTerms,
+  toBrokerId,
+  toTopicName,
+} from '@sluice/domain'
 import type { ExpirySettings } from '../entities/client-expiry.js'
 import type { ConsumerChange } from '../entities/consumer-settings.js'
 import type { ClusterSettings, ConsumerStart } from '../entities/entities.js'
@@ -28,7 +36,7 @@ import {
 export const topic: Reader<string> = named('topic_name', toTopicName)
 export const brokerId: Reader<number> = toBrokerId
 export const brokerAddress = { host: text, port, uuid: withDefault(text, '') }
-export const offsetReset = oneOf(['earliest', 'none'])
+export const offsetReset = oneOf(GROUP_SETTINGS.autoOffsetReset.type.choices)
 
 /** An absent field is unchanged, and null resets it to the cluster's default. */
 export const topicChange = {
@@ -69,38 +77,46 @@ export const recoveredPartition = object({
 })
 export type RecoveredPartition = ReturnType<typeof recoveredPartition>
 
-const backoff = oneOf(['fixed', 'exponential'])
-
-export const leaseTerms: Reader<LeaseTerms> = object({
+const requiredTerms = {
   leaseMs: positive,
   deliveriesMax: positive,
   deadLetterTopic: named('topic_name', toTopicName),
-  retry: object({ delayMs: natural, delayMsMax: natural, growth: backoff, jitter: isTrue }),
-  order: optional(oneOf(LEASE_ORDERS)),
-  windowMs: optional(positive),
-  parksDead: trueOrAbsent,
-  rateLimit: optional(rate),
-  keyConcurrency: optional(positive),
-  keyRateLimit: optional(rate),
-  resultRetentionMs: optional(positive),
+  retry: object({
+    delayMs: natural,
+    delayMsMax: natural,
+    growth: oneOf(GROUP_SETTINGS.retryBackoff.type.choices),
+    jitter: isTrue,
+  }),
+}
+const optionalTerms = LEASE_SETTINGS.filter(
+  ({ key, retryKey }) => retryKey === undefined && !(key in requiredTerms),
+)
+
+export const leaseTerms: Reader<LeaseTerms> = object({
+  ...requiredTerms,
+  ...settingReaders(optionalTerms, { switch: trueOrAbsent, limit: positive }),
 })
 
 export const consumerChange: Reader<ConsumerChange> = object({
   autoOffsetReset: optional(offsetReset),
-  leaseMs: optional(positive),
-  deliveriesMax: optional(positive),
-  deadLetterTopic: optional(toTopicName),
-  retryDelayMs: optional(natural),
-  retryBackoff: optional(backoff),
-  retryDelayMsMax: optional(natural),
-  retryJitter: optional(isTrue),
-  windowMs: optional(positive),
-  parksDead: optional(isTrue),
-  rateLimit: optional(rate),
-  keyConcurrency: optional(natural),
-  keyRateLimit: optional(rate),
-  resultRetentionMs: optional(positive),
+  ...settingReaders(
+    LEASE_SETTINGS.filter(({ key }) => key !== 'order'),
+    { switch: isTrue, limit: natural },
+  ),
 })
+
+/** The readers ignore the API's ranges, except for 0, so that stored commands stay valid when a range changes. */
+function settingReaders(
+  settings: readonly GroupSetting[],
+  removable: Record<'switch' | 'limit', Reader<unknown>>,
+): object {
+  const readerOf = ({ type }: GroupSetting): Reader<unknown> => {
+    if (type.kind === 'switch' || type.kind === 'limit') return removable[type.kind]
+    if ('min' in type) return type.min > 0 ? positive : natural
+    return 'choices' in type ? oneOf(type.choices) : { rate, boolean: isTrue, topic: toTopicName }[type.kind]
+  }
+  return Object.fromEntries(settings.map((setting) => [setting.key, optional(readerOf(setting))]))
+}
 
 export const clusterSettings: Reader<ClusterSettings> = object({
   replicationFactor: positive,

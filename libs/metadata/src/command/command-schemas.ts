@@ -1,4 +1,10 @@
-import { FEATURE_LEVELS as LEVELS, toConsumerGroupName, topicSettings } from '@sluice/domain'
+import {
+  FEATURE_LEVELS as LEVELS,
+  type GroupSettingsChange,
+  LEASE_SETTINGS,
+  toConsumerGroupName,
+  topicSettings,
+} from '@sluice/domain'
 import { CLIENT_TYPES } from '../entities/client-expiry.js'
 import { parseRetentionChange } from '../entities/topic-settings.js'
 import { PLAN_REASONS } from '../plan/plan.js'
@@ -145,11 +151,8 @@ export const COMMAND_SCHEMAS = {
     ({ start, ack, leases, isEphemeral }) =>
       Math.max(
         ack === 'each' ? LEVELS.leasedConsumers : 0,
-        leases?.parksDead === true ? LEVELS.deliveryStates : 0,
-        ifSet(leases?.rateLimit, LEVELS.rateLimits),
+        groupSettingsLevel(leases ?? {}),
         leases?.order === 'fair' ? LEVELS.fairOrder : 0,
-        ifSet(leases?.keyConcurrency ?? leases?.keyRateLimit, LEVELS.fairOrder),
-        ifSet(leases?.resultRetentionMs, LEVELS.resultRetention),
         start === 'kafka' ? LEVELS.kafkaStart : 0,
         ifSet(isEphemeral, LEVELS.clientExpiry),
       ),
@@ -165,11 +168,7 @@ export const COMMAND_SCHEMAS = {
   'alter-consumer': command(
     LEVELS.consumerChanges,
     { id: positive, topic, change: consumerChange },
-    ({ change }) =>
-      Math.max(
-        ifSet(change.keyConcurrency ?? change.keyRateLimit, LEVELS.fairOrder),
-        ifSet(change.resultRetentionMs, LEVELS.resultRetention),
-      ),
+    ({ change }) => groupSettingsLevel(change),
   ),
   'pause-consumer': command(LEVELS.pausedConsumers, { id: positive, topic, isPaused: isTrue }),
   'note-member-host': command(LEVELS.clientHosts, { id: positive, host: text }),
@@ -268,6 +267,10 @@ function topicChangeLevel(change: TopicChange): number {
     // Even a null value counts, because it appears in the audit trail.
     ...topicSettings().map(({ key, level }) => ifSet(settings?.[key], level)),
   )
+}
+
+function groupSettingsLevel(settings: GroupSettingsChange): number {
+  return Math.max(...LEASE_SETTINGS.map(({ key, level }) => ifSet(settings[key], level)))
 }
 
 function ifSet(value: unknown, level: number): number {

@@ -1,10 +1,9 @@
-import { type LeaseChange, withLeaseChange } from '@sluice/domain'
-import type { AutoOffsetReset, ConsumerInfo } from './entities.js'
+import { groupSettings, type GroupSettingsChange, leaseSettingOf, withLeaseChange } from '@sluice/domain'
+import type { ConsumerInfo } from './entities.js'
 
-/** An absent field is unchanged. Lease settings need per-message acknowledgement. */
-export interface ConsumerChange extends LeaseChange {
-  readonly autoOffsetReset?: AutoOffsetReset | undefined
-}
+export type ConsumerChange = Omit<GroupSettingsChange, 'order'>
+
+const SETTINGS = groupSettings().filter(({ key }) => key !== 'autoOffsetReset')
 
 type ConsumerSettings = Pick<ConsumerInfo, 'autoOffsetReset' | 'leases'>
 
@@ -21,24 +20,15 @@ export function settingsOf({
   autoOffsetReset,
   leases,
 }: ConsumerSettings): Record<string, string | number | boolean> {
-  if (leases === undefined) return { auto_offset_reset: autoOffsetReset }
-  return {
-    auto_offset_reset: autoOffsetReset,
-    lease_ms: leases.leaseMs,
-    deliveries_max: leases.deliveriesMax,
-    dead_letter_topic: leases.deadLetterTopic,
-    on_dead_letter: leases.parksDead === true ? 'block' : 'skip',
-    retry_delay_ms: leases.retry.delayMs,
-    retry_backoff: leases.retry.growth,
-    retry_delay_max_ms: leases.retry.delayMsMax,
-    retry_jitter: leases.retry.jitter,
-    order: leases.order ?? 'any',
-    ...(leases.windowMs === undefined ? {} : { window_ms: leases.windowMs }),
-    ...(leases.rateLimit === undefined ? {} : { rate_limit: leases.rateLimit }),
-    ...(leases.keyConcurrency === undefined ? {} : { key_concurrency: leases.keyConcurrency }),
-    ...(leases.keyRateLimit === undefined ? {} : { key_rate_limit: leases.keyRateLimit }),
-    ...(leases.resultRetentionMs === undefined ? {} : { result_retention_ms: leases.resultRetentionMs }),
+  const fields: Record<string, string | number | boolean> = { auto_offset_reset: autoOffsetReset }
+  if (leases === undefined) return fields
+  for (const setting of SETTINGS) {
+    const { type, field } = setting
+    const value = leaseSettingOf(leases, setting)
+    if ('choices' in type && typeof value !== 'string') fields[field] = type.choices[value === true ? 1 : 0]!
+    else if (value !== undefined) fields[field] = value
   }
+  return fields
 }
 
 export function changedSettings(

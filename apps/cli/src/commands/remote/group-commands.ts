@@ -4,12 +4,13 @@ import type { Command } from 'commander'
 import { counted } from '../../terminal/amount-text.js'
 import { confirmDeletion } from './group-deletion.js'
 import { allGroupPages } from './group-pages.js'
-import { type GroupSettingsFlags, settingsFields, withGroupSettings } from './group-settings.js'
+import { settingsFields, withGroupSettings } from './group-settings.js'
 import { groupTarget, type TargetFlags, withProtocol } from './group-target.js'
 import { GROUP_STATS_HEADING, type GroupStats, groupStats, groupStatsCells } from './list-stats.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
+import type { SettingFlags } from './topic-flags.js'
 
 interface GroupConsumer {
   readonly group: string
@@ -65,7 +66,7 @@ export function addGroupCommands(program: Command, context: MessageContext): voi
   const alter = withGroupSettings(
     withTopic(group.command('alter').description('change the settings of a group, keeping its offsets')),
   )
-  remoteCommand<GroupSettingsFlags & TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
+  remoteCommand<SettingFlags & TopicFlags, [string]>(alter, context, async (sluice, flags, name) => {
     const response = await sluice.request('PATCH', pathOf(name), {
       topic_name: flags.topic,
       ...settingsFields(flags),

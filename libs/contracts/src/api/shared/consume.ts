@@ -12,7 +12,7 @@ import {
 } from '../../parsers/consume-request.js'
 import { CONSUMER_ERRORS, consumerFields, memberField } from './consumer.js'
 import { deliveredMessage } from './message.js'
-import { keyLimitFields } from './consumer-settings.js'
+import { settingDetails } from './consumer-settings.js'
 
 /** Only for documentation, because consuming is a hot path and has a hand-written parser. */
 export const consumeFields = {
@@ -93,7 +93,8 @@ export const consumeOperation = {
             description: 'The rate limit of the consumer, in deliveries per second, if it has one.',
           }),
         ),
-        ...keyLimitFields,
+        key_concurrency: settingDetails.key_concurrency,
+        key_rate_limit: settingDetails.key_rate_limit,
         last_attempt_waits: Marker(
           'The final attempt at a message is waiting for a worker that holds no other message.',
         ),

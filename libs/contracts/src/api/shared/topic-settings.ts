@@ -5,8 +5,8 @@ import {
   topicSettings,
   type TopicSettingsChange,
 } from '@sluice/domain'
-import { type Field, type Fields, optional, resettable, type ValuesOf } from '../../definition/fields.js'
-import { newNameOf, renamed } from '../../definition/renamed-fields.js'
+import { type Fields, optional, resettable, type ValuesOf } from '../../definition/fields.js'
+import { currentNameOf, withCurrentName } from '../../definition/renamed-fields.js'
 import { BOOLEAN, choice, integer } from '../../definition/value-types.js'
 import { invalidField } from '../../request-fields.js'
 
@@ -57,20 +57,17 @@ export function retentionChangeOf(values: ValuesOf<typeof retentionFields>): Ret
 }
 
 function fieldsOf(settings: readonly TopicSetting[]): Fields {
-  const fields: Record<string, Field<unknown>> = {}
-  for (const { type, field, request } of settings) {
+  const fields = settings.map(({ type, field, request }) => {
     const valueType = typeof type !== 'string' ? choice(type) : type === 'switch' ? BOOLEAN : LIMIT
-    const definition = resettable<unknown>(valueType, request)
-    const name = newNameOf(field)
-    Object.assign(fields, name === undefined ? { [field]: definition } : renamed(name, definition))
-  }
-  return fields
+    return withCurrentName(field, resettable<unknown>(valueType, request))
+  })
+  return Object.fromEntries(fields)
 }
 
 function changeOf(settings: readonly TopicSetting[], values: ValuesOf<Fields>): TopicSettingsChange {
   const change: Record<string, unknown> = {}
   for (const { key, field } of settings) {
-    const value = values[newNameOf(field) ?? field]
+    const value = values[currentNameOf(field)]
     if (value !== undefined) change[key] = value === false ? null : value
   }
   return change

@@ -1,0 +1,234 @@
+import { FEATURE_LEVELS } from './features.js'
+import type { TopicName } from './ids.js'
+
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
+
+export const LEASE_DEFAULTS = { leaseMs: 30_000, deliveriesMax: 5, retryDelayMsMax: HOUR_MS, windowMs: 1000 }
+export const RESULT_RETENTION_MS_DEFAULT = DAY_MS
+
+const LEASE_ORDERS = ['any', 'key', 'partition', 'time', 'fair'] as const
+export type LeaseOrder = (typeof LEASE_ORDERS)[number]
+
+/** The value 0 removes a `limit` or a `rate`. The first choice is the default, and a `switch` is true for the second. */
+type ValueType =
+  | { readonly kind: 'ms' | 'count' | 'limit'; readonly min: number; readonly max: number }
+  | { readonly kind: 'choice' | 'switch'; readonly choices: readonly string[] }
+  | { readonly kind: 'rate' | 'boolean' | 'topic' }
+
+interface Definition {
+  readonly type: ValueType
+  readonly level: number
+  /** The orders that permit the setting. The default is all of them. */
+  readonly orders?: readonly LeaseOrder[]
+  /** The key in `LeaseTerms.retry`, if the value is stored there. */
+  readonly retryKey?: 'delayMs' | 'growth' | 'delayMsMax' | 'jitter'
+  /** The field in the HTTP API and the audit trail. */
+  readonly field: string
+  /** The descriptions of the field in the API reference. */
+  readonly request: string
+  readonly response: string
+  /** The option of `sluice group alter`, and its help. */
+  readonly flag?: readonly [syntax: string, help: string]
+}
+
+/**
+ * All settings except `autoOffsetReset` need per-message acknowledgement. Brokers replay stored commands, so never
+ * rename a key, remove a choice, or raise a `min` of 0.
+ */
+export const GROUP_SETTINGS = {
+  autoOffsetReset: {
+    type: { kind: 'choice', choices: ['earliest', 'none'] },
+    level: 1,
+    field: 'auto_offset_reset',
+    request:
+      'What happens when retention deleted messages before the consumer received them. `earliest`, the default, continues with the oldest remaining message. `none` fails with `OFFSET_OUT_OF_RANGE` until the consumer seeks.',
+    response: '`earliest` or `none`.',
+    flag: [
+      '--auto-offset-reset <policy>',
+      'if unconsumed messages have been deleted, continue at the earliest offset, or fail',
+    ],
+  },
+  leaseMs: {
+    type: { kind: 'ms', min: 1000, max: DAY_MS },
+    level: FEATURE_LEVELS.leasedConsumers,
+    field: 'lease_ms',
+    request: `With \`ack: each\`: how long a worker has to acknowledge a message before it is redelivered (the visibility timeout), in milliseconds. The default is ${LEASE_DEFAULTS.leaseMs}.`,
+    response: 'Duration of a lease, in milliseconds.',
+    flag: [
+      '--lease <time>',
+      'lease duration (visibility timeout): time until an unacknowledged message is redelivered, such as 90s',
+    ],
+  },
+  deliveriesMax: {
+    type: { kind: 'count', min: 1, max: 1000 },
+    level: FEATURE_LEVELS.leasedConsumers,
+    field: 'deliveries_max',
+    request: `With \`ack: each\`: the number of failed deliveries after which a message moves to the dead-letter topic. The default is ${LEASE_DEFAULTS.deliveriesMax}.`,
+    response: 'The delivery limit, which requests set with `max_deliveries`.',
+    flag: [
+      '--deliveries-max, --max-deliveries <number>',
+      'delivery attempts before a message is dead-lettered',
+    ],
+  },
+  deadLetterTopic: {
+    type: { kind: 'topic' },
+    level: FEATURE_LEVELS.leasedConsumers,
+    field: 'dead_letter_topic',
+    request: 'With `ack: each`: the topic that receives dead letters. The default is `<topic>.dead`.',
+    response: 'The topic that receives dead letters.',
+    flag: ['--dead-letter-topic <name>', 'topic that receives dead-lettered messages'],
+  },
+  parksDead: {
+    type: { kind: 'switch', choices: ['skip', 'block'] },
+    level: FEATURE_LEVELS.deliveryStates,
+    orders: ['key', 'partition'],
+    field: 'on_dead_letter',
+    request:
+      'With `ack: each`: `skip`, the default, continues after a dead letter. `block` needs `order: key` or `order: partition`, and stops the key or partition until the dead letter is redriven or discarded.',
+    response: '`skip` or `block`.',
+    flag: [
+      '--on-dead-letter <policy>',
+      'whether a dead-lettered message is skipped, or blocks its key or partition',
+    ],
+  },
+  retryDelayMs: {
+    type: { kind: 'ms', min: 0, max: DAY_MS },
+    level: FEATURE_LEVELS.leasedConsumers,
+    retryKey: 'delayMs',
+    field: 'retry_delay_ms',
+    request:
+      'With `ack: each`: the delay before a nacked message is redelivered, in milliseconds. The default is 0.',
+    response: 'Delay before a nacked message is redelivered, in milliseconds.',
+    flag: ['--retry-delay <time>', 'delay before a nacked message is redelivered, such as 5s'],
+  },
+  retryBackoff: {
+    type: { kind: 'choice', choices: ['fixed', 'exponential'] },
+    level: FEATURE_LEVELS.leasedConsumers,
+    retryKey: 'growth',
+    field: 'retry_backoff',
+    request:
+      'With `ack: each`: `exponential` doubles the retry delay after each delivery. The default is `fixed`.',
+    response: '`fixed` or `exponential`.',
+    flag: ['--retry-backoff <growth>', 'whether the retry delay is fixed or doubles with each attempt'],
+  },
+  retryDelayMsMax: {
+    type: { kind: 'ms', min: 0, max: DAY_MS },
+    level: FEATURE_LEVELS.leasedConsumers,
+    retryKey: 'delayMsMax',
+    field: 'retry_delay_max_ms',
+    request: `With \`ack: each\`: the upper limit of exponential backoff, in milliseconds. The default is ${LEASE_DEFAULTS.retryDelayMsMax}.`,
+    response: 'Upper limit of exponential backoff, in milliseconds.',
+    flag: ['--retry-delay-max <time>', 'maximum retry delay with exponential backoff, such as 1h'],
+  },
+  retryJitter: {
+    type: { kind: 'boolean' },
+    level: FEATURE_LEVELS.leasedConsumers,
+    retryKey: 'jitter',
+    field: 'retry_jitter',
+    request:
+      'With `ack: each`: randomises each retry delay between 50% and 100% of its value. The default is `false`.',
+    response: 'Whether retry delays are randomised.',
+    flag: ['--retry-jitter <state>', 'shorten each retry delay by a random amount of up to half'],
+  },
+  order: {
+    type: { kind: 'choice', choices: LEASE_ORDERS },
+    level: FEATURE_LEVELS.leasedConsumers,
+    field: 'order',
+    request:
+      'With `ack: each`: the delivery order. `key`: a message waits until all earlier messages with its key are finished. `partition`: a message waits for all earlier messages of its partition. `time`: all partitions are merged in timestamp order. `fair`: keys take turns, so that the backlog of one key does not delay the others. The default is `any`. The order of a group cannot change.',
+    response: '`any`, `key`, `partition`, `time` or `fair`.',
+  },
+  windowMs: {
+    type: { kind: 'ms', min: 1, max: 60_000 },
+    level: FEATURE_LEVELS.leasedConsumers,
+    orders: ['time'],
+    field: 'window_ms',
+    request: `With \`order: time\`: how long a message is held back so that messages with earlier timestamps can arrive, in milliseconds. The default is ${LEASE_DEFAULTS.windowMs}.`,
+    response: 'With `order: time`: the reordering window, in milliseconds.',
+    flag: ['--window <time>', 'reordering window of a group that consumes in timestamp order, such as 2s'],
+  },
+  rateLimit: {
+    type: { kind: 'rate' },
+    level: FEATURE_LEVELS.rateLimits,
+    field: 'rate_limit',
+    request:
+      'With `ack: each`: the maximum number of deliveries per second to all workers together, including redeliveries. It may be a fraction. 0 removes the limit.',
+    response: 'Maximum deliveries per second. Absent if there is no limit.',
+    flag: ['--rate-limit <number>', 'maximum deliveries per second to all workers together'],
+  },
+  keyConcurrency: {
+    type: { kind: 'limit', min: 0, max: 10_000 },
+    level: FEATURE_LEVELS.fairOrder,
+    orders: ['fair'],
+    field: 'key_concurrency',
+    request:
+      'With `order: fair`: the maximum number of messages with the same key that all workers together hold at once. 0 removes the limit.',
+    response: 'Maximum number of leased messages for each key. Absent if there is no limit.',
+    flag: [
+      '--key-concurrency <number>',
+      'in fair order, maximum messages of one key that are handled at once',
+    ],
+  },
+  keyRateLimit: {
+    type: { kind: 'rate' },
+    level: FEATURE_LEVELS.fairOrder,
+    orders: ['fair', 'key'],
+    field: 'key_rate_limit',
+    request:
+      'With `order: fair` or `order: key`: like `rate_limit`, for each key. Messages without a key share one limit. 0 removes the limit.',
+    response: 'Maximum deliveries per second for each key. Absent if there is no limit.',
+    flag: ['--key-rate-limit <number>', 'in fair or key order, maximum deliveries per second for each key'],
+  },
+  resultRetentionMs: {
+    type: { kind: 'ms', min: 1000, max: 30 * DAY_MS },
+    level: FEATURE_LEVELS.resultRetention,
+    field: 'result_retention_ms',
+    request: `With \`ack: each\`: how long the result, failure or cancellation of a job is kept, in milliseconds. The default is ${RESULT_RETENTION_MS_DEFAULT}.`,
+    response:
+      'How long the outcome of a job is kept, in milliseconds. Absent if it is the default of one day.',
+    flag: ['--result-retention <time>', 'how long the outcome of a job is kept, such as 7d'],
+  },
+} as const satisfies Record<string, Definition>
+
+type Table = typeof GROUP_SETTINGS
+type Key = keyof Table
+type RetryKey = { [K in Key]: Table[K] extends { retryKey: string } ? K : never }[Key]
+type Values<Type> = Record<'ms' | 'count' | 'limit' | 'rate', number> &
+  Record<'switch' | 'boolean', boolean> & {
+    topic: TopicName
+    choice: Type extends { choices: readonly (infer Choice)[] } ? Choice : never
+  }
+type ValueOf<K extends Key> = Values<Table[K]['type']>[Table[K]['type']['kind']]
+
+export type GroupSetting = Definition & { readonly key: Key }
+
+/** An absent setting keeps the group's value, or gets its default in a new group. */
+export type GroupSettingsChange = { readonly [K in Key]?: ValueOf<K> | undefined }
+export type LeaseSettings = { readonly [K in Exclude<Key, 'autoOffsetReset' | RetryKey>]?: ValueOf<K> }
+export type GroupSettingFields = {
+  readonly [K in Key as Table[K]['field']]: Table[K]['type'] extends { choices: unknown } | { kind: 'topic' }
+    ? string
+    : ValueOf<K>
+}
+
+/** Lists the settings in the table's order, except that those in `moved` come before `next`, or else last. */
+export function groupSettings(moved: readonly Key[] = [], next?: Key): readonly GroupSetting[] {
+  const keys = (Object.keys(GROUP_SETTINGS) as Key[]).filter((key) => !moved.includes(key))
+  keys.splice(next === undefined ? keys.length : keys.indexOf(next), 0, ...moved)
+  return keys.map((key) => ({ ...GROUP_SETTINGS[key], key }))
+}
+
+/** The settings that need per-message acknowledgement, in the order of their keys in stored commands. */
+export const LEASE_SETTINGS = groupSettings(['parksDead'], 'rateLimit').filter(
+  ({ key }) => key !== 'autoOffsetReset',
+)
+
+/** Returns whether 0 or `false` removes the setting, instead of being stored. */
+export function isRemovable({ type: { kind } }: GroupSetting): boolean {
+  return kind === 'limit' || kind === 'rate' || kind === 'switch'
+}
+
+export function isInEffect(setting: GroupSetting, value: unknown): boolean {
+  return isRemovable(setting) ? Boolean(value) : value !== undefined
+}

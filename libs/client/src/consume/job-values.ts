@@ -1,5 +1,6 @@
 import { jsonOf } from '../publish/value-json.js'
-import { isCode, SluiceError } from '../sluice-error.js'
+import { needsUpgrade } from '../requests/compat/needs-upgrade.js'
+import { isCode } from '../sluice-error.js'
 import { type StandardSchema, validate } from '../standard-schema.js'
 import { UNMATCHED } from './batch-results.js'
 import { failureOf } from './failure.js'
@@ -76,13 +77,8 @@ export async function sendValues<Item>(items: readonly Item[], sender: Sender<It
   await sendValues(items.slice(half), sender)
 }
 
-/** Clusters before 0.5.0 do not know the fields. */
 export function isUnsupported(error: unknown): boolean {
-  if (!(error instanceof SluiceError)) return false
-  return (
-    error.code === 'UNSUPPORTED_VERSION' ||
-    (error.code === 'INVALID_REQUEST' && error.message.startsWith('unknown field'))
-  )
+  return isCode(error, 'UNSUPPORTED_VERSION') || needsUpgrade(error)
 }
 
 function isRejection(error: unknown): boolean {

@@ -1,6 +1,7 @@
 import { ImplicitProducer } from '../publish/implicit-producer.js'
 import { rejectsTombstone } from '../publish/tombstone.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
+import { needsUpgrade, withoutIndex } from '../requests/compat/needs-upgrade.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { CANCEL_HEADER, DEDUP_HEADER, TOMBSTONE_HEADER } from './outbox-publish-schema.js'
 import type { Round, Row } from './outbox-table.js'
@@ -12,9 +13,6 @@ const PERMANENT = new Set(['INVALID_REQUEST', 'MESSAGE_TOO_LARGE', 'PAYLOAD_TOO_
 const STALE_PRODUCER = ['PRODUCER_NOT_FOUND', 'PRODUCER_TOPIC_MISMATCH', 'TOPIC_NOT_FOUND']
 /** How a cluster of version 0.4.0, or a proxy that was set up for one, rejects a route that it lacks. */
 const NO_ROUTE = new Set(['ROUTE_NOT_FOUND', 'METHOD_NOT_ALLOWED', 'FORBIDDEN', 'NOT_SLUICE'])
-/** How a cluster of version 0.4.0 rejects a cancellation or a dedup key. */
-const UNSUPPORTED_ROW =
-  /unknown field "(?:cancel_schedule_id|dedup_until|dedup_group|ticket)"|cannot be combined with (?:a delay|message_id or dedup_key)/
 
 /** The newest request that a partition has stored from a source. The entry for delayed messages has no partition. */
 interface StoredPosition {
@@ -29,7 +27,7 @@ export class RejectedRow extends Error {
   declare readonly cause: SluiceError
 
   constructor([id]: Row, cause: SluiceError) {
-    super(cause.message.replace(/^messages\[\d+\][.:] ?/, ''), { cause })
+    super(withoutIndex(cause.message), { cause })
     this.id = id
   }
 }
@@ -134,7 +132,7 @@ function messageOf([, value, key, headers, deliverAt, scheduleId]: Row): Record<
 /** Converts an error that names a row which the cluster cannot accept. */
 function explained(error: unknown, rows: readonly Row[]): unknown {
   if (!(error instanceof SluiceError) || !PERMANENT.has(error.code) || error.outcome !== 'no') return error
-  if (UNSUPPORTED_ROW.test(error.message))
+  if (needsUpgrade(error))
     return new SluiceError(
       'UNSUPPORTED_VERSION',
       'A cancellation or a dedup key in the outbox requires feature level 6. Upgrade the cluster, or delete that row.',

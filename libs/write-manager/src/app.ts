@@ -15,14 +15,14 @@ import { BrokerAdmission } from './admin/broker-admission.js'
 import { KeyAdministration } from './admin/key-admin.js'
 import { Administration } from './admin/topic-admin.js'
 import { WRITE_MANAGER, type WriteManagerConfig } from './config.js'
-import { BatchAccumulators } from './produce/batch-accumulators.js'
+import { BatchAccumulators } from './produce/batching/batch-accumulators.js'
 import { PartitionGrowth } from './produce/partition-growth.js'
 import { relayedProduce } from './produce/produce-handler.js'
-import { Publishing } from './produce/produce-service.js'
+import { ProduceService } from './produce/produce-service.js'
 import { PublishedCounts } from './produce/published-counts.js'
 import { PublishCheck } from './produce/publish-check.js'
-import { ScheduleLogs } from './produce/schedule-logs.js'
-import { TracedBatches } from './produce/traced-batches.js'
+import { ScheduleLogs } from './produce/delays/schedule-logs.js'
+import { TracedBatches } from './produce/batching/traced-batches.js'
 import { addRoutes } from './routes.js'
 
 const METADATA_TIMEOUT_MS = 10_000
@@ -91,7 +91,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
     random,
   })
   const scheduleLogs = new ScheduleLogs(metadata, clock, METADATA_TIMEOUT_MS)
-  const publishing = new Publishing({
+  const produceService = new ProduceService({
     scheduleLogs,
     metadata,
     activity: cluster.activity,
@@ -105,7 +105,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
     limits: config,
     add: (topic, expectedCount) => administration.grow(topic, expectedCount),
     countHeld: (topic) => countHeld(cluster.partitions, topic),
-    spreads: (topic) => publishing.spreads(topic),
+    spreads: (topic) => produceService.chooser.spreads(topic),
     clock,
     logger,
   })
@@ -116,7 +116,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
     const exists = (topic: string): boolean =>
       !deleted.has(topic) && metadata.state.topic(topic) !== undefined
     growth.retain(exists)
-    publishing.retain(exists)
+    produceService.chooser.retain(exists)
     accumulators.retain((groupId) => metadata.state.partitionByGroup(groupId) !== undefined)
   })
   const admission = new BrokerAdmission({ cluster, clock, timeoutMs: METADATA_TIMEOUT_MS })
@@ -135,7 +135,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
         clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
         nodeId: config.id,
         credentials: config.credentials,
-        publishing,
+        produceService,
         service,
         access,
       })
@@ -147,7 +147,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
         administration,
         admission,
         brokers,
-        publishing,
+        produceService,
         scheduleLogs,
         keys: new KeyAdministration({ metadata, access, clock, timeoutMs: METADATA_TIMEOUT_MS }),
         clock,

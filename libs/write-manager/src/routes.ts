@@ -29,7 +29,7 @@ import type { Administration } from './admin/topic-admin.js'
 import { addBackupRoutes } from './backup/backup-routes.js'
 import { requestIdentityOf } from './produce/request-identity.js'
 import { produce } from './produce/produce-handler.js'
-import type { Publishing } from './produce/produce-service.js'
+import type { ProduceService } from './produce/produce-service.js'
 import { addScheduleRoutes, type ScheduleRouteParts } from './scheduling/schedule-routes.js'
 import { addSourceRoutes } from './scheduling/source-routes.js'
 
@@ -37,7 +37,7 @@ export interface RouteParts extends BrokerRouteParts, ScheduleRouteParts {
   readonly cluster: Pick<ClusterClient, 'metadata' | 'partitions'>
   readonly access: Pick<AccessControl, 'isOn'>
   readonly administration: Administration
-  readonly publishing: Publishing
+  readonly produceService: ProduceService
   readonly keys: KeyAdministration
   readonly topicPartitionsMax: number
 }
@@ -70,7 +70,7 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addBackupRoutes(app, parts.cluster, parts.access)
 }
 
-function addProducerRoutes(app: FastifyInstance, { administration, publishing }: RouteParts): void {
+function addProducerRoutes(app: FastifyInstance, { administration, produceService }: RouteParts): void {
   serve(app, API.registerProducer, async (request, http) => {
     const { topic } = request
     const producerId = await administration.registerProducer(
@@ -96,7 +96,7 @@ function addProducerRoutes(app: FastifyInstance, { administration, publishing }:
   })
 
   serve(app, API.produce, async (body, http) =>
-    encodeJson(await produce(body, requestIdentityOf(http), { publishing })),
+    encodeJson(await produce(body, requestIdentityOf(http), produceService)),
   )
 }
 

@@ -14,9 +14,9 @@ import {
   type AccumulatorLimits,
   type SendBatch,
   type Stored,
-} from '../src/produce/batch-accumulator.js'
-import { BatchSequence } from '../src/produce/batch-sequence.js'
-import { ByteBudget } from '../src/produce/byte-budget.js'
+} from '../src/produce/batching/batch-accumulator.js'
+import { BatchSequence } from '../src/produce/batching/batch-sequence.js'
+import { ByteBudget } from '../src/produce/batching/byte-budget.js'
 
 interface Sent {
   readonly values: readonly string[]

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals'
-import { murmur2, partitionIndexOfKey } from '../src/produce/murmur2.js'
+import { murmur2, partitionIndexOfKey } from '../src/produce/partition-hash.js'
 
 describe('murmur2', () => {
   // Kafka's own, from org.apache.kafka.common.utils.UtilsTest.

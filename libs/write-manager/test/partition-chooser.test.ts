@@ -1,8 +1,8 @@
 import { describe, expect, test } from '@jest/globals'
 import { toGroupId, toTopicName } from '@sluice/domain'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
-import { partitionIndexOfKey } from '../src/produce/murmur2.js'
-import { PartitionChooser } from '../src/produce/partition-chooser.js'
+import { partitionIndexOfKey } from '../src/produce/partition-hash.js'
+import { PartitionChooser, pinnedPartition } from '../src/produce/partition-chooser.js'
 
 const partitions: readonly PartitionInfo[] = [1, 2, 3].map((number) => ({
   groupId: toGroupId(number + 1),
@@ -29,23 +29,22 @@ const orders: TopicInfo = {
 }
 const others = { ...orders, name: toTopicName('others') }
 const message = { sizeBytes: 100, now: 1000 }
-const anywhere = { ...message, partition: undefined, key: null }
 const idle = { isStalled: () => false, isBusy: () => false }
 const allStalled = { ...idle, isStalled: () => true }
 
 describe('PartitionChooser', () => {
   test('unkeyed messages are assigned round-robin within each topic', () => {
     const chooser = new PartitionChooser()
-    const turns = Array.from({ length: 4 }, () => chooser.choose(orders, anywhere, idle).number)
+    const turns = Array.from({ length: 4 }, () => chooser.roundRobin(orders, message, idle).number)
     expect(turns).toEqual([1, 2, 3, 1])
-    expect(chooser.choose(others, anywhere, idle).number).toBe(1)
+    expect(chooser.roundRobin(others, message, idle).number).toBe(1)
   })
 
   test('messages stick to a busy partition for a limited time', () => {
     const chooser = new PartitionChooser()
     const busy = { ...idle, isBusy: () => true }
-    const placesOf = (wishes: readonly { readonly now: number; readonly sizeBytes: number }[]) =>
-      wishes.map((wish) => chooser.choose(orders, { ...anywhere, ...wish }, busy).number)
+    const placesOf = (messages: readonly { readonly now: number; readonly sizeBytes: number }[]) =>
+      messages.map((one) => chooser.roundRobin(orders, one, busy).number)
     const times = [0, 10, 20, 30, 45, 60].map((ms) => ({ sizeBytes: 100, now: 1000 + ms }))
     expect(placesOf(times)).toEqual([1, 1, 1, 2, 2, 3])
     const large = Array.from({ length: 4 }, () => ({ sizeBytes: 40_000, now: 2000 }))
@@ -56,20 +55,16 @@ describe('PartitionChooser', () => {
   test('a partition that is stalled is left out while others are not', () => {
     const chooser = new PartitionChooser()
     const load = { isStalled: ({ number }: PartitionInfo) => number === 2, isBusy: () => true }
-    const later = (i: number) => ({ ...anywhere, now: 1000 + 30 * i })
-    const turns = Array.from({ length: 4 }, (_, i) => chooser.choose(orders, later(i), load).number)
+    const later = (i: number) => ({ ...message, now: 1000 + 30 * i })
+    const turns = Array.from({ length: 4 }, (_, i) => chooser.roundRobin(orders, later(i), load).number)
     expect(turns).toEqual([1, 3, 1, 3])
-    const all = Array.from({ length: 4 }, () => chooser.choose(orders, anywhere, allStalled).number)
+    const all = Array.from({ length: 4 }, () => chooser.roundRobin(orders, message, allStalled).number)
     expect(new Set(all).size).toBe(3)
   })
 
-  test('a key goes where Kafka would put it, stalled or not', () => {
+  test('a key goes where Kafka would put it', () => {
     const key = Buffer.from('customer-7')
-    const chosen = new PartitionChooser().choose(
-      orders,
-      { ...message, partition: undefined, key },
-      allStalled,
-    )
+    const chosen = pinnedPartition(orders, undefined, key)
     expect(chosen).toBe(partitions[partitionIndexOfKey(key, 3)])
   })
 
@@ -79,27 +74,25 @@ describe('PartitionChooser', () => {
     const shrunk = { ...grown, partitions: [...partitions, more[1]!], closing: [5] }
     const chooser = new PartitionChooser()
     for (let i = 0; i < 100; i++) {
-      const wish = { ...anywhere, key: Buffer.from(`customer-${i}`) }
-      const places = [orders, grown, shrunk].map((topic) => chooser.choose(topic, wish, idle).number)
+      const key = Buffer.from(`customer-${i}`)
+      const places = [orders, grown, shrunk].map((topic) => pinnedPartition(topic, undefined, key)!.number)
       expect(new Set(places).size).toBe(1)
     }
     expect(chooser.spreads('orders')).toBe(false)
     const turns = (topic: TopicInfo) =>
-      new Set(Array.from({ length: 9 }, () => chooser.choose(topic, anywhere, idle).number))
+      new Set(Array.from({ length: 9 }, () => chooser.roundRobin(topic, message, idle).number))
     expect(turns(grown)).toEqual(new Set([1, 2, 3, 4, 5]))
     expect(turns(shrunk)).toEqual(new Set([1, 2, 3]))
     expect(chooser.spreads('orders')).toBe(true)
-    expect(chooser.choose(shrunk, { ...anywhere, partition: 3 }, idle).number).toBe(3)
-    expect(() => chooser.choose(shrunk, { ...anywhere, partition: 5 }, idle)).toThrow(
+    expect(pinnedPartition(shrunk, 3, null)?.number).toBe(3)
+    expect(() => pinnedPartition(shrunk, 5, null)).toThrow(
       expect.objectContaining({ code: 'PARTITION_CLOSED', field: 'partition' }),
     )
   })
 
   test('an explicit partition is used, or rejected if it does not exist', () => {
-    const chooser = new PartitionChooser()
-    const named = { ...message, partition: 3, key: Buffer.from('k') }
-    expect(chooser.choose(orders, named, idle).number).toBe(3)
-    expect(() => chooser.choose(orders, { ...anywhere, partition: 4 }, idle)).toThrow(
+    expect(pinnedPartition(orders, 3, Buffer.from('k'))?.number).toBe(3)
+    expect(() => pinnedPartition(orders, 4, null)).toThrow(
       expect.objectContaining({ code: 'PARTITION_NOT_FOUND', field: 'partition' }),
     )
   })

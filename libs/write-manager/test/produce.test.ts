@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { decodeJson, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError, clockOffsetOf } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
-import { partitionIndexOfKey } from '../src/produce/murmur2.js'
+import { partitionIndexOfKey } from '../src/produce/partition-hash.js'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 let running: Running

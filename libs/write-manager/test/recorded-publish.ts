@@ -2,9 +2,9 @@ import { parseProduceRequest } from '@sluice/contracts'
 import { BrokerError, readBatchHeader, readDedupEntries, sourcePositionOf } from '@sluice/domain'
 import { ManualClock } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
-import { BatchAccumulators } from '../src/produce/batch-accumulators.js'
-import { Publishing } from '../src/produce/produce-service.js'
-import { ScheduleLogs } from '../src/produce/schedule-logs.js'
+import { BatchAccumulators } from '../src/produce/batching/batch-accumulators.js'
+import { ProduceService } from '../src/produce/produce-service.js'
+import { ScheduleLogs } from '../src/produce/delays/schedule-logs.js'
 
 export const NOW = 1_700_000_000_000
 export const HOUR_AGO = NOW - 3_600_000
@@ -18,7 +18,7 @@ export interface Sample {
   readonly commands?: readonly MetadataCommand[]
 }
 
-type Parts = ConstructorParameters<typeof Publishing>[0]
+type Parts = ConstructorParameters<typeof ProduceService>[0]
 type Client = Parts['client'] & ConstructorParameters<typeof BatchAccumulators>[0]['client']
 
 const LIMITS = {
@@ -48,7 +48,7 @@ export async function recordPublish(sample: Sample, featureLevel: number): Promi
     onFailed: ignore,
   })
   const scheduleLogs = new ScheduleLogs(metadata, clock, LIMITS.timeoutMs)
-  const service = new Publishing({
+  const service = new ProduceService({
     ...shared,
     metadata,
     accumulators,
@@ -60,7 +60,7 @@ export async function recordPublish(sample: Sample, featureLevel: number): Promi
       service
         .publish(parseProduceRequest({ producer_id: 1, topic: 'A', ...body }), {
           requestId: requestIdOf(i),
-          isClients: sample.sender === undefined,
+          isClientSupplied: sample.sender === undefined,
           isRetry: sample.sender === 'retrying load balancer',
         })
         .then(({ messages }) => messages.map(describeMessage).join(' '), describeError),
@@ -126,7 +126,9 @@ function recordingClient(record: (raftGroupId: number, text: string) => void): C
   }
 }
 
-function describeMessage(message: Awaited<ReturnType<Publishing['publish']>>['messages'][number]): string {
+function describeMessage(
+  message: Awaited<ReturnType<ProduceService['publish']>>['messages'][number],
+): string {
   const mark = message.duplicate === true ? '(duplicate)' : ''
   if ('deliver_at' in message) return `+${message.deliver_at - NOW}ms${mark}`
   return 'offset' in message ? `${message.partition}:${message.offset}${mark}` : message.partition + mark

@@ -6,7 +6,7 @@ import { BrokerError, FEATURE_LEVELS, toTopicName } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { FEATURES } from '@sluice/metadata'
 import fc from 'fast-check'
-import { jumpHash } from '../src/produce/jump-hash.js'
+import { jumpHash } from '../src/produce/partition-hash.js'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 const CLIENTS = { 'x-sluice-id-origin': 'client', 'x-sluice-retry': '1' }

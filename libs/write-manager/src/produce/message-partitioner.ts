@@ -1,57 +1,35 @@
-import { dueTimeOf, type MessageInput, type ProduceRequest } from '@sluice/contracts'
+import { dueTimeOf, type MessageInput } from '@sluice/contracts'
 import { BrokerError, DEDUP_ENTRY_BYTES, dedupKeyHash, type KeyHold, type RecordData } from '@sluice/domain'
-import { type MetadataState, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
-import type { PartIdentity } from './batch-accumulator.js'
+import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
+import { delayedRecordOf } from './delays/scheduled-record.js'
+import { recordOf, sizeOfRecord } from './message-record.js'
+import type { PlacedPart, PublishContext } from './part.js'
 import {
-  type RequestIdentity,
+  type Destination,
+  originalPartition,
+  type PartitionChooser,
+  type PartitionLoad,
+  pinnedPartition,
+} from './partition-chooser.js'
+import {
+  hasOwnEntry,
+  isPlacedById,
   messageIdempotencyKey,
   ownIdempotencyKey,
   partIdempotencyKey,
   sharedIdempotencyKey,
 } from './request-identity.js'
-import { placedById } from './earlier-places.js'
-import { recordOf, sizeOfRecord } from './message-record.js'
-import { indexOfId, PartitionChooser, type PartitionLoad, type Wish } from './partition-chooser.js'
-import { delayedRecordOf } from './scheduled-record.js'
-
-/** Messages of one request that go to one partition in one batch, under one idempotency key. */
-export interface PlacedPart {
-  readonly partition: PartitionInfo
-  readonly records: readonly RecordData[]
-  /** The indexes of these messages in the produce request. */
-  readonly places: readonly number[]
-  readonly sizeBytes: number
-  readonly identity: PartIdentity
-  /** Other partitions in which an earlier attempt may have stored the messages. */
-  readonly earlier: readonly PartitionInfo[]
-}
 
 export interface PartLimits {
   readonly batchBytesMax: number
   readonly batchRecordsMax: number
 }
 
-interface Gathered {
-  readonly partition: PartitionInfo
+/** A part that still takes messages, and so has no idempotency key yet. */
+interface OpenPart extends Destination {
   readonly records: RecordData[]
-  readonly places: number[]
+  readonly indexes: number[]
   sizeBytes: number
-}
-
-export interface Placing {
-  readonly request: ProduceRequest
-  readonly identity: RequestIdentity
-  readonly topic: TopicInfo
-  readonly groups: Pick<MetadataState, 'consumerOfGroup'>
-  /** The partition for delayed messages, if the request has any, or if they may hold its dedup keys. */
-  readonly scheduleLog: PartitionInfo | undefined
-  /** The timestamp of messages that have none. */
-  readonly now: number
-}
-
-/** Consecutive messages of one request for one partition, which will share an idempotency key. */
-interface Run extends Gathered {
-  readonly earlier: readonly PartitionInfo[]
   contentBytes: number
 }
 
@@ -61,8 +39,6 @@ interface Run extends Gathered {
  * feature level.
  */
 const RUN_CONTENT_BYTES_MAX = 256 * 1024
-/** A placeholder Raft group id for messages that have neither a key nor an explicit partition. */
-const ANY_PARTITION = 0
 
 /**
  * For this long after a topic grows, the load balancer's retry of a request that spans partitions is rejected, because
@@ -71,256 +47,175 @@ const ANY_PARTITION = 0
 const GROWN_MS = 60_000
 
 /**
- * Assigns messages to partitions and gives them idempotency keys. If the client may retry a request through another
- * write manager, the partition of its unkeyed messages is chosen by hashing the request id, so that the retry reaches
- * the same partition. If only the load balancer can retry it, the partition is chosen round-robin, and a retry looks
- * for the first attempt in every partition.
+ * Divides a request into parts, and gives each a partition and an idempotency key. A retry must form the same parts,
+ * even at a write manager of another version. `test/placements.txt` pins them.
  */
 export class MessagePartitioner {
-  readonly chooser = new PartitionChooser()
+  readonly #chooser: PartitionChooser
   readonly #limits: PartLimits
   readonly #load: PartitionLoad
 
-  constructor(limits: PartLimits, load: PartitionLoad) {
+  constructor(chooser: PartitionChooser, limits: PartLimits, load: PartitionLoad) {
+    this.#chooser = chooser
     this.#limits = limits
     this.#load = load
   }
 
-  /**
-   * Returns whether a message's partition may be chosen by hashing its request id, `message_id` or `dedup_key`, which
-   * requires fresh metadata.
-   */
-  placesById(request: ProduceRequest, identity: RequestIdentity): boolean {
-    return identity.isClients || request.messages.some(hasOwnEntry)
+  /** Returns the parts, in request order for each partition. */
+  place(context: PublishContext): readonly PlacedPart[] {
+    const { request, identity } = context
+    if (!isPlacedById(request, identity)) return this.#placeRoundRobin(context)
+    return request.messages.length === 1 ? [this.placeOne(context, 0)] : this.placeInRuns(context)
   }
 
-  /** Gives each message its own idempotency key. The result is in request order. */
-  placeEach(placing: Placing): readonly PlacedPart[] {
-    return placing.request.messages.map((_message, place) => this.#placeOne(placing, place))
+  /** Gives one message an idempotency key of its own. */
+  placeOne(context: PublishContext, index: number): PlacedPart {
+    const { request, topic, now } = context
+    const { requestId, originalId = request.producerId } = context.identity
+    const message = request.messages[index]!
+    const ownId =
+      message.messageId === undefined ? undefined : ownIdempotencyKey(originalId, message.messageId)
+    const id = ownId ?? messageIdempotencyKey(requestId, index, message)
+    const record = storedRecordOf(message, context)
+    const keyed = keyIdentityOf(message, context)
+    let pinned = pinnedPartitionOf(message, record, context)
+    if (keyed !== undefined) pinned = checkOriginal(topic, pinned ?? originalPartition(topic, keyed.keyHash))
+    // The messages of a request stay together. A message with its own id may be retried in another request.
+    const { partition, earlier } = this.#choose(context, pinned, ownId ?? requestId)
+    const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
+    const identity = { id, at: now, keyHash: keyed?.keyHash, hold: keyed?.hold }
+    return { partition, records: [record], indexes: [index], sizeBytes, identity, earlier }
   }
 
   /**
-   * Assigns a request's messages to partitions, and gives consecutive messages for a partition one idempotency key, so
-   * that the partition has few keys to remember however many messages the request has. A message with a `message_id` or
-   * a `dedup_key` keeps a key of its own. The grouping depends only on the request, never on the topic's current number
-   * of partitions, so a retry forms the same groups.
-   * @param stored the indexes in the request of the messages to omit
-   * @returns the groups of messages, in request order for each partition
+   * Gives each run of consecutive messages for a partition one idempotency key, so that the partition has few keys to
+   * remember. A message with a `message_id` or a `dedup_key` keeps a key of its own. The runs depend only on the
+   * request, never on the topic's current number of partitions.
+   * @param omitted the indexes of messages that are already stored
    */
-  placeInRuns(placing: Placing, stored: ReadonlySet<number>): readonly PlacedPart[] {
-    const { request, identity, topic, now } = placing
+  placeInRuns(context: PublishContext, omitted?: ReadonlySet<number>): readonly PlacedPart[] {
+    const { request, topic, now } = context
+    const { requestId } = context.identity
+    // Unpinned messages join the run of pinned ones, so their partition must not change when the topic grows.
     const hasPinned = request.messages.some((message) => !hasOwnEntry(message) && isPinned(message))
-    const parts: (Run | PlacedPart)[] = []
-    const open = new Map<number, Run>()
-    for (const [place, message] of request.messages.entries()) {
-      if (stored.has(place)) continue
+    const fallback = hasPinned ? originalPartition(topic, requestId) : undefined
+    const parts: (OpenPart | PlacedPart)[] = []
+    // The run under `undefined` may go to any partition.
+    const runs = new Map<PartitionInfo | undefined, OpenPart>()
+    for (const [index, message] of request.messages.entries()) {
+      if (omitted?.has(index) === true) continue
       if (hasOwnEntry(message)) {
-        const part = this.#placeOne(placing, place)
+        const part = this.placeOne(context, index)
         parts.push(part)
         // Later messages of its partition must follow it, so every run that may go there ends.
-        if (isPinned(message) && message.delay === undefined)
-          for (const lane of [part.partition.groupId, ANY_PARTITION]) open.delete(lane)
-        else open.clear()
+        if (!isPinned(message) || message.delay !== undefined) runs.clear()
+        else for (const partition of [part.partition, undefined]) runs.delete(partition)
         continue
       }
-      const record = storedRecordOf(message, placing)
-      const wish = {
-        partition: message.partition,
-        key: record.key,
-        id: identity.requestId,
-        sizeBytes: 0,
-        now,
-      }
-      const pinned = logOf(message, placing) ?? (hasPinned ? this.#choosePermanently(topic, wish) : undefined)
-      const lane = pinned?.groupId ?? ANY_PARTITION
+      const record = storedRecordOf(message, context)
+      const pinned = pinnedPartitionOf(message, record, context) ?? fallback
       const contentBytes = contentBytesOf(message, record)
-      let run = open.get(lane)
+      let run = runs.get(pinned)
       if (run === undefined || run.contentBytes + contentBytes > RUN_CONTENT_BYTES_MAX) {
-        const where =
-          pinned === undefined ? this.#chooseById(topic, wish) : { partition: pinned, earlier: [] }
-        run = { ...where, records: [], places: [], sizeBytes: DEDUP_ENTRY_BYTES, contentBytes: 0 }
-        open.set(lane, run)
+        run = openPart(this.#choose(context, pinned, requestId))
+        runs.set(pinned, run)
         parts.push(run)
       }
-      run.records.push(record)
-      run.places.push(place)
-      run.sizeBytes += sizeOfRecord(record)
+      addRecord(run, record, index, sizeOfRecord(record))
       run.contentBytes += contentBytes
     }
     return parts.map((part) =>
       'identity' in part
         ? part
-        : {
-            ...part,
-            identity: { id: sharedIdempotencyKey(identity.requestId, request.messages, part), at: now },
-          },
+        : closePart(part, sharedIdempotencyKey(requestId, request.messages, part), now),
     )
   }
 
-  #placeOne(placing: Placing, place: number): PlacedPart {
-    const { request, identity: requestIdentity, topic, now } = placing
-    const message = request.messages[place]!
-    const id =
-      message.messageId === undefined
-        ? messageIdempotencyKey(requestIdentity.requestId, place, message)
-        : ownIdempotencyKey(requestIdentity.originalId ?? request.producerId, message.messageId)
-    const record = storedRecordOf(message, placing)
-    const sizeBytes = sizeOfRecord(record) + DEDUP_ENTRY_BYTES
-    const keyed = keyIdentityOf(message, placing)
-    if (keyed !== undefined) {
-      const { keyHash, hold } = keyed
-      const wish = { partition: message.partition, key: record.key, id: keyHash, sizeBytes, now }
-      const partition = logOf(message, placing) ?? this.#chooseForDedupKey(topic, wish)
-      const identity = { id, at: now, keyHash, hold }
-      return { partition, records: [record], places: [place], sizeBytes, identity, earlier: [] }
-    }
-    // The messages of a request stay together. A message with its own id may be retried in another request.
-    const wish = {
-      partition: message.partition,
-      key: record.key,
-      id: message.messageId === undefined ? requestIdentity.requestId : id,
-      sizeBytes,
-      now,
-    }
-    const pinned = logOf(message, placing) ?? (isPinned(message) ? this.#choose(topic, wish) : undefined)
-    const { partition, earlier } =
-      pinned === undefined ? this.#chooseById(topic, wish) : { partition: pinned, earlier: [] }
-    return { partition, records: [record], places: [place], sizeBytes, identity: { id, at: now }, earlier }
-  }
-
-  /**
-   * Returns the partition that a request or message id hashes to now, and the other partitions that it hashed to within
-   * the deduplication window.
-   */
-  #chooseById(topic: TopicInfo, wish: Wish): Pick<PlacedPart, 'partition' | 'earlier'> {
-    const [partition, ...before] = placesOf(topic, wish.now).map((some) => this.#choose(topic, wish, some))
-    return { partition: partition!, earlier: [...new Set(before)].filter((one) => one !== partition) }
-  }
-
-  /**
-   * Hashes unpinned messages over the topic's original partitions. A request that mixes pinned and unpinned messages is
-   * grouped by partition, and a retry must form the same groups even if the topic has grown.
-   */
-  #choosePermanently(topic: TopicInfo, wish: Wish): PartitionInfo {
-    if (wish.partition !== undefined || wish.key !== null) return this.#choose(topic, wish)
-    return topic.partitions[indexOfId(wish.id!, topic.keyPartitions)]!
-  }
-
-  /** Uses only the original partitions, which are fixed, so a key or `dedup_key` always hashes to the same one. */
-  #chooseForDedupKey(topic: TopicInfo, wish: Wish): PartitionInfo {
-    const partition = this.#choosePermanently(topic, wish)
-    if (topic.partitions.indexOf(partition) < topic.keyPartitions) return partition
-    throw new BrokerError(
-      'INVALID_REQUEST',
-      `a message with a dedup_key cannot go to ${partition.name}, which was added after the topic was created; omit partition`,
-      { field: 'partition', outcome: 'no' },
-    )
-  }
-
-  /**
-   * Assigns messages to partitions for a request that only the load balancer can retry, so that unkeyed messages may go
-   * to any partition. The results for each partition are in request order.
-   */
-  placeFreely(placing: Placing): readonly PlacedPart[] {
-    const { request, identity, topic, scheduleLog, now } = placing
-    const gathered = this.#gather(placing)
-    if (identity.isRetry && gathered.length > 1 && hasChanged(topic, now))
-      throw new BrokerError(
-        'TIMEOUT',
-        `cannot tell which messages are stored, because a write manager failed while the partitions of topic ${request.topic} were changing`,
-        { outcome: 'unknown' },
-      )
-    return gathered.map(({ partition, records, places, sizeBytes }) => ({
-      partition,
-      records,
-      places,
-      sizeBytes,
-      identity: {
-        id:
-          request.messages.length === 1 ? identity.requestId : partIdempotencyKey(identity.requestId, places),
-        at: now,
-      },
-      earlier:
-        identity.isRetry && partition !== scheduleLog
-          ? topic.partitions.filter((one) => one !== partition)
-          : [],
-    }))
-  }
-
-  /** Groups a request's messages by partition, in request order, and splits a group that exceeds the batch limits. */
-  #gather(placing: Placing): readonly Gathered[] {
-    const { request, topic, now } = placing
-    const parts: Gathered[] = []
-    const open = new Map<number, Gathered>()
+  /** Only the load balancer can retry this request. Its retry looks for the first attempt in every partition. */
+  #placeRoundRobin(context: PublishContext): readonly PlacedPart[] {
+    const { request, topic, scheduleLog, now } = context
+    const { requestId, isRetry } = context.identity
+    const parts: OpenPart[] = []
+    const open = new Map<PartitionInfo, OpenPart>()
     let shared: PartitionInfo | undefined
-    for (const [place, message] of request.messages.entries()) {
-      const record = storedRecordOf(message, placing)
+    for (const [index, message] of request.messages.entries()) {
+      const record = storedRecordOf(message, context)
       const sizeBytes = sizeOfRecord(record)
-      const wish = { partition: message.partition, key: record.key, sizeBytes, now }
-      const anywhere = wish.partition === undefined && wish.key === null
-      const partition: PartitionInfo =
-        logOf(message, placing) ??
-        (anywhere ? (shared ??= this.#choose(topic, wish)) : this.#choose(topic, wish))
-      let part = open.get(partition.groupId)
+      const partition =
+        pinnedPartitionOf(message, record, context) ??
+        (shared ??= this.#chooser.roundRobin(topic, { sizeBytes, now }, this.#load))
+      let part = open.get(partition)
       if (part === undefined || this.#isFull(part, sizeBytes)) {
-        part = { partition, records: [], places: [], sizeBytes: DEDUP_ENTRY_BYTES }
-        open.set(partition.groupId, part)
+        const earlier =
+          isRetry && partition !== scheduleLog ? topic.partitions.filter((one) => one !== partition) : []
+        part = openPart({ partition, earlier })
+        open.set(partition, part)
         parts.push(part)
       }
-      part.records.push(record)
-      part.places.push(place)
-      part.sizeBytes += sizeBytes
+      addRecord(part, record, index, sizeBytes)
     }
-    return parts
-  }
-
-  #isFull(part: Gathered, moreBytes: number): boolean {
-    return (
-      part.records.length >= this.#limits.batchRecordsMax ||
-      part.sizeBytes + moreBytes > this.#limits.batchBytesMax
+    if (isRetry && parts.length > 1) checkUnchanged(topic, now)
+    const isSingle = request.messages.length === 1
+    return parts.map((part) =>
+      closePart(part, isSingle ? requestId : partIdempotencyKey(requestId, part.indexes), now),
     )
   }
 
-  #choose(topic: TopicInfo, wish: Wish, partitions?: readonly PartitionInfo[]): PartitionInfo {
-    return this.chooser.choose(topic, wish, this.#load, partitions)
+  #choose({ topic, now }: PublishContext, pinned: PartitionInfo | undefined, id: string): Destination {
+    return pinned === undefined ? this.#chooser.byId(topic, id, now) : { partition: pinned, earlier: [] }
+  }
+
+  #isFull({ records, sizeBytes }: OpenPart, moreBytes: number): boolean {
+    const { batchRecordsMax, batchBytesMax } = this.#limits
+    return records.length >= batchRecordsMax || sizeBytes + moreBytes > batchBytesMax
   }
 }
 
-/**
- * True when the message has a `message_id` or a `dedup_key`, and so is deduplicated individually, whichever request it
- * arrives in.
- */
-export function hasOwnEntry({ messageId, dedupKey }: MessageInput): boolean {
-  return messageId !== undefined || dedupKey !== undefined
+function openPart({ partition, earlier }: Destination): OpenPart {
+  return { partition, earlier, records: [], indexes: [], sizeBytes: DEDUP_ENTRY_BYTES, contentBytes: 0 }
+}
+
+function addRecord(part: OpenPart, record: RecordData, index: number, sizeBytes: number): void {
+  part.records.push(record)
+  part.indexes.push(index)
+  part.sizeBytes += sizeBytes
+}
+
+function closePart(
+  { partition, records, indexes, sizeBytes, earlier }: OpenPart,
+  id: string,
+  at: number,
+): PlacedPart {
+  return { partition, records, indexes, sizeBytes, identity: { id, at }, earlier }
 }
 
 /** Converts a message to the record that is stored in the topic, or in its schedule log if the message is delayed. */
-export function storedRecordOf(
-  message: MessageInput,
-  { request: { clockOffsetMs }, topic, now }: Placing,
-): RecordData {
-  return message.delay === undefined
-    ? recordOf(message, { now, clockOffsetMs })
-    : delayedRecordOf(message, { topic, now, clockOffsetMs })
+export function storedRecordOf(message: MessageInput, context: PublishContext): RecordData {
+  return message.delay === undefined ? recordOf(message, context) : delayedRecordOf(message, context)
 }
 
 export function keyIdentityOf(
   { dedupKey, dedupGroup: group, delay }: MessageInput,
-  { topic, groups, now }: Placing,
+  { topic, cluster, now }: PublishContext,
 ): { readonly keyHash: string; readonly hold?: KeyHold } | undefined {
   if (dedupKey === undefined) return undefined
   const keyHash = dedupKeyHash(dedupKey)
   if (delay !== undefined) return { keyHash, hold: { dueAt: dueTimeOf(delay, now) } }
   if (group === undefined) return { keyHash }
-  return { keyHash, hold: { group, consumerId: groups.consumerOfGroup(topic.name, group)?.id } }
-}
-
-function logOf({ delay }: MessageInput, { scheduleLog }: Placing): PartitionInfo | undefined {
-  return delay === undefined ? undefined : scheduleLog
+  return { keyHash, hold: { group, consumerId: cluster.consumerOfGroup(topic.name, group)?.id } }
 }
 
 function isPinned({ partition, key }: MessageInput): boolean {
   return partition !== undefined || key !== undefined
+}
+
+/** Returns the partition that the message itself determines, if any. */
+function pinnedPartitionOf(
+  { partition, delay }: MessageInput,
+  { key }: RecordData,
+  { topic, scheduleLog }: PublishContext,
+): PartitionInfo | undefined {
+  return delay === undefined ? pinnedPartition(topic, partition, key) : scheduleLog
 }
 
 function contentBytesOf({ headers }: MessageInput, { key, value }: RecordData): number {
@@ -329,21 +224,21 @@ function contentBytesOf({ headers }: MessageInput, { key, value }: RecordData): 
   )
 }
 
-/**
- * Returns the sets of partitions that accept or recently accepted a topic's messages: the current set first, then the
- * sets from before partitions were added, and from before some were closed.
- */
-function placesOf(topic: TopicInfo, now: number): readonly (readonly PartitionInfo[])[] {
-  const open = openPartitions(topic)
-  const before = topic.closing.length === 0 ? [] : closedOneByOne(topic)
-  return [...placedById(open, now), ...before]
+/** Dedup keys are looked up only in a topic's original partitions. */
+function checkOriginal(topic: TopicInfo, partition: PartitionInfo): PartitionInfo {
+  if (topic.partitions.indexOf(partition) < topic.keyPartitions) return partition
+  throw new BrokerError(
+    'INVALID_REQUEST',
+    `a message with a dedup_key cannot go to ${partition.name}, which was added after the topic was created; omit partition`,
+    { field: 'partition', outcome: 'no' },
+  )
 }
 
-/** Returns the partitions that were open just before each closing, in closing order: the newest is closed first. */
-function closedOneByOne(topic: TopicInfo): readonly (readonly PartitionInfo[])[] {
-  return topic.closing.map((_number, i) => openPartitions({ ...topic, closing: topic.closing.slice(0, i) }))
-}
-
-function hasChanged({ partitions, closing }: TopicInfo, now: number): boolean {
-  return closing.length > 0 || now - partitions.at(-1)!.createdAt < GROWN_MS
+function checkUnchanged({ name, partitions, closing }: TopicInfo, now: number): void {
+  if (closing.length === 0 && now - partitions.at(-1)!.createdAt >= GROWN_MS) return
+  throw new BrokerError(
+    'TIMEOUT',
+    `cannot tell which messages are stored, because a write manager failed while the partitions of topic ${name} were changing`,
+    { outcome: 'unknown' },
+  )
 }

@@ -1,5 +1,6 @@
 import type { MessageInput } from '@sluice/contracts'
 import { clockOffsetHeader, dedupKeyHeader, type RecordData, type RecordHeader } from '@sluice/domain'
+import type { PublishContext } from './part.js'
 
 /** The maximum bytes that a record takes in a batch in addition to its key, value and headers. */
 const RECORD_OVERHEAD_BYTES = 32
@@ -8,14 +9,10 @@ const HEADER_OVERHEAD_BYTES = 6
 const NO_BYTES = Buffer.alloc(0)
 const NO_HEADERS: readonly RecordHeader[] = []
 
-/**
- * Converts a client's message to the record that is stored.
- * @param now the timestamp for a message that has none
- * @param clockOffsetMs the producer's clock offset, which applies only to a timestamp that the producer set
- */
+/** Converts a client's message to the record that is stored. The clock offset applies only to the producer's timestamp. */
 export function recordOf(
   message: MessageInput,
-  { now, clockOffsetMs }: { readonly now: number; readonly clockOffsetMs: number | undefined },
+  { request: { clockOffsetMs }, now }: PublishContext,
 ): RecordData {
   return {
     timestamp: message.timestamp ?? now,

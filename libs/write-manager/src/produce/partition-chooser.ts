@@ -1,20 +1,9 @@
 import { BrokerError } from '@sluice/domain'
 import { isClosing, openPartitions, type PartitionInfo, type TopicInfo } from '@sluice/metadata'
-import { jumpHash } from './jump-hash.js'
-import { partitionIndexOfKey } from './murmur2.js'
+import type { PlacedPart } from './part.js'
+import { indexOfId, partitionIndexOfKey } from './partition-hash.js'
 
-export interface Wish {
-  /** The number of the partition that the client asked for, counted from 1. */
-  readonly partition: number | undefined
-  readonly key: Uint8Array | null
-  /**
-   * The request or message id (32 hex digits) that is hashed to choose the partition of an unkeyed message which may be
-   * retried. Without an id, partitions are used round-robin.
-   */
-  readonly id?: string | undefined
-  readonly sizeBytes: number
-  readonly now: number
-}
+export type Destination = Pick<PlacedPart, 'partition' | 'earlier'>
 
 export interface PartitionLoad {
   isStalled(partition: PartitionInfo): boolean
@@ -22,10 +11,7 @@ export interface PartitionLoad {
   isBusy(partition: PartitionInfo): boolean
 }
 
-/**
- * The round-robin state of a topic: the partition that its last unkeyed message went to, since when, and how many
- * bytes.
- */
+/** The round-robin state of a topic: the partition of its last unkeyed message, since when, and for how many bytes. */
 interface Turn {
   readonly partition: PartitionInfo
   /** The index, among the partitions that accept messages, of the next partition in round-robin order. */
@@ -42,38 +28,46 @@ const TURN_MS = 20
 const TURN_BYTES = 64 * 1024
 
 /**
- * Chooses a message's partition: the one that the client specified, else by hashing its key, else by hashing its
- * request or message id if one is passed, else round-robin. Round-robin stays briefly on a busy partition, so that
- * concurrent messages are batched. Keys are hashed only to the topic's original partitions, so adding partitions does
- * not reorder the messages of a key.
+ * The delay before ids are hashed to a new partition. It exceeds any write manager's metadata lag plus clock skew, so
+ * that all of them hash an id over the same partitions.
  */
+const SETTLING_MS = 30_000
+/** How far back a retry looks: as long as partitions remember an idempotency key, plus the delay above. */
+export const LOOKBACK_MS = 10 * 60_000 + SETTLING_MS
+
+/** Chooses the partition of a message that has neither a key nor an explicit partition. */
 export class PartitionChooser {
   readonly #turns = new Map<string, Turn>()
-  /** The topics that have received messages without a key or an explicit partition, which could go to any partition. */
+  /** The topics that have received such messages. */
   readonly #spreading = new Set<string>()
 
-  /**
-   * Returns the partition for a message.
-   * @param partitions the candidates for a message without a key; by default, all partitions that accept messages
-   * @throws BrokerError PARTITION_NOT_FOUND, PARTITION_CLOSED
-   */
-  choose(
-    topic: TopicInfo,
-    wish: Wish,
-    load: PartitionLoad,
-    partitions: readonly PartitionInfo[] = openPartitions(topic),
-  ): PartitionInfo {
-    if (wish.partition !== undefined) return named(topic, wish.partition)
-    // The key partitions are never closed, so they are the first ones in the list, without gaps.
-    if (wish.key !== null) return topic.partitions[partitionIndexOfKey(wish.key, topic.keyPartitions)]!
-    if (wish.id !== undefined) {
-      this.#spreading.add(topic.name)
-      return partitions[indexOfId(wish.id, partitions.length)]!
-    }
+  /** Returns the partition that a request or message id hashes to, and the others that it recently hashed to. */
+  byId(topic: TopicInfo, id: string, now: number): Destination {
     this.#spreading.add(topic.name)
+    const open = openPartitions(topic)
+    const hashed = new Set<PartitionInfo>()
+    const oldest = countAt(open, now - LOOKBACK_MS)
+    for (let count = countAt(open, now - SETTLING_MS); count >= oldest; count--)
+      hashed.add(open[indexOfId(id, count)]!)
+    for (let closed = 0; closed < topic.closing.length; closed++) {
+      const before = openPartitions({ ...topic, closing: topic.closing.slice(0, closed) })
+      hashed.add(before[indexOfId(id, before.length)]!)
+    }
+    const [partition, ...earlier] = hashed
+    return { partition: partition!, earlier }
+  }
+
+  /** Skips stalled partitions, and stays briefly on a busy one, so that concurrent messages are batched. */
+  roundRobin(
+    topic: TopicInfo,
+    { sizeBytes, now }: { readonly sizeBytes: number; readonly now: number },
+    load: PartitionLoad,
+  ): PartitionInfo {
+    this.#spreading.add(topic.name)
+    const partitions = openPartitions(topic)
     const turn = this.#turns.get(topic.name)
-    if (turn !== undefined && keepsTurn(turn, wish, load, partitions)) {
-      turn.sizeBytes += wish.sizeBytes
+    if (turn !== undefined && keepsTurn(turn, now, load, partitions)) {
+      turn.sizeBytes += sizeBytes
       return turn.partition
     }
     const first = turn?.next ?? 0
@@ -85,7 +79,7 @@ export class PartitionChooser {
       break
     }
     const partition = partitions[at]!
-    this.#turns.set(topic.name, { partition, next: at + 1, since: wish.now, sizeBytes: wish.sizeBytes })
+    this.#turns.set(topic.name, { partition, next: at + 1, since: now, sizeBytes })
     return partition
   }
 
@@ -99,14 +93,61 @@ export class PartitionChooser {
   }
 }
 
-/** Maps an id of 32 hex digits to one of `count` partitions. Adding a partition moves only the ids that map to it. */
-export function indexOfId(id: string, count: number): number {
-  return jumpHash(Number.parseInt(id.slice(0, 8), 16), count)
+/**
+ * Returns the partition that the client specified, else the one for the key, if there is one. Keys are hashed only to
+ * the topic's original partitions, so adding partitions does not reorder the messages of a key.
+ * @throws BrokerError PARTITION_NOT_FOUND, PARTITION_CLOSED
+ */
+export function pinnedPartition(
+  topic: TopicInfo,
+  number: number | undefined,
+  key: Uint8Array | null,
+): PartitionInfo | undefined {
+  if (number !== undefined) return named(topic, number)
+  // The original partitions are never closed, so they are the first ones in the list, without gaps.
+  return key === null ? undefined : topic.partitions[partitionIndexOfKey(key, topic.keyPartitions)]
+}
+
+/** Hashes an id to one of the topic's original partitions, so the result never changes. */
+export function originalPartition(topic: TopicInfo, id: string): PartitionInfo {
+  return topic.partitions[indexOfId(id, topic.keyPartitions)]!
+}
+
+/**
+ * Returns the partition for a message that is stored or resent much later, or `undefined` if any will do. It must be one
+ * of the topic's original partitions, because only those are never closed.
+ * @param keyHash the hash of the message's dedup key
+ * @throws BrokerError INVALID_REQUEST
+ */
+export function permanentPartition(
+  topic: TopicInfo,
+  number: number | undefined,
+  key: Uint8Array | null,
+  keyHash: string | undefined,
+): PartitionInfo | undefined {
+  if (number === undefined)
+    return key === null && keyHash !== undefined
+      ? originalPartition(topic, keyHash)
+      : pinnedPartition(topic, number, key)
+  if (number <= topic.keyPartitions) return topic.partitions[number - 1]
+  throw new BrokerError(
+    'INVALID_REQUEST',
+    `a message with a delay or a source can go only to the ${topic.keyPartitions} partitions that topic ${topic.name} was created with, not to partition ${number}`,
+    { field: 'partition' },
+  )
+}
+
+/** Returns how many of a topic's partitions existed at `time`. The topic's initial partitions always count. */
+function countAt(partitions: readonly PartitionInfo[], time: number): number {
+  const start = partitions[0]!.createdAt
+  let count = partitions.length
+  while (count > 1 && partitions[count - 1]!.createdAt > Math.max(time, start)) count--
+  return count
 }
 
 function keepsTurn(
   { partition, next, since, sizeBytes }: Turn,
-  { now }: Wish,
+  now: number,
   load: PartitionLoad,
   partitions: readonly PartitionInfo[],
 ): boolean {

@@ -3,22 +3,18 @@ import { API, BINARY_BODY_TYPE, encodeJson, parseProduceRequest } from '@sluice/
 import { RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { type HttpServiceOptions, relayedRequests, strangerLog } from '@sluice/service'
 import type { RequestIdentity } from './request-identity.js'
-import type { Publishing } from './produce-service.js'
+import type { ProduceService } from './produce-service.js'
 import { runsOf } from './published.js'
-
-export interface ProduceParts {
-  readonly publishing: Publishing
-}
 
 /** @param inRuns true to give messages at consecutive offsets one entry with a `count` */
 export async function produce(
   body: unknown,
   identity: RequestIdentity,
-  { publishing }: ProduceParts,
+  produceService: ProduceService,
   inRuns = false,
 ): Promise<object> {
   const request = parseProduceRequest(body)
-  const { messages, durability } = await publishing.publish(request, identity)
+  const { messages, durability } = await produceService.publish(request, identity)
   const message = `Producer ID ${request.producerId} published in topic ${request.topic}`
   if (request.single) return { status: 'success', ...messages[0], durability, message }
   return {
@@ -32,12 +28,12 @@ export async function produce(
 
 /** Serves relayed produce requests, with the same responses as over HTTP. */
 export function relayedProduce(
-  parts: ProduceParts &
-    Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView' | 'countReachable'> & {
-      readonly service: HttpServiceOptions
-      readonly access: AccessControl
-      readonly isReady: () => boolean
-    },
+  parts: Pick<RelayServerOptions, 'nodeId' | 'credentials' | 'clusterView' | 'countReachable'> & {
+    readonly produceService: ProduceService
+    readonly service: HttpServiceOptions
+    readonly access: AccessControl
+    readonly isReady: () => boolean
+  },
 ): RelayServer {
   const handle = relayedRequests(
     new Map([
@@ -46,11 +42,12 @@ export function relayedProduce(
         async (body, { requestId, isClientsId, isRetry, contentType }) => {
           const identity = {
             requestId,
-            isClients: isClientsId,
+            isClientSupplied: isClientsId,
             isRetry: isRetry && !isClientsId,
             isFirstAttempt: isClientsId && !isRetry,
           }
-          return { body: encodeJson(await produce(body, identity, parts, contentType === BINARY_BODY_TYPE)) }
+          const inRuns = contentType === BINARY_BODY_TYPE
+          return { body: encodeJson(await produce(body, identity, parts.produceService, inRuns)) }
         },
       ],
     ]),

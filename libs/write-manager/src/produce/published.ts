@@ -1,8 +1,7 @@
-import { dueTimeOf, formatJobId, type ProduceRequest } from '@sluice/contracts'
-import { delayedTicket, topicOfScheduleLog } from '@sluice/domain'
-import type { TopicRules } from '@sluice/metadata'
-import type { PlacedPart } from './message-partitioner.js'
-import type { StoredPart } from './stored-part.js'
+import { dueTimeOf, formatJobId, type MessageInput } from '@sluice/contracts'
+import { delayedTicket } from '@sluice/domain'
+import { topicRulesOf } from '@sluice/metadata'
+import type { PlacedPart, PublishContext, StoredPart } from './part.js'
 
 interface Position {
   readonly partition: string
@@ -25,58 +24,56 @@ export type Published = (Position | Delayed | Pick<Position, 'partition'>) & {
   readonly pending?: true
 }
 
+/** Describes the message at position `i` of a part. */
 export function publishedOf(
-  request: ProduceRequest,
-  { records, places }: PlacedPart,
-  { partition, stored, added, isOwnAttempt }: StoredPart,
-  { hasLogAppendTime }: TopicRules,
-): readonly Published[] {
-  const { baseOffset, earlierAt, logAppendTime } = stored
-  const repeated = { duplicate: true, ...(isOwnAttempt && { retried: isOwnAttempt }) } as const
-  return records.map((record, i) => {
-    const offset = baseOffset + i
-    const { delay, timestamp, dedupKey } = request.messages[places[i]!]!
-    if (added !== undefined) {
-      const target =
-        delay === undefined
-          ? { partition: partition.name }
-          : { deliver_at: dueTimeOf(delay, record.timestamp), schedule_id: delay.scheduleId }
-      return added.has(record) ? target : { ...target, duplicate: true }
-    }
-    if (dedupKey !== undefined && topicOfScheduleLog(partition.topic) !== undefined) {
-      const dueAt = earlierAt ?? dueTimeOf(delay!, record.timestamp)
-      const id = formatJobId(
-        { kind: 'key', key: dedupKey, ticket: delayedTicket(offset, dueAt) },
-        request.topic,
-      )
-      return {
-        deliver_at: dueAt,
-        schedule_id: undefined,
-        job_id: id,
-        ...(earlierAt !== undefined && repeated),
-      }
-    }
-    if (delay !== undefined) {
-      // The original is in the topic. `withJobId` replaces its position.
-      if (dedupKey !== undefined)
-        return {
-          deliver_at: earlierAt!,
-          partition: partition.name,
-          offset,
-          timestamp: earlierAt!,
-          ...repeated,
-        }
-      const delayed = {
-        deliver_at: dueTimeOf(delay, earlierAt ?? record.timestamp),
-        schedule_id: delay.scheduleId,
-      }
-      return earlierAt === undefined ? delayed : { ...delayed, duplicate: true }
-    }
-    if (earlierAt === undefined)
-      return { partition: partition.name, offset, timestamp: logAppendTime ?? record.timestamp }
-    const known = hasLogAppendTime ? logAppendTime : timestamp
-    return { partition: partition.name, offset, timestamp: known ?? earlierAt, ...repeated }
-  })
+  context: PublishContext,
+  part: PlacedPart,
+  stored: StoredPart,
+  i: number,
+): Published {
+  const message = context.request.messages[part.indexes[i]!]!
+  const record = part.records[i]!
+  const { baseOffset, earlierAt, logAppendTime, added } = stored
+  const partition = stored.partition.name
+  const offset = baseOffset + i
+  if (added !== undefined) {
+    const target = message.delay === undefined ? { partition } : delayedOf(message.delay, record.timestamp)
+    return added.has(record) ? target : { ...target, duplicate: true }
+  }
+  if (message.delay !== undefined || stored.partition === context.scheduleLog)
+    return scheduledOf(context, message, stored, { partition, offset, timestamp: record.timestamp })
+  if (earlierAt === undefined) return { partition, offset, timestamp: logAppendTime ?? record.timestamp }
+  const known = topicRulesOf(context.topic).hasLogAppendTime ? logAppendTime : message.timestamp
+  return { partition, offset, timestamp: known ?? earlierAt, ...duplicateOf(stored) }
+}
+
+/** Describes a message that is delayed, or is the duplicate of one that waits in the schedule log. */
+function scheduledOf(
+  { request, scheduleLog }: PublishContext,
+  { delay, dedupKey }: MessageInput,
+  stored: StoredPart,
+  position: Position,
+): Published {
+  const { earlierAt } = stored
+  const duplicate = earlierAt !== undefined && duplicateOf(stored)
+  if (dedupKey === undefined) return { ...delayedOf(delay!, earlierAt ?? position.timestamp), ...duplicate }
+  const dueAt = earlierAt ?? dueTimeOf(delay!, position.timestamp)
+  // The original is in the topic. `withJobId` replaces its position.
+  if (stored.partition !== scheduleLog)
+    return { deliver_at: dueAt, ...position, timestamp: dueAt, ...duplicate }
+  const id = formatJobId(
+    { kind: 'key', key: dedupKey, ticket: delayedTicket(position.offset, dueAt) },
+    request.topic,
+  )
+  return { deliver_at: dueAt, schedule_id: undefined, job_id: id, ...duplicate }
+}
+
+function delayedOf(delay: NonNullable<MessageInput['delay']>, now: number): Delayed {
+  return { deliver_at: dueTimeOf(delay, now), schedule_id: delay.scheduleId }
+}
+
+function duplicateOf({ isOwnAttempt }: StoredPart): Pick<Published, 'duplicate' | 'retried'> {
+  return { duplicate: true, ...(isOwnAttempt && { retried: true }) }
 }
 
 /** A delayed message reports no position, even if it is a duplicate of a message in the topic. */

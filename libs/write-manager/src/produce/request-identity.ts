@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type MessageInput, readRequestFacts } from '@sluice/contracts'
+import { type MessageInput, type ProduceRequest, readRequestFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import { randomId, sizeOfParts } from '@sluice/foundation'
 import type { FastifyRequest } from 'fastify'
@@ -19,7 +19,7 @@ export interface RequestIdentity {
    * True if the request id is the client's idempotency key, so that a retry may arrive at any time and at any write
    * manager.
    */
-  readonly isClients: boolean
+  readonly isClientSupplied: boolean
   /** True if the load balancer has already sent this request to another write manager. */
   readonly isRetry: boolean
   /** True if the client has declared that it never sent this request before, which only a frame can do. */
@@ -30,8 +30,25 @@ export interface RequestIdentity {
 
 export function requestIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): RequestIdentity {
   const { requestId, isClientsId, isRetry } = readRequestFacts(headers)
-  if (requestId === undefined) return { requestId: randomId(), isClients: false, isRetry: false }
-  return { requestId, isClients: isClientsId, isRetry: isRetry && !isClientsId }
+  if (requestId === undefined) return { requestId: randomId(), isClientSupplied: false, isRetry: false }
+  return { requestId, isClientSupplied: isClientsId, isRetry: isRetry && !isClientsId }
+}
+
+/**
+ * Returns whether the client may retry messages through another write manager. Their partition is then chosen by
+ * hashing the request id, `message_id` or `dedup_key`, so that the retry reaches the same one.
+ */
+export function isPlacedById({ messages }: ProduceRequest, identity: RequestIdentity): boolean {
+  return identity.isClientSupplied || messages.some(hasOwnEntry)
+}
+
+/** Returns whether a message is deduplicated individually, whichever request it arrives in. */
+export function hasOwnEntry({ messageId, dedupKey }: MessageInput): boolean {
+  return messageId !== undefined || dedupKey !== undefined
+}
+
+export function hasDedupKey({ messages }: ProduceRequest): boolean {
+  return messages.some(({ dedupKey }) => dedupKey !== undefined)
 }
 
 /** The key is scoped to the producer, not to the request. */
@@ -43,10 +60,10 @@ export function ownIdempotencyKey(producerId: ProducerId, messageId: string): st
  * The key covers the message's content, so if a client reuses a request id for different messages, all of them are
  * stored.
  */
-export function messageIdempotencyKey(requestId: string, place: number, message: MessageInput): string {
+export function messageIdempotencyKey(requestId: string, index: number, message: MessageInput): string {
   const { value, key, headers, dedupKey = '' } = message
   return digest(
-    `${value === null ? 't' : 'c'}/${requestId}/${place}/`,
+    `${value === null ? 't' : 'c'}/${requestId}/${index}/`,
     key ?? '',
     '/',
     value ?? '',
@@ -72,33 +89,33 @@ export function runIdempotencyKey(requestId: string, scheduleId: string): string
 export function sharedIdempotencyKey(
   requestId: string,
   messages: readonly MessageInput[],
-  { places, records }: { readonly places: readonly number[]; readonly records: readonly RecordData[] },
+  { indexes, records }: { readonly indexes: readonly number[]; readonly records: readonly RecordData[] },
 ): string {
   // The lengths keep the fields apart.
-  const layout = new DataView(new ArrayBuffer(places.length * LAYOUT_BYTES))
+  const layout = new DataView(new ArrayBuffer(indexes.length * LAYOUT_BYTES))
   const content: Uint8Array[] = [new Uint8Array(layout.buffer)]
   const add = (at: number, field: Uint8Array | null): void => {
     layout.setInt32(at, field?.length ?? -1)
     if (field !== null) content.push(field)
   }
   for (let i = 0, at = 0; i < records.length; i++, at += LAYOUT_BYTES) {
-    const message = messages[places[i]!]!
+    const message = messages[indexes[i]!]!
     const fields =
       (message.headers === undefined ? '' : JSON.stringify(message.headers)) +
       delayText(message) +
       (message.dedupKey ?? '')
-    layout.setInt32(at, places[i]!)
+    layout.setInt32(at, indexes[i]!)
     add(at + 4, records[i]!.key)
     add(at + 8, records[i]!.value)
     add(at + 12, fields === '' ? null : Buffer.from(fields))
   }
   const isSmall = sizeOfParts(content) < content.length * JOINED_BELOW_BYTES
-  return digest(`s/${requestId}/${places.length}/`, ...(isSmall ? [Buffer.concat(content)] : content))
+  return digest(`s/${requestId}/${indexes.length}/`, ...(isSmall ? [Buffer.concat(content)] : content))
 }
 
-/** @param places the messages' indexes in the request: ascending, and at least one */
-export function partIdempotencyKey(requestId: string, places: readonly number[]): string {
-  return digest(`p/${requestId}/${places[0]!}/${places.at(-1)!}/${places.length}`)
+/** @param indexes the messages' indexes in the request: ascending, and at least one */
+export function partIdempotencyKey(requestId: string, indexes: readonly number[]): string {
+  return digest(`p/${requestId}/${indexes[0]!}/${indexes.at(-1)!}/${indexes.length}`)
 }
 
 function delayText({ delay }: MessageInput): string {

@@ -1,5 +1,9 @@
 import type { ProduceRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import type { RequestIdentity } from './request-identity.js'
+
+/** Waits until the request named in `after` is stored. It is undefined if there is no `after`. */
+export type Turn = (() => Promise<void>) | undefined
 
 /** How many of the latest produce requests a later one can name in `after`. */
 const REMEMBERED_MAX = 4096
@@ -12,17 +16,15 @@ export class RequestOrder {
   /** Whether each recent batch request was stored, by producer id and idempotency key, oldest first. */
   readonly #outcomes = new Map<string, Promise<boolean>>()
 
-  /** Records the outcome of a request, which may still be in flight. */
-  remember({ producerId }: ProduceRequest, requestId: string, stored: Promise<unknown>): void {
-    this.#outcomes.set(`${producerId}/${requestId}`, stored.then(isStored, isNotStored))
+  /** Records the outcome of a request that a later one can name. It may still be in flight. */
+  remember(request: ProduceRequest, identity: RequestIdentity, stored: Promise<unknown>): void {
+    if (!identity.isClientSupplied || request.single || request.partialAfterMs !== undefined) return
+    this.#outcomes.set(`${request.producerId}/${identity.requestId}`, stored.then(isStored, isNotStored))
     if (this.#outcomes.size > REMEMBERED_MAX) this.#outcomes.delete(this.#outcomes.keys().next().value!)
   }
 
-  /**
-   * Returns a function that waits until the request named in `after` is stored, or undefined if there is no `after`.
-   * Call it before `remember`, so that requests can never wait for each other in a cycle.
-   */
-  turnOf({ producerId, after }: ProduceRequest): (() => Promise<void>) | undefined {
+  /** Call it before `remember`, so that requests can never wait for each other in a cycle. */
+  turnOf({ producerId, after }: ProduceRequest): Turn {
     if (after === undefined) return undefined
     const outcome = this.#outcomes.get(`${producerId}/${after}`)
     return async () => {

@@ -10,7 +10,8 @@ import {
 } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { indexOfId } from '../produce/partition-chooser.js'
+import { withOutcome } from '../produce/error-outcome.js'
+import { indexOfId } from '../produce/partition-hash.js'
 
 interface RunRequest extends ScheduledIdRequest {
   /** The schedule's next tick, if the schedule exists. */
@@ -72,9 +73,7 @@ async function findRun(
   id: string,
 ): Promise<Run | undefined> {
   const [known] = await partitions.findIdempotencyKeys(groupId, [id], TIME).catch((error: unknown) => {
-    if (!(error instanceof BrokerError)) throw error
-    const { code, message, component } = error
-    throw new BrokerError(code, message, { component, outcome: 'unknown', cause: error })
+    throw withOutcome(error, 'unknown')
   })
   return known?.kind === 'stored'
     ? { partition: name, offset: known.baseOffset, timestamp: known.at, skipped: false }

@@ -50,7 +50,7 @@ export interface Stored {
   readonly baseOffset: number
   readonly durability: Durability
   /** Set for duplicates: the timestamp that the earlier request gave to records without their own. */
-  readonly earlierAt?: number
+  readonly earlierAt?: number | undefined
   /** The timestamp of the records, if the leader has replaced theirs. */
   readonly logAppendTime?: number | undefined
 }

@@ -4,8 +4,8 @@ import { type Clock, secureRandomBytes, sharedInterval } from '@sluice/foundatio
 import type { PartitionInfo } from '@sluice/metadata'
 import { BatchAccumulator, type AccumulatorLimits, type SendBatch } from './batch-accumulator.js'
 import { ByteBudget } from './byte-budget.js'
-import type { PartitionLoad } from './partition-chooser.js'
-import type { StoredNote } from './partition-growth.js'
+import type { PartitionLoad } from '../partition-chooser.js'
+import type { StoredNote } from '../partition-growth.js'
 
 export interface AccumulatorsLimits extends AccumulatorLimits {
   /** The maximum bytes queued in this process, for all partitions together. */

@@ -1,19 +1,24 @@
 import { type PartitionClient, sendSourceBatch } from '@sluice/broker-client'
 import { BrokerError, type SourceRecord, ticketHash } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import type { BatchAccumulators } from './batch-accumulators.js'
-import type { DedupKeyGuard } from './dedup-key-guard.js'
-import { DuplicateTickets } from './duplicate-tickets.js'
-import { keyIdentityOf, type PlacedPart, type Placing, storedRecordOf } from './message-partitioner.js'
+import type { BatchAccumulators } from './batching/batch-accumulators.js'
+import type { DedupKeyGuard } from './dedup/dedup-key-guard.js'
+import { keyIdentityOf, storedRecordOf } from './message-partitioner.js'
 import { sizeOfRecord } from './message-record.js'
+import {
+  type PartWrite,
+  type PlacedPart,
+  type PublishContext,
+  storedEarlier,
+  type StoredPart,
+} from './part.js'
+import { permanentPartition } from './partition-chooser.js'
 import { sharedIdempotencyKey } from './request-identity.js'
-import { permanentPartitionOf } from './scheduled-record.js'
-import { storedEarlier, type StoredPart, type Storing } from './stored-part.js'
 
 /** The maximum size of a request with a source position and several messages, because it cannot be split. */
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024
 
-interface Senders {
+export interface SourceServices {
   readonly accumulators: Pick<BatchAccumulators, 'send'>
   readonly client: Pick<PartitionClient, 'addTickets' | 'advanceSource'>
   readonly guard: DedupKeyGuard
@@ -24,6 +29,14 @@ interface SourcePart extends PlacedPart {
   readonly records: readonly SourceRecord[]
 }
 
+/** What is needed to point the tickets of a request's duplicates to their originals. */
+interface Tickets {
+  /** By the hash of the dedup key. `earlierAt` is set. */
+  readonly originals: Map<string, StoredPart | Promise<StoredPart>>
+  /** The records that this attempt has left out permanently. A resent request has none, because their keys may have moved on. */
+  readonly duplicates: SourceRecord[]
+}
+
 /** The first message of a request with a dedup key. */
 type Firsts = ReadonlyMap<string, { readonly partition: PartitionInfo; readonly record: SourceRecord }>
 
@@ -32,46 +45,49 @@ type Firsts = ReadonlyMap<string, { readonly partition: PartitionInfo; readonly 
  * so every write manager sends a retry to the same partitions, however much later it comes.
  * @throws BrokerError INVALID_REQUEST or PAYLOAD_TOO_LARGE, before anything is sent
  */
-export async function storeFromSource(placing: Placing, senders: Senders): Promise<readonly Storing[]> {
-  const { parts, firsts } = divide(placing)
+export async function storeFromSource(
+  context: PublishContext,
+  services: SourceServices,
+): Promise<readonly PartWrite[]> {
+  const { parts, firsts } = divide(context)
   if (firsts.size === 0)
-    return parts.map((part) => ({ part, stored: store(placing, part, part.records, senders) }))
-  const tickets = new DuplicateTickets()
-  const storing = await senders.guard.withKeys(placing, firsts, (known) => {
+    return parts.map((part) => ({ part, stored: store(context, part, part.records, services) }))
+  const tickets: Tickets = { originals: new Map(), duplicates: [] }
+  const writes = await services.guard.withKeys(context, firsts, (known) => {
     for (const [hash, original] of known) tickets.originals.set(hash, original)
     const isNew = (record: SourceRecord): boolean =>
       record.keyHash === undefined ||
       (!known.has(record.keyHash) && firsts.get(record.keyHash)!.record === record)
     return parts.map((part) => ({
       part,
-      stored: store(placing, part, part.records.filter(isNew), { ...senders, tickets }),
+      stored: store(context, part, part.records.filter(isNew), services, tickets),
     }))
   })
-  await tickets.store(senders.client, senders.timeoutMs)
-  return storing
+  await storeTickets(tickets, services)
+  return writes
 }
 
-function divide(placing: Placing): { readonly parts: readonly SourcePart[]; readonly firsts: Firsts } {
-  const { request, topic, now } = placing
+function divide(context: PublishContext): { readonly parts: readonly SourcePart[]; readonly firsts: Firsts } {
+  const { request, topic, now } = context
   const source = request.source!
-  const contents = new Map<PartitionInfo, { records: SourceRecord[]; places: number[] }>()
+  const contents = new Map<PartitionInfo, { records: SourceRecord[]; indexes: number[] }>()
   const firsts = new Map<string, { partition: PartitionInfo; record: SourceRecord }>()
   let sizeBytes = 0
-  for (const [place, message] of request.messages.entries()) {
-    const keyed = keyIdentityOf(message, placing)
-    const plain = storedRecordOf(message, placing)
+  for (const [index, message] of request.messages.entries()) {
+    const keyed = keyIdentityOf(message, context)
+    const plain = storedRecordOf(message, context)
     const tickets = message.ticket === undefined ? undefined : [ticketHash(keyed!.keyHash, message.ticket)]
     const record = keyed === undefined ? plain : { ...plain, ...keyed, tickets }
     const partition =
       message.delay === undefined
-        ? (permanentPartitionOf(topic, message.partition, record.key, keyed?.keyHash) ??
+        ? (permanentPartition(topic, message.partition, record.key, keyed?.keyHash) ??
           topic.partitions[source.position % topic.keyPartitions]!)
-        : placing.scheduleLog!
+        : context.scheduleLog!
     if (keyed !== undefined && !firsts.has(keyed.keyHash)) firsts.set(keyed.keyHash, { partition, record })
-    const content = contents.get(partition) ?? { records: [], places: [] }
+    const content = contents.get(partition) ?? { records: [], indexes: [] }
     contents.set(partition, content)
     content.records.push(record)
-    content.places.push(place)
+    content.indexes.push(index)
     sizeBytes += sizeOfRecord(record)
   }
   if (sizeBytes > SOURCE_BYTES_MAX && request.messages.length > 1)
@@ -89,10 +105,11 @@ function divide(placing: Placing): { readonly parts: readonly SourcePart[]; read
 
 /** @param candidates the part's records, without the known duplicates */
 async function store(
-  { request, now }: Placing,
+  { request, now }: PublishContext,
   { partition, identity, records }: SourcePart,
   candidates: readonly SourceRecord[],
-  { accumulators, client, timeoutMs, tickets }: Senders & { readonly tickets?: DuplicateTickets },
+  { accumulators, client, timeoutMs }: SourceServices,
+  tickets?: Tickets,
 ): Promise<StoredPart> {
   const source = { ...request.source!, token: identity.id }
   const { sent, holders, response } = await sendSourceBatch(candidates, { source, now }, (batch) =>
@@ -101,15 +118,15 @@ async function store(
   // Without the position, a resent request would store the duplicates once their keys are free.
   const { baseOffset, duplicate } =
     response ?? (await client.advanceSource(partition.groupId, source, { timeoutMs }))
-  const stored = {
+  const stored: StoredPart = {
+    partition,
     baseOffset,
-    durability: 'quorum' as const,
+    durability: 'quorum',
     logAppendTime: response?.logAppendTime,
-    ...(duplicate ? { earlierAt: now } : {}),
+    earlierAt: duplicate ? now : undefined,
   }
-  if (tickets === undefined || records.every(({ keyHash }) => keyHash === undefined))
-    return { partition, stored }
-  if (duplicate) return { partition, stored, added: new Set() }
+  if (tickets === undefined || records.every(({ keyHash }) => keyHash === undefined)) return stored
+  if (duplicate) return { ...stored, added: new Set() }
   const added = new Set(sent)
   for (const [hash, holder] of holders)
     if (holder.kind === 'stored') tickets.originals.set(hash, storedEarlier(partition, holder))
@@ -120,5 +137,26 @@ async function store(
         storedEarlier(partition, { kind: 'stored', baseOffset: baseOffset + i, at: hold?.dueAt ?? now }),
       )
   tickets.duplicates.push(...records.filter((record) => !added.has(record)))
-  return { partition, stored, added }
+  return { ...stored, added }
+}
+
+/** A failure leaves the tickets unknown. It is not reported, because resending the request would not store them. */
+async function storeTickets(
+  { originals, duplicates }: Tickets,
+  { client, timeoutMs }: SourceServices,
+): Promise<void> {
+  const byPartition = new Map<PartitionInfo, Parameters<PartitionClient['addTickets']>[1][number][]>()
+  for (const { keyHash, tickets = [] } of duplicates)
+    for (const hash of tickets) {
+      const original = await originals.get(keyHash!)
+      if (original === undefined) continue
+      const rows = byPartition.get(original.partition) ?? []
+      rows.push({ hash, ticketOf: keyHash!, offset: original.baseOffset, at: original.earlierAt! })
+      byPartition.set(original.partition, rows)
+    }
+  const sent = Array.from(byPartition, ([{ groupId }, rows]) =>
+    client.addTickets(groupId, rows, { timeoutMs }),
+  )
+  for (const result of await Promise.allSettled(sent))
+    if (result.status === 'rejected' && !(result.reason instanceof BrokerError)) throw result.reason
 }

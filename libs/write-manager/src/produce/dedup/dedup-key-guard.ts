@@ -1,15 +1,16 @@
-import type { PartitionClient } from '@sluice/broker-client'
 import { BrokerError } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import type { PlacedPart, Placing } from './message-partitioner.js'
-import { asDuplicate, storedEarlier, type StoredPart, type Storing } from './stored-part.js'
-
-export interface DedupKeyGuardParts {
-  readonly client: Pick<PartitionClient, 'findDedupKeys'>
-  readonly clock: Clock
-  readonly timeoutMs: number
-}
+import { withOutcome } from '../error-outcome.js'
+import {
+  asDuplicate,
+  type PartWrite,
+  type PlacedPart,
+  type PublishContext,
+  storedEarlier,
+  type StoredPart,
+  type StorePart,
+} from '../part.js'
+import type { Lookups } from './key-lookup.js'
 
 /** The partition of the first message with each dedup key, by the key's hash. */
 type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition'>>
@@ -23,41 +24,37 @@ const LOOKUPS_AT_ONCE = 64_000
  * first, and requests that share a `dedup_key` are serialised.
  */
 export class DedupKeyGuard {
-  readonly #parts: DedupKeyGuardParts
-  /**
-   * The locks on dedup keys, by topic and key hash. Each promise resolves when the request that holds the lock has
-   * finished.
-   */
+  readonly #lookups: Lookups
+  /** The locks on dedup keys, by topic and key hash. Each resolves when the request that holds it has finished. */
   readonly #locks = new Map<string, Promise<void>>()
 
-  constructor(parts: DedupKeyGuardParts) {
-    this.#parts = parts
+  constructor(lookups: Lookups) {
+    this.#lookups = lookups
   }
 
   /**
    * Stores a produce request's messages, except those whose `dedup_key` the topic already has. `send` is called for
-   * each remaining part (messages for one partition), in order and in one turn of the event loop.
+   * each remaining part, in order and in one turn of the event loop.
    * @returns once every part is stored or has failed
    * @throws BrokerError if the search for duplicates fails, in which case nothing was sent
    */
   store(
-    placing: Placing,
+    context: PublishContext,
     parts: readonly PlacedPart[],
-    send: (part: PlacedPart) => Promise<StoredPart>,
-  ): Promise<readonly Storing[]> {
+    send: StorePart,
+  ): Promise<readonly PartWrite[]> {
     const firstOfKey = new Map<string, PlacedPart>()
     for (const part of parts) {
       const { keyHash } = part.identity
       if (keyHash !== undefined && !firstOfKey.has(keyHash)) firstOfKey.set(keyHash, part)
     }
-    return this.withKeys(placing, firstOfKey, (known) =>
+    return this.withKeys(context, firstOfKey, (known) =>
       parts.map((part) => {
         const { keyHash } = part.identity
         if (keyHash === undefined) return { part, stored: send(part) }
         const { at, hold } = firstOfKey.get(keyHash)!.identity
         const original = known.get(keyHash)
-        if (original !== undefined)
-          return { part, stored: original.then((one) => asDuplicate(one, hold?.dueAt ?? at)) }
+        if (original !== undefined) return { part, stored: asDuplicate(original, hold?.dueAt ?? at) }
         const stored = send(part)
         known.set(keyHash, stored)
         return { part, stored }
@@ -67,15 +64,15 @@ export class DedupKeyGuard {
 
   /** Locks dedup keys, and calls `store` with those that other partitions have. Returns and throws like `store`. */
   async withKeys(
-    placing: Placing,
+    context: PublishContext,
     firstOfKey: Homes,
-    store: (known: Map<string, Promise<StoredPart>>) => readonly Storing[],
-  ): Promise<readonly Storing[]> {
-    const unlock = await this.#lock(Array.from(firstOfKey.keys(), (hash) => `${placing.topic.name}/${hash}`))
+    store: (known: Map<string, Promise<StoredPart>>) => readonly PartWrite[],
+  ): Promise<readonly PartWrite[]> {
+    const unlock = await this.#lock(Array.from(firstOfKey.keys(), (hash) => `${context.topic.name}/${hash}`))
     try {
-      const storing = store(await this.#findElsewhere(placing, firstOfKey))
-      await Promise.allSettled(storing.map(({ stored }) => Promise.resolve(stored)))
-      return storing
+      const writes = store(await this.#findElsewhere(context, firstOfKey))
+      await Promise.allSettled(writes.map(({ stored }) => stored))
+      return writes
     } finally {
       unlock()
     }
@@ -86,7 +83,7 @@ export class DedupKeyGuard {
    * @returns a function that releases the locks
    */
   async #lock(names: readonly string[]): Promise<() => void> {
-    const { clock, timeoutMs } = this.#parts
+    const { clock, timeoutMs } = this.#lookups
     const deadline = clock.monotonic() + timeoutMs
     for (;;) {
       const held = names.find((name) => this.#locks.has(name))
@@ -108,10 +105,10 @@ export class DedupKeyGuard {
 
   /** Searches the schedule log, and the partitions other than each message's own. Returns the stored positions by key hash. */
   async #findElsewhere(
-    { topic, identity, scheduleLog }: Placing,
+    { topic, identity, scheduleLog }: PublishContext,
     firstOfKey: Homes,
   ): Promise<Map<string, Promise<StoredPart>>> {
-    const { client, timeoutMs } = this.#parts
+    const { client, timeoutMs } = this.#lookups
     const found = new Map<string, Promise<StoredPart>>()
     const hashes = [...firstOfKey.keys()]
     const homes = Array.from(firstOfKey.values(), ({ partition }) =>
@@ -135,12 +132,7 @@ export class DedupKeyGuard {
       while (partitions.length > 0) await Promise.all(partitions.splice(0, atOnce).map(search))
       return found
     } catch (error) {
-      if (!(error instanceof BrokerError)) throw error
-      throw new BrokerError(error.code, `could not look up dedup_key: ${error.message}`, {
-        component: error.component,
-        outcome: identity.isRetry ? 'unknown' : 'no',
-        cause: error,
-      })
+      throw withOutcome(error, identity.isRetry ? 'unknown' : 'no', 'could not look up dedup_key: ')
     }
   }
 }

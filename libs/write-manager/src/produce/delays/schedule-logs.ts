@@ -2,6 +2,7 @@ import type { MetadataFollower } from '@sluice/broker-client'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
+import { withOutcome } from '../error-outcome.js'
 
 /** Finds a topic's schedule log, and creates it on first use. */
 export class ScheduleLogs {
@@ -44,12 +45,7 @@ export class ScheduleLogs {
         retriable: true,
       })
     } catch (error) {
-      if (!(error instanceof BrokerError)) throw error
-      throw new BrokerError(error.code, error.message, {
-        component: error.component,
-        outcome: 'no',
-        cause: error,
-      })
+      throw withOutcome(error, 'no')
     }
     const created = this.#metadata.state.scheduleLog(topic)
     if (created === undefined) throw new BrokerError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`)

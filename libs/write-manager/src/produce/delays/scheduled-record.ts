@@ -1,26 +1,18 @@
 import { dueTimeOf, type MessageInput } from '@sluice/contracts'
 import {
-  BrokerError,
   dedupKeyHash,
   type RecordData,
   type ScheduledMessage,
   scheduledName,
   scheduleRecord,
 } from '@sluice/domain'
-import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
-import { bytesOf } from './message-record.js'
-import { partitionIndexOfKey } from './murmur2.js'
-import { indexOfId } from './partition-chooser.js'
+import type { TopicInfo } from '@sluice/metadata'
+import { bytesOf } from '../message-record.js'
+import type { PublishContext } from '../part.js'
+import { permanentPartition } from '../partition-chooser.js'
 
 /** Converts a delayed message or a cancellation to a record of its topic's schedule log. */
-export function delayedRecordOf(
-  message: MessageInput,
-  {
-    topic,
-    now,
-    clockOffsetMs,
-  }: { readonly topic: TopicInfo; readonly now: number; readonly clockOffsetMs: number | undefined },
-): RecordData {
+export function delayedRecordOf(message: MessageInput, { request, topic, now }: PublishContext): RecordData {
   const { scheduleId, cancels } = message.delay!
   const keyHash = message.dedupKey === undefined ? undefined : dedupKeyHash(message.dedupKey)
   const id = keyHash ?? scheduleId
@@ -31,6 +23,7 @@ export function delayedRecordOf(
     name,
     keyHash,
   })
+  const { clockOffsetMs } = request
   const details =
     message.timestamp === undefined ? scheduled.details : { ...scheduled.details, clockOffsetMs }
   return scheduleRecord({ kind: 'add', message: { ...scheduled, details } }, now)
@@ -48,7 +41,7 @@ export function scheduledMessageOf(
 ): ScheduledMessage {
   const { value, headers, timestamp, dedupKey, dedupGroup, ticket } = message
   const key = message.key === undefined ? null : bytesOf(message.key)
-  const partition = permanentPartitionOf(topic, message.partition, key, keyHash)?.number
+  const partition = permanentPartition(topic, message.partition, key, keyHash)?.number
   const isTombstone = value === null || undefined
   return {
     dueAt,
@@ -57,28 +50,4 @@ export function scheduledMessageOf(
     value: bytesOf(value ?? ''),
     details: { partition, headers, timestamp, isTombstone, dedupKey, dedupGroup, ticket },
   }
-}
-
-/**
- * Returns the partition for a message that is stored or resent much later, or `undefined` if any will do. It must be one
- * of the topic's original partitions, because only those are never closed.
- * @param keyHash the hash of the message's dedup key
- * @throws BrokerError INVALID_REQUEST
- */
-export function permanentPartitionOf(
-  topic: TopicInfo,
-  number: number | undefined,
-  key: Uint8Array | null,
-  keyHash: string | undefined,
-): PartitionInfo | undefined {
-  if (number === undefined && key === null && keyHash !== undefined)
-    return topic.partitions[indexOfId(keyHash, topic.keyPartitions)]
-  if (number === undefined)
-    return key === null ? undefined : topic.partitions[partitionIndexOfKey(key, topic.keyPartitions)]
-  if (number <= topic.keyPartitions) return topic.partitions[number - 1]
-  throw new BrokerError(
-    'INVALID_REQUEST',
-    `a message with a delay or a source can go only to the ${topic.keyPartitions} partitions that topic ${topic.name} was created with, not to partition ${number}`,
-    { field: 'partition' },
-  )
 }

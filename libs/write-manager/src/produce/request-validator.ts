@@ -1,0 +1,151 @@
+import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
+import { checkDueTime, type ProduceRequest, sizeRejection } from '@sluice/contracts'
+import { BrokerError, hasFeature, limitsTimestamps, timestampFaultOf } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import {
+  messageBytesMaxOf,
+  type PartitionInfo,
+  type ProducerInfo,
+  type TopicInfo,
+  topicRulesOf,
+} from '@sluice/metadata'
+import type { ScheduleLogs } from './delays/schedule-logs.js'
+import { checkLevel, DELAY_FEATURES, missingFeatures, REQUEST_FEATURES } from './feature-check.js'
+import type { PublishContext } from './part.js'
+import { hasDedupKey, isPlacedById, type RequestIdentity } from './request-identity.js'
+
+export interface ValidatorParts {
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  readonly activity: Pick<ActivityReporter, 'seen'>
+  readonly scheduleLogs: ScheduleLogs
+  readonly clock: Clock
+  /** `messageBytesMax` applies to a topic that sets no size limit. */
+  readonly limits: { readonly messageBytesMax: number }
+}
+
+/** Older metadata is refreshed before an id is hashed, so that all write managers choose the same partition. */
+const OLD_MS = 20_000
+/** Older metadata is refreshed in the background when an id is hashed. */
+const FRESH_MS = 5000
+
+/** Validates produce requests against the local copy of the metadata, which it refreshes before it rejects one. */
+export class RequestValidator {
+  readonly #parts: ValidatorParts
+  /** On the monotonic clock. */
+  #refreshedAt = -Infinity
+
+  constructor(parts: ValidatorParts) {
+    this.#parts = parts
+  }
+
+  /** Checks the producer and the feature level. Returns the identity with the scope of the producer's message ids. */
+  async admit(request: ProduceRequest, identity: RequestIdentity): Promise<RequestIdentity> {
+    const { metadata, activity } = this.#parts
+    const known = metadata.state.producer(request.producerId)
+    const { originalId } = known?.topic === request.topic ? known : await this.#findProducer(request)
+    for (const { field, feature, subject } of missingFeatures(request, REQUEST_FEATURES, metadata.state))
+      await checkLevel(metadata, field, feature, subject)
+    activity.seen('producer', request.producerId)
+    return originalId === undefined ? identity : { ...identity, originalId }
+  }
+
+  /** Checks the messages against their topic. */
+  async validate(request: ProduceRequest, identity: RequestIdentity): Promise<PublishContext> {
+    const { metadata, clock } = this.#parts
+    let tooLarge = this.#sizeRejection(request)
+    const ageMs = isPlacedById(request, identity) ? clock.monotonic() - this.#refreshedAt : 0
+    if (identity.isRetry || ageMs > OLD_MS || tooLarge !== undefined || this.#seemsInvalid(request)) {
+      await this.refresh()
+      tooLarge = this.#sizeRejection(request)
+    } else if (ageMs > FRESH_MS) void this.refresh().catch(() => undefined)
+    const topic = metadata.state.topic(request.topic)
+    if (topic === undefined) throw topicNotFound(request.topic, request.topicField)
+    if (tooLarge !== undefined) throw tooLarge
+    const isDelayed = request.messages.some(({ delay }) => delay !== undefined)
+    const scheduleLog = isDelayed ? await this.#checkDelays(request) : this.#logWithKeys(request)
+    const now = clock.now()
+    return {
+      request,
+      identity,
+      topic,
+      cluster: metadata.state,
+      acks: request.acks ?? topic.settings.acks ?? 'quorum',
+      now,
+      scheduleLog,
+      timestampRejection: timestampRejection(request, topic, now),
+    }
+  }
+
+  async refresh(): Promise<void> {
+    const asked = this.#parts.clock.monotonic()
+    await this.#parts.metadata.refresh()
+    this.#refreshedAt = Math.max(this.#refreshedAt, asked)
+  }
+
+  async #findProducer({ producerId, topic, topicField }: ProduceRequest): Promise<ProducerInfo> {
+    await this.#parts.metadata.refresh()
+    const { state } = this.#parts.metadata
+    if (state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
+    const producer = state.producer(producerId)
+    if (producer?.topic === topic) return producer
+    const details = { field: 'producer_id' }
+    if (producer === undefined)
+      throw new BrokerError('PRODUCER_NOT_FOUND', `producer ${producerId} is not registered`, details)
+    const message = `producer ${producerId} is registered for topic ${producer.topic}, not ${topic}`
+    throw new BrokerError('PRODUCER_TOPIC_MISMATCH', message, details)
+  }
+
+  #sizeRejection(request: ProduceRequest): BrokerError | undefined {
+    const { metadata, limits } = this.#parts
+    const { settings } = metadata.state.topic(request.topic) ?? {}
+    const { featureLevel } = metadata.state.settings
+    return sizeRejection(request, messageBytesMaxOf(settings, featureLevel, limits.messageBytesMax))
+  }
+
+  /** Returns whether the request names an unknown partition, or has a timestamp out of bounds. */
+  #seemsInvalid(request: ProduceRequest): boolean {
+    const { state } = this.#parts.metadata
+    const isUnknown = (number: number | undefined): boolean =>
+      number !== undefined && state.partition(request.topic, number) === undefined
+    return (
+      request.messages.some(({ partition }) => isUnknown(partition)) ||
+      timestampRejection(request, state.topic(request.topic), this.#parts.clock.now()) !== undefined
+    )
+  }
+
+  /** Checks the delays of a request's messages, and returns the topic's schedule log. */
+  async #checkDelays(request: ProduceRequest): Promise<PartitionInfo> {
+    const { metadata, scheduleLogs, clock } = this.#parts
+    const now = clock.now()
+    for (const [i, { delay }] of request.messages.entries())
+      if (delay !== undefined) checkDueTime(delay, now, request.single ? '' : `messages[${i}].`)
+    for (const { field, feature } of missingFeatures(request, DELAY_FEATURES, metadata.state))
+      await checkLevel(metadata, field, feature)
+    return scheduleLogs.open(request.topic)
+  }
+
+  /** Returns the topic's schedule log if it may hold one of the request's dedup keys. */
+  #logWithKeys(request: ProduceRequest): PartitionInfo | undefined {
+    const { state } = this.#parts.metadata
+    const mayHoldKeys = hasDedupKey(request) && hasFeature(state.settings.featureLevel, 'heldKeys')
+    return mayHoldKeys ? state.scheduleLog(request.topic) : undefined
+  }
+}
+
+/** Returns the error for a timestamp outside its topic's bounds, if the producer has set one. */
+export function timestampRejection(
+  { messages, single }: ProduceRequest,
+  topic: TopicInfo | undefined,
+  now: number,
+): BrokerError | undefined {
+  const bounds = topicRulesOf(topic)
+  if (!limitsTimestamps(bounds)) return undefined
+  for (const [i, { timestamp }] of messages.entries()) {
+    const fault = timestamp === undefined ? undefined : timestampFaultOf(timestamp, bounds, now)
+    if (fault !== undefined)
+      return new BrokerError('INVALID_REQUEST', fault, {
+        field: single ? 'timestamp' : `messages[${i}].timestamp`,
+      })
+  }
+  return undefined
+}

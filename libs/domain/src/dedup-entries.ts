@@ -191,3 +191,6 @@ export type KeyOutcome =
    * and then chose another partition.
    */
   | { readonly kind: 'fenced' }
+
+/** The result of a lookup. It fences nothing, so a message with a `missing` key may still be stored later. */
+export type KeyLookup = Extract<KeyOutcome, { readonly kind: 'stored' }> | { readonly kind: 'missing' }

@@ -105,6 +105,7 @@ export {
   FIRST_ENTRY_TIME_AT,
   DEDUP_ENTRY_BYTES,
   type DedupEntry,
+  type KeyLookup,
   type KeyOutcome,
   NO_IDEMPOTENCY_KEY,
   OWN_HEADER_PREFIX,

@@ -4,6 +4,7 @@ import {
   type Durability,
   isDeadLetterBatch,
   isSparse,
+  type KeyLookup,
   type KeyOutcome,
   newLogEpoch,
   readDedupEntries,
@@ -178,12 +179,8 @@ export class PartitionAppends {
     return known.map((one) => one?.known ?? { kind: 'fenced' })
   }
 
-  /**
-   * Looks up the messages that were stored with these dedup key hashes, and changes nothing. A key that the partition
-   * does not have gets the outcome `fenced`, which here means only that it was not found.
-   * @throws BrokerError NOT_LEADER
-   */
-  findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyOutcome[]> {
+  /** Looks up the messages that were stored with these dedup key hashes. @throws BrokerError NOT_LEADER */
+  findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyLookup[]> {
     return this.#find(() => {
       const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
       const found = this.#leader.projection.dedupKeyOutcomes(keyHashes, expiredAt)
@@ -193,19 +190,17 @@ export class PartitionAppends {
   }
 
   /** Like `findDedupKeys`, for idempotency keys. */
-  findIdempotencyKeys(ids: readonly string[]): Promise<readonly KeyOutcome[]> {
+  findIdempotencyKeys(ids: readonly string[]): Promise<readonly KeyLookup[]> {
     return this.#find(() => ids.map((id) => this.#leader.projection.keyOutcome(id)))
   }
 
-  async #find(
-    lookUp: () => readonly ({ readonly known: KeyOutcome; readonly index: number } | undefined)[],
-  ): Promise<readonly KeyOutcome[]> {
+  async #find(lookUp: () => readonly Known[]): Promise<readonly KeyLookup[]> {
     // A deposed leader may lack the newest keys.
     await this.#leader.barrier()
     const found = lookUp()
     await this.#leader.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
-    const missing = { kind: 'fenced' } as const
-    return found.map((one) => one?.known ?? missing)
+    const missing = { kind: 'missing' } as const
+    return found.map((one) => (one?.known.kind === 'stored' ? one.known : missing))
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { RpcRequest, RpcResponse } from '@sluice/contracts'
-import { type Durability, type KeyOutcome, topicOfScheduleLog } from '@sluice/domain'
+import { type Durability, type KeyLookup, type KeyOutcome, topicOfScheduleLog } from '@sluice/domain'
 import { unpackIds } from '@sluice/partition'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
 import { keyedJobsOf } from '../replica/keyed-jobs.js'
@@ -94,10 +94,10 @@ async function schedule(
 }
 
 /** A write manager acknowledges the messages that it finds, so they must be as durable as new ones. */
-async function confirmOutcomes(
+async function confirmOutcomes<Outcome extends KeyOutcome | KeyLookup>(
   leader: PartitionLeader,
-  outcomes: readonly KeyOutcome[],
-): Promise<readonly KeyOutcome[]> {
+  outcomes: readonly Outcome[],
+): Promise<readonly Outcome[]> {
   if (outcomes.some(({ kind }) => kind === 'stored')) await leader.replica.inSync.confirm()
   return outcomes
 }

@@ -1,4 +1,4 @@
-import type { Durability, KeyOutcome } from '@sluice/domain'
+import type { Durability, KeyLookup, KeyOutcome } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import { brokerRpc, emptyJson, partitionRpc } from '../calls/define-rpc.js'
 import {
@@ -35,6 +35,7 @@ export interface RepeatedResponse {
 
 const outcomeKind = oneOf('fenced', 'stored')
 const FENCED: KeyOutcome = { kind: 'fenced' }
+const MISSING: KeyLookup = { kind: 'missing' }
 
 /** One produce request can look up 640,000 keys, for which `variants` is too slow. A fenced key has zeros. */
 const keyOutcome = field<KeyOutcome>({
@@ -50,6 +51,12 @@ const keyOutcome = field<KeyOutcome>({
     return FENCED
   },
 })
+
+/** A missing key has the bytes of a fenced one. */
+const keyLookup = keyOutcome.map<KeyLookup>(
+  (outcome) => (outcome.kind === 'stored' ? outcome : MISSING),
+  (found) => (found.kind === 'stored' ? found : FENCED),
+)
 
 /** The bytes of `list(hexId)`, without a string for each id. */
 const packedIds = field<Uint8Array>({
@@ -141,19 +148,19 @@ export const PARTITION_RPCS = {
     request: list(hexId),
     response: list(keyOutcome),
   }),
-  /** Looks up the hashes of deduplication keys. Here `fenced` only means that a key was not found. */
+  /** Looks up the hashes of deduplication keys. */
   FIND_DEDUP_KEYS: partitionRpc({
     method: 50,
     retry: 'query',
     request: packedIds,
-    response: list(keyOutcome),
+    response: list(keyLookup),
   }),
-  /** Looks up idempotency keys without fencing them. Here too, `fenced` only means that a key was not found. */
+  /** Looks up idempotency keys without fencing them. */
   FIND_IDEMPOTENCY_KEYS: partitionRpc({
     method: 190,
     retry: 'query',
     request: list(hexId),
-    response: list(keyOutcome),
+    response: list(keyLookup),
   }),
   /** Looks up the hashes of tickets and dedup keys, including keys that no longer reject duplicates. */
   FIND_KEYED_JOBS: partitionRpc({

@@ -60,7 +60,7 @@ export class KafkaLeaders {
       this.isSilent(brokerId) &&
       source.state
         .partitionsOf(GROUP_LOG)
-        .some(({ groupId }) => replicas.get(groupId)?.group.state.leader === brokerId)
+        .some(({ groupId: raftGroupId }) => replicas.get(raftGroupId)?.group.state.leader === brokerId)
     )
   }
 
@@ -87,29 +87,30 @@ export class KafkaLeaders {
   async of(partitions: readonly PartitionInfo[]): Promise<ReadonlyMap<number, Leadership>> {
     const found = new Map<number, Leadership>()
     const questions = new Map<number, number[]>()
-    for (const { groupId, replicas } of partitions) {
-      const replica = this.#parts.replicas.get(groupId)
+    for (const { groupId: raftGroupId, replicas } of partitions) {
+      const replica = this.#parts.replicas.get(raftGroupId)
       if (replica !== undefined) confirmIfCutOff(replica)
       const known = replica?.group.state ?? UNKNOWN
       const isCurrent = known.leader !== 0 && replicas.some((id) => id === this.#parts.brokerId)
-      found.set(groupId, known)
+      found.set(raftGroupId, known)
       if (isCurrent) continue
       for (const id of replicas) {
-        const groupIds = questions.get(id) ?? []
-        groupIds.push(groupId)
-        questions.set(id, groupIds)
+        const raftGroupIds = questions.get(id) ?? []
+        raftGroupIds.push(raftGroupId)
+        questions.set(id, raftGroupIds)
       }
     }
     const views = new Map<number, Leadership[]>()
     await Promise.all(
-      Array.from(questions, async ([brokerId, groupIds]) => {
-        for (const [i, told] of (await this.#ask(brokerId, groupIds)).entries())
-          views.set(groupIds[i]!, [...(views.get(groupIds[i]!) ?? []), told])
+      Array.from(questions, async ([brokerId, raftGroupIds]) => {
+        for (const [i, told] of (await this.#ask(brokerId, raftGroupIds)).entries())
+          views.set(raftGroupIds[i]!, [...(views.get(raftGroupIds[i]!) ?? []), told])
       }),
     )
-    for (const { groupId, replicas } of partitions) {
-      const told = views.get(groupId)
-      if (told !== undefined) found.set(groupId, likeliest([found.get(groupId)!, ...told], replicas.length))
+    for (const { groupId: raftGroupId, replicas } of partitions) {
+      const told = views.get(raftGroupId)
+      if (told !== undefined)
+        found.set(raftGroupId, likeliest([found.get(raftGroupId)!, ...told], replicas.length))
     }
     return found
   }
@@ -120,8 +121,8 @@ export class KafkaLeaders {
    */
   async afterFirstElections(partitions: readonly PartitionInfo[]): Promise<ReadonlyMap<number, Leadership>> {
     const found = await this.of(partitions)
-    const electing = partitions.filter(({ groupId, replicas }) => {
-      const { leader, term } = found.get(groupId)!
+    const electing = partitions.filter(({ groupId: raftGroupId, replicas }) => {
+      const { leader, term } = found.get(raftGroupId)!
       return leader === 0 && term <= 1 && replicas.every((id) => this.isReachable(id))
     })
     if (electing.length === 0) return found
@@ -140,11 +141,11 @@ export class KafkaLeaders {
       await delay(RETRY_MS)
   }
 
-  async #ask(brokerId: number, groupIds: readonly number[]): Promise<readonly Leadership[]> {
+  async #ask(brokerId: number, raftGroupIds: readonly number[]): Promise<readonly Leadership[]> {
     const link = this.#parts.peers.link(brokerId)
     if (link?.connected !== true) return []
     // After a failure, the other replicas may know the leader.
-    return callRpc(link, RPC.LEADERS, groupIds, { timeoutMs: ASK_MS }).catch(() => [])
+    return callRpc(link, RPC.LEADERS, raftGroupIds, { timeoutMs: ASK_MS }).catch(() => [])
   }
 }
 

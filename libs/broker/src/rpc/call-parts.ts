@@ -58,14 +58,14 @@ export interface CallParts {
   }
   readonly kafkaGroups: {
     transactionOutcomes(
-      logId: number,
+      raftGroupId: number,
       queries: readonly OutcomeQuery[],
     ): Promise<readonly ('commit' | 'abort' | 'pending')[]>
-    groups(logId: number, query: KafkaGroupsQuery): Promise<RpcResponse<'KAFKA_GROUPS'>>
-    change(logId: number, change: KafkaGroupChange): Promise<void>
+    groups(raftGroupId: number, query: KafkaGroupsQuery): Promise<RpcResponse<'KAFKA_GROUPS'>>
+    change(raftGroupId: number, change: KafkaGroupChange): Promise<void>
     stepTransaction(request: RpcRequest<'TRANSACTION_STEP'>): Promise<RpcResponse<'TRANSACTION_STEP'>>
     lowestOffsets(
-      logId: number,
+      raftGroupId: number,
       keys: readonly KafkaPartitionKey[],
     ): Promise<readonly (KafkaLowestOffset | undefined)[]>
   }

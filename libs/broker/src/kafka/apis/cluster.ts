@@ -173,8 +173,8 @@ function describeTopic(
   leaders: ReadonlyMap<number, Leadership>,
   listed: ReadonlySet<number>,
 ): TopicMetadata {
-  const partitions = topic.partitions.map(({ groupId, replicas }, partitionIndex) => {
-    const { leader, term } = leaders.get(groupId)!
+  const partitions = topic.partitions.map(({ groupId: raftGroupId, replicas }, partitionIndex) => {
+    const { leader, term } = leaders.get(raftGroupId)!
     const hasLeader = listed.has(leader)
     return {
       errorCode: hasLeader ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,

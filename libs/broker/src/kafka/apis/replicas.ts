@@ -24,8 +24,10 @@ export function replicaHandlers(parts: KafkaParts, directories: DiskDirectories)
       }))
       const result = await attempt(async () => {
         const [sizes, { totalBytes, freeBytes }] = await Promise.all([measure(), fullestDisk(directories)])
-        const topics = describePartitions(parts, wanted ?? null, ({ groupId }) =>
-          parts.replicas.get(groupId) === undefined ? undefined : { partitionSize: sizes.get(groupId) ?? 0 },
+        const topics = describePartitions(
+          parts,
+          wanted ?? null,
+          (one) => parts.replicas.get(one.groupId) && { partitionSize: sizes.get(one.groupId) ?? 0 },
         )
         return totalBytes === 0 ? { topics } : { topics, totalBytes, usableBytes: freeBytes }
       }, ErrorCode.KAFKA_STORAGE_ERROR)
@@ -86,7 +88,7 @@ function sharedSizes({ stores, replicas, clock }: KafkaParts): () => Promise<Rea
         ...(await stores.batches.retainedBytes()),
         ...(await stores.batches.compactedBytes()),
       ])
-      for (const [groupId, bytes] of sizes) sizes.set(groupId, bytes + (stored.get(groupId) ?? 0))
+      for (const [raftGroupId, bytes] of sizes) sizes.set(raftGroupId, bytes + (stored.get(raftGroupId) ?? 0))
       const tookMs = clock.monotonic() - startedMs
       expiresAtMs = tookMs > SLOW_MS ? startedMs + REUSE_FACTOR * tookMs : 0
       return sizes

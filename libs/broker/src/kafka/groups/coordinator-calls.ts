@@ -35,11 +35,11 @@ export class CoordinatorCalls {
   }
 
   groups(
-    logId: number,
+    raftGroupId: number,
     { group, page }: KafkaGroupsQuery,
   ): Promise<KafkaGroupPage | readonly KafkaGroupSummary[]> {
     const views = this.#views
-    return this.#with(logId, (coordinator) =>
+    return this.#with(raftGroupId, (coordinator) =>
       coordinator.read((table) => {
         if (group !== undefined)
           return table.describe(group) === undefined ? [] : [views.detail(table, group)]
@@ -54,24 +54,24 @@ export class CoordinatorCalls {
   }
 
   lowestOffsets(
-    logId: number,
+    raftGroupId: number,
     keys: readonly KafkaPartitionKey[],
   ): Promise<readonly (KafkaLowestOffset | undefined)[]> {
-    return this.#with(logId, (coordinator) => coordinator.read((table) => table.lowestOffsets(keys)))
+    return this.#with(raftGroupId, (coordinator) => coordinator.read((table) => table.lowestOffsets(keys)))
   }
 
   transactionOutcomes(
-    logId: number,
+    raftGroupId: number,
     queries: readonly OutcomeQuery[],
   ): Promise<readonly ('commit' | 'abort' | 'pending')[]> {
-    return this.#with(logId, ({ transactions }) =>
+    return this.#with(raftGroupId, ({ transactions }) =>
       transactions.read((table) => queries.map((query) => table.outcomeFor(query))),
     )
   }
 
   /** @throws BrokerError GROUP_NOT_EMPTY, GROUP_NOT_FOUND, PARTITION_NOT_FOUND, OVERLOADED */
-  async change(logId: number, change: KafkaGroupChange): Promise<void> {
-    const errorCode = await this.#with(logId, async (coordinator) => {
+  async change(raftGroupId: number, change: KafkaGroupChange): Promise<void> {
+    const errorCode = await this.#with(raftGroupId, async (coordinator) => {
       if (change.kind === 'seek') await this.#parts.topics.refresh()
       // A deletion that finds nothing appends nothing, so only this read would detect a deposed leader.
       await coordinator.read(() => undefined)
@@ -107,9 +107,12 @@ export class CoordinatorCalls {
     return table.moveOffsets(group, moved)
   }
 
-  async #with<Result>(logId: number, run: (coordinator: Coordinator) => Promise<Result>): Promise<Result> {
+  async #with<Result>(
+    raftGroupId: number,
+    run: (coordinator: Coordinator) => Promise<Result>,
+  ): Promise<Result> {
     try {
-      return await run(await this.#parts.coordinators.ofPartition(logId))
+      return await run(await this.#parts.coordinators.ofPartition(raftGroupId))
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error
       throw new BrokerError('NOT_LEADER', error.message, { component: 'broker', outcome: 'no' })

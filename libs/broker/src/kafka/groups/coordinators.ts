@@ -90,9 +90,9 @@ export class Coordinators {
   }
 
   #tick(): void {
-    for (const [{ groupId }, coordinator] of this.loaded) {
+    for (const [{ groupId: raftGroupId }, coordinator] of this.loaded) {
       // Members' heartbeats do not touch the log, so they would stay with a coordinator that has been replaced.
-      confirmIfCutOff(this.#parts.replicas.get(groupId)!)
+      confirmIfCutOff(this.#parts.replicas.get(raftGroupId)!)
       coordinator.tick()
     }
   }

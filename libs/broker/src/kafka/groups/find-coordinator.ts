@@ -52,7 +52,7 @@ async function locate(
   const distinct = [...new Set(partitions)]
   await leaders.awaitElections(distinct)
   const leaderships = await leaders.of(distinct)
-  return mapInSteps(partitions, ({ groupId }) => found(leaderships.get(groupId)!.leader))
+  return mapInSteps(partitions, ({ groupId: raftGroupId }) => found(leaderships.get(raftGroupId)!.leader))
 }
 
 function notFound(errorCode: number, errorMessage: string): Found {

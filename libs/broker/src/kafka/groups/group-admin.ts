@@ -163,9 +163,9 @@ async function list(
   const types = new Set(typesFilter.map((type) => type.toLowerCase()))
   const listed: Listed[] = []
   let sizeBytes = 0
-  const lists = coordinators.ledPartitions.map(async ({ groupId: logId }) => {
-    const coordinator = await coordinators.ofPartition(logId)
-    const ownHere = new Set(own.filter((group) => coordinators.partitionOf(group)?.groupId === logId))
+  const lists = coordinators.ledPartitions.map(async ({ groupId: raftGroupId }) => {
+    const coordinator = await coordinators.ofPartition(raftGroupId)
+    const ownHere = new Set(own.filter((group) => coordinators.partitionOf(group)?.groupId === raftGroupId))
     const add = (table: GroupTable, groupId: string): void => {
       const description = table.describe(groupId) ?? (ownHere.has(groupId) ? SLUICE_GROUP : undefined)
       if (description === undefined || !mayRead(access, table, groupId)) return

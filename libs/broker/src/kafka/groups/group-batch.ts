@@ -30,15 +30,15 @@ export class GroupBatch {
     const distinct = [...new Set(names)]
     const byLog = new Map<number | undefined, string[]>()
     for (const name of distinct) {
-      const logId = this.#coordinators.partitionOf(name)?.groupId
-      if (!byLog.has(logId)) byLog.set(logId, [])
-      byLog.get(logId)!.push(name)
+      const raftGroupId = this.#coordinators.partitionOf(name)?.groupId
+      if (!byLog.has(raftGroupId)) byLog.set(raftGroupId, [])
+      byLog.get(raftGroupId)!.push(name)
     }
     const outcomes = new Map<string, Outcome<Result>>()
     await Promise.all(
-      Array.from(byLog, async ([logId, groups]) => {
+      Array.from(byLog, async ([raftGroupId, groups]) => {
         try {
-          const coordinator = await this.#coordinators.ofPartition(logId)
+          const coordinator = await this.#coordinators.ofPartition(raftGroupId)
           await coordinator[mode](() =>
             this.visit(coordinator, groups, (table, groupId) =>
               outcomes.set(groupId, { groupId, ...visitor(table, groupId) }),

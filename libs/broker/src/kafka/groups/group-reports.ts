@@ -21,7 +21,7 @@ const UNUSED_BYTES_MAX = 128 * 1024
 const IN_USE_BYTES_MAX = 4 * 1024 * 1024
 
 interface Selection {
-  readonly logId: number
+  readonly raftGroupId: number
   readonly inUse: readonly KafkaGroupStats[]
   readonly unused: readonly KafkaGroupStats[]
   readonly omitted: NonNullable<BrokerStats['kafkaGroupsOmitted']>
@@ -53,7 +53,7 @@ export class GroupReports {
     const live = selections.reduce((sum, { omitted }) => sum + omitted.live, 0)
     return {
       kafkaGroups: selections.flatMap(({ inUse, unused }) => [...inUse, ...unused]),
-      groupLogs: selections.map(({ logId }) => logId),
+      groupLogs: selections.map(({ raftGroupId }) => raftGroupId),
       ...(idle + live > 0 && { kafkaGroupsOmitted: { idle, live } }),
     }
   }
@@ -103,10 +103,10 @@ export class GroupReports {
     const { coordinators } = this.#parts
     const logs = coordinators.ledPartitions
     const results = await Promise.allSettled(
-      logs.map(async ({ groupId: logId }) => {
-        const coordinator = await coordinators.ofPartition(logId)
+      logs.map(async ({ groupId: raftGroupId }) => {
+        const coordinator = await coordinators.ofPartition(raftGroupId)
         const select = (table: GroupTable): Selection => ({
-          logId,
+          raftGroupId,
           ...this.#select(table, IN_USE_BYTES_MAX / logs.length),
         })
         return confirmsLeader ? coordinator.read(select) : select(coordinator.table)
@@ -115,7 +115,7 @@ export class GroupReports {
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   }
 
-  #select(table: GroupTable, inUseBytesMax: number): Omit<Selection, 'logId'> {
+  #select(table: GroupTable, inUseBytesMax: number): Omit<Selection, 'raftGroupId'> {
     const names = table.recent(UNUSED_MAX)
     const statsOf = (group: string): KafkaGroupStats => this.#views.stats(table, group)
     const inUse = viewsUpTo(inUseBytesMax, names.inUse, statsOf)

@@ -81,9 +81,7 @@ export class GroupViews {
   #offsets(table: GroupTable, { group, topics }: KafkaGroupSummary): KafkaGroupDetail['offsets'] {
     const held = topics
       .filter((name) => this.#topics.queueIdOf(name) !== undefined)
-      .flatMap((name) =>
-        this.#topics.named(name)!.partitions.map(({ groupId }) => [groupId, NO_OFFSET] as const),
-      )
+      .flatMap((name) => this.#topics.named(name)!.partitions.map((one) => [one.groupId, NO_OFFSET] as const))
     const committed = table.stored
       .offsets(group)
       .filter(isCommitted)

@@ -16,25 +16,25 @@ export async function lowestOffsets(
   partitions: readonly PartitionInfo[],
 ): Promise<ReadonlyMap<number, KafkaLowestOffset>> {
   if (coordinators.partitions.length === 0 && partitions.length > 0) await topics.refresh()
-  const keys = partitions.flatMap(({ topic: name, groupId }) => {
+  const keys = partitions.flatMap(({ topic: name, groupId: raftGroupId }) => {
     const topic = topics.named(name)
     if (topic === undefined) return []
-    const partition = topic.partitions.findIndex((one) => one.groupId === groupId)
+    const partition = topic.partitions.findIndex((one) => one.groupId === raftGroupId)
     // Kafka groups cannot read a closing partition, so they must not hold its messages.
     if (partition < 0) return []
-    return [{ groupId, topicId: topics.idOf(topic), topic: name, partition }]
+    return [{ groupId: raftGroupId, topicId: topics.idOf(topic), topic: name, partition }]
   })
   const lowest = new Map<number, KafkaLowestOffset>()
   for (let start = 0; start < keys.length; start += PARTITIONS_PER_REQUEST) {
     const asked = keys.slice(start, start + PARTITIONS_PER_REQUEST)
     const lists = await Promise.all(
-      coordinators.partitions.map(({ groupId }) => client.kafkaLowestOffsets(groupId, asked, TIME)),
+      coordinators.partitions.map((log) => client.kafkaLowestOffsets(log.groupId, asked, TIME)),
     )
     for (const list of lists)
       for (const [i, found] of list.entries()) {
-        const { groupId } = asked[i]!
-        if (found !== null && found.offset < (lowest.get(groupId)?.offset ?? Infinity))
-          lowest.set(groupId, found)
+        const { groupId: raftGroupId } = asked[i]!
+        if (found !== null && found.offset < (lowest.get(raftGroupId)?.offset ?? Infinity))
+          lowest.set(raftGroupId, found)
       }
   }
   return lowest

@@ -126,8 +126,8 @@ export class SluiceGroups {
 
   #positions({ topic, consumerId }: StandIn): Promise<CommittedOffset>[] {
     const { client, topics } = this.#parts
-    return topic.partitions.map(async ({ groupId }, partition) => {
-      const { cursor } = await client.offsets(groupId, consumerId, TIME)
+    return topic.partitions.map(async ({ groupId: raftGroupId }, partition) => {
+      const { cursor } = await client.offsets(raftGroupId, consumerId, TIME)
       return {
         topicId: topics.idOf(topic),
         topic: topic.name,

@@ -54,14 +54,14 @@ export class OverdueTransactions {
     this.#dueAt = new Map(all.map(({ key, dueAt }) => [key, dueAt]))
     const byLog = new Map<GroupId, Open[]>()
     for (const { open, key } of all.filter(({ dueAt }) => dueAt <= now).sort((a, b) => a.dueAt - b.dueAt)) {
-      const logId = coordinators.partitionOf(open.transaction.transactionalId)!.groupId
-      const batch = byLog.get(logId) ?? []
-      if (this.#asked.has(logId) || batch.length === QUERIES_PER_RPC) continue
+      const raftGroupId = coordinators.partitionOf(open.transaction.transactionalId)!.groupId
+      const batch = byLog.get(raftGroupId) ?? []
+      if (this.#asked.has(raftGroupId) || batch.length === QUERIES_PER_RPC) continue
       batch.push(open)
-      byLog.set(logId, batch)
+      byLog.set(raftGroupId, batch)
       this.#dueAt.set(key, now + OVERDUE_MS)
     }
-    for (const [logId, batch] of byLog) void this.#resolve(logId, batch)
+    for (const [raftGroupId, batch] of byLog) void this.#resolve(raftGroupId, batch)
   }
 
   #findOpen(): Open[] {
@@ -78,7 +78,7 @@ export class OverdueTransactions {
     ]
   }
 
-  async #resolve(logId: GroupId, overdue: readonly Open[]): Promise<void> {
+  async #resolve(raftGroupId: GroupId, overdue: readonly Open[]): Promise<void> {
     const { client, logger } = this.#parts
     const queries = overdue.map(({ transaction: { transactionalId, producerId, number }, participant }) => ({
       transactionalId,
@@ -86,9 +86,9 @@ export class OverdueTransactions {
       number,
       participant,
     }))
-    this.#asked.add(logId)
+    this.#asked.add(raftGroupId)
     try {
-      const outcomes = await client.transactionOutcomes(logId, queries, { timeoutMs: RPC_TIMEOUT_MS })
+      const outcomes = await client.transactionOutcomes(raftGroupId, queries, { timeoutMs: RPC_TIMEOUT_MS })
       await Promise.all(
         overdue.map(async ({ transaction: { producerId, epoch, number }, participant }, i) => {
           const outcome = outcomes[i]!
@@ -99,9 +99,9 @@ export class OverdueTransactions {
       )
     } catch (err) {
       if (err instanceof InvariantError) throw err
-      logger.debug({ err, logId }, 'could not resolve overdue transactions; retrying')
+      logger.debug({ err, raftGroupId }, 'could not resolve overdue transactions; retrying')
     } finally {
-      this.#asked.delete(logId)
+      this.#asked.delete(raftGroupId)
     }
   }
 }

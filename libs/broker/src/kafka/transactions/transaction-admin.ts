@@ -69,7 +69,7 @@ async function list(
       throw new KafkaError(ErrorCode.MESSAGE_TOO_LARGE, 'The transactional ids do not fit in one response.')
     transactionStates.push({ transactionalId, producerId: found.producerId, transactionState: found.state })
   }
-  await Promise.all(parts.coordinators.ledPartitions.map(({ groupId }) => visit(parts, groupId, 'all', add)))
+  await Promise.all(parts.coordinators.ledPartitions.map((log) => visit(parts, log.groupId, 'all', add)))
   return { unknownStateFilters: [...states].filter((state) => !STATES.has(state)), transactionStates }
 }
 
@@ -89,15 +89,15 @@ async function describe(parts: Parts, access: KafkaAccess, ids: readonly string[
   }
   const byLog = new Map<number | undefined, string[]>()
   for (const id of ids) {
-    const logId = parts.coordinators.partitionOf(id)?.groupId
-    if (!byLog.has(logId)) byLog.set(logId, [])
-    byLog.get(logId)!.push(id)
+    const raftGroupId = parts.coordinators.partitionOf(id)?.groupId
+    if (!byLog.has(raftGroupId)) byLog.set(raftGroupId, [])
+    byLog.get(raftGroupId)!.push(id)
   }
   const results = new Map<string, Described>()
   await Promise.all(
-    Array.from(byLog, async ([logId, some]) => {
+    Array.from(byLog, async ([raftGroupId, some]) => {
       try {
-        await visit(parts, logId, some, (id, found) => results.set(id, resultOf(found)))
+        await visit(parts, raftGroupId, some, (id, found) => results.set(id, resultOf(found)))
       } catch (error) {
         const errorCode = groupErrorOf(error)
         for (const id of some) results.set(id, { errorCode })
@@ -112,11 +112,11 @@ type Visitor = (transactionalId: string, found: TransactionDescription | undefin
 /** Visits ids of one coordinator in steps. What the visitor has seen is committed once this resolves. */
 async function visit(
   { coordinators, budget }: Parts,
-  logId: number | undefined,
+  raftGroupId: number | undefined,
   ids: readonly string[] | 'all',
   visitor: Visitor,
 ): Promise<void> {
-  const { transactions } = await coordinators.ofPartition(logId)
+  const { transactions } = await coordinators.ofPartition(raftGroupId)
   await transactions.read(async (table) => {
     for (const id of ids === 'all' ? table.ids() : ids) {
       const found = table.describe(id)
@@ -138,7 +138,7 @@ function toDescribed({ source: { state } }: Parts, found: TransactionDescription
     if (!indexes.has(topic)) indexes.set(topic, [])
     indexes
       .get(topic)!
-      .push(openPartitions(state.topic(topic)!).findIndex(({ groupId }) => groupId === raftGroupId))
+      .push(openPartitions(state.topic(topic)!).findIndex((one) => one.groupId === raftGroupId))
   }
   return {
     transactionState: found.state,

@@ -77,6 +77,7 @@ export class SingleReplica {
   replica!: PartitionReplica
   fetches!: PartitionFetches
   leases!: MessageLeases
+  checkConsistency!: () => void
   inOrder!: TimeOrderedLeases
   jobs!: () => PartitionJobs
   /** The clock for leases and append times. */
@@ -194,6 +195,10 @@ export class SingleReplica {
     this.fetches = fetches.of(leader)
     const { reader, fences, delivered, keyQueues } = fetches
     const parts = { reader, fences, keyQueues, clock: this.clock }
+    this.checkConsistency = () => {
+      this.replica.committed.checkConsistency()
+      keyQueues.checkConsistency(leader)
+    }
     this.leases = new MessageLeases(leader, parts)
     this.inOrder = new TimeOrderedLeases(leader, parts, delivered)
     this.jobs = () => new PartitionJobs(leader, parts)

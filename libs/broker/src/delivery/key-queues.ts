@@ -45,6 +45,10 @@ export class KeyQueues {
       } else queues.delete(consumerId)
   }
 
+  checkConsistency(leader: PartitionLeader): void {
+    for (const queue of this.#byTerm.get(leader)?.values() ?? []) queue.rotation.checkConsistency()
+  }
+
   #isNeeded(leader: PartitionLeader, asker: Asker): boolean {
     const terms = this.#termsOf(asker.consumerId)
     const order = terms?.order ?? asker.order

@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { type ConsumerHeartbeat, GROUP_LIMITS, type GroupLimits } from '../../src/index.js'
 import type { TableEnvironment } from '../../src/table-environment.js'
@@ -16,6 +16,7 @@ function start(limits: Partial<GroupLimits> = {}, environment: Partial<TableEnvi
   })
 }
 beforeEach(() => start())
+afterEach(() => coordinator.table.checkConsistency())
 
 const of = (...partitions: number[]) => [{ topicId: 't', partitions }]
 const beat = (memberId: string, epoch: number, fields: Partial<ConsumerHeartbeat> = {}) =>
@@ -33,7 +34,7 @@ const offsetsIn = (partition: number) => [
   { topicId: 't', topic: 't', partition, offset: 1, leaderEpoch: -1, metadata: '' },
 ]
 const commit = (memberId: string, generation: number, partition: number) =>
-  coordinator.table.commit('g', { memberId, generation, instanceId: null }, offsetsIn(partition))[0]
+  coordinator.table.offsets.commit('g', { memberId, generation, instanceId: null }, offsetsIn(partition))[0]
 
 function pass(ms: number): void {
   coordinator.now += ms

@@ -1,4 +1,4 @@
-import { type CursorRow, isBlank, type PartitionDelta } from '@sluice/partition'
+import { type CursorRow, isBlank } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { readLeases, writeLeases } from './consumer-leases.js'
@@ -6,34 +6,57 @@ import { readOutcomes, writeOutcomes } from './job-outcomes.js'
 import { forEachRow } from '../connection/paged-rows.js'
 import { decodeDeliveries, encodeDeliveries } from './stored-deliveries.js'
 import type { Tables } from '../connection/tables.js'
+import type { StoredPart } from './stored-part.js'
 
 /** Keeps each statement far below the statement timeout and PostgreSQL's size limit for a parameter. */
 const WRITTEN_AT_ONCE = 1000
 
-export async function writeCursors(
-  transaction: Transaction<Tables>,
-  deltas: readonly PartitionDelta[],
-): Promise<void> {
-  const moved = deltas.flatMap(({ groupId, cursors }) => cursors.map((cursor) => ({ groupId, ...cursor })))
-  for (let at = 0; at < moved.length; at += WRITTEN_AT_ONCE)
-    await writeSome(transaction, moved.slice(at, at + WRITTEN_AT_ONCE))
+export const cursors: StoredPart<'cursors'> = {
+  tables: ['consumer_cursors', 'consumer_leases', 'job_outcomes'],
+  toDelta: (rows) => rows,
+
+  async write(transaction, changes) {
+    const moved = changes.flatMap(({ groupId, delta }) => delta.map((cursor) => ({ groupId, ...cursor })))
+    for (let at = 0; at < moved.length; at += WRITTEN_AT_ONCE)
+      await writeSome(transaction, moved.slice(at, at + WRITTEN_AT_ONCE))
+  },
+
+  async read(transaction, groupIds) {
+    const leasesOf = await readLeases(transaction, groupIds)
+    const outcomesOf = await readOutcomes(transaction, groupIds)
+    const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
+    const query = sql<{
+      group_id: number
+      consumer_id: number
+      cursor: number
+      known_from: number | null
+      last_acked: NonNullable<CursorRow['lastAcked']> | null
+      grants: unknown
+    }>`
+      SELECT group_id, consumer_id, cursor, known_from, last_acked, grants FROM consumer_cursors
+      WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
+    await forEachRow(transaction, query, (stored) => {
+      const { group_id: groupId, consumer_id: consumerId, cursor, last_acked: lastAcked, grants } = stored
+      const leases = leasesOf(groupId, consumerId)
+      const knownFrom = stored.known_from
+      const jobs = knownFrom !== null && { knownFrom, outcomes: outcomesOf(groupId, consumerId) }
+      const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }), ...jobs }
+      cursors.get(groupId)!.push(lastAcked === null ? row : { ...row, lastAcked })
+    })
+    return cursors
+  },
 }
 
 async function writeSome(
   transaction: Transaction<Tables>,
   moved: readonly (CursorRow & { readonly groupId: number })[],
 ): Promise<void> {
+  const cleared = moved.filter((row) => row.removedLeases === 'all' || isBlank(row))
+  await deleteConsumers(transaction, 'consumer_leases', cleared)
+  await deleteConsumers(transaction, 'job_outcomes', cleared)
   await writeLeases(transaction, moved)
   await writeOutcomes(transaction, moved)
-  const blank = moved.filter(isBlank)
-  if (blank.length > 0)
-    await sql`
-      DELETE FROM consumer_cursors AS stored
-      USING unnest(
-        ${int4Array(blank.map((row) => row.groupId))}::integer[],
-        ${int8Array(blank.map((row) => row.consumerId))}::bigint[]
-      ) AS row (group_id, consumer_id)
-      WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
+  await deleteConsumers(transaction, 'consumer_cursors', moved.filter(isBlank))
   const rows = moved.filter((row) => !isBlank(row))
   if (rows.length === 0) return
   await sql`
@@ -52,31 +75,17 @@ async function writeSome(
       last_acked = excluded.last_acked, grants = excluded.grants`.execute(transaction)
 }
 
-/** Returns the cursors of partitions, with their leases and outcomes, by Raft group id. */
-export async function readCursors(
+async function deleteConsumers(
   transaction: Transaction<Tables>,
-  groupIds: readonly number[],
-): Promise<ReadonlyMap<number, readonly CursorRow[]>> {
-  const leasesOf = await readLeases(transaction, groupIds)
-  const outcomesOf = await readOutcomes(transaction, groupIds)
-  const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
-  const query = sql<{
-    group_id: number
-    consumer_id: number
-    cursor: number
-    known_from: number | null
-    last_acked: NonNullable<CursorRow['lastAcked']> | null
-    grants: unknown
-  }>`
-    SELECT group_id, consumer_id, cursor, known_from, last_acked, grants FROM consumer_cursors
-    WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
-  await forEachRow(transaction, query, (stored) => {
-    const { group_id: groupId, consumer_id: consumerId, cursor, last_acked: lastAcked, grants } = stored
-    const leases = leasesOf(groupId, consumerId)
-    const knownFrom = stored.known_from
-    const jobs = knownFrom !== null && { knownFrom, outcomes: outcomesOf(groupId, consumerId) }
-    const row = { consumerId, cursor, grants: decodeDeliveries(grants), ...(leases && { leases }), ...jobs }
-    cursors.get(groupId)!.push(lastAcked === null ? row : { ...row, lastAcked })
-  })
-  return cursors
+  table: keyof Tables,
+  consumers: readonly { readonly groupId: number; readonly consumerId: number }[],
+): Promise<void> {
+  if (consumers.length === 0) return
+  await sql`
+    DELETE FROM ${sql.table(table)} AS stored
+    USING unnest(
+      ${int4Array(consumers.map((row) => row.groupId))}::integer[],
+      ${int8Array(consumers.map((row) => row.consumerId))}::bigint[]
+    ) AS row (group_id, consumer_id)
+    WHERE stored.group_id = row.group_id AND stored.consumer_id = row.consumer_id`.execute(transaction)
 }

@@ -106,13 +106,18 @@ export class Coordinator {
     if (this.isReadOnly) return
     if (this.#topicsVersion !== source.state.topicsVersion) {
       this.#topicsVersion = source.state.topicsVersion
-      this.#table.dropTopics((topicId) => this.#isDeleted(topicId))
+      this.#table.offsets.dropTopics((topicId) => this.#isDeleted(topicId))
       this.#table.followTopics()
     }
     this.#table.tick()
     this.transactions.tick()
     const stateBytes = this.#stored.groups.sizeBytes + this.#stored.transactions.sizeBytes
     if (clock.monotonic() >= this.#rewriteAt && this.#log.needsRewrite(stateBytes)) void this.#rewrite()
+  }
+
+  checkConsistency(): void {
+    this.#table.checkConsistency()
+    this.transactions.table.checkConsistency()
   }
 
   /** Ends parked joins and syncs with NOT_COORDINATOR. A rewrite in flight ends with the leadership. */

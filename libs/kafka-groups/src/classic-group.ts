@@ -1,3 +1,4 @@
+import { checkDerived, invariant } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { GroupHost } from './group-host.js'
 import { generationBytes, memberBytes, type MemberRecord } from './group-record.js'
@@ -21,7 +22,7 @@ import { selectProtocol } from './protocol-selection.js'
 const ID_PREFIX_LENGTH_MAX = 128
 
 /** The membership of one group under Kafka's classic protocol. `GroupState` shows its transitions. */
-export class Group {
+export class ClassicGroup {
   /** The monotonic time at which the group was created or loaded. */
   readonly knownSince: number
   readonly #name: string
@@ -96,9 +97,7 @@ export class Group {
 
   /** The topics that members subscribe to. It includes `null` if a member's subscription is unknown. */
   get topics(): ReadonlySet<string | null> {
-    return (this.#topics ??= new Set(
-      this.#records().flatMap<string | null>(({ topics }) => topics ?? [null]),
-    ))
+    return (this.#topics ??= topicsOf(this.#records()))
   }
 
   describe(): GroupDescription {
@@ -186,6 +185,11 @@ export class Group {
     for (const member of this.#members.values()) member.failParked(errorCode)
   }
 
+  checkConsistency(): void {
+    invariant(this.isEmpty === (this.#members.size === 0), 'only a group without members is Empty')
+    checkDerived("a group's topics", this.topics, topicsOf(this.#records()))
+  }
+
   #checkJoin(request: JoinRequest, known: Member | undefined): number {
     const { member, protocolType } = request
     const { limits, admit } = this.#host
@@ -251,6 +255,7 @@ export class Group {
     const leader = this.#leader
     if (replaced !== undefined) this.#remove(replaced, ErrorCode.FENCED_INSTANCE_ID)
     if (replaced?.id === leader) this.#leader = member.id
+    invariant(!this.#members.has(member.id), 'a new member has a new id')
     this.#members.set(member.id, member)
     this.#topics = undefined
     this.#protocolType = request.protocolType
@@ -334,6 +339,7 @@ export class Group {
   }
 
   #assign(leader: Member, { assignments, principal }: SyncRequest): void {
+    invariant(this.#state === 'CompletingRebalance', 'a generation is assigned once')
     const { limits, makeRoom, storedGeneration } = this.#host
     const members = this.#all()
     const sizeBytes = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
@@ -412,6 +418,10 @@ export class Group {
   #records(): MemberRecord[] {
     return this.#all().map(({ record }) => record)
   }
+}
+
+function topicsOf(members: readonly MemberRecord[]): ReadonlySet<string | null> {
+  return new Set(members.flatMap<string | null>(({ topics }) => topics ?? [null]))
 }
 
 function isSameJson(a: unknown, b: unknown): boolean {

@@ -2,16 +2,17 @@ import { setImmediate } from 'node:timers/promises'
 import { decodeRecords, readBatchHeader, type StoredRecord } from '@sluice/domain'
 import { type Clock, partsOf, SeededRandom, systemClock } from '@sluice/foundation'
 import { dedupWindowMsOf, type MetadataState, type PartitionInfo } from '@sluice/metadata'
-import { DuplicateBudget, RecentBudget } from '@sluice/partition'
+import type { Stores } from '@sluice/persistence'
+import { MemoryDatabase } from '@sluice/persistence/testing'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
 import type { RpcConnection } from '@sluice/rpc'
+import { pino } from 'pino'
+import { readBrokerConfig } from '../config.js'
+import { DatabaseSnapshots } from '../copying/database-snapshots.js'
 import { BrokerCalls } from '../rpc/broker-calls.js'
 import { ConsumerFetches } from '../delivery/consumer-fetches.js'
-import { DedupKeyPolicy } from '../replica/dedup-key-policy.js'
-import { EarlyResponses } from '../replica/early-responses.js'
-import { LeaderCounts } from '../replica/leader-counts.js'
-import { PageCache } from '../replica/page-cache.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
+import { openPartitions, type Partitions } from '../replica/open-partitions.js'
 import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
 import { PartitionReplica } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
@@ -20,14 +21,19 @@ const NODE = 1 as NodeId
 /** Large enough that no batch is evicted. */
 const BYTES_MAX = 1024 ** 3
 
-const noDatabase = (): Promise<never> => Promise.reject(new Error('A test cluster has no database.'))
+const CONFIG = {
+  ...readBrokerConfig({ BROKER_DATA_DIR: 'unused', BROKER_DATABASE_URL: 'postgres://127.0.0.1/unused' }),
+  recentBytesMax: BYTES_MAX,
+  heldBytesMax: BYTES_MAX,
+}
 
 /**
  * Runs the partitions of a test cluster with the real broker code. Each partition is a Raft group of one replica, with
- * its log in memory.
+ * its log and its database in memory.
  */
 export class MemoryPartitions {
   readonly #state: MetadataState
+  readonly #stores = new MemoryDatabase().stores()
   readonly #partitions = new Map<number, MemoryPartition>()
   readonly #parts: ConstructorParameters<typeof BrokerCalls>[0]
   /** The RPC handlers of each broker. They share the partitions, but each has its own subscriptions. */
@@ -44,10 +50,9 @@ export class MemoryPartitions {
 
   constructor(state: MetadataState) {
     this.#state = state
-    // Nothing is flushed, so the database is empty.
     const reader = new PartitionReader({
-      readBatches: noDatabase,
-      offsetAtTime: () => Promise.resolve(undefined),
+      readBatches: (...range) => this.#stores.batches.read(...range),
+      offsetAtTime: (groupId, ms) => this.#stores.partitions.offsetAtTime(groupId, ms),
     })
     const parts = {
       replicas: {
@@ -72,7 +77,8 @@ export class MemoryPartitions {
   get(groupId: number): MemoryPartition | undefined {
     const info = this.#state.partitionByGroup(groupId)
     if (info === undefined) return undefined
-    const partition = this.#partitions.get(groupId) ?? new MemoryPartition(this.#host, info, this.#state)
+    const partition =
+      this.#partitions.get(groupId) ?? new MemoryPartition(this.#host, info, this.#state, this.#stores)
     partition.replica.changed(info)
     this.#partitions.set(groupId, partition)
     return partition
@@ -91,9 +97,9 @@ export class MemoryPartitions {
     return calls.respond(method, payload, connection).then((bytes) => Buffer.concat(partsOf(bytes)))
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#host.stop()
-    for (const partition of this.#partitions.values()) partition.close()
+    await Promise.all(Array.from(this.#partitions.values(), (partition) => partition.close()))
   }
 }
 
@@ -102,35 +108,27 @@ export class MemoryPartition {
   /** Milliseconds added to this partition's clock. Increase it to make leases expire sooner. */
   aheadMs = 0
   readonly warnings: string[] = []
+  readonly #flusher: Partitions['flusher']
   #isClosed = false
 
   /** @param voters the members of the partition's Raft group; by default, only this replica */
-  constructor(host: RaftHost, info: PartitionInfo, state: MetadataState, voters = [NODE]) {
+  constructor(host: RaftHost, info: PartitionInfo, state: MetadataState, stores: Stores, voters = [NODE]) {
     const clock: Clock = { now: () => Date.now() + this.aheadMs, monotonic: () => systemClock.monotonic() }
-    this.replica = new PartitionReplica({
-      info,
-      snapshot: undefined,
-      limits: {
-        unflushedBytesMax: BYTES_MAX,
-        recent: new RecentBudget({ bytesMax: BYTES_MAX, heldBytesMax: BYTES_MAX }),
-        duplicates: new DuplicateBudget(),
-        dedupKeyPolicy: new DedupKeyPolicy({
-          warn: (message) => this.warnings.push(message),
-          windowMsOf: (topic) => dedupWindowMsOf(state.topic(topic)!.settings),
-          metadata: () => state,
-          replicas: () => [this.replica],
-        }),
-        pages: new PageCache({ bytesMax: BYTES_MAX }),
-        earlyResponses: new EarlyResponses({ bytesMax: BYTES_MAX }),
-        counts: new LeaderCounts(),
-        rulesOf: (topic) => replicaRulesOf(state, topic),
-        clock,
-        featureLevel: () => state.settings.featureLevel,
-        diskShortage: () => undefined,
-      },
-      owner: { dirty: () => undefined, backlogBytes: () => 0, exclusively: (_replica, run) => run() },
-      snapshots: { open: noDatabase, restore: noDatabase },
+    const { replicas, limits, flusher } = openPartitions({
+      config: CONFIG,
+      stores,
+      clock,
+      logger: pino({ level: 'warn' }, { write: (line) => void this.warnings.push(line) }),
+      metadata: () => state,
+      rulesOf: (topic) => replicaRulesOf(state, topic),
+      dedupWindowMsOf: (topic) => dedupWindowMsOf(state.topic(topic)!.settings),
+      featureLevel: () => state.settings.featureLevel,
+      diskShortage: () => undefined,
     })
+    const snapshots = new DatabaseSnapshots(stores, () => false)
+    this.replica = new PartitionReplica({ info, snapshot: undefined, limits, owner: flusher, snapshots })
+    this.#flusher = flusher
+    replicas.set(info.groupId, this.replica)
     const id = info.groupId as number as RaftGroupId
     const uuid = new Uint8Array(16)
     this.replica.attach(
@@ -179,9 +177,10 @@ export class MemoryPartition {
     batch[batch.length - 1]! ^= 0xff
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.#isClosed = true
     this.replica.close()
+    return this.#flusher.stop()
   }
 
   #batches(): readonly Uint8Array[] {

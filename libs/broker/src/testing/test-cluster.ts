@@ -93,8 +93,7 @@ export class TestCluster {
 
   async close(): Promise<void> {
     this.metadata.close()
-    this.#partitions.close()
-    await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.stop()))
+    await Promise.all([this.#partitions.close(), ...Array.from(this.#brokers.values(), (one) => one.stop())])
   }
 
   #respond(call: BrokerCall, connection: RpcConnection): Uint8Array | Promise<Uint8Array> {

@@ -4,6 +4,7 @@ import type { LeaseRequest, Settlement, SubscribeResponse } from '@sluice/contra
 import { encodeRecordBatch } from '@sluice/domain'
 import { SeededRandom, systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
+import { MemoryDatabase } from '@sluice/persistence/testing'
 import {
   type LogWrite,
   type NodeId,
@@ -84,7 +85,7 @@ beforeEach(async () => {
   const group = { id: info.groupId as number as RaftGroupId, uuid: new Uint8Array(16), name: info.name }
   for (const host of hosts.slice(1))
     host.openGroup({ ...group, voters: NODES, applied: 0, machine: follower })
-  partition = new MemoryPartition(hosts[0]!, info, state, NODES)
+  partition = new MemoryPartition(hosts[0]!, info, state, new MemoryDatabase().stores(), NODES)
   await until(() => partition.replica.isLeading, 10_000)
   const reader = new PartitionReader({
     readBatches: () => Promise.resolve([]),
@@ -104,7 +105,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   for (const host of hosts) host.stop()
-  partition.close()
+  await partition.close()
   await cluster.close()
 })
 
@@ -315,7 +316,7 @@ describe('a subscription leases nothing', () => {
   test('once the replica no longer leads, and names the partition', async () => {
     const pushed = subscribe(1)
     await setImmediate()
-    partition.close()
+    await partition.close()
     expect(await pushed).toEqual({ kind: 'ended', raftGroupIds: [partition.replica.info.groupId] })
   })
 })

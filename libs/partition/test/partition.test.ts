@@ -161,8 +161,8 @@ describe('duplicate suppression', () => {
     expect(state.sequenceRow(0n)).toBeUndefined()
     expect(state.sequenceRow(1n)).toBeDefined()
     const delta = state.drain(ID)!
-    expect(delta.expiredSequences).toEqual([0n])
-    expect(delta.sequences).toHaveLength(1000)
+    expect(delta.sequences?.removed).toEqual([0n])
+    expect(delta.sequences?.changed).toHaveLength(1000)
   })
 
   test('a producer with old message timestamps does not count as idle', () => {
@@ -467,6 +467,7 @@ test('what a leader projects is what every replica applies, whatever the mix', (
       expect(leader.logStart).toBe(projectedStart)
       for (let i = 0; i < log.length; i++) follower.apply(i + 1, 1, log[i]!)
       expect(follower.snapshot()).toEqual(leader.snapshot())
+      leader.checkConsistency()
       expect([1, 2, 3].map((id) => leader.unread(id))).toEqual(projected)
     }),
   )
@@ -485,7 +486,7 @@ test('deltas add up: draining at any points gives the same rows as draining once
   expect(parts).toEqual([0, 1, 1, 3])
   expect(first.batches).toHaveLength(1)
   expect(second.batches).toHaveLength(0)
-  expect(second.cursors.map((row) => row.cursor)).toEqual([2])
+  expect(second.cursors!.map((row) => row.cursor)).toEqual([2])
   expect(second.appliedTerm).toBe(2)
 })
 

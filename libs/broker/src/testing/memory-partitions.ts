@@ -14,7 +14,7 @@ import { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
 import { openPartitions, type Partitions } from '../replica/open-partitions.js'
 import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
-import { PartitionReplica } from '../replica/partition-replica.js'
+import { type PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
 
 const NODE = 1 as NodeId
@@ -141,9 +141,9 @@ export class MemoryPartition {
     return this.replica.nextOffset
   }
 
-  async leader(): Promise<PartitionReplica> {
+  async leader(): Promise<PartitionLeader> {
     while (!this.replica.isLeading && !this.#isClosed) await setImmediate()
-    return this.replica
+    return this.replica.leader()
   }
 
   records(): readonly StoredRecord[] {

@@ -18,7 +18,7 @@ const request = fc.record({
   logId: id,
   attempt: fc.maxSafeNat(),
   isRetry: fc.boolean(),
-  isClientsId: fc.boolean(),
+  isClientSupplied: fc.boolean(),
   wantsProblem: fc.boolean(),
   isQuery: fc.boolean(),
   contentType: fc.string({ unit: 'grapheme', maxLength: 30 }),

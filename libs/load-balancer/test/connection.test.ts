@@ -84,7 +84,7 @@ describe('a running load balancer', () => {
     const key = '0123456789abcdef'.repeat(2)
     await connection.request(PRODUCE, { messages: [2] }, { key, values: Buffer.of(0, 255) })
     await connection.request(CONSUME, {}, { key, flags: 1 })
-    const common = { requestId: key, isClientsId: true, contentType: BINARY_BODY_TYPE }
+    const common = { requestId: key, isClientSupplied: true, contentType: BINARY_BODY_TYPE }
     expect(world.requests).toMatchObject([
       { ...common, path: '/producer/produce', isRetry: false },
       { ...common, path: '/consumer/consume', isRetry: true },

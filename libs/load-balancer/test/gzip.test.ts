@@ -98,7 +98,7 @@ describe('a client that disconnects while its response is compressed', () => {
       { requestTimeoutMs: 60_000, waitTimeoutMs: 60_000, requestsMax: 1, responseBytesMax: 1000 },
       {
         clock: systemClock,
-        identities: { of: () => ({ id: '', isClients: false }) } as unknown as RequestIdentities,
+        identities: { of: () => ({ id: '', isClientSupplied: false }) } as unknown as RequestIdentities,
         undelivered: { add: (bytes: Uint8Array) => lost.push(String(bytes)) } as unknown as Undelivered,
         requests: new RequestCounts(),
         encode: (plain, _request, done) => compressed.push(() => done(plain)),

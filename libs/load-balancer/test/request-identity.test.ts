@@ -16,7 +16,7 @@ const identities = (): object[] =>
     .flatMap(({ requests }) => requests)
     .map(({ headers }) => ({
       id: headers['x-request-id'],
-      isClients: headers['x-sluice-id-origin'] === 'client',
+      isClientSupplied: headers['x-sluice-id-origin'] === 'client',
       isRetry: headers['x-sluice-retry'] === '1',
     }))
 
@@ -30,7 +30,7 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
       expect(response.headers.get('x-request-id')).toBe(TRACE)
     }
     const [first, second] = identities() as { id: string }[]
-    expect(first).toMatchObject({ isClients: false, isRetry: false })
+    expect(first).toMatchObject({ isClientSupplied: false, isRetry: false })
     expect(new Set([first!.id, second!.id, TRACE]).size).toBe(3)
   })
 
@@ -41,7 +41,11 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
       await world.post(path, {}, { headers: { 'idempotency-key': key, 'x-request-id': trace } })
     await world.post(path, {}, { headers: { 'idempotency-key': `${key}2` } })
     const [first, second, other] = identities() as { id: string }[]
-    expect(first).toEqual({ id: expect.stringMatching(/^[0-9a-f]{32}$/), isClients: true, isRetry: true })
+    expect(first).toEqual({
+      id: expect.stringMatching(/^[0-9a-f]{32}$/),
+      isClientSupplied: true,
+      isRetry: true,
+    })
     expect(second).toEqual(first)
     expect(other!.id).not.toBe(first!.id)
   })
@@ -49,7 +53,7 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
   test('with a key of 32 hex digits has the id that version 0.2.0 took from x-request-id', async () => {
     await start()
     await world.post(path, {}, { headers: { 'idempotency-key': TRACE.toUpperCase() } })
-    expect(identities()).toEqual([{ id: TRACE, isClients: true, isRetry: true }])
+    expect(identities()).toEqual([{ id: TRACE, isClientSupplied: true, isRetry: true }])
   })
 
   test('is a retry under the same x-request-id if that is configured', async () => {
@@ -57,8 +61,8 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
     await world.post(path, {}, { headers: { 'x-request-id': TRACE } })
     await world.post(path, {}, { headers: { 'x-request-id': 'a-trace-of-another-form' } })
     expect(identities()).toEqual([
-      { id: TRACE, isClients: true, isRetry: true },
-      { id: expect.not.stringContaining(TRACE), isClients: false, isRetry: false },
+      { id: TRACE, isClientSupplied: true, isRetry: true },
+      { id: expect.not.stringContaining(TRACE), isClientSupplied: false, isRetry: false },
     ])
   })
 
@@ -74,5 +78,5 @@ describe.each(['/producer/produce', '/consumer/consume'])('%s', (path) => {
 test("other requests keep the client's id, which the audit trail records", async () => {
   await start()
   await world.post('/topics', {}, { headers: { 'x-request-id': TRACE, 'idempotency-key': 'a key' } })
-  expect(identities()).toEqual([{ id: TRACE, isClients: false, isRetry: false }])
+  expect(identities()).toEqual([{ id: TRACE, isClientSupplied: false, isRetry: false }])
 })

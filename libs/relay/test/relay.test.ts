@@ -53,7 +53,7 @@ const requestOf = (attempt: number): RelayedRequest => ({
   logId: 'ab'.repeat(16),
   attempt,
   isRetry: false,
-  isClientsId: false,
+  isClientSupplied: false,
   wantsProblem: false,
   isQuery: false,
   contentType: 'application/json',

@@ -60,7 +60,7 @@ test.each([
     body: new Uint8Array(0),
     ...sent,
     isRetry: false,
-    isClientsId: false,
+    isClientSupplied: false,
     wantsProblem: false,
     isQuery: false,
     authorization: '',

@@ -38,7 +38,7 @@ const ask = async (
     logId: 'ab'.repeat(16),
     attempt: 1,
     isRetry: false,
-    isClientsId: false,
+    isClientSupplied: false,
     wantsProblem: false,
     isQuery: false,
     contentType: 'application/json',

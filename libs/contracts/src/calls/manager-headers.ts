@@ -33,7 +33,7 @@ export interface RequestFacts {
   /** `undefined` if the sender does not number its attempts. */
   readonly attempt: number | undefined
   readonly isRetry: boolean
-  readonly isClientsId: boolean
+  readonly isClientSupplied: boolean
 }
 
 const REQUEST_ID = /^[0-9a-f]{32}$/
@@ -48,7 +48,7 @@ export function readRequestFacts(headers: IncomingHttpHeaders): RequestFacts {
     logId: idIn(headers[ManagerHeader.LOG_ID]) ?? requestId,
     attempt: Number.isSafeInteger(attempt) ? attempt : undefined,
     isRetry: headers[ManagerHeader.RETRY] === '1',
-    isClientsId: headers[ManagerHeader.ID_ORIGIN] === 'client',
+    isClientSupplied: headers[ManagerHeader.ID_ORIGIN] === 'client',
   }
 }
 

@@ -13,7 +13,7 @@ export interface RelayedRequest {
   /** Another manager may already have executed the request. */
   readonly isRetry: boolean
   /** The client chose the request id and may retry with it. */
-  readonly isClientsId: boolean
+  readonly isClientSupplied: boolean
   /** The client accepts errors as RFC 9457 problem details. */
   readonly wantsProblem: boolean
   /** Whether `body` holds the query string of the URL instead of JSON. */
@@ -51,7 +51,7 @@ export interface RelayedResponse<Body extends ByteParts = Uint8Array> {
 
 /** The flag bits of an encoded relayed request. */
 const RETRY = 1
-const CLIENTS_ID = 2
+const CLIENT_SUPPLIED = 2
 const WANTS_PROBLEM = 4
 const QUERY = 8
 const OWN_LOG_ID = 16
@@ -76,7 +76,7 @@ export function encodeRelayedRequest(request: RelayedRequest): readonly Uint8Arr
   const hasOwnLogId = request.logId !== request.requestId
   const flags =
     (request.isRetry ? RETRY : 0) |
-    (request.isClientsId ? CLIENTS_ID : 0) |
+    (request.isClientSupplied ? CLIENT_SUPPLIED : 0) |
     (request.wantsProblem ? WANTS_PROBLEM : 0) |
     (request.isQuery ? QUERY : 0) |
     (hasOwnLogId ? OWN_LOG_ID : 0)
@@ -112,7 +112,7 @@ export function decodeRelayedRequest(bytes: Uint8Array): RelayedRequest {
     logId,
     attempt,
     isRetry: (flags & RETRY) !== 0,
-    isClientsId: (flags & CLIENTS_ID) !== 0,
+    isClientSupplied: (flags & CLIENT_SUPPLIED) !== 0,
     wantsProblem: (flags & WANTS_PROBLEM) !== 0,
     isQuery: (flags & QUERY) !== 0,
     path,

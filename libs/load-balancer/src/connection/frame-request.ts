@@ -111,12 +111,12 @@ export class FrameRequest {
   #upstream(authorization: string): UpstreamRequest {
     const { path, key, isRetry, body } = this.#frame
     const logId = this.#parts.requestIds.next()
-    const isClientsId = this.#rule.takesIdempotencyKey
+    const isClientSupplied = this.#rule.takesIdempotencyKey
     const request = {
       path,
-      requestId: isClientsId ? key : logId,
+      requestId: isClientSupplied ? key : logId,
       logId,
-      isClientsId,
+      isClientSupplied,
       wantsProblem: false,
       isQuery: false,
       contentType: BINARY_BODY_TYPE,

@@ -167,7 +167,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
         logId: original.logId,
         attempt,
         isRetry: this.#everSent || relayed.isRetry,
-        isClientsId: original.isClientsId,
+        isClientSupplied: original.isClientSupplied,
         wantsProblem: original.wantsProblem,
         isQuery: original.isQuery,
         contentType: original.contentType,

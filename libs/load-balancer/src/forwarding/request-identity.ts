@@ -14,7 +14,7 @@ export interface RequestIdentity {
    * True if the client chose the request ID, and so may retry the request at any time through any load balancer. If
    * false, only this load balancer retries the request.
    */
-  readonly isClients: boolean
+  readonly isClientSupplied: boolean
 }
 
 export interface RequestIdentitiesOptions {
@@ -36,12 +36,14 @@ export class RequestIdentities {
 
   /** @throws BrokerError INVALID_REQUEST if the idempotency key is empty or too long */
   of(rule: RouteRule, { request: { headers }, id }: Pick<Exchange, 'request' | 'id'>): RequestIdentity {
-    if (!rule.takesIdempotencyKey) return { id: id, isClients: false }
+    if (!rule.takesIdempotencyKey) return { id, isClientSupplied: false }
     const key = idOfKey(headers['idempotency-key'])
-    if (key !== undefined) return { id: key, isClients: true }
-    if (givenRequestId(headers['x-request-id']) === undefined) return { id: id, isClients: false }
+    if (key !== undefined) return { id: key, isClientSupplied: true }
+    if (givenRequestId(headers['x-request-id']) === undefined) return { id, isClientSupplied: false }
     const { requestIds, requestIdRepeats } = this.#options
-    return requestIdRepeats ? { id: id, isClients: true } : { id: requestIds.next(), isClients: false }
+    return requestIdRepeats
+      ? { id, isClientSupplied: true }
+      : { id: requestIds.next(), isClientSupplied: false }
   }
 }
 

@@ -42,7 +42,7 @@ export function upstreamRequest(
 function relayedRequest(
   rule: RouteRule,
   { request, body, id: logId }: Exchange,
-  { id, isClients }: RequestIdentity,
+  { id, isClientSupplied }: RequestIdentity,
   trace: TraceContext | undefined,
 ): RelayableRequest {
   const { url = '/', headers } = request
@@ -53,7 +53,7 @@ function relayedRequest(
       path: rule.path,
       requestId: id,
       logId,
-      isClientsId: isClients,
+      isClientSupplied,
       wantsProblem: wantsProblem(headers.accept),
       isQuery: body === null,
       contentType,
@@ -63,19 +63,19 @@ function relayedRequest(
       body: input,
     },
     isBulk: input.length > BULK_BYTES || (rule.waits && input.includes('max_messages')),
-    isRetry: isClients,
+    isRetry: isClientSupplied,
   }
 }
 
 function upstreamHeaders(
   rule: RouteRule,
   { request: { headers: given, socket }, id: logId }: Exchange,
-  { id, isClients }: RequestIdentity,
+  { id, isClientSupplied }: RequestIdentity,
 ): string[] {
   const headers = ['x-request-id', id]
   if (logId !== id) headers.push(ManagerHeader.LOG_ID, logId)
   // An ID chosen by the client may belong to an earlier request, in which case the manager must return the same result.
-  if (isClients) headers.push(ManagerHeader.RETRY, '1', ManagerHeader.ID_ORIGIN, 'client')
+  if (isClientSupplied) headers.push(ManagerHeader.RETRY, '1', ManagerHeader.ID_ORIGIN, 'client')
   if (rule.isRegistration) headers.push(ManagerHeader.CLIENT_HOST, socket.remoteAddress ?? '')
   const authorization = authorizationOf(given)
   if (authorization !== undefined) headers.push('authorization', authorization)

@@ -39,12 +39,12 @@ export function relayedProduce(
     new Map([
       [
         API.produce.path,
-        async (body, { requestId, isClientsId, isRetry, contentType }) => {
+        async (body, { requestId, isClientSupplied, isRetry, contentType }) => {
           const identity = {
             requestId,
-            isClientSupplied: isClientsId,
-            isRetry: isRetry && !isClientsId,
-            isFirstAttempt: isClientsId && !isRetry,
+            isClientSupplied,
+            isRetry: isRetry && !isClientSupplied,
+            isFirstAttempt: isClientSupplied && !isRetry,
           }
           const inRuns = contentType === BINARY_BODY_TYPE
           return { body: encodeJson(await produce(body, identity, parts.produceService, inRuns)) }

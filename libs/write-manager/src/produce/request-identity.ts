@@ -29,9 +29,9 @@ export interface RequestIdentity {
 }
 
 export function requestIdentityOf({ headers }: Pick<FastifyRequest, 'headers'>): RequestIdentity {
-  const { requestId, isClientsId, isRetry } = readRequestFacts(headers)
+  const { requestId, isClientSupplied, isRetry } = readRequestFacts(headers)
   if (requestId === undefined) return { requestId: randomId(), isClientSupplied: false, isRetry: false }
-  return { requestId, isClientSupplied: isClientsId, isRetry: isRetry && !isClientsId }
+  return { requestId, isClientSupplied, isRetry: isRetry && !isClientSupplied }
 }
 
 /**

@@ -47,7 +47,7 @@ export async function writeManagerWork({ programs, closers }: BenchContext): Pro
     const call = { path: '/producer/produce', requestId, attempt, contentType: 'application/json', body }
     const flags = {
       isRetry: false,
-      isClientsId: false,
+      isClientSupplied: false,
       wantsProblem: false,
       isQuery: false,
       authorization: '',

@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { GroupId, KeyOutcome } from '@sluice/domain'
+import type { GroupId, KeyLookup, KeyOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { withOutcome } from '../error-outcome.js'
@@ -16,7 +16,7 @@ export interface Lookups {
 }
 
 type FindPart = (part: PlacedPart) => Promise<StoredPart | undefined>
-type Query = (raftGroupId: GroupId, parts: readonly PlacedPart[]) => Promise<readonly KeyOutcome[]>
+type Query = (raftGroupId: GroupId, parts: readonly PlacedPart[]) => Promise<readonly (KeyLookup | KeyOutcome)[]>
 
 /**
  * Looks for parts in their `earlier` partitions. A partition that has not stored a part rejects it from then on, so an
@@ -59,7 +59,7 @@ function lookUp(
       if (!asked.has(partition)) asked.set(partition, [])
       asked.get(partition)!.push(part)
     }
-  const responses = new Map<PartitionInfo, Promise<ReadonlyMap<PlacedPart, KeyOutcome>>>()
+  const responses = new Map<PartitionInfo, Promise<ReadonlyMap<PlacedPart, KeyLookup | KeyOutcome>>>()
   for (const [partition, some] of asked) {
     const response = query(partition.groupId, some).then(
       (outcomes) => new Map(some.map((part, i) => [part, outcomes[i]!])),

@@ -16,6 +16,16 @@ describe('the marks of a partition', () => {
     expect(youngerFrom).toBeLessThan(2100)
   })
 
+  test('do not count the messages that a lagging replica receives late as young', () => {
+    const marks = new ArrivalMarks()
+    marks.note(10, 0, AGE_MS, 'detached')
+    marks.note(10, 100, AGE_MS, 'detached')
+    marks.note(50, 110, AGE_MS, 'follower')
+    marks.note(60, 120, AGE_MS, 'leader')
+    expect(marks.bounds(120, AGE_MS).youngerFrom).toBe(50)
+    expect(marks.bounds(1100, AGE_MS).olderBefore).toBe(10)
+  })
+
   test('are forgotten when the partition ends before them', () => {
     const marks = new ArrivalMarks()
     marks.note(100, 0, AGE_MS)

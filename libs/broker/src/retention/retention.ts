@@ -87,7 +87,8 @@ export class Retention {
     if (known?.restoreCount !== restoreCount)
       this.#marks.set(replica, (known = { marks: new ArrivalMarks(), restoreCount }))
     const { marks } = known
-    marks.note(replica.nextOffset, this.#parts.clock.monotonic(), ageMsOf(settings))
+    const role = replica.isLeading ? 'leader' : replica.group.state.leader === 0 ? 'detached' : 'follower'
+    marks.note(replica.nextOffset, this.#parts.clock.monotonic(), ageMsOf(settings), role)
     return marks
   }
 }

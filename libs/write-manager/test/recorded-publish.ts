@@ -95,9 +95,14 @@ function createMetadata(
 
 function recordingClient(record: (raftGroupId: number, text: string) => void): Client {
   const ends = new Map<number, number>()
-  const lookUp = (name: string, raftGroupId: number, ids: readonly string[]) => {
+  const lookUp = <Kind extends string>(
+    kind: Kind,
+    name: string,
+    raftGroupId: number,
+    ids: readonly string[],
+  ) => {
     record(raftGroupId, `${name} ${ids.join(' ')}`)
-    return Promise.resolve(ids.map(() => ({ kind: 'fenced' as const })))
+    return Promise.resolve(ids.map(() => ({ kind })))
   }
   const unexpected = () => Promise.reject(new Error('unexpected RPC'))
   return {
@@ -113,10 +118,10 @@ function recordingClient(record: (raftGroupId: number, text: string) => void): C
       ends.set(raftGroupId, endOffset)
       return Promise.resolve({ baseOffset, endOffset, durability: acks, duplicate: false })
     },
-    resolveKeys: (raftGroupId, ids) => lookUp('fence', raftGroupId, ids),
-    findIdempotencyKeys: (raftGroupId, ids) => lookUp('find', raftGroupId, ids),
+    resolveKeys: (raftGroupId, ids) => lookUp('fenced', 'fence', raftGroupId, ids),
+    findIdempotencyKeys: (raftGroupId, ids) => lookUp('missing', 'find', raftGroupId, ids),
     findDedupKeys: (raftGroupId, hashes) =>
-      lookUp('find-dedup-keys', raftGroupId, Buffer.from(hashes).toString('hex').match(/.{32}/g)!),
+      lookUp('missing', 'find-dedup-keys', raftGroupId, Buffer.from(hashes).toString('hex').match(/.{32}/g)!),
     addTickets: (raftGroupId, tickets) => {
       record(raftGroupId, `add-tickets ${tickets.map(({ hash }) => hash).join(' ')}`)
       return Promise.resolve()

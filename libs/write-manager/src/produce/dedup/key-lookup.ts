@@ -16,7 +16,10 @@ export interface Lookups {
 }
 
 type FindPart = (part: PlacedPart) => Promise<StoredPart | undefined>
-type Query = (raftGroupId: GroupId, parts: readonly PlacedPart[]) => Promise<readonly (KeyLookup | KeyOutcome)[]>
+type Query = (
+  raftGroupId: GroupId,
+  parts: readonly PlacedPart[],
+) => Promise<readonly (KeyLookup | KeyOutcome)[]>
 
 /**
  * Looks for parts in their `earlier` partitions. A partition that has not stored a part rejects it from then on, so an

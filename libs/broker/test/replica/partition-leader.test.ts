@@ -66,7 +66,7 @@ test.each([
   ['is closed', () => one.replica.close()],
   ['leads again', leadAgain],
 ])('the leader of an earlier term rejects every call while its replica %s', async (_state, endTerm) => {
-  await endTerm()
+  endTerm()
   const propose = jest.spyOn(one.replica.group, 'propose')
   for (const [name, call] of Object.entries(CALLS)) {
     const error = await Promise.resolve(first)

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server } from 'node:net'
 import { afterEach, describe, expect, test } from '@jest/globals'
 import { PortClaims } from '../src/supervisor/port-claims.js'
-import { choosePorts, isPortFree } from '../src/supervisor/ports.js'
+import { choosePorts, listenRejection } from '../src/supervisor/ports.js'
 
 let claims = new PortClaims()
 
@@ -32,24 +32,24 @@ describe('ports', () => {
 
   test('that are taken are replaced', async () => {
     const taken = await occupy()
-    expect(await isPortFree('127.0.0.1', taken)).toBe(false)
+    expect(await listenRejection('127.0.0.1', taken)).toBe('EADDRINUSE')
     const chosen = (await choosePorts('127.0.0.1', [{ name: 'a', preferred: [taken] }], claims)).get('a')!
     expect(chosen).not.toBe(taken)
-    expect(await isPortFree('127.0.0.1', chosen)).toBe(true)
+    expect(await listenRejection('127.0.0.1', chosen)).toBeUndefined()
   })
 
   test('of one cluster are all different', async () => {
     const free = (await choosePorts('127.0.0.1', [{ name: 'a', preferred: [] }], claims)).get('a')!
-    const wishes = ['a', 'b', 'c'].map((name) => ({ name, preferred: [free] }))
-    expect(new Set((await choosePorts('127.0.0.1', wishes, claims)).values()).size).toBe(3)
+    const requests = ['a', 'b', 'c'].map((name) => ({ name, preferred: [free] }))
+    expect(new Set((await choosePorts('127.0.0.1', requests, claims)).values()).size).toBe(3)
   })
 })
 
 test('a port that another cluster has reserved is not chosen, even before it is bound', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'sluice-claims-'))
   try {
-    const wish = [{ name: 'a', preferred: [] }]
-    const port = (await choosePorts('127.0.0.1', wish, new PortClaims(directory))).get('a')!
+    const request = [{ name: 'a', preferred: [] }]
+    const port = (await choosePorts('127.0.0.1', request, new PortClaims(directory))).get('a')!
     // A second instance stands in for another running process.
     const other = new PortClaims(directory)
     expect(other.claim(port)).toBe(false)

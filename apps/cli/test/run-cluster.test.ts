@@ -9,7 +9,7 @@ import { until } from '@sluice/foundation/testing'
 import { freePort } from './free-port.js'
 import { readClusterFile, writeClusterFile } from '../src/data-directory/cluster-file.js'
 import type { DatabaseServer } from '../src/supervisor/database-server.js'
-import { kafkaPortWish } from '../src/supervisor/kafka-listener.js'
+import { kafkaPortRequest } from '../src/supervisor/kafka-listener.js'
 import { isAlive } from '../src/supervisor/signal-process.js'
 import { runCluster, type StartParts } from '../src/commands/start-command.js'
 import { describeStatus } from '../src/commands/status-command.js'
@@ -240,7 +240,8 @@ describe('the Kafka listeners of a cluster', () => {
     const shape = { firstPort: undefined, advertisedHost: '127.0.0.1' }
     const preferred = [1, 2, 3].map(
       (number) =>
-        kafkaPortWish(shape, { host: '127.0.0.1', port: 9093 }, { name: 'b', number }, new Map()).preferred,
+        kafkaPortRequest(shape, { host: '127.0.0.1', port: 9093 }, { name: 'b', number }, new Map())
+          .preferred,
     )
     expect(preferred).toEqual([[9092], [], [9094]])
   })

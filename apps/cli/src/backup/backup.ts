@@ -1,13 +1,13 @@
 import { createHash } from 'node:crypto'
 import { createWriteStream, readFileSync } from 'node:fs'
-import { mkdir, open, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { BUILD_VERSION, delay, processStat } from '@sluice/foundation'
 import { type DatabaseShape, DatabaseView, type TableCopy } from '@sluice/persistence'
 import { checkRootCertificate } from '@sluice/postgres'
 import { isAlive } from '../supervisor/signal-process.js'
-import { copyWithoutZeros, openBrokerFiles, type OpenFile } from './broker-files.js'
+import { copyWithoutZeros, openBrokerFiles, type OpenFile, syncFile } from './broker-files.js'
 import {
   BackupError,
   type BackupFile,
@@ -154,12 +154,7 @@ async function copyBroker(target: string, source: HeldSource): Promise<readonly 
 
 /** Fsyncs a copied file and returns its manifest entry. */
 async function settled(target: string, path: string, fullBytes: number): Promise<BackupFile> {
-  const file = await open(join(target, path), 'r+')
-  try {
-    await file.sync()
-  } finally {
-    await file.close()
-  }
+  await syncFile(join(target, path))
   const digest = await digestOfFile(join(target, path))
   return { path, ...digest, ...(digest.bytes === fullBytes ? {} : { full_bytes: fullBytes }) }
 }

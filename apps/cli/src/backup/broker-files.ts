@@ -115,3 +115,12 @@ async function writeAll(file: FileHandle, bytes: Buffer, position: number): Prom
     written += bytesWritten
   }
 }
+
+export async function syncFile(path: string): Promise<void> {
+  const file = await open(path, 'r+')
+  try {
+    await file.sync()
+  } finally {
+    await file.close()
+  }
+}

@@ -17,7 +17,7 @@ import {
   INTERNAL_HOST,
   machinePorts,
   type MachineShape,
-  portWishes,
+  portRequests,
   type ProcessScripts,
 } from '../supervisor/cluster-plan.js'
 import { DataLock, LockHeldError } from '../data-directory/data-lock.js'
@@ -288,13 +288,13 @@ async function startWithPorts(
   const fixed = shape.machine && machinePorts(shape.machine.record)
   const usual = fixed
     ? []
-    : portWishes(shape, had, { range: innerPorts, hasPostgres: databaseUrls.length === 0 })
-  const wishes = usual.map((wish) =>
-    parts.avoidsUsualPorts === true && wish.remedy === undefined ? { ...wish, preferred: [] } : wish,
+    : portRequests(shape, had, { range: innerPorts, hasPostgres: databaseUrls.length === 0 })
+  const requests = usual.map((request) =>
+    parts.avoidsUsualPorts === true && request.remedy === undefined ? { ...request, preferred: [] } : request,
   )
   for (let attempt = 1; ; attempt += 1) {
-    const ports = fixed ?? (await choosePorts(INTERNAL_HOST, wishes, parts.claims))
-    for (const text of movedKafkaPorts(wishes, ports)) terminal.progress(text)
+    const ports = fixed ?? (await choosePorts(INTERNAL_HOST, requests, parts.claims))
+    for (const text of movedKafkaPorts(requests, ports)) terminal.progress(text)
     const cluster = new Cluster({
       ...clusterParts(parts, paths, ports, ports.get('postgres') ?? had.get('postgres')),
       isExisting: before !== undefined,

@@ -1,10 +1,13 @@
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import type { CommandContext } from './command-context.js'
 import { dataDirOption } from './data-dir-option.js'
 import { readSettings, type SettingsFlags } from '../settings/settings.js'
 import { findDatabase, runSql } from './sql-command.js'
 import { runPostgresUpgrade } from './upgrade-postgres-command.js'
 import { verify } from './verify-command.js'
+import { countUpTo } from './remote/quantity.js'
+
+const parseCount = countUpTo(1_000_000)
 
 export function addStorageCommands(
   program: Command,
@@ -93,11 +96,4 @@ export function addStorageCommands(
         })
       },
     )
-}
-
-function parseCount(text: string): number {
-  const count = Number(text)
-  if (!Number.isSafeInteger(count) || count < 1 || count > 1_000_000)
-    throw new InvalidArgumentError('It must be a number from 1 to 1000000.')
-  return count
 }

@@ -4,8 +4,8 @@ import type { KafkaAddress } from '../data-directory/cluster-file.js'
 import { internalPorts, type MachineAddress, MANAGER_PORT_OFFSETS } from '../machine/machine-address.js'
 import type { MachineRecord } from '../machine/machine-record.js'
 import { hostAndPort } from './address.js'
-import { kafkaEnv, kafkaPortName, kafkaPortWish, type KafkaShape } from './kafka-listener.js'
-import type { PortRange, PortWish } from './ports.js'
+import { kafkaEnv, kafkaPortName, kafkaPortRequest, type KafkaShape } from './kafka-listener.js'
+import type { PortRange, PortRequest } from './ports.js'
 import { type ProcessPlan, processMarks } from './process-plan.js'
 
 export interface ProcessScripts {
@@ -68,29 +68,32 @@ export function brokerNumbers({ brokerCount, added = [], joining = [] }: Cluster
  * @param inner the optional port range for all processes except load balancers, and whether the embedded PostgreSQL is
  * used
  */
-export function portWishes(
+export function portRequests(
   shape: ClusterShape,
   before: ReadonlyMap<string, number>,
   inner: { readonly range: PortRange | undefined; readonly hasPostgres: boolean },
-): PortWish[] {
+): PortRequest[] {
   const { range } = inner
-  const wish = (name: string, ...usual: number[]): PortWish => {
+  const request = (name: string, ...usual: number[]): PortRequest => {
     const had = before.get(name)
     return { name, preferred: had === undefined ? usual : [had, ...usual] }
   }
   const internal = [
-    ...brokerNumbers(shape).map((number) => wish(brokerName(number), 7000 + number)),
-    ...ids(shape.writeManagerCount).map((id) => wish(writeManagerName(id), 7100 + id)),
-    ...ids(shape.readManagerCount).map((id) => wish(readManagerName(id), 7200 + id)),
+    ...brokerNumbers(shape).map((number) => request(brokerName(number), 7000 + number)),
+    ...ids(shape.writeManagerCount).map((id) => request(writeManagerName(id), 7100 + id)),
+    ...ids(shape.readManagerCount).map((id) => request(readManagerName(id), 7200 + id)),
     // Without a range, PostgreSQL chooses its own port.
-    ...(range !== undefined && inner.hasPostgres ? [wish('postgres')] : []),
+    ...(range !== undefined && inner.hasPostgres ? [request('postgres')] : []),
   ].map((one) => ({ ...one, range }))
   const loadBalancers = ids(shape.loadBalancerCount)
     .slice(1)
-    .map((id) => wish(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535)))
+    .map((id) => request(loadBalancerName(id), Math.min(shape.port + id - 1, 65_535)))
   // Required ports are chosen first, then the ports of existing processes, so that a new process cannot take them.
-  const rank = ({ name, remedy }: PortWish): number => (remedy === undefined ? Number(before.has(name)) : 2)
-  return [...loadBalancers, ...internal, ...kafkaPortWishes(shape, before)].sort((a, b) => rank(b) - rank(a))
+  const rank = ({ name, remedy }: PortRequest): number =>
+    remedy === undefined ? Number(before.has(name)) : 2
+  return [...loadBalancers, ...internal, ...kafkaPortRequests(shape, before)].sort(
+    (a, b) => rank(b) - rank(a),
+  )
 }
 
 /** A machine's ports never move, because other machines and firewall rules depend on them. */
@@ -104,12 +107,12 @@ export function machinePorts({ address, kafkaPort }: MachineRecord): Map<string,
   return kafkaPort === 'off' ? ports : ports.set(kafkaPortName(brokerName(1)), kafkaPort)
 }
 
-function kafkaPortWishes(shape: ClusterShape, before: ReadonlyMap<string, number>): PortWish[] {
+function kafkaPortRequests(shape: ClusterShape, before: ReadonlyMap<string, number>): PortRequest[] {
   const { kafka, givenUp, brokerCount } = shape
   if (kafka === undefined) return []
   return brokerNumbers(shape)
     .filter((number) => number > brokerCount || givenUp?.has(number) !== true)
-    .map((number) => kafkaPortWish(kafka, shape, { name: brokerName(number), number }, before))
+    .map((number) => kafkaPortRequest(kafka, shape, { name: brokerName(number), number }, before))
 }
 
 function loadBalancerPorts(shape: ClusterShape, ports: ReadonlyMap<string, number>): number[] {

@@ -1,6 +1,6 @@
 import type { KafkaAddress, ProcessEntry } from '../data-directory/cluster-file.js'
 import { hostAndPort } from './address.js'
-import type { PortWish } from './ports.js'
+import type { PortRequest } from './ports.js'
 import { StartRejectedError } from './start-rejected.js'
 
 export const DEFAULT_KAFKA_PORT = 9092
@@ -16,18 +16,18 @@ export interface KafkaShape {
 export const kafkaPortName = (brokerName: string): string => `Kafka listener of ${brokerName}`
 
 /**
- * Returns the wish for a broker's Kafka port. A port that the user chose is required. Otherwise the broker prefers its
- * previous port, then its default port.
+ * Returns the request for a broker's Kafka port. A port that the user chose is required. Otherwise the broker prefers
+ * its previous port, then its default port.
  *
  * @param cluster the host and the public port of the cluster
  * @throws StartRejectedError if the chosen port is out of range or is the public port
  */
-export function kafkaPortWish(
+export function kafkaPortRequest(
   { firstPort }: KafkaShape,
   cluster: { readonly host: string; readonly port: number },
   broker: { readonly name: string; readonly number: number },
   before: ReadonlyMap<string, number>,
-): PortWish {
+): PortRequest {
   const name = kafkaPortName(broker.name)
   const { host } = cluster
   const port = (firstPort ?? DEFAULT_KAFKA_PORT) + broker.number - 1
@@ -56,8 +56,11 @@ export function kafkaBrokers(processes: readonly ProcessEntry[]): string[] {
 }
 
 /** Describes each Kafka listener that did not get its preferred port. */
-export function movedKafkaPorts(wishes: readonly PortWish[], ports: ReadonlyMap<string, number>): string[] {
-  return wishes
+export function movedKafkaPorts(
+  requests: readonly PortRequest[],
+  ports: ReadonlyMap<string, number>,
+): string[] {
+  return requests
     .filter(({ name }) => name.startsWith(kafkaPortName('')))
     .flatMap(({ name, preferred: [wanted] }) =>
       wanted === undefined || wanted === ports.get(name)

@@ -8,7 +8,7 @@ export interface PortRange {
   readonly last: number
 }
 
-export interface PortWish {
+export interface PortRequest {
   readonly name: string
   /** Ports to try first, in order. If all are taken, the operating system chooses one. */
   readonly preferred: readonly number[]
@@ -26,10 +26,6 @@ export interface PortWish {
  */
 const ANY_PORT: readonly number[] = [0, 0, 0, 0, 0]
 
-export async function isPortFree(host: string, port: number): Promise<boolean> {
-  return (await listenRejection(host, port)) === undefined
-}
-
 /** Returns the error code, such as EADDRINUSE, or undefined if the port is available. */
 export async function listenRejection(host: string, port: number): Promise<string | undefined> {
   const probe = await tryListen(host, port)
@@ -44,19 +40,19 @@ export async function listenRejection(host: string, port: number): Promise<strin
  */
 export async function choosePorts(
   host: string,
-  wishes: readonly PortWish[],
+  requests: readonly PortRequest[],
   claims: PortClaims,
 ): Promise<Map<string, number>> {
   const ports = new Map<string, number>()
   const probes: Server[] = []
   try {
-    for (const wish of wishes) {
-      const probe = await firstFree(wish.host ?? host, wish, claims)
+    for (const request of requests) {
+      const probe = await firstFree(request.host ?? host, request, claims)
       probes.push(probe)
       const address = probe.address()
       if (address === null || typeof address === 'string')
         throw new Error('the socket opened to find a free port has no port number')
-      ports.set(wish.name, address.port)
+      ports.set(request.name, address.port)
     }
     return ports
   } finally {
@@ -64,8 +60,8 @@ export async function choosePorts(
   }
 }
 
-async function firstFree(host: string, wish: PortWish, claims: PortClaims): Promise<Server> {
-  for (const port of candidates(wish)) {
+async function firstFree(host: string, request: PortRequest, claims: PortClaims): Promise<Server> {
+  for (const port of candidates(request)) {
     const probe = await tryListen(host, port)
     if (probe === 'EADDRINUSE' || probe === 'EACCES') continue
     if (typeof probe === 'string') throw new Error(`cannot listen on ${host}: ${probe}`)
@@ -73,17 +69,17 @@ async function firstFree(host: string, wish: PortWish, claims: PortClaims): Prom
     if (address !== null && typeof address !== 'string' && claims.claim(address.port)) return probe
     await closed(probe)
   }
-  if (wish.remedy !== undefined)
+  if (request.remedy !== undefined)
     throw new StartRejectedError(
-      `The ${wish.name} needs port ${wish.preferred.join(' or ')}, which is in use or privileged; ${wish.remedy}`,
+      `The ${request.name} needs port ${request.preferred.join(' or ')}, which is in use or privileged; ${request.remedy}`,
     )
-  if (wish.range === undefined) throw new Error(`no port is free on ${host}`)
+  if (request.range === undefined) throw new Error(`no port is free on ${host}`)
   throw new StartRejectedError(
-    `No port from ${wish.range.first} to ${wish.range.last} is free for ${wish.name}: give --inner-ports or SLUICE_INNER_PORTS a larger range`,
+    `No port from ${request.range.first} to ${request.range.last} is free for ${request.name}: give --inner-ports or SLUICE_INNER_PORTS a larger range`,
   )
 }
 
-function candidates({ preferred, range, remedy }: PortWish): readonly number[] {
+function candidates({ preferred, range, remedy }: PortRequest): readonly number[] {
   if (remedy !== undefined) return preferred
   if (range === undefined) return [...preferred, ...ANY_PORT]
   const { first, last } = range

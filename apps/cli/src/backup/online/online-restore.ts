@@ -7,7 +7,7 @@ import {
   type ClusterShape,
   INTERNAL_HOST,
   planBrokers,
-  portWishes,
+  portRequests,
 } from '../../supervisor/cluster-plan.js'
 import { PortClaims } from '../../supervisor/port-claims.js'
 import { choosePorts } from '../../supervisor/ports.js'
@@ -57,8 +57,8 @@ async function restoreBrokers(
     writeManagerCount: 0,
     loadBalancerCount: 0,
   }
-  const wishes = portWishes(shape, new Map(), { range: settings.innerPorts, hasPostgres: false })
-  const ports = await choosePorts(INTERNAL_HOST, wishes, claims)
+  const requests = portRequests(shape, new Map(), { range: settings.innerPorts, hasPostgres: false })
+  const ports = await choosePorts(INTERNAL_HOST, requests, claims)
   const server = await start.openDatabases(paths, undefined, () => undefined)
   try {
     const urls = new Map<number, string>()

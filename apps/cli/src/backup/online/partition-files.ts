@@ -1,9 +1,10 @@
 import { createHash, type Hash } from 'node:crypto'
 import { constants } from 'node:fs'
-import { appendFile, copyFile, link, mkdir, open, readFile, rm, writeFile } from 'node:fs/promises'
+import { appendFile, copyFile, link, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { StatePart } from '@sluice/contracts'
 import { syncDirectory } from '@sluice/foundation'
+import { syncFile } from '../broker-files.js'
 import { type BackupFile, digestOfFile, type PartitionEntry, type Segment } from '../manifest.js'
 
 export const PARTITIONS_DIRECTORY = 'partitions'
@@ -71,7 +72,7 @@ export class PartitionFiles {
       const path = await this.#nextPath()
       await link(source, join(this.#root, path)).catch(async () => {
         await copyFile(source, join(this.#root, path), constants.COPYFILE_EXCL)
-        await this.#sync(path)
+        await syncFile(join(this.#root, path))
       })
       this.#segments.push({ ...segment, path })
       this.#reused.add(path)
@@ -116,7 +117,7 @@ export class PartitionFiles {
   async #closeSegment(): Promise<void> {
     if (this.#open === undefined) return
     const { path, hash, bytes, end } = this.#open
-    await this.#sync(path)
+    await syncFile(join(this.#root, path))
     this.#segments.push({ path, bytes, sha256: hash.digest('hex'), end })
     this.#open = undefined
   }
@@ -129,14 +130,5 @@ export class PartitionFiles {
   async #pathOf(name: string): Promise<string> {
     await mkdir(join(this.#root, this.#directory), { recursive: true, mode: 0o700 })
     return `${this.#directory}/${name}`
-  }
-
-  async #sync(path: string): Promise<void> {
-    const file = await open(join(this.#root, path), 'r+')
-    try {
-      await file.sync()
-    } finally {
-      await file.close()
-    }
   }
 }

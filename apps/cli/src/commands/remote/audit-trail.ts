@@ -1,15 +1,8 @@
 import type { Sluice } from '@sluice/client'
+import type { ResponseOf } from '@sluice/contracts'
 import { printable } from '../../terminal/printable.js'
 
-export interface AuditEvent {
-  readonly id: number
-  readonly time: string
-  readonly kind: string
-  readonly subject: string
-  readonly reason: string
-  /** Who requested the change, or null if it was automatic. */
-  readonly by: string | null
-}
+export type AuditEvent = ResponseOf<'listAuditEvents'>['audit_events'][number]
 
 export interface EventQuery {
   readonly subject?: string

@@ -1,10 +1,10 @@
 import type { Clock } from '@sluice/foundation'
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import { type AuditEvent, eventLine, EVENTS_MAX, eventsAfter, newestEvents } from './audit-trail.js'
 import { interruptible, type OperatorContext } from './operator-context.js'
 import { poll } from './plan-progress.js'
 import { jsonText } from '../../terminal/printable.js'
-import { parseDuration } from './quantity.js'
+import { countUpTo, parseDuration } from './quantity.js'
 import { remoteCommand } from './remote-command.js'
 
 interface EventFlags {
@@ -30,7 +30,7 @@ export function addEventsCommand(program: Command, context: OperatorContext): vo
       'show only events since this time, such as "2h ago" or 2026-02-28T09:30:00Z',
       sinceOf(clock),
     )
-    .option('--limit <number>', 'number of most recent events to show', parseLimit, 50)
+    .option('--limit <number>', 'number of most recent events to show', countUpTo(EVENTS_MAX), 50)
     .option('--follow', 'keep printing new events until Ctrl-C')
   remoteCommand<EventFlags>(events, context, async (sluice, { limit, follow, json, ...flags }) => {
     const { subject, kind, since } = flags
@@ -64,10 +64,4 @@ function sinceOf(clock: Clock): (text: string) => string {
     /^\s*[0-9.]+\s*[a-z]+(\s+ago)?\s*$/i.test(text)
       ? new Date(clock.now() - parseDuration(text.replace(/\s+ago\s*$/i, ''))).toISOString()
       : text
-}
-
-function parseLimit(text: string): number {
-  const limit = Number(text)
-  if (Number.isSafeInteger(limit) && limit >= 1 && limit <= EVENTS_MAX) return limit
-  throw new InvalidArgumentError(`It must be a number from 1 to ${EVENTS_MAX}.`)
 }

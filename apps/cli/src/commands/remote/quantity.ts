@@ -39,6 +39,19 @@ export function parseWhole(text: string): number {
   throw new InvalidArgumentError('It must be an integer from 1 to 999999.')
 }
 
+export function parseNatural(text: string): number {
+  if (/^[0-9]{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be a non-negative integer.')
+}
+
+export function countUpTo(max: number): (text: string) => number {
+  return (text) => {
+    const count = Number(text)
+    if (Number.isSafeInteger(count) && count >= 1 && count <= max) return count
+    throw new InvalidArgumentError(`It must be a number from 1 to ${max}.`)
+  }
+}
+
 function quantity(text: string, units: Readonly<Record<string, number>>, expected: string): number {
   const [, digits, unit] = /^\s*([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)\s*$/i.exec(text) ?? []
   const factor = unit === undefined ? undefined : units[unit.toLowerCase()]

@@ -1,6 +1,6 @@
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { jsonText, printable } from '../../terminal/printable.js'
-import { parseWhole } from './quantity.js'
+import { parseNatural, parseWhole } from './quantity.js'
 import { remoteCommand, type RemoteContext } from './remote-command.js'
 
 interface RedriveFlags {
@@ -29,7 +29,7 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
     .option(
       '--offset <number>',
       'select only the dead letter at this offset of the dead-letter topic',
-      parseOffset,
+      parseNatural,
     )
     .option('--partition <name>', 'partition to which --offset refers, such as orders.dead.2 or 2')
     .addOption(
@@ -65,9 +65,4 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
           })
     context.say(flags.json === true ? jsonText(response) : printable(String(response['message'])))
   })
-}
-
-function parseOffset(text: string): number {
-  if (/^[0-9]{1,15}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a non-negative integer.')
 }

@@ -8,7 +8,7 @@ import { type ClusterView, readClusterView } from './cluster-view.js'
 import { interruptible, type OperatorContext } from './operator-context.js'
 import { poll, progressText } from './plan-progress.js'
 import { jsonText } from '../../terminal/printable.js'
-import { parseDuration } from './quantity.js'
+import { countUpTo, parseDuration } from './quantity.js'
 import { remoteCommand } from './remote-command.js'
 import type { ScreenLine } from '../../terminal/screen.js'
 
@@ -28,7 +28,7 @@ export function addWatchCommand(program: Command, context: OperatorContext): voi
     .command('watch')
     .description('show a live view of brokers, partitions, leaders and consumer lag until Ctrl-C')
     .option('--interval <time>', 'refresh interval, such as 500ms or 10s (default: 2s)', parseInterval)
-    .option('--count <number>', 'exit after this many refreshes', parseCount)
+    .option('--count <number>', 'exit after this many refreshes', countUpTo(COUNT_MAX))
   remoteCommand<WatchFlags>(
     watch,
     context,
@@ -151,10 +151,4 @@ function parseInterval(text: string): number {
   const ms = parseDuration(text)
   if (ms >= INTERVAL_MS.min && ms <= INTERVAL_MS.max) return ms
   throw new InvalidArgumentError('It must be from 500ms to 1h.')
-}
-
-function parseCount(text: string): number {
-  const count = Number(text)
-  if (Number.isSafeInteger(count) && count >= 1 && count <= COUNT_MAX) return count
-  throw new InvalidArgumentError(`It must be a number from 1 to ${COUNT_MAX}.`)
 }

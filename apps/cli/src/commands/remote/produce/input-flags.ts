@@ -7,6 +7,7 @@ import type { InputReader } from './produce-input.js'
 import { RecordReader } from './record-reader.js'
 import { type EncodingName, ENCODINGS } from './text-encoding.js'
 import { TextLines } from './text-lines.js'
+import { parseNatural } from '../quantity.js'
 
 /** The flags that say how a file or standard input is split into messages. */
 export interface InputFlags extends CsvOptions {
@@ -38,7 +39,7 @@ export function addInputOptions(command: Command): Command {
     .option(
       '--skip-lines <count>',
       'with --csv: number of lines to skip at the start, such as a title',
-      parseLineCount,
+      parseNatural,
     )
     .option('--literal-quotes', 'with --csv: treat quotes as ordinary characters')
     .addOption(
@@ -84,9 +85,4 @@ function parseDelimiter(text: string): string {
   throw new InvalidArgumentError(
     'It must be one character other than a quote or a line break (\\t is a tab).',
   )
-}
-
-function parseLineCount(text: string): number {
-  if (/^[0-9]{1,15}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a non-negative integer.')
 }

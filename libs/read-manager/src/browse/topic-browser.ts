@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { BrowsePlace, BrowseRequest } from '@sluice/contracts'
+import type { BrowsePlace, BrowseRequest, ResponseOf } from '@sluice/contracts'
 import { BrokerError, type StoredRecord, type TopicName } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
@@ -21,13 +21,7 @@ interface Search extends BrowseRequest {
   readonly lanes: Promise<unknown>[]
 }
 
-export interface PartitionPlace {
-  readonly partition: string
-  readonly replicas: readonly number[]
-  readonly leader: number | null
-  readonly start: number | null
-  readonly end: number | null
-}
+type PartitionPlace = ResponseOf<'listPartitions'>['partitions'][number]
 
 /** A search stops after this time, and reports the offsets that it scanned. */
 const SEARCH_MS = 5000

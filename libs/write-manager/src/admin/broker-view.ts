@@ -1,30 +1,9 @@
-import type { BrokerStatus } from '@sluice/contracts'
-import type { BrokerState, MetadataState } from '@sluice/metadata'
-import { type FlushStallView, flushStallView } from './flush-stall-view.js'
+import type { BrokerStatus, ResponseOf } from '@sluice/contracts'
+import type { MetadataState } from '@sluice/metadata'
+import { flushStallView } from './flush-stall-view.js'
 
 /** The fields that only the broker itself can report are `null` when it does not respond. */
-export interface BrokerView extends FlushStallView {
-  readonly broker_id: number
-  readonly host: string
-  readonly port: number
-  readonly rack: string
-  /** The addresses that the broker advertises to Kafka clients. */
-  readonly kafka_listeners: readonly { readonly name: string; readonly host: string; readonly port: number }[]
-  readonly status: 'alive' | 'dead'
-  readonly last_seen: string
-  readonly state: BrokerState
-  readonly replicas: number
-  /** The number of partitions whose preferred leader is this broker. */
-  readonly preferred: number
-  readonly leads: number | null
-  readonly leads_metadata: boolean | null
-  /** The total number of messages ever appended to the partitions that the broker leads. */
-  readonly appended: number | null
-  /** The committed log entries that the broker lacks, over all its replicas. */
-  readonly lag: number
-  readonly version: string | null
-  readonly disk: { readonly free_bytes: number; readonly total_bytes: number } | null
-}
+type BrokerView = ResponseOf<'listBrokers'>['brokers'][number]
 
 export function brokerViews(
   state: MetadataState,

@@ -1,13 +1,7 @@
-import type { BrokerStatus } from '@sluice/contracts'
+import type { BrokerStatus, ResponseOf } from '@sluice/contracts'
 
 /** Present while a broker cannot write to its database. */
-export interface FlushStallView {
-  readonly flush_stall?: {
-    readonly duration_ms: number
-    readonly reason: string
-    readonly partitions: readonly string[]
-  }
-}
+type FlushStallView = Pick<ResponseOf<'listBrokers'>['brokers'][number], 'flush_stall'>
 
 export function flushStallView(status: BrokerStatus | undefined): FlushStallView {
   if (status?.flushStall === undefined) return {}

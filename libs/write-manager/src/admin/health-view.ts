@@ -1,33 +1,11 @@
-import type { AuditQuery, BrokerStatus, HealthQuery } from '@sluice/contracts'
-import type { ActorType, AuditEvent, ClientType, HealthCheck, MetadataState } from '@sluice/metadata'
-import { type FlushStallView, flushStallView } from './flush-stall-view.js'
+import type { AuditQuery, BrokerStatus, HealthQuery, ResponseOf } from '@sluice/contracts'
+import type { AuditEvent, ClientType, HealthCheck, MetadataState } from '@sluice/metadata'
+import { flushStallView } from './flush-stall-view.js'
 import { searchHealth } from './health-search.js'
 
 /** Matches a row of the `health_checks` table. */
-
-export interface HealthCheckView extends FlushStallView {
-  readonly type: ActorType
-  readonly id: number
-  readonly last_seen_at: string
-  readonly status: 'alive' | 'dead'
-  /** The time of the last status change. */
-  readonly since: string
-  readonly reason: string
-  readonly topic?: string
-  readonly group?: string
-  readonly ephemeral?: true
-  readonly hosts?: readonly string[]
-}
-
-export interface AuditEventView {
-  readonly id: number
-  readonly time: string
-  readonly kind: string
-  readonly subject: string
-  readonly reason: string
-  /** The author of the change, or null if the cluster made it automatically. */
-  readonly by: string | null
-}
+type HealthCheckView = ResponseOf<'listHealthChecks'>['health_checks'][number]
+type AuditEventView = ResponseOf<'listAuditEvents'>['audit_events'][number]
 
 /** `next` is the cursor of the following page, or null on the last one. */
 export interface Page<T, Next> {

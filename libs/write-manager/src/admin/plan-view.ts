@@ -9,12 +9,7 @@ const MOVE_MS = 2000
 /** The maximum number of replica moves that a rebalance response lists. */
 const MOVES_SHOWN_MAX = 1000
 
-interface MoveView {
-  readonly partition: string
-  readonly from: readonly number[]
-  readonly to: readonly number[]
-  readonly bytes: number
-}
+type MoveView = ResponseOf<'rebalance'>['moves'][number]
 
 export function proposedView(
   { moves, movesAtOnce, planId }: ProposedPlan,

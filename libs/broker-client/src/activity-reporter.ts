@@ -2,7 +2,7 @@ import type { ActivityReport } from '@sluice/contracts'
 import { type Clock, sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 
-export type ActorKind = 'producer' | 'consumer'
+type ActorKind = 'producer' | 'consumer'
 
 const INTERVAL_MS = 1000
 /** The limit of one report, for producers and for consumers. The rest go into the next report. */

@@ -15,7 +15,7 @@ import { PartitionLeaders } from './partition-leaders.js'
 const REPORT_TIMEOUT_MS = 2000
 const NODE_TIMEOUT_MS = 2000
 
-export interface ClusterClientOptions {
+interface ClusterClientOptions {
   readonly clusterId: string
   /** The name of this process, such as `write-manager-1`. */
   readonly nodeId: string

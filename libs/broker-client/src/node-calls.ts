@@ -13,7 +13,7 @@ import { type RpcCredentials, RpcError, RpcLink } from '@sluice/rpc'
 import { addressText, type BrokerAddress } from './broker-address.js'
 import { unsupported } from './call-failure.js'
 
-export type NodeInfo = NodeInfoResponse & { readonly features: FeatureRange; readonly since: string }
+type NodeInfo = NodeInfoResponse & { readonly features: FeatureRange; readonly since: string }
 
 /** An administrative connection to one broker process, whichever cluster it belongs to. */
 export class NodeCalls {

@@ -23,11 +23,9 @@ export type { ReleaseMessagesRequest } from './api/release.js'
 export type { RebalanceRequest } from './api/rebalance.js'
 export type { RedriveRequest } from './api/redrive.js'
 export type { RegisterConsumerRequest } from './api/register-consumer.js'
-export type { SeekRequest } from './api/seek.js'
 export type { MaintenanceRequest } from './api/set-maintenance.js'
 export type { RemoveBrokerRequest } from './api/shared/broker.js'
 export { creationCursor, pageOf } from './api/shared/optional-pages.js'
-export type { ConsumerStart } from './api/shared/consumer.js'
 export { checkSettings, newLeaseTerms } from './api/shared/consumer-settings.js'
 export type { DeadLetterPosition } from './api/shared/dead-letter.js'
 export type { TopicRequest } from './api/shared/topic.js'
@@ -46,7 +44,6 @@ export { type ConsumeRequest, parseConsumeRequest, WAIT_MS_MAX } from './parsers
 export type { ConsumerRequest } from './parsers/consumer-request.js'
 export {
   type MessageInput,
-  MESSAGES_PER_REQUEST_MAX,
   parseProduceRequest,
   type ProduceRequest,
   sizeRejection,
@@ -70,11 +67,10 @@ export {
 export type { TraceContext } from './calls/trace-context.js'
 export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
 export { openApiDocument } from './openapi.js'
-export { errorBody, type FailureBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'
+export { errorBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'
 export {
   type ForceResponse,
   type ForceOutcome,
-  type ForceRequest,
   type GroupOrder,
   type GroupView,
   parseForceRequest,

@@ -79,7 +79,7 @@ export const PROBLEMS = {
 } as const satisfies Record<ErrorCode, { readonly status: number; readonly title: string }>
 
 /** The body of an error response. RPC error frames carry the same JSON. */
-export interface FailureBody {
+interface FailureBody {
   readonly status: 'failure'
   readonly code: ErrorCode
   readonly message: string

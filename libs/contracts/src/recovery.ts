@@ -87,7 +87,7 @@ export interface GroupOrder {
 }
 
 /** The body of `POST /recovery/groups`. */
-export interface ForceRequest {
+interface ForceRequest {
   readonly format: number
   readonly plan_id: string
   /** The plan id as the operator typed it to confirm the recovery. */

@@ -42,7 +42,6 @@ export interface RelayServerOptions {
   readonly clusterView?: (() => ClusterView) | undefined
   /** Returns how many brokers this manager is connected to. */
   readonly countReachable?: (() => number) | undefined
-  readonly onError?: (error: Error, peer: RpcPeer) => void
   /** Called when a peer is rejected because it did not prove that it knows the cluster secret. */
   readonly onUntrusted?: (peer: RpcPeer) => void
 }
@@ -99,7 +98,6 @@ export class RelayServer {
       },
       encodeError: (error) => ({ code: 'INTERNAL', message: messageOf(error) }),
       limits: FRAME_LIMITS,
-      ...(options.onError === undefined ? {} : { onError: options.onError }),
       ...(options.onUntrusted === undefined ? {} : { onUntrusted: options.onUntrusted }),
     })
   }

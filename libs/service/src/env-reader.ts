@@ -90,26 +90,12 @@ export class EnvReader {
 
   /** Reads a comma-separated list, and parses each entry. Returns an empty list if the variable is not set. */
   list<T>(name: string, parse: (entry: string) => T): readonly T[] {
-    return this.parse(name, (text) => split(text).map(parse), [])
-  }
-
-  /** Reads a comma-separated list of URLs, such as `http://127.0.0.1:7101,http://127.0.0.1:7102`. */
-  urls(name: string, fallback?: readonly string[]): readonly string[] {
-    return this.parse(
-      name,
-      (text) =>
-        split(text).map((part) => {
-          if (!URL.canParse(part) || !/^https?:$/.test(new URL(part).protocol))
-            throw new Error(`"${part}" is not an HTTP or HTTPS URL`)
-          return part
-        }),
-      fallback,
-    )
+    return this.parse(name, (text) => splitList(text).map(parse), [])
   }
 
   /** Reads a comma-separated list of addresses, such as `127.0.0.1:7001,127.0.0.1:7002`. */
   addresses(name: string, fallback?: readonly HostPort[]): readonly HostPort[] {
-    return this.parse(name, (text) => split(text).map(toHostPort), fallback)
+    return this.parse(name, (text) => splitList(text).map(toHostPort), fallback)
   }
 
   reject(mistake: string): void {
@@ -161,7 +147,7 @@ export function findChoice<T extends string>(text: string, choices: readonly T[]
   return choices.find((choice) => choice.toLowerCase() === written)
 }
 
-function split(text: string): readonly string[] {
+export function splitList(text: string): readonly string[] {
   return text
     .split(',')
     .map((part) => part.trim())

@@ -11,7 +11,6 @@ describe('settings', () => {
       B: '5',
       C: ' ',
       D: 'debug',
-      E: 'http://h:1,https://i',
       F: 'h:1, [::1]:2',
     })
     expect(reader.string('A')).toBe('x')
@@ -19,7 +18,6 @@ describe('settings', () => {
     expect(reader.integer('B', { min: 1, max: 9 })).toBe(5)
     expect(reader.integer('Z', { min: 1, max: 9, fallback: 3 })).toBe(3)
     expect(reader.choice('D', ['info', 'debug'], 'info')).toBe('debug')
-    expect(reader.urls('E')).toEqual(['http://h:1', 'https://i'])
     expect(reader.addresses('F')).toEqual([
       { host: 'h', port: 1 },
       { host: '[::1]', port: 2 },
@@ -76,12 +74,11 @@ describe('settings', () => {
   })
 
   test('with mistakes are all reported together', () => {
-    const reader = new EnvReader({ B: '10', C: '1.5', D: 'loud', E: 'ftp://x', F: 'h:99999' })
+    const reader = new EnvReader({ B: '10', C: '1.5', D: 'loud', F: 'h:99999' })
     reader.string('A')
     reader.integer('B', { min: 1, max: 9 })
     reader.integer('C', { min: 1, max: 9 })
     reader.choice('D', ['info'], 'info')
-    reader.urls('E')
     reader.addresses('F')
     reader.reject('A and B exclude each other')
     let mistakes: readonly string[] = []
@@ -96,7 +93,6 @@ describe('settings', () => {
       'B must be an integer from 1 to 9, not "10"',
       'C must be an integer from 1 to 9, not "1.5"',
       'D must be one of info, not "loud"',
-      'E: "ftp://x" is not an HTTP or HTTPS URL',
       'F: "h:99999" is not host:port',
       'A and B exclude each other',
     ])

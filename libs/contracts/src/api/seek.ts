@@ -4,7 +4,7 @@ import type { ConsumerRequest } from '../parsers/consumer-request.js'
 import { CONSUMER_ERRORS, consumerFields, consumerOf, EXAMPLE_CONSUMER } from './shared/consumer.js'
 import { seekFields, type SeekPlace, seekPlaceOf, SeekResponse } from './shared/seek.js'
 
-export type SeekRequest = ConsumerRequest & SeekPlace
+type SeekRequest = ConsumerRequest & SeekPlace
 
 export const seek = defineOperation({
   method: 'POST',

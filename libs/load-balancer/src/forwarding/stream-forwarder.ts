@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http'
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { finished, pipeline } from 'node:stream/promises'
@@ -93,13 +94,7 @@ export class StreamForwarder {
     // Closing the connection marks the end of the stream. Chunked encoding would cost three writes per chunk instead of
     // one.
     response.removeHeader('transfer-encoding')
-    response.writeHead(reply.statusCode, [
-      ...passedOnHeaders(reply.headers),
-      'connection',
-      'close',
-      'x-request-id',
-      id,
-    ])
+    response.writeHead(reply.statusCode, closingHeaders(reply.headers, id))
     // Send the headers now, so that the client knows the stream is open before the first message arrives.
     response.flushHeaders()
     // If either side disconnects, the pipeline closes the other, so there is no client left to report the error to.
@@ -116,13 +111,7 @@ export class StreamForwarder {
     if (found === undefined) return
     const { response: reply } = found
     if (found.kind === 'refused') {
-      response.writeHead(reply.statusCode!, [
-        ...passedOnHeaders(reply.headers),
-        'connection',
-        'close',
-        'x-request-id',
-        id,
-      ])
+      response.writeHead(reply.statusCode!, closingHeaders(reply.headers, id))
       await pipeline(reply, response).catch(() => undefined)
       return
     }
@@ -175,6 +164,10 @@ export class StreamForwarder {
     )
     return undefined
   }
+}
+
+function closingHeaders(headers: IncomingHttpHeaders, requestId: string): string[] {
+  return [...passedOnHeaders(headers), 'connection', 'close', 'x-request-id', requestId]
 }
 
 /** Returns the named request headers and the client's `Authorization` header, as alternating names and values. */

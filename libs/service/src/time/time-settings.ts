@@ -1,4 +1,4 @@
-import type { EnvReader, HostPort } from '../env-reader.js'
+import { type EnvReader, type HostPort, splitList } from '../env-reader.js'
 
 export interface TimeSettings {
   /** The NTP servers. Without any, the machine's clock is used uncorrected. */
@@ -21,17 +21,13 @@ export function readTimeSettings(reader: EnvReader): TimeSettings {
 
 /** Parses a list such as `time.example.org,192.0.2.1:1123,[2001:db8::1]:123`. */
 function parseServers(text: string): readonly HostPort[] {
-  const servers = text
-    .split(',')
-    .map((part) => part.trim())
-    .filter((part) => part !== '')
-    .map((part) => {
-      const match = /^(?:\[([^\]]+)\]|([^:\s[\]]+))(?::([0-9]{1,5}))?$/.exec(part)
-      const port = Number(match?.[3] ?? NTP_PORT)
-      if (match === null || port < 1 || port > 65_535)
-        throw new Error(`"${part}" is neither host nor host:port`)
-      return { host: (match[1] ?? match[2])!, port }
-    })
+  const servers = splitList(text).map((part) => {
+    const match = /^(?:\[([^\]]+)\]|([^:\s[\]]+))(?::([0-9]{1,5}))?$/.exec(part)
+    const port = Number(match?.[3] ?? NTP_PORT)
+    if (match === null || port < 1 || port > 65_535)
+      throw new Error(`"${part}" is neither host nor host:port`)
+    return { host: (match[1] ?? match[2])!, port }
+  })
   if (servers.length > SERVERS_MAX)
     throw new Error(`${servers.length} servers are listed; the maximum is ${SERVERS_MAX}`)
   return servers

@@ -1,7 +1,7 @@
 /** One direction of imports: apps → the four services → broker-client, contracts, service, persistence → partition, metadata → raft, rpc, domain → foundation. */
 const lib = (names) => `^libs/(${names.join('|')})/`
 const forServices = ['foundation', 'domain', 'contracts', 'service']
-const forManagers = [...forServices, 'metadata', 'relay', 'access', 'broker-client']
+const forManagers = [...forServices, 'metadata', 'access', 'broker-client']
 const below = {
   foundation: [],
   domain: ['foundation'],

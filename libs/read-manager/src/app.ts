@@ -6,6 +6,7 @@ import {
   type RunningManager,
   startManager,
 } from '@sluice/broker-client'
+import { deliveryReceipt } from '@sluice/contracts'
 import { READ_MANAGER, type ReadManagerConfig } from './config.js'
 import { TopicBrowser } from './browse/topic-browser.js'
 import { ConsumerDirectory } from './consumer-directory.js'
@@ -70,98 +71,55 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   counts.describe(metrics)
   const longPoll = new LongPoll(metadata)
   const timeoutMs = config.consumeTimeoutMs
-  const deadLetters = new DeadLetters({ metadata, partitions, leaseClient, clock, timeoutMs, counts, logger })
-  closers.add('dead-letter moves', () => deadLetters.close())
-  const sweep = new DeadLetterSweep({ metadata, leaseClient, deadLetters, random, timeoutMs, logger })
-  closers.add('dead-letter sweep', () => sweep.close())
-  const members = new MemberPartitions({ directory, leaseClient, clock, timeoutMs })
-  const { partitionTimeoutMs, responseBytesMax } = config
-  const pushWaits = new PushWaits({
-    directory,
-    metadata,
-    leaseClient,
-    members,
-    longPoll,
-    clock,
-    responseBytesMax,
-  })
-  const consumeService = new ConsumeService({
+  // Each component's constructor declares which of these it uses.
+  const shared = {
     metadata,
     directory,
     partitions,
     leaseClient,
     activity,
     longPoll,
+    counts,
+    clock,
+    random,
+    logger,
+    timeoutMs,
+  }
+  const deadLetters = new DeadLetters(shared)
+  closers.add('dead-letter moves', () => deadLetters.close())
+  const sweep = new DeadLetterSweep({ ...shared, deadLetters })
+  closers.add('dead-letter sweep', () => sweep.close())
+  const members = new MemberPartitions(shared)
+  const { partitionTimeoutMs, responseBytesMax } = config
+  const pushWaits = new PushWaits({ ...shared, members, responseBytesMax })
+  const consumeService = new ConsumeService({
+    ...shared,
     pushWaits,
     permits: new RatePermits({ directory, leaseClient, timeoutMs: partitionTimeoutMs }),
     watch,
     requeues,
     deadLetters,
     members,
-    counts,
-    clock,
-    random,
     served: new ServedPartitions(),
     suspects: new SuspectPartitions(clock),
     limits: { timeoutMs, partitionTimeoutMs, responseBytesMax },
   })
-  const redrive = new Redrive({ directory, metadata, partitions, leaseClient, clock, timeoutMs })
-  const settlement = new MessageSettlement({
-    directory,
-    metadata,
-    leaseClient,
-    activity,
-    random,
-    timeoutMs,
-    members,
-    counts,
-    sweep,
-  })
-  const offsets = new ConsumerOffsets({
-    directory,
-    metadata,
-    partitions,
-    leaseClient,
-    activity,
-    clock,
-    timeoutMs,
-  })
+  const redrive = new Redrive(shared)
+  const settlement = new MessageSettlement({ ...shared, members, sweep })
+  const offsets = new ConsumerOffsets(shared)
   const polls = new JobPolls(partitions, timeoutMs)
   closers.add('job polls', () => polls.close())
-  const reads = new SharedReads({ partitions, timeoutMs, clock })
-  const streams = new MessageStreams({
-    directory,
-    metadata,
-    partitions,
-    leaseClient,
-    reads,
-    longPoll,
-    activity,
-    clock,
-    logger,
-    timeoutMs,
-    consumeService,
-    watch,
-    members,
-    counts,
-  })
+  const reads = new SharedReads(shared)
+  const streams = new MessageStreams({ ...shared, reads, consumeService, watch, members })
   metrics.gauge(
     'sluice_open_streams',
     'Open message streams, over Server-Sent Events or WebSocket',
     () => streams.openCount,
   )
-  const namesakes = new KafkaNamesakes({ metadata, partitions, timeoutMs })
-  const groups = new ConsumerGroups({ offsets, namesakes, members, metadata, activity, clock, timeoutMs })
+  const namesakes = new KafkaNamesakes(shared)
+  const groups = new ConsumerGroups({ ...shared, offsets, namesakes, members })
   const { expectsFaultTolerance } = config
-  const stats = new ClusterStats({
-    metadata,
-    partitions,
-    activity,
-    clock,
-    logger,
-    expectsFaultTolerance,
-    certificates,
-  })
+  const stats = new ClusterStats({ ...shared, expectsFaultTolerance, certificates })
   describeHealth(metrics, () => stats.health())
   closers.add('statistics', () => stats.close())
   const guarded = new GuardedStreams(access)
@@ -172,37 +130,25 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
       sweep.start()
       stats.start()
     },
-    serve: ({ app, service, browsers }) => {
-      const relay = relayedConsume({
-        isReady: () => cluster.metadata.ready,
-        clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
-        countReachable: () => cluster.countReachable(),
-        clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
-        onCertificates: (reports) => certificates.record(reports),
-        nodeId: config.id,
-        credentials: config.credentials,
-        consumeService,
-        settlement,
-        offsets,
-        service,
-        access,
-      })
-      relay.attach(app.server)
-      closers.add('relayed requests', () => relay.close())
+    relayedRoutes: relayedConsume(consumeService, { settlement, offsets }),
+    undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
+    onCertificates: (reports) => certificates.record(reports),
+    clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
+    serve: ({ app, browsers }) => {
       const commands = new StreamCommands({ offsets, settlement, logger })
       const webSockets = new WebSocketStreams({ streams, commands, browsers, access, guarded, logger })
       webSockets.attach(app.server)
       closers.add('WebSocket streams', () => webSockets.close())
       closers.add('long polls', () => longPoll.stop())
       addRoutes(app, {
-        browser: new TopicBrowser({ directory, partitions, clock, timeoutMs }),
+        browser: new TopicBrowser(shared),
         consumeService,
         offsets,
         groups,
-        keyBacklogs: new KeyBacklogs({ metadata, directory, partitions, clock, timeoutMs }),
-        kafkaChanges: new KafkaGroupChanges({ metadata, directory, partitions, timeoutMs }),
-        kafkaGroups: new KafkaGroups({ metadata, partitions }),
-        transactions: new KafkaTransactions({ metadata, partitions, stats, clock, logger, timeoutMs }),
+        keyBacklogs: new KeyBacklogs(shared),
+        kafkaChanges: new KafkaGroupChanges(shared),
+        kafkaGroups: new KafkaGroups(shared),
+        transactions: new KafkaTransactions({ ...shared, stats }),
         stats,
         streams,
         guarded,

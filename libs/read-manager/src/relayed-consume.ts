@@ -1,4 +1,3 @@
-import { type AccessControl, admitRelayedRequest } from '@sluice/access'
 import {
   API,
   BINARY_BODY_TYPE,
@@ -8,84 +7,48 @@ import {
   parseConsumeRequest,
 } from '@sluice/contracts'
 import { arrivalsSeen } from '@sluice/foundation'
-import { type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
-import { type HttpServiceOptions, type RelayedRoute, relayedRequests, strangerLog } from '@sluice/service'
+import type { RelayedRoute } from '@sluice/service'
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 import { type SettlementParts, settlementHandlers } from './settlement-handlers.js'
 
-/** Serves consume and ack requests over relay connections, with the same responses as over HTTP. */
 export function relayedConsume(
-  parts: Pick<
-    RelayServerOptions,
-    'nodeId' | 'credentials' | 'clusterView' | 'countReachable' | 'onCertificates'
-  > &
-    SettlementParts & {
-      readonly clusterTime: () => number | undefined
-      readonly consumeService: ConsumeService
-      readonly service: HttpServiceOptions
-      readonly access: AccessControl
-      readonly isReady: () => boolean
-    },
-): RelayServer {
-  const { nodeId, credentials, consumeService, service, access } = parts
-  const handle: RelayHandler = relayedRequests(
-    new Map<string, RelayedRoute>([
-      ...settlementRoutes(parts),
-      [
-        API.consumeByBody.path,
-        async (input, { requestId, isRetry, attempt, contentType }, caller) => {
-          const request = parseConsumeRequest(input)
-          const delivery = await consumeService.consume({
-            consumerId: request.consumerId,
-            topic: request.topic,
-            topicField: request.topicField,
-            member: request.member,
-            worker: request.worker,
-            hasOthers: request.hasOthers,
-            defersLast: request.defersLast,
-            sharesLast: request.sharesLast,
-            waitMs: request.waitMs,
-            messagesMax: request.messagesMax ?? 1,
-            requestId,
-            isRetry,
-            // A response with a single message has no list, and so no binary form.
-            isBinary: contentType === BINARY_BODY_TYPE && request.messagesMax !== undefined,
-            attempt,
-            caller,
-          })
-          const body = [consumeResponse(request, delivery), ...delivery.messages.values]
-          const { receipt, leased } = delivery
-          if (receipt === undefined) return { body }
-          return { body, receipt: deliveryReceipt.encode(receipt), isLeased: leased && true }
-        },
-      ],
-    ]),
-    service,
-    (request, responseHeaders) => admitRelayedRequest(access, request, responseHeaders),
-  )
-  return new RelayServer({
-    nodeId,
-    credentials,
-    handle,
-    undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
-    health: () => ({ isReady: parts.isReady(), hasAccessControl: access.isOn, time: parts.clusterTime() }),
-    clusterView: parts.clusterView,
-    countReachable: parts.countReachable,
-    onCertificates: parts.onCertificates,
-    onManagerCount: (count) => access.limits.shareAmong(count),
-    onUntrusted: strangerLog(service.logger),
-  })
-}
-
-function settlementRoutes(parts: SettlementParts): readonly [string, RelayedRoute][] {
+  consumeService: ConsumeService,
+  parts: SettlementParts,
+): ReadonlyMap<string, RelayedRoute> {
   const handlers = settlementHandlers(parts)
-  return [
+  const consume: RelayedRoute = async (input, { requestId, isRetry, attempt, contentType }, caller) => {
+    const request = parseConsumeRequest(input)
+    const delivery = await consumeService.consume({
+      consumerId: request.consumerId,
+      topic: request.topic,
+      topicField: request.topicField,
+      member: request.member,
+      worker: request.worker,
+      hasOthers: request.hasOthers,
+      defersLast: request.defersLast,
+      sharesLast: request.sharesLast,
+      waitMs: request.waitMs,
+      messagesMax: request.messagesMax ?? 1,
+      requestId,
+      isRetry,
+      // A response with a single message has no list, and so no binary form.
+      isBinary: contentType === BINARY_BODY_TYPE && request.messagesMax !== undefined,
+      attempt,
+      caller,
+    })
+    const body = [consumeResponse(request, delivery), ...delivery.messages.values]
+    const { receipt, leased } = delivery
+    if (receipt === undefined) return { body }
+    return { body, receipt: deliveryReceipt.encode(receipt), isLeased: leased && true }
+  }
+  return new Map([
     routeOf(API.acknowledge, handlers.acknowledge),
     routeOf(API.nack, handlers.nack),
     routeOf(API.release, handlers.release),
     routeOf(API.extend, handlers.extend),
-  ]
+    [API.consumeByBody.path, consume],
+  ])
 }
 
 function routeOf<Request>(

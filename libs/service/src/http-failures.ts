@@ -16,7 +16,7 @@ export interface FailureParts {
 const JSON_TYPE = 'application/json; charset=utf-8'
 const PROBLEM_JSON = 'application/problem+json'
 
-export interface FailureResponse {
+interface FailureResponse {
   readonly status: number
   readonly contentType: string
   /** The response body as JSON. */

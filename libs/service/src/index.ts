@@ -1,4 +1,4 @@
-export { type FailureResponse, failureResponse, wantsProblem } from './http-failures.js'
+export { failureResponse, wantsProblem } from './http-failures.js'
 export { BrowserGuard } from './browser-guard.js'
 export { ConfigError, EnvReader, type HostPort } from './env-reader.js'
 export { createHttpService, type HttpServiceOptions } from './http-service.js'
@@ -16,12 +16,7 @@ export { countRequests } from './metrics/serve-metrics.js'
 export { runService } from './run-service.js'
 export { logStartFailure, type Service, type ServiceContext, type StartService } from './service.js'
 export { checkJsonStructure } from './json-structure.js'
-export {
-  type Authorize,
-  relayedRequests,
-  type RelayedRoute,
-  type RelayedSuccess,
-} from './relayed-requests.js'
+export { type Authorize, createRelayServer, relayedRequests, type RelayedRoute } from './relayed-requests.js'
 export { serve } from './serve-operation.js'
 export { detectTls } from './detect-tls.js'
 export { secureService } from './serve-tls.js'

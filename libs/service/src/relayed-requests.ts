@@ -9,14 +9,16 @@ import {
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { asBuffer, type ByteParts, systemClock } from '@sluice/foundation'
-import type { RelayedCaller, RelayHandler } from '@sluice/relay'
+import { type RelayedCaller, type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { failureResponse, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
+import type { HttpServiceOptions } from './http-service.js'
 import { parseJsonBody } from './json-body.js'
 import type { Metrics } from './metrics/metrics.js'
+import { strangerLog } from './stranger-log.js'
 import { attributesOfInput, tracedRelay } from './tracing/traced-relay.js'
 import type { Tracing } from './tracing/tracing.js'
 
-export interface RelayedSuccess {
+interface RelayedSuccess {
   /** The response body: JSON, or a binary body if the request had one. */
   readonly body: ByteParts
   /**
@@ -44,6 +46,16 @@ export type Authorize = (input: unknown) => void
  * and values to the array, which the response carries whatever its outcome.
  */
 type Admit = (request: RelayedRequest, responseHeaders: string[]) => Authorize | Promise<Authorize>
+
+export function createRelayServer(
+  routes: ReadonlyMap<string, RelayedRoute>,
+  service: HttpServiceOptions,
+  admit: Admit,
+  options: Omit<RelayServerOptions, 'handle' | 'onUntrusted'>,
+): RelayServer {
+  const handle = relayedRequests(routes, service, admit)
+  return new RelayServer({ ...options, handle, onUntrusted: strangerLog(service.logger) })
+}
 
 /**
  * Creates the handler for requests that a load balancer relays as binary frames. It sends exactly the responses that

@@ -6,13 +6,14 @@ import {
   type RunningManager,
   startManager,
 } from '@sluice/broker-client'
-import { ManagerHeader } from '@sluice/contracts'
+import { API, ManagerHeader } from '@sluice/contracts'
 import { hasFeature } from '@sluice/domain'
 import { openPartitions, type Removal, type TopicInfo } from '@sluice/metadata'
 import { BrokerAdministration } from './admin/broker-admin.js'
 import { brokerClocks } from './admin/broker-clocks.js'
 import { BrokerAdmission } from './admin/broker-admission.js'
 import { KeyAdministration } from './admin/key-admin.js'
+import { METADATA_TIMEOUT_MS } from './admin/metadata-timeout.js'
 import { Administration } from './admin/topic-admin.js'
 import { WRITE_MANAGER, type WriteManagerConfig } from './config.js'
 import { BatchAccumulators } from './produce/batching/batch-accumulators.js'
@@ -24,8 +25,6 @@ import { PublishCheck } from './produce/publish-check.js'
 import { ScheduleLogs } from './produce/delays/schedule-logs.js'
 import { TracedBatches } from './produce/batching/traced-batches.js'
 import { addRoutes } from './routes.js'
-
-const METADATA_TIMEOUT_MS = 10_000
 
 /** A write manager is stateless, so it may be killed at any time. */
 export function startWriteManager(
@@ -46,7 +45,6 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
   const administration = new Administration({
     metadata,
     clock,
-    timeoutMs: METADATA_TIMEOUT_MS,
     topicPartitionsMax: config.topicPartitionsMax,
     messageBytesMax: config.messageBytesMax,
   })
@@ -119,28 +117,19 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
     produceService.chooser.retain(exists)
     accumulators.retain((groupId) => metadata.state.partitionByGroup(groupId) !== undefined)
   })
-  const admission = new BrokerAdmission({ cluster, clock, timeoutMs: METADATA_TIMEOUT_MS })
-  const brokers = new BrokerAdministration({ metadata, clock, timeoutMs: METADATA_TIMEOUT_MS })
+  const admission = new BrokerAdmission({ cluster, clock })
+  const brokers = new BrokerAdministration({ metadata, clock })
   return {
     bodyLimitBytes: config.bodyBytesMax,
     ready: async ({ headers }) => {
       if (headers[ManagerHeader.PUBLISH_CHECK] === undefined) return true
       return (await publishCheck.run()) || 'no partition accepts messages'
     },
-    serve: ({ app, service }) => {
+    relayedRoutes: new Map([[API.produce.path, relayedProduce(produceService)]]),
+    // Stored messages stay stored, whether or not the producer receives the response.
+    undelivered: () => undefined,
+    serve: ({ app }) => {
       const { messageBytesMax, topicPartitionsMax } = config
-      const relay = relayedProduce({
-        isReady: () => cluster.metadata.ready,
-        countReachable: () => cluster.countReachable(),
-        clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
-        nodeId: config.id,
-        credentials: config.credentials,
-        produceService,
-        service,
-        access,
-      })
-      relay.attach(app.server)
-      closers.add('relayed requests', () => relay.close())
       addRoutes(app, {
         cluster,
         access,
@@ -149,7 +138,7 @@ function createRole(config: WriteManagerConfig, parts: ManagerParts): ManagerRol
         brokers,
         produceService,
         scheduleLogs,
-        keys: new KeyAdministration({ metadata, access, clock, timeoutMs: METADATA_TIMEOUT_MS }),
+        keys: new KeyAdministration({ metadata, access, clock }),
         clock,
         messageBytesMax,
         topicPartitionsMax,

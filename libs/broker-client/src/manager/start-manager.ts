@@ -1,5 +1,5 @@
 import type { AddressInfo } from 'node:net'
-import { AccessControl, guardHttp, opennessOf } from '@sluice/access'
+import { AccessControl, admitRelayedRequest, guardHttp, opennessOf } from '@sluice/access'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
   BrowserGuard,
@@ -7,6 +7,7 @@ import {
   ClockSync,
   countRequests,
   createHttpService,
+  createRelayServer,
   describeCertificates,
   describeClock,
   type HttpServiceOptions,
@@ -15,6 +16,7 @@ import {
   type Openness,
   processAt,
   reasonToEnd,
+  type RelayedRoute,
   secureService,
   type Tracing,
 } from '@sluice/service'
@@ -50,6 +52,14 @@ export interface ManagerRole {
   readonly bodyLimitBytes: number
   /** An additional readiness check, which runs only once the metadata has arrived. */
   readonly ready?: HttpServiceOptions['ready']
+  /** The requests that load balancers may relay, by path. Their responses must be the same as over HTTP. */
+  readonly relayedRoutes: ReadonlyMap<string, RelayedRoute>
+  /** Called when a relayed response with a receipt did not reach its client. */
+  readonly undelivered: (receipt: Uint8Array) => void
+  /** Receives the load balancers' reports. */
+  readonly onCertificates?: CertificateReports['record']
+  /** The time to report to load balancers. */
+  readonly clusterTime?: () => number | undefined
   /** Adds routes and protocols. Closers that it registers run before the server closes. */
   serve(server: ManagerServer): void
   /** Starts background work, just before the server listens. */
@@ -58,7 +68,6 @@ export interface ManagerRole {
 
 interface ManagerServer {
   readonly app: FastifyInstance
-  readonly service: HttpServiceOptions
   readonly browsers: BrowserGuard
 }
 
@@ -159,8 +168,9 @@ function createParts(
 async function createServer(
   { kind, config }: ManagerPlan,
   { logger, metrics, tracing, cluster, access, closers }: ManagerParts,
-  { bodyLimitBytes, ready = () => true }: ManagerRole,
+  role: ManagerRole,
 ): Promise<ManagerServer> {
+  const { bodyLimitBytes, ready = () => true, clusterTime } = role
   const service: HttpServiceOptions = {
     component: kind.component,
     logger,
@@ -184,7 +194,28 @@ async function createServer(
   // Closing waits for every request in flight, so the role's components are idle when they close.
   closers.add('HTTP server', () => app.close())
   secureService(app, config.credentials.tls, logger)
-  return { app, service, browsers }
+  const relay = createRelayServer(
+    role.relayedRoutes,
+    service,
+    (request, responseHeaders) => admitRelayedRequest(access, request, responseHeaders),
+    {
+      nodeId: config.id,
+      credentials: config.credentials,
+      undelivered: role.undelivered,
+      health: () => ({
+        isReady: cluster.metadata.ready,
+        hasAccessControl: access.isOn,
+        time: clusterTime?.(),
+      }),
+      clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
+      countReachable: () => cluster.countReachable(),
+      onCertificates: role.onCertificates,
+      onManagerCount: (count) => access.limits.shareAmong(count),
+    },
+  )
+  relay.attach(app.server)
+  closers.add('relayed requests', () => relay.close())
+  return { app, browsers }
 }
 
 function nameOf({ component }: ManagerKind): string {

@@ -18,6 +18,7 @@ import {
   ordersFor,
 } from '@sluice/metadata'
 import { brokerStatuses } from './broker-statuses.js'
+import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
 export interface ProposedPlan {
   readonly moves: readonly MoveOrder[]
@@ -30,16 +31,10 @@ export interface ProposedPlan {
 export class BrokerAdministration {
   readonly #metadata: ClusterClient['metadata']
   readonly #clock: Clock
-  readonly #timeoutMs: number
 
-  constructor(parts: {
-    readonly metadata: ClusterClient['metadata']
-    readonly clock: Clock
-    readonly timeoutMs: number
-  }) {
+  constructor(parts: { readonly metadata: ClusterClient['metadata']; readonly clock: Clock }) {
     this.#metadata = parts.metadata
     this.#clock = parts.clock
-    this.#timeoutMs = parts.timeoutMs
   }
 
   /** @throws BrokerError PLAN_RUNNING */
@@ -65,7 +60,7 @@ export class BrokerAdministration {
         moves,
         by,
       },
-      { timeoutMs: this.#timeoutMs },
+      { timeoutMs: METADATA_TIMEOUT_MS },
     )
     return { moves, movesAtOnce, planId: Number(result['planId']) }
   }
@@ -89,7 +84,7 @@ export class BrokerAdministration {
       await this.#setState(plan.brokerId, 'active', by)
     await this.#metadata.propose(
       { kind: 'cancel-plan', at: this.#clock.now(), planId: plan.id, by },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
     return this.plan()
   }
@@ -111,7 +106,7 @@ export class BrokerAdministration {
   async #setState(brokerId: number, state: BrokerState, by: string): Promise<void> {
     await this.#metadata.propose(
       { kind: 'set-broker-state', at: this.#clock.now(), brokerId, state, by },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
   }
 }

@@ -3,6 +3,7 @@ import { CLUSTER_PROTOCOL } from '@sluice/contracts'
 import { type BrokerId, BrokerError, toBrokerId } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type BrokerInfo, type FeatureRange, supports } from '@sluice/metadata'
+import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
 const JOIN_TRIES_MAX = 5
 const JOIN_RETRY_MS = 100
@@ -10,16 +11,10 @@ const JOIN_RETRY_MS = 100
 export class BrokerAdmission {
   readonly #cluster: Pick<ClusterClient, 'metadata' | 'node'>
   readonly #clock: Clock
-  readonly #timeoutMs: number
 
-  constructor(parts: {
-    readonly cluster: Pick<ClusterClient, 'metadata' | 'node'>
-    readonly clock: Clock
-    readonly timeoutMs: number
-  }) {
+  constructor(parts: { readonly cluster: Pick<ClusterClient, 'metadata' | 'node'>; readonly clock: Clock }) {
     this.#cluster = parts.cluster
     this.#clock = parts.clock
-    this.#timeoutMs = parts.timeoutMs
   }
 
   /**
@@ -93,7 +88,7 @@ export class BrokerAdmission {
     try {
       const result = await metadata.propose(
         { kind: 'add-broker', at: this.#clock.now(), ...broker },
-        { timeoutMs: this.#timeoutMs, retriable: true },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
       return toBrokerId(result['brokerId'])
     } catch (error) {

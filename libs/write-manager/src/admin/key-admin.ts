@@ -4,23 +4,21 @@ import type { CreateAccessKeyRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { AccessKey } from '@sluice/metadata'
+import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
 export class KeyAdministration {
   readonly #metadata: Pick<ClusterClient['metadata'], 'state' | 'refresh' | 'propose'>
   readonly #access: Pick<AccessControl, 'isOn' | 'isOnBySettings'>
   readonly #clock: Clock
-  readonly #timeoutMs: number
 
   constructor(parts: {
     readonly metadata: Pick<ClusterClient['metadata'], 'state' | 'refresh' | 'propose'>
     readonly access: Pick<AccessControl, 'isOn' | 'isOnBySettings'>
     readonly clock: Clock
-    readonly timeoutMs: number
   }) {
     this.#metadata = parts.metadata
     this.#access = parts.access
     this.#clock = parts.clock
-    this.#timeoutMs = parts.timeoutMs
   }
 
   /**
@@ -51,7 +49,7 @@ export class KeyAdministration {
     }
     await this.#metadata.propose(
       { kind: 'create-access-key', at, ...stored, by },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
     return { key, stored: { ...stored, createdAt: at } }
   }
@@ -69,7 +67,7 @@ export class KeyAdministration {
       throw new BrokerError('ACCESS_KEY_NOT_FOUND', `there is no access key ${id}`, { field: 'key_id' })
     await this.#metadata.propose(
       { kind: 'revoke-access-key', at: this.#clock.now(), id, mayBeLast: this.#access.isOnBySettings, by },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
   }
 }

@@ -21,24 +21,22 @@ import type { Clock } from '@sluice/foundation'
 import { type ClusterSettings, openPartitions, type TopicInfo } from '@sluice/metadata'
 import { checkLevel } from '../produce/feature-check.js'
 import { type DeletedClients, deleteDeadClients } from './client-deletion.js'
+import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
 export class Administration {
   readonly #metadata: ClusterClient['metadata']
   readonly #clock: Clock
-  readonly #timeoutMs: number
   readonly #topicPartitionsMax: number
   readonly #messageBytesMax: number
 
   constructor(parts: {
     readonly metadata: ClusterClient['metadata']
     readonly clock: Clock
-    readonly timeoutMs: number
     readonly topicPartitionsMax: number
     readonly messageBytesMax: number
   }) {
     this.#metadata = parts.metadata
     this.#clock = parts.clock
-    this.#timeoutMs = parts.timeoutMs
     this.#topicPartitionsMax = parts.topicPartitionsMax
     this.#messageBytesMax = parts.messageBytesMax
   }
@@ -65,7 +63,7 @@ export class Administration {
       await spelt(topicField, () =>
         this.#metadata.propose(
           { kind: 'create-topic', at, topic, partitions, ...replicas, ...change, by },
-          { timeoutMs: this.#timeoutMs, retriable },
+          { timeoutMs: METADATA_TIMEOUT_MS, retriable },
         ),
       )
     } catch (error) {
@@ -124,7 +122,7 @@ export class Administration {
     if (Object.keys(fields).length > 0)
       await this.#metadata.propose(
         { kind: 'alter-topic', at: this.#clock.now(), topic, ...fields, by },
-        { timeoutMs: this.#timeoutMs, retriable: true },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
     if (partitions !== undefined) await this.#bringTo(topic, partitions, by)
     return this.topic({ topic, topicField: 'topic_name' })
@@ -141,7 +139,7 @@ export class Administration {
       const kind = count < wanted ? 'add-partition' : 'close-partition'
       await this.#metadata.propose(
         { kind, at: this.#clock.now(), topic, expectedCount: count, by },
-        { timeoutMs: this.#timeoutMs, retriable: true },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
     }
   }
@@ -198,7 +196,7 @@ export class Administration {
           ...(retriable ? { groupId: partitions[0]!.groupId } : {}),
           by,
         },
-        { timeoutMs: this.#timeoutMs, retriable },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable },
       ),
     )
   }
@@ -214,7 +212,7 @@ export class Administration {
     if (featureLevel !== undefined)
       await this.#metadata.propose(
         { kind: 'raise-feature-level', at: this.#clock.now(), level: featureLevel, by },
-        { timeoutMs: this.#timeoutMs, retriable: true },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       )
     if (
       Object.keys(deadAfterMs).length === 0 &&
@@ -234,7 +232,7 @@ export class Administration {
         ...(defaultRetention && { defaultRetention }),
         by,
       },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
     return this.#metadata.state.settings
   }
@@ -251,7 +249,7 @@ export class Administration {
     const result = await spelt(request.topicField, () =>
       this.#metadata.propose(
         { kind: 'add-partition', at: this.#clock.now(), topic: request.topic, by },
-        { timeoutMs: this.#timeoutMs },
+        { timeoutMs: METADATA_TIMEOUT_MS },
       ),
     )
     return partitionName(request.topic, Number(result['partition']))
@@ -261,7 +259,7 @@ export class Administration {
   async grow(topic: string, expectedCount: number): Promise<void> {
     await this.#metadata.propose(
       { kind: 'add-partition', at: this.#clock.now(), topic, expectedCount },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
   }
 
@@ -280,7 +278,7 @@ export class Administration {
           ...(originalId !== undefined && { originalId }),
         },
         // At worst, a retry leaves an unused producer id.
-        { timeoutMs: this.#timeoutMs, retriable: true },
+        { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
       ),
     )
     return toProducerId(result['producerId'])
@@ -288,7 +286,7 @@ export class Administration {
 
   deleteDeadClients(request: ClientDeletion, by: string): Promise<DeletedClients> {
     return deleteDeadClients(
-      { metadata: this.#metadata, clock: this.#clock, timeoutMs: this.#timeoutMs },
+      { metadata: this.#metadata, clock: this.#clock, timeoutMs: METADATA_TIMEOUT_MS },
       request,
       by,
     )
@@ -302,7 +300,7 @@ export class Administration {
     const { producerId: id, topic } = producer
     await this.#metadata.propose(
       { kind: 'deregister', at: this.#clock.now(), actor: 'producer', id, topic },
-      { timeoutMs: this.#timeoutMs, retriable: true },
+      { timeoutMs: METADATA_TIMEOUT_MS, retriable: true },
     )
   }
 }

@@ -1,0 +1,1 @@
+export const METADATA_TIMEOUT_MS = 10_000

@@ -4,7 +4,6 @@ import { Broker } from './broker.js'
 import { readBrokerConfig } from './config.js'
 
 export { readCompression } from './config.js'
-export type { BackedUpPartition } from './backup/restored-partition.js'
 export { markRestored } from './joining/node-identity.js'
 export { type BackupContents, restoreBroker } from './restore-broker.js'
 

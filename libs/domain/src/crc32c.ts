@@ -3,7 +3,8 @@ import type * as Native from '@node-rs/crc32'
 
 /** The Castagnoli polynomial, with its bits reversed. */
 const POLYNOMIAL = 0x82f63b78
-const TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+/** The CRC-32C of each byte value. */
+export const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
   let crc = byte
   for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? POLYNOMIAL : 0)
   return crc
@@ -18,7 +19,7 @@ export const crc32c: (bytes: Uint8Array) => number = native?.crc32c ?? portableC
 
 export function portableCrc32c(bytes: Uint8Array): number {
   let crc = -1
-  for (const byte of bytes) crc = TABLE[(crc ^ byte) & 0xff]! ^ (crc >>> 8)
+  for (const byte of bytes) crc = CRC_TABLE[(crc ^ byte) & 0xff]! ^ (crc >>> 8)
   return ~crc >>> 0
 }
 

@@ -203,7 +203,7 @@ export type ErrorCode = keyof typeof ERROR_CODES
 
 export type Component = 'load-balancer' | 'write-manager' | 'read-manager' | 'broker' | 'client'
 
-export interface BrokerErrorDetails {
+interface BrokerErrorDetails {
   /** The process that detected the error. Defaults to the process that sends the response. */
   readonly component?: Component | undefined
   /** The invalid request field, spelt as in the request. */

@@ -79,7 +79,6 @@ export function parsePartitionName(
   const dot = name.lastIndexOf('.')
   const digits = name.slice(dot + 1)
   const topic = name.slice(0, Math.max(dot, 0))
-  if (!/^[1-9][0-9]{0,8}$/.test(digits) || !TOPIC_NAME.test(topic) || topic === '.' || topic === '..')
-    return undefined
+  if (!/^[1-9][0-9]{0,8}$/.test(digits) || !isTopicName(topic)) return undefined
   return { topic: topic as TopicName, number: Number(digits) }
 }

@@ -14,16 +14,9 @@ export {
   sizeBeforeJoining,
   toJoinable,
 } from './joined-batch.js'
-export { limitsTimestamps, type TimestampBounds, timestampFaultOf } from './timestamp-bounds.js'
+export { limitsTimestamps, timestampFaultOf } from './timestamp-bounds.js'
 export { CLOCK_AHEAD_MAX_MS, PLAUSIBLE_TIME_MIN_MS, timeOfBatch, timeOfBatchBytes } from './batch-time.js'
-export {
-  BrokerError,
-  type BrokerErrorDetails,
-  type Component,
-  ERROR_CODES,
-  type ErrorCode,
-  isErrorCode,
-} from './errors.js'
+export { BrokerError, type Component, ERROR_CODES, type ErrorCode, isErrorCode } from './errors.js'
 export {
   type BrokerId,
   type ConsumerId,
@@ -90,7 +83,6 @@ export { type Offset, toOffset } from './offset.js'
 export { logEpochOf, newLogEpoch, withLogEpoch } from './log-epoch.js'
 export { endWithin, offsetsIn, sliceBatch, withoutBatchHeaders } from './batch-slice.js'
 export {
-  type BatchHeader,
   decodeRecords,
   isIntact,
   isSparse,
@@ -102,12 +94,7 @@ export {
   type StoredRecord,
   verifyRecordBatch,
 } from './record-batch.js'
-export {
-  type BatchInput,
-  encodeRecordBatch,
-  encodeSparseBatch,
-  type SparseBatchInput,
-} from './record-encoder.js'
+export { type BatchInput, encodeRecordBatch, encodeSparseBatch } from './record-encoder.js'
 export { toGapMarker } from './gap-marker.js'
 export { recordPositions, type RecordPositions } from './record-positions.js'
 export {

@@ -1,15 +1,8 @@
-import { crc32c } from './crc32c.js'
+import { CRC_TABLE, crc32c } from './crc32c.js'
 import { recordPositions } from './record-positions.js'
 
 /** Up to this key length, hashing in JavaScript is faster than a call into native code. */
 const SHORT_KEY_BYTES = 64
-
-/** The CRC-32C of each byte value, for the reflected Castagnoli polynomial. */
-const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte
-  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0)
-  return crc
-})
 
 /**
  * Returns the CRC-32C of each record's key, indexed by the record's offset relative to the batch's base offset. An offset

@@ -54,9 +54,7 @@ export interface StoredRecord extends RecordData {
 
 export interface BatchHeader {
   readonly baseOffset: Offset
-  readonly batchLength: number
   readonly leaderEpoch: number
-  readonly attributes: number
   readonly crc: number
   readonly lastOffsetDelta: number
   /** The timestamp that the records' timestamp deltas are relative to, in milliseconds since the epoch. */
@@ -98,9 +96,7 @@ export function readBatchHeader(bytes: Uint8Array): BatchHeader {
     throw corrupt(`the record count ${recordCount} does not match the last offset delta ${lastOffsetDelta}`)
   return {
     baseOffset: toOffset(safe(view.getBigInt64(BASE_OFFSET_AT), 'base offset')),
-    batchLength,
     leaderEpoch: view.getInt32(LEADER_EPOCH_AT),
-    attributes,
     crc: view.getUint32(CRC_AT),
     lastOffsetDelta,
     baseTimestamp: safe(view.getBigInt64(BASE_TIMESTAMP_AT), 'base timestamp'),

@@ -37,7 +37,7 @@ export interface BatchInput {
   readonly baseSequence?: number
 }
 
-export interface SparseBatchInput {
+interface SparseBatchInput {
   /** The records in offset order. May be empty. */
   readonly records: readonly { readonly delta: number; readonly record: RecordData }[]
   readonly offsetCount: number

@@ -21,7 +21,6 @@ export type {
   JoinRequest,
   JoinResult,
   MemberClaim,
-  MemberName,
   SyncRequest,
   SyncResult,
 } from './group-requests.js'

@@ -1,27 +1,17 @@
 export { type AccessKey, accessKeyStatus, type RequestLimit } from './entities/access-key.js'
-export {
-  AUDIT_EVENTS_PER_CATEGORY_MAX,
-  AUDIT_KINDS,
-  type AuditEvent,
-  type AuditKind,
-} from './entities/audit-trail.js'
+export { AUDIT_EVENTS_PER_CATEGORY_MAX, type AuditEvent } from './entities/audit-trail.js'
 export { encodeMetadataCommand, type MetadataCommand, parseMetadataCommand } from './command/command.js'
 export type {
-  AckMode,
   ActorType,
-  AutoOffsetReset,
   BrokerInfo,
   BrokerState,
   ClusterSettings,
   ConsumerInfo,
-  ConsumerStart,
   HealthCheck,
   KafkaAddress,
   MetadataChanges,
   PartitionInfo,
   ProducerInfo,
-  RecoveryInfo,
-  ReplicaMove,
   Removal,
   TopicInfo,
 } from './entities/entities.js'
@@ -32,8 +22,8 @@ export {
   expiryMsOf,
   REMOVED_CLIENTS_MAX,
 } from './entities/client-expiry.js'
-export type { Mark, MoveOrder, RecoveredPartition, Seen, TopicChange } from './command/command-fields.js'
-export { type BrokerLoad, placeReplicas } from './state/placement.js'
+export type { MoveOrder, Seen, TopicChange } from './command/command-fields.js'
+export { placeReplicas } from './state/placement.js'
 export { betterSpread, type FailureDomain, leastCrowded } from './entities/failure-domain.js'
 export {
   enforcedKafkaSettings,
@@ -47,7 +37,7 @@ export {
   tombstoneRetentionMsOf,
   messageBytesMaxOf,
 } from './entities/topic-settings.js'
-export { isHolder, mayHold, wantedReplicas } from './entities/replica-move.js'
+export { isHolder, wantedReplicas } from './entities/replica-move.js'
 export { MetadataState } from './state/metadata-state.js'
 export type { MetadataResult } from './state/outcome.js'
 export { GROUP_LOG_PARTITION_COUNT } from './state/group-log.js'
@@ -58,7 +48,7 @@ export { jsonPieces, LargeJsonParser } from './transfer/large-json.js'
 export { SnapshotParser } from './transfer/snapshot-parser.js'
 export { downloadSnapshot, snapshotChunks, unpackChunk } from './transfer/snapshot-chunks.js'
 export { DEFAULT_SETTINGS } from './state/tables.js'
-export { type Layouts, planChanges, type PlanGoal, type PlannedChange } from './balance/planner.js'
+export { type Layouts, planChanges, type PlannedChange } from './balance/planner.js'
 export { isReplicationSettled, replicatedPartitions } from './balance/replica-counts.js'
 export type { PlanBroker, PlanPartition } from './balance/layout.js'
 export {
@@ -69,8 +59,8 @@ export {
   nextAction,
   ordersFor,
 } from './balance/next-action.js'
-export { type BalancePlan, isRunning, type PlannedMove, type PlanReason } from './plan/plan.js'
-export { GROWTH_KINDS, type TopicGrowth } from './entities/topic-growth.js'
+export { type BalancePlan, isRunning, type PlannedMove } from './plan/plan.js'
+export type { TopicGrowth } from './entities/topic-growth.js'
 export { type Joiners, withdrawals } from './balance/joiners.js'
 export { isClosing, openPartitions } from './entities/topic-partitions.js'
 export {

@@ -1,7 +1,6 @@
 export { BatchJoiner } from './batch-joiner.js'
 export { type ArrivalBounds, ArrivalMarks } from './arrival-marks.js'
 export {
-  APPEND_HEADER_BYTES,
   batchOf,
   decodePartitionCommand,
   encodeAppend,
@@ -61,7 +60,7 @@ export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotati
 export { largestBacklogs } from './consumer/key-backlogs.js'
 export { NewestOfKeys } from './newest-of-keys.js'
 export { type BatchIdentity } from './dedup/producer-sequence.js'
-export { type AppendPlan, type EarlierDelivery, LeaderProjection, SOURCES_MAX } from './projection.js'
+export { type EarlierDelivery, LeaderProjection, SOURCES_MAX } from './projection.js'
 export {
   mapParts,
   type PartDeltas,

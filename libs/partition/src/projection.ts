@@ -22,7 +22,7 @@ export const SOURCES_MAX = 1000
 /** Dedup key hashes share a map with idempotency keys, which clients choose freely, so the two could collide. */
 const KEY_HASH_PREFIX = 'k'
 
-export type AppendPlan =
+type AppendPlan =
   | { readonly kind: 'append'; readonly baseOffset: number }
   /**
    * The batch is a retry. The original is in the pending Raft log entry at `index`, or already applied if that is 0.

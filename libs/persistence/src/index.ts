@@ -3,13 +3,7 @@ export { type BatchRange, digestOfBatches, isComparable, type RangeDigest } from
 export { type Compression, COMPRESSIONS, setCompression } from './batches/batch-compression.js'
 export { BatchReader } from './batches/batch-reader.js'
 export { CRASH_SAFETY_SETTINGS, type CrashSafetySetting } from './connection/crash-safety.js'
-export {
-  type Database,
-  DatabaseError,
-  type DatabaseOptions,
-  ensureDatabase,
-  openDatabase,
-} from './connection/database.js'
+export { type Database, DatabaseError, ensureDatabase, openDatabase } from './connection/database.js'
 export { type DatabaseShape, DatabaseView, fillDatabase, type TableCopy } from './database-copy.js'
 export { type LoadBatches, StaleDeltaError } from './partition-state/delta-writer.js'
 export {
@@ -25,7 +19,6 @@ export { type RetentionLimits, retentionStart } from './retention-start.js'
 export { isRowFailure } from './connection/row-failure.js'
 export { type ScheduleIndexState, StaleIndexError } from './schedules/schedule-indexes.js'
 export { BatchSlices, type SliceSpace, STABLE_SHARE } from './batches/slice-cleanup.js'
-export type { Tables } from './connection/tables.js'
 export { type SearchStep, type TimedOffset, type TimestampSearch } from './batches/timestamp-search.js'
 export { type BatchArrival } from './batches/batch-arrivals.js'
 export type { OpenStores, Slices, Stores } from './stores.js'

@@ -1,4 +1,4 @@
-export type PostgresStartReason =
+type PostgresStartReason =
   'NO_BINARIES' | 'NO_USER' | 'PORT_TAKEN' | 'ALREADY_RUNNING' | 'DATA_DIRECTORY' | 'FAILED'
 
 /** The message is written to be shown to the user. */

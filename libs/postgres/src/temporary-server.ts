@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { type PostgresOptions, type PostgresServer, startPostgres } from './postgres-server.js'
 import { makeTemporaryFolder } from './temporary-folder.js'
 
-export interface TemporaryServer {
+interface TemporaryServer {
   readonly port: number
   url(database: string): string
   createDatabase(name: string): Promise<string>

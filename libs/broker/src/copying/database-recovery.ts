@@ -1,9 +1,10 @@
-import { delay } from '@sluice/foundation'
+import { delay, messageOf } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { StoredPartition } from '@sluice/persistence'
 import type { SnapshotSource } from '@sluice/raft'
 import type { RpcLink } from '@sluice/rpc'
 import type { Logger } from 'pino'
+import type { RaftLogView } from '../metadata/metadata-recovery.js'
 import type { ReplicaSnapshots } from '../replica/partition-replica.js'
 import { openRemoteCopy } from './database-copies.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
@@ -19,12 +20,6 @@ export interface Recovery {
   readonly failure: string | undefined
 }
 
-interface GroupLogView {
-  readonly compactedIndex: number
-  readonly lastIndex: number
-  term(index: number): number | undefined
-}
-
 export interface DatabaseRecoveryParts {
   readonly brokerId: number
   readonly linkTo: (brokerId: number) => Pick<RpcLink, 'request'> | undefined
@@ -35,7 +30,7 @@ export interface DatabaseRecoveryParts {
   /**
    * Returns a Raft group's log, which holds the entries after `compactedIndex`, or `undefined` if it has no log yet.
    */
-  readonly logOf: (groupId: number) => GroupLogView | undefined
+  readonly logOf: (groupId: number) => RaftLogView | undefined
   readonly now: () => number
   readonly logger: Logger
 }
@@ -135,7 +130,7 @@ export class DatabaseRecovery {
         await this.#copyFrom(peer, info, signal)
         return true
       } catch (error) {
-        const failure = error instanceof Error ? error.message : String(error)
+        const failure = messageOf(error)
         const recovery = this.#recoveries.get(info.groupId)!
         this.#recoveries.set(info.groupId, { ...recovery, failure })
         this.#parts.logger.warn(

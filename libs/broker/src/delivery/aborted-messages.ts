@@ -18,7 +18,9 @@ export function withoutAborted(
   batches: readonly HeldBatch[],
   replica: PartitionReplica,
 ): readonly VisibleBatch[] {
-  if (!replica.transactions.hasAborted(batches[0]!.baseOffset, batches.at(-1)!.lastOffset + 1)) return batches
+  const { transactions } = replica.committed
+  if (transactions?.hasAborted(batches[0]!.baseOffset, batches.at(-1)!.lastOffset + 1) !== true)
+    return batches
   return batches.map((batch) => (isAborted(replica, batch) ? placeholderOf(batch) : batch))
 }
 
@@ -31,9 +33,8 @@ export function isUncommitted(replica: PartitionReplica, batch: HeldBatch): bool
   if (isAborted(replica, batch)) return true
   if (batch.baseOffset < replica.stableOffset) return false
   const { producerId } = readBatchHeader(batch.bytes)
-  return replica.transactions
-    .open()
-    .some((open) => open.producerId === producerId && (open.firstOffset ?? Infinity) <= batch.baseOffset)
+  const open = replica.committed.transactions?.open() ?? []
+  return open.some((it) => it.producerId === producerId && (it.firstOffset ?? Infinity) <= batch.baseOffset)
 }
 
 function placeholderOf({ baseOffset, lastOffset, bytes: stored }: HeldBatch): VisibleBatch {

@@ -449,7 +449,7 @@ const TRANSACTIONS: readonly Limit[] = [
     meter: {
       name: 'aborted_ranges_per_partition',
       kind: 'partition',
-      read: ({ transactions }) => transactions.abortedCount,
+      read: ({ committed }) => committed.transactions?.abortedCount ?? 0,
     },
   },
   {

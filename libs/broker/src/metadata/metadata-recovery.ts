@@ -13,7 +13,7 @@ export interface MetadataStart {
 }
 
 /** Holds the entries after `compactedIndex` up to `lastIndex`. */
-interface MetadataLog {
+export interface RaftLogView {
   readonly compactedIndex: number
   readonly lastIndex: number
   term(index: number): number | undefined
@@ -21,7 +21,7 @@ interface MetadataLog {
 
 export interface MetadataRecoveryParts {
   readonly stored: StoredMetadata | undefined
-  readonly log: MetadataLog | undefined
+  readonly log: RaftLogView | undefined
   /** True if the write-ahead log has lost durable data, so a missing metadata log does not mean that the broker is new. */
   readonly isLogLost: boolean
   readonly links: readonly RpcLink[]
@@ -59,7 +59,7 @@ export async function startOfMetadata(parts: MetadataRecoveryParts): Promise<Met
   }
 }
 
-function continuesFrom(log: MetadataLog, stored: StoredMetadata | undefined): boolean {
+function continuesFrom(log: RaftLogView, stored: StoredMetadata | undefined): boolean {
   if (stored === undefined || stored.appliedIndex === 0) return log.compactedIndex === 0
   return log.term(stored.appliedIndex) === stored.appliedTerm
 }

@@ -1,3 +1,4 @@
+import type { RpcResponse } from '@sluice/contracts'
 import {
   BrokerError,
   type DedupEntry,
@@ -38,22 +39,8 @@ import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'
 import { TransactionRejected } from './transaction-rejected.js'
 
-export interface ProduceResult {
-  readonly baseOffset: number
-  readonly endOffset: number
-  readonly duplicate: boolean
-  readonly durability: Durability
-  /** The timestamp of a new batch's messages, if the topic has `LogAppendTime`. */
-  readonly logAppendTime?: number | undefined
-}
-
-/**
- * A batch was not stored because some of its idempotency or dedup keys are known. Maps their positions in the batch to
- * their earlier outcomes.
- */
-export interface RepeatedKeys {
-  readonly repeated: ReadonlyMap<number, KeyOutcome>
-}
+/** The response for a batch that is stored, by this request or an earlier one. */
+export type ProduceResult = Exclude<RpcResponse<'PRODUCE'>, { readonly repeated: unknown }>
 
 /** Documented in `partition-leader.ts`. */
 interface Leader {
@@ -99,7 +86,7 @@ export class PartitionAppends {
     batch: Uint8Array,
     acks: Durability = 'quorum',
     strict?: StrictSequence,
-  ): Promise<ProduceResult | RepeatedKeys> {
+  ): Promise<RpcResponse<'PRODUCE'>> {
     const header = verifyRecordBatch(batch)
     if (isSparse(header))
       throw new BrokerError('CORRUPT_BATCH', 'a produced batch must have a message at every offset', {

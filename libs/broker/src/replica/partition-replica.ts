@@ -18,7 +18,6 @@ import {
   type GroupState,
   type RaftGroup,
   Role,
-  type SnapshotMeta,
   type SnapshotSource,
   type StateMachine,
   WalCorruptError,
@@ -33,7 +32,6 @@ import { withBytes } from './logged-batches.js'
 import { PartitionPages } from './page-cache.js'
 import { Leader } from './partition-leader.js'
 import type { ReplicaLimits } from './replica-limits.js'
-import { ReplicaTransactions } from './replica-transactions.js'
 
 /** Implemented and documented by `PartitionFlusher`. */
 export interface ReplicaOwner {
@@ -64,7 +62,6 @@ export class PartitionReplica implements StateMachine {
     now: () => this.appendTime,
     abortedFrom: (): number => abortedTailOf(this).from,
   })
-  readonly transactions: ReplicaTransactions = new ReplicaTransactions(this)
   /** Raft log index of the newest entry that contains a batch rewritten by key compaction. */
   compactedIndex = 0
   #info: PartitionInfo
@@ -368,7 +365,7 @@ export class PartitionReplica implements StateMachine {
   }
 
   async #restore(source: SnapshotSource): Promise<void> {
-    const { meta }: { readonly meta: SnapshotMeta } = source
+    const { meta } = source
     const state = await this.#owner.exclusively(this, () => this.#snapshots.restore(this.info, source))
     invariant(state.appliedIndex === meta.index, 'a snapshot restores the index that it declares')
     this.#restoreCount++

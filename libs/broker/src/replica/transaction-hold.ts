@@ -7,7 +7,7 @@ export type TransactionHold = NonNullable<BrokerStats['transactionHolds']>[numbe
 export function transactionHoldOf(replica: PartitionReplica, now: number): TransactionHold | undefined {
   const offset = replica.stableOffset
   if (offset === replica.nextOffset) return undefined
-  const oldest = replica.transactions.open().find(({ firstOffset }) => firstOffset === offset)
+  const oldest = replica.committed.transactions?.open().find(({ firstOffset }) => firstOffset === offset)
   if (oldest === undefined) return undefined
   const { transactionalId, startedAt, timeoutMs } = oldest
   return {

@@ -11,7 +11,7 @@ export function stableEndOf({ flushedOffset, stableOffset }: PartitionReplica): 
   return Math.min(flushedOffset, stableOffset)
 }
 
-export function isAbortedBatch({ transactions }: PartitionReplica, batch: Uint8Array): boolean {
+export function isAbortedBatch({ committed }: PartitionReplica, batch: Uint8Array): boolean {
   const { producerId, baseOffset } = readBatchHeader(batch)
-  return transactions.isAborted(producerId, baseOffset)
+  return committed.transactions?.isAborted(producerId, baseOffset) === true
 }

@@ -3,7 +3,6 @@ import { type Durability, type KeyLookup, type KeyOutcome, topicOfScheduleLog } 
 import { unpackIds } from '@sluice/partition'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
 import { keyedJobsOf } from '../replica/keyed-jobs.js'
-import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 
@@ -68,7 +67,7 @@ async function produce(
   acks: Durability,
 ): Promise<RpcResponse<'PRODUCE'>> {
   const leader = leaderOf(parts, raftGroupId)
-  const append = (): Promise<ProduceResult | RepeatedKeys> =>
+  const append = (): Promise<RpcResponse<'PRODUCE'>> =>
     topicOfScheduleLog(leader.replica.info.topic) === undefined
       ? leader.appends.produce(batch, acks)
       : schedule(parts, leader, batch, acks)
@@ -83,7 +82,7 @@ async function schedule(
   leader: PartitionLeader,
   batch: Uint8Array,
   acks: Durability,
-): Promise<ProduceResult | RepeatedKeys> {
+): Promise<RpcResponse<'PRODUCE'>> {
   const scheduler = parts.schedulers.of(leader.replica)
   // The request's buffer may be reused while the batch waits.
   const copy = Buffer.from(batch)

@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
+import type { RpcResponse } from '@sluice/contracts'
 import { decodeRecords, readBatchHeader, type StoredRecord } from '@sluice/domain'
 import { type Clock, partsOf, SeededRandom, systemClock } from '@sluice/foundation'
 import { dedupWindowMsOf, type MetadataState, type PartitionInfo } from '@sluice/metadata'
@@ -13,7 +14,6 @@ import { BrokerCalls } from '../rpc/broker-calls.js'
 import { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
 import { openPartitions, type Partitions } from '../replica/open-partitions.js'
-import type { ProduceResult, RepeatedKeys } from '../replica/partition-appends.js'
 import { type PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { replicaRulesOf } from '../replica/replica-rules.js'
 
@@ -158,7 +158,7 @@ export class MemoryPartition {
     return this.replica.consumers.unread(consumerId).position
   }
 
-  async produce(batch: Uint8Array): Promise<ProduceResult | RepeatedKeys> {
+  async produce(batch: Uint8Array): Promise<RpcResponse<'PRODUCE'>> {
     return (await this.leader()).appends.produce(batch)
   }
 

@@ -60,7 +60,7 @@ test('a partition at the limit of aborted ranges is restored, restarts, and acce
 
   const begin = (): Promise<void> =>
     one.replica.leader().stepTransaction({ kind: 'begin', transaction: { ...TRANSACTION, number: 2 } })
-  expect(one.replica.transactions.abortedCount).toBe(ABORTED_RANGES_MAX)
+  expect(one.replica.committed.transactions?.abortedCount).toBe(ABORTED_RANGES_MAX)
   await expect(begin()).rejects.toMatchObject({ fault: 'too-many-aborted' })
   expect(await one.messagesInDatabase()).toEqual(['kept'])
 
@@ -68,7 +68,7 @@ test('a partition at the limit of aborted ranges is restored, restarts, and acce
   await one.flushed()
   await one.close()
   await one.open()
-  expect(one.replica.transactions.abortedCount).toBe(BATCH_MESSAGES)
+  expect(one.replica.committed.transactions?.abortedCount).toBe(BATCH_MESSAGES)
   await begin()
   expect(await one.messagesInDatabase()).toEqual(['kept'])
 }, 120_000)

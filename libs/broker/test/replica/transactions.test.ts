@@ -46,7 +46,7 @@ test('a transaction survives a restart, and ends on a closed partition with a ne
   await one.replica.leader().closePermanently()
   await one.close()
   await one.open({ ...LIMITS, diskShortage: () => 'the disk is nearly full' })
-  const { transactions } = one.replica
+  const transactions = one.replica.committed.transactions!
   const leader = one.replica.leader()
   expect(transactions.open()).toMatchObject([{ ...TRANSACTION, firstOffset: 0 }])
   await expect(produce(1)).rejects.toMatchObject({ code: 'OVERLOADED' })

@@ -75,7 +75,6 @@ export const recoveredPartition = object({
   /** Describes the data that may have been lost, for the audit trail. */
   loss: text,
 })
-export type RecoveredPartition = ReturnType<typeof recoveredPartition>
 
 const requiredTerms = {
   leaseMs: positive,

@@ -4,7 +4,7 @@ import { BrokerError } from '@sluice/domain'
  * The names are public API, and are never renamed or reused. Events about clients, Kafka groups and replica moves are
  * retained in separate buffers, so that a flood of them cannot evict cluster events.
  */
-export const AUDIT_KINDS = {
+const AUDIT_KINDS = {
   'cluster-founded': { of: 'cluster' },
   'settings-changed': { of: 'cluster' },
   'feature-level-raised': { of: 'cluster' },

@@ -15,9 +15,9 @@ import type { TopicGrowth } from './topic-growth.js'
 
 export type ConsumerStart = 'earliest' | 'latest' | 'kafka' | { readonly time: number }
 
-export type AutoOffsetReset = 'earliest' | 'none'
+type AutoOffsetReset = 'earliest' | 'none'
 
-export type AckMode = 'auto' | 'manual' | 'each'
+type AckMode = 'auto' | 'manual' | 'each'
 
 export type ActorType = 'producer' | 'consumer' | 'broker'
 
@@ -90,7 +90,7 @@ export interface RecoveryInfo {
   readonly endedAt?: number
 }
 
-export interface ReplicaMove {
+interface ReplicaMove {
   /** The first is the preferred leader. */
   readonly target: readonly BrokerId[]
   /** Brokers that are receiving the partition's Raft log, or are about to, but are not replicas yet. */

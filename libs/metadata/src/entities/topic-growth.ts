@@ -8,7 +8,7 @@ import { BrokerError } from '@sluice/domain'
 export type TopicGrowth =
   { readonly by: 'off' } | { readonly by: 'messages' | 'bytes' | 'rate'; readonly limit: number }
 
-export const GROWTH_KINDS = ['off', 'messages', 'bytes', 'rate'] as const
+const GROWTH_KINDS = ['off', 'messages', 'bytes', 'rate'] as const
 
 /** @throws BrokerError INVALID_REQUEST */
 export function parseTopicGrowth(value: unknown): TopicGrowth {
@@ -21,6 +21,6 @@ export function parseTopicGrowth(value: unknown): TopicGrowth {
   return { by: kind, limit }
 }
 
-function invalid(field: string, expected: string): BrokerError {
+export function invalid(field: string, expected: string): BrokerError {
   return new BrokerError('INVALID_REQUEST', `${field} of a topic must be ${expected}`, { field })
 }

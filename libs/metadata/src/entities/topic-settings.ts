@@ -1,5 +1,4 @@
 import {
-  BrokerError,
   hasFeature,
   RETENTION_SETTINGS,
   type RetentionChange,
@@ -9,6 +8,7 @@ import {
   type TopicSettingsChange,
 } from '@sluice/domain'
 import type { TopicInfo } from './entities.js'
+import { invalid } from './topic-growth.js'
 
 export const RETENTION_FIELDS = RETENTION_SETTINGS.map(({ key }) => key)
 /** The audit trail quotes a change as JSON, so every version must use this order. */
@@ -69,10 +69,6 @@ export function dedupWindowMsOf(settings: TopicSettings): number {
 
 export function tombstoneRetentionMsOf(settings: TopicSettings): number {
   return settings.tombstoneRetentionMs ?? TOMBSTONE_RETENTION_MS
-}
-
-function invalid(field: string, expected: string): BrokerError {
-  return new BrokerError('INVALID_REQUEST', `${field} of a topic must be ${expected}`, { field })
 }
 
 export function messageBytesMaxOf(

@@ -3,7 +3,7 @@ import type { CommandOf, MetadataCommand } from '../command/command.js'
 import type { AuditEvent } from '../entities/audit-trail.js'
 import { changedSettings, withConsumerChange } from '../entities/consumer-settings.js'
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
-import { type Change, type Outcome, rejected } from './outcome.js'
+import { type Change, type Outcome, rejected, topicNotFound } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { noBrokerTakesReplicas } from './too-few-brokers.js'
 import { RETENTION_FIELDS } from '../entities/topic-settings.js'
@@ -41,8 +41,7 @@ export function registerProducer(tables: ClusterTables, command: CommandOf<'regi
 
 export function registerConsumer(tables: ClusterTables, command: CommandOf<'register-consumer'>): Outcome {
   const topic = tables.topics.get(command.topic)
-  if (topic === undefined)
-    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+  if (topic === undefined) return topicNotFound(command.topic)
   const consumer = {
     id: tables.nextIds.consumer++ as ConsumerId,
     topic: topic.name,

@@ -41,11 +41,6 @@ export class HealthTable {
     return this.#checks[type].get(id)
   }
 
-  /** Yields the health records of brokers, then producers, then consumers, each in id order. */
-  *all(): Generator<HealthCheck> {
-    for (const type of TYPES) yield* this.#checks[type].values()
-  }
-
   snapshot(): Iterable<HealthCheck> {
     const tables = TYPES.map((type) => this.#checks[type].snapshot())
     return {

@@ -244,10 +244,6 @@ export class MetadataState {
     return this.#tables.plans.plan
   }
 
-  recovery(planId: string): RecoveryInfo | undefined {
-    return this.#tables.recoveries.get(planId)
-  }
-
   recoveries(): readonly RecoveryInfo[] {
     return [...this.#tables.recoveries.values()]
   }

@@ -27,3 +27,7 @@ export function rejected(code: ErrorCode, message: string, field?: string): Outc
     changes: {},
   }
 }
+
+export function topicNotFound(name: string): Outcome {
+  return rejected('TOPIC_NOT_FOUND', `topic ${name} does not exist`, 'topic_name')
+}

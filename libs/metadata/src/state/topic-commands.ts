@@ -1,7 +1,7 @@
 import { scheduleLogOf, type TopicName } from '@sluice/domain'
 import type { Removal } from '../entities/entities.js'
 import { isClosing, nextToClose, openPartitions } from '../entities/topic-partitions.js'
-import { type Outcome, rejected } from './outcome.js'
+import { type Outcome, rejected, topicNotFound } from './outcome.js'
 import { endMoves } from './replica-commands.js'
 import type { ClusterTables } from './tables.js'
 import { noBrokerTakesReplicas, tooFewBrokers } from './too-few-brokers.js'
@@ -41,8 +41,7 @@ export function createTopic(tables: ClusterTables, command: CommandOf<'create-to
 /** A new replication factor also applies to its schedule log, and a rebalance carries it out. */
 export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topic'>): Outcome {
   const topic = tables.topics.get(command.topic)
-  if (topic === undefined)
-    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+  if (topic === undefined) return topicNotFound(command.topic)
   const { replicationFactor = topic.replicationFactor } = command
   if (replicationFactor > topic.replicationFactor && replicationFactor > tables.placeable().length)
     return tooFewBrokers(tables, replicationFactor)
@@ -57,8 +56,7 @@ export function alterTopic(tables: ClusterTables, command: CommandOf<'alter-topi
 
 export function closePartition(tables: ClusterTables, command: CommandOf<'close-partition'>): Outcome {
   const topic = tables.topics.get(command.topic)
-  if (topic === undefined)
-    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+  if (topic === undefined) return topicNotFound(command.topic)
   const count = openPartitions(topic).length
   if (command.expectedCount !== undefined && command.expectedCount !== count)
     return { result: { closed: false }, changes: {} }
@@ -126,8 +124,7 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
   const topic = tables.topics.get(command.topic)
   if (command.groupId !== undefined && topic?.partitions[0]?.groupId !== command.groupId)
     return { result: { topic: command.topic }, changes: {} }
-  if (topic === undefined)
-    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+  if (topic === undefined) return topicNotFound(command.topic)
   const log = tables.topics.get(scheduleLogOf(topic.name))
   const topics = log === undefined ? [topic] : [topic, log]
   const partitions = topics.flatMap((one) => one.partitions)
@@ -154,8 +151,7 @@ export function deleteTopic(tables: ClusterTables, command: CommandOf<'delete-to
 
 export function addPartition(tables: ClusterTables, command: CommandOf<'add-partition'>): Outcome {
   const topic = tables.topics.get(command.topic)
-  if (topic === undefined)
-    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+  if (topic === undefined) return topicNotFound(command.topic)
   const count = openPartitions(topic).length
   if (command.expectedCount !== undefined && command.expectedCount !== count)
     return { result: { partition: count, added: false }, changes: {} }
@@ -208,8 +204,7 @@ export function createScheduleLog(tables: ClusterTables, command: CommandOf<'cre
   const name = scheduleLogOf(command.topic) as TopicName
   if (tables.topics.has(name)) return { result: {}, changes: {} }
   const known = tables.topics.get(command.topic)
-  if (known === undefined && !command.createsTopic)
-    return rejected('TOPIC_NOT_FOUND', `topic ${command.topic} does not exist`, 'topic_name')
+  if (known === undefined && !command.createsTopic) return topicNotFound(command.topic)
   const topic =
     known ?? tables.newTopic(command.topic as TopicName, 1, tables.settings.replicationFactor, command.at)
   const log = topic && tables.newTopic(name, 1, topic.replicationFactor, command.at)

@@ -71,7 +71,7 @@ const OPERATION_BYTES = OPERATION_BYTES_WITHOUT_ATTEMPT + 8
 const CURSORS_HEADER_BYTES = 5
 const TRIM_BYTES = 1 + 8
 
-export const APPEND_HEADER_BYTES = 1
+const APPEND_HEADER_BYTES = 1
 
 /** The batch is copied, so the caller may reuse its buffer. */
 export function encodeAppend(batch: Uint8Array): Uint8Array {

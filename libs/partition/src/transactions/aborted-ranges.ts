@@ -1,4 +1,4 @@
-import { checkDerived, invariant } from '@sluice/foundation'
+import { binarySearch, checkDerived, invariant } from '@sluice/foundation'
 import type { AbortedRange } from '../rows.js'
 
 type Span = Pick<AbortedRange, 'firstOffset' | 'lastOffset'>
@@ -85,12 +85,5 @@ function overlaps(disjoint: readonly Span[], from: number, to: number): boolean 
 
 /** Counts the spans that end before an offset. */
 function countBefore(spans: readonly Span[], offset: number): number {
-  let low = 0
-  let high = spans.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (spans[middle]!.lastOffset < offset) low = middle + 1
-    else high = middle
-  }
-  return low
+  return binarySearch(spans, ({ lastOffset }) => lastOffset < offset)
 }

@@ -1,5 +1,6 @@
 import type { Generated } from 'kysely'
 import type { TopicSettingFields } from '@sluice/domain'
+import type { CursorRow } from '@sluice/partition'
 
 /**
  * The columns of the tables, except for some that only SQL text names. The files in `migrations/` document their meaning. A
@@ -76,7 +77,7 @@ export interface Tables {
     group_id: number
     consumer_id: number
     cursor: number
-    last_acked: object | null
+    last_acked: NonNullable<CursorRow['lastAcked']> | null
     known_from: number | null
     grants: unknown
   }

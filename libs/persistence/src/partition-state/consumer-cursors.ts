@@ -25,14 +25,7 @@ export const cursors: StoredPart<'cursors'> = {
     const leasesOf = await readLeases(transaction, groupIds)
     const outcomesOf = await readOutcomes(transaction, groupIds)
     const cursors = new Map(groupIds.map((groupId): [number, CursorRow[]] => [groupId, []]))
-    const query = sql<{
-      group_id: number
-      consumer_id: number
-      cursor: number
-      known_from: number | null
-      last_acked: NonNullable<CursorRow['lastAcked']> | null
-      grants: unknown
-    }>`
+    const query = sql<Tables['consumer_cursors']>`
       SELECT group_id, consumer_id, cursor, known_from, last_acked, grants FROM consumer_cursors
       WHERE group_id = ANY(${int4Array(groupIds)}::integer[]) ORDER BY group_id, consumer_id`
     await forEachRow(transaction, query, (stored) => {

@@ -34,7 +34,6 @@ export interface StoredState {
   readonly group_id: number
   readonly applied_index: number
   readonly applied_term: number
-  readonly log_start: number
   readonly latest_timestamp: number | null
   readonly end_bytes: number
   readonly slice: number | null
@@ -116,7 +115,7 @@ async function lockStates(
   const groupIds = deltas.map((delta) => delta.groupId)
   // The timestamp is capped, so that one batch from a fast clock does not affect all later batches.
   const { rows } = await sql<StoredState>`
-    SELECT group_id, applied_index, applied_term, log_start, end_bytes, slice,
+    SELECT group_id, applied_index, applied_term, end_bytes, slice,
       CASE WHEN latest_timestamp IS NOT NULL
         THEN least(latest_timestamp, ${now + CLOCK_AHEAD_MAX_MS}::bigint)
       END AS latest_timestamp

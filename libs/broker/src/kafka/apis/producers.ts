@@ -66,11 +66,11 @@ function distinctPartitions({
   return byTopic
 }
 
-function producersOf({ committed, transactions }: PartitionReplica): ActiveProducer[] {
+function producersOf({ committed }: PartitionReplica): ActiveProducer[] {
   const producers = new Map<bigint, ActiveProducer>()
   for (const { producerId, epoch, lastSequence, at } of committed.sequenceRows())
     producers.set(producerId, { producerId, producerEpoch: epoch, lastSequence, lastTimestamp: at })
-  for (const { producerId, epoch, startedAt, firstOffset } of transactions.open())
+  for (const { producerId, epoch, startedAt, firstOffset } of committed.transactions?.open() ?? [])
     if (firstOffset !== undefined)
       producers.set(producerId, {
         producerId,

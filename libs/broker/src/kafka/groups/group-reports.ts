@@ -140,7 +140,7 @@ export class GroupReports {
         const isCurrent =
           replica !== undefined &&
           replica.group.state.leader !== 0 &&
-          !replica.transactions.hasAborted(replica.nextOffset - 1, replica.nextOffset)
+          replica.committed.transactions?.hasAborted(replica.nextOffset - 1, replica.nextOffset) !== true
         ranges.set(
           raftGroupId,
           isCurrent

@@ -1,3 +1,4 @@
+import type { ParticipantSet } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { TransactionStep } from '@sluice/partition'
 import type { GroupParts } from '../groups/group-parts.js'
@@ -5,11 +6,7 @@ import { type Failure, failureOf, KafkaError } from '../kafka-errors.js'
 
 type Parts = Pick<GroupParts, 'replicas' | 'coordinators'>
 
-export interface ParticipantNames {
-  /** Raft group ids. */
-  readonly partitions?: readonly number[]
-  readonly groups?: readonly string[]
-}
+export type ParticipantNames = Partial<ParticipantSet>
 
 const PERMANENT: ReadonlySet<number> = new Set([
   ErrorCode.INVALID_TXN_STATE,

@@ -65,12 +65,13 @@ export class OverdueTransactions {
   }
 
   #findOpen(): Open[] {
+    const openIn = ({ committed }: PartitionReplica) => committed.transactions?.open() ?? []
     this.#watched = [...this.#sweep.nextRound()].filter(
-      (replica) => replica.isLeading && replica.transactions.open().length > 0,
+      (replica) => replica.isLeading && openIn(replica).length > 0,
     )
     return [
-      ...this.#watched.flatMap(({ transactions, info }) =>
-        transactions.open().map((transaction) => ({ transaction, participant: info.groupId })),
+      ...this.#watched.flatMap((replica) =>
+        openIn(replica).map((transaction) => ({ transaction, participant: replica.info.groupId })),
       ),
       ...this.#parts.coordinators.loaded.flatMap(([, { table }]) =>
         table.transactions.open().map((transaction) => ({ transaction, participant: transaction.group })),

@@ -71,7 +71,7 @@ export class TransactionReports {
     metrics.gauge(
       'sluice_aborted_ranges',
       'Offset ranges of aborted transactions, summed over the partitions led by this broker',
-      () => led().reduce((sum, { transactions }) => sum + transactions.abortedCount, 0),
+      () => led().reduce((sum, { committed }) => sum + (committed.transactions?.abortedCount ?? 0), 0),
     )
   }
 }

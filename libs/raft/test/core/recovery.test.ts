@@ -206,7 +206,7 @@ describe('a node whose disk has lost its log', () => {
     driver.settle()
     const number = driver.takeSent(MessageKind.RECOVERY)[0]!.context
     for (const sender of [2, 3]) respond(driver, sender, { term: 2, number })
-    driver.receive(from(2, MessageKind.HEARTBEAT, { term: 2, commit: 3, index: 3 }))
+    driver.receive(from(2, MessageKind.HEARTBEAT, { term: 2, commit: 3, logTerm: 1, index: 3 }))
     driver.settle()
     expect(driver.core.commit).toBe(0)
   })

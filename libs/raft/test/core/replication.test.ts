@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import { BLANK } from '../../src/core/message.js'
+import { Progress } from '../../src/core/progress.js'
 import { type Entry, MessageKind, type RaftMessage, Role } from '../../src/core/types.js'
 import {
   CoreDriver,
@@ -287,6 +288,13 @@ describe('pipelining', () => {
     driver.core.unreachable(nodeId(2))
     driver.receive(response({ reject: true, index: 3, hint: 1, hintTerm: 1 }))
     expect(driver.core.progress(nodeId(2))).toMatchObject({ match: 3, next: 4, state: 'probe' })
+  })
+
+  test('a low hint never takes back the next index to the match index', () => {
+    const progress = new Progress(nodeId(2), 7, { messagesMax: 8, bytesMax: 1024 })
+    progress.match = 3
+    expect(progress.recordRejection(6, 1)).toBe(true)
+    expect(progress.next).toBe(4)
   })
 
   test('a peer that needs what is compacted is marked, kept alive and not sent anything else', () => {

@@ -61,12 +61,12 @@ async function leadAgain(): Promise<void> {
   await until(() => !before.isCurrent && one.replica.isLeading, 10_000)
 }
 
-test.each([
+test.each<[string, () => void | Promise<void>]>([
   ['is a follower', stepDown],
   ['is closed', () => one.replica.close()],
   ['leads again', leadAgain],
 ])('the leader of an earlier term rejects every call while its replica %s', async (_state, endTerm) => {
-  endTerm()
+  await endTerm()
   const propose = jest.spyOn(one.replica.group, 'propose')
   for (const [name, call] of Object.entries(CALLS)) {
     const error = await Promise.resolve(first)

@@ -220,7 +220,7 @@ describe('keyConcurrency', () => {
             model.set(one.text, { held: one, until: now() + LEASE_MS })
           }
         } else if (action < 7) {
-          assert.deepEqual(await settle(ACK, [held]), [])
+          assert.equal((await settle(ACK, [held])).length, 0)
           model.delete(held.text)
         } else if (action === 7) {
           const afterMs = random.below(2) * 700

@@ -38,6 +38,9 @@ test('Platformatic consumers share a topic, and continue at the committed offset
   const producer_id = await api.registerProducer(topic)
   const consumers: Consumer<string, string, string, string>[] = []
   const received: string[] = []
+  /** The number of partitions for which each consumer last loaded the committed offsets. */
+  const loaded = new Map<unknown, number>()
+  const sizeOf = ({ assignments }: (typeof consumers)[number]) => assignments?.[0]?.partitions.length
   const join = async (): Promise<void> => {
     const consumer = new Consumer({
       clientId: 'test',
@@ -49,13 +52,16 @@ test('Platformatic consumers share a topic, and continue at the committed offset
     })
     consumers.push(consumer)
     const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' })
+    stream.on('offsets', () => loaded.set(consumer, sizeOf(consumer) ?? 0))
     stream.on('data', ({ value }) => received.push(value))
     stream.on('error', (error) => received.push(String(error)))
   }
   const consume = async (round: string, sizes: number[]): Promise<void> => {
-    await soon(() =>
-      expect(consumers.map(({ assignments }) => assignments?.[0]?.partitions.length)).toEqual(sizes),
-    )
+    await soon(() => {
+      expect(consumers.map(sizeOf)).toEqual(sizes)
+      // A consumer that gains a partition rewinds all of them, and would read again what it fetches meanwhile.
+      for (const [i, size] of sizes.entries()) expect(loaded.get(consumers[i])).toBeGreaterThanOrEqual(size)
+    })
     const messages = [1, 2].map((partition) => ({ message: `${round}${partition}`, partition }))
     await api.must('POST', '/producer/produce', { producer_id, topic, messages })
     await soon(async () =>

@@ -1,10 +1,9 @@
 import { delay, messageOf } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { StoredPartition } from '@sluice/persistence'
-import type { SnapshotSource } from '@sluice/raft'
+import type { GroupStorage, SnapshotSource } from '@sluice/raft'
 import type { RpcLink } from '@sluice/rpc'
 import type { Logger } from 'pino'
-import type { RaftLogView } from '../metadata/metadata-recovery.js'
 import type { ReplicaSnapshots } from '../replica/partition-replica.js'
 import { openRemoteCopy } from './database-copies.js'
 import type { PartitionCatchUp } from './partition-catch-up.js'
@@ -30,7 +29,7 @@ export interface DatabaseRecoveryParts {
   /**
    * Returns a Raft group's log, which holds the entries after `compactedIndex`, or `undefined` if it has no log yet.
    */
-  readonly logOf: (groupId: number) => RaftLogView | undefined
+  readonly logOf: (groupId: number) => Pick<GroupStorage, 'compactedIndex' | 'lastIndex' | 'term'> | undefined
   readonly now: () => number
   readonly logger: Logger
 }

@@ -3,7 +3,7 @@ import { delay, messageOf } from '@sluice/foundation'
 import { downloadSnapshot, MetadataState } from '@sluice/metadata'
 import type { MetadataDelta, StoredMetadata } from '@sluice/persistence'
 import { RpcError, type RpcLink } from '@sluice/rpc'
-import type { SnapshotMeta } from '@sluice/raft'
+import type { GroupStorage, SnapshotMeta } from '@sluice/raft'
 import type { Logger } from 'pino'
 import { allOf, type MetadataCopy } from './metadata-snapshot.js'
 
@@ -12,12 +12,7 @@ export interface MetadataStart {
   readonly snapshot?: SnapshotMeta
 }
 
-/** Holds the entries after `compactedIndex` up to `lastIndex`. */
-export interface RaftLogView {
-  readonly compactedIndex: number
-  readonly lastIndex: number
-  term(index: number): number | undefined
-}
+type RaftLogView = Pick<GroupStorage, 'compactedIndex' | 'lastIndex' | 'term'>
 
 export interface MetadataRecoveryParts {
   readonly stored: StoredMetadata | undefined

@@ -53,8 +53,7 @@ test('a backup receives empty chunks instead of a timeout while a large state is
   const state = stateWithFailures(5000)
   const replica = {
     info: { groupId: 2 },
-    barrier: () => Promise.resolve(),
-    projection: () => undefined,
+    confirmedLeader: () => Promise.resolve(),
     committed: { consumerSnapshot: () => state },
   } as unknown as PartitionReplica
   const reads = new BackupReads({ storedBatchesAt: () => Promise.resolve([]) }, undefined, 0)

@@ -90,7 +90,7 @@ export default {
   globalTeardown: '<rootDir>/scripts/jest-global-teardown.js',
   testSequencer: '<rootDir>/scripts/jest-sequencer.js',
   // For tests of whole clusters. `npm test` uses four, because its tests wait more than they compute.
-  maxWorkers: 3,
+  maxWorkers: 2,
   // Node never frees the ES modules of a finished test file. A worker would grow beyond a gigabyte, and need longer to exit
   // than Jest waits.
   workerIdleMemoryLimit: '400MB',

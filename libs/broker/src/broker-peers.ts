@@ -1,4 +1,4 @@
-import { invariant, type Random } from '@sluice/foundation'
+import { type ByteParts, invariant, type Random } from '@sluice/foundation'
 import { RPC, RpcMethod } from '@sluice/contracts'
 import type { NodeId, RaftTransport } from '@sluice/raft'
 import { type RpcIdentity, RpcLink, type RpcLinkOptions } from '@sluice/rpc'
@@ -77,8 +77,12 @@ export class BrokerPeers implements RaftTransport {
     this.#learned.delete(brokerId)
   }
 
-  send(peer: NodeId, frame: Uint8Array): boolean {
+  send(peer: NodeId, frame: ByteParts): boolean {
     return this.#links.get(peer)?.link.send(RpcMethod.RAFT, frame) ?? false
+  }
+
+  sendParts(peer: NodeId, parts: readonly Uint8Array[]): boolean {
+    return this.send(peer, parts)
   }
 
   /** Sends the buffered frames. The Raft host calls it after each round. */

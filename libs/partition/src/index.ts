@@ -4,6 +4,7 @@ export {
   batchOf,
   decodePartitionCommand,
   encodeAppend,
+  encodeAppendInPlace,
   encodeClose,
   encodeCompacted,
   encodeCursors,

@@ -26,6 +26,7 @@ import {
   batchOf,
   encodeAdvanceSource,
   encodeAppend,
+  encodeAppendInPlace,
   encodeFence,
   encodeHeldKeys,
   encodeRemoveSource,
@@ -77,11 +78,13 @@ export class PartitionAppends {
   }
 
   /**
-   * Appends a batch, and resolves once it is committed and applied. The batch is copied before this returns. If any of
-   * its idempotency or dedup keys are already known, nothing is stored and the result lists them.
+   * Appends a batch, and resolves once it is committed and applied. If any of its idempotency or dedup keys are
+   * already known, nothing is stored and the result lists them.
    * @param acks with `leader`, a new batch outside a transaction may be acknowledged as soon as it is on this broker's
    * disk; a duplicate is always acknowledged only after the original is committed
    * @param strict given for a Kafka producer, whose batches are deduplicated only by their sequence numbers
+   * @param inPlace the log may keep and change the batch's memory and the byte before it; otherwise the batch is copied
+   * before this returns
    * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE, SOURCE_BEHIND, SOURCE_LIMIT
    * @throws TransactionRejected
    */
@@ -89,6 +92,7 @@ export class PartitionAppends {
     batch: Uint8Array,
     acks: Durability = 'quorum',
     strict?: StrictSequence,
+    inPlace = false,
   ): Promise<RpcResponse<'PRODUCE'>> {
     const header = verifyRecordBatch(batch)
     if (isSparse(header))
@@ -120,7 +124,8 @@ export class PartitionAppends {
     const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
     if (isKeyed) this.#checkRoom(entries, plan.baseOffset - this.#replica.nextOffset, source)
     const { principal, alias } = this.#ownershipOf(strict)
-    const command = encodeAppend(stored, principal)
+    const command =
+      inPlace && principal === undefined ? encodeAppendInPlace(stored) : encodeAppend(stored, principal)
     if (alias !== undefined) stampProducerId(batchOf(command), alias)
     stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#replica.term)
     this.#logEpoch ??= newLogEpoch(this.#limits.clock.now(), systemRandom())

@@ -342,6 +342,7 @@ export class PartitionReplica implements StateMachine {
     this.#flushedIndex = delta.appliedIndex
     this.#flushedOffset = delta.nextOffset
     this.#recent.release(this.#flushedOffset)
+    if (this.#role !== Role.LEADER) this.#evictFlushed()
     if (delta.compacted !== undefined) this.#evictReplaced(delta.compacted)
     if (delta.transactions !== undefined) this.#state.transactions?.flushed(delta.transactions)
     this.#limits.recent.enforce()
@@ -349,6 +350,15 @@ export class PartitionReplica implements StateMachine {
     recentOutcomes?.flushed()
     recentOutcomes?.release(this.isLeading && jobConsumers.size > 0 ? RECENT_OUTCOME_BYTES_MAX : 0)
     this.#reportOutcomes()
+  }
+
+  /**
+   * Only leaders serve reads, so they get the caches. A buffer that is dropped this early also dies in V8's young
+   * generation, and needs no full garbage collection.
+   */
+  #evictFlushed(): void {
+    this.#recent.evictBefore(this.#flushedOffset)
+    this.#group?.evictTo(this.#flushedIndex)
   }
 
   #reportOutcomes(): void {

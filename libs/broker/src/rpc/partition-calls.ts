@@ -75,9 +75,11 @@ async function produce(
   acks: Durability,
 ): Promise<RpcResponse<'PRODUCE'>> {
   const leader = leaderOf(parts, raftGroupId)
+  // The request's memory is never reused, and the Raft group id before the batch has been decoded.
+  const inPlace = true
   const append = (): Promise<RpcResponse<'PRODUCE'>> =>
     topicOfScheduleLog(leader.replica.info.topic) === undefined
-      ? leader.appends.produce(batch, acks)
+      ? leader.appends.produce(batch, acks, undefined, inPlace)
       : schedule(parts, leader, batch, acks)
   const result = await (acks === 'quorum' ? leader.replica.inSync.guard(append) : append())
   if ('repeated' in result || !result.duplicate) return result
@@ -92,10 +94,8 @@ async function schedule(
   acks: Durability,
 ): Promise<RpcResponse<'PRODUCE'>> {
   const scheduler = parts.schedulers.of(leader.replica)
-  // The request's buffer may be reused while the batch waits.
-  const copy = Buffer.from(batch)
   await scheduler.admit()
-  const result = await leader.appends.produce(copy, acks)
+  const result = await leader.appends.produce(batch, acks)
   scheduler.wake()
   return result
 }

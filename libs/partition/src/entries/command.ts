@@ -79,6 +79,8 @@ const OFFSET_COMMAND_BYTES = 1 + 8
 
 const APPEND_HEADER_BYTES = 1
 const PRINCIPAL_AT = 2
+const IN_PLACE_BYTES_MIN = 16 * 1024
+const IN_PLACE_SHARE_MIN = 0.9
 
 /** The batch is copied, so the caller may reuse its buffer. */
 export function encodeAppend(batch: Uint8Array, principal?: string): Uint8Array {
@@ -86,6 +88,19 @@ export function encodeAppend(batch: Uint8Array, principal?: string): Uint8Array 
   const command = unwrittenBytes(APPEND_HEADER_BYTES + batch.length)
   command[0] = APPEND
   command.set(batch, APPEND_HEADER_BYTES)
+  return command
+}
+
+/**
+ * Like `encodeAppend`, but takes over the batch's memory and the byte before it. It copies a batch that is small, or that
+ * would keep a much larger buffer in memory.
+ */
+export function encodeAppendInPlace(batch: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = batch
+  if (length < IN_PLACE_BYTES_MIN || byteOffset === 0 || length < buffer.byteLength * IN_PLACE_SHARE_MIN)
+    return encodeAppend(batch)
+  const command = new Uint8Array(buffer, byteOffset - APPEND_HEADER_BYTES, APPEND_HEADER_BYTES + length)
+  command[0] = APPEND
   return command
 }
 

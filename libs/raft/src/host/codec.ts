@@ -90,9 +90,21 @@ function checkHead(frame: Uint8Array): void {
 
 /** @param epoch this process's restart counter, as a u32 */
 export function encodeFrame(messages: readonly RoutedMessage[], epoch: number): Uint8Array {
-  let size = HEAD_BYTES
-  for (const routed of messages) size += messageSizeBytes(routed)
+  return encodeFrameParts(messages, epoch, Number.POSITIVE_INFINITY)[0]!
+}
+
+/** Returns a frame as consecutive parts. The data of an entry with at least `sharedBytesMin` is a part, and not copied. */
+export function encodeFrameParts(
+  messages: readonly RoutedMessage[],
+  epoch: number,
+  sharedBytesMin: number,
+): readonly Uint8Array[] {
+  let size = HEAD_BYTES + messages.length * MESSAGE_BYTES
+  for (const { entries } of messages)
+    for (const { data } of entries) size += ENTRY_BYTES + (data.length < sharedBytesMin ? data.length : 0)
   const bytes = unwrittenBytes(size)
+  const parts: Uint8Array[] = []
+  let partStart = 0
   const view = new DataView(bytes.buffer)
   view.setUint8(0, VERSION)
   view.setUint32(1, epoch, true)
@@ -116,11 +128,18 @@ export function encodeFrame(messages: readonly RoutedMessage[], epoch: number): 
       view.setFloat64(at, entry.term, true)
       view.setUint8(at + 8, entry.kind)
       view.setUint32(at + 9, entry.data.length, true)
-      bytes.set(entry.data, at + ENTRY_BYTES)
-      at += ENTRY_BYTES + entry.data.length
+      at += ENTRY_BYTES
+      if (entry.data.length < sharedBytesMin) {
+        bytes.set(entry.data, at)
+        at += entry.data.length
+      } else {
+        parts.push(bytes.subarray(partStart, at), entry.data)
+        partStart = at
+      }
     }
   }
-  return bytes
+  if (partStart < at) parts.push(partStart === 0 ? bytes : bytes.subarray(partStart))
+  return parts
 }
 
 /**

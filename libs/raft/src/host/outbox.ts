@@ -1,10 +1,12 @@
 import { MessageKind, type NodeId } from '../core/types.js'
-import { encodeFrame, messageSizeBytes, type RoutedMessage } from './codec.js'
+import { encodeFrameParts, messageSizeBytes, type RoutedMessage } from './codec.js'
 
 /** Limits how much a peer has to buffer. */
 const FRAME_BYTES_MAX = 4 * 1024 * 1024
 /** An approximate limit per peer, so that one group cannot saturate a connection. */
 const TURN_BYTES_MAX = 8 * 1024 * 1024
+/** Smaller entries are cheaper to copy than to send as separate parts. */
+const SHARED_BYTES_MIN = 16 * 1024
 
 /** Send priority of a frame. `urgent` is for Raft heartbeats and elections, and `bulk` frames wait for all others. */
 export type FramePriority = 'urgent' | 'normal' | 'bulk'
@@ -16,6 +18,8 @@ export interface RaftTransport {
    * connection or the connection's queue is full.
    */
   send(peer: NodeId, frame: Uint8Array, priority: FramePriority): boolean
+  /** Like `send`, for a frame in consecutive parts. With this method, large log entries are not copied into their frames. */
+  sendParts?(peer: NodeId, parts: readonly Uint8Array[], priority: FramePriority): boolean
   /**
    * Called once all groups have produced their messages for this event loop iteration. A transport that batches frames
    * should send them now.
@@ -43,7 +47,7 @@ export class Outbox {
   readonly #byPeer = new Map<NodeId, Waiting>()
   readonly #spokenTo = new Set<NodeId>()
   /** Up-to-date followers get identical frames, so the last encoding can often be reused. */
-  #last: { readonly messages: readonly RoutedMessage[]; readonly frame: Uint8Array } | undefined
+  #last: { readonly messages: readonly RoutedMessage[]; readonly parts: readonly Uint8Array[] } | undefined
 
   /** @param epoch this process's restart counter, which every outgoing frame carries */
   constructor(transport: RaftTransport, epoch: number, stampFor?: StampFor) {
@@ -130,19 +134,23 @@ export class Outbox {
   #send(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): void {
     if (this.#isMuted) return
     const stamp = this.#stampFor?.(peer, priority)
-    this.#transport.send(peer, this.#encode(stamp === undefined ? messages : [stamp, ...messages]), priority)
+    const parts = this.#encode(stamp === undefined ? messages : [stamp, ...messages])
+    if (parts.length === 1) this.#transport.send(peer, parts[0]!, priority)
+    else this.#transport.sendParts!(peer, parts, priority)
   }
 
-  #encode(messages: readonly RoutedMessage[]): Uint8Array {
+  #encode(messages: readonly RoutedMessage[]): readonly Uint8Array[] {
     const last = this.#last
     if (
       last?.messages.length === messages.length &&
       messages.every((one, i) => isSame(one, last.messages[i]!))
     )
-      return last.frame
-    const frame = encodeFrame(messages, this.#epoch)
-    this.#last = { messages, frame }
-    return frame
+      return last.parts
+    const sharedBytesMin =
+      this.#transport.sendParts === undefined ? Number.POSITIVE_INFINITY : SHARED_BYTES_MIN
+    const parts = encodeFrameParts(messages, this.#epoch, sharedBytesMin)
+    this.#last = { messages, parts }
+    return parts
   }
 }
 

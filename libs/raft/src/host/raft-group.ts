@@ -456,6 +456,11 @@ export class RaftGroup {
     if (output.applyTo >= output.applyFrom) this.#applier.apply(output.applyFrom, output.applyTo)
   }
 
+  /** Frees the memory of the log entries up to `index`, as far as they are durable. They can still be read from disk. */
+  evictTo(index: LogIndex): void {
+    if (!this.#closed) this.log.evictTo?.(Math.min(index, this.#core.durableIndex))
+  }
+
   persisted(completion: Completion): void {
     const first = this.#outstanding.shift()
     invariant(first === completion, 'the log must complete writes in submission order')

@@ -30,6 +30,8 @@ export interface GroupStorage extends LogView {
    * `bytesMax` of data.
    */
   read(from: LogIndex, to: LogIndex, bytesMax: number): Promise<readonly Entry[]>
+  /** Drops the cached entries up to `index`, which must be durable. A store without a cache omits it. */
+  evictTo?(index: LogIndex): void
 }
 
 /** The logs of all groups of a process. */

@@ -128,6 +128,10 @@ export class GroupLog implements GroupStorage {
     return [...entries, ...recent]
   }
 
+  evictTo(index: LogIndex): void {
+    this.#cache.dropTo(this.#tail, index)
+  }
+
   #lastWithin(from: LogIndex, to: LogIndex, bytesMax: number): LogIndex {
     let bytes = this.sizeBytes(from)
     let last = from

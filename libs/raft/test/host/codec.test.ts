@@ -1,4 +1,5 @@
 import { BUILD_VERSION, SeededRandom } from '@sluice/foundation'
+import { withPoisonedMemory } from '@sluice/foundation/testing'
 import { describe, expect, test } from '@jest/globals'
 import fc from 'fast-check'
 import { BLANK } from '../../src/core/message.js'
@@ -6,6 +7,7 @@ import { EntryKind, MessageKind, type RaftGroupId } from '../../src/core/types.j
 import {
   decodeFrame,
   encodeFrame,
+  encodeFrameParts,
   epochOf,
   RaftDecodeError,
   type RoutedMessage,
@@ -63,6 +65,26 @@ describe('frames between hosts', () => {
         const frame = encodeFrame(messages, epoch)
         expect(epochOf(frame)).toBe(epoch)
         expect(decodeFrame(frame, LINK)).toEqual(messages)
+      }),
+    )
+  })
+
+  test('have the same bytes in parts, which share the large entries and expose no unwritten memory', () => {
+    const data = new Uint8Array(5000).fill(1)
+    const message = { ...BLANK, ...LINK, kind: MessageKind.APPEND, count: 1 }
+    const large = {
+      group: 5 as RaftGroupId,
+      incarnation: 9,
+      message,
+      entries: [{ index: 1, term: 1, kind: EntryKind.COMMAND, data }],
+    }
+    const frames = fc.array(fc.oneof(routed, fc.constant(large)), { maxLength: 6 })
+    fc.assert(
+      fc.property(frames, fc.constantFrom(1, 20, 5000, 5001), (messages, sharedBytesMin) => {
+        const parts = withPoisonedMemory(() => encodeFrameParts(messages, 4, sharedBytesMin))
+        const frame = new Uint8Array(Buffer.concat(parts))
+        expect(Buffer.compare(frame, encodeFrame(messages, 4))).toBe(0)
+        expect(parts.includes(data)).toBe(messages.includes(large) && sharedBytesMin <= 5000)
       }),
     )
   })

@@ -60,6 +60,20 @@ test('an entry that is committed before the leader has it on disk is still waite
   expect(persisted).toEqual(['a', 'again'])
 })
 
+test('only entries that are on disk are evicted from memory', async () => {
+  const disk = new SlowDisk()
+  const hosts = await clusterWith(disk)
+  const evicted: number[] = []
+  hosts.group(1).log.evictTo = (index) => evicted.push(index)
+  disk.isSlow = true
+  const index = propose(hosts, 'a')
+  await hosts.settle()
+  hosts.group(1).evictTo(index)
+  disk.finish()
+  hosts.group(1).evictTo(index)
+  expect(evicted).toEqual([index - 1, index])
+})
+
 test('a leader that is deposed before its write completes never reports it', async () => {
   const disk = new SlowDisk()
   const hosts = await clusterWith(disk)

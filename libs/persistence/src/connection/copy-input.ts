@@ -1,10 +1,8 @@
 import type pg from 'pg'
+import { COPY_DATA, LENGTH_BYTES } from './copy-data-splitter.js'
 import { runCopy } from './copy-statement.js'
 
-/** A protocol message starts with its type, and a 32-bit length that includes itself. */
-const COPY_DATA = 0x64
 const COPY_DONE = 0x63
-const LENGTH_BYTES = 4
 
 /**
  * The rows of a `COPY … FROM STDIN`. Kysely does not support COPY, so they are passed as the statement's only

@@ -1,8 +1,9 @@
-import { freeBuffer, systemClock } from '@sluice/foundation'
+import { freeBuffer, invariant, systemClock } from '@sluice/foundation'
 import type pg from 'pg'
+import { CopyDataSplitter } from './copy-data-splitter.js'
 import { runCopy } from './copy-statement.js'
 
-/** A read fails, and its connection is closed, if the server sends no row for this long. */
+/** A read fails, and its connection is closed, if the server sends no output for this long. */
 const SILENCE_MS = 30_000
 /** Caches count only the output's length, so the buffer that it keeps alive must not be much larger. */
 const USED_SHARE_MIN = 0.85
@@ -20,14 +21,15 @@ export async function copyOutput(pool: pg.Pool, statement: string, expectedBytes
       SILENCE_MS,
     )
   })
-  const handleCopyData = ({ chunk }: { readonly chunk: Buffer }): void => {
-    if (length + chunk.length > output.length) output = resize(output, length, 2 * (length + chunk.length))
-    output.set(chunk, length)
-    length += chunk.length
-    watch?.refresh()
-  }
   try {
-    await Promise.race([runCopy(client, statement, { handleCopyData }), silence])
+    const endDiversion = divertCopyData(client, (chunk, start, end) => {
+      const needed = length + end - start
+      if (needed > output.length) output = resize(output, length, 2 * needed)
+      length += chunk.copy(output, length, start, end)
+      watch?.refresh()
+    })
+    await Promise.race([runCopy(client, statement), silence])
+    endDiversion()
     return length < output.length * USED_SHARE_MIN
       ? resize(output, length, length)
       : output.subarray(0, length)
@@ -39,6 +41,20 @@ export async function copyOutput(pool: pg.Pool, statement: string, expectedBytes
     // A connection whose response was not read completely cannot be reused.
     client.release(failure)
   }
+}
+
+/** Takes the COPY output from an idle connection's socket before the driver parses it, until the result is called. */
+function divertCopyData(
+  client: pg.PoolClient,
+  onCopyData: (chunk: Buffer, start: number, end: number) => void,
+): () => void {
+  const { stream } = client.connection
+  const [parse, ...others] = stream.listeners('data') as ((chunk: Buffer) => void)[]
+  invariant(parse !== undefined && others.length === 0, 'only the driver reads its socket')
+  const splitter = new CopyDataSplitter({ onCopyData, onOther: parse })
+  const split = (chunk: Buffer): void => splitter.push(chunk)
+  stream.on('data', split).off('data', parse)
+  return () => stream.on('data', parse).off('data', split)
 }
 
 function resize(buffer: Buffer, usedBytes: number, sizeBytes: number): Buffer {

@@ -3,12 +3,14 @@ import type pg from 'pg'
 interface CopyHandlers {
   /** Called when the server is ready for the rows of a `COPY … FROM STDIN`. */
   readonly handleCopyInResponse?: (connection: pg.Connection) => void
-  /** Receives the output of a `COPY … TO STDOUT`. The driver reuses the chunk's memory after the call. */
-  readonly handleCopyData?: (message: { readonly chunk: Buffer }) => void
 }
 
 /** Runs a COPY statement through the driver's interface for custom queries, without the copies that streams make. */
-export function runCopy(client: pg.ClientBase, statement: string, handlers: CopyHandlers): Promise<void> {
+export function runCopy(
+  client: pg.ClientBase,
+  statement: string,
+  handlers: CopyHandlers = {},
+): Promise<void> {
   return new Promise((resolve, reject) => {
     const query = {
       // The driver wraps this function if the connection has a query timeout.

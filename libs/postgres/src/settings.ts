@@ -36,6 +36,8 @@ export function serverSettings({
     wal_compression: 'off',
     max_wal_size: `${walMib}MB`,
     min_wal_size: '32MB',
+    // Filling each new segment with zeros would double the writes of the WAL whenever it grows.
+    wal_init_zero: 'off',
     checkpoint_warning: '0',
     wal_level: 'minimal',
     max_wal_senders: '0',

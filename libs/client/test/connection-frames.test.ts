@@ -11,6 +11,7 @@ import {
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Random, SeededRandom } from '@sluice/foundation'
+import { withPoisonedMemory } from '@sluice/foundation/testing'
 import { encodeMessage } from '../src/publish/outgoing-message.js'
 import { produceBody, publishedOf } from '../src/publish/produce-body.js'
 import {
@@ -120,7 +121,25 @@ test.each(SEEDS)('seed %i: the client decodes the frames that the load balancer 
     const { retryAfterSeconds, ...rest } = frame
     return { ...rest, retryAfterMs: retryAfterSeconds * 1000 }
   })
-  expect(decodeServerFrames(encodeServerFrames(frames))).toEqual(expected)
+  expect(decodeServerFrames(Buffer.concat(encodeServerFrames(frames)))).toEqual(expected)
+})
+
+test('large response bodies are not copied, and keep their places between other frames', () => {
+  const bodies = [65_536, 3, 65_535, 70_000, 80_000].map((size, i) => Buffer.alloc(size, i))
+  const frames = bodies.map(
+    (body, id) => ({ kind: 'response', id, status: 200, retryAfterSeconds: 0, body }) as const,
+  )
+  const parts = withPoisonedMemory(() =>
+    encodeServerFrames([...frames, { kind: 'use-http', id: 9, isInDoubt: false }]),
+  )
+  expect(bodies.map((body) => parts.includes(body))).toEqual([true, false, false, true, true])
+  const decoded = decodeServerFrames(Buffer.concat(parts))!
+  expect(decoded.map(({ id }) => id)).toEqual([0, 1, 2, 3, 4, 9])
+  expect(
+    decoded.map((frame, i) =>
+      frame.kind === 'response' ? frame.body.equals(bodies[i]!) && frame.retryAfterMs : frame.isInDoubt,
+    ),
+  ).toEqual([0, 0, 0, 0, 0, false])
 })
 
 test.each(SEEDS)('seed %i: a produce request has the same messages as a binary body and as JSON', (seed) => {
@@ -145,7 +164,9 @@ test.each(SEEDS)('seed %i: every truncation of a frame or a body is rejected', (
   const request = produceFrame(randomProduceBody(random))
   expect(verdictOn(request)).toBe('accepted')
   expect(truncations(request).map(verdictOn)).not.toContain('accepted')
-  expect(truncations(encodeServerFrames([randomServerFrame(random)])).filter(decodeServerFrames)).toEqual([])
+  expect(
+    truncations(Buffer.concat(encodeServerFrames([randomServerFrame(random)]))).filter(decodeServerFrames),
+  ).toEqual([])
   const response = consumeBody(listOf(3, () => bytesOf(random, 1 + random.below(8))))
   const withoutValues = response.indexOf(0)
   expect(truncations(response).filter((body) => body.length > withoutValues && decodeBody(body))).toEqual([])
@@ -155,7 +176,7 @@ test.each(SEEDS)('seed %i: damaged bytes cause no error other than a rejection',
   const random = new SeededRandom(seed)
   const decodeAll = (): void => {
     for (const bytes of damaged(random, produceFrame(randomProduceBody(random)))) verdictOn(bytes)
-    for (const bytes of damaged(random, encodeServerFrames([randomServerFrame(random)])))
+    for (const bytes of damaged(random, Buffer.concat(encodeServerFrames([randomServerFrame(random)]))))
       decodeServerFrames(bytes)
     for (const bytes of damaged(random, consumeBody([bytesOf(random, 5)]))) decodeBody(bytes)
   }

@@ -56,7 +56,7 @@ afterEach(() => {
 })
 
 function reply(webSocket: WebSocket, frame: ServerFrame): void {
-  webSocket.send(encodeServerFrames([frame]))
+  webSocket.send(Buffer.concat(encodeServerFrames([frame])))
 }
 
 function succeed({ id }: ClientFrame, webSocket: WebSocket): void {

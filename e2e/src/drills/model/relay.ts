@@ -151,7 +151,7 @@ export class Relay {
       .catch(() => undefined)
     if (response?.kind === 'response')
       this.#record({ link, path, body, sentAt, wasCut }, parseResponseBody(response.body), 'connection')
-    if (response !== undefined) worker.send(encodeServerFrames([response]))
+    if (response !== undefined) worker.send(Buffer.concat(encodeServerFrames([response])))
     else if (!upstream.isOpen) worker.terminate()
   }
 

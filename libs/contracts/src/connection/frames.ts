@@ -61,6 +61,8 @@ const RETRY = 1
 /** The size of the fields that every frame starts with: its size, type and request id. */
 const HEAD_BYTES = 9
 const REQUEST_HEAD_BYTES = HEAD_BYTES + 18
+/** A smaller body is cheaper to copy than to write separately. */
+const SHARED_BYTES_MIN = 64 * 1024
 const RESPONSE_HEAD_BYTES = HEAD_BYTES + 6
 /** The size up to which a WebSocket message may stay in memory for the sake of any one of its frames. */
 const SMALL_MESSAGE_BYTES = 64 * 1024
@@ -106,23 +108,37 @@ export function serverFrameBytes(frame: ServerFrame): number {
   return frame.kind === 'response' ? RESPONSE_HEAD_BYTES + frame.body.length : HEAD_BYTES + 1
 }
 
-export function encodeServerFrames(frames: readonly ServerFrame[]): Buffer {
-  const message = Buffer.allocUnsafe(frames.reduce((sum, frame) => sum + serverFrameBytes(frame), 0))
+/** Returns the consecutive parts of one WebSocket message. A large body is a part, and not copied. */
+export function encodeServerFrames(frames: readonly ServerFrame[]): readonly Uint8Array[] {
+  const sizeBytes = frames.reduce((sum, frame) => sum + serverFrameBytes(frame) - sharedBytesOf(frame), 0)
+  const bytes = Buffer.allocUnsafe(sizeBytes)
+  const parts: Uint8Array[] = []
+  let partStart = 0
   let at = 0
   for (const frame of frames) {
-    const size = serverFrameBytes(frame)
-    message.writeUInt32LE(size, at)
-    message[at + 4] = frame.kind === 'response' ? RESPONSE : USE_HTTP
-    message.writeUInt32LE(frame.id, at + 5)
-    if (frame.kind === 'use-http') message[at + HEAD_BYTES] = frame.isInDoubt ? 1 : 0
-    else {
-      message.writeUInt16LE(frame.status, at + HEAD_BYTES)
-      message.writeUInt32LE(frame.retryAfterSeconds, at + HEAD_BYTES + 2)
-      message.set(frame.body, at + RESPONSE_HEAD_BYTES)
+    const start = at
+    at += serverFrameBytes(frame) - sharedBytesOf(frame)
+    bytes.writeUInt32LE(serverFrameBytes(frame), start)
+    bytes[start + 4] = frame.kind === 'response' ? RESPONSE : USE_HTTP
+    bytes.writeUInt32LE(frame.id, start + 5)
+    if (frame.kind === 'use-http') {
+      bytes[start + HEAD_BYTES] = frame.isInDoubt ? 1 : 0
+      continue
     }
-    at += size
+    bytes.writeUInt16LE(frame.status, start + HEAD_BYTES)
+    bytes.writeUInt32LE(frame.retryAfterSeconds, start + HEAD_BYTES + 2)
+    if (sharedBytesOf(frame) === 0) bytes.set(frame.body, start + RESPONSE_HEAD_BYTES)
+    else {
+      parts.push(bytes.subarray(partStart, at), frame.body)
+      partStart = at
+    }
   }
-  return message
+  if (partStart < at) parts.push(partStart === 0 ? bytes : bytes.subarray(partStart))
+  return parts
+}
+
+function sharedBytesOf(frame: ServerFrame): number {
+  return frame.kind === 'response' && frame.body.length >= SHARED_BYTES_MIN ? frame.body.length : 0
 }
 
 function malformed(why: string): BrokerError {

@@ -57,6 +57,8 @@ export interface Found {
  */
 const SLICE_BELOW = { small: 0.1, large: 0.5 } as const
 const LARGE_MESSAGE_BYTES = 1000
+/** A batch up to this size is cheaper to send whole than to re-encode, even for one message. */
+const WHOLE_BYTES_MAX = 8 * 1024
 /** A batch above this size is always cut down to the requested messages, and to the byte limit of the read. */
 const LARGE_BATCH_BYTES = 2 * 1024 * 1024
 const PART_BYTES = 2 * 1024 * 1024
@@ -334,7 +336,10 @@ function rangeOf(
         ? (offsetsIn(bytes, to, endHere)[left - 1] ?? endHere - 1) + 1
         : Math.min(endHere, to + left)
     count += countIn(batch, to, next)
-    const isPart = isWhole !== true && isWorthSlicing(bytes, lastOffset + 1 - baseOffset, next - to)
+    const isPart =
+      isWhole !== true &&
+      bytes.length > WHOLE_BYTES_MAX &&
+      isWorthSlicing(bytes, lastOffset + 1 - baseOffset, next - to)
     cut.push(isPart && batch.abortedBytes === undefined ? sliceBatch(bytes, to, next - to) : bytes)
     to = next
     if (to <= lastOffset) break

@@ -208,13 +208,17 @@ export class Forwarder {
     // The client library sends a key with its requests, so other clients' responses need not grow.
     else if ('idempotency-key' in request.headers) headers.push(CONNECTION.offerHeader, CONNECTION.protocol)
     response.writeHead(reply.status, headers)
-    response.end(reply.body)
+    // Node joins a string to the head, and writes both at once. Latin-1 keeps every byte.
+    if (reply.body.length <= JOINED_BYTES_MAX) response.end(reply.body.toString('latin1'), 'latin1')
+    else response.end(reply.body)
   }
 }
 
 /** Request numbers wrap here, because V8 stores smaller integers without a heap allocation. */
 const REQUEST_NUMBERS = 2 ** 30
 const NO_RECEIPT = new Uint8Array(0)
+const JOINED_BYTES_MAX = 2048
+
 function asksToWait(path: string, body: Buffer | null): boolean {
   return path.includes('wait_ms') || (body?.includes('wait_ms') ?? false)
 }

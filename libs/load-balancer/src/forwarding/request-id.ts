@@ -1,6 +1,8 @@
 import { secureRandomBytes } from '@sluice/foundation'
 
 const valid = /^[0-9a-f]{32}$/i
+/** `toString(16)` is slow for numbers of 32 bits. */
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
 /**
  * Generates request IDs of 32 hex digits: a random 16-digit prefix chosen at startup, and a 16-digit counter. IDs are
@@ -33,5 +35,5 @@ export function givenRequestId(header: string | string[] | undefined): string | 
 }
 
 function hex32(value: number): string {
-  return value.toString(16).padStart(8, '0')
+  return HEX[value >>> 24]! + HEX[(value >>> 16) & 0xff]! + HEX[(value >>> 8) & 0xff]! + HEX[value & 0xff]!
 }

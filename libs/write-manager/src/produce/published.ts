@@ -100,7 +100,7 @@ export function runsOf(messages: readonly Published[]): readonly object[] {
       continues(last, message)
     )
       last.count++
-    else runs.push({ ...message, count: 1 })
+    else runs.push({ count: 1, ...message })
   }
   return runs
 }

@@ -130,6 +130,8 @@ export const FEATURE_LEVELS = {
   transactionScope: 7,
   /** A consumer can have a filter on headers and the key, and a lease operation can skip offsets. */
   filters: 7,
+  /** A request can declare that its idempotency key identifies its messages, whose content is then not hashed. */
+  uniqueKeys: 7,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -125,6 +125,16 @@ export const SAMPLES: Readonly<Record<string, Sample>> = {
     ],
     commands: [BOUNDED],
   },
+  'unique keys': {
+    bodies: [{ message: 'm' }, MIXED, WITH_IDS, batch(LARGE, LARGE, LARGE)].map((body) => ({
+      ...body,
+      unique_key: true,
+    })),
+  },
+  'a unique key just after the feature level was raised to 7': {
+    bodies: [{ ...batch({}, { key: 'a' }), unique_key: true }],
+    commands: [{ kind: 'raise-feature-level', at: NOW - 1000, level: 7 }],
+  },
 }
 
 /** Describes what the write manager does with a sample at each feature level. Equal levels are listed together. */

@@ -198,6 +198,25 @@ describe("a request with the client's idempotency key", () => {
     expect(again.body['messages']).toEqual(asDuplicates(once.body))
   })
 
+  test('is recognised by its key alone if it declares that key unique', async () => {
+    const send = (manager: Running, n: number, body: object) =>
+      produce(manager, { ...body, unique_key: true }, { ...requestId(n), ...CLIENTS })
+    const large = ['a', 'b', 'c'].map((letter) => letter.repeat(100_000))
+    for (const manager of [first, second]) {
+      expect((await send(manager, 1, { message: 'one' })).body).toMatchObject({ offset: 0 })
+      expect((await send(manager, 2, { messages: large })).body).toMatchObject({
+        messages: [{ offset: 1 }, { offset: 2 }, { offset: 3 }],
+      })
+    }
+    expect((await send(second, 1, { message: 'other' })).body).toMatchObject({ offset: 0, duplicate: true })
+    for (const body of [{ unique_key: 'yes' }, { unique_key: true, source: { id: 's', position: 1 } }])
+      expect((await produce(first, { message: 'm', ...body })).body).toMatchObject({
+        code: 'INVALID_REQUEST',
+        field: 'unique_key',
+      })
+    expect(stored()).toEqual(['one', ...large])
+  })
+
   test('is recognised by a write manager with other batch limits', async () => {
     await second.stop()
     second = await runWriteManager(

@@ -49,6 +49,8 @@ interface SendOptions {
   /** The previous batch, if it is still in flight. */
   readonly after?: Flight | undefined
   readonly isRetry?: boolean
+  /** It must be the same in every attempt, because the cluster derives other deduplication ids with it. */
+  readonly hasUniqueKey: boolean
 }
 
 /**
@@ -81,6 +83,8 @@ export class BatchSender {
   readonly #open = new Map<string, OpenRequest>()
   /** The monotonic time before which no batch is pipelined. */
   #pipelineAt = 0
+  /** Set once a response has said that the cluster accepts `unique_key`. */
+  #acceptsUniqueKey = false
 
   constructor(parts: BatchSenderParts) {
     this.#parts = parts
@@ -100,9 +104,9 @@ export class BatchSender {
    * the first attempt fails, the retry waits until the previous batch has ended, so retries cannot reorder messages.
    */
   send<Message extends QueuedMessage>(batch: readonly Message[], after?: Flight): Flight<Message> {
-    const idempotencyKey = newKey()
-    const sent = this.#send(batch, { idempotencyKey, after }).then((results) => ({ batch, results }))
-    return { idempotencyKey, batch, sent }
+    const options = this.#newRequest(after)
+    const sent = this.#send(batch, options).then((results) => ({ batch, results }))
+    return { idempotencyKey: options.idempotencyKey, batch, sent }
   }
 
   /**
@@ -131,11 +135,12 @@ export class BatchSender {
     return this.#implicit.deregister({ deadline: performance.now() + END_MS })
   }
 
+  #newRequest(after?: Flight): SendOptions {
+    return { idempotencyKey: newKey(), after, hasUniqueKey: this.#acceptsUniqueKey }
+  }
+
   /** Never throws. */
-  async #send(
-    batch: readonly QueuedMessage[],
-    options: SendOptions = { idempotencyKey: newKey() },
-  ): Promise<Sent['results']> {
+  async #send(batch: readonly QueuedMessage[], options = this.#newRequest()): Promise<Sent['results']> {
     try {
       const { producerId } = this.#parts
       return await (producerId === undefined
@@ -147,6 +152,11 @@ export class BatchSender {
       if (fallback !== undefined) return this.#send(fallback)
       const { code, outcome } =
         error instanceof SluiceError ? error : { code: 'INTERNAL', outcome: 'unknown' }
+      // The address now leads to an older cluster.
+      if (options.hasUniqueKey && rejectsUniqueKey(error)) {
+        this.#acceptsUniqueKey = false
+        return outcome === 'no' ? this.#send(batch) : batch.map(() => ({ error }))
+      }
       if (batch.length > 1 && outcome === 'no' && PER_MESSAGE_CODES.has(code)) {
         const middle = batch.length >> 1
         return [...(await this.#send(batch.slice(0, middle))), ...(await this.#send(batch.slice(middle)))]
@@ -175,7 +185,7 @@ export class BatchSender {
         const newId = producer.id ?? (await producer.register({ deadline }))
         // The batch may be stored, and the cluster might not recognise it again.
         if (isInDoubt && (producer.originalId !== originalId || performance.now() > deadline)) throw failure
-        return await this.#sendBatch(batch, newId, { idempotencyKey: options.idempotencyKey, isRetry: true })
+        return await this.#sendBatch(batch, newId, { ...options, after: undefined, isRetry: true })
       } catch (error) {
         throw isInDoubt && error instanceof SluiceError ? inDoubt(error) : error
       }
@@ -187,12 +197,14 @@ export class BatchSender {
     producerId: number,
     options: SendOptions,
   ): Promise<readonly PublishResult[]> {
-    const open: OpenRequest = { head: this.#headOf(batch, producerId), after: options.after }
+    const open: OpenRequest = { head: this.#headOf(batch, producerId, options), after: options.after }
     this.#open.set(options.idempotencyKey, open)
     try {
-      return await this.#post(batch, open.head, options).finally(() =>
+      const response = await this.#post(batch, open.head, options).finally(() =>
         this.#open.delete(options.idempotencyKey),
       )
+      if (response['accepts_unique_key'] === true) this.#acceptsUniqueKey = true
+      return positionsOf(response, batch, this.#parts.topic)
     } catch (error) {
       throw error instanceof SluiceError && (await open.mayCopyHaveStored) === true ? inDoubt(error) : error
     }
@@ -202,46 +214,40 @@ export class BatchSender {
     batch: readonly QueuedMessage[],
     head: string,
     { idempotencyKey, after, isRetry = false }: SendOptions,
-  ): Promise<readonly PublishResult[]> {
-    const { requests, topic } = this.#parts
+  ): Promise<Reply> {
+    const { requests } = this.#parts
     // The batch is retried until the deadline of its newest message. Later messages have to wait for it anyway.
     const { deadline } = batch.at(-1)!
     if (after === undefined)
-      return positionsOf(
-        await requests.postBody(PRODUCE, produceBody(head, batch), { deadline, idempotencyKey, isRetry }),
-        batch,
-        topic,
-      )
+      return requests.postBody(PRODUCE, produceBody(head, batch), { deadline, idempotencyKey, isRetry })
     try {
       const body = produceBody(`${head},"after":"${after.idempotencyKey}"`, batch)
       // The deadline has passed, so there is one attempt.
-      return positionsOf(
-        await requests.postBody(PRODUCE, body, { deadline: 0, idempotencyKey }),
-        batch,
-        topic,
-      )
+      return await requests.postBody(PRODUCE, body, { deadline: 0, idempotencyKey })
     } catch (failure) {
       this.#pipelineAt = performance.now() + PIPELINE_PAUSE_MS
       await after.sent
       const options = { deadline, idempotencyKey, isRetry: true }
-      const response = await requests
-        .postBody(PRODUCE, produceBody(head, batch), options)
-        .catch((error: unknown) => {
-          const isInDoubt = !(failure instanceof SluiceError) || failure.outcome === 'unknown'
-          throw isInDoubt && error instanceof SluiceError ? inDoubt(error) : error
-        })
-      return positionsOf(response, batch, topic)
+      return requests.postBody(PRODUCE, produceBody(head, batch), options).catch((error: unknown) => {
+        const isInDoubt = !(failure instanceof SluiceError) || failure.outcome === 'unknown'
+        throw isInDoubt && error instanceof SluiceError ? inDoubt(error) : error
+      })
     }
   }
 
   /** Returns the JSON of a batch's produce request up to its `messages` field. */
-  #headOf(batch: readonly QueuedMessage[], producerId: number): string {
+  #headOf(batch: readonly QueuedMessage[], producerId: number, { hasUniqueKey }: SendOptions): string {
     const { topic, clockOffsetMs = 0 } = this.#parts
     const offset = clockOffsetMs === 0 ? '' : `,"clock_offset_ms":${clockOffsetMs}`
     const acks = acksOf(batch)
     const wait = acks === undefined ? '' : `,"acks":${JSON.stringify(acks)}`
-    return `{"producer_id":${producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}`
+    const unique = hasUniqueKey ? ',"unique_key":true' : ''
+    return `{"producer_id":${producerId},"topic_name":${JSON.stringify(topic)}${offset}${wait}${unique}`
   }
+}
+
+function rejectsUniqueKey(error: unknown): boolean {
+  return error instanceof SluiceError && error.response['field'] === 'unique_key'
 }
 
 function positionsOf(

@@ -61,6 +61,8 @@ export interface ProduceRequest {
   readonly after: string | undefined
   /** After this long, the response lists the messages that are not stored yet as pending. */
   readonly partialAfterMs?: number | undefined
+  /** The client never uses the request's idempotency key for other messages. */
+  readonly hasUniqueKey?: true | undefined
   /** The position of these messages in an ordered source. Without a token, their content identifies them. */
   readonly source:
     | { readonly id: string; readonly position: number; readonly token: string | undefined }
@@ -113,6 +115,7 @@ const SINGLE: ReadonlySet<string> = new Set([
   'acks',
   'after',
   'partial_after_ms',
+  'unique_key',
   'source',
   'topic_name',
   'topic',
@@ -176,12 +179,31 @@ function parseFields(
   const single = list === undefined
   const messages = single ? [parseMessage(fields, topic, '')] : parseList(fields, list, topic)
   const source = parseSource(fields.value('source'), messages)
-  const request = { producerId, topic, topicField, messages, clockOffsetMs, acks, after, source, single }
+  const hasUniqueKey = parseUniqueKey(fields.value('unique_key'), source)
+  const request = {
+    producerId,
+    topic,
+    topicField,
+    messages,
+    clockOffsetMs,
+    acks,
+    after,
+    hasUniqueKey,
+    source,
+    single,
+  }
   const partial = fields.value('partial_after_ms')
   if (partial === undefined) return request
   if (single || source !== undefined)
     throw invalidField('partial_after_ms', 'needs messages, and cannot be combined with source')
   return { ...request, partialAfterMs: PARTIAL_AFTER_MS.parse(partial, 'partial_after_ms') }
+}
+
+function parseUniqueKey(value: unknown, source: ProduceRequest['source']): true | undefined {
+  if (value === undefined || !BOOLEAN.parse(value, 'unique_key')) return undefined
+  if (source !== undefined)
+    throw invalidField('unique_key', 'cannot be combined with source; use source.token')
+  return true
 }
 
 function parseSource(value: unknown, messages: readonly MessageInput[]): ProduceRequest['source'] {

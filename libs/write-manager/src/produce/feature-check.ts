@@ -28,6 +28,7 @@ export const REQUEST_FEATURES: readonly FeatureUse[] = [
     isUsed: ({ value, delay }) => value === null && !!delay,
   },
   { field: 'tombstone', feature: 'kafka', isUsed: ({ value }) => value === null },
+  { field: 'unique_key', feature: 'uniqueKeys', isUsed: (_, { hasUniqueKey }) => hasUniqueKey === true },
 ]
 
 /** These are reported later, after invalid sizes and due times. */

@@ -18,6 +18,7 @@ import {
   ownIdempotencyKey,
   partIdempotencyKey,
   sharedIdempotencyKey,
+  uniqueIdempotencyKey,
 } from './request-identity.js'
 
 export interface PartLimits {
@@ -75,7 +76,11 @@ export class MessagePartitioner {
     const message = request.messages[index]!
     const ownId =
       message.messageId === undefined ? undefined : ownIdempotencyKey(originalId!, message.messageId)
-    const id = ownId ?? messageIdempotencyKey(requestId, index, message)
+    const id =
+      ownId ??
+      (request.hasUniqueKey === true
+        ? uniqueIdempotencyKey(requestId, index)
+        : messageIdempotencyKey(requestId, index, message))
     const record = storedRecordOf(message, context)
     const keyed = keyIdentityOf(message, context)
     let pinned = pinnedPartitionOf(message, record, context)
@@ -124,11 +129,11 @@ export class MessagePartitioner {
       addRecord(run, record, index, sizeOfRecord(record))
       run.contentBytes += contentBytes
     }
-    return parts.map((part) =>
-      'identity' in part
-        ? part
-        : closePart(part, sharedIdempotencyKey(requestId, request.messages, part), now),
-    )
+    const keyOf = (run: OpenPart): string =>
+      request.hasUniqueKey === true
+        ? uniqueIdempotencyKey(requestId, run.indexes)
+        : sharedIdempotencyKey(requestId, request.messages, run)
+    return parts.map((part) => ('identity' in part ? part : closePart(part, keyOf(part), now)))
   }
 
   /** Only the load balancer can retry this request. Its retry looks for the first attempt in every partition. */

@@ -14,7 +14,7 @@ import { runsOf } from './published.js'
 
 /**
  * Returns the encoded response.
- * @param inRuns true to give messages at consecutive offsets one entry with a `count`
+ * @param inRuns true for a binary body, which gives messages at consecutive offsets one entry with a `count`
  */
 export async function produce(
   request: ProduceRequest,
@@ -34,6 +34,8 @@ export async function produce(
     count: messages.length,
     durability,
     messages: inRuns ? runsOf(messages) : messages,
+    accepts_unique_key:
+      inRuns && request.hasUniqueKey !== true && produceService.acceptsUniqueKeys ? true : undefined,
     warnings,
     message,
   })

@@ -1,5 +1,5 @@
 import type { ProduceRequest } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, hasFeature } from '@sluice/domain'
 import type { BatchAccumulators } from './batching/batch-accumulators.js'
 import type { TracedBatches } from './batching/traced-batches.js'
 import { isUpgrading, placeAtLevel, storeDuringUpgrade } from './compat/old-levels.js'
@@ -42,6 +42,10 @@ export class ProduceService {
     this.#validator = new RequestValidator(parts)
     this.#partitioner = new MessagePartitioner(this.chooser, limits, accumulators)
     this.#services = { ...parts, timeoutMs, guard: new DedupKeyGuard({ client, clock, timeoutMs }) }
+  }
+
+  get acceptsUniqueKeys(): boolean {
+    return hasFeature(this.#services.metadata.state.settings.featureLevel, 'uniqueKeys')
   }
 
   /**

@@ -120,6 +120,16 @@ export function partIdempotencyKey(requestId: string, indexes: readonly number[]
   return digest(`p/${requestId}/${indexes[0]!}/${indexes.at(-1)!}/${indexes.length}`)
 }
 
+/**
+ * Replaces `messageIdempotencyKey` (for one index) and `sharedIdempotencyKey` (for a run) if the request has a unique key.
+ * The two kinds must differ, because an upgrade fences the first before it stores the second.
+ */
+export function uniqueIdempotencyKey(requestId: string, indexes: number | readonly number[]): string {
+  return typeof indexes === 'number'
+    ? digest(`u/${requestId}/${indexes}`)
+    : partIdempotencyKey(`u/${requestId}`, indexes)
+}
+
 function delayText({ delay }: MessageInput): string {
   return delay === undefined ? '' : JSON.stringify(delay)
 }

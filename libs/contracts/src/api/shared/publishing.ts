@@ -102,6 +102,10 @@ export const requestFields = {
     PARTIAL_AFTER_MS,
     'With `messages`: waits only this many milliseconds for the partitions, and marks the messages that are not stored by then as `pending`. Retry the request with the same `Idempotency-Key` until none is pending.',
   ),
+  unique_key: optional(
+    BOOLEAN,
+    'Declares that the `Idempotency-Key` is never used for other messages, so the cluster need not hash their content. If it is reused, they can be dropped as duplicates. A retry must have the same value. Needs feature level 7.',
+  ),
   source: optional(
     SOURCE,
     'The position of this request in an ordered source. A partition stores the messages only if `position` is higher than that of all earlier requests of the source, so the last request can be resent at any time. Send one request at a time.',

@@ -26,6 +26,12 @@ export class PeerWatch {
     return this.#peers.keys()
   }
 
+  downPeers(): NodeId[] {
+    const down: NodeId[] = []
+    for (const [id, { isDown }] of this.#peers) if (isDown) down.push(id)
+    return down
+  }
+
   isUp(id: NodeId): boolean {
     return this.#peers.get(id)?.isDown === false
   }

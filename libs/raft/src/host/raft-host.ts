@@ -359,6 +359,7 @@ export class RaftHost implements GroupHost {
   tick(): void {
     if (this.#stopped) return
     try {
+      this.#reportDownPeers()
       for (const group of this.#awake) {
         group.tick()
         if (group.isQuiesced) this.#awake.delete(group)
@@ -511,6 +512,15 @@ export class RaftHost implements GroupHost {
       if (group.isQuiesced && group.state.leader === peer) this.#toWake.set(group, peer)
       else group.unreachable(peer)
     }
+  }
+
+  /**
+   * A leader that was elected, or gained a member, after that peer went down has missed `#onPeerDown`. It would wait for
+   * the peer to catch up, and never quiesce.
+   */
+  #reportDownPeers(): void {
+    for (const peer of this.#watch.downPeers())
+      for (const group of this.#awake) if (group.progress(peer)?.isLost === false) group.unreachable(peer)
   }
 
   /** Makes the leaders that had lost the peer bring it up to date. */

@@ -293,6 +293,31 @@ describe('quiescence', () => {
     expect(hosts.leaders).toEqual([1])
   })
 
+  test('a group quiesces again after a failover, and wakes when the old leader returns', async () => {
+    const hosts = await cluster(quiescing)
+    await hosts.tick(10)
+    const { store, machine } = hosts.node(1)
+    hosts.stop(1)
+    await hosts.tick(40)
+    await hosts.propose(hosts.leaders[0]!, 'a')
+    await hosts.tick(10)
+    for (const id of [2, 3]) expect(hosts.node(id).host.awakeCount).toBe(0)
+    hosts.start(1, { store, machine, epoch: 1 })
+    await hosts.tick(3)
+    expect(hosts.texts(1)).toEqual(['a'])
+  })
+
+  test('a group quiesces after a leadership transfer while a learner is down', async () => {
+    const hosts = await cluster(quiescing)
+    const voters = [1, 2, 3].map(idOf)
+    hosts.group(1).changeConfiguration({ voters, learners: [idOf(4)] })
+    await hosts.tick(30)
+    hosts.group(1).transferLeadership(idOf(2))
+    await hosts.tick(10)
+    expect(hosts.leaders).toEqual([2])
+    for (const id of voters) expect(hosts.node(id).host.awakeCount).toBe(0)
+  })
+
   test('a learner that comes back, and never campaigns, is brought up to date', async () => {
     const hosts = await cluster(quiescing)
     hosts.group(1).changeConfiguration({ voters: [1, 2].map(idOf), learners: [idOf(3)] })

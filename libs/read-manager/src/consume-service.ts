@@ -123,8 +123,7 @@ export class ConsumeService {
         ? this.#readWithPermits(passRequest)
         : this.#read(passRequest))
       const { messages, skipped } = pass
-      if (consumer.leases !== undefined)
-        pushWaits.setBacklog(consumer, pass.room === 0 && (pushed?.leased.size ?? 0) === 0)
+      if (consumer.leases !== undefined) pushWaits.notePass(pass)
       // Partitions report deleted messages only once, so that report is returned without waiting for messages.
       const hasNews = pass.hasNews || delivery.leased?.lastWaits === true
       const timeoutMs = leftMs()

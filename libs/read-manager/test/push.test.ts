@@ -122,6 +122,30 @@ describe('a waiting consume request', () => {
     expect(await take()).toMatchObject([{ delivery_count: 1 }])
   })
 
+  test.each([
+    ['a subscription', WAIT],
+    ['a pass', {}],
+  ])('visits no empty partition after %s has found a backlog in 1 of 16', async (_name, fields) => {
+    await start({ partitions: 16 })
+    await send(7, 'a', 'b', 'c')
+    // The second request starts after partition 7, whichever partition the first one started at.
+    await take({ ...fields, max_messages: 1 })
+    await take({ ...fields, max_messages: 1 })
+    cluster.calls.length = 0
+    expect(await take({ ...WAIT, max_messages: 1 })).toMatchObject([first('c')])
+    expect(cluster.callsOf(RpcMethod.IS_EMPTY)).toHaveLength(0)
+    expect(cluster.callsOf(RpcMethod.LEASE)).toHaveLength(1)
+  })
+
+  test('does not subscribe while a quarter of the partitions have a backlog', async () => {
+    await start({ partitions: 8 })
+    for (const partition of [1, 5]) await send(partition, 'a', 'b')
+    await take({ ...WAIT, max_messages: 1 })
+    cluster.calls.length = 0
+    for (let count = 0; count < 3; count++) expect(await take({ ...WAIT, max_messages: 1 })).toHaveLength(1)
+    expect(cluster.callsOf(RpcMethod.SUBSCRIBE)).toHaveLength(0)
+  })
+
   test('asks every partition before it reports that the topic is empty', async () => {
     await start()
     await send(1, 'a')

@@ -53,6 +53,8 @@ export interface PassRequest extends Pick<
 export interface PushResult extends Pushed {
   /** The consumer's lease settings when the subscription began. */
   readonly terms: ConsumerInfo['leases']
+  /** The number of partitions that the subscription covered. */
+  readonly partitionCount: number
 }
 
 export interface FetchIdentity {

@@ -64,6 +64,7 @@ export class Pass {
   /** The partitions that may still have messages, each with the error that kept it from being read. */
   readonly #unfinished = new Map<PartitionInfo, { readonly error: Error; readonly hasMore?: true }>()
   #bytesLeft: number
+  #visitCount = 0
   #isStopped = false
   #fatal: Error | undefined
 
@@ -83,6 +84,14 @@ export class Pass {
   /** True if the response has messages, or reports deleted ones. */
   get hasNews(): boolean {
     return this.messages.count > 0 || this.skipped.size > 0
+  }
+
+  /** The share of the partitions that had messages, among those that the pass visited or its subscription covered. */
+  get busyShare(): number {
+    const { pushed } = this.request
+    return pushed === undefined
+      ? this.#delivered.size / Math.max(this.#visitCount, 1)
+      : pushed.ready.size / Math.max(pushed.partitionCount, 1)
   }
 
   get room(): number {
@@ -226,6 +235,7 @@ export class Pass {
         return
       }
       if (countBefore > 0 && suspects.has(partition.groupId)) continue
+      this.#visitCount++
       const looked = ahead.isEmpty(partition)
       const isEmpty = looked !== undefined && (await looked)
       if (source.requeues?.isPending(partition) === true)

@@ -6,6 +6,7 @@ import type { ConsumerDirectory } from '../consumer-directory.js'
 import type { LongPoll } from '../consume/long-poll.js'
 import type { CallerWatch } from '../consume/caller.js'
 import type { PassRequest, PushResult } from '../consume/consume-request.js'
+import type { Pass } from '../consume/pass.js'
 import type { MemberPartitions } from '../leases/member-partitions.js'
 import { leaseRequestOf } from './lease-request.js'
 
@@ -30,6 +31,11 @@ const SUBSCRIPTION_MS = 5000
  */
 const SUBSCRIPTIONS_MAX = 2000
 const BACKLOGS_MAX = 50_000
+/**
+ * A pass costs a quorum round trip for each empty partition, and a subscription one RPC for each broker. A backlog in
+ * a smaller share of the partitions is therefore found by subscribing.
+ */
+const BUSY_SHARE_MIN = 0.25
 
 /**
  * Lets consume requests with per-message acknowledgement wait at the partitions' leaders, which push messages to them
@@ -37,7 +43,7 @@ const BACKLOGS_MAX = 50_000
  */
 export class PushWaits {
   readonly #parts: PushParts
-  /** The ids of the consumers whose last response from this process was full, and was not pushed. */
+  /** The ids of the consumers whose last response from this process was full, was not pushed, and was cheap to find. */
   readonly #backlogs = new Set<number>()
   #count = 0
 
@@ -60,7 +66,10 @@ export class PushWaits {
     return this.#backlogs.has(id)
   }
 
-  setBacklog({ id }: ConsumerInfo, hasBacklog: boolean): void {
+  /** Records whether a finished pass suggests a backlog. */
+  notePass({ request, room, busyShare }: Pass): void {
+    const { id } = request.consumer
+    const hasBacklog = room === 0 && (request.pushed?.leased.size ?? 0) === 0 && busyShare >= BUSY_SHARE_MIN
     if (this.#backlogs.size >= BACKLOGS_MAX) this.#backlogs.clear()
     if (hasBacklog) this.#backlogs.add(id)
     else this.#backlogs.delete(id)
@@ -77,6 +86,7 @@ export class PushWaits {
     const { directory, leaseClient, members, longPoll, clock, responseBytesMax } = this.#parts
     const { consumer, member, caller, messagesMax, startedMs } = request
     const opened: Subscription[] = []
+    let partitionCount = 0
     this.#count++
     try {
       const isRead = member === undefined ? () => true : await members.readBy(consumer, member)
@@ -85,6 +95,7 @@ export class PushWaits {
           .partitions(consumer.topic)
           .filter(isRead)
           .map(({ groupId }) => groupId)
+        partitionCount = raftGroupIds.length
         const call = {
           request: leaseRequestOf(request, { messagesMax, bytesMax: responseBytesMax }),
           waitMs: SUBSCRIPTION_MS,
@@ -97,6 +108,7 @@ export class PushWaits {
       const pushed = await opened[0]?.end()
       return {
         terms: consumer.leases,
+        partitionCount,
         ...(pushed ?? { leased: new Map(), ready: new Set(), inDoubt: new Set() }),
       }
     } finally {

@@ -218,6 +218,7 @@ export {
   type PartitionStats,
   type PositionStats,
   type StatsRequest,
+  type StatsRevision,
 } from './rpc/stats.js'
 export type { CertificateExpiry, CertificateReport } from './rpc/certificates.js'
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'

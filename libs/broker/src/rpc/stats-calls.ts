@@ -20,6 +20,7 @@ import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { addReplicationLags } from '../replica/replication-lag.js'
 import { type TransactionHold, transactionHoldOf } from '../replica/transaction-hold.js'
+import { PartitionRevisions } from './partition-revisions.js'
 import { reportedGroups } from './reported-groups.js'
 
 interface StatsParts {
@@ -64,6 +65,7 @@ export class StatsCalls {
   readonly #parts: StatsParts
   readonly #brief: PacedScan<Scanned>
   readonly #full: PacedScan<Scanned>
+  readonly #revisions = new PartitionRevisions()
 
   constructor(parts: StatsParts) {
     this.#parts = parts
@@ -75,7 +77,7 @@ export class StatsCalls {
     return this.#parts.certificates
   }
 
-  async stats({ isBrief = false }: StatsRequest): Promise<BrokerStats> {
+  async stats({ isBrief = false, since }: StatsRequest): Promise<BrokerStats> {
     const [scanned, kafka, scheduleKeys] = await Promise.all([
       (isBrief ? this.#brief : this.#full).read(),
       this.#parts.kafkaGroups(),
@@ -91,6 +93,7 @@ export class StatsCalls {
     const disk = this.#parts.disk()
     return {
       ...scanned,
+      ...(isBrief && this.#revisions.report(scanned.partitions, since)),
       ...kafka,
       ...this.#parts.storage(),
       deletionHolds,

@@ -11,9 +11,15 @@ export const FAILING_MESSAGES_MIN = 3
 /** Maximum number of messages in one MESSAGE_TIMES request. */
 export const MESSAGE_TIMES_MAX = 500
 
+/** Identifies one list of partitions that a broker has reported. `run` is random for each process. */
+const statsRevision = object({ run: string, count: json.natural })
+export type StatsRevision = json.Of<typeof statsRevision>
+
 const statsRequest = object({
   /** Limits the idle groups to the most recently active ones, which keeps periodic samples cheap. */
   isBrief: optional(boolean),
+  /** The revision of the caller's last brief statistics from this broker. Since version 0.6.0. */
+  since: optional(statsRevision),
 })
 export type StatsRequest = json.Of<typeof statsRequest>
 
@@ -116,6 +122,10 @@ const transactionHold = object({
 
 const brokerStats = object({
   partitions: array(partitionStats),
+  /** Present in brief statistics since version 0.6.0. */
+  revision: optional(statsRevision),
+  /** True if `partitions` omits those that are unchanged since the request's revision. */
+  isDelta: optional(boolean),
   kafkaGroups: array(kafkaGroupStats),
   /** The Raft group ids of the partitions of the group log whose groups are in `kafkaGroups`. */
   groupLogs: array(number),

@@ -1,5 +1,12 @@
 import type { MetadataFollower } from '@sluice/broker-client'
-import { MESSAGE_TIMES_MAX, type MessagePosition, RPC, type Rpc, type StatsRequest } from '@sluice/contracts'
+import {
+  type BrokerStats,
+  MESSAGE_TIMES_MAX,
+  type MessagePosition,
+  RPC,
+  type Rpc,
+  type StatsRequest,
+} from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { type BrokerReport, reportsOf, type Snapshot } from './snapshot.js'
@@ -19,6 +26,8 @@ export class BrokerQueries {
   readonly #metadata: Pick<MetadataFollower, 'state' | 'callBroker'>
   /** The times of the messages that the last call of `times` named. */
   #times = new Map<string, number>()
+  /** The last statistics of each broker that can send only the partitions that have changed since. */
+  #bases = new Map<number, BrokerStats>()
 
   constructor(metadata: Pick<MetadataFollower, 'state' | 'callBroker'>) {
     this.#metadata = metadata
@@ -26,8 +35,12 @@ export class BrokerQueries {
 
   async reports(request: StatsRequest): Promise<ReadonlyMap<number, BrokerReport>> {
     const brokers = this.#metadata.state.brokers()
-    const ask = async (id: number) => [id, await this.#ask(id, RPC.STATS, request)] as const
-    return new Map(await Promise.all(brokers.map(({ id }) => ask(id))))
+    const ask = async (id: number) => [id, await this.#report(id, request)] as const
+    const reports = new Map(await Promise.all(brokers.map(({ id }) => ask(id))))
+    this.#bases = new Map(
+      reportsOf({ brokers: reports }).flatMap(({ id, stats }) => (stats.revision ? [[id, stats]] : [])),
+    )
+    return reports
   }
 
   /** Compares the clocks of the brokers that reported statistics. A clock is `undefined` if the request failed. */
@@ -72,6 +85,17 @@ export class BrokerQueries {
     }
     await Promise.all(Array.from(unknown, ([leader, all]) => this.#lookUp(leader, all)))
     return (message) => times.get(message.join())
+  }
+
+  async #report(id: number, request: StatsRequest): Promise<BrokerReport> {
+    const base = this.#bases.get(id)
+    const report = await this.#ask(id, RPC.STATS, {
+      ...request,
+      ...(base?.revision && { since: base.revision }),
+    })
+    if (typeof report === 'string' || report.isDelta !== true || base === undefined) return report
+    const partitions = new Map([...base.partitions, ...report.partitions].map((one) => [one.groupId, one]))
+    return { ...report, isDelta: false, partitions: [...partitions.values()] }
   }
 
   async #lookUp(leader: number, messages: readonly MessagePosition[]): Promise<void> {

@@ -5,6 +5,7 @@ import type { RpcConnection } from '@sluice/rpc'
 import { readBackupOutcomes } from '../backup/backup-outcomes.js'
 import { BackupReads } from '../backup/backup-reads.js'
 import { withStoredTickets } from '../backup/backup-tickets.js'
+import { DeadBacklogs } from '../delivery/dead-backlogs.js'
 import { Subscriptions } from '../delivery/subscriptions.js'
 import { RateShares } from '../metadata/rate-shares.js'
 import { SharedRateLimits } from '../metadata/shared-rate-limits.js'
@@ -68,13 +69,23 @@ const BY_METHOD = new Map(
 export class BrokerCalls {
   readonly #parts: CallParts
 
-  constructor(parts: Omit<CallParts, 'subscriptions' | 'rateShares' | 'sharedRateLimits' | 'backups'>) {
+  constructor(
+    parts: Omit<CallParts, 'subscriptions' | 'deadBacklogs' | 'rateShares' | 'sharedRateLimits' | 'backups'>,
+  ) {
     const subscriptions = new Subscriptions(leaseParts(parts), (raftGroupId) =>
       parts.replicas.get(raftGroupId),
     )
     const backups = new BackupReads(parts.fetches.reader)
     const sharedRateLimits = new SharedRateLimits((id) => parts.metadata.state.consumer(id) !== undefined)
-    this.#parts = { ...parts, subscriptions, rateShares: new RateShares(), sharedRateLimits, backups }
+    const deadBacklogs = new DeadBacklogs(parts)
+    this.#parts = {
+      ...parts,
+      subscriptions,
+      deadBacklogs,
+      rateShares: new RateShares(),
+      sharedRateLimits,
+      backups,
+    }
   }
 
   /** @throws BrokerError */

@@ -18,6 +18,7 @@ import type { BackupReads } from '../backup/backup-reads.js'
 import type { DatabaseCopies } from '../copying/database-copies.js'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
+import type { DeadBacklogs } from '../delivery/dead-backlogs.js'
 import type { Subscriptions } from '../delivery/subscriptions.js'
 import type { StoredFailures } from '../work-queues/stored-failures.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
@@ -38,6 +39,7 @@ export interface CallParts {
   readonly fetches: ConsumerFetches
   readonly failures: Pick<StoredFailures, 'letterOf' | 'resolve' | 'prepareSeek' | 'prepareTakeover'>
   readonly subscriptions: Subscriptions
+  readonly deadBacklogs: DeadBacklogs
   readonly schedulers: Schedulers
   readonly clock: Clock & Pick<ClusterClock, 'isAgreed'>
   readonly metadata: MetadataReplica

@@ -1,4 +1,4 @@
-import { type DeadBacklog, type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
+import { type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contracts'
 import { BrokerError, type LeaseTerms } from '@sluice/domain'
 import { largestBacklogs } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
@@ -6,8 +6,6 @@ import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 import { fetchesOf } from './cursor-calls.js'
-
-const DEAD_BACKLOGS_MAX = 10_000
 
 export const LEASE_HANDLERS = handlers({
   async LEASE(parts, call) {
@@ -71,7 +69,7 @@ export const LEASE_HANDLERS = handlers({
     }
   },
 
-  FIND_DEAD: findDead,
+  FIND_DEAD: ({ deadBacklogs }) => deadBacklogs.find(),
 
   async LEASE_DEAD(parts, call) {
     const request = bounded(call.request, 'lease')
@@ -99,22 +97,6 @@ export function termsOf(parts: CallParts, raftGroupId: number, consumerId: numbe
       outcome: 'no',
     })
   return consumer.leases
-}
-
-function findDead({ replicas, metadata }: CallParts): readonly DeadBacklog[] {
-  const found: DeadBacklog[] = []
-  for (const { isLeading, hasLeaseTable, consumers, info } of replicas.all()) {
-    if (!isLeading || !hasLeaseTable) continue
-    for (const consumerId of consumers.leasingIds()) {
-      const terms = metadata.state.consumer(consumerId)?.leases
-      if (terms === undefined) continue
-      const leases = consumers.leases(consumerId)
-      const isUnblocked = terms.parksDead !== true && leases.counts.parked > 0
-      if (!isUnblocked && leases.nextDead(terms.deliveriesMax) === undefined) continue
-      if (found.push({ groupId: info.groupId, consumerId }) === DEAD_BACKLOGS_MAX) return found
-    }
-  }
-  return found
 }
 
 export function withBoundedWait<Request extends { readonly waitMs: number }>(request: Request): Request {

@@ -12,6 +12,7 @@ import { leavingCommand } from './leaving-readers.js'
 import { modelCommand } from './model/command.js'
 import { requestsCommand } from './requests/command.js'
 import { restartsCommand } from './restarts.js'
+import { scaleCommand } from './scale/command.js'
 import { simulateCommand } from './simulate/command.js'
 import { workersCommand } from './workers.js'
 
@@ -36,6 +37,7 @@ for (const command of [
   modelCommand,
   bankCommand,
   gapsCommand,
+  scaleCommand,
   requestsCommand,
   hostsCommand,
   killLeaderCommand,

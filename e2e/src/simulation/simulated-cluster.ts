@@ -29,6 +29,8 @@ export interface SimulatedClusterOptions {
   readonly kafka?: boolean
   /** As with `sluice start --address`, load balancer n lists only the managers with id n, and discovers the others. */
   readonly discovery?: boolean
+  /** As with `sluice start --address`, the managers with id n follow the metadata at broker n. */
+  readonly followsOwnBroker?: boolean
 }
 
 /** The processes and settings of `sluice start`, in a simulated world. */
@@ -51,12 +53,16 @@ export class SimulatedCluster {
         .join(),
     }
     this.brokers = ids(brokers).map((id) => this.#broker(id, { ...bootstrap, BROKER_ID: String(id) }))
-    const seeds = { SLUICE_BROKERS: this.brokers.map(({ port }) => `${HOST}:${port}`).join() }
+    const addresses = this.brokers.map(({ port }) => `${HOST}:${port}`)
+    const seeds = (id: number): Record<string, string> => {
+      const first = options.followsOwnBroker === true ? id - 1 : 0
+      return { SLUICE_BROKERS: [...addresses.slice(first), ...addresses.slice(0, first)].join() }
+    }
     this.writeManagers = ids(writeManagers).map((id) =>
-      this.#service('write-manager', id, { ...seeds, WRITE_MANAGER_ID: String(id) }),
+      this.#service('write-manager', id, { ...seeds(id), WRITE_MANAGER_ID: String(id) }),
     )
     this.readManagers = ids(readManagers).map((id) =>
-      this.#service('read-manager', id, { ...seeds, READ_MANAGER_ID: String(id) }),
+      this.#service('read-manager', id, { ...seeds(id), READ_MANAGER_ID: String(id) }),
     )
     const listed = (managers: readonly SimulatedService[], id: number): string =>
       managers.flatMap((one) => (options.discovery === true && one.id !== id ? [] : one.url)).join()

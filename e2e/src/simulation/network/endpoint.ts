@@ -23,6 +23,7 @@ export class Endpoint {
   readonly #link: Link
   readonly #random: Random
   readonly #onClose: () => void
+  readonly #onWrite: ((bytes: Buffer) => void) | undefined
   readonly #inFlight: { readonly segment: Segment; hasArrived: boolean }[] = []
   readonly #received: Segment[] = []
   #reader: Reader | undefined
@@ -39,11 +40,13 @@ export class Endpoint {
     link: Link
     random: Random
     open: Set<Endpoint>
+    onWrite: ((bytes: Buffer) => void) | undefined
   }) {
     this.process = parts.process
     this.port = parts.port
     this.#link = parts.link
     this.#random = parts.random
+    this.#onWrite = parts.onWrite
     parts.open.add(this)
     const stopListening = this.process.onExit(() => this.close())
     this.#onClose = (): void => {
@@ -65,6 +68,7 @@ export class Endpoint {
   /** Takes ownership of `bytes`. */
   write(bytes: Buffer, done: () => void): void {
     if (this.#isClosed) return
+    this.#onWrite?.(bytes)
     for (let at = 0; at < bytes.length;) {
       const rest = Math.min(READ_BYTES_MAX, bytes.length - at)
       const length = this.#random.next() < SPLIT_SHARE ? 1 + this.#random.below(rest) : rest

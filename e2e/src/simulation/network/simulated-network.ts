@@ -14,8 +14,12 @@ interface Listener {
   readonly accept: (endpoint: Endpoint) => void
 }
 
+/** Called for each direction of a new connection. Returns a function that sees every write, and must not change it. */
+export type Tap = (from: string, to: string) => (bytes: Buffer) => void
+
 /** TCP between simulated processes. Faults name the processes, and so last across restarts. */
 export class SimulatedNetwork {
+  tap: Tap | undefined
   readonly #loop: EventLoop
   readonly #random: Random
   readonly #links = new Map<string, Link>()
@@ -88,7 +92,8 @@ export class SimulatedNetwork {
 
   #endpoint(process: SimulatedProcess, port: number, peer: SimulatedProcess): Endpoint {
     const link = this.#link(process.name, peer.name)
-    return new Endpoint({ process, port, link, random: this.#random, open: this.#open })
+    const onWrite = this.tap?.(process.name, peer.name)
+    return new Endpoint({ process, port, link, random: this.#random, open: this.#open, onWrite })
   }
 
   #link(from: string, to: string): Link {

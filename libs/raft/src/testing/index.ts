@@ -7,6 +7,8 @@ export {
   nodeId,
 } from './core-driver.js'
 export { InvariantBroken, type InvariantCheck, type ObservedReplica } from './invariants/invariant-check.js'
+export { decodeFrame, isMessageFrame } from '../host/codec.js'
+export { STAMP_GROUP } from '../host/node-mark.js'
 export { MemoryLog } from '../storage/memory-log.js'
 export { ScriptCluster } from './script-cluster.js'
 export { type Sabotage, SABOTAGES } from './sabotage.js'

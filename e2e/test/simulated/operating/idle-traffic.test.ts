@@ -1,0 +1,50 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { untilLeading } from '../../../src/drills/scale/leaders.js'
+import { type Count, countOf, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+
+const PARTITIONS = 60
+/** The interval of the read managers' samples. */
+const SAMPLE_MS = 10_000
+
+let meter: TrafficMeter
+let cluster: SupervisedCluster
+let sluice: Sluice
+
+beforeAll(async () => {
+  meter = new TrafficMeter(currentWorld().network)
+  cluster = await SupervisedCluster.start()
+  sluice = new Sluice(cluster.simulated.url)
+})
+afterAll(async () => {
+  await sluice.close()
+  await cluster.destroy()
+})
+
+async function count(kind: string): Promise<Count> {
+  return countOf(await meter.during(() => delay(SAMPLE_MS)), 'broker-2', kind)
+}
+
+test('idle partitions add no bytes to the statistics, and send nothing while a broker is down', async () => {
+  await sluice.createTopic('narrow', { partitions: 3 })
+  await delay(SAMPLE_MS)
+  const narrow = await count('RPC STATS')
+  await sluice.createTopic('wide', { partitions: PARTITIONS - 3 })
+  await delay(SAMPLE_MS + 1000)
+  const wide = await count('RPC STATS')
+  expect([narrow.frames, wide.frames]).toEqual([4, 4])
+  // Each listed partition would take 30 bytes.
+  expect(wide.bytes - narrow.bytes).toBeLessThan(300)
+
+  const [victim, ...survivors] = cluster.simulated.brokers
+  const failover = await meter.during(async () => {
+    victim!.kill()
+    await untilLeading(survivors, PARTITIONS)
+    await delay(3000)
+  })
+  expect(countOf(failover, 'broker-2', 'Raft partitions').frames).toBeGreaterThan(0)
+  expect(await count('Raft partitions')).toEqual({ frames: 0, bytes: 0 })
+})

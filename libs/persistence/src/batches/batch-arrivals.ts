@@ -21,29 +21,44 @@ export interface ArrivalsPage {
   readonly bytesMax?: number
 }
 
-type Row = Omit<BatchArrival, 'arrivedAt'> & { readonly timestamp: number; readonly arrival: Buffer | null }
+/** Selects a `StoredArrival` from a row of `record_batches`. */
+export const ARRIVAL = sql`max_timestamp AS "timestamp", substring(runs FROM ${FIRST_ENTRY_TIME_AT + 1} FOR 8) AS arrival`
+
+export interface StoredArrival {
+  readonly timestamp: number
+  readonly arrival: Buffer | null
+}
+
+type Row = Omit<BatchArrival, 'arrivedAt'> & StoredArrival
 
 /** Reads within one slice, from the batch that contains `from`. An empty result means that there are no more batches. */
 export async function readArrivals(
   db: Database,
   groupId: number,
-  { from, to, count, bytesMax = 0 }: ArrivalsPage,
+  page: ArrivalsPage,
 ): Promise<readonly BatchArrival[]> {
+  const { from, to, count, bytesMax = 0 } = page
   const range = await rangeAt(db, groupId, from)
   if (range === undefined) return []
   const batches = sql`record_batches WHERE group_id = ${groupId} AND slice = ${range.slice}`
   const { rows } = await sql<Row>`
-    SELECT base_offset AS "baseOffset", last_offset AS "lastOffset", max_timestamp AS "timestamp",
-      substring(runs FROM ${FIRST_ENTRY_TIME_AT + 1} FOR 8) AS arrival, ${IS_JOINED} AS "isJoined",
+    SELECT base_offset AS "baseOffset", last_offset AS "lastOffset", ${ARRIVAL}, ${IS_JOINED} AS "isJoined",
       CASE WHEN octet_length(bytes) <= ${bytesMax} THEN bytes END AS bytes
     FROM ${batches} AND last_offset >= ${from} AND base_offset < ${Math.min(to, range.end)}
       AND base_offset >= (SELECT coalesce(max(base_offset), 0) FROM ${batches} AND base_offset <= ${from})
     ORDER BY base_offset LIMIT ${count}`.execute(db)
-  return rows.map(({ baseOffset, lastOffset, isJoined, bytes, arrival, timestamp }) => ({
+  // The batches may have moved to another slice between the queries.
+  if ((rows[0]?.baseOffset ?? Infinity) > from && (await rangeAt(db, groupId, from))?.slice !== range.slice)
+    return readArrivals(db, groupId, page)
+  return rows.map(({ baseOffset, lastOffset, isJoined, bytes, ...stored }) => ({
     baseOffset,
     lastOffset,
     isJoined,
     bytes,
-    arrivedAt: arrival?.readDoubleLE() ?? timestamp,
+    arrivedAt: arrivalOf(stored),
   }))
+}
+
+export function arrivalOf({ arrival, timestamp }: StoredArrival): number {
+  return arrival?.readDoubleLE() ?? timestamp
 }

@@ -82,39 +82,36 @@ export class BatchRanges {
   }
 
   /** Returns `undefined` if the partition is not stored. */
-  async digest(range: BatchRange): Promise<RangeDigest | undefined> {
-    return this.#db
-      .transaction()
-      .setIsolationLevel('repeatable read')
-      .execute(async (transaction) => {
-        const state = await transaction
-          .selectFrom('partition_state')
-          .select(['log_start', 'next_offset', 'applied_index', 'dropped_aborts_end', 'removed_aborts_end'])
-          .where('group_id', '=', range.groupId)
-          .executeTakeFirst()
-        if (state === undefined) return undefined
-        const slices = await slicesOf(transaction, range.groupId, range)
-        const { rows } = await sql<DigestRow>`
+  digest(range: BatchRange): Promise<RangeDigest | undefined> {
+    return inOneSnapshot(this.#db, async (transaction) => {
+      const state = await transaction
+        .selectFrom('partition_state')
+        .select(['log_start', 'next_offset', 'applied_index', 'dropped_aborts_end', 'removed_aborts_end'])
+        .where('group_id', '=', range.groupId)
+        .executeTakeFirst()
+      if (state === undefined) return undefined
+      const slices = await slicesOf(transaction, range.groupId, range)
+      const { rows } = await sql<DigestRow>`
           SELECT base_offset, last_offset, term, raft_index, sha256(bytes) AS sha256
           FROM record_batches
           WHERE group_id = ${range.groupId} AND ${inSlices(slices)}
             AND base_offset >= ${range.from} AND base_offset < ${range.to}
           ORDER BY base_offset`.execute(transaction)
-        // A compacted batch may begin before the range.
-        const begun = (await batchAt(transaction, range.groupId, range.from))?.raft_index ?? 0
-        return {
-          digest: digestOf(rows),
-          appliedIndex: state.applied_index,
-          newestIndex: rows.reduce((max, { raft_index }) => Math.max(max, raft_index), begun),
-          batchCount: rows.length,
-          logStart: state.log_start,
-          nextOffset: state.next_offset,
-          ...(state.dropped_aborts_end !== null && {
-            removedAbortsEnd: state.removed_aborts_end,
-            ...(await readTransactionDigests(transaction, range.groupId, range)),
-          }),
-        }
-      })
+      // A compacted batch may begin before the range.
+      const begun = (await batchAt(transaction, range.groupId, range.from))?.raft_index ?? 0
+      return {
+        digest: digestOf(rows),
+        appliedIndex: state.applied_index,
+        newestIndex: rows.reduce((max, { raft_index }) => Math.max(max, raft_index), begun),
+        batchCount: rows.length,
+        logStart: state.log_start,
+        nextOffset: state.next_offset,
+        ...(state.dropped_aborts_end !== null && {
+          removedAbortsEnd: state.removed_aborts_end,
+          ...(await readTransactionDigests(transaction, range.groupId, range)),
+        }),
+      }
+    })
   }
 
   /**

@@ -75,9 +75,23 @@ export async function rangeAt(
 }
 
 /** Batches can move to another slice between a lookup and a read, unless both use one snapshot. */
-export function inOneSnapshot<T>(db: Database, read: (snapshot: Database) => Promise<T>): Promise<T> {
+export async function inOneSnapshot<T>(db: Database, read: (snapshot: Database) => Promise<T>): Promise<T> {
   if (db.isTransaction) return read(db)
-  return db.transaction().setIsolationLevel('repeatable read').execute(read)
+  const result = await db
+    .transaction()
+    .setIsolationLevel('repeatable read')
+    .execute(async (snapshot) => ((await holdSlices(snapshot)) ? { value: await read(snapshot) } : undefined))
+  return result === undefined ? inOneSnapshot(db, read) : result.value
+}
+
+/** Makes drops wait. Returns false if a slice has been dropped since the snapshot, which would then miss its batches. */
+async function holdSlices(snapshot: Database): Promise<boolean> {
+  await sql`LOCK TABLE ONLY record_batches IN ACCESS SHARE MODE`.execute(snapshot)
+  const { rows } = await sql`
+    SELECT FROM pg_inherits WHERE inhparent = 'record_batches'::regclass AND pg_relation_filenode(inhrelid) IS NULL`.execute(
+    snapshot,
+  )
+  return rows.length === 0
 }
 
 /**

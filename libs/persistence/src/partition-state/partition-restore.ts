@@ -83,6 +83,8 @@ class Restore {
     await this.#step((transaction) => markRestoring(transaction, this.#partition, keepTo))
     while (await this.#step((transaction) => cutPiece(transaction, groupId, keepTo)));
     await this.#step(async (transaction) => {
+      // Otherwise a slice move could hide the last batch.
+      await sql`SELECT FROM partition_state WHERE group_id = ${groupId} FOR UPDATE`.execute(transaction)
       const { latest_timestamp, end_bytes, slice } = await lastBefore(transaction, groupId, keepTo)
       await transaction
         .updateTable('partition_state')

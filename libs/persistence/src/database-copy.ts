@@ -8,7 +8,7 @@ import { makeSlice, sliceOf } from './batches/batch-slices.js'
 import { commitsOnDisk } from './connection/crash-safety.js'
 import { DatabaseError, openDatabase } from './connection/database.js'
 import { migrateDatabase, MIGRATOR_TABLES } from './migrations.js'
-import { QUARANTINE_PREFIX } from './damage/slice-salvage.js'
+import { QUARANTINE_PREFIX } from './batches/quarantined-slices.js'
 
 /** A damaged table that awaits its deletion cannot be copied. */
 const IS_IN_USE = `NOT starts_with(relname, '${QUARANTINE_PREFIX}')`

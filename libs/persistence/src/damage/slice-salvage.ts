@@ -1,12 +1,11 @@
 import { sql } from 'kysely'
 import type { BatchRange } from '../batches/batch-ranges.js'
 import { attachSlice, createSliceTable, tableOf } from '../batches/batch-slices.js'
+import { QUARANTINE_PREFIX, quarantinedTables } from '../batches/quarantined-slices.js'
 import { RANGE_END } from '../batches/slice-usage.js'
 import type { Database } from '../connection/database.js'
 import { copyReadableRows, lockTable, salvaging } from './readable-rows.js'
 
-/** Followed by the slice's number and the table's oid. */
-export const QUARANTINE_PREFIX = 'quarantined_batches_'
 /** Per slice. The others are returned once these are filled. */
 const GAPS_MAX = 1000
 
@@ -35,14 +34,9 @@ export function salvageSlice(db: Database, slice: number): Promise<void> {
 
 /** Returns the retained offsets that salvaged slices lack. Drops the damaged table of a slice that lacks none. */
 export async function findGaps(db: Database): Promise<readonly BatchRange[]> {
-  const { rows: tables } = await sql<{ name: string }>`
-    SELECT relname::text AS name FROM pg_class
-    WHERE relnamespace = current_schema::regnamespace AND relkind = 'r' AND starts_with(relname, ${QUARANTINE_PREFIX})`.execute(
-    db,
-  )
   const gaps: BatchRange[] = []
-  for (const { name } of tables) {
-    const found = await gapsIn(db, Number.parseInt(name.slice(QUARANTINE_PREFIX.length), 10))
+  for (const { name, slice } of await quarantinedTables(db)) {
+    const found = await gapsIn(db, slice)
     if (found.length === 0) await sql`DROP TABLE IF EXISTS ${sql.table(name)}`.execute(db)
     gaps.push(...found)
   }

@@ -41,7 +41,7 @@ export const AREAS = {
   ],
   storage: [
     'libs/broker/test/retention/{batch-joining,topic-compaction}.test.ts',
-    'libs/persistence/test/{contract/compacted-batches,contract/differential,slice-cleanup}.test.ts',
+    'libs/persistence/test/{contract/compacted-batches,contract/differential,slice-cleanup,slice-compression}.test.ts',
     'libs/postgres/test/{postgres-server,sql-reader,template,upgrade}.test.ts',
   ],
   upgrade: ['e2e/test/upgrade/*.test.ts'],

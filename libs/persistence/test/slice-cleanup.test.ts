@@ -20,7 +20,7 @@ let slices: BatchSlices
 beforeEach(async () => {
   database = await createTestDatabase()
   states = new Map()
-  space = { totalBytes: Infinity, spareBytes: Infinity, isLow: false }
+  space = { totalBytes: Infinity, spareBytes: Infinity, headroomBytes: Infinity, isLow: false }
   slices = new BatchSlices(database.db, { space: () => Promise.resolve(space) })
 })
 

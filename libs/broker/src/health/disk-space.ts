@@ -40,6 +40,7 @@ export async function sliceSpace(
     totalBytes: disk.totalBytes,
     // Even below the floor, a few retained messages must not pin a whole slice.
     spareBytes: Math.max(disk.freeBytes / 8, disk.freeBytes - floorBytes(budget, 'reclamation')),
+    headroomBytes: disk.freeBytes - budget.resumeBytes,
     isLow: disk.freeBytes < budget.resumeBytes,
   }
 }

@@ -1,7 +1,14 @@
 import { sql } from 'kysely'
 import { makeSlice, newestSlice, tableOf } from './batch-slices.js'
+import { compressionTarget, isCompressed, markCompressed } from './compressed-slices.js'
 import type { Database } from '../connection/database.js'
-import { moveChunk, PIECE_BYTES } from './slice-moves.js'
+import {
+  compressingSlices,
+  type CompressionPolicy,
+  type CompressionStep,
+  SliceCompression,
+} from './slice-compression.js'
+import { moveChunk, PIECE_BYTES, type Route, TO_NEWEST } from './slice-moves.js'
 import { shareOf, type SliceShare } from './slice-shares.js'
 import { ChangedSlices, type SliceUsage, usageOf } from './slice-usage.js'
 
@@ -19,9 +26,9 @@ export const STABLE_SHARE = 0.7
 const STABLE_ROUNDS = 6
 /** When disk space is low, a slice is rewritten as soon as its retained share has fallen by this much. */
 const LOW_SPACE_LOSS = 0.1
-/** The newest slice is replaced early only to free this much space, or the smaller amount once it is stable. */
-const NEWEST_WASTE_BYTES = 8 * MIB
-const NEWEST_STABLE_WASTE_BYTES = MIB
+/** A slice that still receives batches is replaced early only to free this much space, or the smaller amount once it is stable. */
+const OPEN_WASTE_BYTES = 8 * MIB
+const OPEN_STABLE_WASTE_BYTES = MIB
 /** A round starts no further scan or rewrite after this much work. */
 const ROUND_SCANNED_ROWS = 500_000
 const ROUND_MOVED_BYTES = 512 * MIB
@@ -35,23 +42,34 @@ export interface SliceSpace {
   readonly totalBytes: number
   /** How much a rewrite may add to the disk. */
   readonly spareBytes: number
+  /** How much may be added before space is low. */
+  readonly headroomBytes: number
   /** True if publishing has stopped, or is about to. */
   readonly isLow: boolean
 }
 
-const UNLIMITED: SliceSpace = { totalBytes: Infinity, spareBytes: Infinity, isLow: false }
+const UNLIMITED: SliceSpace = {
+  totalBytes: Infinity,
+  spareBytes: Infinity,
+  headroomBytes: Infinity,
+  isLow: false,
+}
+const NOTHING_TO_COMPRESS: CompressionStep = { hasMore: false, dueAt: Infinity, pendingBytes: 0, workMs: 0 }
 
 export interface SliceOptions {
   readonly sliceBytes?: number
   /** Measures the disk, or returns `undefined` if its size is unknown. */
   readonly space?: () => Promise<SliceSpace | undefined>
+  /** Enables `compress`, for a database that stores new batches uncompressed. */
+  readonly compression?: CompressionPolicy | undefined
 }
 
-/** Opens, rewrites and drops the slices of one database. */
+/** Opens, rewrites, compresses and drops the slices of one database. */
 export class BatchSlices {
   readonly #db: Database
   readonly #sliceBytes: number
   readonly #space: () => Promise<SliceSpace>
+  readonly #compression: SliceCompression | undefined
   readonly #changed = new ChangedSlices()
   /** The round in which each slice that awaits a rewrite last changed. */
   readonly #waiting = new Map<number, { readonly fingerprint: string; readonly round: number }>()
@@ -60,11 +78,22 @@ export class BatchSlices {
   /** The slice at which the last round ran out of scans. */
   #resumeAt = 0
   #opening: Promise<unknown> = Promise.resolve()
+  #rewriting: Promise<unknown> = Promise.resolve()
 
-  constructor(db: Database, { sliceBytes = SLICE_BYTES, space }: SliceOptions = {}) {
+  constructor(db: Database, { sliceBytes = SLICE_BYTES, space, compression }: SliceOptions = {}) {
     this.#db = db
     this.#sliceBytes = sliceBytes
     this.#space = async () => (await space?.()) ?? UNLIMITED
+    this.#compression =
+      compression &&
+      new SliceCompression(db, compression, {
+        headroomBytes: async () => (await this.#space()).headroomBytes,
+        close: (slice) => this.#close(slice),
+        prepareTarget: (source, bytes) => this.#prepareTarget(source, bytes),
+        noteMoved: (source) => this.#changed.unsettle(source),
+        freeSample: () => truncateCompressing(db),
+        drop: (slice) => this.#drop(slice),
+      })
   }
 
   /** True if another round would do nothing, unless the batches or the free space change. */
@@ -74,10 +103,43 @@ export class BatchSlices {
 
   /**
    * Runs one round of space reclamation: drops the empty slices, then rewrites the sparse ones by moving their retained
-   * batches to the newest slice. Each slice is dropped before the next is rewritten, so the disk holds second copies of
-   * one slice's batches at a time. It must not be called concurrently.
+   * batches to the newest slice, or from a compressed slice to another. Each slice is dropped before the next is
+   * rewritten, so the disk holds second copies of one slice's batches at a time.
    */
-  async tidy(): Promise<{ readonly dropped: number }> {
+  tidy(): Promise<{ readonly dropped: number }> {
+    return this.#inTurn(() => this.#tidy())
+  }
+
+  /** Takes one short step of background compression. */
+  async compress(): Promise<CompressionStep> {
+    const compression = this.#compression
+    return compression === undefined ? NOTHING_TO_COMPRESS : this.#inTurn(() => compression.step())
+  }
+
+  /** Creates a new slice if the newest is full. It may be called while `tidy` or `compress` runs. */
+  async openNext(): Promise<void> {
+    const { rows } = await sql<{ newest: number; count: number; bytes: number | null }>`
+      SELECT max(slice) AS newest, count(*) AS count,
+        pg_total_relation_size(to_regclass('record_batches_' || max(slice))) AS bytes
+      FROM batch_slices`.execute(this.#db)
+    const { newest, count, bytes } = rows[0]!
+    if ((bytes ?? 0) >= (await this.#fullBytes(count))) await this.#close(newest)
+  }
+
+  async #fullBytes(sliceCount: number): Promise<number> {
+    // More slices than fit on the measured disk mean that the database is on another one.
+    if (sliceCount > SLICES_PER_DISK) return this.#sliceBytes
+    return Math.min(this.#sliceBytes, (await this.#space()).totalBytes / SLICES_PER_DISK)
+  }
+
+  /** Keeps reclamation and compression apart, because each drops slices that the other may be moving batches to or from. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#rewriting.then(work)
+    this.#rewriting = done.catch(() => undefined)
+    return done
+  }
+
+  async #tidy(): Promise<{ readonly dropped: number }> {
     this.#round++
     await truncateCompressing(this.#db)
     this.#isSettled = false
@@ -94,28 +156,20 @@ export class BatchSlices {
     for (const sparse of await this.#findSparse(used, newest)) {
       const bytes = retainedBytesOf(sparse)
       if (movedBytes >= ROUND_MOVED_BYTES || bytes > (await this.#space()).spareBytes) break
-      if (!(await this.#rewrite(sparse.slice))) break
+      if (!(await this.#rewrite(sparse.slice, bytes))) break
       movedBytes += bytes
       dropped++
     }
     return { dropped }
   }
 
-  /** Creates a new slice if the newest is full. It may be called while `tidy` runs. */
-  async openNext(): Promise<void> {
-    const { rows } = await sql<{ newest: number; count: number; bytes: number | null }>`
-      SELECT max(slice) AS newest, count(*) AS count,
-        pg_total_relation_size(to_regclass('record_batches_' || max(slice))) AS bytes
-      FROM batch_slices`.execute(this.#db)
-    const { newest, count, bytes } = rows[0]!
-    // More slices than fit on the measured disk mean that the database is on another one.
-    const diskShare = count > SLICES_PER_DISK ? Infinity : (await this.#space()).totalBytes / SLICES_PER_DISK
-    if ((bytes ?? 0) >= Math.min(this.#sliceBytes, diskShare)) await this.#close(newest)
-  }
-
   /** Returns the slices that are due for a rewrite, the cheapest first. */
   async #findSparse(used: readonly SliceUsage[], newest: number): Promise<readonly SliceShare[]> {
     const { isLow } = await this.#space()
+    const compresses = this.#compression !== undefined
+    const target = compresses ? await compressionTarget(this.#db) : undefined
+    // Compression empties these itself, but stops when space is low.
+    const compressing = compresses && !isLow ? await compressingSlices(this.#db) : []
     const start = Math.max(
       0,
       used.findIndex(({ slice }) => slice >= this.#resumeAt),
@@ -129,14 +183,15 @@ export class BatchSlices {
         this.#resumeAt = slice
         break
       }
-      const isNewest = slice === newest
-      const measured = await shareOf(this.#db, usage, isNewest)
+      if (compressing.includes(slice)) continue
+      const isOpen = slice === newest || slice === target?.slice
+      const measured = await shareOf(this.#db, usage, isOpen)
       scannedRows += measured.scannedRows
       if (measured.share < STABLE_SHARE) {
-        if (isDue(measured, { isNewest, mayWait: !this.#isStable(measured) && !isLow })) sparse.push(measured)
-        else isWaiting ||= isDue(measured, { isNewest, mayWait: false })
+        if (isDue(measured, { isOpen, mayWait: !this.#isStable(measured) && !isLow })) sparse.push(measured)
+        else isWaiting ||= isDue(measured, { isOpen, mayWait: false })
       } else if (isLow && measured.share <= measured.peakShare - LOW_SPACE_LOSS) sparse.push(measured)
-      else if (!isNewest) this.#changed.settle(slice)
+      else if (!isOpen) this.#changed.settle(slice)
     }
     this.#isSettled = sparse.length === 0 && !isWaiting && scannedRows < ROUND_SCANNED_ROWS
     return sparse.sort((a, b) => retainedBytesOf(a) - retainedBytesOf(b))
@@ -150,24 +205,44 @@ export class BatchSlices {
   }
 
   /** Returns false if the slice is still there. A later round continues. */
-  async #rewrite(slice: number): Promise<boolean> {
+  async #rewrite(slice: number, retainedBytes: number): Promise<boolean> {
     await this.#close(slice)
+    const route = await this.#routeFrom(slice, retainedBytes)
     // Other brokers may be writing to the same disk.
-    while (await moveChunk(this.#db, slice)) if ((await this.#space()).spareBytes < PIECE_BYTES) break
+    while (await moveChunk(this.#db, slice, route)) if ((await this.#space()).spareBytes < PIECE_BYTES) break
     return this.#drop(slice)
+  }
+
+  /** In the newest slice, compressed batches would have to move again with the uncompressed ones. */
+  async #routeFrom(slice: number, retainedBytes: number): Promise<Route> {
+    if (this.#compression === undefined || !(await isCompressed(this.#db, slice))) return TO_NEWEST
+    await this.#prepareTarget(slice, retainedBytes)
+    return { ...TO_NEWEST, destination: async (transaction) => (await compressionTarget(transaction))?.slice }
+  }
+
+  async #prepareTarget(source: number, bytes: number): Promise<void> {
+    const target = await compressionTarget(this.#db)
+    const { rows } = await sql<{ count: number }>`SELECT count(*) FROM batch_slices`.execute(this.#db)
+    const fullBytes = await this.#fullBytes(rows[0]!.count)
+    if (target !== undefined && target.slice !== source && target.sizeBytes + bytes <= fullBytes) return
+    // Every version flushes to the slice with the highest number, so the target needs a slice after it.
+    await this.#open(async (transaction, newest) => {
+      await addSlice(transaction, newest + 1)
+      await addSlice(transaction, newest + 2)
+      await markCompressed(transaction, newest + 1)
+    })
   }
 
   /** Creates the slice after this one, unless it exists. */
   #close(slice: number): Promise<void> {
+    return this.#open(async (transaction, newest) => {
+      if (newest === slice) await addSlice(transaction, slice + 1)
+    })
+  }
+
+  #open(add: (transaction: Database, newest: number) => Promise<void>): Promise<void> {
     const opened = this.#opening.then(() =>
-      this.#db.transaction().execute(async (transaction) => {
-        if ((await newestSlice(transaction)) !== slice) return
-        await makeSlice(transaction, slice + 1)
-        await transaction
-          .insertInto('batch_slices')
-          .values({ slice: slice + 1 })
-          .execute()
-      }),
+      this.#db.transaction().execute(async (transaction) => add(transaction, await newestSlice(transaction))),
     )
     this.#opening = opened.catch(() => undefined)
     return opened
@@ -195,7 +270,12 @@ export class BatchSlices {
   }
 }
 
-/** Frees the dead rows that joined batches leave behind. No transaction commits a live row to this table. */
+async function addSlice(transaction: Database, slice: number): Promise<void> {
+  await makeSlice(transaction, slice)
+  await transaction.insertInto('batch_slices').values({ slice }).execute()
+}
+
+/** Frees the dead rows that joined batches and samples leave behind. No transaction commits a live row to this table. */
 async function truncateCompressing(db: Database): Promise<void> {
   const { rows } = await sql`SELECT WHERE pg_relation_size('compressing_batches') > 0`.execute(db)
   if (rows.length === 0) return
@@ -217,10 +297,10 @@ async function lock(transaction: Database, table: string, timeoutMs: number): Pr
 /** Decides whether to rewrite a slice whose retained share is below `STABLE_SHARE`. */
 function isDue(
   { share, sizeBytes }: SliceShare,
-  { isNewest, mayWait }: { readonly isNewest: boolean; readonly mayWait: boolean },
+  { isOpen, mayWait }: { readonly isOpen: boolean; readonly mayWait: boolean },
 ): boolean {
   if (mayWait && share >= SPARSE_SHARE) return false
-  return !isNewest || (1 - share) * sizeBytes >= (mayWait ? NEWEST_WASTE_BYTES : NEWEST_STABLE_WASTE_BYTES)
+  return !isOpen || (1 - share) * sizeBytes >= (mayWait ? OPEN_WASTE_BYTES : OPEN_STABLE_WASTE_BYTES)
 }
 
 function retainedBytesOf({ share, sizeBytes }: SliceShare): number {

@@ -6,11 +6,11 @@ import type { SliceUsage } from './slice-usage.js'
 const ROW_OVERHEAD_BYTES = 250
 /** The metadata pages and partly filled last pages of a slice's tables and indexes. */
 const SLICE_OVERHEAD_BYTES = 128 * 1024
-/** If nothing is deleted from the newest slice, it is measured only when it has grown by this factor. */
+/** If nothing is deleted from a slice that still receives batches, it is measured only when it has grown by this factor. */
 const GROWTH_FACTOR = 1.25
 
 /** `pg_column_size` does not read out-of-line values. */
-const ROW_BYTES = sql`${sql.lit(ROW_OVERHEAD_BYTES)} + pg_column_size(bytes) + pg_column_size(timestamp_deltas)
+export const ROW_BYTES = sql`${sql.lit(ROW_OVERHEAD_BYTES)} + pg_column_size(bytes) + pg_column_size(timestamp_deltas)
   + pg_column_size(key_starts) + pg_column_size(key_lengths)
   + pg_column_size(value_starts) + pg_column_size(value_lengths)
   + coalesce(pg_column_size(runs), 0) + coalesce(pg_column_size(offset_deltas), 0) + coalesce(pg_column_size(keys), 0)`
@@ -32,7 +32,7 @@ export interface SliceShare {
 type Shares = Pick<SliceShare, 'share' | 'peakShare'>
 
 /** Returns how much of a slice's disk space is retained. It scans the slice only if that has changed. */
-export async function shareOf(db: Database, usage: SliceUsage, isNewest: boolean): Promise<SliceShare> {
+export async function shareOf(db: Database, usage: SliceUsage, isOpen: boolean): Promise<SliceShare> {
   const { slice, size, kept, groups } = usage
   const { rows } = await sql<Shares & { sizeBytes: number; compacted: number; fingerprint: string | null }>`
     SELECT retained_share AS share, peak_share AS "peakShare", fingerprint, compacted_bytes AS compacted,
@@ -41,15 +41,15 @@ export async function shareOf(db: Database, usage: SliceUsage, isNewest: boolean
   const { compacted, ...stored } = rows[0]!
   const { sizeBytes } = stored
   const sizeClass = Math.floor(Math.log(sizeBytes) / Math.log(GROWTH_FACTOR))
-  const fingerprint = [size - kept, compacted, groups, sizeClass, isNewest ? 'newest' : size].join(' ')
+  const fingerprint = [size - kept, compacted, groups, sizeClass, isOpen ? 'newest' : size].join(' ')
   if (fingerprint === stored.fingerprint) return { ...stored, slice, fingerprint, scannedRows: 0 }
 
   const { scannedRows, rowBytes, retainedBytes } = await scan(db, slice)
   const share = retainedBytes / Math.max(rowBytes, sizeBytes - SLICE_OVERHEAD_BYTES, 1)
-  // The newest slice sets no peak, because its share also falls when rows arrive that fill their pages less well.
+  // An open slice sets no peak, because its share also falls when rows arrive that fill their pages less well.
   const updated = await sql<Shares>`
     UPDATE batch_slices SET retained_share = ${share}, fingerprint = ${fingerprint},
-      peak_share = greatest(peak_share, ${isNewest ? 0 : share})
+      peak_share = greatest(peak_share, ${isOpen ? 0 : share})
     WHERE slice = ${slice}
     RETURNING retained_share AS share, peak_share AS "peakShare"`.execute(db)
   return { ...updated.rows[0]!, slice, sizeBytes, fingerprint, scannedRows }

@@ -89,6 +89,10 @@ export class ChangedSlices {
     this.#settled.add(slice)
   }
 
+  unsettle(slice: number): void {
+    this.#settled.delete(slice)
+  }
+
   /** Returns the slices that hold the offsets between each partition's previous and current log start offset. */
   async #trimmed(db: Database, starts: ReadonlyMap<number, number>): Promise<readonly number[]> {
     const moved = [...starts]

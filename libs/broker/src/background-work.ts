@@ -217,6 +217,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     },
     { name: 'slice rollover', everyMs: 500, run: () => upkeep.reclamation.rollOver() },
     {
+      name: 'compression of older slices',
+      everyMs: config.retentionCheckMs,
+      run: (signal) => upkeep.compression.compress(signal),
+    },
+    {
       name: 'expiry of partition tombstones',
       everyMs: 10_000,
       run: () => placement.removal.expireTombstones(replica.state, metadata.flusher.snapshotIndex),

@@ -36,6 +36,10 @@ export interface BrokerConfig {
   /** PostgreSQL durability settings that are allowed to be off, although a crash can then lose messages. */
   readonly databaseMayBeOff: readonly CrashSafetySetting[]
   readonly compression: Compression
+  /** How long a closed slice stays uncompressed, if new batches are stored uncompressed. */
+  readonly compressAfterMs: number
+  /** The share of one core that background compression may use, or 0 for none. */
+  readonly compressionCpuPercent: number
   /** Set with `brokerId` and `bootstrap` on bootstrap members. Any other broker waits to be added to a cluster. */
   readonly clusterId: string
   readonly brokerId: number
@@ -124,6 +128,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     databasePoolMax: reader.integer('BROKER_DATABASE_POOL_MAX', { min: 2, max: 100, fallback: 6 }),
     databaseMayBeOff: reader.parse('BROKER_DATABASE_MAY_BE_OFF', parseCrashSafetySettings, []),
     compression: readCompression(reader),
+    ...readBackgroundCompression(reader),
     clusterId: reader.string('SLUICE_CLUSTER_ID', { fallback: '' }),
     brokerId: reader.integer('BROKER_ID', { min: 0, max: 2 ** 31, fallback: 0 }),
     bootstrap: reader.parse('SLUICE_BOOTSTRAP_BROKERS', parseBrokers, []),
@@ -231,6 +236,23 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
   checkLogLevel(reader)
   reader.finish()
   return isReplaced ? { ...config, clusterId: '', brokerId: 0, bootstrap: [] } : config
+}
+
+function readBackgroundCompression(
+  reader: EnvReader,
+): Pick<BrokerConfig, 'compressAfterMs' | 'compressionCpuPercent'> {
+  return {
+    compressAfterMs: reader.integer('BROKER_COMPRESS_AFTER_MS', {
+      min: 1000,
+      max: 315_360_000_000,
+      fallback: 3_600_000,
+    }),
+    compressionCpuPercent: reader.integer('BROKER_COMPRESSION_CPU_PERCENT', {
+      min: 0,
+      max: 100,
+      fallback: 10,
+    }),
+  }
 }
 
 function readJoinAge(reader: EnvReader): number {

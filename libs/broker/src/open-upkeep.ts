@@ -17,9 +17,11 @@ import { ReplicaCheck } from './verification/replica-check.js'
 import { ReplicaCheckRounds } from './verification/replica-check-rounds.js'
 import { ReplicasBySetting } from './metadata/replicas-by-setting.js'
 import { AbortRemoval } from './retention/abort-removal.js'
+import type { BackgroundCompression } from './retention/background-compression.js'
 import { BatchJoining } from './retention/batch-joining.js'
+import { openSliceUpkeep } from './retention/open-slice-upkeep.js'
 import { Retention } from './retention/retention.js'
-import { SpaceReclamation } from './retention/space-reclamation.js'
+import type { SpaceReclamation } from './retention/space-reclamation.js'
 import { expireTickets } from './retention/ticket-retention.js'
 import { TopicCompaction } from './retention/topic-compaction.js'
 
@@ -59,6 +61,7 @@ export interface Upkeep {
   readonly batchJoining: BatchJoining
   readonly abortRemoval: AbortRemoval
   readonly reclamation: SpaceReclamation
+  readonly compression: BackgroundCompression
   readonly departedConsumers: DepartedConsumers
   readonly outcomeRetention: OutcomeRetention
   readonly expireTickets: (signal: AbortSignal) => Promise<void>
@@ -82,9 +85,9 @@ export function openUpkeep(needs: Needs): Upkeep {
   const databaseWatch = openDatabaseWatch(needs)
   const storedVersion = (): string =>
     `${partitions.flushSeconds.counts.reduce((sum, count) => sum + count, 0)} ${databaseWatch.appliedChecksum}`
-  const reclamation = new SpaceReclamation({ config: needs.config, stores, storedVersion })
   const settingsOf = (topic: string): TopicSettings =>
     needs.metadata.source.state.topic(topic)?.settings ?? {}
+  const { reclamation, compression } = openSliceUpkeep({ ...needs, storedVersion, settingsOf })
   const retained = new ReplicasBySetting(partitions.replicas, hasRetention)
   const compacted = new ReplicasBySetting(
     partitions.replicas,
@@ -137,6 +140,7 @@ export function openUpkeep(needs: Needs): Upkeep {
       logger: logger.child({ part: 'abort-removal' }),
     }),
     reclamation,
+    compression,
     departedConsumers: new DepartedConsumers({ metadata: () => needs.metadata.source.state }),
     outcomeRetention: new OutcomeRetention({
       memoryBytesMax: needs.config.jobOutcomeBytesMax,

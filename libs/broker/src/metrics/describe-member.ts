@@ -16,7 +16,7 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
     readonly { readonly group: string; readonly topic: string; readonly lag: number }[]
   >
   readonly copying: Pick<Copying, 'recovery' | 'repair' | 'logRecovery'>
-  readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check'>
+  readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check' | 'compression'>
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
     readonly replica: { readonly serving: boolean }
@@ -192,6 +192,7 @@ function describeDatabase(
     () => copying.recovery.recoveries.length,
   )
   copying.repair.findings.describe(metrics)
+  upkeep.compression.describe(metrics)
   metrics.gauge(
     'sluice_publishing_refused',
     '1 while this broker rejects produce requests, by reason',

@@ -4,25 +4,23 @@ import type { MemberParts } from '../member-parts.js'
 import { sliceSpace } from '../health/disk-space.js'
 
 interface Needs extends Pick<MemberParts, 'config' | 'stores'> {
+  readonly slices: Slices | undefined
   readonly storedVersion: () => string
 }
 
 /** Frees the disk space of deleted messages, without using more space than the disk has left. */
 export class SpaceReclamation {
   readonly #needs: Needs
-  readonly #slices: Slices | undefined
   readonly #tidying = new ChangeGate()
   readonly #deletion = new ChangeGate()
   #rolledVersion = ''
 
   constructor(needs: Needs) {
     this.#needs = needs
-    this.#slices = needs.stores.postgres?.openSlices({ space: () => sliceSpace(needs.config) })
   }
 
   async tidy(): Promise<{ readonly dropped: number }> {
-    const { config, storedVersion } = this.#needs
-    const slices = this.#slices
+    const { config, slices, storedVersion } = this.#needs
     if (slices === undefined) return { dropped: 0 }
     const isLow = (await sliceSpace(config))?.isLow === true
     let result = { dropped: 0 }
@@ -35,11 +33,11 @@ export class SpaceReclamation {
 
   /** Opens the next slice if flushes have filled the newest one. An idle broker makes no query. */
   async rollOver(): Promise<void> {
-    const { storedVersion } = this.#needs
+    const { slices, storedVersion } = this.#needs
     const version = storedVersion()
     if (version === this.#rolledVersion) return
     this.#rolledVersion = version
-    await this.#slices?.openNext()
+    await slices?.openNext()
   }
 
   /** Deletes the batches of removed replicas, unless space is low: that fills PostgreSQL's log, and frees no file. */

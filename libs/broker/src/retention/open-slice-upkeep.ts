@@ -1,0 +1,27 @@
+import type { TopicSettings } from '@sluice/domain'
+import type { MemberParts } from '../member-parts.js'
+import { sliceSpace } from '../health/disk-space.js'
+import { BackgroundCompression } from './background-compression.js'
+import { SpaceReclamation } from './space-reclamation.js'
+
+interface Needs extends Pick<MemberParts, 'config' | 'stores' | 'clock'> {
+  readonly storedVersion: () => string
+  readonly settingsOf: (topic: string) => TopicSettings
+}
+
+/** Reclamation and compression share one `Slices`, which makes them take turns. */
+export function openSliceUpkeep({ config, stores, clock, storedVersion, settingsOf }: Needs): {
+  readonly reclamation: SpaceReclamation
+  readonly compression: BackgroundCompression
+} {
+  const { compressAfterMs: afterMs, compressionCpuPercent: cpuPercent } = config
+  const compresses = config.compression === 'auto' && stores.postgres?.compression === 'off' && cpuPercent > 0
+  const slices = stores.postgres?.openSlices({
+    space: () => sliceSpace(config),
+    compression: compresses ? { afterMs, retentionOf: settingsOf, clock } : undefined,
+  })
+  return {
+    reclamation: new SpaceReclamation({ config, stores, slices, storedVersion }),
+    compression: new BackgroundCompression({ slices, cpuPercent, storedVersion, clock }),
+  }
+}

@@ -292,6 +292,21 @@ program
   .action(runs(() => import('./benchmarks/oversized.js')))
 
 program
+  .command('disk')
+  .summary('disk space of older messages')
+  .description(
+    'Publishes JSON orders to a single process, and measures disk space and backlog reads before and after background compression. Needs Linux. Exits with 1 if the goal is missed.',
+  )
+  .option('--megabytes <number>', 'amount of messages in each row', parseWhole(2, 1000), 32)
+  .option(
+    '--message-bytes <number>',
+    'size of a message (default: 1, 10 and 100 kB)',
+    parseWhole(1000, 500_000),
+  )
+  .option('--port <number>', 'port of the cluster (default: a free one)', parseWhole(1, 65_535))
+  .action(runs(() => import('./benchmarks/disk.js')))
+
+program
   .command('planner')
   .summary('time to plan a rebalance')
   .description('Measures the replica planner, which blocks the metadata leader while it runs.')

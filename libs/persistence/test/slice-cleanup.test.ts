@@ -199,3 +199,23 @@ test('a slice is scanned again only after a deletion', async () => {
   await expire(KEPT, 1)
   expect(await scannedRows()).toBe(10)
 })
+
+test.each(['messages', 'finished_jobs'])(
+  'the view %s rejects a snapshot from before a slice was rewritten, instead of omitting its messages',
+  async (view) => {
+    await write(KEPT, 3, 100)
+    await write(BULK, 20, 100_000)
+    await closeSlice()
+    await expire(BULK)
+    const reading = database.db
+      .transaction()
+      .setIsolationLevel('repeatable read')
+      .execute(async (snapshot) => {
+        await sql`SELECT FROM topics`.execute(snapshot)
+        expect(await tidy()).toBe(1)
+        return sql`SELECT count(*) FROM ${sql.table(view)}`.execute(snapshot)
+      })
+    await expect(reading).rejects.toMatchObject({ code: '40001' })
+    expect((await sql`SELECT FROM messages`.execute(database.db)).rows).toHaveLength(3)
+  },
+)

@@ -104,7 +104,7 @@ export const requestFields = {
   ),
   unique_key: optional(
     BOOLEAN,
-    'Declares that the `Idempotency-Key` is never used for other messages, so the cluster need not hash their content. If it is reused, they can be dropped as duplicates. A retry must have the same value. Needs feature level 7.',
+    'Declares that the `Idempotency-Key` is never used for other messages, so the cluster need not hash their content. If it is reused, they can be dropped as duplicates. Set it in all attempts of a request or in none, or a retry is stored again. Needs feature level 7.',
   ),
   source: optional(
     SOURCE,

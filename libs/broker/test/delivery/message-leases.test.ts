@@ -91,11 +91,14 @@ describe('leased messages', () => {
     expect(await take(7)).toEqual([])
   })
 
-  test('are cut out of their batch if they are large, and less than half of it', async () => {
-    const values = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(2000))
+  test.each([
+    ['are cut out of their batch if they are large, and less than half of it', 3000, [1, 4]],
+    ['are sent with their whole batch if it is small', 2000, [4, 4]],
+  ])('%s', async (_name, valueBytes, recordCounts) => {
+    const values = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(valueBytes))
     await produce(...values)
     const [few, most] = [await lease(1), await lease(2, { messagesMax: 3 })]
-    expect([few, most].map(({ batches }) => decodeRecords(batches[0]!).length)).toEqual([1, 4])
+    expect([few, most].map(({ batches }) => decodeRecords(batches[0]!).length)).toEqual(recordCounts)
     expect([few, most].flatMap(valuesOf)).toEqual(values)
   })
 

@@ -3,7 +3,7 @@ import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Count, Flag, Success } from '../definition/response.js'
-import { BOOLEAN, choice, integer, OFFSET } from '../definition/value-types.js'
+import { BOOLEAN, choice, integer, NAME, OFFSET } from '../definition/value-types.js'
 import { invalidField } from '../request-fields.js'
 import {
   DEAD_LETTER_ERRORS,
@@ -23,6 +23,8 @@ export interface RedriveRequest {
   readonly to: 'group' | 'topic' | undefined
   /** If absent, all dead letters are redriven, the oldest first. */
   readonly only: DeadLetterPosition | undefined
+  /** If present, the dead letters of other groups stay where they are. */
+  readonly group: string | undefined
   readonly isDryRun: boolean
   readonly messagesMax: number
   /** Dead letters per second. If absent, there is no limit. */
@@ -46,6 +48,10 @@ export const redrive = defineOperation({
           choice(['group', 'topic']),
           '`group` redelivers each message only to the group that failed to process it. `topic` republishes it to its original topic, so every group receives it. The default is `group`, or `topic` in a cluster whose upgrade is not finished.',
         ),
+        group: optional(
+          NAME,
+          'Redrives only the dead letters of this group, including those that it has taken over. The others keep their offsets, and count in `left`.',
+        ),
         partition: deadLetterPartitionField,
         offset: optional(OFFSET, 'Redrives only the dead letter at this offset.'),
         dry_run: withDefault(BOOLEAN, false, 'Reports what would be redriven without changing anything.'),
@@ -61,14 +67,14 @@ export const redrive = defineOperation({
       },
       input: ({ body }) => body ?? {},
     },
-    ({ topic, to, partition, offset, dry_run, max_messages, rate }): RedriveRequest => {
+    ({ topic, to, group, partition, offset, dry_run, max_messages, rate }): RedriveRequest => {
       if (partition !== undefined && offset === undefined)
         throw invalidField(
           'offset',
           `is missing; give the offset of the dead letter in ${topic}, or omit partition`,
         )
       const only = offset === undefined ? undefined : { partition: partition?.numberIn(topic), offset }
-      return { topic, to, only, isDryRun: dry_run, messagesMax: max_messages, rate }
+      return { topic, to, group, only, isDryRun: dry_run, messagesMax: max_messages, rate }
     },
   ),
   response: Success({
@@ -82,5 +88,5 @@ export const redrive = defineOperation({
     left: RemainingCount,
   }),
   example: { params: { topic: 'orders.dead' }, body: { dry_run: true } },
-  errors: [...DEAD_LETTER_ERRORS, 'CONSUMER_NOT_FOUND'],
+  errors: [...DEAD_LETTER_ERRORS, 'CONSUMER_NOT_FOUND', 'GROUP_NOT_FOUND', 'GROUP_MISMATCH'],
 })

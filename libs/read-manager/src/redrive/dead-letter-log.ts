@@ -50,7 +50,7 @@ export class DeadLetterLog {
   readonly to: number
   readonly #parts: RedriveParts
   readonly #partition: PartitionInfo
-  readonly #erased: ErasedOffsets
+  #erased: ErasedOffsets
 
   private constructor(parts: RedriveParts, partition: PartitionInfo, from: number, to: number) {
     this.from = from
@@ -141,13 +141,24 @@ export class DeadLetterLog {
     const isFull = hasFeature(featureLevel, 'erasedRuns')
       ? this.#erased.runs.length + 2 > ERASED_RUNS_MAX
       : this.#erased.count(this.from) >= ERASED_MESSAGES_MAX
-    if (isFull)
-      throw new BrokerError(
-        'INVALID_REQUEST',
-        `Only the oldest message of ${name} can be removed, because ${this.#erased.count(this.from)} later messages have already been removed individually. Redrive or discard the oldest first.`,
-        { field: 'offset' },
-      )
-    return { letter, remove: () => this.#erase(offset) }
+    if (isFull) throw this.#fullError('offset')
+    return { letter, remove: () => this.#erase([offset], this.from) }
+  }
+
+  /** @throws BrokerError INVALID_REQUEST if `remove` would exceed the limit of individually removed messages */
+  checkRemovable(offsets: readonly number[]): void {
+    const erased = this.#erased.with(offsets)
+    if (erased.from(erased.firstKept(this.from)).runs.length > ERASED_RUNS_MAX) throw this.#fullError('group')
+  }
+
+  /** Removes dead letters without changing the offsets of the others. It needs the feature `erasedRuns`. */
+  async remove(offsets: readonly number[]): Promise<void> {
+    const erased = this.#erased.with(offsets)
+    const logStart = Math.min(erased.firstKept(this.from), this.to)
+    const later = offsets.filter((offset) => offset > logStart)
+    if (later.length < offsets.length) await this.trim(logStart)
+    if (later.length > 0) await this.#erase(later, logStart)
+    this.#erased = erased
   }
 
   /** Removes a dead letter whose job has been reopened. If that fails, the job's leader removes it later. */
@@ -164,13 +175,23 @@ export class DeadLetterLog {
     return Math.min(this.#erased.firstKept(from), this.to)
   }
 
-  async #erase(offset: number): Promise<void> {
+  #fullError(field: string): BrokerError {
+    return new BrokerError(
+      'INVALID_REQUEST',
+      `Only the oldest message of ${this.#partition.name} can be removed, because ${this.#erased.count(this.from)} later messages have already been removed individually. Redrive or discard the oldest first.`,
+      { field },
+    )
+  }
+
+  /** @param offsets only one without the feature `erasedRuns` */
+  async #erase(offsets: readonly number[], logStart: number): Promise<void> {
+    const offset = offsets[0]!
     const { metadata, clock, timeoutMs } = this.#parts
     const { groupId } = this.#partition
-    const fields = { at: clock.now(), groupId, logStart: this.from }
+    const fields = { at: clock.now(), groupId, logStart }
     await metadata.propose(
       hasFeature(metadata.state.settings.featureLevel, 'erasedRuns')
-        ? { kind: 'erase-messages', ...fields, offsets: [offset] }
+        ? { kind: 'erase-messages', ...fields, offsets }
         : { kind: 'erase-message', ...fields, offset },
       { timeoutMs, retriable: true },
     )

@@ -1,7 +1,8 @@
 import type { RedriveRequest } from '@sluice/contracts'
-import type { BrokerError } from '@sluice/domain'
+import { BrokerError, DEAD_LETTER_HEADERS, headerTextOf } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
-import type { DeadLetterLog } from './dead-letter-log.js'
+import { GroupNotFound } from '../group-not-found.js'
+import type { DeadLetterLog, Letter } from './dead-letter-log.js'
 import { dropFailures, redeliver } from './redeliver.js'
 import type { RedriveParts } from './redrive-parts.js'
 import type { RedriveRouter, Route } from './redrive-router.js'
@@ -44,6 +45,12 @@ export class RedriveRun {
   async moveOne(log: DeadLetterLog, offset: number): Promise<void> {
     const { isDryRun } = this.#request
     const { letter, remove } = await log.find(offset)
+    if (!this.#isSelected(letter))
+      throw new BrokerError(
+        'GROUP_MISMATCH',
+        `The message at offset ${offset} of ${letter.partition.name} is not a dead letter of group ${this.#request.group!}.`,
+        { field: 'group' },
+      )
     const planned = [await this.#router.routeOf(letter)]
     const [route] = isDryRun ? planned : await redeliver(this.#parts, this.#router, planned)
     if (route!.kind === 'skip') throw route!.reason()
@@ -74,6 +81,42 @@ export class RedriveRun {
     if (!hasDrained && this.counts.skipReason !== undefined) throw this.counts.skipReason
   }
 
+  /**
+   * Redrives the dead letters of the request's group. All other messages, and the skipped ones, keep their offsets.
+   * @throws BrokerError with the reason for the first dead letter, if none can be redriven
+   */
+  async moveSelected(logs: readonly DeadLetterLog[]): Promise<void> {
+    for (const log of logs)
+      for await (const { routes } of this.#pages(log, () => SCANNED_AT_ONCE))
+        for (const rest = [...routes]; rest.length > 0 && this.#mayContinue;) {
+          const step = rest.splice(0, this.#stepSize)
+          log.checkRemovable(movedOffsets(step))
+          await this.#move(step, (taken) => log.remove(movedOffsets(taken)))
+        }
+    if (this.counts.moved === 0 && this.counts.skipReason !== undefined) throw this.counts.skipReason
+  }
+
+  /** @throws BrokerError TIMEOUT or GROUP_NOT_FOUND, if an empty result does not show that the group has no dead letters */
+  checkSelection(group: string): void {
+    if (this.counts.moved + this.counts.skipped > 0) return
+    if (!this.#mayContinue)
+      throw new BrokerError(
+        'TIMEOUT',
+        `Found no dead letter of group ${group} within ${REQUEST_MS} ms. Redrive the older dead letters first, or retry the group's failed jobs.`,
+        { outcome: 'no' },
+      )
+    for (const { groupName } of this.#parts.metadata.state.groupConsumers()) if (groupName === group) return
+    throw new GroupNotFound(group)
+  }
+
+  get #mayContinue(): boolean {
+    return this.#room > 0 && this.#parts.clock.monotonic() < this.#deadline
+  }
+
+  get #stepSize(): number {
+    return Math.min(this.#room, MOVED_AT_ONCE, this.#request.rate ?? MOVED_AT_ONCE)
+  }
+
   get #room(): number {
     return this.#request.messagesMax - this.counts.moved
   }
@@ -92,23 +135,38 @@ export class RedriveRun {
   }
 
   async #drain(log: DeadLetterLog): Promise<void> {
+    for await (const { routes, next } of this.#pages(log, () => this.#stepSize))
+      await this.#move(routes, async (taken) => {
+        for (const route of taken) if (route.kind === 'skip') await log.reappend(route.letter)
+        await log.trim(next)
+      })
+  }
+
+  /** Redelivers dead letters, removes them, and then waits for as long as the request's rate demands. */
+  async #move(routes: readonly Route[], remove: (taken: readonly Route[]) => Promise<void>): Promise<void> {
     const { clock } = this.#parts
     const { rate } = this.#request
-    const size = (): number => Math.min(this.#room, MOVED_AT_ONCE, rate ?? MOVED_AT_ONCE)
-    for await (const { routes, next } of this.#pages(log, size)) {
-      const startedMs = clock.monotonic()
-      const movedBefore = this.counts.moved
-      const taken = await redeliver(this.#parts, this.#router, routes)
-      for (const route of taken) {
-        if (route.kind === 'skip') await log.reappend(route.letter)
-        this.#count(route)
-      }
-      await log.trim(next)
-      await this.#dropRepublished(taken)
-      const dueMs = rate === undefined ? 0 : ((this.counts.moved - movedBefore) * 1000) / rate
-      const waitMs = dueMs - (clock.monotonic() - startedMs)
-      if (waitMs > 0) await delay(waitMs)
-    }
+    const startedMs = clock.monotonic()
+    const movedBefore = this.counts.moved
+    const taken = await redeliver(this.#parts, this.#router, routes)
+    for (const route of taken) this.#count(route)
+    await remove(taken)
+    await this.#dropRepublished(taken)
+    const dueMs = rate === undefined ? 0 : ((this.counts.moved - movedBefore) * 1000) / rate
+    const waitMs = dueMs - (clock.monotonic() - startedMs)
+    if (waitMs > 0) await delay(waitMs)
+  }
+
+  /** A dead letter belongs to the group that failed, and to the one that has taken over its job. */
+  #isSelected(letter: Letter): boolean {
+    const { group } = this.#request
+    if (group === undefined) return true
+    if (letter.origin === undefined) return false
+    if (headerTextOf(letter.record, DEAD_LETTER_HEADERS.group) === group) return true
+    const original = this.#router.originalOf(letter)
+    return (
+      original !== undefined && this.#parts.metadata.state.consumer(original.consumerId)?.groupName === group
+    )
   }
 
   #dropRepublished(routes: readonly Route[]): Promise<void> {
@@ -132,13 +190,17 @@ export class RedriveRun {
     log: DeadLetterLog,
     size: () => number,
   ): AsyncGenerator<{ readonly routes: readonly Route[]; readonly next: number }> {
-    const { clock } = this.#parts
-    for (let offset = log.from; offset < log.to && this.#room > 0 && clock.monotonic() < this.#deadline;) {
+    for (let offset = log.from; offset < log.to && this.#mayContinue;) {
       const { letters, next } = await log.read(offset, size())
       const routes: Route[] = []
-      for (const letter of letters) routes.push(await this.#router.routeOf(letter))
+      for (const letter of letters)
+        if (this.#isSelected(letter)) routes.push(await this.#router.routeOf(letter))
       yield { routes, next }
       offset = next
     }
   }
+}
+
+function movedOffsets(routes: readonly Route[]): readonly number[] {
+  return routes.flatMap(({ kind, letter }) => (kind === 'skip' ? [] : letter.record.offset))
 }

@@ -1,6 +1,6 @@
 import { topicNotFound } from '@sluice/broker-client'
 import type { DeadLetterPosition, DiscardRequest, RedriveRequest } from '@sluice/contracts'
-import { BrokerError, type TopicName } from '@sluice/domain'
+import { BrokerError, requireFeature, type TopicName } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from './dead-letter-log.js'
 import { dropFailures, resolveOriginals } from './redeliver.js'
@@ -32,12 +32,17 @@ export class Redrive {
    * error says why the first cannot.
    */
   async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveResult> {
-    const { topic, to, only, isDryRun } = request
+    const { topic, to, group, only, isDryRun } = request
     const partitions = await this.#currentPartitions(topic)
+    const { featureLevel } = this.#parts.metadata.state.settings
+    if (group !== undefined)
+      requireFeature(featureLevel, 'erasedRuns', "Selecting a group's dead letters", { field: 'group' })
     const run = new RedriveRun(this.#parts, request, new RedriveRouter(this.#parts, checkOrigin, to))
     if (only !== undefined) await run.moveOne(await this.#logAt(partitions, only), only.offset)
     else if (isDryRun) await run.preview(await this.#logsOf(topic))
-    else await run.moveAll(await this.#logsOf(topic))
+    else if (group === undefined) await run.moveAll(await this.#logsOf(topic))
+    else await run.moveSelected(await this.#logsOf(topic))
+    if (group !== undefined) run.checkSelection(group)
     const left = await this.#count(topic)
     const hint = run.counts.moved + left === 0 ? wrongTopicHint(this.#parts.metadata.state, topic) : ''
     return { ...run.counts, left, hint }

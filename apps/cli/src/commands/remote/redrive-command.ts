@@ -5,6 +5,7 @@ import { remoteCommand, type RemoteContext } from './remote-command.js'
 
 interface RedriveFlags {
   readonly to?: 'group' | 'topic'
+  readonly group?: string
   readonly partition?: string
   readonly offset?: number
   readonly discard?: true
@@ -26,6 +27,7 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
         'redeliver to the failed group only, or republish to the original topic for all groups',
       ).choices(['group', 'topic']),
     )
+    .option('--group <name>', 'select only the dead letters of this consumer group')
     .option(
       '--offset <number>',
       'select only the dead letter at this offset of the dead-letter topic',
@@ -35,6 +37,7 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
     .addOption(
       new Option('--discard', 'remove the dead letter at --offset without redelivering it').conflicts([
         'to',
+        'group',
         'dryRun',
         'maxMessages',
         'rate',
@@ -48,7 +51,7 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
     .option('--rate <number>', 'maximum messages per second (default: no limit)', parseWhole)
     .option('--dry-run', 'show what would be redriven without changing anything')
   remoteCommand<RedriveFlags, [string]>(command, context, async (sluice, flags, name) => {
-    const { to, partition, offset, discard, dryRun, maxMessages, rate } = flags
+    const { to, group, partition, offset, discard, dryRun, maxMessages, rate } = flags
     if (discard === true && offset === undefined)
       throw new Error('--discard removes one dead letter. Add --offset.')
     const path = `/topics/${encodeURIComponent(name)}`
@@ -57,6 +60,7 @@ export function addRedriveCommand(topic: Command, context: RemoteContext): void 
         ? await sluice.request('POST', `${path}/discard`, { partition, offset })
         : await sluice.request('POST', `${path}/redrive`, {
             to,
+            group,
             partition,
             offset,
             dry_run: dryRun,

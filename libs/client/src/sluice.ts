@@ -390,12 +390,17 @@ export class Sluice {
 
   /**
    * Cancels all unfinished jobs that have a message key. After an error, call it again to cancel the rest.
-   * @returns the number of jobs that are cancelled, and of active jobs, which can still complete
+   * @returns the number of jobs that are cancelled, and of active jobs, which can still complete. `otherGroups` names
+   * any other groups that have lost a delayed job.
    */
   cancelJobs(
     topic: string,
     options: CancelJobsOptions,
-  ): Promise<{ readonly cancelled: number; readonly cancelling: number }> {
+  ): Promise<{
+    readonly cancelled: number
+    readonly cancelling: number
+    readonly otherGroups?: readonly string[]
+  }> {
     return this.#jobs.cancelKey(topic, options)
   }
 

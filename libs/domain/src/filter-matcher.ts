@@ -3,10 +3,17 @@ import { ByteReader } from './byte-reader.js'
 import { fieldsOf, type FilterJson, filterOf } from './message-filter.js'
 import { readBatchHeader } from './record-batch.js'
 
+/** The parts of a message that a filter examines. */
+export interface FilteredFields {
+  readonly key: Uint8Array | null
+  readonly headers?: Readonly<Record<string, string>> | undefined
+}
+
 interface Field {
   /** Names the field for users. */
   readonly label: string
   /** `undefined` for the key. */
+  readonly name: string | undefined
   readonly header: Uint8Array | undefined
   readonly isNegated: boolean
   readonly patterns: readonly { readonly bytes: Uint8Array; readonly isPrefix: boolean }[]
@@ -25,6 +32,7 @@ export class FilterMatcher {
   constructor(filter: FilterJson) {
     this.#fields = fieldsOf(filterOf(filter)).map(({ header, isNegated, patterns }) => ({
       label: header === undefined ? 'key' : `header ${JSON.stringify(header)}`,
+      name: header,
       header: header === undefined ? undefined : Buffer.from(header),
       isNegated,
       patterns: patterns.map((pattern) =>
@@ -56,6 +64,16 @@ export class FilterMatcher {
       return false
     })
     return found
+  }
+
+  /** Tests a message that is in no record batch yet. */
+  matches({ key, headers = {} }: FilteredFields): boolean {
+    return this.#fields.every((field) => {
+      const { name } = field
+      const value =
+        name === undefined ? key : Object.hasOwn(headers, name) ? Buffer.from(headers[name]!) : null
+      return (value !== null && hasPattern(field, value, 0, value.length)) !== field.isNegated
+    })
   }
 
   /** Reads a record from its key to its end. */

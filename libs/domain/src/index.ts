@@ -1,5 +1,5 @@
 export { appendTimeOf, stampAppendTime, withAppendTime } from './append-time.js'
-export { FilterMatcher } from './filter-matcher.js'
+export { type FilteredFields, FilterMatcher } from './filter-matcher.js'
 export {
   FILTER_LIMITS,
   type FilterJson,

@@ -1,3 +1,5 @@
+import { FilterMatcher } from './filter-matcher.js'
+import type { FilterJson } from './message-filter.js'
 import type { Recurrence } from './recurrence.js'
 
 /** The end of the name of a topic's schedule log. No user's topic can have it, because names cannot contain a colon. */
@@ -58,12 +60,17 @@ export function lastOfFullPage<Message extends ScheduledMessage>(
   return messages.length === countMax || sizeBytes >= LARGE_PAGE_BYTES ? messages.at(-1) : undefined
 }
 
-/** Returns a test for the delayed messages, as opposed to schedules, that have this key if one is given. */
-export function delayedMatcher(key: string | undefined): (message: ScheduledMessage) => boolean {
+/** Returns a test for the delayed messages, as opposed to schedules, that have this key and match this filter, if given. */
+export function delayedMatcher(
+  key: string | undefined,
+  filter?: FilterJson,
+): (message: ScheduledMessage) => boolean {
   const bytes = key === undefined ? undefined : Buffer.from(key)
+  const matcher = filter && new FilterMatcher(filter)
   return (message) =>
     message.details.recurrence === undefined &&
-    (bytes === undefined || (message.key !== null && bytes.equals(message.key)))
+    (bytes === undefined || (message.key !== null && bytes.equals(message.key))) &&
+    matcher?.matches({ key: message.key, headers: message.details.headers }) !== false
 }
 
 /** Each kind has its own ids. The id of a `keyed` message is the hash of its dedup key. */

@@ -7,6 +7,11 @@ import { type May, useMay } from '../permissions.js'
 import type { Job } from '../responses.js'
 import { count } from '../text.js'
 
+interface Outcome {
+  readonly text: string
+  readonly otherGroups?: readonly string[] | undefined
+}
+
 interface JobAction {
   readonly label: string
   readonly verb: string
@@ -15,7 +20,7 @@ interface JobAction {
   readonly effects: Partial<Record<Job['state'], string>>
   readonly isOffered: (may: May, job: Job, deadLetterTopic: string) => boolean
   /** @throws ApiFailure also if the request succeeded, but came too late to have an effect */
-  readonly run: (job: Job) => Promise<string>
+  readonly run: (job: Job) => Promise<Outcome>
   /** Precedes the number of selected jobs for which `run` has succeeded. */
   readonly done: string
 }
@@ -34,7 +39,7 @@ const RETRY: JobAction = {
     (state === 'failed' ? may('redrive', deadLetterTopic) && may('produce', topic) : retry_at !== undefined),
   run: async (asked) => {
     const { job, retried } = await post<ResponseOf<'retryJob'>>(asked, 'retry')
-    if (retried) return 'Queued the job for its next attempt.'
+    if (retried) return { text: 'Queued the job for its next attempt.' }
     throw new ApiFailure('NOT_APPLIED', `The job was not retried. Its state is ${job.state}.`)
   },
 }
@@ -55,9 +60,9 @@ const CANCEL: JobAction = {
   isOffered: (may, { topic, state }) =>
     may('cancelJob', topic) && (state !== 'delayed' || may('cancelScheduled', topic)),
   run: async (asked) => {
-    const { state } = (await post<ResponseOf<'cancelJob'>>(asked, 'cancel')).job
-    if (state === 'cancelled') return 'Cancelled the job.'
-    if (state === 'cancelling') return STOPPING
+    const { state, other_groups: otherGroups } = (await post<ResponseOf<'cancelJob'>>(asked, 'cancel')).job
+    if (state === 'cancelled') return { text: 'Cancelled the job.', otherGroups }
+    if (state === 'cancelling') return { text: STOPPING }
     throw new ApiFailure('NOT_APPLIED', `The job was not cancelled. Its state is ${state}.`)
   },
 }
@@ -121,6 +126,12 @@ export function jobsText(jobCount: number): string {
   return jobCount === 1 ? '1 job' : `${count(jobCount)} jobs`
 }
 
+/** Returns the sentence that follows the report of a cancellation, or an empty string. */
+export function otherGroupsText(groups: readonly string[]): string {
+  const names = [...new Set(groups)].sort().join(', ')
+  return names === '' ? '' : ` Delayed jobs are cancelled for every group, so this also affects: ${names}.`
+}
+
 function Question({ action: { verb, effects }, jobs }: Asked) {
   const { job_id, state } = jobs[0]!
   return jobs.length === 1 ? (
@@ -136,16 +147,19 @@ function Question({ action: { verb, effects }, jobs }: Asked) {
 
 /** @throws ApiFailure unless the action has succeeded for every job */
 async function runAll({ action, jobs }: Asked): Promise<string> {
-  if (jobs.length === 1) return action.run(jobs[0]!)
+  if (jobs.length === 1) {
+    const { text, otherGroups = [] } = await action.run(jobs[0]!)
+    return text + otherGroupsText(otherGroups)
+  }
   const results = await Promise.allSettled(jobs.map(action.run))
   const failures = results.flatMap((result) =>
     result.status === 'rejected' ? [result.reason as ApiFailure] : [],
   )
-  const stopping = results.filter(
-    (result) => result.status === 'fulfilled' && result.value === STOPPING,
-  ).length
+  const outcomes = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  const stopping = outcomes.filter(({ text }) => text === STOPPING).length
+  const others = otherGroupsText(outcomes.flatMap(({ otherGroups = [] }) => otherGroups))
   const summary = [
-    `${action.done} ${jobsText(jobs.length - failures.length - stopping)}.`,
+    `${action.done} ${jobsText(jobs.length - failures.length - stopping)}.${others}`,
     ...(stopping === 0 ? [] : [`Still cancelling, and may complete: ${jobsText(stopping)}.`]),
   ].join(' ')
   const [first] = failures

@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { ApiFailure, at, request } from '../api.js'
 import { Confirmation } from '../parts/confirmation.js'
 import { Allowed } from '../permissions.js'
-import { jobsText } from './job-actions.js'
+import { jobsText, otherGroupsText } from './job-actions.js'
 import { type JobPlace, jobsLink } from './job-place.js'
 
 type Verb = 'cancel' | 'retry'
@@ -80,7 +80,9 @@ function KeyDialog({
     let changed = 0
     let cancelling = 0
     let skipped = 0
-    const summary = (): string => `${verb === 'cancel' ? 'Cancelled' : 'Retried'} ${jobsText(changed)}.`
+    const otherGroups: string[] = []
+    const summary = (): string =>
+      `${verb === 'cancel' ? 'Cancelled' : 'Retried'} ${jobsText(changed)}.${otherGroupsText(otherGroups)}`
     const isWanted = (): boolean => !isStopped.current
     isStopped.current = false
     try {
@@ -92,6 +94,7 @@ function KeyDialog({
         changed += step.cancelled ?? step.retried ?? 0
         cancelling += step.cancelling ?? 0
         skipped += step.skipped ?? 0
+        otherGroups.push(...(step.other_groups ?? []))
         after = step.next
         if (after === undefined && skipped > 0)
           throw new ApiFailure(

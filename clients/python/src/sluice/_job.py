@@ -54,6 +54,8 @@ class JobStatus:
     finished_at: datetime | None
     retry_at: datetime | None
     deliver_at: datetime | None
+    #: Only from `cancel` of a delayed job: the other groups that have lost it.
+    other_groups: tuple[str, ...] = ()
 
 
 class JobError(SluiceError):
@@ -203,6 +205,7 @@ def locate_job(requests: Requests, reference: object, topic: str | None, group: 
 def _status_of(job: Mapping[str, Any]) -> JobStatus:
     fields: dict[str, Any] = {name: job.get(name) for name in _VALUES}
     fields |= {name: optional_time(job.get(name)) for name in _TIMES}
+    fields["other_groups"] = tuple(job.get("other_groups", ()))
     return JobStatus(job["job_id"], job["state"], job["attempts"], **fields)
 
 

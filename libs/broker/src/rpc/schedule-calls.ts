@@ -14,6 +14,8 @@ export const SCHEDULE_HANDLERS = handlers({
     reading(() => schedulerOf(parts, raftGroupId).cancel(request)),
   CANCEL_DELAYED: (parts, { raftGroupId, request }) =>
     reading(() => schedulerOf(parts, raftGroupId).cancelDelayed(request)),
+  CANCEL_FILTERED: (parts, { raftGroupId, request }) =>
+    reading(() => schedulerOf(parts, raftGroupId).cancelDelayed(request)),
   LIST_SCHEDULED: (parts, { raftGroupId, request }) =>
     reading(() => schedulerOf(parts, raftGroupId).list(request)),
 })

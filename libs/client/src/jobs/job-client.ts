@@ -141,13 +141,21 @@ export class JobClient {
   async cancelKey(
     topic: string,
     options: CancelJobsOptions,
-  ): Promise<{ cancelled: number; cancelling: number }> {
+  ): Promise<{ cancelled: number; cancelling: number; otherGroups?: readonly string[] }> {
     checkCancelOptions(options)
     const requests = this.#requestsOf(topic, options)
     const delayed = options.delayed ?? true
-    const send = (fields: object, limits: RequestOptions) =>
-      requests.cancelKey({ ...fields, delayed }, limits)
-    return this.#sumOfSteps({ cancelled: 0, cancelling: 0 }, options, send)
+    const others = new Set<string>()
+    const counts = await this.#sumOfSteps(
+      { cancelled: 0, cancelling: 0 },
+      options,
+      async (fields, limits) => {
+        const reply = await requests.cancelKey({ ...fields, delayed }, limits)
+        for (const group of (reply['other_groups'] ?? []) as readonly string[]) others.add(group)
+        return reply
+      },
+    )
+    return others.size === 0 ? counts : { ...counts, otherGroups: [...others].sort() }
   }
 
   async retryKey(topic: string, options: KeyJobsOptions): Promise<{ retried: number; skipped: number }> {

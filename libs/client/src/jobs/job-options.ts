@@ -24,7 +24,7 @@ export interface KeyJobsOptions extends JobOptions {
 
 /** The options of `cancelJobs()`. */
 export interface CancelJobsOptions extends KeyJobsOptions {
-  /** Whether to cancel delayed jobs too, which applies to every group. Default: true. */
+  /** Whether to cancel the group's delayed jobs too, which no other group then receives. Default: true. */
   readonly delayed?: boolean | undefined
 }
 

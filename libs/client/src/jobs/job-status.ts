@@ -59,6 +59,8 @@ export interface JobStatus<Result = unknown> {
   readonly worker?: string
   /** Only from `jobs()`: the first 256 bytes of the message value, as UTF-8. */
   readonly messagePreview?: string
+  /** Only from `cancel()` of a delayed job: the other groups that have lost it, if any. */
+  readonly otherGroups?: readonly string[]
 }
 
 /** The codes of a `JobError`. */
@@ -90,6 +92,7 @@ export interface JobFields extends Omit<
   | 'startedAt'
   | 'finishedAt'
   | 'messagePreview'
+  | 'otherGroups'
 > {
   readonly job_id: string
   readonly progress_text?: string
@@ -101,6 +104,7 @@ export interface JobFields extends Omit<
   readonly started_at?: number
   readonly finished_at?: number
   readonly message_preview?: string
+  readonly other_groups?: readonly string[]
   readonly version: string
 }
 
@@ -124,6 +128,7 @@ export function statusOf(fields: JobFields): JobStatus {
     finishedAt: fields.finished_at,
     worker,
     messagePreview: fields.message_preview,
+    otherGroups: fields.other_groups,
   })
   return {
     id: job_id,
@@ -139,7 +144,7 @@ export function unknownJobError(job: JobStatus): JobError {
   if (isKeylessTicket(job.id))
     return new JobError(
       'JOB_UNKNOWN',
-      `Job ${job.id} is no longer delayed. To follow a job beyond its delay, publish it with a dedupKey.`,
+      `Job ${job.id} is no longer delayed, or its group's filter skips it. To follow a job beyond its delay, publish it with a dedupKey.`,
       job,
     )
   const hint = mayBeInOutbox(job.id)

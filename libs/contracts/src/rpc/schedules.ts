@@ -17,6 +17,8 @@ const cancelDelayedCall = json.object({
   from: json.pair(json.number, json.number),
   /** The message key. Without it, the call concerns only the message at `from`. */
   key: json.optional(json.string),
+  /** The JSON of a group's filter. Only `CANCEL_FILTERED` may have it. */
+  filter: json.optional(json.string),
   /** Only counts the messages. */
   isDryRun: json.boolean,
 })
@@ -25,6 +27,8 @@ export type CancelDelayedCall = json.Of<typeof cancelDelayedCall>
 /** Without `next`, every message that the call did not find is in the topic. */
 const cancelledDelayed = json.object({
   count: json.natural,
+  /** The headers of each message, if the call has a key. Brokers before 0.7.0 omit them. */
+  headers: json.optional(json.array(json.record(json.string))),
   next: json.optional(json.pair(json.number, json.number)),
 })
 export type CancelledDelayed = json.Of<typeof cancelledDelayed>
@@ -111,6 +115,13 @@ export const SCHEDULE_RPCS = {
   /** Cancels the matching delayed messages of one page, and no schedule. It needs the feature `bulkCancel`. */
   CANCEL_DELAYED: partitionRpc({
     method: 353,
+    retry: 'idempotent',
+    request: cancelDelayedCall,
+    response: cancelledDelayed,
+  }),
+  /** `CANCEL_DELAYED` with a filter, which an older broker would ignore. */
+  CANCEL_FILTERED: partitionRpc({
+    method: 354,
     retry: 'idempotent',
     request: cancelDelayedCall,
     response: cancelledDelayed,

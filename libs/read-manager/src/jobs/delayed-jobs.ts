@@ -2,16 +2,30 @@ import type { PartitionClient } from '@sluice/broker-client'
 import {
   formatJobCursor,
   type JobCount,
+  type JobId,
   type JobListRequest,
   type JobView,
   parseJobId,
+  type ScheduledPage,
 } from '@sluice/contracts'
-import { delayedMatcher, delayedTicket, lastOfFullPage, previewOf, type ScheduledKey } from '@sluice/domain'
+import {
+  BrokerError,
+  delayedMatcher,
+  delayedTicket,
+  type FilterJson,
+  lastOfFullPage,
+  previewOf,
+  type ScheduledKey,
+  type ScheduledMessage,
+} from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
+import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import type { JobDirectory, LocatedJob } from './job-directory.js'
 import { type JobKeys, scheduledKeyOf } from './job-keys.js'
 import { type JobViewPage, unstoredJobView } from './job-view.js'
 
 export interface DelayedJobsParts {
+  readonly jobDirectory: JobDirectory
   readonly jobKeys: Pick<JobKeys, 'scheduleLog'>
   readonly partitions: Pick<PartitionClient, 'listScheduled'>
   readonly timeoutMs: number
@@ -21,70 +35,120 @@ export interface DelayedJobsParts {
 const READ = { pagesMax: 8, messagesMax: 1000 } as const
 const KEY_BYTES_MAX = 1024
 
-/** Lists a topic's delayed messages by due time. The next tick of a schedule is not a job yet. */
+/** Lists a group's delayed jobs by due time. The next tick of a schedule is not a job yet. */
 export async function listDelayedJobs(
   parts: DelayedJobsParts,
   request: JobListRequest,
+  filter: FilterJson | undefined,
 ): Promise<JobViewPage> {
   const { topic, group, after, countMax } = request
   const log = await parts.jobKeys.scheduleLog(topic)
   if (log === undefined) return { jobs: [] }
-  const jobs: JobView[] = []
-  const pageBefore = (from: ScheduledKey): JobViewPage => ({
-    jobs,
-    next: formatJobCursor({ kind: 'delayed', from }),
-  })
-  let from: ScheduledKey = after?.kind === 'delayed' ? after.from : [0, 0]
-  const pageSize = request.key === undefined ? Math.min(countMax + 1, READ.messagesMax) : READ.messagesMax
+  const from: ScheduledKey = after?.kind === 'delayed' ? after.from : [0, 0]
+  const { found, next } = await search(parts, log, { from, key: request.key, filter, countMax })
+  const jobs = found.map(({ dueAt, sequence, key, value, details }) => ({
+    ...unstoredJobView(
+      { topic, group, id: { kind: 'key', key: details.dedupKey ?? '' } },
+      { kind: 'delayed', deliverAt: dueAt, offset: sequence, ticket: delayedTicket(sequence, dueAt) },
+    ),
+    ...keyFieldOf(key),
+    ...(details.isTombstone !== true && { message_preview: previewOf(value), message_bytes: value.length }),
+  }))
+  return { jobs, ...(next && { next: formatJobCursor({ kind: 'delayed', from: next }) }) }
+}
+
+interface Search {
+  readonly from: ScheduledKey
+  readonly key?: string | undefined
+  readonly filter: FilterJson | undefined
+  readonly countMax: number
+}
+
+/** `next` is set if a limit has ended the search. */
+async function search(
+  parts: DelayedJobsParts,
+  log: PartitionInfo,
+  { from, key, filter, countMax }: Search,
+): Promise<{ readonly found: ScheduledPage['messages']; readonly next?: ScheduledKey }> {
+  const found = []
+  const isJob = delayedMatcher(key, filter)
+  const pageSize = (key ?? filter) === undefined ? Math.min(countMax + 1, READ.messagesMax) : READ.messagesMax
+  let next = from
   for (let pages = 0; pages < READ.pagesMax; pages++) {
-    const { messages } = await parts.partitions.listScheduled(
-      log.groupId,
-      { kind: 'waiting', from, countMax: pageSize },
-      parts,
-    )
-    for (const { dueAt, sequence, key, value, details } of messages.filter(delayedMatcher(request.key))) {
-      if (jobs.length === countMax) return pageBefore([dueAt, sequence])
-      const id = { kind: 'key', key: details.dedupKey ?? '' } as const
-      const ticket = delayedTicket(sequence, dueAt)
-      jobs.push({
-        ...unstoredJobView(
-          { topic, group, id },
-          { kind: 'delayed', deliverAt: dueAt, offset: sequence, ticket },
-        ),
-        ...keyFieldOf(key),
-        ...(details.isTombstone !== true && {
-          message_preview: previewOf(value),
-          message_bytes: value.length,
-        }),
-      })
+    const query = { kind: 'waiting', from: next, countMax: pageSize } as const
+    const { messages } = await parts.partitions.listScheduled(log.groupId, query, parts)
+    for (const message of messages.filter(isJob)) {
+      if (found.length === countMax) return { found, next: [message.dueAt, message.sequence] }
+      found.push(message)
     }
-    const last: (typeof messages)[number] | undefined = lastOfFullPage(messages, pageSize)
-    if (last === undefined) return { jobs }
-    from = [last.dueAt, last.sequence + 1]
+    const last = lastOfFullPage(messages, pageSize)
+    if (last === undefined) return { found }
+    next = [last.dueAt, last.sequence + 1]
   }
-  return pageBefore(from)
+  return { found, next }
+}
+
+/**
+ * Makes a delayed message `unknown` if the group's filter rejects it. The result stays valid, because a replacement gets
+ * another ticket.
+ * @throws BrokerError OVERLOADED
+ */
+export async function applyFilter(
+  parts: DelayedJobsParts,
+  { topic, leases }: ConsumerInfo,
+  id: JobId,
+  job: LocatedJob,
+): Promise<LocatedJob> {
+  if (job.kind !== 'delayed' || id.kind !== 'key' || leases?.filter === undefined) return job
+  const message = await delayedMessage(parts, topic, job.ticket)
+  if (message !== undefined)
+    return delayedMatcher(undefined, leases.filter)(message) ? job : { kind: 'unknown' }
+  const moved = await parts.jobDirectory.locate(topic, { ...id, ticket: job.ticket })
+  if (moved.kind !== 'delayed') return moved
+  throw new BrokerError('OVERLOADED', 'the delayed job is being released; retry the request', {
+    outcome: 'no',
+  })
+}
+
+/** Returns `undefined` if the message has become due, or was cancelled or replaced. */
+export async function delayedMessage(
+  parts: DelayedJobsParts,
+  topic: string,
+  ticket: string,
+): Promise<ScheduledMessage | undefined> {
+  const log = await parts.jobKeys.scheduleLog(topic)
+  const query = { kind: 'waiting', from: scheduledKeyOf(ticket), countMax: 1 } as const
+  const page = log && (await parts.partitions.listScheduled(log.groupId, query, parts))
+  return page?.messages.find(({ sequence, dueAt }) => delayedTicket(sequence, dueAt) === ticket)
 }
 
 /** Adds the message's key to the status of a delayed job. */
 export async function withDelayedKey(parts: DelayedJobsParts, view: JobView): Promise<JobView> {
   if (view.state !== 'delayed') return view
   const id = parseJobId(view.job_id, view.topic)
-  const log = await parts.jobKeys.scheduleLog(view.topic)
-  if (id.kind !== 'key' || id.ticket === undefined || log === undefined) return view
-  const query = { kind: 'waiting', from: scheduledKeyOf(id.ticket), countMax: 1 } as const
-  const [message] = (await parts.partitions.listScheduled(log.groupId, query, parts)).messages
-  // The job may have become due in the meantime.
-  if (message === undefined || delayedTicket(message.sequence, message.dueAt) !== id.ticket) return view
-  return { ...view, ...keyFieldOf(message.key) }
+  if (id.kind !== 'key' || id.ticket === undefined) return view
+  const message = await delayedMessage(parts, view.topic, id.ticket)
+  return { ...view, ...keyFieldOf(message?.key ?? null) }
 }
 
 function keyFieldOf(key: Uint8Array | null): Pick<JobView, 'key'> {
   return key === null ? {} : { key: asBuffer(key).toString('utf8', 0, KEY_BYTES_MAX) }
 }
 
-export async function countDelayedJobs(parts: DelayedJobsParts, topic: string): Promise<JobCount> {
+export async function countDelayedJobs(
+  parts: DelayedJobsParts,
+  { topic, leases }: ConsumerInfo,
+): Promise<JobCount> {
   const log = await parts.jobKeys.scheduleLog(topic)
   if (log === undefined) return { count: 0, accuracy: 'exact' }
+  if (leases?.filter !== undefined) {
+    const { found, next } = await search(parts, log, {
+      from: [0, 0],
+      filter: leases.filter,
+      countMax: Infinity,
+    })
+    return { count: found.length, accuracy: next === undefined ? 'exact' : 'at_least' }
+  }
   const query = { kind: 'recurring', after: '', countMax: READ.messagesMax } as const
   const { waitingCount, messages } = await parts.partitions.listScheduled(log.groupId, query, parts)
   return {

@@ -3,16 +3,18 @@ import type { JobIdRequest, JobReport, JobView, RetriedJob } from '@sluice/contr
 import { BrokerError, hasFeature } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
+import { applyFilter, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
 import { type FailedJobParts, retryFailed, type RetryGroups } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import { findDeadLetters } from './job-dead-letters.js'
-import type { StoredJob } from './job-directory.js'
+import type { LocatedJob, StoredJob } from './job-directory.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
 import { missingMessageText } from './missing-message.js'
+import { otherGroupsField } from './other-groups.js'
 
-interface JobCommandsParts extends FailedJobParts {
+interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly partitions: FailedJobParts['partitions'] &
-    Pick<PartitionClient, 'cancelJob' | 'retryJob' | 'jobStatus'>
+    Pick<PartitionClient, 'cancelJob' | 'retryJob' | 'jobStatus' | 'listScheduled'>
 }
 
 /** @throws BrokerError FORBIDDEN */
@@ -30,10 +32,18 @@ export class JobCommands {
     const { jobDirectory, partitions } = this.#parts
     const { topic, id } = request
     const consumer = await jobDirectory.current(request)
-    let job = await jobDirectory.locate(topic, id)
+    let job = await this.#locate(consumer, request)
     if (job.kind === 'delayed' && id.kind === 'key') {
       checkScope('publish', topic)
+      const message = await delayedMessage(this.#parts, topic, job.ticket)
       job = await jobDirectory.cancelDelayed(topic, id.key, job)
+      if (job.kind === 'cancelled' && message !== undefined) {
+        const cancelled = [{ key: message.key, headers: message.details.headers }]
+        return {
+          ...unstoredJobView(request, job),
+          ...(await otherGroupsField(this.#parts.metadata, consumer, cancelled)),
+        }
+      }
     }
     if (job.kind !== 'stored') return unstoredJobView(request, job)
     const { partition, position } = job
@@ -53,7 +63,7 @@ export class JobCommands {
     checkScope: CheckScope,
   ): Promise<{ readonly retried: boolean; readonly job: JobView }> {
     const consumer = await this.#parts.jobDirectory.current(request)
-    const job = await this.#parts.jobDirectory.locate(request.topic, request.id)
+    const job = await this.#locate(consumer, request)
     if (job.kind !== 'stored') return { retried: false, job: unstoredJobView(request, job) }
     let outcome = await this.#retry(consumer, job, { redrives: false })
     const status = await this.#orInherited(outcome.job, consumer, job)
@@ -64,6 +74,10 @@ export class JobCommands {
       report = (await this.#orInherited(outcome.job, consumer, job)).report
     }
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
+  }
+
+  async #locate(consumer: ConsumerInfo, { topic, id }: JobIdRequest): Promise<LocatedJob> {
+    return applyFilter(this.#parts, consumer, id, await this.#parts.jobDirectory.locate(topic, id))
   }
 
   #orInherited(

@@ -3,11 +3,9 @@ import type { JobCount, JobCounts, JobGroup } from '@sluice/contracts'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { countDelayedJobs, type DelayedJobsParts } from './delayed-jobs.js'
-import type { JobDirectory } from './job-directory.js'
 
 interface JobCountsParts extends DelayedJobsParts {
   readonly directory: ConsumerDirectory
-  readonly jobDirectory: JobDirectory
   readonly partitions: Pick<PartitionClient, 'countJobs' | 'listScheduled'>
 }
 
@@ -25,7 +23,7 @@ export async function countJobs(
   const countsOf = ({ id: consumerId }: ConsumerInfo): Promise<JobCounts>[] =>
     partitions.map(({ groupId }) => parts.partitions.countJobs(groupId, { consumerId, isSparse }, parts))
   const [delayed, own, earlier] = await Promise.all([
-    countDelayedJobs(parts, group.topic),
+    countDelayedJobs(parts, consumer),
     Promise.all(countsOf(consumer)),
     Promise.all(parts.jobDirectory.predecessors(consumer).flatMap(countsOf)),
   ])

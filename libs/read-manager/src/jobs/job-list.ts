@@ -13,13 +13,11 @@ import type { ConsumerDirectory } from '../consumer-directory.js'
 import { type DelayedJobsParts, listDelayedJobs } from './delayed-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import { canBeInherited } from './inherited-status.js'
-import type { JobDirectory } from './job-directory.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { walkPartitions } from './partition-walk.js'
 
 interface JobListParts extends DelayedJobsParts {
   readonly directory: ConsumerDirectory
-  readonly jobDirectory: JobDirectory
   readonly partitions: Pick<PartitionClient, 'listJobs' | 'scanJobs' | 'jobStatus' | 'listScheduled'>
 }
 
@@ -35,7 +33,7 @@ const MERGED_PARTITIONS_MAX = 1000
 export async function listJobs(parts: JobListParts, request: JobListRequest): Promise<JobViewPage> {
   const { topic, state, key, order } = request
   const consumer = await parts.jobDirectory.current(request)
-  if (state === 'delayed') return listDelayedJobs(parts, request)
+  if (state === 'delayed') return listDelayedJobs(parts, request, consumer.leases?.filter)
   const partitions = await parts.directory.freshPartitions(topic)
   const predecessors = canBeInherited(state) ? parts.jobDirectory.predecessors(consumer) : []
   const consumerIds = [consumer, ...predecessors].map(({ id }) => id)

@@ -4,13 +4,13 @@ import { type Clock, endedWithin } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { Caller } from '../consume/caller.js'
 import type { LongPoll } from '../consume/long-poll.js'
+import { applyFilter, type DelayedJobsParts } from './delayed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
-import type { JobDirectory, LocatedJob } from './job-directory.js'
+import type { LocatedJob } from './job-directory.js'
 import type { JobPolls, PolledJob } from './job-polls.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
 
-interface JobStatusesParts {
-  readonly jobDirectory: JobDirectory
+interface JobStatusesParts extends DelayedJobsParts {
   readonly polls: JobPolls
   readonly longPoll: LongPoll
   readonly clock: Clock
@@ -66,7 +66,7 @@ export class JobStatuses {
     const hadGroup = jobs.some(({ version }) => version !== undefined)
     for (let checkMs = CHECK_MS_MIN; ; checkMs = Math.min(2 * checkMs, CHECK_MS_MAX)) {
       const consumer = await (hadGroup ? jobDirectory.current(request) : this.#awaitGroup(request, leftMs))
-      const located = await Promise.all(jobs.map(({ id }) => jobDirectory.locate(topic, id)))
+      const located = await Promise.all(jobs.map((job) => this.#locate(request, consumer, job)))
       const unstored = located.flatMap((job, index) =>
         job.kind === 'stored'
           ? []
@@ -79,6 +79,20 @@ export class JobStatuses {
       if (changes.length > 0 || leftMs() <= 0) return changes
       if (!canPoll) await longPoll.pause(Math.min(checkMs, leftMs()))
     }
+  }
+
+  async #locate(
+    { topic, group }: JobGroup,
+    consumer: ConsumerInfo,
+    { id, version }: WatchJobsRequest['jobs'][number],
+  ): Promise<LocatedJob> {
+    const job = await this.#parts.jobDirectory.locate(topic, id)
+    // This version shows that the message has matched, so a long wait does not read it every second.
+    const hasMatched =
+      job.kind === 'delayed' &&
+      consumer.groupName === group &&
+      version === unstoredJobView({ topic, group, id }, job).version
+    return hasMatched ? job : applyFilter(this.#parts, consumer, id, job)
   }
 
   async #awaitGroup(group: JobGroup, leftMs: TimeLeft): Promise<ConsumerInfo> {

@@ -11,11 +11,12 @@ import {
 } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature, type ScheduledKey } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import type { PartitionInfo } from '@sluice/metadata'
+import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import type { CheckScope, JobCommands } from './job-commands.js'
 import type { JobDirectory } from './job-directory.js'
 import type { JobKeys } from './job-keys.js'
+import { type CancelledMessage, otherGroupsField } from './other-groups.js'
 import { walkPartitions } from './partition-walk.js'
 
 interface KeyJobsParts {
@@ -24,13 +25,16 @@ interface KeyJobsParts {
   readonly jobDirectory: JobDirectory
   readonly jobKeys: Pick<JobKeys, 'scheduleLog'>
   readonly commands: Pick<JobCommands, 'cancel' | 'retry'>
-  readonly partitions: Pick<PartitionClient, 'cancelDelayed' | 'cancelKeyJobs' | 'scanJobs'>
+  readonly partitions: Pick<
+    PartitionClient,
+    'cancelDelayed' | 'cancelFiltered' | 'cancelKeyJobs' | 'scanJobs'
+  >
   readonly clock: Clock
   readonly timeoutMs: number
 }
 
-/** A request starts no further step after either limit. */
-const REQUEST = { stepsMax: 16, msMax: 1000 } as const
+/** A request starts no further step after any of these limits. Each delayed job is compared with every group's filter. */
+const REQUEST = { stepsMax: 16, msMax: 1000, delayedMax: 1000 } as const
 /** They run concurrently, so that they share log entries. */
 const JOBS_AT_ONCE = 128
 
@@ -47,27 +51,15 @@ export class KeyJobs {
     request: CancelJobsRequest,
     checkScope: CheckScope,
   ): Promise<Omit<ResponseOf<'cancelJobs'>, 'status'>> {
-    const { metadata, directory, jobDirectory, jobKeys, partitions } = this.#parts
+    const { metadata, directory, jobDirectory, partitions } = this.#parts
     const { topic, key, after } = request
     const consumer = await jobDirectory.current(request)
     if (!hasFeature(metadata.state.settings.featureLevel, 'bulkCancel')) await metadata.refresh()
     requireFeature(metadata.state.settings.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
     const hasRoom = this.#budget()
-    const counts = { cancelled: 0, cancelling: 0 }
-    const log =
-      request.includesDelayed && after?.kind !== 'partition' ? await jobKeys.scheduleLog(topic) : undefined
-    if (log !== undefined) {
-      const denial = denialOf(() => checkScope('publish', topic))
-      let from: ScheduledKey | undefined = after?.kind === 'delayed' ? after.from : [0, 0]
-      while (from !== undefined) {
-        if (!hasRoom()) return { ...counts, next: formatJobCursor({ kind: 'delayed', from }) }
-        const call = { from, key, isDryRun: denial !== undefined }
-        const page: CancelledDelayed = await partitions.cancelDelayed(log.groupId, call, this.#parts)
-        if (denial !== undefined && page.count > 0) throw denial
-        counts.cancelled += page.count
-        from = page.next
-      }
-    }
+    const delayed = await this.#cancelDelayed(request, consumer, hasRoom, checkScope)
+    const counts = { cancelling: 0, ...delayed }
+    if (delayed.next !== undefined) return counts
     const rest = await walkPartitions(
       await directory.freshPartitions(topic),
       after,
@@ -85,6 +77,36 @@ export class KeyJobs {
       },
     )
     return { ...counts, ...rest }
+  }
+
+  async #cancelDelayed(
+    { topic, key, after, includesDelayed }: CancelJobsRequest,
+    consumer: ConsumerInfo,
+    hasRoom: () => boolean,
+    checkScope: CheckScope,
+  ): Promise<Pick<ResponseOf<'cancelJobs'>, 'cancelled' | 'other_groups' | 'next'>> {
+    const { metadata, jobKeys, partitions } = this.#parts
+    const log = includesDelayed && after?.kind !== 'partition' ? await jobKeys.scheduleLog(topic) : undefined
+    if (log === undefined) return { cancelled: 0 }
+    const denial = denialOf(() => checkScope('publish', topic))
+    const filter = consumer.leases?.filter
+    const method = filter === undefined ? 'cancelDelayed' : 'cancelFiltered'
+    const keyBytes = Buffer.from(key)
+    const messages: CancelledMessage[] = []
+    let from: ScheduledKey | undefined = after?.kind === 'delayed' ? after.from : [0, 0]
+    while (from !== undefined && messages.length < REQUEST.delayedMax && hasRoom()) {
+      const call = { from, key, filter, isDryRun: denial !== undefined }
+      const page: CancelledDelayed = await partitions[method](log.groupId, call, this.#parts)
+      if (denial !== undefined && page.count > 0) throw denial
+      for (let i = 0; i < page.count; i++)
+        messages.push(page.headers && { key: keyBytes, headers: page.headers[i] })
+      from = page.next
+    }
+    return {
+      cancelled: messages.length,
+      ...(await otherGroupsField(metadata, consumer, messages)),
+      ...(from && { next: formatJobCursor({ kind: 'delayed', from }) }),
+    }
   }
 
   /**

@@ -49,6 +49,13 @@ const Json = (description: string) => Type.Optional(Type.Unknown({ title: 'JSON'
 const Time = (description: string) =>
   Type.Optional(Type.Integer({ description: `${description}, in milliseconds since the epoch.` }))
 
+export const OtherGroups = Type.Optional(
+  Type.Array(GroupName, {
+    description:
+      'Present if this request has cancelled a delayed job that other groups would have received: their names, without Kafka groups.',
+  }),
+)
+
 export const Job = Strict(
   {
     job_id: Text(
@@ -98,6 +105,7 @@ export const Job = Strict(
     worker: Type.Optional(Text('The worker of the latest attempt.')),
     message_preview: Type.Optional(Text('Only in a list: the start of the message value, decoded as UTF-8.')),
     message_bytes: Type.Optional(Count('Only in a list: the size of the message value.')),
+    other_groups: OtherGroups,
     version: Text('An opaque token that changes with the status.'),
   },
   { description: 'The status of the job.' },

@@ -6,7 +6,7 @@ import { parseDuration, parseWhole } from '../quantity.js'
 import { printRows, remoteCommand, type RemoteFlags } from '../remote-command.js'
 import { countJobs, LISTED_STATES, type ListFlags, listJobs, listKeys } from './job-lists.js'
 import { EXIT, exitCodeOf, outcomeOf, outcomeText } from './job-outcome.js'
-import { jobJson, statusRows } from './job-text.js'
+import { jobJson, otherGroupsText, statusRows } from './job-text.js'
 import { cancelKeyJobs, type KeyFlags, retryKeyJobs } from './key-jobs.js'
 
 interface JobFlags extends RemoteFlags {
@@ -157,7 +157,8 @@ async function cancelJob({ sluice, job, flags, context }: JobCall): Promise<void
     )
   else if (state !== 'cancelled')
     fail(context, exitCodeOf(state), `cannot cancel job ${id}: it ${outcomeText(status)}`)
-  else if (flags.json !== true) context.say(printable(`Cancelled job ${id}.`))
+  else if (flags.json !== true)
+    context.say(printable(`Cancelled job ${id}.${otherGroupsText(status.otherGroups)}`))
 }
 
 async function retryJob({ job, flags, context }: JobCall): Promise<void> {

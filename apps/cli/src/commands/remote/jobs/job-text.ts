@@ -49,6 +49,7 @@ export function jobJson(job: JobStatus): object {
     startedAt,
     finishedAt,
     messagePreview,
+    otherGroups,
     ...others
   } = job
   return {
@@ -63,7 +64,15 @@ export function jobJson(job: JobStatus): object {
     started_at: startedAt,
     finished_at: finishedAt,
     message_preview: messagePreview,
+    other_groups: otherGroups,
   }
+}
+
+/** Returns the sentence that follows the report of a cancellation, or an empty string. */
+export function otherGroupsText(groups: readonly string[] | undefined): string {
+  return groups === undefined
+    ? ''
+    : ` Delayed jobs are cancelled for every group, so this also affects: ${groups.join(', ')}.`
 }
 
 function fieldsOf(jobs: readonly JobStatus[]): readonly (readonly [string, (typeof FIELDS)[string]])[] {

@@ -2,6 +2,7 @@ import type { Sluice } from '@sluice/client'
 import { printRows, type RemoteFlags } from '../remote-command.js'
 import type { MessageContext } from '../message-context.js'
 import { EXIT } from './job-outcome.js'
+import { otherGroupsText } from './job-text.js'
 
 export interface KeyFlags extends RemoteFlags {
   readonly group: string
@@ -16,8 +17,11 @@ export async function cancelKeyJobs(
   context: MessageContext,
 ): Promise<void> {
   const { group, key, delayed } = flags
-  const counts = await sluice.cancelJobs(topic, { group, key, delayed })
-  printRows(context, flags, { rows: [[`Cancelled ${jobsText(counts.cancelled)}.`]], response: counts })
+  const { otherGroups, ...counts } = await sluice.cancelJobs(topic, { group, key, delayed })
+  printRows(context, flags, {
+    rows: [[`Cancelled ${jobsText(counts.cancelled)}.${otherGroupsText(otherGroups)}`]],
+    response: { ...counts, other_groups: otherGroups },
+  })
   if (counts.cancelling === 0) return
   context.notes.failure(
     `still cancelling ${jobsText(counts.cancelling)}: a handler that has not stopped may complete its job`,

@@ -1,7 +1,7 @@
 import { parseProduceRequest } from '@sluice/contracts'
 import { BrokerError, readBatchHeader, readDedupEntries, sourcePositionOf } from '@sluice/domain'
 import { ManualClock } from '@sluice/foundation/testing'
-import { DEFAULT_SETTINGS, type MetadataCommand, MetadataState } from '@sluice/metadata'
+import { DEFAULT_SETTINGS, FEATURES, type MetadataCommand, MetadataState } from '@sluice/metadata'
 import { BatchAccumulators } from '../src/produce/batching/batch-accumulators.js'
 import { ProduceService } from '../src/produce/produce-service.js'
 import { ScheduleLogs } from '../src/produce/delays/schedule-logs.js'
@@ -84,8 +84,13 @@ function createMetadata(
   const state = new MetadataState()
   let index = 0
   const apply = (command: MetadataCommand) => state.apply(++index, command).result
-  const features = { min: 2, max: 7 }
-  const brokers = [1, 2, 3].map((id) => ({ id, host: '127.0.0.1', port: id, uuid: `u${id}`, features }))
+  const brokers = [1, 2, 3].map((id) => ({
+    id,
+    host: '127.0.0.1',
+    port: id,
+    uuid: `u${id}`,
+    features: FEATURES,
+  }))
   const settings = { ...DEFAULT_SETTINGS, featureLevel }
   apply({ kind: 'bootstrap', at: HOUR_AGO, clusterId: 'c', brokers, settings })
   apply({ kind: 'create-topic', at: HOUR_AGO, topic: 'A', partitions: 4 })

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
 import { Closers } from '@sluice/foundation'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
-import { CLIENT, LIMIT_MS, Programs, PYTHON } from './python.js'
+import { ALL_PASSED, CLIENT, LIMIT_MS, Programs, PYTHON } from './python.js'
 import { startShopDatabase } from './shop-database.js'
 
 /** `access.test.ts` runs the other file, on a cluster with TLS. */
@@ -14,7 +14,6 @@ const FILES = readdirSync(path.join(CLIENT, 'tests')).filter(
 )
 /** Most of their time is spent waiting for leases, so they run beside the other files. */
 const WAITING = 'test_processes.py'
-const ALL_PASSED = /^\d+ passed in /
 
 const closers = new Closers()
 const programs = new Programs()

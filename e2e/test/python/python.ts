@@ -1,13 +1,15 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import path from 'node:path'
 import { until, WaitAbortedError } from '@sluice/foundation/testing'
+import { PYTHON } from '../../src/harness/python-program.js'
 import { ROOT } from '../packaging/documented-code.js'
 
-export const PYTHON =
-  process.env['SLUICE_TEST_CLIENT_PYTHON'] ?? process.env['SLUICE_TEST_PYTHON'] ?? 'python3'
+export { PYTHON }
 export const CLIENT = path.join(ROOT, 'clients/python')
 /** Ends a wait that hangs. */
 export const LIMIT_MS = 150_000
+/** Matches the summary of pytest if no test failed or was skipped. */
+export const ALL_PASSED = /^\d+ passed in /
 
 interface ProgramOptions {
   readonly env?: NodeJS.ProcessEnv
@@ -23,9 +25,9 @@ class Program {
   readonly #child: ChildProcess
   #hasEnded = false
 
-  constructor([file, ...args]: readonly string[], { env, cwd = CLIENT }: ProgramOptions) {
+  constructor(client: string, [file, ...args]: readonly string[], { env, cwd = client }: ProgramOptions) {
     const python = {
-      PYTHONPATH: path.join(CLIENT, 'src'),
+      PYTHONPATH: path.join(client, 'src'),
       PYTHONDONTWRITEBYTECODE: '1',
       PYTHONUNBUFFERED: '1',
     }
@@ -68,9 +70,15 @@ class Program {
 /** The programs of one test file. */
 export class Programs {
   readonly #started: Program[] = []
+  readonly #client: string
+
+  /** @param client the folder of the Python client that the programs import */
+  constructor(client = CLIENT) {
+    this.#client = client
+  }
 
   start(command: readonly string[], options: ProgramOptions = {}): Program {
-    const program = new Program(command, options)
+    const program = new Program(this.#client, command, options)
     this.#started.push(program)
     return program
   }
@@ -80,7 +88,7 @@ export class Programs {
     return this.start(command, options).succeeded()
   }
 
-  /** Runs a file in `clients/python/tests`, and returns pytest's summary. */
+  /** Runs a file in the client's `tests` folder, and returns pytest's summary. */
   async pytest(file: string, env: NodeJS.ProcessEnv): Promise<string> {
     const options = ['--quiet', '--exitfirst', '--tb=short', '-p', 'no:cacheprovider']
     const output = await this.run([PYTHON, '-m', 'pytest', ...options, `tests/${file}`], { env })

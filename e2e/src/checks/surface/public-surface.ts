@@ -1,6 +1,8 @@
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { PYTHON } from '../../harness/python-program.js'
 import { type EntryPoint, exportedMembers } from './exported-members.js'
 
 interface Schema {
@@ -41,9 +43,15 @@ export const RESPONSE_MARKER = 'answer'
 /** The packages that external programs install. The others are bundled into the processes. */
 const PUBLISHED = ['libs/client', 'libs/foundation', 'libs/raft']
 
+/** The build does not copy this script to `dist`. */
+const PYTHON_SURFACE = fileURLToPath(
+  new URL('../../../src/checks/surface/python_surface.py', import.meta.url),
+)
+
 /**
  * Lists the public surface of a built checkout, one item per line: routes with their parameters and fields, settings,
- * commands with their flags, error codes, and exports with their members. Removing a line is a breaking change.
+ * commands with their flags, error codes, exports with their members, and the Python client's names, members and
+ * parameters. Removing a line is a breaking change.
  *
  * @param helps replacements for running a program with `--help`, by its name
  */
@@ -57,6 +65,7 @@ export function publicSurface(root: string, helps: Readonly<Record<string, Help>
       ...commands(root, helps),
       ...entryPoints.flatMap(exported),
       ...exportedMembers(root, entryPoints),
+      ...pythonClient(root),
     ]),
   ].sort()
 }
@@ -168,6 +177,11 @@ function commandLine(name: string, helpOf: Help, words: readonly string[] = []):
     ...[...help.matchAll(/(?<!\S)--[a-z-]+/g)].map(([flag]) => `command ${name} ${flag}`),
     ...inner.flatMap((command) => commandLine(`${name} ${command}`, helpOf, [...words, command])),
   ]
+}
+
+function pythonClient(root: string): string[] {
+  const env = { ...process.env, PYTHONPATH: join(root, 'clients/python/src') }
+  return execFileSync(PYTHON, ['-B', PYTHON_SURFACE], { env, encoding: 'utf8' }).trimEnd().split('\n')
 }
 
 function entryPointsOf(root: string, folder: string): EntryPoint[] {

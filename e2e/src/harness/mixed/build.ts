@@ -30,6 +30,7 @@ export const RELEASES = [
   { version: '0.3.0', featureLevel: 4 },
   { version: '0.4.0', featureLevel: 5 },
   { version: '0.5.0', featureLevel: 6 },
+  { version: '0.6.0', featureLevel: 7 },
 ] as const
 
 export type Release = (typeof RELEASES)[number]

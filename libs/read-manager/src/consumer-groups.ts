@@ -16,7 +16,7 @@ import {
   withFirstDelay,
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { changedSettings, type ConsumerInfo } from '@sluice/metadata'
+import { changedSettings, type ConsumerInfo, isReplaced } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
@@ -114,8 +114,30 @@ export class ConsumerGroups {
       authorize(consumer.topic)
       checkChange(consumer, settings)
     }
-    for (const consumer of consumers) await this.#change(consumer, settings, by)
+    for (const [i, consumer] of consumers.entries())
+      await this.#change(consumer, settings, by).catch((error: unknown) => {
+        throw i > 0 && error instanceof BrokerError ? partlyChanged(error, consumers, i) : error
+      })
     return consumers.flatMap(({ id }) => this.#metadata.state.consumer(id) ?? [])
+  }
+
+  /** Returns `undefined` unless the group is replaced, and no names while that is in progress. */
+  replacedBy(consumer: ConsumerInfo): string[] | undefined {
+    const { state } = this.#metadata
+    if (!isReplaced(state, consumer.id)) return undefined
+    return state.successorsOf(consumer).flatMap(({ groupName }) => groupName ?? [])
+  }
+
+  /** Resumes a consumer, and returns its earlier `replacedBy`. */
+  async resume(identity: {
+    readonly consumerId: ConsumerId
+    readonly topic: TopicName
+  }): Promise<string[] | undefined> {
+    await this.#metadata.refresh()
+    const consumer = this.#metadata.state.consumer(identity.consumerId)
+    const successors = consumer && this.replacedBy(consumer)
+    await this.#offsets.pause(identity, false)
+    return successors
   }
 
   /** Returns one consumer for each group and topic. */
@@ -267,6 +289,21 @@ function checkChange(consumer: ConsumerInfo, settings: GroupSettingsChange): voi
       { field: 'filter', from: filter ?? 'none', to: settings.filter },
       fixedAdvice(consumer, 'filter'),
     )
+}
+
+function partlyChanged(
+  cause: BrokerError,
+  consumers: readonly ConsumerInfo[],
+  changedCount: number,
+): BrokerError {
+  const topics = consumers.map(({ topic }) => topic)
+  const [failed, ...rest] = topics.splice(changedCount)
+  const unchanged = rest.length === 0 ? '' : `, and is unchanged in ${rest.join(', ')}`
+  return new BrokerError(
+    cause.code,
+    `Group ${consumers[0]!.groupName!} was changed in ${topics.join(', ')}${unchanged}. The change failed in ${failed!}: ${cause.message}`,
+    { outcome: 'unknown', cause },
+  )
 }
 
 function fixedAdvice({ groupName, ack }: ConsumerInfo, setting: string): string {

@@ -55,6 +55,7 @@ export interface RouteParts {
 
 export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
   addConsumeRoutes(app, parts)
+  addPauseRoutes(app, parts)
   addPermitRoute(app, parts)
   addOffsetRoutes(app, parts)
   addLeaseRoutes(app, parts)
@@ -105,7 +106,7 @@ function addConsumeRoutes(
       ...details,
       ...(groupName === undefined ? {} : { group: groupName }),
       ...(consumer.predecessors && { replaces: consumer.predecessors.map((one) => one.groupName) }),
-      ...(ack === 'each' ? { settings: consumerView(consumer).settings } : {}),
+      ...(ack === 'each' ? { settings: consumerView(consumer, groups).settings } : {}),
       // Older clients match on this wording.
       message: `Consumer ID ${consumerId} subscribed to topic ${topic}`,
     }
@@ -120,14 +121,6 @@ function addConsumeRoutes(
     }
   })
 
-  for (const operation of [API.pauseConsumer, API.resumeConsumer])
-    serve(app, operation, async ({ consumerId, topic }) => {
-      const isPaused = operation === API.pauseConsumer
-      await offsets.pause({ consumerId, topic }, isPaused)
-      const message = `Consumer ID ${consumerId} is ${isPaused ? '' : 'not '}paused`
-      return { consumer_id: consumerId, topic, paused: isPaused, message }
-    })
-
   for (const operation of [API.consumeByQuery, API.consumeByBody])
     serve(app, operation, async (request, http, reply) => {
       const caller = callerOf(reply)
@@ -140,6 +133,25 @@ function addConsumeRoutes(
       if (caller.gone) consumeService.undelivered(delivery.receipt)
       return consumeResponse(request, delivery)
     })
+}
+
+function addPauseRoutes(app: FastifyInstance, { offsets, groups }: RouteParts): void {
+  serve(app, API.pauseConsumer, async ({ consumerId, topic }) => {
+    await offsets.pause({ consumerId, topic }, true)
+    return { consumer_id: consumerId, topic, paused: true, message: `Consumer ID ${consumerId} is paused` }
+  })
+
+  serve(app, API.resumeConsumer, async ({ consumerId, topic }) => {
+    const successors = await groups.resume({ consumerId, topic })
+    const message = `Consumer ID ${consumerId} is not paused`
+    const response = { consumer_id: consumerId, topic, paused: false, message }
+    if (successors === undefined) return response
+    const effect =
+      successors.length === 0
+        ? 'This cancelled its replacement, which was in progress.'
+        : `This undid its replacement by ${successors.join(', ')}, so each of these groups now runs the jobs.`
+    return { ...response, was_replaced_by: successors, message: `${message}. ${effect}` }
+  })
 }
 
 /**
@@ -178,7 +190,7 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
       groups: consumers.map((consumer) => ({
         group: consumer.groupName!,
         protocol: 'sluice' as const,
-        ...consumerView(consumer),
+        ...consumerView(consumer, groups),
       })),
       ...next,
       ...kafka,
@@ -189,7 +201,7 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
   serve(app, API.getGroup, async (group) => {
     const topics = (await groups.positions(group)).map(({ consumer, partitions, membership }) => ({
       protocol: 'sluice' as const,
-      ...consumerView(consumer),
+      ...consumerView(consumer, groups),
       ...totalsOf(partitions),
       partitions,
       ...(membership === undefined ? {} : membersView(consumer, membership)),
@@ -206,7 +218,9 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
       checkScope('consume', topic, caller)
       checkDeadLetterTopic(topic, change.settings, caller)
     }
-    const topics = (await groups.alter(change, { by: askerOf(http), authorize })).map(consumerView)
+    const topics = (await groups.alter(change, { by: askerOf(http), authorize })).map((consumer) =>
+      consumerView(consumer, groups),
+    )
     const group = change.groupName
     const where = topics.length === 1 ? '1 topic' : `${topics.length} topics`
     return { group, topics, message: `Changed group ${group} in ${where}` }
@@ -255,7 +269,7 @@ function addTransactionRoutes(app: FastifyInstance, { transactions }: RouteParts
 
 type ConsumerView = ResponseOf<'alterGroup'>['topics'][number]
 
-function consumerView(consumer: ConsumerInfo): ConsumerView {
+function consumerView(consumer: ConsumerInfo, groups: ConsumerGroups): ConsumerView {
   const { id, topic, ack, autoOffsetReset, isPaused = false } = consumer
   const { filter } = consumer.leases ?? {}
   const settings = {
@@ -263,7 +277,15 @@ function consumerView(consumer: ConsumerInfo): ConsumerView {
     ...settingsOf(consumer),
     ...(filter && { filter: filterOf(filter) }),
   }
-  return { topic, consumer_id: id, ack, paused: isPaused, settings }
+  const successors = groups.replacedBy(consumer)
+  return {
+    topic,
+    consumer_id: id,
+    ack,
+    paused: isPaused,
+    ...(successors && { replaced_by: successors }),
+    settings,
+  }
 }
 
 function membersView(

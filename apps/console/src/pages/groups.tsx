@@ -169,7 +169,7 @@ function readerColumn({ members }: GroupTopic): readonly Column<Position>[] {
 }
 
 function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone: () => void }) {
-  const { paused, consumer_id, topic: name } = topic
+  const { paused, consumer_id, topic: name, replaced_by: successors } = topic
   return (
     <Action
       label={paused ? 'Resume' : 'Pause'}
@@ -178,6 +178,10 @@ function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone:
           {paused
             ? `Resume delivery from ${name} to this group?`
             : `Pause this group? It receives no messages from ${name} until you resume it.`}
+          {successors !== undefined &&
+            (successors.length === 0
+              ? ' That cancels its replacement, which is in progress.'
+              : ` That undoes its replacement by ${successors.join(', ')}, so jobs will run twice.`)}
         </p>
       }
       run={async () => {

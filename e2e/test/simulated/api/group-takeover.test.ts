@@ -350,3 +350,24 @@ test.each([
   await expect(join('bad', { ...FROM_WORKERS, ...fields })).rejects.toThrow(text)
   expect(await old.drain()).toEqual([['']])
 })
+
+test('a resume in several topics skips a replaced group, and one that undoes the replacement says so', async () => {
+  for (const topic of ['emails', 'reports']) {
+    await sluice.createTopic(topic, { partitions: 1 })
+    await join(topic, { group: 'shared' })
+  }
+  const next = await join('reports', { group: 'fair', start: { group: 'shared' } })
+  const receipt = await sluice.publish('reports', 'first')
+  await next.drain()
+  const run = async (verb: string, ...flags: string[]) =>
+    (await runSluice(['group', verb, 'shared', ...flags], cluster)).output
+  expect(await run('pause')).toBe(
+    'Group shared is paused in emails, reports.\nreports: The group was already paused.\n',
+  )
+  expect(await run('resume')).toMatch(
+    /^Group shared is active in emails.\nreports: .* stays paused .* by fair/,
+  )
+  expect(await stateOf(receipt, 'shared')).toBe('completed')
+  expect(await run('resume', '--topic', 'reports')).toContain('This undid its replacement by fair')
+  await eventually(async () => expect(await stateOf(receipt, 'shared')).toBe('waiting'), WAIT_MS)
+})

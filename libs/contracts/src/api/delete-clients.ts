@@ -1,9 +1,11 @@
 import { BrokerError } from '@sluice/domain'
+import Type from 'typebox'
 import { required, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { Count, Flag, Success } from '../definition/response.js'
+import { Count, Flag, List, Strict, Success, TopicName } from '../definition/response.js'
 import { BOOLEAN, choice } from '../definition/value-types.js'
+import { GroupName } from './shared/group.js'
 import { type ClientFilter, clientFilterFields } from './shared/health.js'
 
 export interface ClientDeletion extends ClientFilter {
@@ -41,6 +43,12 @@ export const deleteClients = defineOperation({
   ),
   response: Success({
     count: Count('The number of clients that were deleted, or with `dry_run`, that match.'),
+    groups: Type.Optional(
+      List(
+        Strict({ group: GroupName, topic: TopicName }),
+        'With `include_groups`: the groups among the first 10,000 of them.',
+      ),
+    ),
     has_more: Flag('Whether another request is needed to delete the remaining matches.'),
   }),
   errors: ['TOPIC_NOT_FOUND'],

@@ -1,5 +1,6 @@
 import { defineOperation } from '../definition/operation.js'
-import { CONSUMER_ERRORS, consumerInBody, EXAMPLE_CONSUMER, PauseResponse } from './shared/consumer.js'
+import { Success } from '../definition/response.js'
+import { CONSUMER_ERRORS, consumerInBody, EXAMPLE_CONSUMER, pauseFields } from './shared/consumer.js'
 
 export const pauseConsumer = defineOperation({
   method: 'POST',
@@ -12,7 +13,7 @@ export const pauseConsumer = defineOperation({
   description:
     'Stops delivering messages to a consumer until it is resumed. Acknowledgements and seeks still work.',
   request: consumerInBody,
-  response: PauseResponse,
+  response: Success(pauseFields),
   example: { body: EXAMPLE_CONSUMER },
   errors: CONSUMER_ERRORS,
 })

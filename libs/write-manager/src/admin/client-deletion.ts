@@ -17,6 +17,7 @@ interface DeletionParts {
 
 export interface DeletedClients {
   readonly count: number
+  readonly groups: readonly { readonly group: string; readonly topic: string }[]
   readonly hasMore: boolean
 }
 
@@ -41,15 +42,22 @@ export async function deleteDeadClients(
     ids.push(id)
     return true
   })
-  if (isDryRun || count === 0) return { count, hasMore: false }
+  const consumers = includesGroups ? ids.flatMap((id) => metadata.state.consumer(id) ?? []) : []
+  const groups = (): DeletedClients['groups'] =>
+    consumers
+      .filter(
+        ({ id, groupName }) => groupName !== undefined && (isDryRun || metadata.state.wasDeregistered(id)),
+      )
+      .map((consumer) => ({ group: consumer.groupName!, topic: consumer.topic }))
+  if (isDryRun || count === 0) return { count, groups: groups(), hasMore: false }
   const hasMore = count > countMax
-  if (!isBatched) return { count: await deregisterEach(parts, search, ids), hasMore }
+  if (!isBatched) return { count: await deregisterEach(parts, search, ids), groups: groups(), hasMore }
   const lastSeenAtMax = inactiveMs === undefined ? Number.MAX_SAFE_INTEGER : now - inactiveMs
   const result = await metadata.propose(
     { kind: 'remove-clients', at: now, type, ids, lastSeenAtMax, includesGroups, cause: 'deleted', by },
     { timeoutMs, retriable: true },
   )
-  return { count: Number(result['count']), hasMore }
+  return { count: Number(result['count']), groups: groups(), hasMore }
 }
 
 async function deregisterEach(

@@ -40,9 +40,10 @@ export function addHealthRoutes(
   })
 
   serve(app, API.deleteClients, async (request, http) => {
-    const { count, hasMore } = await administration.deleteDeadClients(request, askerOf(http))
+    const { count, groups, hasMore } = await administration.deleteDeadClients(request, askerOf(http))
     return {
       count,
+      ...(request.includesGroups && { groups }),
       has_more: hasMore,
       message: `${count} dead ${request.type}s ${request.isDryRun ? 'match' : 'deleted'}`,
     }

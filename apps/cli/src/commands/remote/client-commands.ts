@@ -25,6 +25,8 @@ interface PruneFlags extends FilterFlags {
   readonly dryRun?: true
 }
 
+type PrunedGroup = NonNullable<ResponseOf<'deleteClients'>['groups']>[number]
+
 type ExpiryFlags = Readonly<Partial<Record<(typeof EXPIRY_KINDS)[number], number | 'default'>>>
 
 export function addClientCommands(program: Command, context: RemoteContext): void {
@@ -76,11 +78,18 @@ function addPrune(client: Command, context: RemoteContext): void {
     if (flags.includeGroups && flags.type === 'producer')
       throw new Error('--include-groups cannot be combined with --type producer')
     const counts: Record<string, number> = {}
-    for (const type of typesOf(flags)) counts[`${type}s`] = await deleteAll(sluice, { ...flags, type })
+    const groups: PrunedGroup[] = []
+    const onGroup = (one: PrunedGroup): void => {
+      groups.push(one)
+      if (flags.json !== true)
+        context.say(`Group ${one.group} ${flags.dryRun ? 'would be' : 'is'} deleted in ${one.topic}.`)
+    }
+    for (const type of typesOf(flags))
+      counts[`${type}s`] = await deleteAll(sluice, { ...flags, type }, onGroup)
     const rows = Object.entries(counts).map(([name, count]) => [name, String(count)])
     printRows(context, flags, {
       rows: [['clients', flags.dryRun ? 'would be deleted' : 'deleted'], ...rows],
-      response: { ...counts, dry_run: flags.dryRun === true },
+      response: { ...counts, ...(flags.includeGroups && { groups }), dry_run: flags.dryRun === true },
     })
   })
 }
@@ -88,6 +97,7 @@ function addPrune(client: Command, context: RemoteContext): void {
 async function deleteAll(
   sluice: Sluice,
   { type, topic, inactive, includeGroups, dryRun }: PruneFlags,
+  onGroup: (group: PrunedGroup) => void,
 ): Promise<number> {
   const body = {
     type,
@@ -97,7 +107,8 @@ async function deleteAll(
     dry_run: dryRun,
   }
   for (let total = 0; ;) {
-    const { count, has_more } = await sluice.request('POST', '/clients/delete', body)
+    const { count, has_more, groups = [] } = await sluice.request('POST', '/clients/delete', body)
+    for (const group of groups as readonly PrunedGroup[]) onGroup(group)
     total += Number(count)
     if (has_more !== true) return total
   }

@@ -3,11 +3,18 @@ import type { ResponseOf } from '@sluice/contracts'
 import type { Command } from 'commander'
 import { counted } from '../../terminal/amount-text.js'
 import { addGroupDefaultsCommand } from './group-defaults.js'
-import { confirmDeletion } from './group-deletion.js'
 import { allGroupPages } from './group-pages.js'
 import { escapeControls } from './escapes.js'
 import { settingsFields, withGroupSettings } from './group-settings.js'
-import { groupTarget, type TargetFlags, withProtocol } from './group-target.js'
+import { addStateCommands } from './group-states.js'
+import {
+  groupTarget,
+  KAFKA_UNCHANGED,
+  kafkaPathOf,
+  type TargetFlags,
+  withProtocol,
+  withTopic,
+} from './group-target.js'
 import { GROUP_STATS_HEADING, type GroupStats, groupStats, groupStatsCells } from './list-stats.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
@@ -41,7 +48,6 @@ type ListedGroup = Readonly<Record<'group' | 'topic' | 'ack' | 'state' | 'protoc
 
 type TopicFlags = RemoteFlags & TargetFlags
 
-const KAFKA_UNCHANGED = 'A Kafka group has the same name, and is unchanged. Select it with --protocol kafka.'
 const KAFKA_UNAVAILABLE = 'Kafka groups may be missing, because a coordinator did not respond.'
 
 type KafkaGroupEntry = NonNullable<ResponseOf<'listGroups'>['kafka_groups']>[number]
@@ -107,44 +113,6 @@ function addSeekCommand(group: Command, context: MessageContext): void {
     await seek(sluice, subscriptions[0]!, flags, context, isKafka ? `${kafkaPathOf(name)}/seek` : undefined)
     if (hidesKafkaGroup && flags.json !== true) context.say(KAFKA_UNCHANGED)
   })
-}
-
-function addStateCommands(group: Command, context: MessageContext): void {
-  const actions = {
-    pause: {
-      what: 'pause a group: its members receive no messages until it is resumed',
-      path: 'pause',
-      done: 'paused',
-    },
-    resume: { what: 'resume a paused group', path: 'resume', done: 'active' },
-    delete: {
-      what: 'delete a group and its offsets, by default in every topic that has a group with this name',
-      path: 'deregister',
-      done: 'deleted',
-    },
-  }
-  for (const [verb, { what, path, done }] of Object.entries(actions)) {
-    const command = withTopic(group.command(verb).description(what))
-    if (verb === 'delete') withProtocol(command)
-    remoteCommand<TopicFlags, [string]>(command, context, async (sluice, flags, name) => {
-      const { isKafka, subscriptions, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
-      if (isKafka && verb !== 'delete')
-        throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
-      const topics = subscriptions.map((one) => one.topic_name)
-      if (verb === 'delete' && !isKafka && flags.json !== true)
-        await confirmDeletion(name, topics, context.process)
-      const query = flags.topic === undefined ? '' : `?topic_name=${encodeURIComponent(flags.topic)}`
-      if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
-      else for (const identity of subscriptions) await sluice.request('POST', `/consumer/${path}`, identity)
-      const where = topics.length === 0 ? '' : ` in ${topics.join(', ')}`
-      context.say(
-        flags.json === true
-          ? JSON.stringify({ status: 'success', group: name, topics }, null, 2)
-          : `${isKafka ? 'Kafka group' : 'Group'} ${name} is ${done}${where}.`,
-      )
-      if (verb === 'delete' && hidesKafkaGroup && flags.json !== true) context.say(KAFKA_UNCHANGED)
-    })
-  }
 }
 
 async function listGroups(sluice: Sluice, flags: RemoteFlags, context: MessageContext): Promise<void> {
@@ -247,18 +215,8 @@ function settingText(value: string | number | boolean | object): string {
   return typeof value === 'object' ? escapeControls(JSON.stringify(value)) : String(value)
 }
 
-function withTopic(command: Command): Command {
-  return command
-    .argument('<group>')
-    .option('--topic <name>', 'apply only to this topic, if the group consumes several')
-}
-
 function pathOf(group: string): string {
   return `/groups/${encodeURIComponent(group)}`
-}
-
-function kafkaPathOf(group: string): string {
-  return `/kafka-groups/${encodeURIComponent(group)}`
 }
 
 async function lastSeen(sluice: Sluice, consumerId: number): Promise<string> {

@@ -7,12 +7,29 @@ export interface TargetFlags {
   readonly protocol?: 'sluice' | 'kafka'
 }
 
+export type ListedConsumer = ResponseOf<'listGroups'>['groups'][number]
+
+export const KAFKA_UNCHANGED =
+  'A Kafka group has the same name, and is unchanged. Select it with --protocol kafka.'
+
 /** The group that a command changes. Each subscription has the fields that identify it in a request. */
 interface GroupTarget {
   readonly isKafka: boolean
   readonly subscriptions: readonly { readonly topic_name: string; readonly consumer_id?: number }[]
+  /** The group in each of those topics, unless it is a Kafka group. */
+  readonly consumers: readonly ListedConsumer[]
   /** True if the command leaves a Kafka group with the same name unchanged, and did not ask for that. */
   readonly hidesKafkaGroup: boolean
+}
+
+export function withTopic(command: Command): Command {
+  return command
+    .argument('<group>')
+    .option('--topic <name>', 'apply only to this topic, if the group consumes several')
+}
+
+export function kafkaPathOf(group: string): string {
+  return `/kafka-groups/${encodeURIComponent(group)}`
 }
 
 export function withProtocol(command: Command): Command {
@@ -26,7 +43,7 @@ export async function groupTarget(
   group: string,
   { topic, protocol }: TargetFlags,
 ): Promise<GroupTarget> {
-  const own = protocol === 'kafka' ? [] : await sluiceSubscriptions(sluice, group)
+  const own = protocol === 'kafka' ? [] : await sluiceConsumers(sluice, group)
   const kafka =
     protocol === 'sluice'
       ? undefined
@@ -36,20 +53,19 @@ export async function groupTarget(
           throw error
         })
   const isKafka = own.length === 0 && kafka !== undefined
-  const all = isKafka ? kafka : own
+  const all = isKafka ? kafka : own.map((one) => ({ consumer_id: one.consumer_id, topic_name: one.topic }))
+  const consumers = own.filter((one) => topic === undefined || one.topic === topic)
   const subscriptions = all.filter((one) => topic === undefined || one.topic_name === topic)
   if (subscriptions.length > 0 || (isKafka && topic === undefined))
-    return { isKafka, subscriptions, hidesKafkaGroup: !isKafka && kafka !== undefined }
+    return { isKafka, subscriptions, consumers, hidesKafkaGroup: !isKafka && kafka !== undefined }
   const where = all.length === 0 ? '' : `; it consumes ${all.map((one) => one.topic_name).join(', ')}`
   const kind = protocol === 'kafka' ? 'Kafka group' : 'group'
   throw new Error(`there is no ${kind} ${group}${topic === undefined ? '' : ` in topic ${topic}`}${where}`)
 }
 
-async function sluiceSubscriptions(sluice: Sluice, group: string): Promise<GroupTarget['subscriptions']> {
+async function sluiceConsumers(sluice: Sluice, group: string): Promise<readonly ListedConsumer[]> {
   const { groups } = await sluice.request('GET', '/groups')
-  return (groups as ResponseOf<'listGroups'>['groups'])
-    .filter((one) => one.group === group)
-    .map(({ consumer_id, topic }) => ({ consumer_id, topic_name: topic }))
+  return (groups as readonly ListedConsumer[]).filter((one) => one.group === group)
 }
 
 async function kafkaSubscriptions(

@@ -1,7 +1,7 @@
 import { BrokerError, toConsumerId } from '@sluice/domain'
 import { optional, required, type ValuesOf } from '../../definition/fields.js'
 import { bodyOrQuery, validated } from '../../definition/request.js'
-import { Flag, Positive, Success, TopicName } from '../../definition/response.js'
+import { Flag, Positive, TopicName } from '../../definition/response.js'
 import { id, NAME, TIME, type ValueType } from '../../definition/value-types.js'
 import { ACK_IDS } from '../../parsers/ack-request.js'
 import type { ConsumerRequest } from '../../parsers/consumer-request.js'
@@ -52,11 +52,11 @@ export function position<const Word extends string>(
 }
 
 export const ConsumerId = Positive('Id of the consumer.')
-export const PauseResponse = Success({
+export const pauseFields = {
   consumer_id: ConsumerId,
   topic: TopicName,
   paused: Flag('Whether the consumer is now paused.'),
-})
+}
 
 export const EXAMPLE_CONSUMER = { consumer_id: 1, topic_name: 'orders' }
 export const EXAMPLE_LEASES = { ...EXAMPLE_CONSUMER, ack_ids: ['1.17.1.-AaPAYpDMLGSNRpWAAABrA'] }

@@ -1,5 +1,6 @@
+import Type from 'typebox'
 import { type Field, required } from '../../definition/fields.js'
-import { Flag, Positive, Text, TopicName } from '../../definition/response.js'
+import { Flag, List, Positive, Text, TopicName } from '../../definition/response.js'
 import { NAME } from '../../definition/value-types.js'
 import { TOPIC_SPELLINGS } from '../../request-fields.js'
 import { EffectiveSettings } from './consumer-settings.js'
@@ -13,6 +14,9 @@ export const groupInTopic = {
   consumer_id: Positive('The consumer id that all members of the group share in this topic.'),
   ack: Text('The acknowledgement mode: `auto`, `manual` or `each`.'),
   paused: Flag('Whether the consumer is paused.'),
+  replaced_by: Type.Optional(
+    List(GroupName, 'The groups that have replaced this one. Empty while the replacement is in progress.'),
+  ),
   settings: EffectiveSettings,
 }
 

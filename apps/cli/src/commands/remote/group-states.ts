@@ -1,0 +1,136 @@
+import type { Sluice } from '@sluice/client'
+import { messageOf } from '@sluice/foundation'
+import type { Command } from 'commander'
+import { confirmDeletion } from './group-deletion.js'
+import {
+  groupTarget,
+  KAFKA_UNCHANGED,
+  kafkaPathOf,
+  type ListedConsumer,
+  type TargetFlags,
+  withProtocol,
+  withTopic,
+} from './group-target.js'
+import type { MessageContext } from './message-context.js'
+import { remoteCommand, type RemoteFlags } from './remote-command.js'
+
+const ACTIONS = {
+  pause: {
+    what: 'pause a group: its members receive no messages until it is resumed',
+    path: 'pause',
+    done: 'paused',
+  },
+  resume: {
+    what: 'resume a paused group; in several topics, skip those in which it was replaced',
+    path: 'resume',
+    done: 'active',
+  },
+  delete: {
+    what: 'delete a group and its offsets, by default in every topic that has a group with this name',
+    path: 'deregister',
+    done: 'deleted',
+  },
+}
+
+type Verb = keyof typeof ACTIONS
+type StateFlags = RemoteFlags & TargetFlags
+
+interface TopicResult {
+  readonly topic: string
+  /** `unchanged` means that the group already had the requested state. */
+  readonly result: 'changed' | 'unchanged' | 'skipped' | 'failed'
+  readonly detail?: string
+}
+
+export function addStateCommands(group: Command, context: MessageContext): void {
+  for (const verb of Object.keys(ACTIONS) as Verb[]) {
+    const command = withTopic(group.command(verb).description(ACTIONS[verb].what))
+    if (verb === 'delete') withProtocol(command)
+    remoteCommand<StateFlags, [string]>(command, context, async (sluice, flags, name) => {
+      const { isKafka, subscriptions, consumers, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
+      if (isKafka && verb !== 'delete')
+        throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
+      const topics = subscriptions.map((one) => one.topic_name)
+      if (verb === 'delete' && !isKafka && flags.json !== true)
+        await confirmDeletion(name, topics, context.process)
+      const query = flags.topic === undefined ? '' : `?topic_name=${encodeURIComponent(flags.topic)}`
+      if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
+      const results = isKafka
+        ? topics.map((topic) => ({ topic, result: 'changed' }) as const)
+        : await changeAll(sluice, verb, consumers)
+      const summary = `${isKafka ? 'Kafka group' : 'Group'} ${name} is ${ACTIONS[verb].done}`
+      const lines = flags.json === true ? [jsonOf(name, results)] : linesOf(summary, results)
+      for (const line of lines) context.say(line)
+      const failure = results.find(({ result }) => result === 'failed')
+      if (failure !== undefined) throw new Error(`could not ${verb} group ${name} in ${failure.topic}`)
+      if (verb === 'delete' && hidesKafkaGroup && flags.json !== true) context.say(KAFKA_UNCHANGED)
+    })
+  }
+}
+
+/** Stops at the first failure, which it throws if there is only one topic. */
+async function changeAll(
+  sluice: Sluice,
+  verb: Verb,
+  consumers: readonly ListedConsumer[],
+): Promise<readonly TopicResult[]> {
+  if (consumers.length === 1) return [await change(sluice, verb, consumers[0]!)]
+  const results: TopicResult[] = []
+  let hasFailed = false
+  for (const consumer of consumers) {
+    const { topic, replaced_by: successors } = consumer
+    if (hasFailed) results.push({ topic, result: 'skipped', detail: 'Not attempted.' })
+    else if (verb === 'resume' && successors !== undefined) {
+      const detail = `The group stays paused because of ${replacementText(successors)}. To undo that, resume it with --topic ${topic}.`
+      results.push({ topic, result: 'skipped', detail })
+    } else
+      try {
+        results.push(await change(sluice, verb, consumer))
+      } catch (error) {
+        hasFailed = true
+        results.push({ topic, result: 'failed', detail: `Failed: ${messageOf(error)}` })
+      }
+  }
+  return results
+}
+
+async function change(
+  sluice: Sluice,
+  verb: Verb,
+  { topic, consumer_id, paused }: ListedConsumer,
+): Promise<TopicResult> {
+  const { path, done } = ACTIONS[verb]
+  const response = await sluice.request('POST', `/consumer/${path}`, { consumer_id, topic_name: topic })
+  const successors = response['was_replaced_by'] as readonly string[] | undefined
+  if (successors !== undefined) {
+    const effect = successors.length === 0 ? '' : ', so each of these groups now runs the jobs'
+    return { topic, result: 'changed', detail: `This undid ${replacementText(successors)}${effect}.` }
+  }
+  return response['paused'] === paused
+    ? { topic, result: 'unchanged', detail: `The group was already ${done}.` }
+    : { topic, result: 'changed' }
+}
+
+function replacementText(successors: readonly string[]): string {
+  return successors.length === 0 ? 'a replacement in progress' : `its replacement by ${successors.join(', ')}`
+}
+
+function doneTopics(results: readonly TopicResult[]): readonly string[] {
+  return results
+    .filter(({ result }) => result === 'changed' || result === 'unchanged')
+    .map(({ topic }) => topic)
+}
+
+function jsonOf(group: string, results: readonly TopicResult[]): string {
+  const status = results.some(({ result }) => result === 'failed') ? 'failure' : 'success'
+  return JSON.stringify({ status, group, topics: doneTopics(results), results }, null, 2)
+}
+
+function linesOf(summary: string, results: readonly TopicResult[]): readonly string[] {
+  if (results.length === 0) return [`${summary}.`]
+  const topics = doneTopics(results)
+  return [
+    ...(topics.length === 0 ? [] : [`${summary} in ${topics.join(', ')}.`]),
+    ...results.flatMap(({ topic, detail }) => (detail === undefined ? [] : `${topic}: ${detail}`)),
+  ]
+}

@@ -1,6 +1,7 @@
 import { until } from '@sluice/foundation/testing'
 import { Command } from 'commander'
 import { checkLoad } from '../checks/load.js'
+import type { Cluster, StartCluster } from '../harness/cluster.js'
 import { LocalCluster } from '../harness/local-cluster.js'
 import { BackgroundLoad } from '../workload/background-load.js'
 import { conclude, parseCount } from './command-line.js'
@@ -22,7 +23,7 @@ export const leaderLossCommand = new Command('leader-loss')
   .description('kill leaders under load, and count the lost messages with acks: leader and acks: quorum')
   .option('--kills <count>', 'number of kills for each setting', parseCount, 5)
   .action(async (flags: { kills: number }) => {
-    const runs = await runLeaderLoss(flags)
+    const runs = await runLeaderLoss(LocalCluster.start, flags)
     for (const { acks, acknowledged, leaderOnly, lost } of runs)
       console.log(
         `acks ${acks}: ${acknowledged} messages acknowledged (${leaderOnly} by the leader only), ${lost} lost`,
@@ -30,8 +31,11 @@ export const leaderLossCommand = new Command('leader-loss')
     conclude(runs.flatMap(({ faults }) => faults))
   })
 
-export async function runLeaderLoss({ kills }: { readonly kills: number }): Promise<readonly LossRun[]> {
-  const cluster = await LocalCluster.start({ args: ['--read-managers', '1'] })
+export async function runLeaderLoss(
+  startCluster: StartCluster,
+  { kills }: { readonly kills: number },
+): Promise<readonly LossRun[]> {
+  const cluster = await startCluster({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
   try {
     return [await killLeaders(cluster, 'leader', kills), await killLeaders(cluster, 'quorum', kills)]
   } finally {
@@ -39,7 +43,7 @@ export async function runLeaderLoss({ kills }: { readonly kills: number }): Prom
   }
 }
 
-async function killLeaders(cluster: LocalCluster, acks: LossRun['acks'], kills: number): Promise<LossRun> {
+async function killLeaders(cluster: Cluster, acks: LossRun['acks'], kills: number): Promise<LossRun> {
   const topic = `acks-${acks}`
   await cluster.api.must('POST', '/topics', { name: topic, partitions: 1, acks })
   const load = await BackgroundLoad.start(cluster.api, topic)

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises'
 import { afterAll, beforeAll, test } from '@jest/globals'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
-import { changeLog, expectRecovery } from '../../faults/lost-log.js'
+import { changeLog, expectRecovery } from './lost-log.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 
 let cluster: SupervisedCluster
@@ -20,4 +20,13 @@ test('a broker whose log lost its end recovers from the others, and votes again'
 
 test('a broker whose log is gone recovers from the others, and votes again', async () => {
   await expectRecovery(cluster, 'gone', (directory) => rm(directory, { recursive: true }))
+})
+
+test('a broker whose log has a flipped bit recovers from the others, and votes again', async () => {
+  await expectRecovery(cluster, 'flipped', (directory) =>
+    changeLog(directory, (bytes, end) => {
+      bytes[end >> 1]! ^= 4
+      return bytes
+    }),
+  )
 })

@@ -3,8 +3,8 @@ import path from 'node:path'
 import { expect } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
-import { acknowledgedInEachDatabase } from '../../src/checks/databases.js'
-import type { Cluster, ClusterProcess } from '../../src/harness/cluster.js'
+import { acknowledgedInEachDatabase } from '../../../src/checks/databases.js'
+import type { Cluster, ClusterProcess } from '../../../src/harness/cluster.js'
 
 const MESSAGES_PER_REQUEST = 20
 /** Shorter than a Raft tick, so that the recovering broker always has a partition that is new. */

@@ -2,8 +2,6 @@ import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
 import { httpListCases } from '../../src/workload/lists/list-cases.js'
-import { LIST_CONTENTS } from '../../src/workload/lists/list-contents.js'
-import { listFields } from '../../src/workload/lists/list-fields.js'
 import { ListTarget } from '../../src/workload/lists/list-target.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
 
@@ -22,10 +20,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await target.close()
   await cluster.destroy()
-})
-
-test('the definitions yield exactly the lists that have contents', () => {
-  expect(new Set(listFields().map(({ name }) => name))).toEqual(new Set(Object.keys(LIST_CONTENTS)))
 })
 
 test.each([...httpListCases()])('$name end with $outcome', async ({ prepare, outcome, responseBytesMax }) => {

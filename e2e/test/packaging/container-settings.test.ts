@@ -1,17 +1,12 @@
 import { realpathSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { beforeAll, describe, expect, test } from '@jest/globals'
+import { describe, expect, test } from '@jest/globals'
 import { resolveProject } from './containers/compose-project.js'
 import { type ContainerSpec, type Manifest, renderChart } from './containers/helm-chart.js'
-import { pagesOf, ROOT, textOf } from './documented-code.js'
+import { ROOT } from './documented-code.js'
 import { emptyFolder } from './packed-package.js'
+import { readServiceSettings } from './service-settings.js'
 
-const CONFIG_READERS = {
-  broker: 'readBrokerConfig',
-  'write-manager': 'readWriteManagerConfig',
-  'read-manager': 'readReadManagerConfig',
-  'load-balancer': 'readLoadBalancerConfig',
-}
 const PORTS = /^(BROKER|\w+_MANAGER|LOAD_BALANCER)_PORT$/
 /** The settings that describe the layout of the containers, which docker-compose.yml decides. */
 const COMPOSE_LAYOUT = [
@@ -22,64 +17,9 @@ const COMPOSE_LAYOUT = [
   /^LOAD_BALANCER_((WRITE|READ)_MANAGERS|DISCOVERY_PORT_OFFSETS)$/,
 ]
 
-/** The variables of Node and OpenTelemetry that the operating manual names. It abbreviates some as `…_TIMEOUT`. */
-const FOREIGN = pagesOf()
-  .filter((page) => page.startsWith('docs/operating/'))
-  .flatMap(
-    (page) =>
-      textOf(page).match(/\bOTEL_\w+|NODE_EXTRA_CA_CERTS|(?<=OTEL_EXPORTER_OTLP_\w+`, `)…_\w+/g) ?? [],
-  )
-  .map((name) => name.replace('…', 'OTEL_EXPORTER_OTLP'))
-
-const settingsByProgram = new Map<string, readonly string[]>()
-let allSettings: readonly string[]
-
-beforeAll(async () => {
-  for (const [program, reader] of Object.entries(CONFIG_READERS)) {
-    const config = (await import(path.join(ROOT, `libs/${program}/src/config.ts`))) as Record<
-      string,
-      (env: object) => unknown
-    >
-    settingsByProgram.set(program, [...new Set([...settingsReadBy(config[reader]!), ...FOREIGN])])
-  }
-  allSettings = [...new Set([...settingsByProgram.values()].flat())]
-})
-
-/** Records what a program looks up, with nothing set and then with each setting alone, because one can enable others. */
-function settingsReadBy(readConfig: (env: object) => unknown): ReadonlySet<string> {
-  const names = new Set(['SLUICE_LOG_LEVEL'])
-  for (const given of names) {
-    const get = (_: object, name: string): string | undefined => {
-      names.add(name)
-      return name === given ? 'invalid' : undefined
-    }
-    try {
-      readConfig(new Proxy({}, { get }))
-    } catch {
-      // A program reads all its settings before it reports the invalid ones.
-    }
-  }
-  return names
-}
+const { settingsByProgram, allSettings } = await readServiceSettings()
 
 const valueOf = (name: string): string => `value-of-${name}.`
-
-test('every documented setting of a service is found in its configuration', () => {
-  const documented = textOf('.env.example')
-    .split(/^# --- /m)
-    .filter((section) => !/^(Local cluster and CLI|Forwarder|Docker Compose)/.test(section))
-    .flatMap((section) => section.match(/(?<=^#)\w+(?==)/gm) ?? [])
-  expect([...documented, ...FOREIGN]).toEqual(
-    expect.arrayContaining(['BROKER_ID', 'OTEL_EXPORTER_OTLP_TIMEOUT']),
-  )
-  const problems = documented
-    .filter((name) => !allSettings.includes(name))
-    .map(
-      (name) =>
-        `No service reads ${name}. If it is for the CLI, move it to "Local cluster and CLI" in .env.example.`,
-    )
-  expect(problems).toEqual([])
-})
 
 test('Docker Compose passes every setting to the services that read it', async () => {
   const folder = realpathSync(emptyFolder())

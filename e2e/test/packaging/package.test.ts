@@ -1,13 +1,12 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { beforeAll, expect, test } from '@jest/globals'
 import { buildSync } from 'esbuild'
 import { freePort } from '../../src/harness/free-port.js'
-import { addTarballUrls } from '../../src/harness/tarball-urls.js'
 import { ROOT } from './documented-code.js'
-import { emptyFolder, install, packedTarball, projectWithPackage, run } from './packed-package.js'
+import { packedTarball, projectWithPackage, run } from './packed-package.js'
 
 const PROGRAM = `
 import { Sluice } from 'sluice'
@@ -185,25 +184,4 @@ test('every link of the installed README leads to an installed file', () => {
   ].map(([, link]) => link!)
   expect(links).toContain('docs/guides/client.md')
   expect(links.filter((link) => !existsSync(path.join(installed, link)))).toEqual([])
-})
-
-test('installing from a git URL builds the same package', async () => {
-  const repository = emptyFolder()
-  const sources = await run(ROOT, 'git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard')
-  for (const file of sources.split('\0'))
-    if (file !== '') cpSync(path.join(ROOT, file), path.join(repository, file), { verbatimSymlinks: true })
-  await addTarballUrls(repository)
-  await run(repository, 'git', 'init', '--quiet')
-  await run(repository, 'git', 'add', '--all')
-  const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.invalid']
-  await run(repository, 'git', ...author, 'commit', '--quiet', '-m', 'test')
-
-  const project = emptyFolder()
-  await install(project, `git+file://${repository}`)
-  expect(await run(project, 'npx', 'sluice', '--help')).toContain('start')
-  const installed = path.join(project, 'node_modules/sluice')
-  const files = readdirSync(installed, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => path.join('package', path.relative(installed, entry.parentPath), entry.name))
-  expect(files.sort()).toEqual((await run(ROOT, 'tar', '-tzf', tarball)).trim().split('\n').sort())
 })

@@ -11,8 +11,8 @@ export interface OldJobs {
   readonly checkAtNewLevel: () => Promise<void>
 }
 
-/** Has version 0.5.0 store a result, a failure, and a cancellation after the group's cursor. */
-export async function leaveJobs(cluster: MixedCluster): Promise<OldJobs> {
+/** Has version 0.5.0 or later store a result, a failure, and a cancellation after the group's cursor. */
+export async function leaveJobs(cluster: MixedCluster, featureLevel: number): Promise<OldJobs> {
   const { api } = cluster
   await api.must('POST', '/topics', { topic, partitions: 1 })
   const producer_id = await api.registerProducer(topic)
@@ -58,7 +58,7 @@ export async function leaveJobs(cluster: MixedCluster): Promise<OldJobs> {
   return {
     async checkAtOldLevel() {
       await keepsOutcomes()
-      await showsInSql('job_outcomes')
+      await showsInSql(featureLevel < 7 ? 'job_outcomes' : 'outcome_chunks')
     },
     async checkAtNewLevel() {
       await showsInSql('outcome_chunks')

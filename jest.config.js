@@ -1,5 +1,5 @@
 import { BUNDLED_DEPENDENCIES } from './scripts/jest-dependencies.js'
-import { AREAS } from './scripts/test-areas.js'
+import { AREAS, GATE } from './scripts/test-areas.js'
 
 /** The one test of a whole cluster that `npm test` runs. */
 const CLUSTER = ['e2e/test/api/real-input.test.ts']
@@ -7,8 +7,12 @@ const CLUSTER = ['e2e/test/api/real-input.test.ts']
 const { browser: BROWSER, ...SLOW_AREAS } = AREAS
 const SLOW = Object.values(SLOW_AREAS).flat()
 
-/** `.ci/run <area>` selects the slow tests of some areas. */
-const selected = process.env.SLUICE_TEST_AREAS?.split(' ').flatMap((area) => SLOW_AREAS[area] ?? []) ?? SLOW
+/** `.ci/run` selects the slow tests of the gate, or those of some areas with (`release`) or without (`rest`) the gate's. */
+const scope = process.env.SLUICE_TEST_SCOPE ?? 'release'
+if (!['gate', 'rest', 'release'].includes(scope))
+  throw new Error(`SLUICE_TEST_SCOPE must be gate, rest or release, not "${scope}"`)
+const inAreas = process.env.SLUICE_TEST_AREAS?.split(' ').flatMap((area) => SLOW_AREAS[area] ?? []) ?? SLOW
+const selected = scope === 'gate' ? GATE : inAreas
 
 /** Tests that fake the timers of Jest's sandbox, which a module outside it would not notice. */
 const SANDBOXED = ['partition-flusher', 'removal-audit', 'request-memory', 'shared-budgets']
@@ -77,12 +81,13 @@ const simulated = {
 const PROJECTS = [
   ['cluster', CLUSTER],
   ['simulated', ['e2e/test/simulated/**/*.test.ts'], simulated],
+  [undefined, scope === 'rest' ? GATE : []],
   ['slow', selected.filter(loadsServices), services],
   ['slow', selected],
   [undefined, SLOW],
   ['services', SERVICES, services],
   ['unit', ['test/**/*.test.ts']],
-  ['browser', BROWSER],
+  ['browser', scope === 'gate' ? [] : BROWSER],
 ]
 
 export default {

@@ -12,6 +12,7 @@ declare -A DEBIAN_PACKAGES=(
   [postgresql-15]='/usr/lib/postgresql/15/bin/postgres'
   [procps]='pkill'
   [prometheus]='promtool'
+  [python3]='python3'
   [python3-flask]='/usr/bin/flask'
   [systemd]='systemd-analyze'
 )

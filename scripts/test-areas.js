@@ -9,7 +9,7 @@ export const AREAS = {
     `e2e/test/api/!(${DRIVERS}|real-input).test.ts`,
     'apps/cli/test/client-{connection,library,scheduling,tokens}.test.ts',
     'libs/access/test/token-keys.test.ts',
-    'libs/broker/test/*/{fair-order,job-model,message-leases}.test.ts',
+    'libs/broker/test/*/{fair-order,job-model}.test.ts',
     'libs/load-balancer/test/{connection-fallback,faults,forwarding}.test.ts',
     'libs/read-manager/test/consume.test.ts',
     'libs/write-manager/test/unique-jobs.test.ts',
@@ -46,3 +46,57 @@ export const AREAS = {
   ],
   upgrade: ['e2e/test/upgrade/*.test.ts'],
 }
+
+/**
+ * The files of the areas that the gate runs: about one for each boundary and kind of fault. `.ci/run rest` runs every file
+ * that is not listed here. The gate must take less than 30 minutes on two cores.
+ */
+export const GATE = [
+  // The HTTP API, the client library and the CLI
+  'e2e/test/api/access-control.test.ts',
+  'e2e/test/api/bad-input.test.ts',
+  'e2e/test/api/client.test.ts',
+  'e2e/test/api/client-expiry.test.ts',
+  'e2e/test/api/command-line.test.ts',
+  'e2e/test/api/deregistration.test.ts',
+  'e2e/test/api/http-clients.test.ts',
+  'e2e/test/api/job-receipts.test.ts',
+  'e2e/test/api/requests.test.ts',
+  'e2e/test/api/topic-deletion.test.ts',
+  'e2e/test/api/topic-partitions.test.ts',
+  'apps/cli/test/client-connection.test.ts',
+  'apps/cli/test/client-library.test.ts',
+  'apps/cli/test/client-scheduling.test.ts',
+  'apps/cli/test/client-tokens.test.ts',
+  'libs/access/test/token-keys.test.ts',
+  'libs/broker/test/delivery/fair-order.test.ts',
+  'libs/broker/test/jobs/job-model.test.ts',
+  'libs/load-balancer/test/connection-fallback.test.ts',
+  'libs/load-balancer/test/faults.test.ts',
+  'libs/load-balancer/test/forwarding.test.ts',
+  'libs/read-manager/test/consume.test.ts',
+  'libs/write-manager/test/unique-jobs.test.ts',
+  // Other clients
+  'e2e/test/api/drivers.test.ts',
+  'e2e/test/kafka/clients.test.ts',
+  'e2e/test/python/client.test.ts',
+  // Faults
+  'e2e/test/faults/catch-up.test.ts',
+  'e2e/test/faults/crash.test.ts',
+  'e2e/test/faults/flush.test.ts',
+  'e2e/test/faults/forced-recovery.test.ts',
+  'e2e/test/faults/full-disk.test.ts',
+  'e2e/test/faults/lost-database.test.ts',
+  // Raft over TCP, and the in-memory stores on which the simulations rely
+  'libs/raft/test/node/tcp.test.ts',
+  'libs/persistence/test/contract/differential.test.ts',
+  // Operating and installing
+  'e2e/test/operating/backup.test.ts',
+  'e2e/test/operating/online-backup.test.ts',
+  'e2e/test/operating/tls.test.ts',
+  'e2e/test/packaging/documented-examples.test.ts',
+  'e2e/test/packaging/package.test.ts',
+  // A rolling upgrade from the previous release, and the public surface of every release
+  'e2e/test/upgrade/mixed-versions.test.ts',
+  'e2e/test/upgrade/released-surface.test.ts',
+]

@@ -51,3 +51,10 @@ test('an unknown area is rejected, with a list of exactly the areas that have te
   expect(stderr).toContain(`these areas: ${run(process.execPath, '-e', script).stdout}`)
   expect(status).toBe(2)
 })
+
+test.each(['quick', 'e2e/test/ci/run.test.ts'])('`rest %s` is rejected', (argument) => {
+  expect(run('.ci/run', 'rest', argument)).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('"rest" accepts only areas'),
+  })
+})

@@ -3,13 +3,15 @@ import { cp, mkdtemp, readdir, rename, rm } from 'node:fs/promises'
 import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
-import { until } from '@sluice/foundation/testing'
+import { eventually, until } from '@sluice/foundation/testing'
 import type { Reply } from '../../src/harness/api.js'
 import { type Ended, sluice } from '../../src/harness/command.js'
 import { FAULT_SETTINGS } from '../../src/harness/fault-settings.js'
 import { inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
+import { leaveWaitingMessages } from '../faults/waiting-messages.js'
 import { commandsOf, examplesOf } from '../packaging/documented-code.js'
 
 const TOPIC = 'orders'
@@ -19,14 +21,17 @@ const PACE_MS = 20
 let cluster: LocalCluster
 let folder: string
 let adminKey: string
+let admin: Sluice
 
 beforeAll(async () => {
   folder = await mkdtemp(path.join(os.tmpdir(), 'sluice-backup-'))
   cluster = await LocalCluster.start({ args: ['--access-control'], env: FAULT_SETTINGS })
   adminKey = readFileSync(path.join(cluster.dataDirectory, 'admin.key'), 'utf8').trim()
+  admin = new Sluice(`http://127.0.0.1:${cluster.port}`, { key: adminKey })
 }, 120_000)
 
 afterAll(async () => {
+  await admin.close()
   await cluster.destroy()
   await rm(folder, { recursive: true, force: true })
 })
@@ -126,6 +131,7 @@ test('a backup under load restores every message and position after a total loss
   const settled = { consumer_id: each.id, topic_name: TOPIC, ack_ids: [done!['ack_id']] }
   await must('POST', '/consumer/ack', settled)
   const moving = await register('moving')
+  const waiting = await leaveWaitingMessages(cluster, admin, 'delayed', { SLUICE_KEY: adminKey })
 
   const certain = await allMessages()
   const certainPositions = await positionsOf('moving')
@@ -209,6 +215,9 @@ test('a backup under load restores every message and position after a total loss
   expect(JSON.stringify(await must('GET', '/access-keys'))).toContain(keyId)
   const audit = await must('GET', '/audit-events?kind=recovery-begun')
   expect(JSON.stringify(audit)).toMatch(/restored from the backup of 20/)
+
+  await eventually(waiting.checkList, 120_000)
+  await waiting.checkUse()
 }, 300_000)
 
 test('only `sluice database-url` shows a database password: no backup, log or status has one', async () => {

@@ -8,6 +8,7 @@ import { BackupLoad, checkRestored } from '../../src/workload/backup-load.js'
 import { type Ended, sluice } from '../../src/harness/command.js'
 import { databaseUrl, inDatabase } from '../../src/harness/in-database.js'
 import { LocalCluster } from '../../src/harness/local-cluster.js'
+import { createUniqueTopic, publishUniqueJobs } from '../faults/unique-keys.js'
 import { GroupClients } from '../kafka/group-clients.js'
 
 let folder: string
@@ -38,6 +39,10 @@ function connect(cluster: LocalCluster, key = adminKeyOf(cluster)): Sluice {
 
 function backUp(args: readonly string[], key = adminKeyOf(original)): Promise<Ended> {
   return sluice(['backup', '--url', urlOf(original), ...args], folder, { SLUICE_KEY: key })
+}
+
+function commandOn(cluster: LocalCluster): (...args: string[]) => Promise<Ended> {
+  return (...args) => sluice([...args, '--url', urlOf(cluster)], folder, { SLUICE_KEY: adminKeyOf(cluster) })
 }
 
 async function withKafka<T>(
@@ -100,6 +105,9 @@ test('a full and an incremental backup of three brokers under load restore into 
     kafka: { offsets: [{ low: '1', high: '4' }], committed: [{ partitions: [{ offset: '2' }] }] },
   })
 
+  await createUniqueTopic(before, commandOn(original))
+  const uniqueJobs = await publishUniqueJobs(before)
+
   const report = await before.publish('statements', 'june')
   const working = new AbortController()
   const worker = before.work('statements', { results: true, signal: working.signal }, () => 'june.pdf')
@@ -111,6 +119,7 @@ test('a full and an incremental backup of three brokers under load restore into 
   expect([denied.code, denied.output]).toEqual([1, expect.stringContaining('admin:*')])
   expect(existsSync(path.join(folder, 'denied'))).toBe(false)
 
+  await uniqueJobs.check(before, commandOn(original))
   const load = new BackupLoad([urlOf(original)], adminKeyOf(original))
   const succeeds = async (...args: string[]): Promise<void> => {
     expect(await backUp(args)).toEqual({
@@ -138,6 +147,7 @@ test('a full and an incremental backup of three brokers under load restore into 
   const after = connect(restored)
   expect(await ledgerOf(restored, after)).toEqual(ledger)
   expect(await after.job(report).result()).toBe('june.pdf')
+  await uniqueJobs.check(after, commandOn(restored))
   expect(await after.publish('ledger', 'once', { dedupKey: 'invoice 7' })).toMatchObject({
     offset: once.offset,
   })

@@ -132,6 +132,9 @@ export const FEATURE_LEVELS = {
   filters: 7,
   /** A request can declare that its idempotency key identifies its messages, whose content is then not hashed. */
   uniqueKeys: 7,
+
+  /** A leader rejects a dead letter that a stalled read manager sent minutes ago. */
+  letterDeadlines: 8,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

@@ -167,3 +167,38 @@ test('a redrive of a source topic suggests its dead-letter topic', async () => {
   expect(await messageOf('orders')).toMatch(/dead-letter topic: dead\.$/)
   expect(await messageOf('dead')).toMatch(/Left in dead: 0\.$/)
 })
+
+test('a read manager that stalls in a move does not store the dead letter of a job that has run again', async () => {
+  const { cluster } = running
+  const { body } = await post('/consumer/register', {
+    topic: 'orders',
+    ack: 'each',
+    deliveries_max: 1,
+    dead_letter_topic: 'dead',
+  })
+  const consumer = { topic: 'orders', consumer_id: body['consumer_id'] as number }
+  const settleNext = async (route: string) => {
+    const taken = await post('/consumer/consume', { ...consumer, max_messages: 1 })
+    const [message] = taken.body['messages'] as readonly { ack_id: string }[]
+    await post(`/consumer/${route}`, { ...consumer, ack_ids: [message!.ack_id] })
+  }
+  let resume: (() => void) | undefined
+  cluster.script = async ({ method, payload }, next) => {
+    if (method !== RpcMethod.PRODUCE || resume !== undefined) return next()
+    // Another read manager's move stores the same batch first.
+    await cluster.partition('dead', 1).produce(Uint8Array.from(payload.subarray(4)))
+    await new Promise<void>((resolve) => (resume = resolve))
+    return next()
+  }
+  await publish(cluster, { topic: 'orders' }, ['a'])
+  const nacking = settleNext('nack')
+  await eventually(() => expect(resume).toBeDefined())
+  expect((await redrive()).body).toMatchObject({ moved: 1, left: 0 })
+  await settleNext('ack')
+  const settledCount = cluster.callsOf(RpcMethod.SETTLE).length
+  resume!()
+  await nacking
+  // The rejected extension, and the nack that ends the move.
+  await eventually(() => expect(cluster.callsOf(RpcMethod.SETTLE)).toHaveLength(settledCount + 2))
+  expect(await textsOf('dead')).toEqual([])
+})

@@ -4,6 +4,7 @@ import { unpackIds } from '@sluice/partition'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
 import { keyedJobsOf } from '../replica/keyed-jobs.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+import { checkNotLate } from '../work-queues/late-letters.js'
 import { type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
 
 export const PARTITION_HANDLERS = handlers({
@@ -75,6 +76,7 @@ async function produce(
   acks: Durability,
 ): Promise<RpcResponse<'PRODUCE'>> {
   const leader = leaderOf(parts, raftGroupId)
+  checkNotLate(batch, leader.replica.featureLevel, parts.clock)
   // The request's memory is never reused, and the Raft group id before the batch has been decoded.
   const inPlace = true
   const append = (): Promise<RpcResponse<'PRODUCE'>> =>

@@ -7,7 +7,7 @@ import type { Logger } from 'pino'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
 import { deadLetterMove } from './dead-letter-move.js'
 import type { LeasedMessage } from './leased-message.js'
-import { storeMoved } from './message-mover.js'
+import { type Move, storeMoved } from './message-mover.js'
 
 interface DeadLettersParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
@@ -24,6 +24,9 @@ const RETRY_MS = 5000
 const CLOSE_MS = 2000
 /** Attempts that follow each other sooner than the shortest lease were nacked without a delay. */
 const IMMEDIATE_MS = GROUP_SETTINGS.leaseMs.type.min
+/** For this long after the last attempt began, the idempotency key alone prevents a second dead letter. */
+const UNCONFIRMED_MS = 60_000
+const CONFIRMED_LEASE_MS = 10_000
 const WARNED_MAX = 10_000
 
 /**
@@ -67,7 +70,7 @@ export class DeadLetters {
     requestId: string,
     letters: readonly LeasedMessage[],
   ): Promise<void> {
-    const { leaseClient, counts, logger, timeoutMs } = this.#parts
+    const { leaseClient, clock, counts, logger, timeoutMs } = this.#parts
     const consumerId = consumer.id
     const settling: Promise<void>[] = []
     for (const letter of letters) {
@@ -75,7 +78,7 @@ export class DeadLetters {
       const { offset } = letter.record
       const facts = { consumerId, partition: name, offset, requestId }
       const messages = [{ requestId, from: offset, to: offset + 1 }]
-      const settle = (settlement: Settlement): Promise<unknown> =>
+      const settle = (settlement: Settlement): ReturnType<LeaseClient['settle']> =>
         leaseClient.settle(groupId, { consumerId, settlement, messages }, { timeoutMs })
       const finish = async (stored: Promise<TopicName>): Promise<void> => {
         try {
@@ -93,7 +96,13 @@ export class DeadLetters {
           await settle({ kind: 'nack', afterMs: RETRY_MS, error: letter.part.error }).catch(() => undefined)
         }
       }
-      const stored = this.#store(consumer, letter)
+      // Without the lease, another read manager may have moved the job, and a retry may have completed it since.
+      const confirm = async (isRepeated: boolean): Promise<void> => {
+        if (!isRepeated && clock.now() - (letter.part.deliveredAt.at(-1) ?? 0) < UNCONFIRMED_MS) return
+        const rejected = await settle({ kind: 'extend', forMs: CONFIRMED_LEASE_MS })
+        if (rejected.length > 0) throw new BrokerError('LEASE_EXPIRED', 'the lease for the move has ended')
+      }
+      const stored = this.#store(consumer, letter, confirm)
       settling.push(finish(stored))
       await stored.catch(() => undefined)
     }
@@ -114,9 +123,13 @@ export class DeadLetters {
     )
   }
 
-  async #store(consumer: ConsumerInfo, letter: LeasedMessage): Promise<TopicName> {
+  async #store(
+    consumer: ConsumerInfo,
+    letter: LeasedMessage,
+    confirm: NonNullable<Move['confirm']>,
+  ): Promise<TopicName> {
     const topic = await this.#topicFor(consumer)
-    await storeMoved(this.#parts, deadLetterMove(consumer, letter, topic))
+    await storeMoved(this.#parts, { ...deadLetterMove(consumer, letter, topic), confirm })
     return topic.name
   }
 

@@ -25,6 +25,11 @@ export interface Move {
   readonly mover: string
   readonly target: GroupId
   readonly record: RecordData
+  /**
+   * Runs before each write, and throws to prevent it.
+   * @param isRepeated true if the idempotency key was used before, so that it no longer protects against a duplicate
+   */
+  readonly confirm?: (isRepeated: boolean) => Promise<void>
 }
 
 /**
@@ -37,10 +42,10 @@ export async function storeMoved(parts: MoverParts, move: Move): Promise<void> {
     .update(`${source.raftGroupId}/${source.offset}/${mover}`)
     .digest('hex')
     .slice(0, 32)
-  const earlier = await append(parts, move, key)
+  const earlier = await append(parts, move, { key, isRepeated: false })
   if (earlier === undefined || (await holdsMoved(parts, target, earlier))) return
   // The key is predictable, so a producer may have used it first. A duplicate is better than a lost message.
-  const retried = await append(parts, move, randomId())
+  const retried = await append(parts, move, { key: randomId(), isRepeated: true })
   if (retried?.kind === 'fenced')
     throw new BrokerError('INTERNAL', 'A random idempotency key was already fenced.')
 }
@@ -48,11 +53,13 @@ export async function storeMoved(parts: MoverParts, move: Move): Promise<void> {
 /** Returns undefined if the message was appended, or else the outcome of the idempotency key's earlier use. */
 async function append(
   parts: MoverParts,
-  { target, record }: Move,
-  key: string,
+  { target, record, confirm }: Move,
+  { key, isRepeated }: { readonly key: string; readonly isRepeated: boolean },
 ): Promise<KeyOutcome | undefined> {
   const { partitions, clock, timeoutMs } = parts
   const records = withDedupEntries([record], [{ id: key, at: clock.now(), first: 0, count: 1 }])
+  // The batch has its time first, so that the leader notices a stall after the confirmation.
+  await confirm?.(isRepeated)
   const response = await partitions.produce(target, encodeRecordBatch({ records: withAppendTime(records) }), {
     timeoutMs,
   })

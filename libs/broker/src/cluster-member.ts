@@ -129,7 +129,7 @@ export class ClusterMember {
       metadata,
       removal,
       reopen,
-      liveFailuresFrom: (leader, consumerId) => failures.liveFrom(leader, consumerId),
+      liveFailuresFrom: (leader, consumerId, before) => failures.liveFrom(leader, consumerId, before),
     })
     this.forced = new ForcedRecovery({
       ...parts,

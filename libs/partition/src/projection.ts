@@ -17,6 +17,8 @@ import type { CursorDelivery, SequenceRow, SourceRow } from './rows.js'
 import type { PartitionState } from './state.js'
 import { ProjectedTransactions, type TransactionFault } from './transactions/projected-transactions.js'
 
+type ReopenListener = (consumerId: number, offset: number, cause: 'redrive' | 'set') => void
+
 /** Per partition. */
 export const SOURCES_MAX = 1000
 
@@ -79,7 +81,7 @@ export class LeaderProjection {
   readonly #sources = new Map<string, Ahead<SourceRow | undefined>>()
   /** The unapplied batches that may be leased, in offset order. */
   #batches: ProposedBatch[] = []
-  #reopenListeners: readonly ((consumerId: number, offset: number) => void)[] = []
+  #reopenListeners: readonly ReopenListener[] = []
   // The entries in flight, in log order. Applied entries are removed from the front.
   #pending: {
     readonly index: number
@@ -276,7 +278,7 @@ export class LeaderProjection {
   }
 
   /** The listener is called when a redrive or a seek is proposed, which can make finished messages unfinished. */
-  onReopen(listener: (consumerId: number, offset: number) => void): void {
+  onReopen(listener: ReopenListener): void {
     this.#reopenListeners = [...this.#reopenListeners, listener]
   }
 
@@ -336,7 +338,8 @@ export class LeaderProjection {
       // Only committed outcomes are stored.
       consumer.table?.takeOutcomeChanges()
       if (operation.kind === 'redrive' || (operation.kind === 'set' && !operation.forwardOnly))
-        for (const listener of this.#reopenListeners) listener(operation.consumerId, operation.offset)
+        for (const listener of this.#reopenListeners)
+          listener(operation.consumerId, operation.offset, operation.kind)
     }
     this.#pending.push({
       index,

@@ -80,7 +80,7 @@ export class ScenarioTopics {
 
   async seek(history: History): Promise<void> {
     for (const [id, message] of this.#stored) history.due.set(id, message)
-    // The seek replays the failed jobs, which removes their dead letters.
+    // The seek replays the failed jobs, which lose their dead letters when they end.
     this.#deadIds.length = 0
     const body = {
       consumer_id: this.#consumerId,
@@ -95,6 +95,11 @@ export class ScenarioTopics {
   async redrive(history: History): Promise<void> {
     const ids = this.#deadIds.splice(0)
     if (ids.length === 0) return
+    await until(
+      async () => (await this.#readAll(this.#deadLetterTopic)).length === ids.length,
+      RETENTION_WAIT_MS,
+      () => `the dead-letter topic does not have exactly the ${ids.length} failed jobs`,
+    )
     for (const id of ids) history.due.set(id, this.#stored.get(id)!)
     await this.#admin.request('POST', `/topics/${this.#deadLetterTopic}/redrive`, {
       max_messages: ids.length,

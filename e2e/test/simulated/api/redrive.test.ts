@@ -338,17 +338,59 @@ test('the dead letter of a replayed job reruns nothing, and is removed', async (
   expect([await group.drain(), (await failedIn('replay')).length]).toEqual([[], 1])
 })
 
-test('a job that one seek replays and the next skips at once loses its dead letter, and is not failed again', async () => {
-  await createTopic('back', ['a'])
-  const group = await join('back', 'workers')
+test.each([
+  ['any', {}],
+  ['fair', { order: 'fair' }],
+  ['blocking', { order: 'key', on_dead_letter: 'block' }],
+])('%s: a failed job that one seek replays and the next passes is failed again', async (name, settings) => {
+  const topic = `back-${name}`
+  await createTopic(topic, ['a'], { retention_acked_ms: 1000 })
+  const group = await join(topic, 'workers', settings)
   await group.fail()
-  await becomes(async () => (await failedIn('back')).length, 1)
-  const ids = await failedIn('back')
-  for (const to of ['earliest', 'latest']) await group.post('seek', { to })
-  expect(await textsOf('back.dead')).toEqual([])
+  await becomes(async () => (await failedIn(topic)).length, 1)
+  const job = client.job((await failedIn(topic))[0]!)
+  const restart = () => cluster.down().then(() => cluster.up())
+  for (const between of [() => undefined, () => delay(5000), () => group.take(), restart]) {
+    await group.post('seek', { to: 'earliest' })
+    expect(await job.status()).toMatchObject({ state: 'waiting' })
+    await between()
+    await group.post('seek', { to: 'latest' })
+    expect(await job.status()).toMatchObject({ state: 'failed', error: 'down', attempts: 1 })
+  }
   await delay(5000)
-  expect(await client.job(ids[0]!).retry()).toMatchObject({ retried: false, state: 'unknown' })
-  expect([await failedIn('back'), await group.drain()]).toEqual([[], []])
+  expect([await textsOf(`${topic}.dead`), await textsOf(topic)]).toEqual([['a'], ['a']])
+  expect(await job.retry()).toMatchObject({ retried: true })
+  expect([await group.drain(), await textsOf(`${topic}.dead`)]).toEqual([['a'], []])
+})
+
+test('a replayed job that completes, fails again or is cancelled loses its earlier dead letter', async () => {
+  await createTopic('ended', ['fails', 'cancelled', 'completes'])
+  const group = await join('ended', 'workers')
+  await group.fail(3)
+  await becomes(async () => (await failedIn('ended')).length, 3)
+  const ids = await failedIn('ended')
+  await group.post('seek', { to: 'earliest' })
+  await group.post('nack', { ack_ids: [(await group.take({ max_messages: 1 }))[0]!['ack_id']] })
+  await becomes(() => failedIn('ended'), [ids[0]])
+  await client.job(ids[1]!).cancel()
+  expect(await group.drain()).toEqual(['completes'])
+  for (const to of ['earliest', 'latest']) await group.post('seek', { to })
+  expect(await messagesOf('ended.dead')).toMatchObject([{ message: 'fails', offset: 3 }])
+  expect(await failedIn('ended')).toEqual([ids[0]])
+})
+
+test('a replayed job that completes before a gap does not become failed again', async () => {
+  await createTopic('gaps', ['a', 'deleted'], { retention_acked_ms: 1000 })
+  const group = await join('gaps', 'workers')
+  await group.fail()
+  await group.drain()
+  await becomes(() => textsOf('gaps'), ['a'])
+  const [id] = await failedIn('gaps')
+  await group.post('seek', { to: 'earliest' })
+  await group.post('ack', { ack_ids: [(await group.take({ max_messages: 1 }))[0]!['ack_id']] })
+  expect(await group.drain()).toEqual([])
+  await becomes(() => textsOf('gaps.dead'), [])
+  expect(await client.job(id!).status()).toMatchObject({ state: 'completed' })
 })
 
 test('finished messages are deleted after a failed one, which its group can retry after a restart', async () => {
@@ -386,6 +428,7 @@ test('any number of retried or discarded jobs lose their dead letters', async ()
 
   // The leader removes the dead letters of replayed jobs, while the oldest one holds the partition's start.
   await group.post('seek', { partition: 1, offset: 1 })
+  await group.drain()
   await becomes(letterCount, 1)
   await cluster.down()
   await cluster.up()

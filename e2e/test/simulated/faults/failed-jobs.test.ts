@@ -1,7 +1,14 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import type { ClusterClient } from '@sluice/broker-client'
 import { Sluice } from '@sluice/client'
-import { DEAD_LETTER_HEADERS, decodeRecords, encodeRecordBatch, withoutBatchHeaders } from '@sluice/domain'
+import {
+  DEAD_LETTER_HEADERS,
+  decodeRecords,
+  encodeRecordBatch,
+  withAppendTime,
+  withDedupEntries,
+  withoutBatchHeaders,
+} from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
@@ -125,12 +132,13 @@ test('the dead letter of a lost message is not taken for that of another job at 
   const records = [{ timestamp, key: null, value: Buffer.from('lost'), headers }]
   await brokers.partitions.produce(groupId, encodeRecordBatch({ records }), TIME)
   await group.send('seek', { partition: 1, offset: 1 })
+  expect(await group.drain()).toEqual(['replayed'])
   await becomes(() => textsOf('reused.dead'), expect.not.arrayContaining(['replayed']))
   expect(await textsOf('reused.dead')).toEqual(['new', 'lost'])
   expect(await sluice.request('POST', '/topics/reused.dead/redrive', { offset: 2 })).toMatchObject({
     republished: 1,
   })
-  expect([await group.drain(), (await failedIn('reused')).length]).toEqual([['replayed', 'lost'], 1])
+  expect([await group.drain(), (await failedIn('reused')).length]).toEqual([['lost'], 1])
 })
 
 test('a group that takes over lists and retries the failed jobs, whose messages outlast the old group', async () => {
@@ -175,6 +183,38 @@ test('a stale dead letter that is stored after a takeover is removed, and its jo
   await brokers.partitions.produce(groupId, encodeRecordBatch({ records }), TIME)
   await becomes(() => textsOf('late.dead'), [])
   expect([(await sluice.job(id).status()).state, await failedIn('late', 'new')]).toEqual(['completed', []])
+})
+
+test('a dead letter that arrives after its idempotency key may have expired is rejected', async () => {
+  await publish('overdue', ['a'])
+  await (await join('overdue')).fail()
+  const { groupId } = partitionOf('overdue.dead')
+  const { batches } = await brokers.partitions.read(groupId, { offset: 0, messagesMax: 1, bytesMax: 1 }, TIME)
+  const entry = { id: 'a'.repeat(32), at: Date.now() - 6 * 60_000, first: 0, count: 1 }
+  const records = withAppendTime(
+    withDedupEntries(decodeRecords(batches[0]!).map(withoutBatchHeaders), [entry]),
+  )
+  await expect(brokers.partitions.produce(groupId, encodeRecordBatch({ records }), TIME)).rejects.toThrow(
+    'The dead letter was sent',
+  )
+  expect(await textsOf('overdue.dead')).toEqual(['a'])
+})
+
+test('a replayed job keeps its dead letter through a takeover, also one with another timestamp', async () => {
+  await publish('stamped', ['a', 'b'])
+  await publish('stamped.dead', [])
+  const kafkaSettings = { 'message.timestamp.type': 'LogAppendTime' }
+  await brokers.metadata.propose(
+    { kind: 'alter-topic', at: Date.now(), topic: 'stamped.dead', kafkaSettings },
+    { ...TIME, retriable: true },
+  )
+  const old = await join('stamped')
+  const ids = [await old.fail(), await old.fail()]
+  await old.send('seek', { to: 'earliest' })
+  const heir = await join('stamped', { group: 'new', start: { group: 'workers' } })
+  await heir.settle('ack', (await heir.take())!)
+  await heir.send('seek', { to: 'latest' })
+  expect([await failedIn('stamped', 'new'), await textsOf('stamped.dead')]).toEqual([[ids[1]], ['b']])
 })
 
 test('an unknown job becomes failed again while its dead letter is stored, and can be retried', async () => {

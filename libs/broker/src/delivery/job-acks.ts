@@ -11,6 +11,8 @@ export interface AckRules {
   readonly deliveriesMax?: number | undefined
   /** Every gap raises `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome. */
   readonly isCompacted?: boolean | undefined
+  /** Returns true for a job that may still have the dead letter of an earlier failure. */
+  readonly needsOutcome?: ((offset: number) => boolean) | undefined
 }
 
 interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'> {
@@ -74,11 +76,14 @@ export function acknowledge(
 function resultsToStore(
   leases: ConsumerLeases,
   { messages, results }: Ack,
-  { deliveriesMax = Infinity, isCompacted = false }: AckRules,
+  { deliveriesMax = Infinity, isCompacted = false, needsOutcome }: AckRules,
 ): ReadonlyMap<number, Result> | undefined {
   // An outcome that a seek has kept must be replaced if its job runs after all.
   const inferredFrom = isCompacted ? (leases.outcomeLog?.summary.keptTo ?? 0) : leases.knownFrom
-  const uncertain = leases.hasDead ? messages : messages.filter(({ from }) => from < inferredFrom)
+  const uncertain =
+    leases.hasDead || needsOutcome !== undefined
+      ? messages
+      : messages.filter(({ from }) => from < inferredFrom)
   if (uncertain.length === 0 && results === undefined) return undefined
   const stored = new Map<number, Result>()
   for (const { requestId, from, to } of uncertain)
@@ -86,9 +91,9 @@ function resultsToStore(
       if (lease.state === 'blocked' || lease.requestId !== requestId) continue
       // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
       if (!isFailure(lease) && lease.deliveries > deliveriesMax) continue
-      const end = Math.min(to, lease.to, isFailure(lease) ? Infinity : inferredFrom)
-      for (let offset = Math.max(from, lease.from); offset < end; offset++)
-        stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)
+      for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)
+        if (needsOutcome?.(offset) === true || isFailure(lease) || offset < inferredFrom)
+          stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)
     }
   for (const result of results ?? [])
     stored.set(result.offset, Buffer.byteLength(result.text) > JOB_RESULT_BYTES_MAX ? TOO_LARGE : result)

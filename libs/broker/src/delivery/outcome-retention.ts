@@ -23,7 +23,11 @@ interface OutcomeRetentionParts {
   /** Returns `undefined` while this broker does not know the consumer or the time. */
   readonly retentionMsOf: (consumerId: number) => number | undefined
   /** See `StoredFailures.liveFrom`. */
-  readonly liveFailuresFrom: (leader: PartitionLeader, consumerId: number) => number | undefined
+  readonly liveFailuresFrom: (
+    leader: PartitionLeader,
+    consumerId: number,
+    before: number,
+  ) => number | undefined
   readonly now: () => number
   readonly logger: Pick<Logger, 'warn'>
 }
@@ -124,7 +128,7 @@ export class OutcomeRetention {
   ): void {
     const summary = leader.proposedLeases(consumerId).outcomeLog?.summary
     if (summary === undefined) return
-    const liveFrom = this.#parts.liveFailuresFrom(leader, consumerId)
+    const liveFrom = this.#parts.liveFailuresFrom(leader, consumerId, limits.before)
     for (const state of FINAL_STATES) {
       const segments = summary.segments[state]
       const candidates =

@@ -20,8 +20,11 @@ type Terms = Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax' | 'filt
 
 /** What a partition knows about the job of a dead letter. */
 interface Verdict {
-  /** A dead letter is `stale` once its job has been reopened, also if it has failed again since. */
-  readonly kind: 'failed' | 'stale' | 'unknown'
+  /**
+   * A job is `open` while it waits or runs again. Its dead letter is `stale` only once the job has completed, was
+   * cancelled, or has failed again, because a seek can still pass an open job.
+   */
+  readonly kind: 'failed' | 'open' | 'stale' | 'unknown'
   readonly message: JobMessage | undefined
   /** The job's timestamp, unless neither its message nor its outcome is stored. */
   readonly timestamp: number | undefined
@@ -77,15 +80,25 @@ export class LetterVerdicts {
         offset < (proposed.outcomeLog?.summary.keptTo ?? 0)
       )
         return failedAt(outcome.startedAt)
-      if (offset >= proposed.cursor || proposed.isCancelled(offset)) return use({ ...job, kind: 'stale' })
+      if (proposed.isCancelled(offset)) return use({ ...job, kind: 'stale' })
+      if (offset >= proposed.cursor) return use({ ...job, kind: 'open' })
       const open = proposed.find(offset, message?.keyHash)
       const lease = open ?? committed.find(offset, message?.keyHash)
       if (lease !== undefined && this.#isDead(lease))
         return failedAt(lease.deliveredAt.at(-1) ?? 0, open && lease)
-      if (lease !== undefined) return use({ ...job, kind: 'stale' })
+      if (lease !== undefined) return use({ ...job, kind: 'open' })
       if (outcome?.state === 'failed') return failedAt(outcome.startedAt)
-      return use({ ...job, kind: statusOf({}).state === 'unknown' ? 'unknown' : 'stale' })
+      const { state } = statusOf({})
+      if (state === 'completed' || state === 'cancelled') return use({ ...job, kind: 'stale' })
+      return use({ ...job, kind: state === 'unknown' ? 'unknown' : 'open' })
     })
+  }
+
+  /** Returns true if the job's message is stored, and has this value. */
+  async hasValue(offset: number, value: Uint8Array | null): Promise<boolean> {
+    if ((await this.#messages.read(offset)) === undefined) return false
+    const own = this.#messages.valueAt(offset)
+    return own === null || value === null ? own === value : Buffer.compare(own, value) === 0
   }
 
   /** @param check is called in the same turn of the event loop as each proposal, and throws to prevent it */
@@ -118,7 +131,7 @@ export class LetterVerdicts {
     { kind, message, lease }: Verdict,
     propose: (decided: Promise<unknown>) => void,
   ): ResolvedFailure {
-    if (kind === 'stale') return 'stale'
+    if (kind === 'stale' || kind === 'open') return 'stale'
     const [leader, consumerId] = [this.#leader, this.#consumerId]
     if (action === 'redrive') {
       const leases = leader.proposedLeases(consumerId)

@@ -37,7 +37,10 @@ const FETCH_BYTES_MAX = 8 * 1024 * 1024
 export interface CallParts {
   readonly replicas: Pick<ReplicaSet, 'get' | 'all'>
   readonly fetches: ConsumerFetches
-  readonly failures: Pick<StoredFailures, 'letterOf' | 'resolve' | 'prepareSeek' | 'prepareTakeover'>
+  readonly failures: Pick<
+    StoredFailures,
+    'letterOf' | 'resolve' | 'outcomeRule' | 'aroundSeek' | 'prepareTakeover'
+  >
   readonly subscriptions: Subscriptions
   readonly deadBacklogs: DeadBacklogs
   readonly schedulers: Schedulers

@@ -22,8 +22,10 @@ export const CURSOR_HANDLERS = handlers({
         `The leader of ${info.name} has not reached the cluster's new feature level yet. Retry the seek.`,
         { component: 'broker', outcome: 'no' },
       )
-    await parts.failures.prepareSeek(leader)
-    return reading(() => fetchesOf(parts, raftGroupId).seek(request))
+    const seek = (): Promise<number> => reading(() => fetchesOf(parts, raftGroupId).seek(request))
+    // Only a consumer that has had jobs can have dead letters.
+    if (!leader.projection.keepsOutcomes(request.consumerId)) return seek()
+    return parts.failures.aroundSeek(leader, request.consumerId, seek)
   },
   TIME_OFFSET: (parts, { raftGroupId, request }) =>
     reading(() => fetchesOf(parts, raftGroupId).timeOffset(request)),

@@ -32,6 +32,7 @@ export const LEASE_HANDLERS = handlers({
     const rules = {
       deliveriesMax: state.consumer(consumerId)?.leases?.deliveriesMax,
       isCompacted: state.topic(info.topic)?.settings.retentionByKey,
+      needsOutcome: parts.failures.outcomeRule(leaderOf(parts, raftGroupId)),
     }
     const rejected = await reading(() => leasesOf(parts, raftGroupId).settle(call, rules))
     if (settlement.kind === 'acknowledge' && rejected.length === 0) acks.record(call, messages)

@@ -240,7 +240,8 @@ export class DeadLetterIndex {
   }
 }
 
-function isSparse({ retentionByKey, retentionAckedMs }: TopicSettings): boolean {
+/** Returns true if messages can be removed from the middle of the topic's partitions. */
+export function isSparse({ retentionByKey, retentionAckedMs }: TopicSettings): boolean {
   return retentionByKey === true || retentionAckedMs !== undefined
 }
 

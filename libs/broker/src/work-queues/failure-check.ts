@@ -3,6 +3,7 @@ import type { ConsumerInfo } from '@sluice/metadata'
 import { LEASE_ERROR_MAX, type LeaseRange } from '@sluice/partition'
 import { confirmConsumer } from '../delivery/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+import { replicaRulesOf } from '../replica/replica-rules.js'
 import type { IndexedLetter } from './dead-letter-index.js'
 import type { FailureLettersParts } from './failure-letters.js'
 import { LetterVerdicts } from '../jobs/letter-verdicts.js'
@@ -15,6 +16,8 @@ const JUDGED_MAX = 2000
 
 export interface CheckResult {
   readonly stale: readonly IndexedLetter[]
+  /** The offsets of the jobs that have a dead letter, and may be unfinished. */
+  readonly open: readonly number[]
   /** The lowest sequence number of a failure that has a dead letter, or infinity. */
   readonly liveFrom: number
   /** False if the check must be repeated. */
@@ -61,13 +64,15 @@ export class FailureCheck {
     let isComplete = !isUnblocked
     let judgedCount = 0
     const staleJobs = new Set<number>()
+    const open: number[] = []
     for (const letter of unmatched.values()) {
       if (!isOwned(letter)) continue
       signal.throwIfAborted()
-      const outcome = await this.#judge(verdicts, letter)
+      const outcome = judgedCount < JUDGED_MAX ? await this.#judge(verdicts, letter) : 'open'
+      if (outcome === 'open') open.push(letter.originalOffset)
       if (outcome === 'stale') staleJobs.add(letter.originalOffset)
       if (outcome === 'repeat') isComplete = false
-      if (outcome !== 'unchanged' && ++judgedCount === JUDGED_MAX) break
+      if (outcome === 'stale' || outcome === 'repeat') judgedCount++
     }
     for (const letter of own.filter(isOwned)) {
       const last = newest.get(letter.originalOffset)!
@@ -76,7 +81,7 @@ export class FailureCheck {
       if (letter === last || (await this.#recordOf(verdicts, letter)) !== undefined) stale.push(letter)
     }
     await confirmConsumer(this.#leader, id)
-    return { stale, liveFrom, isComplete: isComplete && judgedCount < JUDGED_MAX }
+    return { stale, open, liveFrom, isComplete: isComplete && judgedCount < JUDGED_MAX }
   }
 
   /** Finishes the parked jobs that have no dead letter, and takes the others out of `unmatched`. Returns false if all have one. */
@@ -127,7 +132,10 @@ export class FailureCheck {
     const job = { offset: letter.originalOffset, attemptAt: 0 }
     const timestamp = await verdicts.judge(job, (verdict) => verdict.timestamp)
     const record = timestamp === undefined ? undefined : await this.#parts.letters.read(letter)
-    return record !== undefined && Math.max(record.timestamp, 0) === timestamp ? record : undefined
+    if (record === undefined || Math.max(record.timestamp, 0) === timestamp) return record
+    // Such a topic replaces the original's timestamp.
+    const { hasLogAppendTime } = replicaRulesOf(this.#parts.source.state, letter.partition.topic)
+    return hasLogAppendTime && (await verdicts.hasValue(job.offset, record.value)) ? record : undefined
   }
 
   /**
@@ -151,11 +159,18 @@ export class FailureCheck {
   }
 
   /** Restores the failure of an `unknown` job. */
-  async #judge(verdicts: LetterVerdicts, letter: IndexedLetter): Promise<'stale' | 'repeat' | 'unchanged'> {
+  async #judge(
+    verdicts: LetterVerdicts,
+    letter: IndexedLetter,
+  ): Promise<'open' | 'stale' | 'repeat' | 'unchanged'> {
     const [leader, consumerId] = [this.#leader, this.consumer.id]
     const { originalOffset: offset, attemptAt: startedAt } = letter
     const job = { offset, attemptAt: 0 }
+    const leases = leader.proposedLeases(consumerId)
+    // After a seek, this saves a read for each job that waits.
+    if (offset >= leases.cursor && !leases.isCancelled(offset)) return 'open'
     const first = await verdicts.judge(job, (verdict) => verdict)
+    if (first.kind === 'open' || first.lease !== undefined) return 'open'
     const record = first.kind === 'failed' ? undefined : await this.#recordOf(verdicts, letter)
     if (record === undefined) return 'unchanged'
     if (first.kind === 'stale' || (await this.#isStaleInPredecessor(letter))) return 'stale'

@@ -5,9 +5,10 @@ import { activeTermsOf, type ConsumerInfo, isReplaced } from '@sluice/metadata'
 import type { ConsumerLeases } from '@sluice/partition'
 import { LetterVerdicts } from '../jobs/letter-verdicts.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import type { LetterView } from './dead-letter-index.js'
+import { isSparse, type LetterView } from './dead-letter-index.js'
 import { FailureCheck } from './failure-check.js'
 import { type FailureLettersParts, findLetter } from './failure-letters.js'
+import { OpenFailures } from './open-failures.js'
 import { removeStale, type StaleLetterParts } from './stale-letters.js'
 
 type StoredFailuresParts = FailureLettersParts &
@@ -44,6 +45,7 @@ interface Term {
   /** Counts redrives and seeks. */
   reopenCount: number
   pausedUntilMs: number
+  readonly open: OpenFailures
   checked?: Checked | undefined
 }
 
@@ -77,6 +79,9 @@ export class StoredFailures {
   ): Promise<readonly ResolvedFailure[]> {
     const { reader, source } = this.#parts
     const verdicts = new LetterVerdicts(leader, reader, request.consumerId, terms)
+    // After a discard, the dead letter of an earlier failure would make the job failed again.
+    if (request.action === 'unblock' && this.#termOf(leader).open.mayHaveEnded(request.consumerId))
+      await this.#checkNow(leader)
     if (request.action !== 'redrive') return verdicts.resolve(request)
     await source.refresh()
     return verdicts.resolve(request, () => {
@@ -89,26 +94,53 @@ export class StoredFailures {
     })
   }
 
+  /** Returns a function that tells whether the ack of a job must store an outcome, or `undefined` if none must. */
+  outcomeRule(leader: PartitionLeader): ((offset: number) => boolean) | undefined {
+    const { open } = this.#termOf(leader)
+    if (open.isEmpty) return undefined
+    // Elsewhere, an ordinary ack stays known until the check has run.
+    const hasGaps = isSparse(this.#parts.source.state.topic(leader.replica.info.topic)?.settings ?? {})
+    return (offset) => {
+      if (open.has(offset) || open.isUnchecked(offset)) this.#pending.add(leader)
+      return open.has(offset) || (hasGaps && open.isUnchecked(offset))
+    }
+  }
+
   /**
    * Returns the sequence number from which a consumer's failures must be kept. Returns `undefined` if no outcome may expire
    * yet, because a stale dead letter would make its job failed again once that is `unknown`.
+   * @param before the outcomes up to this time are due to expire
    */
-  liveFrom(leader: PartitionLeader, consumerId: number): number | undefined {
+  liveFrom(leader: PartitionLeader, consumerId: number, before: number): number | undefined {
     const failures = failuresOf(leader.proposedLeases(consumerId))
     if (failures === '' && this.#parts.letters.topicsOf(leader.replica.info).length === 0) return Infinity
-    const { checked, reopenCount } = this.#termOf(leader)
-    if (checked?.reopenCount !== reopenCount) this.#pending.add(leader)
-    if (checked?.reopenCount !== reopenCount || checked.hasStale) return undefined
+    const { checked, reopenCount, open } = this.#termOf(leader)
+    if (checked?.reopenCount !== reopenCount || open.mayHaveEnded(consumerId, before)) {
+      this.#pending.add(leader)
+      return undefined
+    }
+    if (checked.hasStale) return undefined
     const known = checked.consumers.get(consumerId)
     return known?.failures === failures ? known.liveFrom : 0
   }
 
-  /** Removes the stale dead letters that an earlier seek or redrive has left, because each would make a skipped job failed again. */
-  async prepareSeek(leader: PartitionLeader): Promise<void> {
-    const { featureLevel, info } = leader.replica
-    if (!hasFeature(featureLevel, 'storedFailures') || this.#parts.letters.topicsOf(info).length === 0) return
-    const term = this.#termOf(leader)
-    if (term.checked?.reopenCount !== term.reopenCount) await this.#checkNow(leader)
+  /**
+   * Runs a seek between two checks. The first removes stale dead letters, before the seek drops the outcomes that prove
+   * them stale. The second restores the failures of the jobs that the seek has passed.
+   */
+  async aroundSeek<Result>(
+    leader: PartitionLeader,
+    consumerId: number,
+    seek: () => Promise<Result>,
+  ): Promise<Result> {
+    if (!this.#mayHaveLetters(leader)) return seek()
+    const { clock } = this.#parts
+    const deadline = clock.monotonic() + CHECK_WAIT_MS
+    const { checked, reopenCount, open } = this.#termOf(leader)
+    if (checked?.reopenCount !== reopenCount || open.mayHaveEnded(consumerId)) await this.#checkNow(leader)
+    const result = await seek()
+    if (clock.monotonic() < deadline) await this.#checkNow(leader, deadline - clock.monotonic())
+    return result
   }
 
   /**
@@ -121,8 +153,9 @@ export class StoredFailures {
     if (this.#parts.letters.topicsOf(info).length === 0) return
     const term = this.#termOf(leader)
     const { reopenCount } = term
-    const isClean = ({ checked }: Term): boolean =>
+    const isClean = ({ checked, open }: Term): boolean =>
       checked !== undefined &&
+      !open.mayHaveEnded(predecessorId) &&
       checked.reopenCount >= reopenCount &&
       checked.consumers.get(predecessorId)?.hasStale === false
     for (let count = 0; !isClean(term); count++) {
@@ -136,11 +169,15 @@ export class StoredFailures {
     }
   }
 
-  async #checkNow(leader: PartitionLeader): Promise<void> {
+  #mayHaveLetters({ replica: { featureLevel, info } }: PartitionLeader): boolean {
+    return hasFeature(featureLevel, 'storedFailures') && this.#parts.letters.topicsOf(info).length > 0
+  }
+
+  async #checkNow(leader: PartitionLeader, waitMs = CHECK_WAIT_MS): Promise<void> {
     this.#termOf(leader).pausedUntilMs = 0
     this.#pending.add(leader)
     const waiting = new AbortController()
-    await endedWithin([this.check(waiting.signal)], CHECK_WAIT_MS)
+    await endedWithin([this.check(waiting.signal)], waitMs)
     waiting.abort()
   }
 
@@ -193,10 +230,12 @@ export class StoredFailures {
       if (consumers.length === 0 || this.#pending.has(leader)) continue
       const failures = consumers.map(({ id }) => failuresOf(replica.consumers.leases(id)))
       if (failures.every((text) => text === '') && letters.topicsOf(replica.info).length === 0) continue
-      const { checked } = this.#termOf(leader)
+      const { checked, open } = this.#termOf(leader)
       if (
         checked?.owners !== this.#ownersOf(replica) ||
-        consumers.some(({ id }, i) => checked.consumers.get(id)?.failures !== failures[i]) ||
+        consumers.some(
+          ({ id }, i) => checked.consumers.get(id)?.failures !== failures[i] || open.mayHaveEnded(id),
+        ) ||
         (await hasChanged(checked.views, replica.info))
       )
         this.#pending.add(leader)
@@ -213,7 +252,9 @@ export class StoredFailures {
       check: new FailureCheck(this.#parts, leader, consumer),
       failures: failuresOf(replica.consumers.leases(consumer.id)),
     }))
+    const recordOpen = term.open.beginCheck(checks.map(({ check }) => check.consumer.id))
     return async (views, signal) => {
+      const open = new Map<number, readonly number[]>()
       const letters = this.#parts.letters.lettersOf(views, replica.info)
       const checked: Checked = { views, reopenCount, owners, consumers: new Map(), hasStale: false }
       let isComplete = true
@@ -221,9 +262,11 @@ export class StoredFailures {
         const { stale, liveFrom, ...result } = await check.run(letters, signal)
         for (const view of views) await removeStale(this.#parts, view, stale)
         checked.consumers.set(check.consumer.id, { liveFrom, failures, hasStale: stale.length > 0 })
+        open.set(check.consumer.id, result.open)
         checked.hasStale ||= stale.length > 0
         isComplete &&= result.isComplete || stale.length > 0
       }
+      recordOpen(open)
       // If stale dead letters are found twice in a row, the next sweep sees whether their removal makes progress.
       const isRepeated = checked.hasStale && term.checked?.hasStale !== true
       term.checked = isComplete ? checked : undefined
@@ -234,10 +277,11 @@ export class StoredFailures {
   #termOf(leader: PartitionLeader): Term {
     const known = this.#terms.get(leader)
     if (known !== undefined) return known
-    const term: Term = { reopenCount: 0, pausedUntilMs: 0 }
+    const open = new OpenFailures(leader, () => this.#mayHaveLetters(leader))
+    const term: Term = { reopenCount: 0, pausedUntilMs: 0, open }
     leader.projection.onReopen(() => {
       term.reopenCount++
-      this.#pending.add(leader)
+      if (hasFeature(leader.replica.featureLevel, 'storedFailures')) this.#pending.add(leader)
     })
     this.#terms.set(leader, term)
     return term

@@ -42,6 +42,8 @@ export interface JobRecord extends PlannedJob {
   readonly id: string
   readonly offset: number
   readonly lives: Life[]
+  /** The failed life that a seek has replayed. It is current again if a later seek passes the unfinished job. */
+  failure?: Life | undefined
 }
 
 export function lifeOf({ lives }: JobRecord): Life {
@@ -50,6 +52,10 @@ export function lifeOf({ lives }: JobRecord): Life {
 
 export function beginLife(job: JobRecord, cancellation?: Life['cancellation']): void {
   job.lives.push({ runs: [], readings: [], cancellation })
+}
+
+export function resumeFailure({ lives, failure }: JobRecord): void {
+  if (failure !== undefined) lives.push(...lives.splice(lives.indexOf(failure), 1))
 }
 
 export function runningOf(job: JobRecord): Run | undefined {

@@ -105,7 +105,7 @@ export const STATUS_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly seed:
     changes: [
       {
         file: 'libs/broker/dist/jobs/letter-verdicts.js',
-        find: "if (kind === 'stale')",
+        find: "if (kind === 'stale' || kind === 'open')",
         replace: 'if (false)',
       },
     ],

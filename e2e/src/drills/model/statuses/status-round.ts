@@ -4,7 +4,7 @@ import type { SimulatedCluster } from '../../../simulation/simulated-cluster.js'
 import { isFinal } from '../../../workload/history.js'
 import type { ScenarioResult } from '../../simulate/scenario.js'
 import { strictClock } from '../history.js'
-import { beginLife, endRun, type JobRecord, lifeOf, runningOf } from './job-record.js'
+import { beginLife, endRun, type JobRecord, lifeOf, resumeFailure, runningOf } from './job-record.js'
 import { checkStatuses, isExhausted } from './status-oracle.js'
 import { DELIVERIES_MAX, LEASE_MS, type PlannedJob, type StatusPlan, type Step } from './status-plan.js'
 import { StatusReader } from './status-reader.js'
@@ -181,8 +181,12 @@ export class StatusRound {
         const run = runningOf(job)
         const keepsLease = state === 'cancelling' && !(isReplayed && clearsCancellations)
         if (run !== undefined && !keepsLease) endRun(run, 'revoked', this.#now())
-        if (!isReplayed) life.passedAt ??= this.#now()
-        else if (keepsLease) stopping.push(job)
+        if (state === 'failed') job.failure = life
+        else if (state === 'completed' || state.startsWith('cancel')) job.failure = undefined
+        if (!isReplayed) {
+          life.passedAt ??= this.#now()
+          resumeFailure(job)
+        } else if (keepsLease) stopping.push(job)
         else
           beginLife(job, state.startsWith('cancel') && !clearsCancellations ? life.cancellation : undefined)
       }
@@ -216,6 +220,7 @@ export class StatusRound {
       for (const job of this.#jobs) {
         const hasFailed = lifeOf(job).readings.at(-1)!.state === 'failed'
         if (hasFailed) beginLife(job)
+        job.failure = undefined
         const calls = Array.from({ length: hasFailed ? 2 : 1 }, () => this.#admin.job(job.id).retry())
         const count = (await Promise.all(calls)).filter(({ retried }) => retried).length
         if (count !== Number(hasFailed))

@@ -2,6 +2,7 @@ import { delay, type Random } from '@sluice/foundation'
 import { SimulatedBroker } from '../../simulation/simulated-broker.js'
 import type { SimulatedCluster } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
+import { pick } from '../pick.js'
 import { LEASE_MS } from './plan.js'
 import type { Relay } from './relay.js'
 
@@ -30,17 +31,7 @@ export class Outages {
 
   /** Resolves after the recovery, because the oracle must know the outcome of the operator's next request. */
   crashService(): Promise<void> {
-    const { services } = this.#cluster
-    const service = services[this.#random.below(services.length)]!
-    return this.#relay.during(async () => {
-      this.#say(`${service.name} crashes`)
-      service.kill()
-      if (service instanceof SimulatedBroker) service.disk.losePower()
-      await delay(this.#random.below(DOWN_MS_MAX))
-      service.start()
-      await this.#cluster.untilReady()
-      await delay(RECOVERY_MS)
-    })
+    return this.#relay.during(() => crashService(this.#cluster, this.#random, this.#say))
   }
 
   /** Pauses the application or the cluster repeatedly, as a machine without spare CPU time does. */
@@ -64,4 +55,20 @@ export class Outages {
   async untilOver(): Promise<void> {
     await this.#overload
   }
+}
+
+/** Kills a random service, with a power loss if it is a broker. Resolves after the recovery. */
+export async function crashService(
+  cluster: SimulatedCluster,
+  random: Random,
+  say: (text: string) => void,
+): Promise<void> {
+  const service = pick(random, cluster.services)
+  say(`${service.name} crashes`)
+  service.kill()
+  if (service instanceof SimulatedBroker) service.disk.losePower()
+  await delay(random.below(DOWN_MS_MAX))
+  service.start()
+  await cluster.untilReady()
+  await delay(RECOVERY_MS)
 }

@@ -1,5 +1,6 @@
 import { closeSync, mkdirSync, openSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import path from 'node:path'
+import { PairCoverage } from './pair-coverage.js'
 import { replayArguments, runSeed, type SeedResult, type SeedSettings } from './run-seed.js'
 
 export interface CampaignSettings extends SeedSettings {
@@ -7,6 +8,8 @@ export interface CampaignSettings extends SeedSettings {
   readonly minutes?: number | undefined
   /** The file for the trace. */
   readonly trace?: string | undefined
+  /** The file that accumulates the covered pairs. */
+  readonly coverage?: string | undefined
 }
 
 const LOGS = 'node_modules/.cache/simulate'
@@ -18,15 +21,18 @@ export async function runCampaign(settings: CampaignSettings): Promise<boolean> 
   const trace = settings.trace === undefined ? undefined : openSync(settings.trace, 'w')
   const onTrace = trace === undefined ? undefined : (line: string): void => void writeSync(trace, `${line}\n`)
   const endMs = performance.now() + minutes * 60_000
+  const coverage = new PairCoverage(settings.coverage)
   let [count, failedCount, episodes] = [0, 0, 0]
   do {
     const own = { ...settings, seed: settings.seed + count++ }
     const result = await runSeed(own, onTrace)
     episodes += result.episodes
     if (result.violations.length > 0) failedCount++
+    else if (result.pairs !== undefined) coverage.add(result.pairs)
     reportSeed(own, result)
   } while (count < seeds && performance.now() < endMs)
   if (trace !== undefined) closeSync(trace)
+  for (const line of coverage.summary()) console.log(line)
   const { user, system } = process.cpuUsage()
   const rate = episodes / ((user + system) / 60e6)
   console.log(
@@ -37,7 +43,7 @@ export async function runCampaign(settings: CampaignSettings): Promise<boolean> 
 
 export function reportSeed(
   settings: CampaignSettings,
-  { violations, episodes, events, digest, logs }: SeedResult,
+  { violations, history = [], episodes, events, digest, logs }: SeedResult,
 ): void {
   const { scenario, seed, trace } = settings
   const hasFailed = violations.length > 0
@@ -45,6 +51,7 @@ export function reportSeed(
     `seed ${seed} ${hasFailed ? 'FAILED' : 'passed'}: ${episodes} episodes, ${events} events, digest ${digest}`,
   )
   for (const { check, detail } of violations) console.log(`  ${check}: ${detail.slice(0, DETAIL_LENGTH_MAX)}`)
+  for (const line of history) console.log(`    ${line}`)
   if (hasFailed) console.log(`  replay with: npm run drill -- ${replayArguments(settings).join(' ')}`)
   if (!hasFailed && trace === undefined) return
   const directory = path.join(LOGS, `${scenario}-${seed}`)

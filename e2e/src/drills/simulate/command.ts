@@ -30,6 +30,7 @@ export const simulateCommand = new Command('simulate')
   )
   .option('--brokers <count>', '3 or 5 (default: the seed decides)', parseBrokers)
   .option('--trace <file>', 'write every event to this file, and save the logs of passing seeds too')
+  .option('--coverage <file>', 'with the scenario swarm, accumulate the covered pairs in this file')
   .option('--mutant <id>', 'inject a known bug')
   .addOption(
     new Option(
@@ -51,6 +52,8 @@ async function run(flags: Flags): Promise<number> {
     parseFaultKinds(faults, ALL_FAULT_KINDS)
   else if (faults !== '')
     simulateCommand.error(`error: the scenario ${flags.scenario} chooses its own faults; remove --faults`)
+  if (flags.coverage !== undefined && flags.scenario !== 'swarm')
+    simulateCommand.error('error: only the scenario swarm covers pairs; remove --coverage')
   if (mutants !== undefined)
     return (await huntMutants(mutants === true ? undefined : mutants.split(','))) ? 0 : 1
   if (mutant !== undefined && mutant !== process.env[MUTANT_VARIABLE]) return rerunWithMutant(mutant)

@@ -24,6 +24,10 @@ export interface ScenarioResult {
   readonly episodes: number
   /** How often the events that the scenario should cover occurred. */
   readonly counts?: Readonly<Record<string, number>>
+  /** The events that led to the violations. */
+  readonly history?: readonly string[]
+  /** The pairs of options and commands that this seed covered, and those that any seed can cover. */
+  readonly pairs?: { readonly covered: readonly string[]; readonly valid: () => readonly string[] }
 }
 
 export type Scenario = (world: World, context: ScenarioContext) => Promise<ScenarioResult>

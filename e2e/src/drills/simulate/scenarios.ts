@@ -5,6 +5,7 @@ import { leasesAfterClockJump } from '../scenarios/leases-after-clock-jump.js'
 import { model } from '../scenarios/model.js'
 import { replicaCatchUp } from '../scenarios/replica-catch-up.js'
 import { revokedKeys } from '../scenarios/revoked-keys.js'
+import { swarm } from '../swarm/scenario.js'
 import type { Scenario } from './scenario.js'
 
 export const SCENARIOS = {
@@ -14,6 +15,7 @@ export const SCENARIOS = {
   days,
   degraded,
   model,
+  swarm,
   'revoked-keys': revokedKeys,
   'leases-after-clock-jump': leasesAfterClockJump,
   'replica-catch-up': replicaCatchUp,

@@ -1,4 +1,5 @@
 import { type Random, SeededRandom } from '@sluice/foundation'
+import { pick } from '../../pick.js'
 
 export const LEASE_MS = 1000
 export const DELIVERIES_MAX = 2
@@ -92,8 +93,4 @@ function stepOf(random: Random): Step {
 function publish(random: Random, count: number): Step {
   const job = (): PlannedJob => ({ key: pick(random, ['a', 'b', 'c']), script: pick(random, SCRIPTS) })
   return { kind: 'publish', jobs: Array.from({ length: count }, job) }
-}
-
-function pick<const Item>(random: Random, items: readonly Item[]): Item {
-  return items[random.below(items.length)]!
 }

@@ -1,0 +1,110 @@
+import { delay } from '@sluice/foundation'
+import { Finding } from '../journal.js'
+import {
+  type Expectation,
+  expectationOf,
+  EXPECTATIONS,
+  type Group,
+  type Message,
+  type Topic,
+} from '../ledger.js'
+import { hasLetter, observe, type Status, type TopicView } from '../observation.js'
+import type { Swarm } from '../swarm.js'
+
+/** A job's state and its dead letter agree within about ten seconds. */
+const GRACE_STEPS_MS = [200, 2000, 10_000]
+
+const PERMITTED_STATES: Readonly<Partial<Record<Expectation, readonly Status['state'][]>>> = {
+  open: ['waiting', 'active', 'retrying'],
+  failed: ['failed'],
+  replayed: ['waiting'],
+  completed: ['completed', 'unknown'],
+  cancelling: ['cancelling', 'cancelled', 'unknown'],
+  cancelled: ['cancelled', 'unknown'],
+  discarded: ['unknown'],
+  // A replaced group keeps its completions, also if its successor replays and then skips them.
+  skipped: ['unknown', 'completed'],
+  filtered: ['unknown'],
+}
+
+/** Checks that every job is finished for a known reason, or else runnable or retriable. Returns what it observed. */
+export async function accountForJobs(swarm: Swarm): Promise<readonly TopicView[]> {
+  for (let attempt = 0; ; attempt++) {
+    const views = await observe(swarm)
+    for (const view of views) recordExpiry(swarm, view)
+    const [finding] = views.flatMap((view) =>
+      [...view.statuses.keys()].flatMap((group) =>
+        view.topic.messages.flatMap((message) => checkJob(view, group, message) ?? []),
+      ),
+    )
+    if (finding === undefined) return views
+    if (attempt === GRACE_STEPS_MS.length) throw finding
+    await delay(GRACE_STEPS_MS[attempt]!)
+  }
+}
+
+export function isOwed(group: Group, message: Message): boolean {
+  return message.fate !== 'expired' && EXPECTATIONS[expectationOf(group, message)].isOwed
+}
+
+export function jobFinding(check: string, group: Group, message: Message, problem: string): Finding {
+  return new Finding(
+    check,
+    { topic: group.topic, message: message.name },
+    `${message.name} should be ${expectationOf(group, message)} in group ${group.name} of ${group.topic}, but ${problem}`,
+  )
+}
+
+function checkJob(view: TopicView, group: Group, message: Message): Finding | undefined {
+  const expected = expectationOf(group, message)
+  const state = view.statuses.get(group)!.get(message)?.state
+  if (isOwed(group, message) && !isPresent(view, message))
+    return jobFinding('job-lost', group, message, 'its message is deleted')
+  if (
+    state !== undefined &&
+    message.fate !== 'expired' &&
+    PERMITTED_STATES[expected]?.includes(state) === false
+  )
+    return jobFinding(isOwed(group, message) ? 'job-lost' : 'job-state', group, message, `it is ${state}`)
+  if (group.letters.has(message.name) && !hasLetter(view, group, message))
+    return jobFinding('letter-lost', group, message, 'its dead letter is deleted')
+  return undefined
+}
+
+function isPresent({ stored, delayed }: TopicView, message: Message): boolean {
+  return message.position === undefined ? delayed.has(message.id) : stored.has(message)
+}
+
+function recordExpiry({ journal }: Swarm, view: TopicView): void {
+  const { topic } = view
+  for (const message of topic.messages) {
+    if (message.fate === 'expired' || message.fate === 'withdrawn') continue
+    if (isPresent(view, message) || !mayExpire(topic, message)) continue
+    message.fate = 'expired'
+    journal.add(
+      { topic: topic.name, message: message.name },
+      'is deleted, as the settings of the topic permit',
+    )
+  }
+}
+
+/** The documented rules that delete an unfinished message. `retention_acked_ms` is not one of them. */
+function mayExpire({ settings, messages }: Topic, message: Message): boolean {
+  const { position, key, dueAt, fields } = message
+  if (dueAt > Date.now()) return false
+  const later = messages.filter(
+    (other) =>
+      other !== message &&
+      (position === undefined || other.position === undefined
+        ? other.dueAt <= Date.now()
+        : other.position.partition === position.partition && other.position.offset > position.offset),
+  )
+  const isSuperseded =
+    key !== undefined && (fields['tombstone'] === true || later.some((other) => other.key === key))
+  return (
+    Date.now() - dueAt >= Number(settings['retention_ms'] ?? Infinity) ||
+    later.length >= Number(settings['retention_messages'] ?? Infinity) ||
+    ('retention_bytes' in settings && later.length > 0) ||
+    ('compacted' in settings && isSuperseded)
+  )
+}

@@ -1,0 +1,34 @@
+import {
+  currentGroups,
+  expectationOf,
+  EXPECTATIONS,
+  matches,
+  type Message,
+  ownerOf,
+  type Topic,
+} from '../ledger.js'
+
+const WINDOW_MS_DEFAULT = 600_000
+
+/** Returns whether an earlier message may still have held a dedup key at this time. */
+export function mayHoldKey(topic: Topic, message: Message, at: number): boolean {
+  const { fields, position, fate } = message
+  if (fate === 'withdrawn') return false
+  if (position === undefined || fate === 'uncertain') return true
+  // A republished dead letter holds its key for the window.
+  if (fields['dedup_until'] !== 'finished' || message.name !== message.id) {
+    if (at <= position.seenAt + WINDOW_MS_DEFAULT) return true
+    if (fields['dedup_until'] !== 'finished') return false
+  }
+  const name = fields['dedup_group'] as string | undefined
+  const named = ownerOf(topic, name ?? 'workers')
+  if (name !== undefined && named === undefined) return true
+  const awaited = named !== undefined && matches(named, message) ? [named] : currentGroups(topic)
+  const expectations = awaited.map((group) => expectationOf(group, message))
+  return (
+    expectations.length === 0 ||
+    expectations.some(
+      (expected) => ['filtered', 'left', 'cancelling'].includes(expected) || EXPECTATIONS[expected].mayRun,
+    )
+  )
+}

@@ -1,0 +1,82 @@
+import { delay } from '@sluice/foundation'
+import { crashService } from '../../model/outages.js'
+import { pick } from '../../pick.js'
+import { NOTHING } from '../checks/isolation.js'
+import { restoredTopic } from '../restored-ledger.js'
+import type { Swarm } from '../swarm.js'
+import type { Commands } from './command.js'
+
+/** Longer than a lease, than the age at which compaction starts, and than the default retention of results. */
+const JUMPS_MS = [40_000, 11 * 60_000, 25 * 3_600_000]
+const STEPS_DURING_BACKUP_MAX = 8
+
+export const CLUSTER_COMMANDS: Commands = {
+  changeDefaults: (swarm, { topic }) => ({
+    scope: NOTHING,
+    run: () => swarm.send('changeSettings', swarm.options('defaults', topic.name), {}),
+  }),
+
+  jumpInTime: (swarm) => ({ scope: NOTHING, run: () => swarm.jump(pick(swarm.random, JUMPS_MS)) }),
+
+  crash: (swarm) => ({
+    scope: NOTHING,
+    async run() {
+      await crashService(swarm.cluster, swarm.random, (text) => swarm.journal.add({}, text))
+      await swarm.reconnect()
+    },
+  }),
+
+  backUp: (swarm, { interleave }) => ({
+    // The steps during the backup have their own checks.
+    scope: { groups: swarm.topics.flatMap(({ groups }) => groups) },
+    run: () => backUp(swarm, interleave),
+  }),
+
+  restore(swarm) {
+    const { lastBackup } = swarm
+    if (lastBackup === undefined) return undefined
+    return {
+      scope: { groups: swarm.topics.flatMap(({ groups }) => groups) },
+      async run() {
+        swarm.journal.add({}, 'the last backup is restored')
+        await swarm.backups.restore(lastBackup.directory)
+        await swarm.reconnect()
+        const { groups } = await swarm.request('listGroups')
+        const versions = lastBackup.ledgers.flat()
+        swarm.topics = swarm.topics.map(({ name }) =>
+          restoredTopic(
+            versions.filter((topic) => topic.name === name),
+            groups.filter(({ topic }) => topic === name),
+          ),
+        )
+        swarm.leases = []
+        swarm.lastBackup = undefined
+      },
+    }
+  },
+}
+
+/** Takes an online backup. Other steps run between its requests, or at the same time. */
+async function backUp(swarm: Swarm, interleave: () => Promise<void>): Promise<void> {
+  const ledgers = [structuredClone(swarm.topics)]
+  const step = async (): Promise<void> => {
+    await interleave()
+    ledgers.push(structuredClone(swarm.topics))
+  }
+  let steps = Promise.resolve()
+  let stepCount = 0
+  const share = pick(swarm.random, [0.1, 0.4])
+  swarm.journal.add({}, 'a backup starts')
+  const directory = await swarm.backups.take({
+    earlier: swarm.chance(0.5) ? swarm.lastBackup?.directory : undefined,
+    async beforeRequest() {
+      if (swarm.chance(share) && stepCount++ < STEPS_DURING_BACKUP_MAX) steps = steps.then(step)
+      // A step's failure is thrown after the backup.
+      const ended = steps.catch(() => undefined)
+      await (swarm.chance(0.5) ? ended : delay(swarm.random.below(50)))
+    },
+  })
+  swarm.journal.add({}, 'the backup ends')
+  await steps
+  swarm.lastBackup = { directory, ledgers }
+}

@@ -1,0 +1,136 @@
+import { pick } from '../../pick.js'
+import { jobFinding } from '../checks/accounting.js'
+import { NOTHING } from '../checks/isolation.js'
+import type { Fields } from '../features/option-sets.js'
+import {
+  expectationOf,
+  type Group,
+  jobIdOf,
+  KEYS,
+  matches,
+  type Message,
+  ownerOf,
+  releaseLetter,
+  type Topic,
+} from '../ledger.js'
+import { withdraw } from '../publisher.js'
+import type { Swarm } from '../swarm.js'
+import type { Action, Commands, Target } from './command.js'
+
+export const JOB_COMMANDS: Commands = {
+  cancelJob(swarm, target) {
+    const { topic, group } = target
+    const message = jobIn(swarm, target, ['waiting', 'active', 'retrying'])
+    if (message === undefined) return undefined
+    return {
+      scope: { groups: [ownerOf(topic, group.id)!], messages: [message] },
+      async run() {
+        const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
+        const { job } = await swarm.send('cancelJob', fields, { topic: topic.name, message: message.name })
+        if (job.state !== 'failed') recordCancellation(topic, group, message)
+      },
+    }
+  },
+
+  cancelDelayedJob(swarm, { topic, group, delayed }) {
+    if (delayed.size === 0) return undefined
+    const owner = ownerOf(topic, group.id)!
+    const fields = { topic: topic.name, group: group.name }
+    return {
+      scope: NOTHING,
+      async run() {
+        const job = swarm.oneOf((await swarm.request('listJobs', { ...fields, state: 'delayed' })).jobs)
+        const message = topic.messages.find(({ name }) => name === job?.message_preview)
+        if (message === undefined || message.position !== undefined) return
+        await swarm.send(
+          'cancelJob',
+          { ...fields, job_id: job!.job_id },
+          { topic: topic.name, message: message.name },
+        )
+        if (!matches(owner, message)) throw jobFinding('job-state', owner, message, 'it is listed as delayed')
+        withdraw(swarm, topic, message)
+      },
+    }
+  },
+
+  cancelJobsOfKey(swarm, { topic, group }) {
+    const owner = ownerOf(topic, group.id)!
+    const key = pick(swarm.random, KEYS)
+    const messages = topic.messages.filter((message) => message.key === key && matches(owner, message))
+    const options = swarm.options('cancelJobs', topic.name)
+    return {
+      scope: { groups: [owner], messages },
+      async run() {
+        await sendAllPages(swarm, 'cancelJobs', group, { key, ...options })
+        for (const message of messages)
+          if (message.position !== undefined) recordCancellation(topic, group, message)
+          else if (options['delayed'] !== false) withdraw(swarm, topic, message)
+          else if (message.dueAt <= Date.now()) owner.jobs.set(message.name, 'uncertain')
+      },
+    }
+  },
+
+  retryJob(swarm, target) {
+    const message = jobIn(swarm, target, ['failed', 'retrying'])
+    return message && retry(swarm, target.topic, target.group, message)
+  },
+
+  retryJobsOfKey(swarm, { topic, group }) {
+    const owner = ownerOf(topic, group.id)!
+    const key = pick(swarm.random, KEYS)
+    const messages = topic.messages.filter((message) => message.key === key)
+    return {
+      scope: { groups: [owner], messages },
+      async run() {
+        await sendAllPages(swarm, 'retryJobs', group, { key })
+        for (const message of messages) recordRetry(topic, owner, message)
+      },
+    }
+  },
+}
+
+export function retry(swarm: Swarm, topic: Topic, group: Group, message: Message): Action {
+  const owner = ownerOf(topic, group.id)!
+  return {
+    scope: { groups: [owner], messages: [message] },
+    async run() {
+      const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
+      await swarm.send('retryJob', fields, { topic: topic.name, message: message.name })
+      recordRetry(topic, owner, message)
+    },
+  }
+}
+
+function recordRetry(topic: Topic, group: Group, message: Message): void {
+  if (expectationOf(group, message) !== 'failed') return
+  group.jobs.set(message.name, 'open')
+  releaseLetter(topic, group, message)
+}
+
+function recordCancellation(topic: Topic, named: Group, message: Message): void {
+  const owner = ownerOf(topic, named.id)!
+  if (!['open', 'replayed'].includes(expectationOf(owner, message))) return
+  owner.jobs.set(message.name, 'cancelling')
+  releaseLetter(topic, owner, message)
+}
+
+/** Usually returns a job in one of these states, and sometimes any message. */
+function jobIn(
+  swarm: Swarm,
+  { topic, group, statuses }: Target,
+  states: readonly string[],
+): Message | undefined {
+  const jobs = [...statuses.get(ownerOf(topic, group.id)!)!]
+  return swarm.oneOf(swarm.chance(0.2) ? jobs : jobs.filter(([, { state }]) => states.includes(state)))?.[0]
+}
+
+async function sendAllPages(
+  swarm: Swarm,
+  operation: 'cancelJobs' | 'retryJobs',
+  { topic, name }: Group,
+  fields: Fields,
+): Promise<void> {
+  const request = { topic, group: name, ...fields }
+  let { next } = await swarm.send(operation, request, { topic })
+  while (next !== undefined) next = (await swarm.request(operation, { ...request, after: next })).next
+}

@@ -1,0 +1,76 @@
+import { SluiceError } from '@sluice/client'
+import { accountForJobs } from '../checks/accounting.js'
+import { currentGroups, expectationOf, type Group, matches, type Topic } from '../ledger.js'
+import { readStored } from '../observation.js'
+import type { Swarm } from '../swarm.js'
+import { acknowledge } from '../worker.js'
+import type { Action, Commands, Target } from './command.js'
+import { deletion, freeName, register, resumption } from './groups.js'
+
+export const REPLACEMENT_COMMANDS: Commands = {
+  replaceGroup: (swarm, target) => replacement(swarm, target, { isAbandoned: false }),
+
+  /** The new worker stops while the old group still has running jobs. */
+  abandonReplacement(swarm, target) {
+    const running = swarm.oneOf(
+      swarm.leases.filter(
+        ({ group, validUntil }) => group.topic === target.topic.name && validUntil > Date.now(),
+      ),
+    )
+    return running && replacement(swarm, { ...target, group: running.group }, { isAbandoned: true })
+  },
+
+  deleteReplacedGroup(swarm, { topic }) {
+    const old = swarm.oneOf(topic.groups.filter((group) => !currentGroups(topic).includes(group)))
+    return old && deletion(swarm, topic, old)
+  },
+}
+
+function replacement(
+  swarm: Swarm,
+  { topic, group: old }: Target,
+  { isAbandoned }: { readonly isAbandoned: boolean },
+): Action | undefined {
+  const name = freeName(swarm, topic)
+  if (name === undefined) return undefined
+  const options = {
+    filter: swarm.chance(0.5) ? old.filter : undefined,
+    ...swarm.options('group', topic.name),
+    start: { group: old.name },
+  }
+  const attempt = (): Promise<Group | undefined> =>
+    register(swarm, topic, name, options).catch((error: unknown) => {
+      if (error instanceof SluiceError && error.message.includes('is now paused')) return undefined
+      throw error
+    })
+  let successor: Group | undefined
+  return {
+    scope: { groups: [old] },
+    async run() {
+      successor = await attempt()
+      if (successor === undefined && !isAbandoned) {
+        for (const lease of swarm.leases) if (lease.group === old) await acknowledge(swarm, lease)
+        await accountForJobs(swarm)
+        successor = await attempt()
+      }
+      if (successor !== undefined) await inherit(swarm, topic, old, successor)
+    },
+    undo: () =>
+      successor !== undefined && swarm.chance(0.5)
+        ? deletion(swarm, topic, successor)
+        : resumption(swarm, topic, old),
+  }
+}
+
+async function inherit(swarm: Swarm, topic: Topic, old: Group, successor: Group): Promise<void> {
+  successor.predecessors = [{ id: old.id, name: old.name }, ...old.predecessors]
+  await readStored(swarm, topic)
+  for (const message of topic.messages) {
+    if (!matches(successor, message) && expectationOf(old, message) !== 'filtered')
+      successor.jobs.set(message.name, 'left')
+    if (message.position === undefined || !matches(successor, message)) continue
+    // The successor receives a message that the old filter rejects, unless the old group has already passed it.
+    successor.jobs.set(message.name, matches(old, message) ? expectationOf(old, message) : 'uncertain')
+    if (old.letters.has(message.name)) successor.letters.add(message.name)
+  }
+}

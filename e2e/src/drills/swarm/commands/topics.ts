@@ -1,0 +1,93 @@
+import { pick } from '../../pick.js'
+import { NOTHING } from '../checks/isolation.js'
+import type { OperationId } from '../features/operations.js'
+import type { Fields } from '../features/option-sets.js'
+import { GROUP_NAMES, type Topic, TYPES } from '../ledger.js'
+import { withdraw } from '../publisher.js'
+import type { Swarm } from '../swarm.js'
+import type { Action, Commands } from './command.js'
+import { createGroup } from './groups.js'
+
+export const SCHEDULE_ID = 'tick'
+const SCHEDULE = { schedule_id: SCHEDULE_ID }
+
+export const TOPIC_COMMANDS: Commands = {
+  alterTopic(swarm, { topic }) {
+    const options = swarm.options('topic', topic.name)
+    const limits = Object.keys(options).filter((field) => field.startsWith('retention_'))
+    return {
+      scope: NOTHING,
+      async run() {
+        await harmless(swarm, topic, 'alterTopic', options).run()
+        Object.assign(topic.settings, options)
+      },
+      undo: () =>
+        harmless(swarm, topic, 'alterTopic', {
+          compacted: false,
+          ...Object.fromEntries(limits.map((field) => [field, null])),
+        }),
+    }
+  },
+
+  addPartition: (swarm, { topic }) => ({
+    ...harmless(swarm, topic, 'addPartition'),
+    undo: () => harmless(swarm, topic, 'alterTopic', { partitions: topic.settings['partitions'] ?? 1 }),
+  }),
+
+  recreateTopic: (swarm, { topic }) => ({
+    scope: { groups: topic.groups },
+    async run() {
+      await swarm.send('deleteTopic', { topic: topic.name }, { topic: topic.name })
+      swarm.topics = swarm.topics.filter((other) => other !== topic)
+      swarm.leases = swarm.leases.filter(({ group }) => group.topic !== topic.name)
+      await createTopic(swarm, topic.name)
+    },
+  }),
+
+  deleteSource: (swarm, { topic }) => harmless(swarm, topic, 'deleteSource', { source_id: 'import' }),
+
+  cancelScheduled(swarm, { topic, delayed }) {
+    const message = swarm.oneOf(
+      topic.messages.filter(({ id, fields }) => delayed.has(id) && 'schedule_id' in fields),
+    )
+    if (message === undefined) return undefined
+    return {
+      scope: NOTHING,
+      async run() {
+        const fields = { topic: topic.name, schedule_id: message.fields['schedule_id'] }
+        const { cancelled } = await swarm.send('cancelScheduled', fields, {
+          topic: topic.name,
+          message: message.name,
+        })
+        if (cancelled) withdraw(swarm, topic, message)
+      },
+    }
+  },
+
+  setSchedule: (swarm, { topic }) => ({
+    ...harmless(swarm, topic, 'setSchedule', {
+      ...SCHEDULE,
+      cron: '10 */6 * * *',
+      message: SCHEDULE_ID,
+      headers: { id: SCHEDULE_ID, type: pick(swarm.random, TYPES) },
+      ...swarm.options('schedule', topic.name),
+    }),
+    undo: () => harmless(swarm, topic, 'deleteSchedule', SCHEDULE),
+  }),
+
+  runSchedule: (swarm, { topic, delayed }) =>
+    delayed.has(SCHEDULE_ID) ? harmless(swarm, topic, 'runSchedule', SCHEDULE) : undefined,
+}
+
+export async function createTopic(swarm: Swarm, name: string): Promise<void> {
+  const settings = swarm.options('topic', name)
+  await swarm.send('createTopic', { topic: name, ...settings }, { topic: name })
+  const topic: Topic = { name, settings, messages: [], repeatable: new Set([SCHEDULE_ID]), groups: [] }
+  swarm.topics.push(topic)
+  for (const group of GROUP_NAMES.slice(0, 1 + swarm.random.below(2))) await createGroup(swarm, topic, group)
+}
+
+/** A request that must change no existing job. */
+function harmless(swarm: Swarm, { name: topic }: Topic, operation: OperationId, fields: Fields = {}): Action {
+  return { scope: NOTHING, run: () => swarm.send(operation, { topic, ...fields }, { topic }) }
+}

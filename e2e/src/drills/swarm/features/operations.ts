@@ -1,0 +1,121 @@
+import type { API, OPERATIONS } from '@sluice/contracts'
+import { fieldOf } from './option-sets.js'
+import { type OptionKind, OPTIONS } from './options.js'
+
+export type OperationId = keyof typeof API
+
+interface Usage {
+  /** The tables from which the request's options are drawn. */
+  readonly options?: readonly OptionKind[]
+  /** The fields that the command sets itself. */
+  readonly sets?: readonly string[]
+  /** The fields that are never sent, with the reason. */
+  readonly omits?: Readonly<Record<string, string>>
+}
+
+const ADDRESS = ['topic_name', 'consumer_id', 'producer_id']
+const ENCODINGS = {
+  message_base64: 'Another encoding of `message`.',
+  key_base64: 'Another encoding of `key`.',
+}
+const PUBLISH: Usage = {
+  options: ['message'],
+  sets: ['messages', 'message', 'key', 'headers'],
+  omits: ENCODINGS,
+}
+const NO_JOBS = 'It changes no job.'
+const KAFKA = 'Kafka clients have no jobs. The scenario `transactions` covers them.'
+const REPLICAS = 'It moves replicas or leaders, which the scenario `chaos` covers.'
+const BACKUP = 'The command `backUp` sends it through the code of `sluice backup`.'
+const IDLE =
+  'It deletes idle clients as `deregisterConsumer` does, and a jump in time makes all of them idle.'
+
+/** How the test uses each operation whose method is not GET, or why it does not. */
+export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
+  createTopic: { options: ['topic'] },
+  alterTopic: { options: ['topic'] },
+  deleteTopic: {},
+  addPartition: {},
+  publish: PUBLISH,
+  produce: { ...PUBLISH, omits: { ...ENCODINGS, after: 'The test has one publish in flight.' } },
+  registerProducer: { omits: { ephemeral: NO_JOBS, original_id: NO_JOBS } },
+  deregisterProducer: {},
+  deleteSource: {},
+  cancelScheduled: {},
+  setSchedule: {
+    options: ['schedule'],
+    sets: ['cron', 'message', 'headers'],
+    omits: { ...ENCODINGS, tombstone: 'A tick is a delayed message, and those are drawn with `tombstone`.' },
+  },
+  runSchedule: {},
+  deleteSchedule: {},
+  registerConsumer: { options: ['group', 'consumer'], sets: ['group'] },
+  consumeByBody: {
+    options: ['consume'],
+    sets: ['max_messages', 'member'],
+    omits: { worker: 'It is only a label.' },
+  },
+  acknowledge: {
+    sets: ['ack_ids', 'results', 'result_errors', 'partition', 'offset'],
+    omits: { log_epoch: 'Only the inbox sends it, which needs a real database.' },
+  },
+  nack: { options: ['nack'], sets: ['ack_ids', 'dead_letter'] },
+  release: { options: ['release'], sets: ['ack_ids'] },
+  extend: { sets: ['ack_ids', 'lease_ms', 'member', 'progress'] },
+  leave: { sets: ['member'] },
+  seek: { options: ['seek'], sets: ['to', 'partition', 'offset'] },
+  pauseConsumer: {},
+  resumeConsumer: {},
+  deregisterConsumer: {},
+  alterGroup: { options: ['group'] },
+  watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
+  cancelJob: { sets: ['group'] },
+  retryJob: { sets: ['group'] },
+  cancelJobs: { options: ['cancelJobs'], sets: ['group', 'key', 'after'] },
+  retryJobs: { sets: ['group', 'key', 'after'] },
+  redrive: { options: ['redrive'], sets: ['partition', 'offset'] },
+  discard: { sets: ['partition', 'offset'] },
+  changeSettings: {
+    options: ['defaults'],
+    omits: {
+      dead_after_ms: NO_JOBS,
+      expire_after_ms: IDLE,
+      feature_level: 'The test runs at the highest level.',
+      rebuild_after_ms: REPLICAS,
+      require_transact_scope: KAFKA,
+    },
+  },
+  deleteClients: IDLE,
+  takePermits: NO_JOBS,
+  querySql: NO_JOBS,
+  createAccessKey: NO_JOBS,
+  revokeAccessKey: NO_JOBS,
+  seekKafkaGroup: KAFKA,
+  deleteKafkaGroup: KAFKA,
+  abortTransaction: KAFKA,
+  freeTransactionalId: KAFKA,
+  addBroker: REPLICAS,
+  removeBroker: REPLICAS,
+  removeBrokerByBody: REPLICAS,
+  setMaintenance: REPLICAS,
+  rebalance: REPLICAS,
+  cancelRebalance: REPLICAS,
+  pauseCommits: BACKUP,
+  resumeCommits: BACKUP,
+}
+
+/** Returns the operations and fields that the test neither uses nor has a reason to omit. */
+export function uncoveredDeclarations(operations: typeof OPERATIONS): readonly string[] {
+  return operations.flatMap(({ id, method, request: { query = {}, bodies = [] } }) => {
+    const usage = USAGES[id as OperationId]
+    if (method === 'GET' || typeof usage === 'string') return []
+    if (usage === undefined) return [id]
+    const { options = [], sets = [], omits = {} } = usage
+    const drawn = options.flatMap((kind) => Object.keys(OPTIONS[kind]).map(fieldOf))
+    const known = new Set([...ADDRESS, ...drawn, ...sets, ...Object.keys(omits)])
+    return [query, ...bodies.map(({ fields }) => fields)]
+      .flatMap((fields) => Object.entries(fields))
+      .filter(([name, { aliases }]) => ![name, ...aliases].some((one) => known.has(one)))
+      .map(([name]) => `${id}.${name}`)
+  })
+}

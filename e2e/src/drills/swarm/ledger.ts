@@ -1,0 +1,148 @@
+/** All topics use the same names and keys, so that a command which confuses them does damage. */
+export const TOPIC_NAMES = ['mail', 'reports']
+export const GROUP_NAMES = ['workers', 'billing', 'audit', 'search']
+export const KEYS = ['k1', 'k2']
+export const TYPES = ['invoice', 'news']
+
+/** What the cluster owes for a job. One that `isOwed` must stay runnable or retriable. */
+export const EXPECTATIONS = {
+  open: { isOwed: true, mayRun: true },
+  failed: { isOwed: true, mayRun: false },
+  /** A seek has reopened a failed job, which has not run since. */
+  replayed: { isOwed: true, mayRun: true },
+  completed: { isOwed: false, mayRun: false },
+  cancelling: { isOwed: false, mayRun: false },
+  cancelled: { isOwed: false, mayRun: false },
+  /** Its dead letter was discarded, republished or deleted with its topic. */
+  discarded: { isOwed: false, mayRun: false },
+  /** It is before the group's start, or a seek has passed it. */
+  skipped: { isOwed: false, mayRun: false },
+  filtered: { isOwed: false, mayRun: false },
+  /** The filter rejects it, but that of a replaced group did not, so its status can be the one in that group. */
+  left: { isOwed: false, mayRun: false },
+  /** A documented race decides, such as a late ack. The job's next delivery ends the uncertainty. */
+  uncertain: { isOwed: false, mayRun: true },
+} as const
+
+export type Expectation = keyof typeof EXPECTATIONS
+
+type Match = string | { readonly prefix: string } | { readonly not: Match }
+
+export interface Filter {
+  readonly key?: Match
+  readonly headers?: { readonly type: Match }
+}
+
+export interface Position {
+  readonly partition: string
+  readonly offset: number
+  readonly timestamp: number
+}
+
+export interface Message {
+  /** The header `id`, which ticks and republished copies share. */
+  readonly id: string
+  /** Unique, unlike `id`. */
+  readonly name: string
+  readonly key: string | undefined
+  readonly type: string
+  /** The options of its publish request. */
+  readonly fields: Readonly<Record<string, unknown>>
+  /** It was not appended before this time. */
+  readonly dueAt: number
+  /** Absent until the message is seen in its topic. */
+  position?: (Position & { readonly seenAt: number }) | undefined
+  /** `withdrawn` while it was delayed, `expired` by a retention limit or compaction, or `uncertain` after a race. */
+  fate?: 'withdrawn' | 'expired' | 'uncertain' | undefined
+}
+
+export interface Group {
+  readonly id: number
+  readonly topic: string
+  readonly name: string
+  readonly filter: Filter | undefined
+  /** The name of its worker, in partition order. */
+  readonly member: string | undefined
+  /** The groups that it has replaced, newest first. */
+  predecessors: readonly Pick<Group, 'id' | 'name'>[]
+  /** By message name. */
+  readonly jobs: Map<string, Expectation>
+  /** The messages whose dead letter must exist, by name. */
+  readonly letters: Set<string>
+}
+
+/** The model of a topic. It is plain data, which a backup clones. */
+export interface Topic {
+  readonly name: string
+  /** The last value of every setting that the topic has ever had. */
+  readonly settings: Record<string, unknown>
+  readonly messages: Message[]
+  /** The ids that may be stored more than once. */
+  readonly repeatable: Set<string>
+  groups: Group[]
+}
+
+export function addMessage(topic: Topic, message: Message): void {
+  topic.messages.push(message)
+  for (const group of topic.groups) group.jobs.set(message.name, firstExpectation(group, message))
+}
+
+export function firstExpectation(group: Group, message: Message): Expectation {
+  if (!matches(group, message)) return 'filtered'
+  if (message.fate === 'withdrawn') return 'cancelled'
+  return message.fate === 'uncertain' ? 'uncertain' : 'open'
+}
+
+export function expectationOf(group: Group, { name }: Message): Expectation {
+  return group.jobs.get(name)!
+}
+
+export function messageAt(
+  topic: Topic,
+  { partition, offset }: Omit<Position, 'timestamp'>,
+): Message | undefined {
+  return topic.messages.find(
+    ({ position }) => position?.partition === partition && position.offset === offset,
+  )
+}
+
+export function jobIdOf({ partition, offset, timestamp }: Position): string {
+  return `${partition.split('.').at(-1)!}:${offset}:${timestamp}`
+}
+
+/** Returns the group that now has the jobs of the group with this consumer id or name. */
+export function ownerOf({ groups }: Topic, reference: number | string): Group | undefined {
+  const own = groups.find(({ id, name }) => id === reference || name === reference)
+  const wanted = own?.id ?? reference
+  return (
+    groups.findLast(({ predecessors }) =>
+      predecessors.some(({ id, name }) => id === wanted || name === wanted),
+    ) ?? own
+  )
+}
+
+/** Returns the groups that have not been replaced. */
+export function currentGroups(topic: Topic): readonly Group[] {
+  return topic.groups.filter((group) => ownerOf(topic, group.id) === group)
+}
+
+/** Independent of the product's implementation, which it checks. */
+export function matches({ filter }: Group, { key, type }: Message): boolean {
+  return isMatch(filter?.key, key) && isMatch(filter?.headers?.type, type)
+}
+
+function isMatch(match: Match | undefined, value: string | undefined): boolean {
+  if (match === undefined) return true
+  if (typeof match === 'string') return match === value
+  return 'not' in match ? !isMatch(match.not, value) : value?.startsWith(match.prefix) === true
+}
+
+/** Records that a job's dead letter may be removed. The groups that this one has replaced share that dead letter. */
+export function releaseLetter(topic: Topic, group: Group, { name }: Message): void {
+  group.letters.delete(name)
+  for (const old of topic.groups) {
+    if (!group.predecessors.some(({ id }) => id === old.id)) continue
+    old.letters.delete(name)
+    if (old.jobs.get(name) === 'failed' || old.jobs.get(name) === 'replayed') old.jobs.set(name, 'uncertain')
+  }
+}

@@ -1,0 +1,55 @@
+import { pick } from '../pick.js'
+import { checkExits, startCluster } from '../scenarios/cluster-scenario.js'
+import type { Scenario } from '../simulate/scenario.js'
+import { checkBounds } from './checks/bounds.js'
+import { createTopic } from './commands/topics.js'
+import { drain } from './drain.js'
+import { OPTION_NAMES, validPairs } from './features/pairs.js'
+import { Finding } from './journal.js'
+import { TOPIC_NAMES } from './ledger.js'
+import { COMMANDS, runApplications, runCommand } from './operator.js'
+import { Swarm } from './swarm.js'
+import { HANDLERS } from './worker.js'
+
+const FEATURES = [...OPTION_NAMES, ...Object.keys(HANDLERS), ...Object.keys(COMMANDS)]
+/** Most commands matter only to jobs that these features produce, so most seeds enable them. */
+const FAVOURED = new Set(['deadLetter', 'keepRunning', 'replaceGroup', 'restore', 'group.filter'])
+const COMMANDS_PER_EPISODE = 2
+
+/** The combination test: each seed uses a random subset of all options and commands (swarm testing). */
+export const swarm: Scenario = async (world, context) => {
+  const { random } = world
+  const share = pick(random, [0.25, 0.5, 0.75])
+  const enabled = FEATURES.filter((feature) => random.next() < (FAVOURED.has(feature) ? 0.75 : share))
+  context.say(`enabled: ${enabled.join(' ')}`)
+  const brokers = random.below(8) === 0 ? 3 : 1
+  const cluster = await startCluster(world, context, {
+    brokers,
+    readManagers: Math.min(brokers, 2),
+    env: { BROKER_RETENTION_CHECK_MS: '1000', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
+  })
+  const run = new Swarm(world, cluster, new Set(enabled), context.say)
+  let episodes = 0
+  try {
+    for (const name of TOPIC_NAMES) await createTopic(run, name)
+    for (; episodes < context.episodes; episodes++) await playEpisode(run)
+    await drain(run)
+    await checkBounds(run)
+  } catch (error) {
+    if (!(error instanceof Finding)) throw error
+    const violations = [...checkExits(cluster), { check: error.check, detail: error.message }]
+    return { episodes, violations, history: run.journal.historyOf(error.subject) }
+  }
+  return {
+    episodes,
+    violations: [...checkExits(cluster), ...cluster.inconsistencies()],
+    pairs: { covered: run.pairs.list(), valid: () => validPairs(FEATURES) },
+  }
+}
+
+async function playEpisode(run: Swarm): Promise<void> {
+  let views = await runApplications(run)
+  for (let count = 0; count < COMMANDS_PER_EPISODE; count++) views = await runCommand(run, views)
+  const [violation] = run.cluster.inconsistencies()
+  if (violation !== undefined) throw new Finding(violation.check, {}, violation.detail)
+}

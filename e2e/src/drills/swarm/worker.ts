@@ -1,0 +1,111 @@
+import { SluiceError } from '@sluice/client'
+import { pick } from '../pick.js'
+import { jobFinding } from './checks/accounting.js'
+import { type Fields, optionsIn } from './features/option-sets.js'
+import {
+  currentGroups,
+  expectationOf,
+  EXPECTATIONS,
+  type Group,
+  releaseLetter,
+  type Topic,
+} from './ledger.js'
+import { identify } from './observation.js'
+import { addressOf, type Lease, type Swarm } from './swarm.js'
+
+const EXTENSION_MS = 30_000
+
+type Handler = (swarm: Swarm, lease: Lease) => Promise<unknown>
+
+/** What a worker can do with a delivery, other than a plain ack. */
+export const HANDLERS: Readonly<Record<string, Handler>> = {
+  returnResult: (swarm, lease) =>
+    acknowledge(swarm, lease, { [pick(swarm.random, ['results', 'result_errors'])]: { [lease.ackId]: '1' } }),
+  fail: (swarm, lease) => settle(swarm, lease, 'nack', swarm.options('nack', lease.group.topic)),
+  postpone: (swarm, lease) => settle(swarm, lease, 'release', swarm.options('release', lease.group.topic)),
+  deadLetter: (swarm, lease) => settle(swarm, lease, 'nack', { dead_letter: true }),
+  /** Leaves the lease to a later step, or to its expiry. */
+  keepRunning: () => Promise.resolve(),
+  reportProgress: (swarm, { group, message, ackId }) =>
+    swarm
+      .sendAs(
+        group,
+        'extend',
+        { ack_ids: [ackId], lease_ms: EXTENSION_MS, member: group.member, progress: { [ackId]: '1' } },
+        message,
+      )
+      .catch(ignoreCode('LEASE_EXPIRED')),
+}
+
+/** Fetches some of a group's jobs, and handles them and those that are still running. */
+export async function work(swarm: Swarm, topic: Topic, group: Group): Promise<void> {
+  await fetchJobs(swarm, topic, group, {
+    max_messages: 1 + swarm.random.below(4),
+    ...swarm.options('consume', topic.name),
+  })
+  const names = Object.keys(HANDLERS).filter((name) => swarm.enabled.has(name))
+  for (const lease of swarm.leases.filter((one) => one.group === group)) {
+    const name = swarm.chance(0.7) ? swarm.oneOf(names) : undefined
+    await (name === undefined ? acknowledge : HANDLERS[name]!)(swarm, lease)
+    if (name !== undefined) swarm.pairs.add(topic.name, [name])
+  }
+}
+
+/** Leases jobs, and checks that each may run. Returns their number. */
+export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields: Fields): Promise<number> {
+  const sentAt = Date.now()
+  const response = await swarm
+    .request('consumeByBody', { ...addressOf(group), member: group.member, ...fields })
+    .catch(ignoreCode('OFFSET_OUT_OF_RANGE'))
+  if (response === undefined || !('messages' in response)) return 0
+  for (const record of response.messages) {
+    const message = identify(swarm, topic, record)
+    swarm.journal.add(
+      { topic: topic.name, message: message.name },
+      `runs in ${group.name}, attempt ${record.delivery_count!}`,
+    )
+    if (!currentGroups(topic).includes(group))
+      throw jobFinding('job-rerun', group, message, 'it ran after the group was replaced')
+    if (!EXPECTATIONS[expectationOf(group, message)].mayRun)
+      throw jobFinding('job-rerun', group, message, 'it ran')
+    group.jobs.set(message.name, 'open')
+    releaseLetter(topic, group, message)
+    swarm.leases = swarm.leases.filter((lease) => lease.group !== group || lease.message !== message)
+    swarm.leases.push({ group, message, ackId: record.ack_id!, validUntil: sentAt + response.lease_ms! })
+    swarm.pairs.add(topic.name, optionsIn('consume', fields))
+  }
+  return response.messages.length
+}
+
+export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {}): Promise<void> {
+  const { group, message } = lease
+  if (!(await settle(swarm, lease, 'acknowledge', fields))) return
+  const expected = expectationOf(group, message)
+  // A late ack also succeeds for a job that has since been dead-lettered.
+  if (expected === 'failed' || expected === 'cancelled') return
+  group.jobs.set(
+    message.name,
+    expected === 'open' && Date.now() < lease.validUntil ? 'completed' : 'uncertain',
+  )
+  group.letters.delete(message.name)
+}
+
+/** Returns false if the lease was no longer valid. */
+async function settle(
+  swarm: Swarm,
+  lease: Lease,
+  operation: 'acknowledge' | 'nack' | 'release',
+  fields: Fields,
+): Promise<boolean> {
+  const { group, message, ackId } = lease
+  swarm.leases = swarm.leases.filter((other) => other !== lease)
+  const request = swarm.sendAs(group, operation, { ack_ids: [ackId], ...fields }, message)
+  return (await request.catch(ignoreCode('LEASE_EXPIRED'))) !== undefined
+}
+
+function ignoreCode(code: SluiceError['code']): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof SluiceError) || error.code !== code) throw error
+    return undefined
+  }
+}

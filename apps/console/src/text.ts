@@ -51,3 +51,11 @@ export function moment(value: number | string): string {
   const day = date.toLocaleDateString('en-CA')
   return `${day} ${date.toLocaleTimeString('en-GB')}.${String(date.getMilliseconds()).padStart(3, '0')}`
 }
+
+export function lagText(group: {
+  readonly lag: number | null
+  readonly lag_is_upper_bound?: boolean | undefined
+}): string {
+  if (group.lag === null) return '–'
+  return group.lag_is_upper_bound === true ? `up to ${count(group.lag)}` : count(group.lag)
+}

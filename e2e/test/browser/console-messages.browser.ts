@@ -152,13 +152,13 @@ describe('a key sees only the controls that it may use', () => {
   })
 })
 
-test("a group's page shows its filter as text, and its lag as an upper bound", async () => {
+test("a group's page shows its filter as text, and a lag that counts only its matches", async () => {
   await call('POST', '/topics', { topic: 'filtered' })
   await publish('filtered', [{ message: 'match', key: MARKUP }, { message: 'other' }])
   const filter = { key: [MARKUP, 'x'.repeat(200)] }
   await join('filtered', 'choosy', { filter })
   const page = await open('groups/choosy')
-  await page.getByRole('heading', { name: 'filtered: lag up to 2' }).waitFor()
+  await page.getByRole('heading', { name: 'filtered: lag 1' }).waitFor()
   expect(await page.locator('p', { hasText: 'Filter:' }).locator('code').innerText()).toBe(
     JSON.stringify(filter),
   )

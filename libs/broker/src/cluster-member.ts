@@ -334,6 +334,7 @@ export class ClusterMember {
     const { partitions, copying, upkeep } = this
     describeMember(metrics, {
       ...this.#parts,
+      filters: this.#fetches.filters,
       partitions,
       copying,
       upkeep,

@@ -6,6 +6,7 @@ import {
   topicNotFound,
 } from '@sluice/broker-client'
 import {
+  type LeaseCounts,
   newLeaseTerms,
   type RegisterConsumerRequest,
   type ResponseOf,
@@ -48,17 +49,22 @@ export interface PartitionPosition extends LeaseCountFields {
   readonly end: number
   /** The number of messages that the consumer has not received. */
   readonly lag: number
+  readonly lag_is_upper_bound?: true
   readonly last_acked?: { readonly offset: number; readonly log_epoch: number }
 }
 
 /** A count that any partition lacks is omitted. */
 export function totalsOf(
   partitions: readonly PartitionPosition[],
-): LeaseCountFields & { readonly lag: number } {
+): LeaseCountFields & Pick<PartitionPosition, 'lag' | 'lag_is_upper_bound'> {
   const sum = (field: keyof LeaseCountFields | 'lag'): number =>
     partitions.reduce((total, partition) => total + partition[field]!, 0)
   const known = LEASE_COUNT_FIELDS.filter((field) => partitions.every((partition) => field in partition))
-  return { lag: sum('lag'), ...Object.fromEntries(known.map((field) => [field, sum(field)])) }
+  return {
+    lag: sum('lag'),
+    ...(partitions.some((partition) => partition.lag_is_upper_bound) && { lag_is_upper_bound: true }),
+    ...Object.fromEntries(known.map((field) => [field, sum(field)])),
+  }
 }
 
 export interface ResolvedStart {
@@ -249,15 +255,24 @@ export class ConsumerOffsets {
   }
 
   /** Like `lag`, without recording the consumer as active. */
-  async lagOf({ id, topic, ack }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
+  async lagOf({ id, topic, ack, leases }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
     const partitions = await this.#directory.freshPartitions(topic)
     return Promise.all(
       partitions.map(async ({ groupId, name }) => {
-        const [{ cursor, end, unread }, counts] = await Promise.all([
+        const [{ cursor, end, unread }, { filtered, ...counts }] = await Promise.all([
           this.#partitions.position(groupId, id, { timeoutMs: this.#timeoutMs }),
-          ack === 'each' ? this.#leaseCounts(groupId, id) : {},
+          ack === 'each' ? this.#leaseCounts(groupId, id) : { filtered: undefined },
         ])
-        return { partition: name, cursor, end, lag: unread, ...counts }
+        const lag = filtered?.lag ?? unread
+        const isBound = leases?.filter !== undefined && lag > 0 && filtered?.isExact !== true
+        return {
+          partition: name,
+          cursor,
+          end,
+          lag,
+          ...(isBound && { lag_is_upper_bound: true as const }),
+          ...counts,
+        }
       }),
     )
   }
@@ -265,13 +280,14 @@ export class ConsumerOffsets {
   async #leaseCounts(
     raftGroupId: GroupId,
     consumerId: number,
-  ): Promise<LeaseCountFields & Pick<PartitionPosition, 'last_acked'>> {
+  ): Promise<LeaseCountFields & Pick<PartitionPosition, 'last_acked'> & Pick<LeaseCounts, 'filtered'>> {
     try {
       const counts = await this.#leaseClient.leaseCounts(raftGroupId, consumerId, {
         timeoutMs: this.#timeoutMs,
       })
-      const { undelivered, leased, backingOff, blocked, parked, lastAcked } = counts
+      const { undelivered, leased, backingOff, blocked, parked, lastAcked, filtered } = counts
       return {
+        filtered,
         undelivered,
         leased,
         backing_off: backingOff,

@@ -12,7 +12,7 @@ import { type Column, Table } from '../parts/table.js'
 import { Allowed } from '../permissions.js'
 import { GroupControls } from '../settings/group-controls.js'
 import { RetryDefaults } from '../settings/retry-defaults.js'
-import { count } from '../text.js'
+import { count, lagText } from '../text.js'
 import { useResponse } from '../use-response.js'
 
 /** Only this selection is polled, because the full list can have tens of thousands of Kafka groups. */
@@ -108,7 +108,7 @@ const POSITIONS: readonly Column<Position>[] = [
   { name: 'Partition', cell: ({ partition }) => partition },
   { name: 'Current offset', isNumber: true, cell: ({ cursor }) => count(cursor) },
   { name: 'End offset', isNumber: true, cell: ({ end }) => count(end) },
-  { name: 'Lag', isNumber: true, cell: ({ lag }) => count(lag) },
+  { name: 'Lag', isNumber: true, cell: lagText },
 ]
 
 export function GroupPage({ name }: { readonly name: string }) {
@@ -125,14 +125,11 @@ export function GroupPage({ name }: { readonly name: string }) {
       {data?.topics.map((topic) => (
         <section key={topic.topic}>
           <h2>
-            <a href={`#/${at('topics', topic.topic)}`}>{topic.topic}</a>: lag{' '}
-            {topic.settings.filter && topic.lag > 0 ? 'up to ' : ''}
-            {count(topic.lag)}
+            <a href={`#/${at('topics', topic.topic)}`}>{topic.topic}</a>: lag {lagText(topic)}
           </h2>
           {topic.settings.filter && (
             <p>
-              Filter: <code class="wraps">{JSON.stringify(topic.settings.filter)}</code>. The lag includes
-              later messages that the filter will skip.
+              Filter: <code class="wraps">{JSON.stringify(topic.settings.filter)}</code>
             </p>
           )}
           {topic.ack === 'each' && (

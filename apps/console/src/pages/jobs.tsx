@@ -9,7 +9,7 @@ import { GROUP_COLUMNS, groupKey, TopicLink } from '../parts/group-summary.js'
 import { type Column, Table } from '../parts/table.js'
 import { Allowed, useMay } from '../permissions.js'
 import type { GroupDetail, GroupStats, GroupStatsList, GroupTopic } from '../responses.js'
-import { count, duration, rate } from '../text.js'
+import { count, duration, rate, lagText } from '../text.js'
 import { useResponse } from '../use-response.js'
 
 const NAME: Column<GroupStats> = {
@@ -129,11 +129,11 @@ export function JobsPage({
   )
 }
 
-function factsOf({ lag, paused, settings }: GroupTopic): readonly string[] {
+function factsOf({ paused, settings, ...lag }: GroupTopic): readonly string[] {
   const { order, key_concurrency, key_rate_limit, result_retention_ms } = settings
   return [
     ...(paused ? ['Paused'] : []),
-    `Lag: ${count(lag)}`,
+    `Lag: ${lagText(lag)}`,
     ...(order === undefined ? [] : [`Order: ${order}`]),
     ...(key_concurrency === undefined ? [] : [`Concurrency per key: ${count(key_concurrency)}`]),
     ...(key_rate_limit === undefined ? [] : [`Rate per key: ${rate(key_rate_limit)} msg/s`]),

@@ -35,7 +35,8 @@ const COLUMNS: readonly Column<Waiting>[] = [
 
 const OVERLAP: Column<Waiting> = {
   name: 'Overlap',
-  cell: ({ cron, group, awaited_groups }) => {
+  cell: ({ cron, group, awaited_groups, unmatched }) => {
+    if (unmatched === true) return <strong>Skip: no filter matches</strong>
     if (awaited_groups === undefined) return cron && 'Allow'
     if (awaited_groups.length > 0) return `Skip: waits for ${awaited_groups.join(', ')}`
     return <strong>Skip: {group === undefined ? 'no group exists' : `group ${group} does not exist`}</strong>

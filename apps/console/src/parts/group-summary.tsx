@@ -1,13 +1,13 @@
 import { at, query } from '../api.js'
 import type { GroupStats, GroupStatsList } from '../responses.js'
-import { age, count, moment, rate } from '../text.js'
+import { age, count, moment, rate, lagText } from '../text.js'
 import { useResponse } from '../use-response.js'
 import { Problems } from './problems.js'
 import { type Column, numberColumn, Table } from './table.js'
 
 export const GROUP_COLUMNS: readonly Column<GroupStats>[] = [
   { name: 'State', cell: (group) => <State group={group} />, sortBy: stateOf },
-  numberColumn('Lag', ({ lag }) => lag),
+  { name: 'Lag', isNumber: true, cell: lagText, sortBy: ({ lag }) => lag },
   numberColumn('Oldest', ({ oldest_age_ms }) => oldest_age_ms, age),
   {
     name: 'Members',

@@ -93,7 +93,7 @@ test('a skipped job is unknown, cannot be cancelled, is not counted, and leaves 
     jobs: [{ message_preview: 'paid' }, { message_preview: 'paid' }],
   })
   const counts = await sluice.request('GET', `/topics/${topic}/job-counts?group=${group}`)
-  expect(counts).toHaveProperty('completed', { count: 0, accuracy: 'at_least' })
+  expect(counts).toHaveProperty('completed', { count: 2, accuracy: 'exact' })
 })
 
 test('waiting groups that match nothing receive nothing, write one log entry a second, and reach a lag of 0', async () => {

@@ -2,11 +2,14 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type JobListOptions, type PublishOptions, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
+import { scrape, total } from '../../../src/harness/scrape.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { sluice as runSluice } from '../command.js'
 
 const WAIT_MS = 120_000
 const LATER = { key: 'customer', delayMs: 3_600_000 }
+const SOON = { ...LATER, delayMs: 10_000 }
+const UNIQUE = { dedupKey: 'k', dedupUntil: 'finished' } as const
 
 let cluster: SupervisedCluster
 let sluice: Sluice
@@ -25,18 +28,24 @@ afterAll(async () => {
 async function topicWith(...groups: string[]) {
   const topic = `shared-${++topicCount}`
   await sluice.createTopic(topic, { partitions: 1 })
+  const ids = new Map<string, unknown>()
+  const send = (route: string, group: string, body = {}) =>
+    sluice.request('POST', `/consumer/${route}`, { topic, consumer_id: ids.get(group), ...body })
   for (const group of groups) {
     const filter = group === 'audit' ? undefined : { headers: { type: group } }
-    await sluice.request('POST', '/consumer/register', {
+    const { consumer_id } = await sluice.request('POST', '/consumer/register', {
       topic,
       group,
       ack: 'each',
       filter,
       max_deliveries: 1,
     })
+    ids.set(group, consumer_id)
   }
   return {
+    send,
     topic,
+    pause: (group: string) => send('pause', group),
     publish: (type: string, options: PublishOptions = {}) =>
       sluice.publish(topic, type, { ...options, headers: { type } }),
     list: async (group: string, state: JobListOptions['state'] = 'delayed') => {
@@ -59,7 +68,7 @@ test('a group lists, counts and cancels only the delayed messages that it matche
   const { topic, publish, list, drain } = await topicWith('news', 'bills', 'audit')
   for (const type of ['bills', 'news'])
     for (const name of [{}, { dedupKey: type }, { scheduleId: type }])
-      await publish(type, { ...LATER, ...name, delayMs: 10_000 })
+      await publish(type, { ...SOON, ...name })
   expect((await list('news')).map((job) => job.messagePreview)).toEqual(['news', 'news', 'news'])
   expect((await sluice.countJobs(topic, { group: 'news' })).delayed).toEqual({ count: 3, accuracy: 'exact' })
 
@@ -129,4 +138,106 @@ test('a redrive of one group leaves the dead letters of the others at their offs
   expect(offsets).toEqual([1, 4])
   expect([await drain('news'), await drain('bills')]).toEqual([['news', 'news', 'news'], []])
   expect(await list('bills', 'failed')).toHaveLength(2)
+})
+
+test.each([
+  ['news', undefined],
+  ['news', 'news'],
+  ['workers', undefined],
+])(
+  'a unique key ignores the group %s that rejects its job, with the dedup group %s',
+  async (other, dedupGroup) => {
+    const { topic, publish, pause, drain } = await topicWith(other, 'bills')
+    const isDuplicate = async () => (await publish('bills', { ...UNIQUE, dedupGroup })).duplicate === true
+    expect(await isDuplicate()).toBe(false)
+    await delay(3000)
+    expect(await isDuplicate()).toBe(true)
+
+    await publish(other)
+    await drain('bills')
+    expect(await isDuplicate()).toBe(false)
+    await drain('bills')
+    await pause(other)
+    await delay(10_000)
+    cluster.kill(await cluster.leaderOf(`${topic}.1`))
+    expect([await isDuplicate(), await isDuplicate()]).toEqual([false, true])
+  },
+)
+
+test('a group that is created later holds the key of a job that it matches', async () => {
+  const { topic, publish, pause } = await topicWith('news')
+  await pause('news')
+  await publish('bills', UNIQUE)
+  expect(await publish('bills', UNIQUE)).toMatchObject({ offset: 1 })
+  await sluice.job({ topic, dedupKey: 'k' }, { group: 'news' }).status()
+  const filter = { headers: { type: 'bills' } }
+  await sluice.request('POST', '/consumer/register', { topic, group: 'bills', ack: 'each', filter })
+  await sluice.countJobs(topic, { group: 'bills' })
+  expect(await publish('bills', UNIQUE)).toMatchObject({ offset: 1, duplicate: true })
+})
+
+test('a finished key expires although a paused group has not passed its job', async () => {
+  const { topic, publish, pause, drain } = await topicWith('news', 'bills')
+  await sluice.request('PATCH', `/topics/${topic}`, { dedup_window_ms: 1000 })
+  await pause('news')
+  await publish('bills', UNIQUE)
+  await drain('bills')
+  await delay(240_000)
+  expect((await sluice.job({ topic, dedupKey: 'k' }, { group: 'bills' }).status()).state).toBe('unknown')
+})
+
+test('a schedule skips a tick only for the groups that match it', async () => {
+  const { topic, pause, drain } = await topicWith('news', 'bills')
+  await pause('news')
+  const path = `/topics/${topic}/schedules/often`
+  await sluice.request('PUT', path, {
+    cron: '* * * * * *',
+    message: 'tick',
+    headers: { type: 'bills' },
+    overlap: 'skip',
+  })
+  for (let round = 0; round < 2; round++) {
+    await delay(4000)
+    expect((await sluice.countJobs(topic, { group: 'bills' })).waiting.count).toBe(1)
+    expect((await sluice.request('POST', `${path}/run`))['reason']).toMatch(/unfinished in group bills$/)
+    await drain('bills')
+  }
+  await sluice.request('PUT', path, { cron: '0 0 1 1 *', message: 'tick', overlap: 'skip' })
+  expect((await runSluice(['schedule', 'list', topic], cluster)).output).toContain('(no filter matches)')
+})
+
+test('a small group has exact counts and lag, and a large one marks them as bounds', async () => {
+  const group = 'counted'
+  const { topic, publish, pause, send, drain } = await topicWith(group)
+  const publishMany = (type: string, length: number) =>
+    Promise.all(Array.from({ length }, () => publish(type)))
+  const lags = async () => {
+    await delay(25_000)
+    const { topics } = await sluice.request('GET', `/groups/${group}`)
+    const { groups } = await sluice.request('GET', `/group-stats?group=${group}`)
+    return ([topics, groups].flat() as Record<string, unknown>[]).map((one) =>
+      [one['lag'], one['lag_is_upper_bound']].join(),
+    )
+  }
+  for (const type of [group, 'other', group]) await publish(type)
+  await drain(group)
+  await pause(group)
+  await publishMany('other', 5000)
+  const [cancelled] = await publishMany(group, 4)
+  await publish('other')
+  await sluice.job(cancelled!, { group }).cancel()
+  const counts = await sluice.countJobs(topic, { group })
+  expect(counts).toMatchObject({ waiting: { count: 3 }, completed: { count: 2 }, cancelled: { count: 1 } })
+  expect(new Set(Object.values(counts).map(({ accuracy }) => accuracy))).toEqual(new Set(['exact']))
+  expect(await lags()).toEqual(['3,', '3,'])
+  expect(total(await scrape(cluster, 'broker'), 'sluice_consumer_lag_messages', { topic })).toBe(3)
+
+  await send('seek', group, { to: 'earliest' })
+  expect(await lags()).toEqual(['5,', '5,'])
+
+  await publishMany(group, 2100)
+  await publish('other')
+  expect(await lags()).toEqual(['2106,true', '2106,true'])
+  expect((await sluice.countJobs(topic, { group })).waiting).toEqual({ count: 2001, accuracy: 'at_least' })
+  expect((await runSluice(['group', 'describe', group], cluster)).output).toContain('up to 2106')
 })

@@ -2,7 +2,9 @@ import { BrokerError } from '@sluice/domain'
 import { delay, systemClock } from '@sluice/foundation'
 import { activeTermsOf } from '@sluice/metadata'
 import type { Labels, Metrics } from '@sluice/service'
-import type { PartitionLeader } from '../replica/partition-replica.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import type { SkippedAhead } from './filtered-backlog.js'
+import { matchHeldKeys } from './held-messages.js'
 import { PartitionFilter } from './partition-filter.js'
 import type { PartitionReader } from './partition-reader.js'
 import type { FenceMetadata } from './takeover-fence.js'
@@ -25,6 +27,8 @@ export class ConsumerFilters {
   readonly #metadata: FenceMetadata
   readonly #byTerm = new WeakMap<PartitionLeader, Map<number, PartitionFilter>>()
   readonly #catchingUp = new Set<PartitionFilter>()
+  /** The partitions that are reading messages in the background, for held keys or for statistics. */
+  readonly #reading = new Set<PartitionLeader>()
   /** By consumer id. */
   readonly #skippedCounts = new Map<number, number>()
   #hasWork = false
@@ -78,7 +82,10 @@ export class ConsumerFilters {
   /** Moves the cursors past the messages that their filters reject, even without a worker, and frees what is not needed. */
   async maintain(leaders: readonly PartitionLeader[], signal: AbortSignal): Promise<void> {
     this.#hasWork = false
-    for (const leader of leaders) this.#collect(leader)
+    for (const leader of leaders) {
+      this.#collect(leader)
+      this.#matchHeldKeys(leader, signal)
+    }
     for (const id of this.#skippedCounts.keys())
       if (this.#metadata.state.consumer(id) === undefined) this.#skippedCounts.delete(id)
     let resumedMs = systemClock.monotonic()
@@ -93,6 +100,14 @@ export class ConsumerFilters {
       }
   }
 
+  /** For statistics, which must not wait for storage. A later call benefits from what this one starts to load. */
+  skippedAhead(replica: PartitionReplica, consumerId: number): SkippedAhead | undefined {
+    const backlog = replica.isLeading ? this.of(replica.leader(), consumerId)?.backlog : undefined
+    const missing = backlog?.step()
+    if (missing !== undefined) this.#startReading(replica.leader(), () => this.#reader.load(replica, missing))
+    return backlog?.skipped()
+  }
+
   describe(metrics: Metrics): void {
     metrics.counter(
       'sluice_filtered_messages_total',
@@ -103,6 +118,22 @@ export class ConsumerFilters {
           return topic === undefined || group === undefined ? [] : [[{ topic, group }, count]]
         }),
     )
+  }
+
+  #matchHeldKeys(leader: PartitionLeader, signal: AbortSignal): void {
+    if (leader.replica.heldKeys.size === 0 || !leader.holds.hasUnread) return
+    this.#startReading(leader, () =>
+      matchHeldKeys(leader, this.#reader, leader.holds.takeUnread(), () => !signal.aborted),
+    )
+  }
+
+  /** The callers repeat a read that has failed or found no room. */
+  #startReading(leader: PartitionLeader, read: () => Promise<void>): void {
+    if (this.#reading.has(leader) || this.#reading.size >= CATCHING_UP_MAX) return
+    this.#reading.add(leader)
+    void read()
+      .catch(() => undefined)
+      .finally(() => this.#reading.delete(leader))
   }
 
   #collect(leader: PartitionLeader): void {

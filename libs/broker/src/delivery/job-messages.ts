@@ -66,6 +66,11 @@ export class JobMessages {
     return timestampIn(this.#batch.bytes, offset - this.#batch.baseOffset)
   }
 
+  /** Call `seek` first. */
+  isFilteredOut(offset: number): boolean {
+    return this.#batch !== undefined && this.#matcher?.mismatchAt(this.#batch.bytes, offset) !== undefined
+  }
+
   async read(offset: number): Promise<KeyedMessage | undefined> {
     await this.seek(offset)
     const timestamp = this.timestampAt(offset)

@@ -23,7 +23,7 @@ import {
 import type { Clock } from '@sluice/foundation'
 import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, leaseKeyOf, type LoggedSettlement } from '@sluice/partition'
 import type { ConsumerFilters } from './consumer-filters.js'
-import { confirmConsumer, confirmedLeases, confirmEmpty } from './consumer-state.js'
+import { confirmConsumer, confirmEmpty } from './consumer-state.js'
 import { requeueEarlier } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
 import type { KeyQueues } from './key-queues.js'
@@ -200,11 +200,30 @@ export class MessageLeases {
   }
 
   async counts(consumerId: number): Promise<LeaseCounts> {
-    const { counts, cursor, lastAcked, cancelledAheadCount } = await confirmedLeases(this.#leader, consumerId)
+    const { replica } = this.#leader
+    const backlog = this.#parts.filters.of(this.#leader, consumerId)?.backlog
+    if (backlog !== undefined) await backlog.scan()
+    await confirmConsumer(this.#leader, consumerId)
+    backlog?.step()
+    const skipped = backlog?.skipped()
+    const { counts, cursor, lastAcked, cancelledAheadCount } = replica.consumers.leases(consumerId)
     const { untried, leased, blocked, parked, 'backing-off': backingOff } = counts
-    const undelivered =
-      untried + Math.max(abortedTailOf(this.#leader.replica).from - cursor, 0) - cancelledAheadCount
-    return { undelivered, leased, backingOff, blocked, parked, ...(lastAcked && { lastAcked }) }
+    const ahead =
+      Math.max(abortedTailOf(replica).from - cursor, 0) - cancelledAheadCount - (skipped?.count ?? 0)
+    return {
+      undelivered: untried + ahead,
+      leased,
+      backingOff,
+      blocked,
+      parked,
+      ...(lastAcked && { lastAcked }),
+      ...(skipped && {
+        filtered: {
+          lag: replica.consumers.countUnread(consumerId) - skipped.count,
+          isExact: skipped.isComplete,
+        },
+      }),
+    }
   }
 
   /** Resolves with true as soon as the consumer can lease a message, or with false after `waitMs`. */

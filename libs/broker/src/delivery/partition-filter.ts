@@ -1,6 +1,7 @@
 import { FilterMatcher, type FilterJson } from '@sluice/domain'
 import type { Available } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+import { FilteredBacklog } from './filtered-backlog.js'
 import { FilteredReader } from './filtered-reader.js'
 import { gapsIn } from './gaps.js'
 import { skipsOfBlock } from './lease-cleanup.js'
@@ -12,6 +13,7 @@ const FIRST_MATCH = { messagesMax: 1, bytesMax: 1, isWhole: true } as const
 export class PartitionFilter {
   readonly matcher: FilterMatcher
   readonly reader: FilteredReader
+  readonly backlog: FilteredBacklog
   readonly #leader: PartitionLeader
   readonly #consumerId: number
   /** No message in [from, to) matches. Within a term, an offset never gets another message. */
@@ -20,6 +22,7 @@ export class PartitionFilter {
   constructor(leader: PartitionLeader, reader: PartitionReader, consumerId: number, filter: FilterJson) {
     this.matcher = new FilterMatcher(filter)
     this.reader = new FilteredReader(reader, this.matcher)
+    this.backlog = new FilteredBacklog(leader.replica, this.reader, consumerId)
     this.#leader = leader
     this.#consumerId = consumerId
   }

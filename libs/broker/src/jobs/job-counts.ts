@@ -2,8 +2,11 @@ import type { CountJobsRequest, JobCount, JobCounts } from '@sluice/contracts'
 import { erasedOf } from '@sluice/metadata'
 import type { FinalState } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
+import { COUNTED_MATCHES_MAX } from '../delivery/filtered-backlog.js'
+import type { JobMessages } from '../delivery/job-messages.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { inferredFrom } from './job-candidates.js'
+import { JobScan } from './job-scan.js'
 import { OutcomeReads } from './outcome-reads.js'
 
 /** Counting the stored outcomes of a state ends at either limit. */
@@ -12,7 +15,7 @@ const COUNTED = { outcomesMax: 1000, pagesMax: 4 } as const
 /** Counts a consumer's jobs from its cursor and leases, and from a bounded number of stored outcomes. */
 export async function countJobs(
   leader: PartitionLeader,
-  { consumerId, isSparse, isFiltered }: CountJobsRequest & { readonly isFiltered: boolean },
+  { consumerId, isSparse }: CountJobsRequest,
 ): Promise<JobCounts> {
   const leases = await confirmedLeases(leader, consumerId)
   const { nextOffset, stableOffset, committed, info } = leader.replica
@@ -28,8 +31,8 @@ export async function countJobs(
   const waiting = Math.max(untried + nextOffset - cursor - cancelledAheadCount, 0)
   const cancelledFrom = inferredFrom(leases, 'cancelled')
   const cancelledInferred = (outcomeLog?.cancelled.countFrom(logStart) ?? 0) - cancellingAheadCount
-  // From here to the cursor, every job that is in no other state has completed. With a filter, only a scan could tell.
-  const ackedFrom = isFiltered ? cursor : Math.min(Math.max(leases.knownFrom, logStart), cursor)
+  // From here to the cursor, every job that is in no other state has completed.
+  const ackedFrom = Math.min(Math.max(leases.knownFrom, logStart), cursor)
   const hasUncounted = inferredFrom(leases, 'completed') < ackedFrom
   const cancelledAcked = outcomeLog && outcomeLog.cancelled.countFrom(ackedFrom) - cancelledAheadCount
 
@@ -53,7 +56,7 @@ export async function countJobs(
   const isAckedEstimated = acked > 0 && (isSparse || hasGaps(ackedFrom, cursor))
   // A seek may have kept the outcomes of jobs that have not been replayed yet.
   const mayBeReplayed = keptTo > firstReached && completed.offsets.length > 0
-  const isWaitingExact = waiting === 0 || (!isSparse && !isFiltered && !hasGaps(cursor, nextOffset))
+  const isWaitingExact = waiting === 0 || (!isSparse && !hasGaps(cursor, nextOffset))
   return {
     waiting: { count: waiting, accuracy: isWaitingExact ? 'exact' : 'estimate' },
     active: { count: active, accuracy: 'exact' },
@@ -67,6 +70,28 @@ export async function countJobs(
     },
     failed: countOf(failed, parked),
     cancelled: countOf(cancelled, cancelledInferred),
+  }
+}
+
+/** With a filter, the offsets do not show how many jobs are waiting or completed, so a bounded scan counts those. */
+export async function countFilteredJobs(
+  leader: PartitionLeader,
+  messages: JobMessages,
+  request: CountJobsRequest,
+): Promise<JobCounts> {
+  const counts = await countJobs(leader, request)
+  const { nextOffset, stableOffset } = leader.replica
+  const scan = async (state: 'waiting' | 'completed', end: number): Promise<JobCount> => {
+    let count = 0
+    const jobs = new JobScan(leader, messages, { consumerId: request.consumerId, states: [state] })
+    const next = await jobs.forEach(0, stableOffset, () => ++count <= COUNTED_MATCHES_MAX)
+    return { count, accuracy: next >= end ? 'exact' : 'at_least' }
+  }
+  // The messages of an open transaction are waiting too.
+  return {
+    ...counts,
+    waiting: await scan('waiting', nextOffset),
+    completed: await scan('completed', stableOffset),
   }
 }
 

@@ -28,6 +28,8 @@ export class JobScan {
   readonly #filter: Filter
   readonly #key: Buffer | undefined
   readonly #needsOutcomes: boolean
+  /** In other states, a takeover may have copied the outcome of a job that the filter rejects. */
+  readonly #needsMatch: boolean
   #examinedCount = 0
 
   constructor(leader: PartitionLeader, messages: JobMessages, filter: Filter) {
@@ -37,6 +39,7 @@ export class JobScan {
     this.#filter = filter
     this.#key = filter.key === undefined ? undefined : Buffer.from(filter.key)
     this.#needsOutcomes = FINAL_STATES.some((state) => filter.states.includes(state))
+    this.#needsMatch = filter.states.every((state) => state === 'waiting' || state === 'completed')
   }
 
   async page({ from, limit, isReversed }: ScanJobsRequest): Promise<JobPage> {
@@ -64,7 +67,7 @@ export class JobScan {
         this.#examinedCount++
         const loading = this.#messages.seek(offset)
         if (loading !== undefined) await loading
-        if (!this.#hasKey(offset)) continue
+        if (!this.#hasKey(offset) || (this.#needsMatch && this.#messages.isFilteredOut(offset))) continue
         const job = await this.#jobAt(offset, offsets, place)
         if (isListed(job.status.state, this.#filter.states) && !visit(job)) return offset
       }

@@ -20,7 +20,7 @@ import { awaitOutcomeRoom } from '../delivery/outcome-room.js'
 import type { PartitionReader } from '../delivery/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { cancelKeyJobs, cancellationOf } from './job-cancellation.js'
-import { countJobs } from './job-counts.js'
+import { countFilteredJobs, countJobs } from './job-counts.js'
 import { JobMessages, type KeyedMessage } from '../delivery/job-messages.js'
 import { JobPoll } from './job-poll.js'
 import { OutcomeReads } from './outcome-reads.js'
@@ -102,7 +102,9 @@ export class PartitionJobs {
   }
 
   count(request: CountJobsRequest): Promise<JobCounts> {
-    return countJobs(this.#leader, { ...request, isFiltered: this.#isFiltered })
+    return this.#isFiltered
+      ? countFilteredJobs(this.#leader, this.#messages, request)
+      : countJobs(this.#leader, request)
   }
 
   /** Without an operation, it waits for the proposals that made one unnecessary. */

@@ -2,6 +2,7 @@ import type { FlushStall } from '@sluice/contracts'
 import type { MetadataState } from '@sluice/metadata'
 import type { Labels, Metrics } from '@sluice/service'
 import type { Copying } from '../copying/open-copying.js'
+import type { ConsumerFilters } from '../delivery/consumer-filters.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { Upkeep } from '../open-upkeep.js'
@@ -9,6 +10,7 @@ import { type ConsumerLag, PartitionSurveys } from './partition-survey.js'
 import { seriesRank } from './surveyed-consumers.js'
 
 interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'diskShortage'> {
+  readonly filters: ConsumerFilters
   readonly partitions: Partitions
   readonly flushStall: () => FlushStall | undefined
   /** Returns the lag of the Kafka groups that this broker coordinates. */
@@ -29,9 +31,14 @@ export const CONSUMER_SERIES_MAX = 1000
 const OTHERS = '(others)'
 
 export function describeMember(metrics: Metrics, needs: Needs): void {
-  const { brokerId, partitions, metadata, clock } = needs
+  const { brokerId, partitions, metadata, filters, clock } = needs
   const state = (): MetadataState => metadata.source.state
-  const surveys = new PartitionSurveys({ replicas: () => partitions.replicas.values(), state, clock })
+  const surveys = new PartitionSurveys({
+    replicas: () => partitions.replicas.values(),
+    state,
+    filters,
+    clock,
+  })
   metrics.gauge('sluice_broker_info', 'Always 1; the label is the broker id', () => [
     [{ broker: String(brokerId) }, 1],
   ])

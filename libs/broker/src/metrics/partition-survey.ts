@@ -1,5 +1,6 @@
 import type { Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
+import type { ConsumerFilters } from '../delivery/consumer-filters.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -27,6 +28,7 @@ export interface Survey {
 interface SurveysParts {
   readonly replicas: () => Iterable<PartitionReplica>
   readonly state: () => MetadataState
+  readonly filters: Pick<ConsumerFilters, 'skippedAhead'>
   readonly clock: Clock
 }
 
@@ -36,7 +38,7 @@ export class PartitionSurveys extends PacedScan<Survey> {
   }
 }
 
-function* scan({ replicas, state }: SurveysParts): Generator<undefined, Survey> {
+function* scan({ replicas, state, filters }: SurveysParts): Generator<undefined, Survey> {
   const survey: Survey = {
     leading: 0,
     following: 0,
@@ -49,7 +51,7 @@ function* scan({ replicas, state }: SurveysParts): Generator<undefined, Survey> 
   for (const replica of [...replicas()]) {
     addReplica(survey, replica)
     for (const id of replica.group.isLeader ? (consumers.get(replica.info.topic) ?? []) : []) {
-      addLag(survey.consumers, id, replica)
+      addLag(survey.consumers, id, replica, filters.skippedAhead(replica, id)?.count)
       yield
     }
     yield
@@ -69,9 +71,14 @@ function addReplica(survey: Survey, replica: PartitionReplica): void {
   if (missingReplicas(replica).length > 0) survey.underReplicated++
 }
 
-function addLag(consumers: Map<number, ConsumerLag>, id: number, replica: PartitionReplica): void {
+function addLag(
+  consumers: Map<number, ConsumerLag>,
+  id: number,
+  replica: PartitionReplica,
+  skippedCount = 0,
+): void {
   const lag = consumers.get(id) ?? { unread: 0, leased: 0 }
   consumers.set(id, lag)
-  lag.unread += replica.consumers.countUnread(id)
+  lag.unread += replica.consumers.countUnread(id) - skippedCount
   lag.leased += replica.consumers.countLeased(id)
 }

@@ -1,11 +1,19 @@
 import { BrokerError, type KeyHold, type KeyOutcome, UNNAMED_GROUP } from '@sluice/domain'
-import { awaitedGroups, type MetadataState } from '@sluice/metadata'
+import {
+  awaitedGroups,
+  type JobRunner,
+  type MetadataState,
+  type RunnerChoices,
+  runnerChoices,
+  runnersOf,
+} from '@sluice/metadata'
 import {
   encodeHeldKeys,
   HELD_KEYS_PER_PARTITION_MAX,
   type HeldKey,
   type HeldKeysChange,
 } from '@sluice/partition'
+import { HeldMatches, UnreadHolder } from './held-matches.js'
 import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
 import type { ReplicaLimits } from './replica-limits.js'
@@ -24,6 +32,7 @@ type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy'>
  * one more deduplication window, so that its job can be found, unless the table is more than half full.
  */
 export class KeyHolds {
+  readonly matches = new HeldMatches()
   readonly #replica: LedReplica
   readonly #proposals: PartitionProposals
   readonly #limits: Limits
@@ -38,6 +47,9 @@ export class KeyHolds {
   /** By group name or consumer id. A sweep would otherwise scan the topic's consumers for every key. */
   readonly #awaited = new Map<string | number, readonly number[]>()
   #awaitedVersion = -1
+  /** By the values of `#awaited`, so that they expire together. */
+  readonly #choices = new WeakMap<readonly number[], RunnerChoices>()
+  readonly #unread = new Set<HeldKey>()
 
   constructor(replica: LedReplica, proposals: PartitionProposals, limits: Limits) {
     this.#replica = replica
@@ -48,24 +60,58 @@ export class KeyHolds {
   /**
    * Returns the committed message that holds a key, if any.
    * @param next the hold of the new message. A tick has the schedule's current group, which replaces the stored one.
+   * @throws UnreadHolder
    */
   holderOf(hash: string, next?: KeyHold): KeyOutcome | undefined {
     const row = this.#replica.heldKeys.get(hash)
     if (row === undefined) return undefined
     const isRegrouped = next?.isTick === true && next.group !== row.group
-    return this.isHeld(isRegrouped ? { ...row, group: next.group, consumerId: next.consumerId } : row)
-      ? { kind: 'stored', baseOffset: row.offset, at: row.at }
-      : undefined
+    const isHeld = this.#isHeld(row, isRegrouped ? next : row)
+    if (isHeld === undefined) throw new UnreadHolder(this.#replica.info.name)
+    return isHeld ? { kind: 'stored', baseOffset: row.offset, at: row.at } : undefined
   }
 
-  isHeld({ group, consumerId, offset, key, isCancelled }: HeldKey): boolean {
+  get hasUnread(): boolean {
+    return this.#unread.size > 0
+  }
+
+  /** Returns the keys that the last sweep or eviction had to keep, because `matches` lacks their messages. */
+  takeUnread(): readonly HeldKey[] {
+    const rows = [...this.#unread]
+    this.#unread.clear()
+    return rows
+  }
+
+  /** Returns `undefined` if that depends on a filter, and the message has not been read. */
+  #isHeld(row: HeldKey, { group, consumerId }: KeyHold = row): boolean | undefined {
+    const { offset, key, isCancelled } = row
     if (group === undefined) return isCancelled !== true
-    const ids = this.#awaitedIds(consumerId ?? group)
-    if (ids.length === 0) return offset >= this.#replica.logStart
-    return ids.some(
-      (id) =>
-        !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key),
-    )
+    const choices = this.#choicesOf(consumerId ?? group)
+    const [awaited] = choices
+    if (awaited === undefined) return offset >= this.#replica.logStart
+    const isUnfinished = ({ id }: JobRunner): boolean =>
+      !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key)
+    const matches = this.matches.of(row)
+    if (matches !== undefined) return runnersOf(choices, matches).some(isUnfinished)
+    if (awaited.some((runner) => runner.filter === undefined && isUnfinished(runner))) return true
+    return choices.some((runners) => runners.some(isUnfinished)) ? undefined : false
+  }
+
+  #mustKeep(row: HeldKey): boolean {
+    const isHeld = this.#isHeld(row)
+    if (isHeld === undefined) this.#unread.add(row)
+    return isHeld !== false
+  }
+
+  #choicesOf(group: string | number): RunnerChoices {
+    const ids = this.#awaitedIds(group)
+    let choices = this.#choices.get(ids)
+    if (choices === undefined) {
+      const { topic } = this.#replica.info
+      this.#choices.set(ids, (choices = runnerChoices(this.#metadata, topic, ids)))
+      this.matches.update(this.#metadata, topic)
+    }
+    return choices
   }
 
   /**
@@ -108,9 +154,10 @@ export class KeyHolds {
     const awaited = new Set<string>()
     const expired: HeldKey[] = []
     let freeCount = 0
+    this.#unread.clear()
     for (const row of heldKeys.all()) {
       if (row.group !== undefined && row.consumerId === undefined) unbound.add(row.group)
-      if (this.isHeld(row)) {
+      if (this.#mustKeep(row)) {
         if (row.group !== undefined && row.consumerId === undefined) awaited.add(row.group)
         this.#freeSince.delete(row)
         continue
@@ -122,7 +169,7 @@ export class KeyHolds {
     }
     this.#warnOfMissing(awaited)
     const created = [...unbound].filter((group) => this.#idOf(group) !== undefined)
-    this.#idleIn = freeCount + created.length === 0 ? state : undefined
+    this.#idleIn = freeCount + created.length + this.#unread.size === 0 ? state : undefined
     for (const group of created) this.bind(group)
     if (expired.length === 0 && freeCount > 0 && this.#usage(0) > 0.5) void this.#evict()
     while (expired.length > 0) void this.#remove(expired.splice(0, REMOVED_AT_ONCE))
@@ -141,7 +188,7 @@ export class KeyHolds {
     this.#evictAt = Infinity
     const free: HeldKey[] = []
     for (const row of this.#replica.heldKeys.all())
-      if (!this.isHeld(row) && free.push(row) === REMOVED_AT_ONCE) break
+      if (!this.#mustKeep(row) && free.push(row) === REMOVED_AT_ONCE) break
     if (free.length > 0) await this.#remove(free)
     this.#evictAt = free.length === REMOVED_AT_ONCE ? 0 : clock.monotonic() + EVICTION_GAP_MS
   }

@@ -2,7 +2,7 @@ import type { KeyedJob } from '@sluice/contracts'
 import type { MetadataChanges, MetadataState } from '@sluice/metadata'
 import type { PartitionLeader, PartitionReplica } from './partition-replica.js'
 
-/** Returns the committed messages that a partition remembers under these hashes of dedup keys or tickets. */
+/** Returns the committed messages that a partition remembers under these hashes of dedup keys or tickets. @throws UnreadHolder */
 export function keyedJobsOf(
   { replica, holds }: PartitionLeader,
   hashes: readonly string[],
@@ -15,7 +15,7 @@ export function keyedJobsOf(
     const row = replica.heldKeys.get(hash)
     if (row === undefined) continue
     const { offset, at, appendedAt } = row
-    jobs.push({ hash, offset, at, appendedAt, isHeld: holds.isHeld(row) })
+    jobs.push({ hash, offset, at, appendedAt, isHeld: holds.holderOf(hash) !== undefined })
   }
   return jobs
 }

@@ -63,10 +63,12 @@ export const LEASE_HANDLERS = handlers({
   async KEY_BACKLOGS(parts, { raftGroupId, request: { consumerId, countMax } }) {
     const leader = leaderOf(parts, raftGroupId)
     await reading(async () => parts.fetches.keyQueues.of(leader, { consumerId })?.file())
+    const backlog = parts.fetches.filters.of(leader, consumerId)?.backlog
+    await backlog?.scan()
     const { keyed, cursor } = await confirmedLeases(leader, consumerId)
     return {
       keys: largestBacklogs(keyed, { countMax, now: leader.replica.appendTime }),
-      uncounted: leader.replica.nextOffset - cursor,
+      uncounted: leader.replica.nextOffset - cursor - (backlog?.skipped().count ?? 0),
     }
   },
 

@@ -1,6 +1,13 @@
 import type { RpcRequest, RpcResponse } from '@sluice/contracts'
-import { type Durability, type KeyLookup, type KeyOutcome, topicOfScheduleLog } from '@sluice/domain'
+import {
+  type Durability,
+  type KeyLookup,
+  type KeyOutcome,
+  readDedupEntries,
+  topicOfScheduleLog,
+} from '@sluice/domain'
 import { unpackIds } from '@sluice/partition'
+import { withHeldMessages } from '../delivery/held-messages.js'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
 import { keyedJobsOf } from '../replica/keyed-jobs.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -28,14 +35,25 @@ export const PARTITION_HANDLERS = handlers({
     const leader = leaderOf(parts, raftGroupId)
     if (hasDelayedKeys(leader))
       await reading(() => parts.schedulers.of(leader.replica).awaitRelease(unpackIds(request)))
-    return confirmOutcomes(leader, await leader.appends.findDedupKeys(request))
+    const found = await withHeldMessages(
+      leader,
+      parts.fetches.reader,
+      () => unpackIds(request),
+      () => leader.appends.findDedupKeys(request),
+    )
+    return confirmOutcomes(leader, found)
   },
 
   async FIND_KEYED_JOBS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
     if (hasDelayedKeys(leader)) await reading(() => parts.schedulers.of(leader.replica).awaitRelease(request))
     await leader.barrier()
-    return keyedJobsOf(leader, request)
+    return withHeldMessages(
+      leader,
+      parts.fetches.reader,
+      () => request,
+      () => keyedJobsOf(leader, request),
+    )
   },
 
   async FIND_STORED_TICKETS(parts, { raftGroupId, request }) {
@@ -79,9 +97,12 @@ async function produce(
   checkNotLate(batch, leader.replica.featureLevel, parts.clock)
   // The request's memory is never reused, and the Raft group id before the batch has been decoded.
   const inPlace = true
+  const hashes = (): readonly string[] => readDedupEntries(batch).flatMap(({ keyHash }) => keyHash ?? [])
   const append = (): Promise<RpcResponse<'PRODUCE'>> =>
     topicOfScheduleLog(leader.replica.info.topic) === undefined
-      ? leader.appends.produce(batch, acks, undefined, inPlace)
+      ? withHeldMessages(leader, parts.fetches.reader, hashes, () =>
+          leader.appends.produce(batch, acks, undefined, inPlace),
+        )
       : schedule(parts, leader, batch, acks)
   const result = await (acks === 'quorum' ? leader.replica.inSync.guard(append) : append())
   if ('repeated' in result || !result.duplicate) return result

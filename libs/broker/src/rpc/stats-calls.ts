@@ -26,7 +26,7 @@ import { reportedGroups } from './reported-groups.js'
 interface StatsParts {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly state: () => MetadataState
-  readonly fetches: Pick<ConsumerFetches, 'memberships' | 'outcomes' | 'reader'>
+  readonly fetches: Pick<ConsumerFetches, 'filters' | 'memberships' | 'outcomes' | 'reader'>
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly databaseFailure: () => string | undefined
@@ -199,8 +199,10 @@ export class StatsCalls {
     }
   }
 
-  #position({ consumers, info }: PartitionReplica, consumerId: number): PositionStats {
+  #position(replica: PartitionReplica, consumerId: number): PositionStats {
+    const { consumers, info } = replica
     const { fetches, clock } = this.#parts
+    const skipped = fetches.filters.skippedAhead(replica, consumerId)
     const leases = consumers.leases(consumerId)
     const inFlight = leases.countInFlight()
     const { parked, 'backing-off': backingOff } = leases.counts
@@ -208,6 +210,7 @@ export class StatsCalls {
     return {
       consumerId,
       lag: consumers.countUnread(consumerId),
+      ...(skipped && { skipped: skipped.count, isScanned: skipped.isComplete }),
       first: consumers.unread(consumerId).from,
       ...(inFlight > 0 && { inFlight, inFlightMs: leases.longestInFlightMs() }),
       ...(backingOff > 0 && { backingOff }),

@@ -40,7 +40,12 @@ function surveys(
     recentlyDeadConsumers: [],
     aliveIds: () => new Set(),
   } as unknown as MetadataState
-  return new PartitionSurveys({ replicas: () => replicas, state: () => state, clock })
+  return new PartitionSurveys({
+    replicas: () => replicas,
+    state: () => state,
+    filters: { skippedAhead: () => undefined },
+    clock,
+  })
 }
 
 test('replicas are counted by their role', async () => {

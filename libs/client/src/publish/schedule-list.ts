@@ -11,7 +11,7 @@ export interface ScheduleInfo {
   readonly overlap?: 'skip'
   /** The group for `overlap`, if one was named. */
   readonly group?: string
-  /** The existing groups that must finish each tick. While it is empty, all ticks after the first are skipped. */
+  /** The existing groups that must finish each tick. While the group is missing, all ticks after the first are skipped. */
   readonly awaitedGroups?: readonly string[]
   /** The credential that last set the schedule. Absent if it was set without access control, or below feature level 6. */
   readonly setBy?: {

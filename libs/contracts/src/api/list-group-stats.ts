@@ -4,6 +4,7 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { Count, DateTime, List, Nullable, Strict, Success, Text, TopicName } from '../definition/response.js'
 import { choice } from '../definition/value-types.js'
+import { LagIsUpperBound } from './shared/consumer-lag.js'
 import { GroupName } from './shared/group.js'
 import { ANY_GROUP_NAME, kafkaAfter, KafkaNext, KafkaUnavailable } from './shared/kafka-group.js'
 import { Problem } from './shared/problem.js'
@@ -24,6 +25,7 @@ const GroupStats = Strict({
   ),
   last_seen_at: Nullable(DateTime('The time of the last request of a member, or `null` for a Kafka group.')),
   lag: Nullable(Count('The consumer lag in messages.')),
+  lag_is_upper_bound: LagIsUpperBound,
   oldest_age_ms: Nullable(
     Count('The age of the oldest unacknowledged message in milliseconds, or `null` if there is no lag.'),
   ),

@@ -89,6 +89,8 @@ const leaseCounts = json.object({
   blocked: json.number,
   /** Dead letters that block their key or partition. */
   parked: json.number,
+  /** With a filter: the lag without the messages that it is known to reject. */
+  filtered: json.optional(json.object({ lag: json.number, isExact: json.boolean })),
   /** The latest ack with a log epoch since the last seek. */
   lastAcked: json.optional(json.object({ offset: json.number, logEpoch: json.number })),
 })

@@ -27,6 +27,10 @@ export type StatsRequest = json.Of<typeof statsRequest>
 const positionStats = object({
   consumerId: number,
   lag: figure,
+  /** The part of `lag` that the group's filter is known to reject. */
+  skipped: optional(figure),
+  /** True if the filter rejects no other message of `lag`. */
+  isScanned: optional(boolean),
   /** The offset of the oldest retained message that the group has not acknowledged. */
   first: figure,
   inFlight: optional(number),

@@ -1,5 +1,5 @@
 import type { ResponseOf } from '@sluice/contracts'
-import { type GroupSnapshot, totalOf } from './snapshot.js'
+import { type GroupSnapshot, lagOf, totalOf } from './snapshot.js'
 
 export type GroupStats = Omit<ResponseOf<'listGroupStats'>['groups'][number], 'problems'>
 
@@ -23,7 +23,10 @@ export function groupStats(group: GroupSnapshot, facts: GroupFacts): GroupStats 
   const named = kafka?.memberCount ?? totalOf(group, 'members') ?? 0
   const isLive = named > 0 || hasAnonymousMember(group, facts)
   // A Kafka group that has committed no offset has no position from which to count.
-  const lag = positions.size === 0 ? null : totalOf(group, 'lag')
+  const lag = positions.size === 0 ? null : lagOf(group)
+  const isBound =
+    leases?.filter !== undefined &&
+    [...positions.values()].some((one) => one !== undefined && one.lag > 0 && one.isScanned !== true)
   return {
     group: name,
     protocol: kafka === undefined ? 'sluice' : 'kafka',
@@ -33,7 +36,8 @@ export function groupStats(group: GroupSnapshot, facts: GroupFacts): GroupStats 
     members: named === 0 && isLive ? null : named,
     last_seen_at: lastSeenAt === undefined ? null : new Date(lastSeenAt).toISOString(),
     lag,
-    oldest_age_ms: oldestAt === undefined ? null : Math.max(Math.round(now - oldestAt), 0),
+    ...(isBound && { lag_is_upper_bound: true }),
+    oldest_age_ms: oldestAt === undefined || lag === 0 ? null : Math.max(Math.round(now - oldestAt), 0),
     consume_rate: lag === null ? null : facts.consumeRate,
     in_flight: leases === undefined ? null : totalOf(group, 'inFlight'),
     backing_off: leases === undefined ? null : totalOf(group, 'backingOff'),

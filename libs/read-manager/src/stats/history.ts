@@ -143,7 +143,10 @@ function compare(
       const led = partitions.get(raftGroupId)?.led
       const now =
         position && led
-          ? { finished: (led.abortedFrom ?? led.end) - position.lag, lag: position.lag }
+          ? {
+              finished: (led.abortedFrom ?? led.end) - position.lag,
+              lag: position.lag - (position.skipped ?? 0),
+            }
           : earlier
       if (now === undefined) continue
       positions.set(key, now)

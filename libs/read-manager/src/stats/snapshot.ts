@@ -107,13 +107,22 @@ export function omittedGroups(snapshot: Snapshot, activity: 'idle' | 'live'): nu
 }
 
 /** Sums a count over a group's partitions. Returns `null` unless all of them were reported. */
-export function totalOf({ positions }: GroupSnapshot, count: keyof Position): number | null {
+export function totalOf(
+  { positions }: GroupSnapshot,
+  count: Exclude<keyof Position, 'isScanned'>,
+): number | null {
   let total = 0
   for (const position of positions.values()) {
     if (position === undefined) return null
     total += position[count] ?? 0
   }
   return total
+}
+
+/** Returns a group's lag without the messages that its filter is known to reject. */
+export function lagOf(group: GroupSnapshot): number | null {
+  const lag = totalOf(group, 'lag')
+  return lag === null ? null : lag - totalOf(group, 'skipped')!
 }
 
 interface Claim {

@@ -2,7 +2,7 @@ import type { ResponseOf } from '@sluice/contracts'
 import { isInternalTopic } from '@sluice/domain'
 import { erasedOf } from '@sluice/metadata'
 import type { Trends } from './history.js'
-import { type PartitionSnapshot, type Snapshot, totalOf } from './snapshot.js'
+import { type PartitionSnapshot, type Snapshot, lagOf } from './snapshot.js'
 
 export type TopicStats = ResponseOf<'listTopicStats'>['topics'][number]
 
@@ -35,7 +35,7 @@ export function topicStats(
   const consumers = new Map<string | undefined, { readonly groups: number; readonly lag: number | null }>()
   for (const group of snapshot.groups) {
     const { groups, lag } = consumers.get(group.topic) ?? { groups: 0, lag: 0 }
-    const own = totalOf(group, 'lag')
+    const own = lagOf(group)
     consumers.set(group.topic, {
       groups: groups + 1,
       lag: lag === null || own === null ? null : Math.max(lag, own),

@@ -12,7 +12,9 @@ import {
 import {
   lastOfFullPage,
   checkRecurrence,
+  FilterMatcher,
   hasFeature,
+  releasedRecord,
   hourlyTicksOf,
   type Recurrence,
   recurrenceWarnings,
@@ -27,7 +29,15 @@ import {
   UNNAMED_GROUP,
 } from '@sluice/domain'
 import { asBuffer, type Clock, endedWithin } from '@sluice/foundation'
-import { accessKeyStatus, awaitedGroups, messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
+import {
+  accessKeyStatus,
+  awaitedGroups,
+  messageBytesMaxOf,
+  type MetadataState,
+  type PartitionInfo,
+  runnerChoices,
+  runnersOf,
+} from '@sluice/metadata'
 import { serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { checkLevel } from '../produce/feature-check.js'
@@ -95,7 +105,7 @@ export function addScheduleRoutes(app: FastifyInstance, parts: ScheduleRoutePart
     const id = runIdempotencyKey(requestIdentityOf(http).requestId, scheduleId)
     const run = await runSchedule(parts.cluster, { topic, scheduleId, tick, id, now: parts.clock.now() })
     if (!run.skipped) return { ...run, message: `Ran schedule ${scheduleId}` }
-    const awaited = await describeAwaited(parts, topic, tick!.details.dedupGroup!)
+    const awaited = await describeAwaited(parts, topic, tick!)
     const reason = `its previous run, job ${run.partition}:${run.offset}:${run.timestamp}, ${awaited}`
     return { ...run, reason, message: `Skipped schedule ${scheduleId}, because ${reason}` }
   })
@@ -177,13 +187,32 @@ function setByOf({ name, key }: Caller, recurrence: Recurrence): ScheduledDetail
   return { name, ...(key && { keyId: key.id, hourlyTicks: hourlyTicksOf(recurrence) }) }
 }
 
+/** Returns the groups that must finish a tick before the next one is sent. */
+function awaitedFields(
+  state: MetadataState,
+  topic: string,
+  tick: ScheduledMessage,
+): { readonly awaited_groups: string[]; readonly unmatched?: true } {
+  const ids = [...awaitedGroups(state, topic, tick.details.dedupGroup!).values()]
+  const { key, headers } = releasedRecord(tick, { now: tick.dueAt, idOf: () => undefined })
+  const texts = Object.fromEntries(headers.map((header) => [header.key, asBuffer(header.value!).toString()]))
+  const runners = runnersOf(runnerChoices(state, topic, ids), (filter) =>
+    new FilterMatcher(filter).matches({ key, headers: texts }),
+  )
+  return {
+    awaited_groups: runners.map(({ id }) => state.consumer(id)!.groupName!),
+    ...(ids.length > 0 && runners.length === 0 && { unmatched: true }),
+  }
+}
+
 async function describeAwaited(
   { cluster: { metadata } }: ScheduleRouteParts,
   topic: string,
-  group: string,
+  tick: ScheduledMessage,
 ): Promise<string> {
+  const group = tick.details.dedupGroup!
   await endedWithin([metadata.refresh()], REFRESH_MS)
-  const names = [...awaitedGroups(metadata.state, topic, group).keys()]
+  const names = awaitedFields(metadata.state, topic, tick).awaited_groups
   if (names.length > 0) return `is unfinished in group ${names.join(' or ')}`
   return group === UNNAMED_GROUP
     ? "is waiting for the topic's first group"
@@ -204,7 +233,7 @@ async function viewsOf(
     const skipping = recurrence !== undefined &&
       dedupGroup !== undefined && {
         overlap: 'skip' as const,
-        awaited_groups: [...awaitedGroups(metadata.state, topic, dedupGroup).keys()],
+        ...awaitedFields(metadata.state, topic, message),
       }
     const view = { ...viewOf(message), ...skipping }
     const { name, keyId } = setBy ?? {}

@@ -16,6 +16,7 @@ interface GroupView {
   readonly group: string
   readonly topic: string
   readonly lag: number
+  readonly lag_is_upper_bound?: boolean | undefined
 }
 
 export interface ClusterView {
@@ -87,10 +88,11 @@ async function groupViews(sluice: Sluice): Promise<readonly GroupView[]> {
         .map((name) => sluice.request('GET', `/groups/${encodeURIComponent(name)}`)),
     )
     return responses.flatMap(({ group, topics }) =>
-      (topics as readonly { readonly topic: string; readonly lag: number }[]).map(({ topic, lag }) => ({
+      (topics as readonly Omit<GroupView, 'group'>[]).map(({ topic, lag, lag_is_upper_bound }) => ({
         group: String(group),
         topic,
         lag,
+        lag_is_upper_bound,
       })),
     )
   } catch (error) {

@@ -3,12 +3,14 @@ import { type Command, InvalidArgumentError } from 'commander'
 import { allChecks } from './health-checks.js'
 import { printRows, remoteCommand, type RemoteContext } from './remote-command.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
+import { lagText } from './lag-text.js'
 
 interface PartitionPosition {
   readonly partition: string
   readonly cursor: number
   readonly end: number
   readonly lag: number
+  readonly lag_is_upper_bound?: boolean | undefined
 }
 
 export function addConsumerCommands(
@@ -36,7 +38,7 @@ export function addConsumerCommands(
       `/consumer/lag?consumer_id=${id}&topic_name=${encodeURIComponent(topic)}`,
     )
     const rows = (response['partitions'] as readonly PartitionPosition[]).map(
-      ({ partition, cursor, end, lag }) => [partition, ...[cursor, end, lag].map(String)],
+      ({ partition, cursor, end, ...lag }) => [partition, String(cursor), String(end), lagText(lag)],
     )
     printRows(context, flags, { rows: [['partition', 'next', 'end', 'lag'], ...rows], response })
   })

@@ -20,6 +20,7 @@ import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
 import { seek, type SeekFlags, withPlace } from './seek.js'
 import type { SettingFlags } from './topic-flags.js'
+import { lagText } from './lag-text.js'
 
 interface GroupConsumer {
   readonly group: string
@@ -38,6 +39,7 @@ interface GroupTopic extends GroupConsumer {
     readonly cursor: number
     readonly end: number
     readonly lag: number
+    readonly lag_is_upper_bound?: boolean | undefined
     readonly parked?: number
   }[]
   /** Present only if each partition is assigned to one member at a time. */
@@ -182,12 +184,12 @@ function offsetRows(
       ? 'inactive'
       : 'active'
   const isShared = topics.some(({ members }) => members !== undefined)
-  const rows = topics.flatMap(({ topic, partitions, paused, settings, members = [] }, i) =>
-    partitions.map(({ partition, cursor, end, lag, parked = 0 }) => [
+  const rows = topics.flatMap(({ topic, partitions, paused, members = [] }, i) =>
+    partitions.map(({ partition, cursor, end, parked = 0, ...lag }) => [
       partition,
       String(cursor),
       String(end),
-      settings?.['filter'] === undefined || lag === 0 ? String(lag) : `up to ${lag}`,
+      lagText(lag),
       paused ? 'paused' : parked > 0 ? `blocked by ${counted(parked, 'dead letter')}` : activityIn(topic),
       seen[i]!,
       ...(isShared ? [members.find((one) => one.partitions.includes(partition))?.member ?? '-'] : []),

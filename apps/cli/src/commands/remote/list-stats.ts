@@ -2,6 +2,7 @@ import { type Sluice, SluiceError } from '@sluice/client'
 import type { ResponseOf } from '@sluice/contracts'
 import { bytesText, durationText } from '../../terminal/amount-text.js'
 import { allGroupPages } from './group-pages.js'
+import { lagText } from './lag-text.js'
 
 type TopicStats = ResponseOf<'listTopicStats'>['topics'][number]
 export type GroupStats = ResponseOf<'listGroupStats'>['groups'][number]
@@ -34,7 +35,7 @@ export function topicStatsCells(stats: TopicStats | undefined): string[] {
 export function groupStatsCells(stats: GroupStats | undefined): string[] {
   return [
     stats?.members === null ? '1+' : cell(stats?.members),
-    cell(stats?.lag),
+    lagText(stats ?? { lag: null }),
     cell(stats?.oldest_age_ms, durationText),
     cell(stats?.consume_rate),
     cell(stats?.in_flight),

@@ -173,7 +173,8 @@ function timeOf({ deliver_at }: Waiting): string {
   return new Date(deliver_at).toISOString()
 }
 
-function groupsOf({ group, awaited_groups = ['-'] }: Waiting): string {
+function groupsOf({ group, awaited_groups = ['-'], unmatched }: Waiting): string {
+  if (unmatched === true) return '(no filter matches)'
   if (awaited_groups.length > 0) return awaited_groups.join(', ')
   return group === undefined ? '(none exists)' : `${group} (does not exist)`
 }

@@ -11,6 +11,7 @@ import { jsonText } from '../../terminal/printable.js'
 import { countUpTo, parseDuration } from './quantity.js'
 import { remoteCommand } from './remote-command.js'
 import type { ScreenLine } from '../../terminal/screen.js'
+import { lagText } from './lag-text.js'
 
 interface WatchFlags {
   readonly interval?: number
@@ -124,7 +125,7 @@ function partitionRows(
 function groupRows({ groups }: ClusterView): readonly (readonly string[])[] {
   const rows = groups
     .toSorted((a, b) => b.lag - a.lag)
-    .map(({ group, topic, lag }) => [group, topic, String(lag)])
+    .map(({ group, topic, ...lag }) => [group, topic, lagText(lag)])
   return [['group', 'topic', 'lag'], ...rows]
 }
 

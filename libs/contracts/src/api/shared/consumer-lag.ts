@@ -1,7 +1,13 @@
 import Type from 'typebox'
-import { Count, List, PartitionName, Strict } from '../../definition/response.js'
+import { Count, Flag, List, PartitionName, Strict } from '../../definition/response.js'
 
 export const Cursor = Count('Offset of the next message that the consumer will receive.')
+
+export const LagIsUpperBound = Type.Optional(
+  Flag(
+    "Present if `lag` may include messages that the group's filter will skip, because there are too many to scan.",
+  ),
+)
 
 const LeaseCount = (description: string) => Type.Optional(Count(`With \`ack: each\`: ${description}`))
 
@@ -18,6 +24,7 @@ const leaseCounts = {
 
 export const consumerLag = {
   lag: Count('The consumer lag in messages, summed over all partitions.'),
+  lag_is_upper_bound: LagIsUpperBound,
   ...leaseCounts,
   partitions: List(
     Strict({
@@ -25,6 +32,7 @@ export const consumerLag = {
       cursor: Cursor,
       end: Count('The offset that the next message published to the partition will have.'),
       lag: Count('The consumer lag in this partition, in messages.'),
+      lag_is_upper_bound: LagIsUpperBound,
       ...leaseCounts,
       last_acked: Type.Optional(
         Strict({

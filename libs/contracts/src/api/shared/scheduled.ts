@@ -55,8 +55,11 @@ export const scheduledMessage = {
   awaited_groups: Type.Optional(
     List(
       Type.String(),
-      'With `overlap: skip`, the existing groups that must finish each tick. While it is empty, all ticks after the first are skipped.',
+      'With `overlap: skip`, the existing groups that must finish each tick. While it is empty, all ticks after the first are skipped, unless `unmatched` is present.',
     ),
+  ),
+  unmatched: Type.Optional(
+    Type.Boolean({ description: "With `overlap: skip`, present if every group's filter rejects the ticks." }),
   ),
   set_by: Type.Optional(
     Strict(

@@ -15,7 +15,7 @@ import { BackupOperator } from './backup-operator.js'
 const KIB = 1024
 const MIB = 1024 * KIB
 const BROKER_COUNTS = [3, 3, 3, 5]
-const LEVELS_BEHIND = [0, 0, 0, 1, 1, 2]
+const LEVELS_BEHIND = [0, 0, 0, 1, 2, 3]
 const KINDS_AT_HIGHEST_LEVEL = ALL_FAULT_KINDS.filter((kind) => kind !== 'level-raised')
 /** Each seed draws one value of each setting. A light load must reach the low ones. */
 const SETTINGS = {

@@ -291,7 +291,7 @@ describe('the database', () => {
     await Promise.all(range(0, 6).map(() => pool.query(DATABASE_SCHEMA)))
     await begin('LOCK sluice.inbox, sluice.outbox, sluice.outbox_backlog, sluice.settings')
     await pool.query(DATABASE_SCHEMA)
-    expect(await column('SELECT sluice.schema_version()')).toEqual([3])
+    expect(await column('SELECT sluice.schema_version()')).toEqual([4])
   })
 
   test('is upgraded after a dump has ended, while workers and relays of 0.4.0 keep running', async () => {
@@ -340,6 +340,129 @@ describe('the database', () => {
     await traffic()
     await drained('upgraded')
     expect(await effectsOf('upgraded')).toEqual(range(0, count))
+  })
+})
+
+describe('gaps', () => {
+  const libraryOf = async (version: '0.4.0' | '0.5.0') =>
+    (await import(path.join(releasedBuild(version).root, 'libs/client/dist/index.js'))) as typeof Client
+  const claimOf = (offset: number | string, { count = 1, epoch = 1 } = {}) =>
+    `sluice.inbox_claim_range(7, ${offset}, ${epoch}, array_fill(1, '{${count}}'), 'gaps', 'gaps.1', 'c/1', NULL)`
+  const claimEven = (to: number) =>
+    pool.query(`SELECT ${claimOf('n')} FROM generate_series(0, ${to}, 2) AS n`)
+  const merge = () => pool.query('SELECT sluice.inbox_merge_ranges(7, 0)')
+  const shrunk = (group: string) =>
+    eventually(async () => expect((await rowsOf(group)).length).toBeLessThan(8), WAIT_MS)
+
+  beforeEach(() => pool.query("DELETE FROM sluice.inbox WHERE group_name = 'gaps'"))
+
+  test('of a filter leave few rows, and a dead letter among them is applied once when it is redriven', async () => {
+    const topic = 'sparse'
+    await sluice.createTopic(topic, { partitions: 1 })
+    await sluice.publishAll(
+      topic,
+      range(0, 200).map((value) => ({ value, headers: { rest: String(value % 2) } })),
+    )
+    const options = {
+      ...optionsOf(topic),
+      filter: { headers: { rest: '0' } },
+      maxDeliveries: 1,
+      concurrency: 4,
+    }
+    let isBroken = true
+    const stop = new AbortController()
+    const working = sluice.work(topic, { ...options, signal: stop.signal }, async (message, transaction) => {
+      if (isBroken && message.offset === 50) throw new Error('broken')
+      await record(message, transaction)
+    })
+    await drained(topic)
+    await shrunk(topic)
+    await pool.query('CREATE TABLE public.before_redrive AS TABLE sluice.inbox')
+    isBroken = false
+    await sluice.request('POST', `/topics/${topic}.dead/redrive`, {})
+    await drained(topic)
+    stop.abort()
+    await working
+    await drain(topic)
+    const evens = range(0, 100).map((n) => 2 * n)
+    expect(await effectsOf(topic)).toEqual(evens)
+
+    await pool.query(
+      'TRUNCATE sluice.inbox; INSERT INTO sluice.inbox TABLE before_redrive; DELETE FROM effects WHERE n = 50',
+    )
+    expect(await failureOf(sluice.work(topic, options, record))).toMatchObject({ code: 'INBOX_BEHIND' })
+    await seek(topic, 'earliest')
+    await drain(topic)
+    expect(await effectsOf(topic)).toEqual(evens)
+  })
+
+  test('that an older schema has left are packed when any worker starts, and stay gaps for the scripts of older releases', async () => {
+    pool = openPool(await server.createDatabase('grown'))
+    await pool.query((await libraryOf('0.5.0')).DATABASE_SCHEMA)
+    await claimEven(2000)
+    await pool.query(DATABASE_SCHEMA)
+    void sluice.work('idle', optionsOf('idle'), record)
+    await merged('gaps', ['[0,2001)'])
+    for (const version of ['0.5.0', '0.4.0'] as const)
+      await pool.query((await libraryOf(version)).DATABASE_SCHEMA)
+    const claims = (offsets: number[]) =>
+      column("SELECT sluice.inbox_claim(7, n, 1, 'gaps', 'gaps.1') FROM unnest($1::bigint[]) AS n", offsets)
+    expect(await claims([0, 1, 1, 2001, 2001])).toEqual(['applied', 'new', 'applied', 'new', 'applied'])
+    await pool.query('SELECT sluice.inbox_merge(7, 0)')
+    await merge()
+    expect(await claims([1, 2, 3])).toEqual(['applied', 'applied', 'new'])
+  })
+
+  test('are packed around a running handler, and tell other log epochs apart', async () => {
+    await claimEven(400)
+    const running = await begin(`SELECT ${claimOf(101)}`)
+    await eventually(async () => {
+      await merge()
+      expect((await rowsOf('gaps')).length).toBeLessThan(16)
+    }, WAIT_MS)
+    await running.query('COMMIT')
+    await merge()
+    expect(await column(`SELECT ${claimOf(0, { count: 2, epoch: 2 })}`)).toEqual(['oo'])
+    expect(await column(`SELECT ${claimOf(99, { count: 5 })}`)).toEqual(['naaan'])
+  })
+
+  test('are not claimed again from a snapshot that precedes a merge', async () => {
+    await claimEven(20)
+    await merge()
+    const stale = await begin('SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; SELECT 1')
+    await pool.query(`SELECT ${claimOf(1)}`)
+    await merge()
+    await expect(stale.query(`SELECT ${claimOf(1)}`)).rejects.toMatchObject({ code: '40001' })
+  })
+
+  test('are not claimed again by a worker that has waited while the first claim was folded', async () => {
+    await claimEven(20)
+    await merge()
+    const first = await begin(`SELECT ${claimOf(1)}`)
+    const second = column(`SELECT ${claimOf(1)}`)
+    await waitsFor('transactionid')
+    await first.query('SELECT sluice.inbox_merge_ranges(7, 0); COMMIT')
+    expect(await second).toEqual(['a'])
+  })
+
+  test('are each claimed once under concurrent claims and merges, and end as one row', async () => {
+    const [start, count] = [2 ** 40 - 200, 401]
+    const fresh: number[] = []
+    await Promise.all(
+      [37, 37, 101, 233].map(async (stride) => {
+        for (const step of range(0, count)) {
+          const from = (step * stride) % count
+          const [letters] = await column(
+            `SELECT ${claimOf(start + from, { count: Math.min(1 + (step % 3), count - from) })}`,
+          )
+          for (const { index } of (letters as string).matchAll(/n/g)) fresh.push(from + index)
+          if (step % 10 === 0) await merge()
+        }
+      }),
+    )
+    await merge()
+    expect(fresh.toSorted((a, b) => a - b)).toEqual(range(0, count))
+    expect(await rowsOf('gaps')).toEqual([`[${start},${start + count})`])
   })
 })
 

@@ -134,7 +134,7 @@ function mismatch(
   { message: { offset, partition }, logEpoch }: Delivery,
   hasEpochs: boolean,
 ): SluiceError {
-  const rows = `stream = ${stream}${hasEpochs && logEpoch !== undefined ? ' AND log_epoch IS NULL' : ''}`
+  const rows = `stream IN (${stream}, ${~stream})${hasEpochs && logEpoch !== undefined ? ' AND log_epoch IS NULL' : ''}`
   return new SluiceError(
     'INBOX_MISMATCH',
     `The inbox has applied a different message at offset ${offset} of ${partition}, so the cluster was probably restored from a backup. ` +

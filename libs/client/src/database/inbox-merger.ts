@@ -35,9 +35,13 @@ export class InboxMerger {
     if (!this.#isClosed) this.#timer ??= setTimeout(() => void this.#mergeNext(), MERGE_MS).unref()
   }
 
-  async close(): Promise<void> {
+  /** @param other work that shares the time limit */
+  async close(other?: Promise<void>): Promise<void> {
     this.#isClosed = true
-    await endsWithin(this.#mergeNext(), CLOSE_MS)
+    await endsWithin(
+      this.#mergeNext().then(() => other),
+      CLOSE_MS,
+    )
   }
 
   #mergeNext(): Promise<void> {

@@ -89,11 +89,15 @@ async function checkAcks(check: Check): Promise<void> {
     if (last === undefined) continue
     const { offset, log_epoch: logEpoch } = last
     const stream = streamOf(registration, partition)
-    const inStreams = [stream, epochStreamOf(stream, group, logEpoch)].map(
-      (one) => `int8range(stream, stream, '[]') @> ${one}::bigint`,
-    )
+    const inStreams = [stream, epochStreamOf(stream, group, logEpoch)]
+      .flatMap((one) => [one, ~one])
+      .map((one) => `int8range(stream, stream, '[]') @> (${one})::bigint`)
+    // An older schema has no column for the bitmap.
+    const bitmap = "to_jsonb(inbox) ->> 'bitmap'"
+    const hasOffset = `CASE WHEN upper(offsets) <= ${offset} THEN false WHEN ${bitmap} IS NULL THEN true
+      ELSE substr(${bitmap}, (${offset} - lower(offsets))::integer + 1, 1) = '1' END`
     const isApplied = await pool.select(
-      `SELECT bool_or(upper(offsets) > ${offset} AND coalesce(log_epoch = ${logEpoch}, true)) FROM sluice.inbox
+      `SELECT bool_or(${hasOffset} AND coalesce(log_epoch = ${logEpoch}, true)) FROM sluice.inbox
       WHERE (${inStreams.join(' OR ')}) AND lower(offsets) <= ${offset}`,
     )
     if (isApplied === 'true') continue

@@ -1,6 +1,8 @@
-export const INBOX_SCHEMA: string = `-- The offsets that each consumer group has applied. Adjacent rows are merged, so a partition has few rows.
+import { BLOCK_OFFSETS, INBOX_PACKING_SCHEMA, PACKED_ROWS_MIN } from './inbox-packing-schema.js'
+
+export const INBOX_SCHEMA: string = `-- The offsets that each consumer group has applied. Rows are merged, so a partition has few of them.
 CREATE TABLE IF NOT EXISTS sluice.inbox (
-  -- A hash of the cluster, the consumer and the partition.
+  -- A hash of the cluster, the consumer and the partition. Its complement holds the late rows, which fill the gaps of a bitmap.
   stream bigint NOT NULL,
   offsets int8range NOT NULL,
   -- The timestamps of these messages, which reveal a reused offset where there is no log epoch.
@@ -24,6 +26,8 @@ ALTER TABLE sluice.inbox
   -- The ids of the cluster and the consumer, and the topic_lineage of the worker's registration.
   ADD COLUMN IF NOT EXISTS consumer text,
   ADD COLUMN IF NOT EXISTS lineage text,
+  -- A bit for each offset, which is set if its message was applied. Null if all were.
+  ADD COLUMN IF NOT EXISTS bitmap varbit,
   -- Without it, a table that is in a publication rejects DELETE.
   REPLICA IDENTITY FULL;
 
@@ -36,6 +40,8 @@ DECLARE
   total CONSTANT integer := cardinality(dates);
   span int8range := int8range(dates[1], dates[1], '[]');
   known record;
+  digits text;
+  late_letters text;
 BEGIN
   IF total > 1 THEN
     SELECT int8range(min(dated), max(dated), '[]') INTO span FROM unnest(dates) AS dated;
@@ -50,10 +56,17 @@ BEGIN
     SELECT * INTO known FROM sluice.inbox
     WHERE int8range(stream, stream, '[]') && int8range(of_stream, of_stream, '[]') AND offsets @> int8range(from_offset, from_offset + total);
     IF FOUND THEN
+      digits := substring(known.bitmap FROM (CASE WHEN known.bitmap IS NOT NULL THEN from_offset - lower(known.offsets) + 1 END)::integer FOR total)::text;
+      IF late_letters IS NULL AND strpos(digits, '0') > 0 AND known.group_name = by_group AND (known.log_epoch <> of_epoch) IS NOT TRUE THEN
+        late_letters := sluice.inbox_claim_range(~of_stream, from_offset, of_epoch, dates, by_group, in_partition, by_consumer, of_lineage);
+        -- A merge may have folded an earlier claim into the bitmap meanwhile. Above READ COMMITTED, the INSERT then fails.
+        CONTINUE;
+      END IF;
       RETURN (
         SELECT string_agg(CASE
           -- A copy of a data directory can give a consumer id to another group.
           WHEN known.log_epoch <> of_epoch OR known.group_name <> by_group THEN 'o'
+          WHEN substr(digits, place::integer, 1) = '0' THEN substr(late_letters, place::integer, 1)
           WHEN known.log_epoch = of_epoch THEN 'a'
           -- A message cannot have been applied before its log epoch began.
           WHEN NOT known.timestamps @> dated OR known.applied_at < to_timestamp(of_epoch / 1024 / 1000.0) THEN 'm'
@@ -67,14 +80,20 @@ BEGIN
   END LOOP;
 END $$;
 
--- Merges the adjacent rows of each log epoch of a stream, from an offset onwards. Returns the number of rows that it has created.
+${INBOX_PACKING_SCHEMA}
+-- Merges the adjacent rows of each log epoch of a stream, from an offset's block onwards, and packs the others.
+-- Returns the number of rows that it has created from adjacent ones.
 CREATE OR REPLACE FUNCTION sluice.inbox_merge_ranges(of_stream bigint, from_offset bigint)
 RETURNS bigint LANGUAGE plpgsql SET enable_seqscan = off SET jit = off AS $$
 DECLARE
   merged_count bigint;
+  crowded bigint;
+  deadline timestamptz;
 BEGIN
   -- One worker merges at a time. The lock ends with the transaction, so it works through PgBouncer.
   PERFORM pg_advisory_xact_lock(of_stream);
+  PERFORM sluice.inbox_fold(of_stream);
+  from_offset := from_offset - from_offset % ${BLOCK_OFFSETS};
   WITH stored AS (
     SELECT ctid AS place, * FROM sluice.inbox
     WHERE int8range(stream, stream, '[]') && int8range(of_stream, of_stream, '[]') AND offsets && int8range(from_offset - 1, NULL)
@@ -83,7 +102,8 @@ BEGIN
     FROM stored WHERE log_epoch IS NOT NULL GROUP BY log_epoch
   ), labelled AS (
     -- During a rolling upgrade, rows with and without an epoch alternate.
-    SELECT *, coalesce(log_epoch, (SELECT max(log_epoch) FROM epochs WHERE extent @> offsets AND since <= applied_at)) AS epoch FROM stored
+    SELECT *, coalesce(log_epoch, (SELECT max(log_epoch) FROM epochs WHERE extent @> offsets AND since <= applied_at)) AS epoch
+    FROM stored WHERE bitmap IS NULL
   ), runs AS (
     -- Adjacent ranges have the same number of missing offsets before them.
     SELECT *, upper(offsets) - sum(upper(offsets) - lower(offsets)) OVER (PARTITION BY epoch, group_name ORDER BY offsets) AS run FROM labelled
@@ -101,6 +121,16 @@ BEGIN
   SELECT of_stream, offsets, timestamps, group_name, partition_name, epoch, applied_at, consumer, lineage
   FROM merged WHERE (SELECT count(*) FROM removed) > 0;
   GET DIAGNOSTICS merged_count = ROW_COUNT;
+  FOR crowded IN
+    SELECT lower(offsets) / ${BLOCK_OFFSETS} FROM sluice.inbox
+    WHERE int8range(stream, stream, '[]') && int8range(of_stream, of_stream, '[]') AND offsets && int8range(from_offset, NULL)
+    GROUP BY 1 HAVING count(*) >= ${PACKED_ROWS_MIN} ORDER BY count(*) DESC
+  LOOP
+    -- Claims of these offsets wait for this transaction, so later merges continue with a large table.
+    deadline := coalesce(deadline, clock_timestamp() + interval '500 ms');
+    PERFORM sluice.inbox_pack(of_stream, crowded);
+    EXIT WHEN clock_timestamp() > deadline;
+  END LOOP;
   RETURN merged_count;
 END $$;
 
@@ -112,7 +142,7 @@ $$;
 CREATE OR REPLACE FUNCTION sluice.inbox_transfer(of_group text, from_consumer text, to_consumer text) RETURNS void LANGUAGE sql AS $$
   UPDATE sluice.inbox SET consumer = to_consumer,
     stream = stream # sluice.inbox_stream(from_consumer, partition_name) # sluice.inbox_stream(to_consumer, partition_name)
-  WHERE group_name = of_group AND (consumer = from_consumer OR stream = sluice.inbox_stream(from_consumer, partition_name))
+  WHERE group_name = of_group AND (consumer = from_consumer OR sluice.inbox_stream(from_consumer, partition_name) IN (stream, ~stream))
 $$;
 
 -- The functions that workers of Sluice 0.4.0 call.
@@ -126,7 +156,7 @@ CREATE OR REPLACE FUNCTION sluice.inbox_merge(of_stream bigint, from_offset bigi
   SELECT sluice.inbox_merge_ranges(of_stream, from_offset)
 $$;
 
--- The script of Sluice 0.4.0 brings back a merge that would drop the log epochs. This makes it leave such rows alone.
+-- The script of Sluice 0.4.0 brings back a merge that would drop log epochs and bitmaps. This makes it leave such rows alone.
 CREATE OR REPLACE FUNCTION sluice.inbox_guard() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE
   callers text;
@@ -139,5 +169,26 @@ BEGIN
 END $$;
 DROP TRIGGER IF EXISTS guard ON sluice.inbox;
 CREATE TRIGGER guard BEFORE DELETE ON sluice.inbox FOR EACH ROW
-WHEN (OLD.log_epoch IS NOT NULL AND current_query() LIKE '%inbox_merge(%') EXECUTE FUNCTION sluice.inbox_guard();
+WHEN ((OLD.log_epoch IS NOT NULL OR OLD.bitmap IS NOT NULL) AND current_query() LIKE '%inbox_merge(%') EXECUTE FUNCTION sluice.inbox_guard();
+
+-- It also brings back a claim that ignores bitmaps. This makes its INSERT succeed exactly if the message is new.
+CREATE OR REPLACE FUNCTION sluice.inbox_redirect() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
+DECLARE
+  callers text;
+BEGIN
+  GET DIAGNOSTICS callers = PG_CONTEXT;
+  IF callers LIKE '%inbox_claim_range(%' OR callers NOT LIKE '%inbox_claim(%' THEN
+    RETURN NEW;
+  END IF;
+  IF sluice.inbox_claim_range(NEW.stream, lower(NEW.offsets), NULL, ARRAY[lower(NEW.timestamps)], NEW.group_name, NEW.partition_name, NULL, NULL) <> 'n' THEN
+    RETURN NULL;
+  END IF;
+  DELETE FROM sluice.inbox WHERE offsets = NEW.offsets AND bitmap IS NULL
+    AND (int8range(stream, stream, '[]') @> NEW.stream OR int8range(stream, stream, '[]') @> (~NEW.stream))
+  RETURNING stream INTO NEW.stream;
+  RETURN NEW;
+END $$;
+DROP TRIGGER IF EXISTS redirect ON sluice.inbox;
+CREATE TRIGGER redirect BEFORE INSERT ON sluice.inbox FOR EACH ROW
+WHEN (NEW.consumer IS NULL AND current_query() LIKE '%inbox_claim(%') EXECUTE FUNCTION sluice.inbox_redirect();
 `

@@ -10,6 +10,7 @@ import { applyBatch, isRunning, type Rollback, stopIfAsked } from './inbox-batch
 import { claim, type Run } from './inbox-claims.js'
 import { InboxMerger } from './inbox-merger.js'
 import { checkRestores, duplicateWarnings } from './inbox-restores.js'
+import { sweepInbox } from './inbox-sweep.js'
 import { schemaVersion } from './schema.js'
 import type { SqlSession } from './sql-session.js'
 import { hasSqlState } from './sql-state.js'
@@ -71,7 +72,10 @@ export class Inbox {
   /** See `BatchParts`. */
   readonly #rolledBack = new Set<string>()
   #consumers: readonly Consumer[] = []
+  readonly #closed = new AbortController()
   #hasEpochs = false
+  #hasBitmaps = false
+  #sweeping: Promise<void> | undefined
   /** The database instance that has passed `checkRestores`. Empty with the schema of version 0.4.0. */
   #instance: string | undefined
   #checking: Promise<void> | undefined
@@ -91,9 +95,10 @@ export class Inbox {
     await this.#parts.pool.verify()
     await this.#parts.pool.select('SELECT 1 FROM sluice.inbox LIMIT 0')
     await this.#readVersion()
-    if (!this.#hasEpochs)
+    const risk = this.#hasEpochs ? 'grow by a row per message' : 'skip messages after a restore'
+    if (!this.#hasBitmaps)
       process.emitWarning(
-        'The schema "sluice" is outdated, so the inbox can skip messages after a restore. Run the SQL that `npx sluice outbox sql` prints.',
+        `The schema "sluice" is outdated, so the inbox can ${risk}. Run the SQL that \`npx sluice outbox sql\` prints.`,
         { type: 'SluiceWarning', code: 'SLUICE_OLD_SCHEMA' },
       )
   }
@@ -107,6 +112,7 @@ export class Inbox {
       failures++
     )
       await this.#check().catch((error: unknown) => this.#backOff(error, failures))
+    if (this.#instance !== undefined) this.#sweepOnce()
   }
 
   /** Applies the messages that have not been applied before, and acks or nacks each. It never rejects. */
@@ -123,7 +129,8 @@ export class Inbox {
   }
 
   close(): Promise<void> {
-    return this.#merger.close()
+    this.#closed.abort()
+    return this.#merger.close(this.#sweeping)
   }
 
   /** While the database cannot be reached, it waits, so that an outage uses up no attempts. */
@@ -207,12 +214,23 @@ export class Inbox {
   }
 
   async #readVersion(): Promise<void> {
-    this.#hasEpochs ||= (await schemaVersion(this.#parts.pool)) >= 2
+    if (this.#hasBitmaps) return
+    const version = await schemaVersion(this.#parts.pool)
+    this.#hasEpochs ||= version >= 2
+    this.#hasBitmaps ||= version >= 4
+  }
+
+  #sweepOnce(): void {
+    if (this.#hasBitmaps)
+      this.#sweeping ??= sweepInbox(this.#parts.pool, this.#closed.signal).catch((error: unknown) =>
+        this.#reportOutage(error),
+      )
   }
 
   async #merge(stream: bigint, offset: number): Promise<boolean> {
     try {
       await this.#readVersion()
+      this.#sweepOnce()
       await this.#parts.pool.select(
         `sluice.${this.#hasEpochs ? 'inbox_merge_ranges' : 'inbox_merge'}(${stream}, ${offset})`,
       )

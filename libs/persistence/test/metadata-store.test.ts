@@ -335,3 +335,19 @@ test('tables that have lost an earlier flush are detected, and rewritten in full
     state: expect.objectContaining({ version: 50 }),
   })
 })
+
+test('erased offsets are split into blocks, follow each change, and survive an older state', async () => {
+  const state = new MetadataState()
+  const { changes } = state.apply(1, commands[0]!)
+  state.apply(2, commands[1]!)
+  const flush = async (appliedIndex: number, ...erasedRuns: [number, number, number][]) => {
+    const allErased = erasedRuns.length === 0 ? [] : [{ ...state.partition('orders', 1)!, erasedRuns }]
+    await database.stores.metadata.flush({ appliedIndex, appliedTerm: 1, changes, allErased })
+    const rows = await database.db.selectFrom('erased_ranges').selectAll().orderBy('first_offset').execute()
+    return rows.map((row) => `${row.block}: ${row.first_offset}-${row.last_offset} ${row.mask}`)
+  }
+  expect(await flush(5, [992, 1056, 2 ** 31])).toEqual(['0: 992-1023 2147483648', '1: 1024-1055 2147483648'])
+  expect(await flush(5, [1024, 1088, 3])).toEqual(['1: 1024-1087 3'])
+  expect(await flush(4)).toEqual(['1: 1024-1087 3'])
+  expect(await flush(6)).toEqual([])
+})

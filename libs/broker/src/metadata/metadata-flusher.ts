@@ -1,6 +1,6 @@
 import type { FlushStall } from '@sluice/contracts'
 import { backoffMs, type Clock, delay, systemClock } from '@sluice/foundation'
-import type { MetadataChanges, Removal } from '@sluice/metadata'
+import { erasedOf, type MetadataChanges, type PartitionInfo, type Removal } from '@sluice/metadata'
 import { type MetadataDelta, MetadataLostError } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import { FlushProgress } from '../flush-progress.js'
@@ -8,8 +8,8 @@ import type { MetadataReplica } from './metadata-replica.js'
 import { allOf } from './metadata-snapshot.js'
 
 export interface MetadataDeltaStore {
-  /** Writes one transaction. */
-  flush(delta: MetadataDelta): Promise<void>
+  /** Writes one transaction. Returns false if the tables had already reached the delta's index. */
+  flush(delta: MetadataDelta): Promise<boolean>
 }
 
 const GATHER_MS = 100
@@ -49,6 +49,8 @@ export class MetadataFlusher {
   #lastSeenTimer: NodeJS.Timeout | undefined
   #waiting = false
   #isSnapshotRequested = false
+  /** An older version may have written the tables last, without the erased offsets. */
+  #mayLackErased = true
 
   constructor(parts: {
     readonly replica: MetadataReplica
@@ -70,6 +72,7 @@ export class MetadataFlusher {
       }
       for (const change of changes ?? []) this.#gather(change)
     })
+    if (this.#allErased().length > 0) this.#wake()
   }
 
   /** A restart begins at this index, so the Raft log can be truncated up to it. */
@@ -169,6 +172,7 @@ export class MetadataFlusher {
       const written = await this.#write({
         appliedIndex,
         appliedTerm,
+        ...(this.#mayLackErased && { allErased: this.#allErased() }),
         ...(snapshot === undefined ? {} : { snapshot }),
         ...(snapshot !== undefined && whole
           ? { changes: allOf(snapshot), whole }
@@ -188,7 +192,7 @@ export class MetadataFlusher {
   async #write(delta: MetadataDelta): Promise<boolean> {
     for (let attempt = 0; !this.#isStopped(); attempt++) {
       try {
-        await this.#store.flush(delta)
+        if (await this.#store.flush(delta)) this.#mayLackErased = false
         return true
       } catch (err) {
         if (err instanceof MetadataLostError) {
@@ -203,6 +207,10 @@ export class MetadataFlusher {
       }
     }
     return false
+  }
+
+  #allErased(): readonly PartitionInfo[] {
+    return [...this.#replica.state.partitions()].filter((partition) => erasedOf(partition).runs.length > 0)
   }
 
   #isStopped(): boolean {

@@ -53,11 +53,7 @@ export function openMetadata(needs: Needs): Metadata {
     loaded.firstVoters.length > 0 ? { source: direct, close: noClosing } : followMetadata(needs, direct)
   const flusher = new MetadataFlusher({
     replica,
-    store: {
-      flush: async (delta) => {
-        await stores.metadata.flush(delta)
-      },
-    },
+    store: stores.metadata,
     clock,
     logger,
   })

@@ -19,8 +19,9 @@ test('a database that is emptied before the first flush after a restart gets all
     replica,
     store: {
       flush: async (delta) => {
-        await emptied.flush(delta)
+        const isWritten = await emptied.flush(delta)
         flushes.push(delta.whole === true ? 'everything' : 'changes')
+        return isWritten
       },
     },
     clock: systemClock,

@@ -131,6 +131,7 @@ export interface Tables {
     closing: boolean
     created_at: number
   }
+  erased_ranges: { group_id: number; block: number; first_offset: number; last_offset: number; mask: number }
   replicas: { group_id: number; broker_id: number; position: number }
   producers: { id: number; topic: string; created_at: number }
   consumers: {

@@ -1,8 +1,15 @@
 import { topicSettings } from '@sluice/domain'
-import { type ConsumerInfo, isClosing, type LazySnapshot, type MetadataChanges } from '@sluice/metadata'
+import {
+  type ConsumerInfo,
+  isClosing,
+  type LazySnapshot,
+  type MetadataChanges,
+  type PartitionInfo,
+} from '@sluice/metadata'
 import { type RawBuilder, sql, type Transaction } from 'kysely'
 import type { Database } from '../connection/database.js'
 import { isDamage } from '../connection/damage-error.js'
+import { replaceErased, writeErased } from './erased-ranges.js'
 import { loadSnapshot, type StoredMetadata, writeSnapshot } from './metadata-snapshots.js'
 import { toStorableJson } from '../connection/storable-text.js'
 import type { Tables } from '../connection/tables.js'
@@ -18,6 +25,8 @@ export interface MetadataDelta {
   readonly previousIndex?: number
   /** If true, the changes and the snapshot hold the complete metadata, and replace all stored metadata. */
   readonly whole?: boolean
+  /** All partitions that have erased offsets. If present, they replace the stored ones. */
+  readonly allErased?: readonly PartitionInfo[]
 }
 
 /** Thrown when the database lacks metadata that it had confirmed, because it was emptied, restored from a backup or damaged. */
@@ -81,6 +90,7 @@ export class MetadataStore {
         for (const table of METADATA_TABLES) await transaction.deleteFrom(table).execute()
       else await checkNothingLost(transaction, delta.previousIndex ?? 0)
       if (delta.snapshot !== undefined) await writeSnapshot(transaction, delta.snapshot, delta)
+      if (delta.allErased !== undefined) await replaceErased(transaction, delta.allErased, delta.appliedIndex)
       if (!(await advance(transaction, delta))) return false
       await writeChanges(transaction, delta.changes)
       return true
@@ -95,6 +105,7 @@ export const METADATA_TABLES = [
   'topics',
   'partitions',
   'replicas',
+  'erased_ranges',
   'producers',
   'consumers',
   'health_checks',
@@ -187,6 +198,7 @@ async function writeChanges(transaction: Transaction<Tables>, changes: MetadataC
         transaction,
       )
   }
+  await writeErased(transaction, partitions)
   await writeReplicas(transaction, new Map(partitions.map(({ groupId, replicas }) => [groupId, replicas])))
   await upsert(transaction, 'producers', {
     key: ['id'],
@@ -221,7 +233,7 @@ async function writeRemovals(
   for (const some of inStatements(names))
     await transaction.deleteFrom('topics').where('name', 'in', some).execute()
   if (groups.length > 0)
-    for (const table of ['replicas', 'partitions'] as const)
+    for (const table of ['replicas', 'erased_ranges', 'partitions'] as const)
       await sql`DELETE FROM ${sql.table(table)} WHERE group_id = ANY(${groups}::integer[])`.execute(
         transaction,
       )

@@ -1,0 +1,58 @@
+import { afterAll, expect, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
+import { Closers } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { currentBuild, releasedBuild } from '../../src/harness/mixed/build.js'
+import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
+
+const WAIT_MS = 60_000
+const LETTERS = "SELECT value FROM messages WHERE topic = 'jobs.dead' ORDER BY message_offset"
+
+const closers = new Closers()
+afterAll(() => closers.closeAll())
+
+test('SQL omits the dead letters that were retried or discarded, also before the upgrade', async () => {
+  const cluster = await MixedCluster.start(
+    releasedBuild('0.6.0'),
+    process.env['SLUICE_TEST_POSTGRES_URL'] ?? '',
+    1,
+  )
+  closers.add('cluster', () => cluster.destroy())
+  const sluice = new Sluice(`http://127.0.0.1:${cluster.loadBalancer.plan.port}`)
+  closers.add('client', () => sluice.close())
+  const shows = (query: string, values: readonly (string | null)[]) =>
+    eventually(async () => {
+      const { rows } = await sluice.request('POST', '/broker/1/sql', { query })
+      expect(rows).toEqual(values.map((value) => [value]))
+    }, WAIT_MS)
+  const finishedIn = (topic: string) =>
+    `SELECT value FROM finished_jobs WHERE topic = '${topic}' ORDER BY message_offset`
+  const discard = (offset: number) =>
+    sluice.request('POST', '/topics/jobs.dead/discard', { partition: 1, offset })
+
+  const texts = ['a', 'b', 'c', 'd', 'e']
+  const stop = new AbortController()
+  await sluice.createTopic('jobs', { partitions: 1 })
+  const failing = sluice.work('jobs', { maxDeliveries: 1, signal: stop.signal }, (message) => message.nack())
+  const receipts = []
+  for (const text of texts) {
+    receipts.push(await sluice.publish('jobs', text))
+    await shows(LETTERS, texts.slice(0, receipts.length))
+  }
+  const alerting = sluice.work('jobs.dead', { group: 'alerts', signal: stop.signal }, () => 'sent')
+  await shows(finishedIn('jobs.dead'), texts)
+  stop.abort()
+  await Promise.all([failing, alerting])
+  await discard(1)
+  await sluice.createTopic('flushed', { partitions: 1 })
+  await shows("SELECT name FROM topics WHERE name = 'flushed'", ['flushed'])
+
+  await Promise.all(cluster.processes().map((one) => one.stop('SIGKILL')))
+  await cluster.up(currentBuild())
+  await shows(LETTERS, ['a', 'c', 'd', 'e'])
+  await discard(4)
+  await sluice.job(receipts[2]!).retry()
+  await shows(LETTERS, ['a', 'd'])
+  await shows(finishedIn('jobs'), ['a', 'd'])
+  await shows(finishedIn('jobs.dead'), ['a', null, null, 'd', null])
+}, 240_000)

@@ -39,6 +39,7 @@ import { StatsCalls } from './rpc/stats-calls.js'
 import { openScheduling } from './scheduling/open-scheduling.js'
 import { BackgroundTasks } from './background-tasks.js'
 import { openUpkeep, type Upkeep } from './open-upkeep.js'
+import { failedOffsets } from './work-queues/failed-offsets.js'
 import { StoredFailures } from './work-queues/stored-failures.js'
 import { DeadLetterIndex } from './work-queues/dead-letter-index.js'
 import { AckedRetention } from './work-queues/acked-retention.js'
@@ -116,6 +117,7 @@ export class ClusterMember {
       partitions,
       copying,
       metadata: source,
+      failedOffsets: (partition) => failedOffsets(letters, partition),
       removeReceived,
       dropped,
     })

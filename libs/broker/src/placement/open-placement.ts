@@ -1,5 +1,5 @@
 import { toError } from '@sluice/foundation'
-import type { MetadataCommand, MetadataResult, MetadataState } from '@sluice/metadata'
+import type { MetadataCommand, MetadataResult, MetadataState, PartitionInfo } from '@sluice/metadata'
 import type { RaftHost } from '@sluice/raft'
 import type { Copying } from '../copying/open-copying.js'
 import type { MemberParts } from '../member-parts.js'
@@ -20,8 +20,10 @@ interface Needs extends Pick<
   readonly copying: Pick<Copying, 'snapshots' | 'recovery' | 'logRecovery' | 'repair'>
   readonly metadata: {
     readonly state: MetadataState
+    refresh(): Promise<void>
     propose(command: MetadataCommand): Promise<MetadataResult>
   }
+  readonly failedOffsets: (partition: PartitionInfo) => Promise<readonly number[]>
   readonly removeReceived: (groupId: number) => Promise<void>
   /** The id of the move in which each replica was dropped, by Raft group id. */
   readonly dropped: Map<number, number>
@@ -59,6 +61,8 @@ export function openPlacement(needs: Needs): Placement {
   const now = (): number => clock.now()
   const mover = new ReplicaMover({ propose, now, logger })
   const closer = new PartitionCloser({
+    refresh: () => metadata.refresh(),
+    failedOffsets: needs.failedOffsets,
     state: () => metadata.state,
     replica: (groupId) => partitions.replicas.get(groupId),
     propose,

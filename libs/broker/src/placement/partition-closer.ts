@@ -1,7 +1,9 @@
 import type { BrokerStats } from '@sluice/contracts'
+import { hasDeadLetterName } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
-import { isClosing, type MetadataCommand, type MetadataState } from '@sluice/metadata'
+import { isClosing, type MetadataCommand, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
+import { confirmAll } from '../delivery/consumer-state.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 /** The pause between two checks of a partition, for every thousand consumers of its topic. */
@@ -9,6 +11,10 @@ const PAUSE_MS_PER_THOUSAND = 50
 
 interface CloserParts {
   readonly state: () => MetadataState
+  /** Brings this broker's metadata up to date. @throws BrokerError */
+  readonly refresh: () => Promise<void>
+  /** Returns the offsets of a partition's messages that have a dead letter. @throws BrokerError if some may be missing */
+  readonly failedOffsets: (partition: PartitionInfo) => Promise<readonly number[]>
   readonly replica: (groupId: number) => PartitionReplica | undefined
   readonly propose: (command: MetadataCommand) => Promise<void>
   readonly now: () => number
@@ -30,7 +36,7 @@ interface ClosingReaders {
 /**
  * Removes the partitions that a topic is giving up, in three steps. The partition's leader commits a Raft entry that
  * closes it, so that a manager with stale metadata cannot add messages. The leader then waits until no consumer has
- * unread messages, and finally removes the partition from the metadata.
+ * unread messages or dead letters, and finally removes the partition from the metadata.
  */
 export class PartitionCloser {
   readonly #parts: CloserParts
@@ -82,9 +88,7 @@ export class PartitionCloser {
     if (Math.abs(now() - (this.#checks.get(led)?.at ?? -Infinity)) < pauseMs) return
     const readers = closingReaders(state, led)
     this.#checks.set(led, { at: now(), dead: isExpired ? undefined : readers.dead })
-    // A work queue also keeps the originals of dead letters, and its retention empties the partition.
-    const isQueue = state.topic(led.info.topic)?.settings.retentionAckedMs !== undefined
-    if (!isExpired && (isQueue || !readers.haveRead)) {
+    if (!isExpired && (!readers.haveRead || mustBeEmpty(state, led.info.topic))) {
       this.#readSince.delete(groupId)
       return
     }
@@ -92,6 +96,7 @@ export class PartitionCloser {
     this.#readSince.set(groupId, since)
     if (now() - since < graceMs) return
     this.#readSince.delete(groupId)
+    if (!isExpired && (await this.#isNeeded(led))) return
     await propose({
       kind: 'remove-partition',
       at: now(),
@@ -101,6 +106,28 @@ export class PartitionCloser {
       ...(isExpired ? {} : { newestConsumer: readers.newestId }),
     })
   }
+
+  /** The cursors have also passed the failed jobs, which a redrive needs. */
+  async #isNeeded(led: PartitionReplica): Promise<boolean> {
+    const { state, refresh, failedOffsets } = this.#parts
+    const leader = led.leader()
+    await refresh()
+    if (mustBeEmpty(state(), led.info.topic)) return true
+    if ((await failedOffsets(led.info)).some((offset) => offset >= led.logStart)) return true
+    // A redrive reopens a job before it removes the dead letter.
+    await confirmAll(leader)
+    return !closingReaders(state(), led).haveRead
+  }
+}
+
+/** A work queue's own retention decides what is finished, and reading a dead letter does not resolve it. */
+function mustBeEmpty(state: MetadataState, topic: PartitionInfo['topic']): boolean {
+  return (
+    state.topic(topic)?.settings.retentionAckedMs !== undefined ||
+    hasDeadLetterName(topic) ||
+    state.isDeadLetterTopic(topic) ||
+    state.topics().some(({ formerDeadLetterTopics = [] }) => formerDeadLetterTopics.includes(topic))
+  )
 }
 
 function closingReaders(state: MetadataState, led: PartitionReplica): ClosingReaders {

@@ -11,6 +11,7 @@ let one: SingleReplica
 let clock: ManualClock
 let metadata: MetadataState
 let closer: PartitionCloser
+let failedOffsets: () => Promise<readonly number[]>
 
 function propose(command: MetadataCommand): Record<string, unknown> {
   return metadata.apply(metadata.version + 1, command).result
@@ -28,7 +29,10 @@ beforeEach(async () => {
   propose({ kind: 'add-partition', at, topic: 'orders' })
   const partition = metadata.partition('orders', 2)!
   one = await SingleReplica.start(LIMITS, partition)
+  failedOffsets = () => Promise.resolve([])
   closer = new PartitionCloser({
+    refresh: () => Promise.resolve(),
+    failedOffsets: () => failedOffsets(),
     state: () => metadata,
     replica: (groupId) => (groupId === partition.groupId ? one.replica : undefined),
     propose: (command) => {
@@ -126,4 +130,30 @@ test('dead consumers that keep a closing partition are reported until they are d
   propose({ kind: 'deregister', ...command, actor: 'consumer', id: 2 })
   await rounds()
   expect(closer.blocks).toEqual([])
+})
+
+const seek = (offset: number) =>
+  one.replica
+    .leader()
+    .updateConsumer({
+      kind: 'set',
+      consumerId: 1,
+      requestId: requestId(offset + 1),
+      offset,
+      forwardOnly: false,
+    })
+
+test.each([
+  ['a job has a dead letter', () => Promise.resolve([0])],
+  ['the dead letters cannot be read', () => Promise.reject(new Error('no quorum'))],
+  ['a job is reopened during the check', () => seek(0).then(() => [])],
+])('a consumed closing partition stays if %s', async (_, read) => {
+  const command = { at: clock.now(), topic: 'orders' }
+  propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })
+  await one.replica.leader().appends.produce(batchOf(['a']))
+  await seek(1)
+  propose({ kind: 'close-partition', ...command })
+  failedOffsets = read
+  await rounds()
+  expect(isThere()).toBe(true)
 })

@@ -1,0 +1,16 @@
+import type { PartitionInfo } from '@sluice/metadata'
+import type { DeadLetterIndex, LetterView } from './dead-letter-index.js'
+
+/**
+ * Returns the offsets of a partition's messages that a redrive could reopen.
+ * @throws BrokerError if a dead-letter topic cannot be read completely
+ */
+export async function failedOffsets(
+  letters: DeadLetterIndex,
+  partition: PartitionInfo,
+): Promise<readonly number[]> {
+  const views: LetterView[] = []
+  letters.prune()
+  for (const topic of letters.topicsOf(partition)) views.push(...(await letters.update(topic)))
+  return letters.lettersOf(views, partition).map(({ originalOffset }) => originalOffset)
+}

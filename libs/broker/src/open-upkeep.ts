@@ -22,6 +22,7 @@ import { BatchJoining } from './retention/batch-joining.js'
 import { openSliceUpkeep } from './retention/open-slice-upkeep.js'
 import { Retention } from './retention/retention.js'
 import type { SpaceReclamation } from './retention/space-reclamation.js'
+import { RecentRefresh } from './metadata/recent-refresh.js'
 import { expireTickets } from './retention/ticket-retention.js'
 import { TopicCompaction } from './retention/topic-compaction.js'
 
@@ -44,7 +45,7 @@ interface Needs extends Pick<
   readonly ranges: RangeCalls
   readonly repair: DamageRepair
   readonly metadata: {
-    readonly source: { readonly state: MetadataState }
+    readonly source: { readonly state: MetadataState; refresh(): Promise<void> }
     readonly flusher: DatabaseWatchParts['metadata']
   }
   readonly removal: Pick<ReplicaRemoval, 'add'>
@@ -87,6 +88,8 @@ export function openUpkeep(needs: Needs): Upkeep {
     `${partitions.flushSeconds.counts.reduce((sum, count) => sum + count, 0)} ${databaseWatch.appliedChecksum}`
   const settingsOf = (topic: string): TopicSettings =>
     needs.metadata.source.state.topic(topic)?.settings ?? {}
+  const refresh = (): Promise<void> => needs.metadata.source.refresh()
+  const recentRefresh = new RecentRefresh(refresh, clock)
   const { reclamation, compression } = openSliceUpkeep({ ...needs, storedVersion, settingsOf })
   const retained = new ReplicasBySetting(partitions.replicas, hasRetention)
   const compacted = new ReplicasBySetting(
@@ -102,6 +105,7 @@ export function openUpkeep(needs: Needs): Upkeep {
   const retention = new Retention({
     replicas: () => retentionSweep.nextRound(),
     settingsOf,
+    refresh,
     startOf: (groupId, limits) =>
       retentionStart(
         stores.batches,
@@ -119,6 +123,7 @@ export function openUpkeep(needs: Needs): Upkeep {
     compaction: new TopicCompaction({
       replicas: () => (needs.isClockWrong() ? [] : compacted.of(needs.metadata.source.state)),
       settingsOf,
+      refresh,
       featureLevel: needs.featureLevel,
       clock,
       readBatches: (groupId, offset, bytesMax) => stores.batches.read(groupId, offset, bytesMax),
@@ -150,6 +155,7 @@ export function openUpkeep(needs: Needs): Upkeep {
       logger: logger.child({ part: 'outcome-retention' }),
       isOpen: (replica) => partitions.replicas.get(replica.info.groupId) === replica,
       liveFailuresFrom: needs.liveFailuresFrom,
+      isMetadataRecent: () => recentRefresh.check(),
       retentionMsOf(consumerId) {
         const terms = needs.metadata.source.state.consumer(consumerId)?.leases
         if (terms === undefined || needs.isClockWrong()) return undefined
@@ -157,9 +163,9 @@ export function openUpkeep(needs: Needs): Upkeep {
       },
     }),
     async expireTickets(signal) {
-      const { state } = needs.metadata.source
+      const { source } = needs.metadata
       if (!needs.isClockWrong())
-        await expireTickets({ tickets: stores.tickets, replicas: partitions.replicas, state, clock }, signal)
+        await expireTickets({ tickets: stores.tickets, replicas: partitions.replicas, source, clock }, signal)
     },
     replicaChecks: new ReplicaCheckRounds({
       check,

@@ -22,6 +22,8 @@ interface OutcomeRetentionParts {
   readonly isOpen: (replica: PartitionReplica) => boolean
   /** Returns `undefined` while this broker does not know the consumer or the time. */
   readonly retentionMsOf: (consumerId: number) => number | undefined
+  /** Stale metadata may have a shorter retention. Asking can start a refresh, so only a due expiry asks. */
+  readonly isMetadataRecent: () => boolean
   /** See `StoredFailures.liveFrom`. */
   readonly liveFailuresFrom: (
     leader: PartitionLeader,
@@ -136,7 +138,8 @@ export class OutcomeRetention {
           ? segments.filter((_, i) => (segments[i + 1]?.firstSequence ?? summary.next) <= (liveFrom ?? 0))
           : segments
       const bytesMax = state === 'completed' ? limits.diskBytes : Infinity
-      const count = countExpired(candidates, liveFrom === undefined ? 0 : limits.before, bytesMax)
+      let count = countExpired(candidates, liveFrom === undefined ? 0 : limits.before, bytesMax)
+      if (count > 0 && !this.#parts.isMetadataRecent()) count = countExpired(candidates, 0, bytesMax)
       if (count === 0) continue
       const before = segments[count]?.firstSequence ?? summary.next
       propose(leader, { kind: 'expire-outcomes', consumerId, state, before })

@@ -198,7 +198,10 @@ export class PartitionReader {
 
   /** Returns false if no committed message is missing after the log start. */
   async mayHaveGaps({ info }: PartitionReplica): Promise<boolean> {
-    return info.erased !== undefined || ((await this.#store.wasCompacted?.(info.groupId)) ?? true)
+    return (
+      (info.erased ?? info.erasedRuns) !== undefined ||
+      ((await this.#store.wasCompacted?.(info.groupId)) ?? true)
+    )
   }
 
   /** Searches the database first, then the batches that are not flushed to it yet. */

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { BrokerError, type TopicSettings } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { hasRetention } from '@sluice/metadata'
@@ -10,6 +11,8 @@ export interface RetentionParts {
   /** Must include all replicas of topics with retention limits. */
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
+  /** Brings this broker's metadata up to date. @throws BrokerError */
+  readonly refresh: () => Promise<void>
   /**
    * Computes the log start offset that a topic's retention limits require, from the partition's batches in the
    * database.
@@ -36,11 +39,13 @@ export class Retention {
   }
 
   async enforce(signal: AbortSignal): Promise<void> {
+    let refreshed: Promise<void> | undefined
+    const refresh = (): Promise<void> => (refreshed ??= this.#parts.refresh())
     for (const replica of [...this.#parts.replicas()]) {
       if (signal.aborted) return
       const settings = this.#parts.settingsOf(replica.info.topic)
       const marks = this.#markEnd(replica, settings)
-      if (replica.isLeading && hasRetention(settings)) await this.#trim(replica, settings, marks)
+      if (replica.isLeading && hasRetention(settings)) await this.#trim(replica, settings, marks, refresh)
     }
     if (!signal.aborted) await this.#tidy()
   }
@@ -55,7 +60,12 @@ export class Retention {
     }
   }
 
-  async #trim(replica: PartitionReplica, settings: TopicSettings, marks: ArrivalMarks): Promise<void> {
+  async #trim(
+    replica: PartitionReplica,
+    settings: TopicSettings,
+    marks: ArrivalMarks,
+    refresh: () => Promise<void>,
+  ): Promise<void> {
     const { startOf, clock, logger } = this.#parts
     try {
       const leader = replica.leader()
@@ -64,6 +74,9 @@ export class Retention {
       const start = Math.min(await startOf(replica.info.groupId, limits), replica.stableOffset)
       const before = replica.logStart
       if (start <= before) return
+      // A restarted broker can lead a partition before it has replayed the change that raised a limit.
+      await refresh()
+      if (!isDeepStrictEqual(this.#parts.settingsOf(replica.info.topic), settings)) return
       await leader.trim(start)
       logger.info(
         { partition: replica.info.name, from: before, to: start },

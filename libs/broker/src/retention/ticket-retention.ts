@@ -1,8 +1,8 @@
 import { RESULT_RETENTION_MS_DEFAULT, topicOfScheduleLog } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import type { MetadataState } from '@sluice/metadata'
 import { FINAL_STATES, STORED_TICKETS_PER_PARTITION_MAX } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
+import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export const TICKET_RETENTION_ROUND_MS = 300_000
@@ -15,16 +15,20 @@ interface Parts {
     number,
     Pick<PartitionReplica, 'info' | 'consumers' | 'logStart' | 'nextOffset'>
   >
-  readonly state: MetadataState
+  readonly source: Pick<MetadataSource, 'state' | 'refresh'>
   readonly clock: Clock
 }
 
 /** Deletes the stored tickets of the jobs that every group finished more than the longest result retention ago. */
 export async function expireTickets(
-  { tickets, replicas, state, clock }: Parts,
+  { tickets, replicas, source, clock }: Parts,
   signal: AbortSignal,
 ): Promise<void> {
-  for (const groupId of await tickets.holders()) {
+  const holders = await tickets.holders()
+  // Stale metadata may lack a group, or have a shorter retention.
+  if (holders.length > 0) await source.refresh()
+  for (const groupId of holders) {
+    const { state } = source
     const replica = replicas.get(groupId)
     if (signal.aborted) return
     if (replica === undefined) continue

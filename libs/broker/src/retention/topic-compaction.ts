@@ -18,6 +18,8 @@ import { TombstoneExpiry } from './tombstone-expiry.js'
 export interface TopicCompactionParts {
   readonly replicas: () => Iterable<PartitionReplica>
   readonly settingsOf: (topic: string) => TopicSettings
+  /** Brings this broker's metadata up to date. @throws BrokerError */
+  readonly refresh: () => Promise<void>
   readonly readBatches: ReadBatches
   readonly featureLevel: () => number
   readonly clock: Clock
@@ -64,6 +66,8 @@ interface Progress extends KeyScan {
 interface Round {
   readonly leader: PartitionLeader
   readonly lags: Lags
+  /** The retention of tombstones. */
+  readonly retentionMs: number
   readonly compactor: BatchCompactor
   readonly to: number
   readonly includesLastBatch: boolean
@@ -127,11 +131,12 @@ export class TopicCompaction {
       this.#progress.set(replica, { ...scanned, ...basis, pausedUntil: 0 })
       return
     }
+    await this.#parts.refresh()
     const policy = expiry && { ...expiry.policy(clock.now(), retentionMs), newest: tombstones }
     const isExhaustive = lags.compactionLagMsMax < Infinity
     const compactor = new BatchCompactor(newest, policy, isExhaustive)
     const includesLastBatch = isExhaustive && hasFeature(featureLevel, 'topicRules')
-    const round = { leader, lags, compactor, to: scanned.to, includesLastBatch }
+    const round = { leader, lags, retentionMs, compactor, to: scanned.to, includesLastBatch }
     const replaced = await this.#replace(replica, round, signal)
     if (replaced === undefined) return
     const { to, count } = replaced
@@ -191,8 +196,9 @@ export class TopicCompaction {
     }
     for await (const { bytes, end, isAborted } of this.#batches(replica, replica.logStart, signal)) {
       // A round can take minutes, and must not remove what a changed setting protects.
-      const isCompacted = this.#parts.settingsOf(replica.info.topic).retentionByKey === true
-      if (!isCompacted || !isSame(round.lags, replica.rules)) return undefined
+      const settings = this.#parts.settingsOf(replica.info.topic)
+      if (tombstoneRetentionMsOf(settings) > round.retentionMs) return undefined
+      if (settings.retentionByKey !== true || !isSame(round.lags, replica.rules)) return undefined
       if (end > round.to || end >= stableEndOf(replica)) {
         await put(compactor.finish())
         // A gap must be followed by a message. The last one is not superseded, and cannot expire because it is after `to`.

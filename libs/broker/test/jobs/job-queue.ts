@@ -114,6 +114,7 @@ export class JobQueue {
 
   retention(parts: Partial<ConstructorParameters<typeof OutcomeRetention>[0]>): OutcomeRetention {
     return new OutcomeRetention({
+      isMetadataRecent: () => true,
       memoryBytesMax: Infinity,
       diskBytesMax: Infinity,
       isDiskFull: () => false,

@@ -7,6 +7,7 @@ import { FINAL_STATES } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
 import { createTestDatabase, MemoryDatabase } from '@sluice/persistence/testing'
 import { sql } from 'kysely'
+import { RecentRefresh } from '../../src/metadata/recent-refresh.js'
 import { readBackupOutcomes, stageBackupOutcomes } from '../../src/backup/backup-outcomes.js'
 import { BackupReads } from '../../src/backup/backup-reads.js'
 import { CopyRate } from '../../src/copying/copy-rate.js'
@@ -501,4 +502,26 @@ test('a backup that would not read the outcomes fails, unless the snapshot has t
   await queue.enforceRetention()
   await expect(reads.state(partition.replica, call)).rejects.toThrow('version 0.6.0 or later')
   expect((await reads.state(partition.replica, { ...call, readsOutcomes: true })).head.hasOutcomes).toBe(true)
+})
+
+test('results expire only after the metadata has been refreshed', async () => {
+  let hasQuorum = false
+  const recent = new RecentRefresh(
+    () => (hasQuorum ? Promise.resolve() : Promise.reject(new Error('no quorum'))),
+    partition.clock,
+  )
+  const retention = queue.retention({ retentionMsOf: () => 1000, isMetadataRecent: () => recent.check() })
+  const statesAfterTwoRounds = async (): Promise<string> => {
+    await queue.enforce(retention)
+    await queue.enforce(retention)
+    return queue.states()
+  }
+  await queue.publish('-')
+  await queue.complete(await queue.lease(), LARGE)
+  partition.clock.advance(60_000)
+  expect(await statesAfterTwoRounds()).toBe('completed')
+  hasQuorum = true
+  expect(await statesAfterTwoRounds()).toBe('unknown')
+  partition.clock.advance(60_000)
+  expect(recent.check()).toBe(false)
 })

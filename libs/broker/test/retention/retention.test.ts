@@ -22,10 +22,11 @@ beforeEach(async () => {
 })
 afterEach(() => one.destroy())
 
-function retention(startOf: () => Promise<number>): Retention {
+function retention(startOf: () => Promise<number>, refresh = () => Promise.resolve()): Retention {
   return new Retention({
     replicas: () => [one.replica],
     settingsOf: () => settings,
+    refresh,
     startOf: (_groupId, limits) => {
       asked.push(limits)
       return startOf()
@@ -78,4 +79,13 @@ test('messages with which a snapshot has replaced older ones do not count as old
   } finally {
     await other.destroy()
   }
+})
+
+test.each([
+  ['has raised it', () => Promise.resolve(void (settings = { retentionMessages: 3 }))],
+  ['is unavailable', () => Promise.reject(new Error('no quorum'))],
+])('a stale limit deletes nothing if the current metadata %s', async (_, refresh) => {
+  settings = { retentionMessages: 1 }
+  await retention(() => Promise.resolve(2), refresh).enforce(signal)
+  expect(one.replica.logStart).toBe(0)
 })

@@ -2,6 +2,7 @@ import { expect, test } from '@jest/globals'
 import { newLeaseTerms } from '@sluice/contracts'
 import { toConsumerId, toTopicName } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
+import { MetadataState } from '@sluice/metadata'
 import { ticketPagesOf, ticketsIn } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
 import { withStoredTickets } from '../../src/backup/backup-tickets.js'
@@ -13,7 +14,7 @@ import { filledPartition } from '../copying/filled-partition.js'
 
 const DAY_MS = 86_400_000
 
-test('tickets wait for the slowest group, and for the longest result retention', async () => {
+test('tickets wait for the slowest group, and for the longest result retention, even if the local metadata lacks the groups', async () => {
   const cluster = await TestCluster.start()
   const { metadata } = cluster
   metadata.propose({ kind: 'create-topic', at: 0, topic: 'A', partitions: 1 })
@@ -41,10 +42,11 @@ test('tickets wait for the slowest group, and for the longest result retention',
     expire: (_id: number, expiry: (typeof expiries)[number]) => Promise.resolve(void expiries.push(expiry)),
   }
   const replicas = new Map([[info.groupId, replica]])
-  await expireTickets(
-    { tickets, replicas, state: metadata.state, clock: systemClock },
-    new AbortController().signal,
-  )
+  const source = {
+    state: new MetadataState(),
+    refresh: (): Promise<void> => Promise.resolve(void (source.state = metadata.state)),
+  }
+  await expireTickets({ tickets, replicas, source, clock: systemClock }, new AbortController().signal)
   await cluster.close()
   const { now, before, unfinishedFrom, hasOutcome } = expiries[0]!
   expect([now - before, unfinishedFrom, hasOutcome(0), hasOutcome(1)]).toEqual([2 * DAY_MS, 3, true, false])

@@ -31,10 +31,11 @@ beforeEach(async () => {
 })
 afterEach(() => one.destroy())
 
-function begin(): void {
+function begin(refresh = () => Promise.resolve()): void {
   compaction = new TopicCompaction({
     replicas: () => [one.replica],
     settingsOf: () => settings,
+    refresh,
     readBatches: (groupId, offset, bytesMax) => one.stores.batches.read(groupId, offset, bytesMax),
     featureLevel: () => level,
     clock: one.clock,
@@ -441,4 +442,12 @@ test('a fair group passes the offsets that compaction removed before or after th
     expect(await take(consumerId, 5)).toEqual(['a36', 'b37', 'c38', 'd39'])
     expect(await one.leases.counts(consumerId)).toMatchObject({ undelivered: 0 })
   }
+})
+
+test('stale metadata compacts nothing after compaction has been disabled', async () => {
+  begin(() => Promise.resolve(void (settings = {})))
+  await produce(...manyUpdates)
+  await compact()
+  await restart()
+  expect(await fetch({ messagesMax: 100 })).toEqual(manyUpdates)
 })

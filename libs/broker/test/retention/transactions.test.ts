@@ -69,6 +69,7 @@ async function transact(outcome: TransactionOutcome, ...values: readonly string[
 
 const parts = () => ({
   replicas: () => [one.replica].values(),
+  refresh: () => Promise.resolve(),
   stores: one.stores,
   readBatches: (groupId: number, offset: number, bytesMax: number) =>
     one.stores.batches.read(groupId, offset, bytesMax),

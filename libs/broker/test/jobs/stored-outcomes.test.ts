@@ -525,3 +525,14 @@ test('results expire only after the metadata has been refreshed', async () => {
   partition.clock.advance(60_000)
   expect(recent.check()).toBe(false)
 })
+
+test('a seek searches a partition with erased messages for gaps, also if it was never compacted', async () => {
+  const reader = new PartitionReader({
+    readBatches: () => Promise.resolve([]),
+    offsetAtTime: () => Promise.resolve(undefined),
+    wasCompacted: () => Promise.resolve(false),
+  })
+  expect(await reader.mayHaveGaps(partition.replica)).toBe(false)
+  partition.replica.changed({ ...INFO, erasedRuns: [[0, 32, 2]] })
+  expect(await reader.mayHaveGaps(partition.replica)).toBe(true)
+})

@@ -39,7 +39,11 @@ test('SQL omits the dead letters that were retried or discarded, also before the
     receipts.push(await sluice.publish('jobs', text))
     await shows(LETTERS, texts.slice(0, receipts.length))
   }
-  const alerting = sluice.work('jobs.dead', { group: 'alerts', results: true, signal: stop.signal }, () => 'sent')
+  const alerting = sluice.work(
+    'jobs.dead',
+    { group: 'alerts', results: true, signal: stop.signal },
+    () => 'sent',
+  )
   await shows(finishedIn('jobs.dead'), texts)
   stop.abort()
   await Promise.all([failing, alerting])

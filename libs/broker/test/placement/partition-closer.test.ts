@@ -133,15 +133,13 @@ test('dead consumers that keep a closing partition are reported until they are d
 })
 
 const seek = (offset: number) =>
-  one.replica
-    .leader()
-    .updateConsumer({
-      kind: 'set',
-      consumerId: 1,
-      requestId: requestId(offset + 1),
-      offset,
-      forwardOnly: false,
-    })
+  one.replica.leader().updateConsumer({
+    kind: 'set',
+    consumerId: 1,
+    requestId: requestId(offset + 1),
+    offset,
+    forwardOnly: false,
+  })
 
 test.each([
   ['a job has a dead letter', () => Promise.resolve([0])],

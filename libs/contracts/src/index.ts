@@ -182,6 +182,8 @@ export type {
   RetriedJob,
   RetryJobRequest,
   ScanJobsRequest,
+  LeftJobs,
+  LeftJobsRequest,
   TakeoverProgress,
   TakeoverRequest,
 } from './rpc/jobs.js'

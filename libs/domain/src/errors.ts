@@ -75,7 +75,7 @@ export const ERROR_CODES = {
   GROUP_NOT_EMPTY: {
     retriable: false,
     summary:
-      'a Kafka group has members, so it cannot be moved or deleted, or the group to start from has running jobs',
+      'a Kafka group has members, so it cannot be moved or deleted; the group to start from has running jobs; or the group to delete has jobs that its replacement left behind',
   },
   GROUP_MISMATCH: {
     retriable: false,

@@ -1,7 +1,7 @@
 import { recordStartFrom } from './batch-slice.js'
 import { ByteReader } from './byte-reader.js'
 import { fieldsOf, type FilterJson, filterOf } from './message-filter.js'
-import { readBatchHeader } from './record-batch.js'
+import { readBatchHeader, type RecordData } from './record-batch.js'
 
 /** The parts of a message that a filter examines. */
 export interface FilteredFields {
@@ -68,10 +68,16 @@ export class FilterMatcher {
 
   /** Tests a message that is in no record batch yet. */
   matches({ key, headers = {} }: FilteredFields): boolean {
+    return this.#matches(key, (name) => (Object.hasOwn(headers, name) ? Buffer.from(headers[name]!) : null))
+  }
+
+  matchesRecord({ key, headers }: RecordData): boolean {
+    return this.#matches(key, (name) => headers.findLast((header) => header.key === name)?.value ?? null)
+  }
+
+  #matches(key: Uint8Array | null, headerOf: (name: string) => Uint8Array | null): boolean {
     return this.#fields.every((field) => {
-      const { name } = field
-      const value =
-        name === undefined ? key : Object.hasOwn(headers, name) ? Buffer.from(headers[name]!) : null
+      const value = field.name === undefined ? key : headerOf(field.name)
       return (value !== null && hasPattern(field, value, 0, value.length)) !== field.isNegated
     })
   }

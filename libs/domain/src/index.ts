@@ -1,5 +1,6 @@
 export { appendTimeOf, stampAppendTime, withAppendTime } from './append-time.js'
 export { type FilteredFields, FilterMatcher } from './filter-matcher.js'
+export { filtersCover, filtersOverlap, type OptionalFilter } from './filter-relations.js'
 export {
   FILTER_LIMITS,
   type FilterJson,

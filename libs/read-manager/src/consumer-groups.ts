@@ -16,10 +16,11 @@ import {
   withFirstDelay,
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { changedSettings, type ConsumerInfo, isReplaced } from '@sluice/metadata'
+import { changedSettings, commandsBeforeDeletion, type ConsumerInfo, isReplaced } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
+import { type LeftBehind, leftBehindText } from './jobs/left-behind.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
 import type { MemberPartitions } from './leases/member-partitions.js'
 
@@ -33,7 +34,17 @@ export interface GroupPosition {
   readonly partitions: readonly PartitionPosition[]
   /** Only set with `order: partition`. */
   readonly membership: MembersResponse | undefined
+  readonly leftBehind: LeftBehind | undefined
 }
+
+interface Joined {
+  readonly consumerId: ConsumerId
+  readonly warnings?: Warnings
+  readonly left_behind?: LeftBehind
+}
+
+/** A client does not retry a takeover after these errors. */
+const FINAL_REJECTIONS: readonly BrokerError['code'][] = ['GROUP_LIMIT', 'GROUP_MISMATCH', 'JOB_LIMIT']
 
 /** A group is a named consumer that all of its members share. */
 export class ConsumerGroups {
@@ -73,10 +84,7 @@ export class ConsumerGroups {
    * @param by the author of a change, for the audit trail
    * @throws BrokerError TOPIC_NOT_FOUND, GROUP_MISMATCH, INVALID_REQUEST, UNSUPPORTED_VERSION
    */
-  async join(
-    registration: GroupRegistration,
-    by: string,
-  ): Promise<{ readonly consumerId: ConsumerId; readonly warnings?: Warnings }> {
+  async join(registration: GroupRegistration, by: string): Promise<Joined> {
     const { topic, groupName, ack, settings } = registration
     await this.#metadata.refresh()
     const known = this.#metadata.state.consumerOfGroup(topic, groupName)
@@ -95,7 +103,51 @@ export class ConsumerGroups {
     }
     await this.#noteHost(consumer, registration.host)
     this.#activity.seen('consumer', consumer.id)
-    return { consumerId: consumer.id, ...(warnings.length > 0 && { warnings }) }
+    return {
+      consumerId: consumer.id,
+      ...(warnings.length > 0 && { warnings }),
+      ...(registration.start?.kind === 'group' && (await this.#leftBehindBy(consumer))),
+    }
+  }
+
+  /** Every member receives this report, because the response to the first one can be lost. */
+  async #leftBehindBy({ predecessors: [first] = [] }: ConsumerInfo): Promise<Omit<Joined, 'consumerId'>> {
+    const predecessor = first && this.#metadata.state.consumer(first.id)
+    const left = predecessor && (await this.#takeovers.leftBehind(predecessor))
+    if (left === undefined) return {}
+    const message = leftBehindText(predecessor!, left)
+    return {
+      left_behind: left,
+      ...(message !== undefined && { warnings: [{ code: 'JOBS_LEFT_BEHIND', message }] }),
+    }
+  }
+
+  /**
+   * Deletes any consumer, and returns the jobs that its replacement had left behind.
+   * @throws BrokerError GROUP_NOT_EMPTY, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH
+   */
+  async delete(request: {
+    readonly consumerId: ConsumerId
+    readonly topic: TopicName
+    readonly discardsJobs: boolean
+  }): Promise<LeftBehind | undefined> {
+    await this.#metadata.refresh()
+    const consumer = this.#metadata.state.consumer(request.consumerId)
+    let left: LeftBehind | undefined
+    if (consumer?.topic === request.topic) {
+      left = await this.#takeovers.leftBehind(consumer)
+      const text = leftBehindText(consumer, left)
+      if (text !== undefined && !request.discardsJobs)
+        throw new BrokerError(
+          'GROUP_NOT_EMPTY',
+          `${text} To discard them, use "sluice group delete --discard-jobs" (HTTP: "discard_jobs": true).`,
+          { outcome: 'no' },
+        )
+      for (const command of commandsBeforeDeletion(this.#metadata.state, consumer, this.#clock.now()))
+        await this.#metadata.propose(command, { timeoutMs: this.#timeoutMs, retriable: true })
+    }
+    await this.#offsets.deregister(request)
+    return left
   }
 
   /**
@@ -152,11 +204,12 @@ export class ConsumerGroups {
     return Promise.all(
       consumers.map(async (consumer) => {
         const isShared = consumer.leases?.order === 'partition'
-        const [partitions, membership] = await Promise.all([
+        const [partitions, membership, leftBehind] = await Promise.all([
           this.#offsets.lagOf(consumer),
           isShared ? this.#members.view(consumer) : undefined,
+          this.#takeovers.leftBehind(consumer),
         ])
-        return { consumer, partitions, membership }
+        return { consumer, partitions, membership, leftBehind }
       }),
     )
   }
@@ -205,14 +258,18 @@ export class ConsumerGroups {
 
   /** Concurrent registrations and retries share one copy, which can take longer than a request may. */
   #takeOver(registration: GroupRegistration, from: string): Promise<ConsumerInfo> {
-    const { topic, topicField, groupName } = registration
+    const { topic, groupName } = registration
     const key = `${topic}/${groupName}/${from}`
     const known = this.#takingOver.get(key)
     if (known !== undefined) return known
-    const created = this.#createAfter(
-      registration,
-      this.#takeovers.predecessor(topic, topicField, from),
-    ).finally(() => this.#takingOver.delete(key))
+    const predecessor = this.#takeovers.predecessor(registration, from)
+    const created = this.#createAfter(registration, predecessor)
+      .catch(async (error: unknown) => {
+        if (error instanceof BrokerError && FINAL_REJECTIONS.includes(error.code))
+          await this.#takeovers.abandon(predecessor)
+        throw error
+      })
+      .finally(() => this.#takingOver.delete(key))
     this.#takingOver.set(key, created)
     return created
   }
@@ -229,13 +286,7 @@ export class ConsumerGroups {
       if (created === undefined) throw error
       return created
     }
-    return this.#name(registration, consumerId).catch(async (error: unknown) => {
-      const isStranded =
-        predecessor.isPaused !== true && this.#metadata.state.successorOf(topic, predecessor.id) === undefined
-      if (error instanceof BrokerError && error.code === 'GROUP_LIMIT' && isStranded)
-        await this.#offsets.pause({ consumerId: predecessor.id, topic }, false)
-      throw error
-    })
+    return this.#name(registration, consumerId)
   }
 
   async #create(registration: GroupRegistration, start?: ResolvedStart): Promise<ConsumerInfo> {

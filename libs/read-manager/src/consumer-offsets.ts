@@ -182,11 +182,14 @@ export class ConsumerOffsets {
   /** @throws BrokerError CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH */
   async pause(
     consumer: { readonly consumerId: ConsumerId; readonly topic: TopicName },
-    isPaused: boolean,
+    pause: boolean | 'for-takeover',
   ): Promise<void> {
     const { consumerId: id, topic } = consumer
+    const [at, isPaused] = [this.#clock.now(), pause !== false]
     await this.#metadata.propose(
-      { kind: 'pause-consumer', at: this.#clock.now(), id, topic, isPaused },
+      pause === 'for-takeover' && hasFeature(this.#metadata.state.settings.featureLevel, 'groupSplits')
+        ? { kind: 'begin-takeover', at, id, topic }
+        : { kind: 'pause-consumer', at, id, topic, isPaused },
       { timeoutMs: this.#timeoutMs, retriable: true },
     )
     if (isPaused) await delay(PAUSE_PROPAGATION_MS)

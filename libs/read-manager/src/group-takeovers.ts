@@ -4,15 +4,23 @@ import {
   type PartitionClient,
   topicNotFound,
 } from '@sluice/broker-client'
-import { BrokerError, type ConsumerId, requireFeature, type TopicName } from '@sluice/domain'
+import type { RegisterConsumerRequest } from '@sluice/contracts'
+import { BrokerError, type ConsumerId, hasFeature, requireFeature } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
-import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import {
+  type ConsumerInfo,
+  type PartitionInfo,
+  predecessorsMaxAt,
+  rivalAmong,
+  sharesOf,
+} from '@sluice/metadata'
 import type { ConsumerOffsets } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
+import { countLeftBehind, type LeftBehind } from './jobs/left-behind.js'
 
 interface Parts {
-  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
-  readonly partitions: Pick<PartitionClient, 'takeOverJobs'>
+  readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
+  readonly partitions: Pick<PartitionClient, 'takeOverJobs' | 'countLeftJobs' | 'listScheduled'>
   readonly offsets: Pick<ConsumerOffsets, 'pause'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly clock: Clock
@@ -32,9 +40,9 @@ export class GroupTakeovers {
 
   /**
    * The caller refreshes the metadata first.
-   * @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH
+   * @throws BrokerError UNSUPPORTED_VERSION, TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH, GROUP_LIMIT
    */
-  predecessor(topic: TopicName, topicField: string, groupName: string): ConsumerInfo {
+  predecessor({ topic, topicField, settings }: RegisterConsumerRequest, groupName: string): ConsumerInfo {
     const { state } = this.#parts.metadata
     requireFeature(state.settings.featureLevel, 'groupTakeover', 'Starting where another group is', {
       field: 'start',
@@ -48,13 +56,46 @@ export class GroupTakeovers {
         'GROUP_MISMATCH',
         `Group ${groupName} of topic ${topic} has "ack": "${consumer.ack}". A new group can only start from one with "ack": "each".`,
       )
-    const successor = state.successorOf(topic, consumer.id)?.groupName
+    const shares = sharesOf(state, consumer)
+    const successor = rivalAmong(shares, settings.filter)?.groupName
     if (successor !== undefined)
       throw rejection(
         'GROUP_MISMATCH',
-        `Group ${successor} has already taken over the jobs of group ${groupName} in ${topic}. Join it, or start from it.`,
+        `Group ${successor} has already taken over the jobs of group ${groupName} in ${topic}. Join it, or start from it. To split a group, the new groups need filters that do not overlap.`,
+      )
+    const { featureLevel } = state.settings
+    if (shares.length > 0)
+      requireFeature(featureLevel, 'groupSplits', 'Splitting a group', { field: 'start' })
+    const countMax = predecessorsMaxAt(featureLevel)
+    if (consumer.predecessors?.length === countMax)
+      throw rejection(
+        'GROUP_LIMIT',
+        `Group ${groupName} of topic ${topic} follows ${countMax} replacements, which is the limit at feature level ${featureLevel}. Let it finish its jobs, and start the new group at a time instead.`,
       )
     return consumer
+  }
+
+  leftBehind(consumer: ConsumerInfo): Promise<LeftBehind | undefined> {
+    return countLeftBehind(this.#parts, consumer)
+  }
+
+  /**
+   * Ends the pause of a takeover that was rejected, unless another attempt needs it.
+   * @param predecessor as it was before this attempt
+   */
+  async abandon(predecessor: ConsumerInfo): Promise<void> {
+    const { metadata, offsets, clock, timeoutMs } = this.#parts
+    const { id, topic, isPaused } = predecessor
+    const current = metadata.state.consumer(id)
+    if (current === undefined || metadata.state.successorsOf(current).length > 0) return
+    const { takeoverAttemptAt: lastSeenAtMax } = current
+    if (lastSeenAtMax !== undefined)
+      await metadata.propose(
+        { kind: 'abandon-takeover', at: clock.now(), id, lastSeenAtMax },
+        { timeoutMs, retriable: true },
+      )
+    else if (isPaused !== true && !hasFeature(metadata.state.settings.featureLevel, 'groupSplits'))
+      await offsets.pause({ consumerId: id, topic }, false)
   }
 
   /**
@@ -64,7 +105,7 @@ export class GroupTakeovers {
   async copy(predecessor: ConsumerInfo, consumerId: ConsumerId): Promise<void> {
     const { metadata, offsets, clock } = this.#parts
     const { topic } = predecessor
-    await offsets.pause({ consumerId: predecessor.id, topic }, true)
+    await offsets.pause({ consumerId: predecessor.id, topic }, 'for-takeover')
     const consumer = metadata.state.consumer(consumerId)
     if (consumer === undefined) throw topicNotFound(topic, 'topic')
     const deadline = clock.monotonic() + RUNNING_WAIT.totalMs

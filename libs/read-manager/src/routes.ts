@@ -112,11 +112,12 @@ function addConsumeRoutes(
     }
   })
 
-  serve(app, API.deregisterConsumer, async ({ consumerId, topic }) => {
-    await offsets.deregister({ consumerId, topic })
+  serve(app, API.deregisterConsumer, async ({ consumerId, topic, discardsJobs }) => {
+    const left = await groups.delete({ consumerId, topic, discardsJobs })
     return {
       consumer_id: consumerId,
       topic,
+      ...(left && { left_behind: left }),
       message: `Consumer ID ${consumerId} deregistered from topic ${topic}`,
     }
   })
@@ -199,13 +200,16 @@ function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RoutePart
   })
 
   serve(app, API.getGroup, async (group) => {
-    const topics = (await groups.positions(group)).map(({ consumer, partitions, membership }) => ({
-      protocol: 'sluice' as const,
-      ...consumerView(consumer, groups),
-      ...totalsOf(partitions),
-      partitions,
-      ...(membership === undefined ? {} : membersView(consumer, membership)),
-    }))
+    const topics = (await groups.positions(group)).map(
+      ({ consumer, partitions, membership, leftBehind }) => ({
+        protocol: 'sluice' as const,
+        ...consumerView(consumer, groups),
+        ...totalsOf(partitions),
+        partitions,
+        ...(membership === undefined ? {} : membersView(consumer, membership)),
+        ...(leftBehind && { left_behind: leftBehind }),
+      }),
+    )
     const kafka = await kafkaGroups.find(group, { mayBeUnavailable: topics.length > 0 })
     if (topics.length === 0 && kafka.kafka_group === undefined) throw new GroupNotFound(group)
     const names = new Set([...topics, ...(kafka.kafka_group?.topics ?? [])].map(({ topic }) => topic))

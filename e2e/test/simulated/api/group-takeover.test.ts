@@ -4,15 +4,10 @@ import { deferred, delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { sluice as runSluice } from '../command.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { joinGroup, type Leased } from './group-member.js'
 
 const WAIT_MS = 120_000
 const FROM_WORKERS = { group: 'new', start: { group: 'workers' } }
-
-interface Leased {
-  readonly message: string
-  readonly ack_id: string
-  readonly job_id: string
-}
 
 let cluster: SupervisedCluster
 let sluice: Sluice
@@ -26,27 +21,7 @@ afterAll(async () => {
   await cluster.destroy()
 })
 
-async function join(topic: string, settings: object = {}) {
-  const body = { topic, group: 'workers', ack: 'each', ...settings }
-  const { consumer_id } = await sluice.request('POST', '/consumer/register', body)
-  const send = (route: string, more: object = {}) =>
-    sluice.request('POST', `/consumer/${route}`, { topic, consumer_id, ...more })
-  const take = async (max_messages = 1000) =>
-    (await send('consume', { max_messages }))['messages'] as readonly Leased[]
-  const settle = (route: string, messages: readonly Leased[], more = {}) =>
-    send(route, { ack_ids: messages.map(({ ack_id }) => ack_id), ...more })
-  /** Acknowledges everything, and returns each response's messages. */
-  const drain = async () => {
-    const responses: string[][] = []
-    for (let messages = await take(); messages.length > 0; messages = await take()) {
-      responses.push(messages.map(({ message }) => message))
-      await settle('ack', messages)
-    }
-    return responses
-  }
-  return { consumer_id, send, take, settle, drain }
-}
-
+const join = (topic: string, settings?: object) => joinGroup(sluice, topic, settings)
 const stateOf = async (receipt: Published, group = 'workers') =>
   (await sluice.job(receipt, { group }).status()).state
 const keyOf = (value: string) => `key-${Number(value) % 7}`
@@ -244,7 +219,8 @@ test('a group cannot be replaced while a dead letter blocks one of its keys', as
     message: expect.stringContaining('Dead letters block'),
   })
 
-  await old.send('resume')
+  await sluice.publish(topic, 'other', { key: 'other' })
+  await eventually(async () => expect(await old.drain()).toEqual([['other']]), 5000)
   await sluice.job(failing).retry()
   expect(await (await joinNew()).drain()).toEqual([['first'], ['second']])
 })

@@ -91,6 +91,11 @@ export class JobMessages {
     return timestamp === undefined ? undefined : { timestamp, keyHash: undefined, key: undefined }
   }
 
+  /** Call `seek` first. Returns false if the message is no longer stored. */
+  isRejected(offset: number, matcher = this.#matcher): boolean {
+    return this.#batch !== undefined && matcher?.mismatchAt(this.#batch.bytes, offset) !== undefined
+  }
+
   /** Like the next method, it needs an offset at which `timestampAt` has found a message. */
   hasKey(offset: number, key: Uint8Array): boolean {
     return this.#keyAt(offset)?.equals(key) === true

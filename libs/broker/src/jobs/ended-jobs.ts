@@ -1,3 +1,4 @@
+import type { FilterMatcher } from '@sluice/domain'
 import type { ConsumerLeases, JobStatus } from '@sluice/partition'
 import type { JobMessages } from '../delivery/job-messages.js'
 import { readEndOf } from './job-report.js'
@@ -19,6 +20,8 @@ interface EndedJobs {
 interface Reads {
   readonly messages: JobMessages
   readonly outcomes: OutcomeReads
+  /** Selects the failures. Every cancellation is returned, because a later group can have a wider filter. */
+  readonly matcher: FilterMatcher | undefined
 }
 
 /**
@@ -26,7 +29,7 @@ interface Reads {
  * @param leases is used only before the first `await`
  */
 export async function endedJobs(
-  { messages, outcomes }: Reads,
+  { messages, outcomes, matcher }: Reads,
   leases: ConsumerLeases,
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<EndedJobs> {
@@ -53,7 +56,8 @@ export async function endedJobs(
     )
     // A cancellation outlasts a message that compaction has removed.
     if (cancelled.has(offset)) jobs.push({ ...status, state: 'cancelled', offset })
-    else if (status.state === 'failed') jobs.push({ ...status, offset })
+    else if (status.state === 'failed' && !messages.isRejected(offset, matcher))
+      jobs.push({ ...status, offset })
   }
   return { jobs, to: failed.next }
 }

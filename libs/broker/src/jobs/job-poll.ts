@@ -82,6 +82,7 @@ export class JobPoll {
       this.#unchecked.delete(offset)
       if (this.#isUnchanged(offset)) continue
       const message = await this.#messages.readWithOpen(offset)
+      const isRejected = message === undefined && this.#messages.isRejected(offset)
       const indexes = this.#indexes.get(offset)!
       const statuses = await this.#outcomes.withStatus(
         { offset, to: readEndOf(offsets, place) },
@@ -93,7 +94,7 @@ export class JobPoll {
       )
       for (const [i, index] of indexes.entries()) {
         if (versionOf(statuses[i]!) === this.#request.jobs[index]!.version) continue
-        const job = reportOf(offset, statuses[i]!, message?.key)
+        const job = { ...reportOf(offset, statuses[i]!, message?.key), ...(isRejected && { isRejected }) }
         changed.push({ index, job })
         bytes += sizeOf(job)
         if (bytes >= RESPONSE_LIMITS.bytesMax) return changed

@@ -1,5 +1,5 @@
 import type { TakeoverProgress, TakeoverRequest } from '@sluice/contracts'
-import { BrokerError, requireFeature } from '@sluice/domain'
+import { BrokerError, type FilterMatcher, requireFeature } from '@sluice/domain'
 import {
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
@@ -39,15 +39,23 @@ export class JobTakeover {
   readonly #messages: JobMessages
   readonly #reader: PartitionReader
   readonly #request: TakeoverRequest
+  /** The new consumer's filter. */
+  readonly #matcher: FilterMatcher | undefined
   readonly #proposed: Promise<unknown>[] = []
 
   /** @throws BrokerError UNSUPPORTED_VERSION */
-  constructor(leader: PartitionLeader, reader: PartitionReader, request: TakeoverRequest) {
+  constructor(
+    leader: PartitionLeader,
+    reader: PartitionReader,
+    request: TakeoverRequest,
+    matcher?: FilterMatcher,
+  ) {
     requireFeature(leader.replica.featureLevel, 'groupTakeover', 'Starting where another group is')
     this.#leader = leader
-    this.#messages = new JobMessages(leader.replica, reader)
+    this.#messages = new JobMessages(leader.replica, reader, matcher)
     this.#reader = reader
     this.#request = request
+    this.#matcher = matcher
   }
 
   /** @throws BrokerError GROUP_MISMATCH, JOB_LIMIT, OVERLOADED */
@@ -70,7 +78,7 @@ export class JobTakeover {
     if (old.counts.parked > 0)
       throw new BrokerError(
         'GROUP_MISMATCH',
-        `Dead letters block the group to start from in ${this.#leader.replica.info.name}. It is now paused. Resume it, redrive or discard them, and start the new group again.`,
+        `Dead letters block the group to start from in ${this.#leader.replica.info.name}. Redrive or discard them, and start the new group again.`,
         { component: 'broker', outcome: 'no', field: 'start' },
       )
     try {
@@ -86,7 +94,7 @@ export class JobTakeover {
     if (this.#own.counts.bytes >= COPIED_BYTES_MAX)
       throw new BrokerError(
         'JOB_LIMIT',
-        `The group to start from has too many unfinished jobs in ${this.#leader.replica.info.name}. Resume it, and let its workers finish some.`,
+        `The group to start from has too many unfinished jobs in ${this.#leader.replica.info.name}. Let its workers finish some.`,
         { component: 'broker', outcome: 'no' },
       )
     // By this state a later leader notices the takeover, even if there is no job to copy.
@@ -115,6 +123,7 @@ export class JobTakeover {
       {
         messages: new JobMessages(this.#leader.replica, this.#reader),
         outcomes: new OutcomeReads(this.#leader, predecessorId),
+        matcher: this.#matcher,
       },
       old,
       isPastCursor ? { from: this.#firstUncancelled(old), to: Infinity } : { from, to: unfinished.to },
@@ -150,6 +159,10 @@ export class JobTakeover {
     for (const offset of offsets) {
       if (runs.length === STEP.operationsMax || this.#messages.loadCount >= STEP.loadsMax)
         return { runs, end: offset }
+      if (this.#matcher !== undefined) {
+        await this.#messages.seek(offset)
+        if (this.#messages.isRejected(offset)) continue
+      }
       let key: number | undefined
       if (order === 'key' || order === 'fair') {
         const message = await this.#messages.read(offset)

@@ -8,6 +8,8 @@ import type {
   JobReport,
   JobRequest,
   JobStatusRequest,
+  LeftJobs,
+  LeftJobsRequest,
   RetriedJob,
   RetryJobRequest,
   ScanJobsRequest,
@@ -26,6 +28,7 @@ import { JobPoll } from './job-poll.js'
 import { OutcomeReads } from './outcome-reads.js'
 import { reportOf } from './job-report.js'
 import { JobScan } from './job-scan.js'
+import { countLeftJobs } from './left-jobs.js'
 
 /** Serves one request about jobs on a partition's leader. */
 export class PartitionJobs {
@@ -101,6 +104,10 @@ export class PartitionJobs {
     return new JobScan(this.#leader, this.#messages, request).page(request)
   }
 
+  countLeft(request: LeftJobsRequest): Promise<LeftJobs> {
+    return countLeftJobs(this.#leader, this.#messages, request)
+  }
+
   count(request: CountJobsRequest): Promise<JobCounts> {
     return this.#isFiltered
       ? countFilteredJobs(this.#leader, this.#messages, request)
@@ -118,9 +125,11 @@ export class PartitionJobs {
   }
 
   #report(job: JobRequest, message: KeyedMessage | undefined): Promise<JobReport> {
-    return new OutcomeReads(this.#leader, job.consumerId).withStatus(job, message, (statusOf) =>
-      reportOf(job.offset, statusOf(job), message?.key),
-    )
+    const isRejected = message === undefined && this.#messages.isRejected(job.offset)
+    return new OutcomeReads(this.#leader, job.consumerId).withStatus(job, message, (statusOf) => ({
+      ...reportOf(job.offset, statusOf(job), message?.key),
+      ...(isRejected && { isRejected }),
+    }))
   }
 
   #full(limit: string): BrokerError {

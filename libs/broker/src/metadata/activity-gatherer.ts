@@ -2,6 +2,7 @@ import type { ActivityReport } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { MetadataState, Seen } from '@sluice/metadata'
+import { abandonedTakeovers } from './abandoned-takeovers.js'
 import { ClientExpiry } from './client-expiry.js'
 import type { MetadataReplica } from './metadata-replica.js'
 
@@ -71,6 +72,8 @@ export class ActivityGatherer {
     if (marks.length > 0) await replica.propose({ kind: 'mark', at, marks: marks.slice(0, SEEN_PER_COMMAND) })
     this.#expiry ??= new ClientExpiry(this.#heardSince)
     for (const removal of this.#expiry.round(replica.state, at)) await replica.propose(removal)
+    for (const resume of abandonedTakeovers(replica.state, at, this.#heardSince))
+      await replica.propose(resume)
   }
 
   #isCommitDue(state: MetadataState, now: number): boolean {

@@ -1,8 +1,10 @@
 import { BrokerError, type KeyHold, type KeyOutcome, UNNAMED_GROUP } from '@sluice/domain'
 import {
   awaitedGroups,
+  consumerIdOfGroup,
   type JobRunner,
   type MetadataState,
+  ownersOf,
   type RunnerChoices,
   runnerChoices,
   runnersOf,
@@ -224,17 +226,25 @@ export class KeyHolds {
     const { topic } = this.#replica.info
     const ids =
       typeof group === 'number'
-        ? [metadata.successorOf(topic, group)?.id ?? group]
+        ? runningIds(metadata, topic, group)
         : [...awaitedGroups(metadata, topic, group).values()]
     this.#awaited.set(group, ids)
     return ids
   }
 
   #idOf(group: string): number | undefined {
-    return group === UNNAMED_GROUP ? undefined : this.#awaitedIds(group)[0]
+    const [id] = group === UNNAMED_GROUP ? [] : this.#awaitedIds(group)
+    // A successor with a filter can be one of several, which only the id of the replaced group finds.
+    const isFiltered = id !== undefined && this.#metadata.consumer(id)?.leases?.filter !== undefined
+    return isFiltered ? consumerIdOfGroup(this.#metadata, this.#replica.info.topic, group) : id
   }
 
   get #metadata(): MetadataState {
     return this.#limits.dedupKeyPolicy.metadata
   }
+}
+
+function runningIds(metadata: MetadataState, topic: string, consumerId: number): readonly number[] {
+  const { running } = ownersOf(metadata, topic, consumerId)
+  return running.length === 0 ? [consumerId] : running.map(({ id }) => id)
 }

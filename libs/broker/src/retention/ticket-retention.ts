@@ -1,5 +1,6 @@
 import { RESULT_RETENTION_MS_DEFAULT, topicOfScheduleLog } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
+import { isPartlyReplaced } from '@sluice/metadata'
 import { FINAL_STATES, STORED_TICKETS_PER_PARTITION_MAX } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
 import type { MetadataSource } from '../metadata/metadata-source.js'
@@ -42,7 +43,10 @@ export async function expireTickets(
     let keptMs = groups.length === 0 ? RESULT_RETENTION_MS_DEFAULT : 0
     for (const { id, topic, leases } of groups) {
       keptMs = Math.max(keptMs, leases!.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT)
-      if (scheduledTopic === undefined && state.successorOf(topic, id) === undefined)
+      if (
+        scheduledTopic === undefined &&
+        (state.successorOf(topic, id) === undefined || isPartlyReplaced(state, state.consumer(id)!))
+      )
         unfinishedFrom = Math.min(unfinishedFrom, replica.consumers.unread(id).from)
     }
     const now = Math.round(clock.now())

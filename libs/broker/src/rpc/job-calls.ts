@@ -6,7 +6,8 @@ import { leaseParts, termsOf, withBoundedWait } from './lease-calls.js'
 export const JOB_HANDLERS = handlers({
   async TAKE_OVER_JOBS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
-    const takeover = new JobTakeover(leader, parts.fetches.reader, request)
+    const matcher = parts.fetches.filters.of(leader, request.consumerId)?.matcher
+    const takeover = new JobTakeover(leader, parts.fetches.reader, request, matcher)
     const { state } = parts.metadata
     // Until this broker knows of the takeover, it would deliver or reopen a job that has already been passed.
     if (
@@ -32,6 +33,7 @@ export const JOB_HANDLERS = handlers({
     withJobs(parts, call, (jobs) => jobs.list({ ...call.request, states: [call.request.state] })),
   SCAN_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.list(call.request)),
   COUNT_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.count(call.request)),
+  COUNT_LEFT_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.countLeft(call.request)),
   CANCEL_KEY_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.cancelKey(call.request)),
   RESOLVE_FAILURES(parts, { raftGroupId, request }) {
     const terms = termsOf(parts, raftGroupId, request.consumerId)
@@ -49,8 +51,14 @@ async function withJobs<Result>(
   parts: CallParts,
   {
     raftGroupId,
-    request: { consumerId },
-  }: { readonly raftGroupId: number; readonly request: { readonly consumerId?: number | undefined } },
+    request: { consumerId, ignoresFilter },
+  }: {
+    readonly raftGroupId: number
+    readonly request: {
+      readonly consumerId?: number | undefined
+      readonly ignoresFilter?: boolean | undefined
+    }
+  },
   use: (jobs: PartitionJobs) => Promise<Result>,
 ): Promise<Result> {
   const { filters } = parts.fetches
@@ -60,5 +68,7 @@ async function withJobs<Result>(
   const refreshing = asker && filters.refresh(asker)
   if (refreshing !== undefined) await refreshing
   const matcher = asker && filters.required(leader, asker)?.matcher
-  return reading(() => use(new PartitionJobs(leader, leaseParts(parts), matcher)))
+  return reading(() =>
+    use(new PartitionJobs(leader, leaseParts(parts), ignoresFilter === true ? undefined : matcher)),
+  )
 }

@@ -10,7 +10,6 @@ import {
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
-  type ConsumerInfo,
   type ErasedOffsets,
   erasedOf,
   type MetadataState,
@@ -137,13 +136,10 @@ export class DeadLetterIndex {
       })
   }
 
-  /**
-   * Returns the consumer that a redrive would give the job to. Consumers are deleted with their topic, so none belongs to
-   * an earlier topic of the same name.
-   */
-  ownerOf({ topic, consumerId }: IndexedLetter): ConsumerInfo | undefined {
+  /** Consumers are deleted with their topic, so none belongs to an earlier topic of the same name. */
+  #hasOwner({ topic, consumerId }: IndexedLetter): boolean {
     const { state } = this.#parts.source
-    return state.successorOf(topic, consumerId) ?? state.consumer(consumerId)
+    return (state.consumer(consumerId) ?? state.successorOf(topic, consumerId)) !== undefined
   }
 
   /** Returns `undefined` if the dead letter is gone. @throws BrokerError */
@@ -215,7 +211,7 @@ export class DeadLetterIndex {
     const current = this.#parts.source.state.partitionByGroup(groupId)
     if (current === undefined || letters.length === 0) return []
     const erased = erasedOf(current)
-    return letters.filter((letter) => !erased.has(letter.offset) && this.ownerOf(letter) !== undefined)
+    return letters.filter((letter) => !erased.has(letter.offset) && this.#hasOwner(letter))
   }
 
   async #extend(scan: Scan, partition: PartitionInfo, end: number, signal?: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 import { DEAD_LETTER_HEADERS, headerTextOf, type StoredRecord } from '@sluice/domain'
-import type { ConsumerInfo } from '@sluice/metadata'
+import { type ConsumerInfo, isOrReplaces } from '@sluice/metadata'
 import { LEASE_ERROR_MAX, type LeaseRange } from '@sluice/partition'
 import { confirmConsumer } from '../delivery/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -46,12 +46,20 @@ export class FailureCheck {
 
   /** @param all the dead letters of the partition @throws BrokerError; any error of the database */
   async run(all: readonly IndexedLetter[], signal: AbortSignal): Promise<CheckResult> {
-    const { letters, reader } = this.#parts
-    const { id, leases } = this.consumer
-    const isOwned = (letter: IndexedLetter): boolean => letters.ownerOf(letter)?.id === id
+    const { source, reader } = this.#parts
+    const { id, topic, leases } = this.consumer
+    // After a split, each successor sees all dead letters, and its filter hides the jobs of the others.
+    const isOwned = (letter: IndexedLetter): boolean => {
+      const current = source.state.consumer(id)
+      return (
+        current !== undefined &&
+        isOrReplaces(current, letter.consumerId) &&
+        source.state.successorOf(topic, id) === undefined
+      )
+    }
     const stale: IndexedLetter[] = []
     const newest = new Map<number, IndexedLetter>()
-    const own = all.filter((letter) => letter.consumerId === id || isOwned(letter))
+    const own = all.filter((letter) => isOrReplaces(this.consumer, letter.consumerId))
     for (const letter of own)
       if (letter.attemptAt >= (newest.get(letter.originalOffset)?.attemptAt ?? 0))
         newest.set(letter.originalOffset, letter)

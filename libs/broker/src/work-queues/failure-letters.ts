@@ -1,5 +1,6 @@
 import type { FoundLetter, JobRequest } from '@sluice/contracts'
 import { DEAD_LETTER_HEADERS, headerTextOf, type LeaseTerms } from '@sluice/domain'
+import { isOrReplaces } from '@sluice/metadata'
 import { confirmConsumer } from '../delivery/consumer-state.js'
 import type { PartitionReader } from '../delivery/partition-reader.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
@@ -31,7 +32,8 @@ export async function findLetter(
   if (kind !== 'failed' || (lease !== undefined && lease.state !== 'parked')) return undefined
   const newestOf = async (candidates: readonly IndexedLetter[]): Promise<FoundLetter | undefined> => {
     for (const letter of candidates.toSorted((a, b) => b.attemptAt - a.attemptAt)) {
-      const isOwn = letter.consumerId === consumerId || letters.ownerOf(letter)?.id === consumerId
+      const consumer = source.state.consumer(consumerId)
+      const isOwn = consumer !== undefined && isOrReplaces(consumer, letter.consumerId)
       const record = isOwn ? await letters.read(letter) : undefined
       if (record !== undefined)
         return {

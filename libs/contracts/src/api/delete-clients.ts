@@ -29,7 +29,11 @@ export const deleteClients = defineOperation({
       body: {
         type: required(choice(['producer', 'consumer']), 'The type of client to delete.'),
         ...clientFilterFields,
-        include_groups: withDefault(BOOLEAN, false, 'Also deletes dead consumer groups.'),
+        include_groups: withDefault(
+          BOOLEAN,
+          false,
+          'Also deletes dead consumer groups, except those in which a replacement with a narrower filter may have left jobs behind.',
+        ),
         dry_run: withDefault(BOOLEAN, false, 'Counts all matching clients, and deletes nothing.'),
       },
     },

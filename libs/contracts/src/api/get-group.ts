@@ -4,7 +4,7 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, PartitionName, Strict, Success, Text } from '../definition/response.js'
 import { consumerLag } from './shared/consumer-lag.js'
-import { groupInTopic, GroupName } from './shared/group.js'
+import { groupInTopic, GroupName, LeftBehind } from './shared/group.js'
 import { ANY_GROUP_NAME, KafkaGroup, KafkaUnavailable, SluiceProtocol } from './shared/kafka-group.js'
 
 const params = {
@@ -54,7 +54,13 @@ export const getGroup = defineOperation({
   response: Success({
     group: GroupName,
     topics: List(
-      Strict({ protocol: SluiceProtocol, ...groupInTopic, ...consumerLag, ...assignments }),
+      Strict({
+        protocol: SluiceProtocol,
+        ...groupInTopic,
+        ...consumerLag,
+        ...assignments,
+        left_behind: LeftBehind,
+      }),
       'The topics that the group consumes. It is empty if only Kafka clients use the name.',
     ),
     kafka_group: Type.Optional(KafkaGroup),

@@ -21,7 +21,7 @@ import {
   settingsChangeOf,
 } from './shared/consumer-settings.js'
 import { type ConsumerStart, position } from './shared/consumer.js'
-import { GroupName } from './shared/group.js'
+import { GroupName, LeftBehind } from './shared/group.js'
 import { ephemeralField } from './shared/health.js'
 import { topicNameField, type TopicRequest } from './shared/topic.js'
 
@@ -80,7 +80,7 @@ export const registerConsumer = defineOperation({
         ),
         start: optional(
           START,
-          'Where a new consumer starts: at the oldest message (`earliest`, the default), after the newest message (`latest`), or at the first message with this timestamp or a later one. With `kafka`, a new group starts at the committed offsets of the Kafka group with its name. With `{"group": name}`, a new group takes over the unfinished jobs of that group, which is paused. While some of them are running, the request fails with `GROUP_NOT_EMPTY`: retry it.',
+          'Where a new consumer starts: at the oldest message (`earliest`, the default), after the newest message (`latest`), or at the first message with this timestamp or a later one. With `kafka`, a new group starts at the committed offsets of the Kafka group with its name. With `{"group": name}`, a new group takes over the unfinished jobs of that group, which is paused. While some of them are running, the request fails with `GROUP_NOT_EMPTY`: retry it. Several groups can start from one if their filters do not overlap.',
         ),
         ack: withDefault(
           choice(['auto', 'manual', 'each']),
@@ -131,16 +131,17 @@ export const registerConsumer = defineOperation({
     replaces: Type.Optional(
       List(GroupName, 'The groups whose jobs this one has taken over, directly or not, newest first.'),
     ),
+    left_behind: LeftBehind,
     settings: Type.Optional(EffectiveSettings),
     warnings: Type.Optional(
       List(
         Strict({
           code: Text(
-            '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them.',
+            '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches.',
           ),
           message: Text('The warning, for a log.'),
         }),
-        'Warnings about the start position of a group that this request created.',
+        'Warnings about the start position of the group.',
       ),
     ),
     ephemeral: Type.Optional(

@@ -24,7 +24,7 @@ export const retryJobs = defineOperation({
   response: BareSuccess({
     retried: Count('Number of jobs that this request has retried.'),
     skipped: Count(
-      'Number of failed jobs whose message was deleted, so that their key is not known and they cannot be retried. Redrive their dead letters.',
+      'Number of failed jobs whose message was deleted, so that their key is not known and they cannot be retried. Redrive their dead letters. Also counts the jobs that a replacement with a narrower filter has left behind.',
     ),
     next: NextStep,
   }),

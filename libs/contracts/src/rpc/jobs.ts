@@ -10,6 +10,13 @@ const JOB = {
 const jobRequest = json.object({ ...JOB, consumerId: json.natural })
 export type JobRequest = json.Of<typeof jobRequest>
 
+const cancelJobRequest = json.object({
+  ...JOB,
+  consumerId: json.natural,
+  /** Also records the cancellation if the consumer's filter rejects the message, for a successor with a wider filter. */
+  ignoresFilter: json.optional(json.boolean),
+})
+
 const retryJobRequest = json.object({
   ...JOB,
   consumerId: json.natural,
@@ -57,6 +64,8 @@ const jobReport = json.object({
   /** Only in a list: the start of the message's value, and its size in bytes. */
   preview: json.optional(json.string),
   sizeBytes: json.optional(json.natural),
+  /** Never in a list: the message is stored, and the consumer's filter rejects it. */
+  isRejected: json.optional(json.boolean),
   /** A hash of the status, which is the same on every leader. */
   version: json.string,
 })
@@ -168,6 +177,28 @@ export type TakeoverRequest = json.Of<typeof takeoverRequest>
 const takeoverProgress = json.oneOf('running', 'copying', 'done')
 export type TakeoverProgress = json.Of<typeof takeoverProgress>
 
+const leftJobsRequest = json.object({
+  consumerId: json.natural,
+  from: json.natural,
+  /** For each successor, the filter with which its jobs were first taken over, and its own. */
+  shares: json.array(
+    json.object({
+      filter: json.optional(json.string),
+      successorId: json.natural,
+      successorFilter: json.optional(json.string),
+    }),
+  ),
+})
+export type LeftJobsRequest = json.Of<typeof leftJobsRequest>
+
+/** `next` is the `from` of the next request, unless this one has reached the end of the partition. */
+const leftJobs = json.object({
+  waiting: json.natural,
+  failed: json.natural,
+  next: json.optional(json.natural),
+})
+export type LeftJobs = json.Of<typeof leftJobs>
+
 /** All need the feature `jobs`. */
 export const JOB_RPCS = {
   /**
@@ -182,7 +213,12 @@ export const JOB_RPCS = {
     waitMs: ({ waitMs }) => waitMs,
   }),
   /** Leaves a job in a final state unchanged. */
-  CANCEL_JOB: partitionRpc({ method: 192, retry: 'idempotent', request: jobRequest, response: jobReport }),
+  CANCEL_JOB: partitionRpc({
+    method: 192,
+    retry: 'idempotent',
+    request: cancelJobRequest,
+    response: jobReport,
+  }),
   /** Ends a backoff. */
   RETRY_JOB: partitionRpc({
     method: 193,
@@ -221,5 +257,12 @@ export const JOB_RPCS = {
     retry: 'idempotent',
     request: takeoverRequest,
     response: takeoverProgress,
+  }),
+  /** Counts the jobs that the filters of a consumer's successors have left behind. */
+  COUNT_LEFT_JOBS: partitionRpc({
+    method: 339,
+    retry: 'query',
+    request: leftJobsRequest,
+    response: leftJobs,
   }),
 }

@@ -186,6 +186,10 @@ export const COMMAND_SCHEMAS = {
     ({ change }) => groupSettingsLevel(change),
   ),
   'pause-consumer': command(LEVELS.pausedConsumers, { id: positive, topic, isPaused: isTrue }),
+  /** Pauses a group for an attempt to replace it. */
+  'begin-takeover': command(LEVELS.groupSplits, { id: positive, topic }),
+  /** Ends that pause, unless the takeover has finished, or was active after `lastSeenAtMax`. */
+  'abandon-takeover': command(LEVELS.groupSplits, { id: positive, lastSeenAtMax: natural }),
   'note-member-host': command(LEVELS.clientHosts, { id: positive, host: text }),
   deregister: command(LEVELS.deregistration, { actor: oneOf(CLIENT_TYPES), id: positive, topic }),
   /** Removes those of the clients that are dead and were last active no later than `lastSeenAtMax`. */

@@ -1,6 +1,7 @@
 import type {
   BrokerId,
   ConsumerId,
+  FilterJson,
   GroupId,
   LeaseTerms,
   ProducerId,
@@ -163,10 +164,21 @@ export interface ConsumerInfo {
    * The groups whose jobs this one has taken over, newest first. They are paused or deleted. Until this consumer has its
    * group name, the takeover is in progress.
    */
-  readonly predecessors?: readonly { readonly id: ConsumerId; readonly groupName: string }[]
+  readonly predecessors?: readonly Predecessor[]
+  /** Set while only an unfinished takeover keeps the group paused: the time of its latest attempt. */
+  readonly takeoverAttemptAt?: number
+  /** Set from the end of a takeover until the group is resumed. It needs the feature `groupSplits`. */
+  readonly wasReplaced?: true
   /** The latest IP addresses from which the consumer registered or members joined its group, oldest first. */
   readonly hosts?: readonly string[]
   readonly createdAt: number
+}
+
+export interface Predecessor {
+  readonly id: ConsumerId
+  readonly groupName: string
+  /** Recorded if the group is deleted before one that it has replaced. `null` if it had no filter. */
+  readonly filter?: FilterJson | null
 }
 
 export interface HealthCheck {

@@ -5,7 +5,8 @@ import { changedSettings, withConsumerChange } from '../entities/consumer-settin
 import type { ConsumerInfo, HealthCheck, TopicInfo } from '../entities/entities.js'
 import { type Change, type Outcome, rejected, topicNotFound } from './outcome.js'
 import type { ClusterTables } from './tables.js'
-import { predecessorsAfter, successorOf, successorsOf } from './takeovers.js'
+import { commitTakeover, recordDeadLetterTopic, recordDeletedGroups, withPause } from './takeover-commands.js'
+import { predecessorsAfter, successorsOf } from './takeovers.js'
 import { noBrokerTakesReplicas } from './too-few-brokers.js'
 import { RETENTION_FIELDS } from '../entities/topic-settings.js'
 import { withTopicChange } from './topic-change.js'
@@ -55,7 +56,7 @@ export function registerConsumer(tables: ClusterTables, command: CommandOf<'regi
     ...(command.isEphemeral && { isEphemeral: command.isEphemeral }),
     autoOffsetReset: command.autoOffsetReset ?? 'earliest',
     ...(command.leases === undefined ? {} : { leases: command.leases }),
-    ...(predecessor && { predecessors: predecessorsAfter(predecessor) }),
+    ...(predecessor && { predecessors: predecessorsAfter(predecessor, tables.settings.featureLevel) }),
     ...firstHost(tables, command.host),
     createdAt: command.at,
   }
@@ -94,9 +95,13 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
   const actor = actors.get(id)
   if (actor === undefined && id < tables.nextIds[kind]) return { result: { removed: false }, changes: {} }
   if (actor?.topic !== topic) return notRegistered(kind, command, actor)
+  const consumers = kind === 'consumer' ? [tables.consumers.get(id)!] : []
   actors.remove(id)
   tables.health.remove(kind, id)
-  return { result: { removed: true }, changes: { removed: [{ kind, id }] } }
+  return {
+    result: { removed: true },
+    changes: { ...recordDeletedGroups(tables, consumers), removed: [{ kind, id }] },
+  }
 }
 
 /** If the group already has a consumer, removes the new one and returns the existing one's id. */
@@ -106,7 +111,8 @@ export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-con
   const known = tables.consumers.ofGroup(topic, groupName)
   if (known === undefined) {
     if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
-    if (consumer.start === 'group' && !mayTakeOver(tables, consumer))
+    const replaced = consumer.start === 'group' ? commitTakeover(tables, consumer) : []
+    if (replaced === undefined)
       return rejected(
         'GROUP_MISMATCH',
         `Group ${groupName} cannot start from a group that was just resumed, deleted or taken over.`,
@@ -115,20 +121,13 @@ export function nameConsumer(tables: ClusterTables, command: CommandOf<'name-con
     const named = { ...consumer, groupName }
     delete named.isEphemeral
     tables.consumers.put(named)
-    return { result: { consumerId: id }, changes: { consumers: [named] } }
+    return { result: { consumerId: id }, changes: { consumers: [named, ...replaced] } }
   }
   const result = { consumerId: known.id }
   if (consumer === undefined || consumer.groupName !== undefined) return { result, changes: {} }
   tables.consumers.remove(id)
   tables.health.remove('consumer', id)
   return { result, changes: { removed: [{ kind: 'consumer', id }] } }
-}
-
-function mayTakeOver({ consumers }: ClusterTables, { topic, predecessors }: ConsumerInfo): boolean {
-  const id = predecessors?.[0]?.id
-  return (
-    id !== undefined && consumers.get(id) !== undefined && successorOf(consumers, topic, id) === undefined
-  )
 }
 
 export function alterConsumer(tables: ClusterTables, command: CommandOf<'alter-consumer'>): Outcome {
@@ -154,8 +153,9 @@ export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-c
   const { id, topic, isPaused } = command
   const consumer = tables.consumers.get(id)
   if (consumer?.topic !== topic) return notRegistered('consumer', command, consumer)
-  if ((consumer.isPaused ?? false) === isPaused) return { result: {}, changes: {} }
-  const changed = [{ ...consumer, isPaused }, ...(isPaused ? [] : detachedSuccessors(tables, consumer))]
+  if ((consumer.isPaused ?? false) === isPaused && consumer.takeoverAttemptAt === undefined)
+    return { result: {}, changes: {} }
+  const changed = [withPause(consumer, isPaused), ...(isPaused ? [] : detachedSuccessors(tables, consumer))]
   for (const one of changed) tables.consumers.put(one)
   return { result: {}, changes: { consumers: changed } }
 }
@@ -248,8 +248,7 @@ function keepDeadLetters(tables: ClusterTables, { leases }: ConsumerInfo): Topic
 }
 
 /**
- * Records the dead-letter topic that a consumer stops using, so that retention still finds its dead letters, and drops
- * the recorded ones that have been deleted.
+ * Records the dead-letter topic that a consumer stops using, so that retention still finds its dead letters.
  * @returns the changed topics
  */
 function recordFormerDeadLetterTopic(
@@ -260,11 +259,5 @@ function recordFormerDeadLetterTopic(
   const former = before.leases?.deadLetterTopic
   if (former === undefined || former === after.leases?.deadLetterTopic) return []
   if (!hasFeature(tables.settings.featureLevel, 'ackedRetention')) return []
-  const topic = tables.topics.get(before.topic)!
-  const kept = (topic.formerDeadLetterTopics ?? []).filter(
-    (name) => name !== former && tables.topics.has(name),
-  )
-  const changed = { ...topic, formerDeadLetterTopics: [...kept, former] }
-  tables.topics.set(topic.name, changed)
-  return [changed]
+  return [recordDeadLetterTopic(tables, before.topic, former)]
 }

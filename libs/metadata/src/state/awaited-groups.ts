@@ -1,9 +1,10 @@
 import { DEFAULT_GROUP, UNNAMED_GROUP } from '@sluice/domain'
 import type { MetadataState } from './metadata-state.js'
+import { ownersOf } from './replaced-groups.js'
 
 /**
  * Returns the existing groups that must finish a unique job or a tick, as consumer ids by name. A group that was taken over
- * is replaced by its successor.
+ * is replaced by its successors.
  */
 export function awaitedGroups(
   state: MetadataState,
@@ -11,10 +12,10 @@ export function awaitedGroups(
   group: string,
 ): ReadonlyMap<string, number> {
   const name = group === UNNAMED_GROUP ? DEFAULT_GROUP : group
-  const named = state.successorOf(topic, name) ?? state.consumerOfGroup(topic, name)
-  if (named !== undefined) return new Map([[named.groupName!, named.id]])
-  const groups = new Map<string, number>()
-  if (group !== UNNAMED_GROUP) return groups
+  const groups = new Map<string, number>(
+    ownersOf(state, topic, name).running.map(({ groupName, id }) => [groupName!, id]),
+  )
+  if (groups.size > 0 || group !== UNNAMED_GROUP) return groups
   for (const id of state.consumersOf(topic)) {
     const groupName = state.consumer(id)?.groupName
     if (groupName !== undefined && state.successorOf(topic, id) === undefined) groups.set(groupName, id)

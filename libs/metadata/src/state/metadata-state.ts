@@ -40,6 +40,7 @@ import { createGroupLog, noteRemovedGroups, noteTransactionChange } from './grou
 import { changeSettings, raiseFeatureLevel } from './settings-commands.js'
 import { type LazySnapshot, lazySnapshotOf, type MetadataSnapshot, restored, snapshotOf } from './snapshot.js'
 import { ClusterTables } from './tables.js'
+import { abandonTakeover, beginTakeover } from './takeover-commands.js'
 import { successorOf, successorsOf } from './takeovers.js'
 import type { ClientIndex } from './topic-actors.js'
 import {
@@ -224,7 +225,7 @@ export class MetadataState {
   }
 
   /**
-   * Returns the group that has taken over the jobs of another, which is given by its consumer id or its name. It scans
+   * Returns the newest group that has taken over jobs of another, which is given by its consumer id or its name. It scans
    * the topic's consumers, unless the given group exists and is not paused.
    */
   successorOf(topic: string, group: number | string): ConsumerInfo | undefined {
@@ -234,7 +235,7 @@ export class MetadataState {
   }
 
   /** Like `successorOf`, but returns all of them, including the consumers whose takeover is in progress. */
-  successorsOf({ topic, id }: ConsumerInfo): readonly ConsumerInfo[] {
+  successorsOf({ topic, id }: { readonly topic: string; readonly id: number }): readonly ConsumerInfo[] {
     return successorsOf(this.#tables.consumers, topic, id)
   }
 
@@ -405,6 +406,10 @@ export class MetadataState {
         return noteMemberHost(this.#tables, command)
       case 'pause-consumer':
         return pauseConsumer(this.#tables, command)
+      case 'begin-takeover':
+        return beginTakeover(this.#tables, command)
+      case 'abandon-takeover':
+        return abandonTakeover(this.#tables, command)
       case 'activity':
         return noteActivity(this.#tables, command)
       case 'mark':

@@ -1,7 +1,8 @@
 import type { AuditEvent } from '../entities/audit-trail.js'
-import type { Removal } from '../entities/entities.js'
+import type { ConsumerInfo, Removal } from '../entities/entities.js'
 import type { Outcome } from './outcome.js'
 import type { ClusterTables } from './tables.js'
+import { recordDeletedGroups } from './takeover-commands.js'
 import type { CommandOf } from '../command/command.js'
 
 /** Removes dead clients, except those that have been active, or have become a group, since the proposer chose them. */
@@ -10,6 +11,7 @@ export function removeClients(tables: ClusterTables, command: CommandOf<'remove-
   const clients = tables.clients(type)
   const removed: Removal[] = []
   const auditEvents: AuditEvent[] = []
+  const groups: ConsumerInfo[] = []
   let permanentCount = 0
   for (const id of command.ids) {
     const check = tables.health.get(type, id)
@@ -17,6 +19,7 @@ export function removeClients(tables: ClusterTables, command: CommandOf<'remove-
     const { topic, groupName, isEphemeral } = clients.get(id)!
     if (groupName !== undefined) {
       if (!command.includesGroups) continue
+      groups.push(tables.consumers.get(id)!)
       const reason = `group ${groupName} of topic ${topic} was dead`
       auditEvents.push(tables.recordOfGroup(command, 'group-deleted', id, reason))
     }
@@ -29,5 +32,8 @@ export function removeClients(tables: ClusterTables, command: CommandOf<'remove-
   const count = cause === 'expired' ? permanentCount : removed.length
   if (count > 0)
     auditEvents.push(tables.record(command, `clients-${cause}`, 'cluster', `dead ${type}s: ${count}`))
-  return { result: { count: removed.length }, changes: { removed, auditEvents } }
+  return {
+    result: { count: removed.length },
+    changes: { ...recordDeletedGroups(tables, groups), removed, auditEvents },
+  }
 }

@@ -1,18 +1,51 @@
-import type { LeaseTerms } from '@sluice/domain'
-import type { ConsumerInfo } from '../entities/entities.js'
+import { filtersOverlap, hasFeature, type LeaseTerms, type OptionalFilter } from '@sluice/domain'
+import type { ConsumerInfo, Predecessor } from '../entities/entities.js'
 import type { TopicActors } from './topic-actors.js'
 
 type Consumers = Pick<TopicActors<ConsumerInfo>, 'get' | 'of'>
 
-/** Per group. The oldest is forgotten first. */
-const PREDECESSORS_MAX = 16
+/** Per group. A read manager rejects a takeover that would forget the oldest one, which version 0.6.0 allowed. */
+export function predecessorsMaxAt(featureLevel: number): number {
+  return hasFeature(featureLevel, 'groupSplits') ? 256 : 16
+}
 
-export function predecessorsAfter({
-  id,
-  groupName,
-  predecessors = [],
-}: ConsumerInfo): NonNullable<ConsumerInfo['predecessors']> {
-  return [{ id, groupName: groupName! }, ...predecessors].slice(0, PREDECESSORS_MAX)
+export function predecessorsAfter(
+  { id, groupName, predecessors = [] }: ConsumerInfo,
+  featureLevel: number,
+): readonly Predecessor[] {
+  return [{ id, groupName: groupName! }, ...predecessors].slice(0, predecessorsMaxAt(featureLevel))
+}
+
+/** The share of a group's jobs that a successor has, directly or through the groups between them. */
+export interface Share {
+  readonly successor: ConsumerInfo
+  /** The filter of the group that took over directly. */
+  readonly filter: OptionalFilter
+}
+
+/** @param candidates include all successors of the group */
+export function sharesAmong(candidates: readonly ConsumerInfo[], id: number): readonly Share[] {
+  return candidates.flatMap((successor): Share[] => {
+    const { groupName, predecessors = [], leases } = successor
+    const depth = predecessors.findIndex((one) => one.id === id)
+    if (groupName === undefined || depth < 0) return []
+    for (const between of predecessors.slice(0, depth).reverse()) {
+      if (between.filter !== undefined) return [{ successor, filter: between.filter ?? undefined }]
+      const existing = candidates.find((one) => one.id === between.id)
+      if (existing !== undefined) return [{ successor, filter: existing.leases?.filter }]
+    }
+    return [{ successor, filter: leases?.filter }]
+  })
+}
+
+/** Returns a successor that may already have some of the jobs that this filter matches. */
+export function rivalAmong(shares: readonly Share[], filter: OptionalFilter): ConsumerInfo | undefined {
+  return shares.find((share) => filtersOverlap(share.filter, filter))?.successor
+}
+
+/** Returns true if the consumer has this id, or has replaced the group that had it. */
+export function isOrReplaces({ id, predecessors = [] }: ConsumerInfo, consumerId: number): boolean {
+  return id === consumerId || predecessors.some((one) => one.id === consumerId)
 }
 
 /**
@@ -33,7 +66,7 @@ export function successorsOf(
   return successors.sort((a, b) => b.id - a.id)
 }
 
-/** Returns the group that has the jobs of this one now, if it has been taken over. */
+/** Returns the newest group that has taken over jobs of this one. */
 export function successorOf(
   consumers: Consumers,
   topic: string,

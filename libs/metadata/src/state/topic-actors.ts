@@ -8,10 +8,14 @@ export interface TopicActor {
   /** The consumer group's name. It is unique within the topic, and never changes once it is set. */
   readonly groupName?: string
   readonly isEphemeral?: true
+  readonly takeoverAttemptAt?: number
   readonly leases?: { readonly deadLetterTopic: string; readonly filter?: string }
 }
 
-export type ClientIndex = Pick<TopicActors<TopicActor>, 'size' | 'get' | 'ids' | 'of' | 'ephemeral'>
+export type ClientIndex = Pick<
+  TopicActors<TopicActor>,
+  'size' | 'get' | 'ids' | 'of' | 'ephemeral' | 'awaitingTakeover'
+>
 
 export class TopicActors<T extends TopicActor> {
   readonly #byId = new PackedRows(registrationPacking<T>())
@@ -20,11 +24,16 @@ export class TopicActors<T extends TopicActor> {
   /** Consumer ids by topic and consumer group name. */
   readonly #byGroup = new Map<string, number>()
   readonly #ephemeral = new Set<number>()
+  readonly #awaitingTakeover = new Set<number>()
   /** The number of consumers that use each dead-letter topic. */
   readonly #deadLetterUsers = new Map<string, number>()
 
   get ephemeral(): ReadonlySet<number> {
     return this.#ephemeral
+  }
+
+  get awaitingTakeover(): ReadonlySet<number> {
+    return this.#awaitingTakeover
   }
 
   get size(): number {
@@ -77,6 +86,8 @@ export class TopicActors<T extends TopicActor> {
     this.#byId.put(actor)
     if (actor.isEphemeral) this.#ephemeral.add(actor.id)
     else this.#ephemeral.delete(actor.id)
+    if (actor.takeoverAttemptAt === undefined) this.#awaitingTakeover.delete(actor.id)
+    else this.#awaitingTakeover.add(actor.id)
     addTo(this.#byTopic, actor)
     if (actor.leases?.filter !== undefined) addTo(this.#filteredByTopic, actor)
     if (actor.groupName !== undefined) this.#byGroup.set(groupKey(actor.topic, actor.groupName), actor.id)
@@ -108,6 +119,7 @@ export class TopicActors<T extends TopicActor> {
     this.#countUser(leases, -1)
     this.#byId.delete(id)
     this.#ephemeral.delete(id)
+    this.#awaitingTakeover.delete(id)
     removeFrom(this.#filteredByTopic, { id, topic })
     if (groupName !== undefined) this.#byGroup.delete(groupKey(topic, groupName))
   }

@@ -14,14 +14,16 @@ import {
   delayedTicket,
   type FilterJson,
   lastOfFullPage,
+  type OptionalFilter,
   previewOf,
   type ScheduledKey,
   type ScheduledMessage,
 } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
-import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import type { PartitionInfo } from '@sluice/metadata'
 import type { JobDirectory, LocatedJob } from './job-directory.js'
 import { type JobKeys, scheduledKeyOf } from './job-keys.js'
+import { filtersOf, type JobOwner } from './job-owners.js'
 import { type JobViewPage, unstoredJobView } from './job-view.js'
 
 export interface DelayedJobsParts {
@@ -39,13 +41,13 @@ const KEY_BYTES_MAX = 1024
 export async function listDelayedJobs(
   parts: DelayedJobsParts,
   request: JobListRequest,
-  filter: FilterJson | undefined,
+  filters: readonly FilterJson[] | undefined,
 ): Promise<JobViewPage> {
   const { topic, group, after, countMax } = request
   const log = await parts.jobKeys.scheduleLog(topic)
   if (log === undefined) return { jobs: [] }
   const from: ScheduledKey = after?.kind === 'delayed' ? after.from : [0, 0]
-  const { found, next } = await search(parts, log, { from, key: request.key, filter, countMax })
+  const { found, next } = await search(parts, log, { from, key: request.key, filters, countMax })
   const jobs = found.map(({ dueAt, sequence, key, value, details }) => ({
     ...unstoredJobView(
       { topic, group, id: { kind: 'key', key: details.dedupKey ?? '' } },
@@ -57,22 +59,48 @@ export async function listDelayedJobs(
   return { jobs, ...(next && { next: formatJobCursor({ kind: 'delayed', from: next }) }) }
 }
 
+function anyMatcher(
+  key: string | undefined,
+  filters: Search['filters'],
+): (message: ScheduledMessage) => boolean {
+  const matchers = (filters ?? [undefined]).map((filter) => delayedMatcher(key, filter))
+  return (message) => matchers.some((matches) => matches(message))
+}
+
+type SearchParts = Pick<DelayedJobsParts, 'partitions' | 'timeoutMs'>
+
+/** Counts the delayed messages that match `filter`, but none of `others`. */
+export async function countUnmatched(
+  parts: SearchParts,
+  log: PartitionInfo,
+  filter: OptionalFilter,
+  others: readonly OptionalFilter[],
+): Promise<JobCount> {
+  const { found, next } = await search(parts, log, { from: [0, 0], filters: [filter], countMax: Infinity })
+  const isTaken = anyMatcher(undefined, others)
+  return {
+    count: found.filter((message) => !isTaken(message)).length,
+    accuracy: next === undefined ? 'exact' : 'at_least',
+  }
+}
+
 interface Search {
   readonly from: ScheduledKey
   readonly key?: string | undefined
-  readonly filter: FilterJson | undefined
+  readonly filters: readonly OptionalFilter[] | undefined
   readonly countMax: number
 }
 
 /** `next` is set if a limit has ended the search. */
 async function search(
-  parts: DelayedJobsParts,
+  parts: SearchParts,
   log: PartitionInfo,
-  { from, key, filter, countMax }: Search,
+  { from, key, filters, countMax }: Search,
 ): Promise<{ readonly found: ScheduledPage['messages']; readonly next?: ScheduledKey }> {
   const found = []
-  const isJob = delayedMatcher(key, filter)
-  const pageSize = (key ?? filter) === undefined ? Math.min(countMax + 1, READ.messagesMax) : READ.messagesMax
+  const isJob = anyMatcher(key, filters)
+  const pageSize =
+    (key ?? filters) === undefined ? Math.min(countMax + 1, READ.messagesMax) : READ.messagesMax
   let next = from
   for (let pages = 0; pages < READ.pagesMax; pages++) {
     const query = { kind: 'waiting', from: next, countMax: pageSize } as const
@@ -95,14 +123,14 @@ async function search(
  */
 export async function applyFilter(
   parts: DelayedJobsParts,
-  { topic, leases }: ConsumerInfo,
+  owners: readonly JobOwner[],
   id: JobId,
   job: LocatedJob,
 ): Promise<LocatedJob> {
-  if (job.kind !== 'delayed' || id.kind !== 'key' || leases?.filter === undefined) return job
+  const [{ topic }, filters] = [owners[0]!.consumer, filtersOf(owners)]
+  if (job.kind !== 'delayed' || id.kind !== 'key' || filters === undefined) return job
   const message = await delayedMessage(parts, topic, job.ticket)
-  if (message !== undefined)
-    return delayedMatcher(undefined, leases.filter)(message) ? job : { kind: 'unknown' }
+  if (message !== undefined) return anyMatcher(undefined, filters)(message) ? job : { kind: 'unknown' }
   const moved = await parts.jobDirectory.locate(topic, { ...id, ticket: job.ticket })
   if (moved.kind !== 'delayed') return moved
   throw new BrokerError('OVERLOADED', 'the delayed job is being released; retry the request', {
@@ -137,14 +165,15 @@ function keyFieldOf(key: Uint8Array | null): Pick<JobView, 'key'> {
 
 export async function countDelayedJobs(
   parts: DelayedJobsParts,
-  { topic, leases }: ConsumerInfo,
+  owners: readonly JobOwner[],
 ): Promise<JobCount> {
+  const [{ topic }, filters] = [owners[0]!.consumer, filtersOf(owners)]
   const log = await parts.jobKeys.scheduleLog(topic)
   if (log === undefined) return { count: 0, accuracy: 'exact' }
-  if (leases?.filter !== undefined) {
+  if (filters !== undefined) {
     const { found, next } = await search(parts, log, {
       from: [0, 0],
-      filter: leases.filter,
+      filters,
       countMax: Infinity,
     })
     return { count: found.length, accuracy: next === undefined ? 'exact' : 'at_least' }

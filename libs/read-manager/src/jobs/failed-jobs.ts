@@ -5,11 +5,12 @@ import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
+import { findOwners } from './job-owners.js'
 import { missingMessageText } from './missing-message.js'
 
 export interface FailedJobParts extends RedriveParts {
   readonly jobDirectory: JobDirectory
-  readonly partitions: RedriveParts['partitions'] & Pick<PartitionClient, 'findLetter'>
+  readonly partitions: RedriveParts['partitions'] & Pick<PartitionClient, 'findLetter' | 'jobStatus'>
 }
 
 /** @throws BrokerError FORBIDDEN */
@@ -37,7 +38,10 @@ export async function withDeadLetter(
   try {
     const job = await jobDirectory.locate(group.topic, parseJobId(view.job_id, group.topic))
     if (job.kind !== 'stored') return view
-    const letter = await letterOf({ ...parts, timeoutMs: STACK_MS }, await jobDirectory.current(group), job)
+    const [owner] = await findOwners(parts, await jobDirectory.owners(group), job.partition.groupId, [
+      job.position,
+    ])
+    const letter = await letterOf({ ...parts, timeoutMs: STACK_MS }, owner!.consumer, job)
     if (letter === undefined) return undefined
     checkScope('consume', letter.partition.topic)
     const { error, stack } = letter

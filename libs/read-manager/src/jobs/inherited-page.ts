@@ -1,22 +1,27 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
 import type { GroupId } from '@sluice/domain'
+import { canBeInherited, inheritedStatus } from './inherited-status.js'
+import { type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
 
 interface Parts {
   readonly partitions: Pick<PartitionClient, 'scanJobs' | 'jobStatus'>
   readonly timeoutMs: number
 }
 
-/**
- * Lists one partition's jobs in a final state by the rule of `inheritedStatus`.
- * @param consumerIds a group and its predecessors, newest first
- */
+/** Lists one partition's jobs by the rules of `ownerAmong` and `inheritedStatus`. */
 export async function inheritedPage(
   parts: Parts,
   raftGroupId: GroupId,
-  consumerIds: readonly number[],
+  owners: readonly JobOwner[],
   request: Omit<ScanJobsRequest, 'consumerId'>,
 ): Promise<JobPage> {
+  const earlier = request.states.some(canBeInherited)
+    ? owners.flatMap(({ predecessors }) => predecessors)
+    : []
+  const consumerIds = [
+    ...new Set([...owners.map(({ consumer }) => consumer), ...earlier].map(({ id }) => id)),
+  ]
   const isReversed = request.isReversed === true
   const compare = (a: number, b: number): number => (isReversed ? b - a : a - b)
   /** The `from` of a page that begins with the job. */
@@ -29,9 +34,23 @@ export async function inheritedPage(
   const [end] = pages.flatMap(({ next }) => next ?? []).sort(compare)
   const lists = await Promise.all(
     pages.map(async (page, age) => {
-      let jobs = page.jobs.filter((job) => end === undefined || compare(startOf(job), end) < 0)
-      for (const newer of consumerIds.slice(0, age)) jobs = await unknownIn(parts, raftGroupId, newer, jobs)
-      return jobs
+      const jobs = page.jobs.filter((job) => end === undefined || compare(startOf(job), end) < 0)
+      const lookups = statusLookups(
+        parts,
+        raftGroupId,
+        jobs.map(({ offset }) => ({ offset })),
+      )
+      const sources = await Promise.all(
+        lookups.map(async (lookUp, i) => {
+          const { consumer, predecessors } = await ownerAmong(owners, lookUp)
+          const statusIn: typeof lookUp = async (one) =>
+            one.id === consumerIds[age] ? jobs[i]! : lookUp(one)
+          return (
+            (await inheritedStatus(await statusIn(consumer), predecessors, statusIn)).predecessor ?? consumer
+          )
+        }),
+      )
+      return jobs.filter((_, i) => sources[i]!.id === consumerIds[age])
     }),
   )
   // A job that changes between the requests can be in two lists.
@@ -40,22 +59,4 @@ export async function inheritedPage(
   const [omitted] = jobs.splice(request.limit)
   const next = omitted === undefined ? end : startOf(omitted)
   return next === undefined ? { jobs } : { jobs, next }
-}
-
-async function unknownIn(
-  parts: Parts,
-  raftGroupId: GroupId,
-  consumerId: number,
-  jobs: readonly JobReport[],
-): Promise<JobReport[]> {
-  const unknown: JobReport[] = []
-  // A response can omit some jobs, but not all.
-  for (let left = jobs; left.length > 0;) {
-    const request = { consumerId, jobs: left.map(({ offset }) => ({ offset })), waitMs: 0 }
-    const reports = await parts.partitions.jobStatus(raftGroupId, request, parts)
-    for (const { index, job } of reports) if (job.state === 'unknown') unknown.push(left[index]!)
-    const reported = new Set(reports.map(({ index }) => index))
-    left = left.filter((_, index) => !reported.has(index))
-  }
-  return unknown
 }

@@ -15,7 +15,7 @@ export async function inheritedStatus(
   predecessors: readonly ConsumerInfo[],
   statusIn: (predecessor: ConsumerInfo) => Promise<JobReport | undefined>,
 ): Promise<{ readonly report: JobReport; readonly predecessor?: ConsumerInfo }> {
-  for (const predecessor of own.state === 'unknown' ? predecessors : []) {
+  for (const predecessor of own.state === 'unknown' && own.isRejected !== true ? predecessors : []) {
     const report = (await statusIn(predecessor)) ?? own
     if (canBeInherited(report.state)) return { report, predecessor }
     if (report.state !== 'unknown') break

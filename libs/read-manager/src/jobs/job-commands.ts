@@ -8,7 +8,9 @@ import { type FailedJobParts, retryFailed, type RetryGroups } from './failed-job
 import { inheritedStatus } from './inherited-status.js'
 import { findDeadLetters } from './job-dead-letters.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
+import { findOwners, type JobOwner } from './job-owners.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
+import { leftBehindReason } from './left-behind.js'
 import { missingMessageText } from './missing-message.js'
 import { otherGroupsField } from './other-groups.js'
 
@@ -31,8 +33,8 @@ export class JobCommands {
   async cancel(request: JobIdRequest, checkScope: CheckScope): Promise<JobView> {
     const { jobDirectory, partitions } = this.#parts
     const { topic, id } = request
-    const consumer = await jobDirectory.current(request)
-    let job = await this.#locate(consumer, request)
+    const owners = await jobDirectory.owners(request)
+    let job = await this.#locate(owners, request)
     if (job.kind === 'delayed' && id.kind === 'key') {
       checkScope('publish', topic)
       const message = await delayedMessage(this.#parts, topic, job.ticket)
@@ -41,52 +43,82 @@ export class JobCommands {
         const cancelled = [{ key: message.key, headers: message.details.headers }]
         return {
           ...unstoredJobView(request, job),
-          ...(await otherGroupsField(this.#parts.metadata, consumer, cancelled)),
+          ...(await otherGroupsField(this.#parts.metadata, owners, cancelled)),
         }
       }
     }
     if (job.kind !== 'stored') return unstoredJobView(request, job)
     const { partition, position } = job
+    const owner = await this.#ownerOf(owners, job)
+    const report = await this.#cancelIn(owner.consumer, job)
+    // Another successor may have a wider filter, or be replaced by a group that has one.
+    if (report.state === 'cancelled' || report.state === 'cancelling')
+      for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
+        await (owner.isReplaced
+          ? partitions.cancelJob(
+              partition.groupId,
+              { consumerId: consumer.id, ...position, ignoresFilter: true },
+              this.#parts,
+            )
+          : this.#cancelIn(consumer, job))
+    return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
+  }
+
+  async #cancelIn(consumer: ConsumerInfo, { partition, position }: StoredJob): Promise<JobReport> {
+    const { jobDirectory, partitions } = this.#parts
     const cancelIn = ({ id: consumerId }: ConsumerInfo): Promise<JobReport> =>
       partitions.cancelJob(partition.groupId, { consumerId, ...position }, this.#parts)
     let report = await cancelIn(consumer)
     if (report.state === 'cancelled')
       for (const successor of await jobDirectory.successors(consumer)) {
         const later = await cancelIn(successor)
-        if (later.state !== 'unknown') report = later
+        if (later.state !== 'unknown' && later.isRejected !== true) report = later
       }
-    return storedJobView(request, partition, (await this.#orInherited(report, consumer, job)).report)
+    return report
   }
 
+  /** @throws BrokerError GROUP_MISMATCH if a replacement has left the job behind */
   async retry(
     request: JobIdRequest,
     checkScope: CheckScope,
   ): Promise<{ readonly retried: boolean; readonly job: JobView }> {
-    const consumer = await this.#parts.jobDirectory.current(request)
-    const job = await this.#locate(consumer, request)
+    const owners = await this.#parts.jobDirectory.owners(request)
+    const job = await this.#locate(owners, request)
     if (job.kind !== 'stored') return { retried: false, job: unstoredJobView(request, job) }
+    const owner = await this.#ownerOf(owners, job)
+    const { consumer } = owner
     let outcome = await this.#retry(consumer, job, { redrives: false })
-    const status = await this.#orInherited(outcome.job, consumer, job)
+    if (owner.isReplaced && ['failed', 'retrying'].includes(outcome.job.state))
+      throw new BrokerError('GROUP_MISMATCH', `The job ${leftBehindReason(consumer)}`, {
+        field: 'job_id',
+        outcome: 'no',
+      })
+    // A predecessor's failure that the filter rejects causes an error that says so.
+    const status = await this.#orInherited({ ...outcome.job, isRejected: false }, owner, job)
     let { report } = status
     if (!outcome.isRetried && report.state === 'failed') {
       checkScope('publish', request.topic)
       outcome = await this.#redrive({ consumer, failedIn: status.predecessor ?? consumer }, job, checkScope)
-      report = (await this.#orInherited(outcome.job, consumer, job)).report
+      report = (await this.#orInherited(outcome.job, owner, job)).report
     }
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
   }
 
-  async #locate(consumer: ConsumerInfo, { topic, id }: JobIdRequest): Promise<LocatedJob> {
-    return applyFilter(this.#parts, consumer, id, await this.#parts.jobDirectory.locate(topic, id))
+  async #ownerOf(owners: readonly JobOwner[], { partition, position }: StoredJob): Promise<JobOwner> {
+    return (await findOwners(this.#parts, owners, partition.groupId, [position]))[0]!
+  }
+
+  async #locate(owners: readonly JobOwner[], { topic, id }: JobIdRequest): Promise<LocatedJob> {
+    return applyFilter(this.#parts, owners, id, await this.#parts.jobDirectory.locate(topic, id))
   }
 
   #orInherited(
     report: JobReport,
-    consumer: ConsumerInfo,
+    { predecessors }: JobOwner,
     { partition, position }: StoredJob,
   ): ReturnType<typeof inheritedStatus> {
-    const { jobDirectory, partitions } = this.#parts
-    return inheritedStatus(report, jobDirectory.predecessors(consumer), async ({ id }) => {
+    const { partitions } = this.#parts
+    return inheritedStatus(report, predecessors, async ({ id }) => {
       const request = { consumerId: id, jobs: [position], waitMs: 0 }
       return (await partitions.jobStatus(partition.groupId, request, this.#parts))[0]?.job
     })

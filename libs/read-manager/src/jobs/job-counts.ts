@@ -3,10 +3,11 @@ import type { JobCount, JobCounts, JobGroup } from '@sluice/contracts'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { countDelayedJobs, type DelayedJobsParts } from './delayed-jobs.js'
+import { countLeftBehind, type LeftBehindParts } from './left-behind.js'
 
-interface JobCountsParts extends DelayedJobsParts {
+interface JobCountsParts extends DelayedJobsParts, LeftBehindParts {
   readonly directory: ConsumerDirectory
-  readonly partitions: Pick<PartitionClient, 'countJobs' | 'listScheduled'>
+  readonly partitions: Pick<PartitionClient, 'countJobs' | 'countLeftJobs' | 'listScheduled'>
 }
 
 /** A sum is only as accurate as its least accurate part, which comes first here. */
@@ -16,22 +17,26 @@ export async function countJobs(
   parts: JobCountsParts,
   group: JobGroup,
 ): Promise<JobCounts & { readonly delayed: JobCount }> {
-  const consumer = await parts.jobDirectory.current(group)
+  const owners = await parts.jobDirectory.owners(group)
+  const running = owners.flatMap(({ consumer, isReplaced }) => (isReplaced ? [] : consumer))
+  const predecessors = new Map(owners.flatMap((owner) => owner.predecessors).map((one) => [one.id, one]))
   const partitions = await parts.directory.freshPartitions(group.topic)
   const { settings } = await parts.directory.topic(group.topic)
   const isSparse = settings.retentionByKey === true || settings.retentionAckedMs !== undefined
   const countsOf = ({ id: consumerId }: ConsumerInfo): Promise<JobCounts>[] =>
     partitions.map(({ groupId }) => parts.partitions.countJobs(groupId, { consumerId, isSparse }, parts))
-  const [delayed, own, earlier] = await Promise.all([
-    countDelayedJobs(parts, consumer),
-    Promise.all(countsOf(consumer)),
-    Promise.all(parts.jobDirectory.predecessors(consumer).flatMap(countsOf)),
+  const [delayed, own, earlier, left] = await Promise.all([
+    countDelayedJobs(parts, owners),
+    Promise.all(running.flatMap(countsOf)),
+    Promise.all([...predecessors.values()].flatMap(countsOf)),
+    Promise.all(owners.map(({ consumer }) => countLeftBehind(parts, consumer))),
   ])
-  const sum = (state: keyof JobCounts, all = own): JobCount => ({
-    count: all.reduce((total, counts) => total + counts[state].count, 0),
-    accuracy:
-      INEXACT.find((accuracy) => all.some((counts) => counts[state].accuracy === accuracy)) ?? 'exact',
-  })
+  const sum = (state: keyof JobCounts, all = own): JobCount => totalOf(all.map((counts) => counts[state]))
+  const withLeft = (state: 'waiting' | 'failed', taken: JobCount): JobCount =>
+    totalOf([
+      taken,
+      ...left.flatMap((one) => (one === undefined ? [] : { count: one[state], accuracy: one.accuracy })),
+    ])
   const mayInherit = (state: keyof JobCounts): boolean =>
     earlier.some((counts) => counts[state].count > 0 || counts[state].accuracy !== 'exact')
   // A takeover copies these jobs, unless their messages were deleted.
@@ -39,14 +44,25 @@ export async function countJobs(
     mayInherit(state) ? { ...sum(state), accuracy: 'at_least' } : sum(state)
   return {
     delayed,
-    waiting: sum('waiting'),
+    waiting: withLeft('waiting', sum('waiting')),
     active: sum('active'),
     retrying: sum('retrying'),
     // After a seek, a job can have completed in two groups.
     completed: mayInherit('completed')
       ? { ...sum('completed', [...own, ...earlier]), accuracy: 'estimate' }
       : sum('completed'),
-    failed: copied('failed'),
-    cancelled: copied('cancelled'),
+    failed: withLeft('failed', copied('failed')),
+    // Each successor has a copy of every earlier cancellation.
+    cancelled:
+      running.length > 1 && sum('cancelled').count > 0
+        ? { ...sum('cancelled'), accuracy: 'estimate' }
+        : copied('cancelled'),
+  }
+}
+
+function totalOf(counts: readonly JobCount[]): JobCount {
+  return {
+    count: counts.reduce((total, { count }) => total + count, 0),
+    accuracy: INEXACT.find((accuracy) => counts.some((one) => one.accuracy === accuracy)) ?? 'exact',
   }
 }

@@ -1,9 +1,10 @@
 import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { JobGroup, JobId } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
-import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import { type ConsumerInfo, ownersOf, type PartitionInfo } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 import type { DelayedJob, JobKeys, KeyTarget } from './job-keys.js'
+import type { JobOwner } from './job-owners.js'
 
 export interface StoredJob {
   readonly kind: 'stored'
@@ -50,14 +51,17 @@ export class JobDirectory {
     return consumer
   }
 
-  /** Like `consumer`, but returns the successor of a group that was taken over, because that runs its jobs. */
-  async current(group: JobGroup): Promise<ConsumerInfo> {
-    return this.#metadata.state.successorOf(group.topic, group.group) ?? this.consumer(group)
-  }
-
-  /** Returns the existing groups that this one has taken over, newest first. Each has the outcomes of the jobs that it finished. */
-  predecessors({ predecessors = [] }: ConsumerInfo): readonly ConsumerInfo[] {
-    return predecessors.flatMap(({ id }) => this.#metadata.state.consumer(id) ?? [])
+  /** Like `consumer`, but follows replacements. The result is never empty, and has the running groups first. */
+  async owners(group: JobGroup): Promise<readonly JobOwner[]> {
+    if (this.#metadata.state.successorOf(group.topic, group.group) === undefined) await this.consumer(group)
+    const { state } = this.#metadata
+    const { running, replaced } = ownersOf(state, group.topic, group.group)
+    if (running.length === 0) throw new GroupNotFound(group.group, group.topic)
+    return [...running, ...replaced].map((consumer) => ({
+      consumer,
+      predecessors: (consumer.predecessors ?? []).flatMap(({ id }) => state.consumer(id) ?? []),
+      isReplaced: replaced.includes(consumer),
+    }))
   }
 
   /** Returns the consumers that have begun to take over a group's jobs, and may already have copied them. */

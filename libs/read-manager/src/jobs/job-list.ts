@@ -12,7 +12,7 @@ import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { type DelayedJobsParts, listDelayedJobs } from './delayed-jobs.js'
 import { inheritedPage } from './inherited-page.js'
-import { canBeInherited } from './inherited-status.js'
+import { filtersOf } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { walkPartitions } from './partition-walk.js'
 
@@ -32,16 +32,15 @@ const MERGED_PARTITIONS_MAX = 1000
 
 export async function listJobs(parts: JobListParts, request: JobListRequest): Promise<JobViewPage> {
   const { topic, state, key, order } = request
-  const consumer = await parts.jobDirectory.current(request)
-  if (state === 'delayed') return listDelayedJobs(parts, request, consumer.leases?.filter)
+  const owners = await parts.jobDirectory.owners(request)
+  if (state === 'delayed') return listDelayedJobs(parts, request, filtersOf(owners))
   const partitions = await parts.directory.freshPartitions(topic)
-  const predecessors = canBeInherited(state) ? parts.jobDirectory.predecessors(consumer) : []
-  const consumerIds = [consumer, ...predecessors].map(({ id }) => id)
+  const { consumer, predecessors } = owners[0]!
   const filter = { consumerId: consumer.id, states: [state], key, isReversed: order === 'newest' }
   const read: ReadPage = ({ groupId }, from, limit) =>
-    predecessors.length === 0
+    owners.length === 1 && predecessors.length === 0
       ? readPage(parts, groupId, { ...filter, from, limit })
-      : inheritedPage(parts, groupId, consumerIds, { ...filter, from, limit })
+      : inheritedPage(parts, groupId, owners, { ...filter, from, limit })
   return order === 'partition'
     ? byPartition(request, partitions, read)
     : merged({ ...request, order }, partitions, read)

@@ -1,22 +1,25 @@
 import type { GetJobRequest, JobGroup, JobView, ResponseOf, WatchJobsRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
-import type { ConsumerInfo } from '@sluice/metadata'
 import type { Caller } from '../consume/caller.js'
 import type { LongPoll } from '../consume/long-poll.js'
 import { applyFilter, type DelayedJobsParts } from './delayed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
-import type { LocatedJob } from './job-directory.js'
+import type { LocatedJob, StoredJob } from './job-directory.js'
+import { findOwners, type JobOwner, type JobOwnerParts } from './job-owners.js'
 import type { JobPolls, PolledJob } from './job-polls.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
 
 interface JobStatusesParts extends DelayedJobsParts {
+  readonly partitions: DelayedJobsParts['partitions'] & JobOwnerParts['partitions']
   readonly polls: JobPolls
   readonly longPoll: LongPoll
   readonly clock: Clock
 }
 
 type Changes = ResponseOf<'watchJobs'>['changes']
+type WatchedJob = StoredJob & { readonly version?: string | undefined }
+type Report = ReturnType<JobPolls['changes']>[number]
 /** Returns how long a request may still wait, in milliseconds. */
 type TimeLeft = () => number
 
@@ -65,8 +68,8 @@ export class JobStatuses {
     // A version shows that the group has existed, so a missing group was deleted.
     const hadGroup = jobs.some(({ version }) => version !== undefined)
     for (let checkMs = CHECK_MS_MIN; ; checkMs = Math.min(2 * checkMs, CHECK_MS_MAX)) {
-      const consumer = await (hadGroup ? jobDirectory.current(request) : this.#awaitGroup(request, leftMs))
-      const located = await Promise.all(jobs.map((job) => this.#locate(request, consumer, job)))
+      const owners = await (hadGroup ? jobDirectory.owners(request) : this.#awaitGroup(request, leftMs))
+      const located = await Promise.all(jobs.map((job) => this.#locate(request, owners, job)))
       const unstored = located.flatMap((job, index) =>
         job.kind === 'stored'
           ? []
@@ -75,7 +78,7 @@ export class JobStatuses {
       const changes = unstored.filter(({ index, job }) => job.version !== jobs[index]!.version)
       const canPoll =
         unstored.length === 0 && !polls.isFull && jobs.every(({ version }) => version !== undefined)
-      changes.push(...(await this.#storedChanges(request, consumer, located, canPoll ? leftMs() : 0)))
+      changes.push(...(await this.#storedChanges(request, owners, located, canPoll ? leftMs() : 0)))
       if (changes.length > 0 || leftMs() <= 0) return changes
       if (!canPoll) await longPoll.pause(Math.min(checkMs, leftMs()))
     }
@@ -83,36 +86,36 @@ export class JobStatuses {
 
   async #locate(
     { topic, group }: JobGroup,
-    consumer: ConsumerInfo,
+    owners: readonly JobOwner[],
     { id, version }: WatchJobsRequest['jobs'][number],
   ): Promise<LocatedJob> {
     const job = await this.#parts.jobDirectory.locate(topic, id)
     // This version shows that the message has matched, so a long wait does not read it every second.
     const hasMatched =
       job.kind === 'delayed' &&
-      consumer.groupName === group &&
+      owners[0]!.consumer.groupName === group &&
       version === unstoredJobView({ topic, group, id }, job).version
-    return hasMatched ? job : applyFilter(this.#parts, consumer, id, job)
+    return hasMatched ? job : applyFilter(this.#parts, owners, id, job)
   }
 
-  async #awaitGroup(group: JobGroup, leftMs: TimeLeft): Promise<ConsumerInfo> {
+  async #awaitGroup(group: JobGroup, leftMs: TimeLeft): Promise<readonly JobOwner[]> {
     const { jobDirectory, longPoll } = this.#parts
     try {
-      return await jobDirectory.current(group)
+      return await jobDirectory.owners(group)
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code !== 'GROUP_NOT_FOUND') throw error
       while (!jobDirectory.isKnown(group)) {
         if (leftMs() <= 0) throw error
         await longPoll.pause(CHECK_MS_MIN)
       }
-      return jobDirectory.current(group)
+      return jobDirectory.owners(group)
     }
   }
 
   /** @throws the error of a partition, unless another one has reported a change */
   async #storedChanges(
     { topic, group, jobs }: WatchJobsRequest,
-    consumer: ConsumerInfo,
+    owners: readonly JobOwner[],
     located: readonly LocatedJob[],
     waitMs: number,
   ): Promise<Changes> {
@@ -120,14 +123,10 @@ export class JobStatuses {
       job.kind === 'stored' ? { index, ...job, ...jobs[index]! } : [],
     )
     if (stored.length === 0) return []
-    const polled = stored.map(({ partition, position, version }) => ({
-      raftGroupId: partition.groupId,
-      job: { ...position, ...(version !== undefined && { version }) },
-    }))
     const changes: Changes[number][] = []
     let openCount = stored.length
     const errors: unknown[] = []
-    const responses = this.#reports(consumer, polled, { waits: waitMs > 0 }).map(async (change, i) => {
+    const responses = this.#ownersReports(owners, stored, { waits: waitMs > 0 }).map(async (change, i) => {
       const { index, id, partition } = stored[i]!
       try {
         const report = await change
@@ -144,14 +143,46 @@ export class JobStatuses {
     return changes
   }
 
-  #reports(
-    consumer: ConsumerInfo,
-    jobs: readonly PolledJob[],
+  /** Polls each job in its owner. An unavailable partition delays only its own jobs. */
+  #ownersReports(
+    owners: readonly JobOwner[],
+    jobs: readonly WatchedJob[],
     options: { readonly waits: boolean },
-  ): ReturnType<JobPolls['changes']> {
-    const { polls, jobDirectory } = this.#parts
+  ): readonly Report[] {
+    if (owners.length === 1) return this.#reports(owners[0]!, jobs, options)
+    const pollIn = async (
+      raftGroupId: PolledJob['raftGroupId'],
+    ): Promise<ReadonlyMap<WatchedJob, Report>> => {
+      const local = jobs.filter(({ partition }) => partition.groupId === raftGroupId)
+      const found = await findOwners(
+        this.#parts,
+        owners,
+        raftGroupId,
+        local.map(({ position }) => position),
+      )
+      return new Map(
+        owners.flatMap((owner) => {
+          const owned = local.filter((_, i) => found[i] === owner)
+          return this.#reports(owner, owned, options).map((report, i) => [owned[i]!, report] as const)
+        }),
+      )
+    }
+    const raftGroupIds = new Set(jobs.map(({ partition }) => partition.groupId))
+    const polled = new Map(Array.from(raftGroupIds, (id) => [id, pollIn(id)]))
+    return jobs.map(async (job) => (await polled.get(job.partition.groupId)!).get(job))
+  }
+
+  #reports(
+    { consumer, predecessors }: JobOwner,
+    watched: readonly WatchedJob[],
+    options: { readonly waits: boolean },
+  ): readonly Report[] {
+    const { polls } = this.#parts
+    const jobs = watched.map(({ partition, position, version }): PolledJob => ({
+      raftGroupId: partition.groupId,
+      job: { ...position, ...(version !== undefined && { version }) },
+    }))
     const changes = polls.changes(consumer.id, jobs, options)
-    const predecessors = jobDirectory.predecessors(consumer)
     if (predecessors.length === 0) return changes
     return changes.map(async (change, i) => {
       const own = await change

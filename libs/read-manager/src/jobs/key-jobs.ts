@@ -3,6 +3,7 @@ import {
   type CancelJobsRequest,
   type CancelKeyRequest,
   type CancelledDelayed,
+  type CancelledJobs,
   formatJobCursor,
   type JobId,
   type JobReport,
@@ -11,11 +12,13 @@ import {
 } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature, type ScheduledKey } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
+import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
+import { inheritedPage } from './inherited-page.js'
 import type { CheckScope, JobCommands } from './job-commands.js'
 import type { JobDirectory } from './job-directory.js'
 import type { JobKeys } from './job-keys.js'
+import { filtersOf, type JobOwner } from './job-owners.js'
 import { type CancelledMessage, otherGroupsField } from './other-groups.js'
 import { walkPartitions } from './partition-walk.js'
 
@@ -27,7 +30,7 @@ interface KeyJobsParts {
   readonly commands: Pick<JobCommands, 'cancel' | 'retry'>
   readonly partitions: Pick<
     PartitionClient,
-    'cancelDelayed' | 'cancelFiltered' | 'cancelKeyJobs' | 'scanJobs'
+    'cancelDelayed' | 'cancelFiltered' | 'cancelKeyJobs' | 'scanJobs' | 'jobStatus'
   >
   readonly clock: Clock
   readonly timeoutMs: number
@@ -53,11 +56,12 @@ export class KeyJobs {
   ): Promise<Omit<ResponseOf<'cancelJobs'>, 'status'>> {
     const { metadata, directory, jobDirectory, partitions } = this.#parts
     const { topic, key, after } = request
-    const consumer = await jobDirectory.current(request)
+    const owners = await jobDirectory.owners(request)
+    const { consumer } = owners[0]!
     if (!hasFeature(metadata.state.settings.featureLevel, 'bulkCancel')) await metadata.refresh()
     requireFeature(metadata.state.settings.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
     const hasRoom = this.#budget()
-    const delayed = await this.#cancelDelayed(request, consumer, hasRoom, checkScope)
+    const delayed = await this.#cancelDelayed(request, owners, hasRoom, checkScope)
     const counts = { cancelling: 0, ...delayed }
     if (delayed.next !== undefined) return counts
     const rest = await walkPartitions(
@@ -65,6 +69,17 @@ export class KeyJobs {
       after,
       hasRoom,
       async (partition, from) => {
+        if (owners.length > 1) {
+          const { cancelled, cancelling, next } = await this.#cancelEach(
+            request,
+            owners,
+            { partition, from },
+            checkScope,
+          )
+          counts.cancelled += cancelled
+          counts.cancelling += cancelling
+          return next
+        }
         const range = { consumerId: consumer.id, key, from }
         const page = await partitions.cancelKeyJobs(partition.groupId, range, this.#parts)
         counts.cancelled += page.cancelled
@@ -81,7 +96,7 @@ export class KeyJobs {
 
   async #cancelDelayed(
     { topic, key, after, includesDelayed }: CancelJobsRequest,
-    consumer: ConsumerInfo,
+    owners: readonly JobOwner[],
     hasRoom: () => boolean,
     checkScope: CheckScope,
   ): Promise<Pick<ResponseOf<'cancelJobs'>, 'cancelled' | 'other_groups' | 'next'>> {
@@ -89,24 +104,50 @@ export class KeyJobs {
     const log = includesDelayed && after?.kind !== 'partition' ? await jobKeys.scheduleLog(topic) : undefined
     if (log === undefined) return { cancelled: 0 }
     const denial = denialOf(() => checkScope('publish', topic))
-    const filter = consumer.leases?.filter
-    const method = filter === undefined ? 'cancelDelayed' : 'cancelFiltered'
+    const filters = filtersOf(owners)
+    const method = filters === undefined ? 'cancelDelayed' : 'cancelFiltered'
     const keyBytes = Buffer.from(key)
     const messages: CancelledMessage[] = []
     let from: ScheduledKey | undefined = after?.kind === 'delayed' ? after.from : [0, 0]
     while (from !== undefined && messages.length < REQUEST.delayedMax && hasRoom()) {
-      const call = { from, key, filter, isDryRun: denial !== undefined }
-      const page: CancelledDelayed = await partitions[method](log.groupId, call, this.#parts)
-      if (denial !== undefined && page.count > 0) throw denial
-      for (let i = 0; i < page.count; i++)
-        messages.push(page.headers && { key: keyBytes, headers: page.headers[i] })
-      from = page.next
+      const ends: ScheduledKey[] = []
+      for (const filter of filters ?? [undefined]) {
+        const call = { from, key, filter, isDryRun: denial !== undefined }
+        const page: CancelledDelayed = await partitions[method](log.groupId, call, this.#parts)
+        if (denial !== undefined && page.count > 0) throw denial
+        for (let i = 0; i < page.count; i++)
+          messages.push(page.headers && { key: keyBytes, headers: page.headers[i] })
+        if (page.next !== undefined) ends.push(page.next)
+      }
+      from = ends.sort((a, b) => a[0] - b[0] || a[1] - b[1])[0]
     }
     return {
       cancelled: messages.length,
-      ...(await otherGroupsField(metadata, consumer, messages)),
+      ...(await otherGroupsField(metadata, owners, messages)),
       ...(from && { next: formatJobCursor({ kind: 'delayed', from }) }),
     }
+  }
+
+  /** Cancels each job in its owner. It repeats older cancellations, like `#repeatInSuccessors`. */
+  async #cancelEach(
+    { topic, group, key }: KeyJobsRequest,
+    owners: readonly JobOwner[],
+    { partition, from }: { readonly partition: PartitionInfo; readonly from: number },
+    checkScope: CheckScope,
+  ): Promise<CancelledJobs> {
+    const query = {
+      states: ['waiting', 'active', 'retrying', 'cancelled'],
+      key,
+      from,
+      limit: JOBS_AT_ONCE,
+    } as const
+    const { jobs, next } = await inheritedPage(this.#parts, partition.groupId, owners, query)
+    const views = await allOf(
+      jobs.map((job) => this.#parts.commands.cancel({ topic, group, id: idOf(partition, job) }, checkScope)),
+    )
+    const countOf = (state: JobReport['state']): number =>
+      views.filter((view, i) => view.state === state && jobs[i]!.state !== 'cancelled').length
+    return { cancelled: countOf('cancelled'), cancelling: countOf('cancelling'), next }
   }
 
   /**
@@ -139,7 +180,8 @@ export class KeyJobs {
   ): Promise<Omit<ResponseOf<'retryJobs'>, 'status'>> {
     const { directory, jobDirectory, partitions, commands } = this.#parts
     const { topic, group, key, after } = request
-    const consumer = await jobDirectory.current(request)
+    const owners = await jobDirectory.owners(request)
+    const { consumer } = owners[0]!
     const filter = {
       consumerId: consumer.id,
       states: ['retrying', 'failed'],
@@ -147,30 +189,36 @@ export class KeyJobs {
       includesDeleted: true,
       limit: JOBS_AT_ONCE,
     } as const
+    const running = owners.filter(({ isReplaced }) => !isReplaced)
     const counts = { retried: 0, skipped: 0 }
     const rest = await walkPartitions(
       await directory.freshPartitions(topic),
       after,
       this.#budget(),
       async (partition, from) => {
-        const page = await partitions.scanJobs(partition.groupId, { ...filter, from }, this.#parts)
+        const page = await (owners.length === 1
+          ? partitions.scanJobs(partition.groupId, { ...filter, from }, this.#parts)
+          : inheritedPage(this.#parts, partition.groupId, owners, { ...filter, from }))
         const stored = page.jobs.filter((job) => job.key !== undefined)
         counts.skipped += page.jobs.length - stored.length
         if (stored.some(({ state }) => state === 'failed')) {
-          checkScope('admin', consumer.leases!.deadLetterTopic)
+          for (const owner of running) checkScope('admin', owner.consumer.leases!.deadLetterTopic)
           checkScope('publish', topic)
         }
         // Without `retryAt`, a retrying job already waits for a worker.
         const jobs = stored.filter(({ state, retryAt }) => state === 'failed' || retryAt !== undefined)
         const results = await allOf(
-          jobs.map((job) => commands.retry({ topic, group, id: idOf(partition, job) }, checkScope)),
+          jobs.map((job) =>
+            commands.retry({ topic, group, id: idOf(partition, job) }, checkScope).catch(skipLeftBehind),
+          ),
         )
-        counts.retried += results.filter(({ retried }) => retried).length
+        counts.retried += results.filter((result) => result?.retried === true).length
+        counts.skipped += results.filter((result) => result === undefined).length
         return page.next
       },
     )
     // Only a finished takeover matters. Until then, the leader rejects the retry of a failed job, and copies have no backoff.
-    await jobDirectory.pendingSuccessors(consumer)
+    for (const owner of running) await jobDirectory.pendingSuccessors(owner.consumer)
     return { ...counts, ...rest }
   }
 
@@ -181,6 +229,11 @@ export class KeyJobs {
     let stepCount = 0
     return () => stepCount++ === 0 || (stepCount <= REQUEST.stepsMax && clock.monotonic() < deadline)
   }
+}
+
+function skipLeftBehind(error: unknown): undefined {
+  if (error instanceof BrokerError && error.code === 'GROUP_MISMATCH') return undefined
+  throw error
 }
 
 function idOf({ number }: PartitionInfo, { offset, timestamp }: JobReport): JobId {

@@ -2,13 +2,15 @@ import type { RedriveRequest } from '@sluice/contracts'
 import {
   BrokerError,
   type ErrorCode,
+  FilterMatcher,
   type GroupId,
   hasFeature,
   type Origin,
   requireFeature,
 } from '@sluice/domain'
-import type { PartitionInfo } from '@sluice/metadata'
+import { type ConsumerInfo, ownersOf, type PartitionInfo } from '@sluice/metadata'
 import { recordsOf } from '../consume/fetched-records.js'
+import { leftBehindReason } from '../jobs/left-behind.js'
 import { type Letter, openPartition } from './dead-letter-log.js'
 import type { CheckOrigin, RedriveParts } from './redrive-parts.js'
 import { wrongTopicHint } from './wrong-topic-hint.js'
@@ -59,6 +61,9 @@ export class RedriveRouter {
     const origin = letter.origin!
     if (this.#isToTopic) return this.#republish(letter, origin)
     const original = this.originalOf(letter)
+    const { state } = this.#parts.metadata
+    if (original !== undefined && state.successorOf(origin.topic, original.consumerId) !== undefined)
+      return skip(letter, 'GROUP_MISMATCH', leftBehindReason(state.consumer(original.consumerId)!))
     if (original !== undefined && (await this.#isStored(original)))
       return { letter, kind: 'reopen', original }
     return this.routeWithoutOriginal(letter)
@@ -91,10 +96,11 @@ export class RedriveRouter {
    * are never reused, and consumers are deleted with their topic, so this proves that the offset belongs to this topic
    * and not to an earlier one of the same name.
    */
-  originalOf({ origin, originalTimestamp }: Letter): Original | undefined {
+  originalOf(letter: Letter): Original | undefined {
+    const { origin, originalTimestamp } = letter
     const { state } = this.#parts.metadata
     if (origin === undefined || !this.#canResolve) return undefined
-    const consumer = state.successorOf(origin.topic, origin.consumerId) ?? state.consumer(origin.consumerId)
+    const consumer = this.#ownerOf(letter)
     if (consumer?.topic !== origin.topic) return undefined
     const partition = state.partition(origin.topic, origin.number)
     return partition === undefined
@@ -110,14 +116,26 @@ export class RedriveRouter {
     const hasConsumer = consumers.has(origin.consumerId)
     if (route.kind === 'skip' || consumers.size === (hasConsumer ? 1 : 0)) return route
     const deleted = hasConsumer ? 'original message' : `consumer ${origin.consumerId}`
-    const { state } = this.#parts.metadata
-    const group = state.successorOf(origin.topic, origin.consumerId) ?? state.consumer(origin.consumerId)
+    const group = this.#ownerOf(letter)
     const cause =
       group?.leases?.filter === undefined
         ? `its ${deleted} was deleted`
         : "its original message does not match the group's filter, or was deleted"
     const text = `cannot go back to its group: ${cause}, and a copy would reach other consumers of ${origin.topic}. ${REPUBLISH_HINT}`
     return skip(letter, hasConsumer ? 'OFFSET_OUT_OF_RANGE' : 'CONSUMER_NOT_FOUND', text)
+  }
+
+  /** A dead letter has the key and the headers of its original, so the filters of a split group's successors apply to it. */
+  #ownerOf({ origin, record }: Letter): ConsumerInfo | undefined {
+    const { running, replaced } = ownersOf(this.#parts.metadata.state, origin!.topic, origin!.consumerId)
+    const owners = [...running, ...replaced]
+    if (owners.length <= 1) return owners[0]
+    return (
+      owners.find(
+        ({ leases }) =>
+          leases?.filter === undefined || new FilterMatcher(leases.filter).matchesRecord(record),
+      ) ?? owners[0]
+    )
   }
 
   #republish(letter: Letter, origin: Origin): Route {

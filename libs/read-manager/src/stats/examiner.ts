@@ -28,6 +28,7 @@ import {
   replicaProblems,
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
+import { replacementProblem } from './problems/replacement-problems.js'
 import { differingReplicas, laggingReplicas } from './problems/replication-problems.js'
 import { damagedStorage, evictedResults } from './problems/storage-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
@@ -189,7 +190,9 @@ export class Examiner {
             : this.#owners.count(consumer.id, letterTopics.get(consumer.leases.deadLetterTopic) ?? []),
       })
       const lastMinute = trends.lastMinute(key)
-      const problem = groupProblem(group, stats, lastMinute, now)
+      const problem =
+        replacementProblem(this.#parts.metadata.state, consumer, stats.lag) ??
+        groupProblem(group, stats, lastMinute, now)
       const cause = held.causeOf(group, problem)
       return {
         stats,

@@ -2,7 +2,7 @@ import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { ClientDeletion } from '@sluice/contracts'
 import { hasFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { REMOVED_CLIENTS_MAX } from '@sluice/metadata'
+import { commandsBeforeDeletion, isPartlyReplaced, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
 import { type HealthSearch, matches, searchHealth } from './health-search.js'
 
 /** Without the feature `clientExpiry`, each client needs its own command. */
@@ -38,6 +38,8 @@ export async function deleteDeadClients(
   const ids: number[] = []
   let count = 0
   await searchHealth(metadata.state, search, ({ id }) => {
+    const consumer = includesGroups ? metadata.state.consumer(id) : undefined
+    if (consumer !== undefined && isPartlyReplaced(metadata.state, consumer)) return true
     if (++count > countMax) return isDryRun
     ids.push(id)
     return true
@@ -52,6 +54,8 @@ export async function deleteDeadClients(
   if (isDryRun || count === 0) return { count, groups: groups(), hasMore: false }
   const hasMore = count > countMax
   if (!isBatched) return { count: await deregisterEach(parts, search, ids), groups: groups(), hasMore }
+  for (const command of consumers.flatMap((one) => commandsBeforeDeletion(metadata.state, one, now)))
+    await metadata.propose(command, { timeoutMs, retriable: true })
   const lastSeenAtMax = inactiveMs === undefined ? Number.MAX_SAFE_INTEGER : now - inactiveMs
   const result = await metadata.propose(
     { kind: 'remove-clients', at: now, type, ids, lastSeenAtMax, includesGroups, cause: 'deleted', by },

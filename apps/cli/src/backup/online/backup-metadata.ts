@@ -49,7 +49,19 @@ export function deadLetterTopics(
   const consumers = snapshots
     .flatMap((snapshot) => snapshot.consumers)
     .filter(({ topic }) => topics.has(topic))
-  return new Set(consumers.flatMap(({ leases }) => leases?.deadLetterTopic ?? []))
+  return new Set([
+    ...consumers.flatMap(({ leases }) => leases?.deadLetterTopic ?? []),
+    ...current.topics.flatMap(({ formerDeadLetterTopics = [] }) => formerDeadLetterTopics),
+  ])
+}
+
+/** Describes a takeover that finished between two snapshots. The cursors captured meanwhile may lack some of its copy. */
+export function finishedTakeover(before: MetadataSnapshot, after: MetadataSnapshot): string | undefined {
+  const successorsIn = ({ consumers }: MetadataSnapshot): MetadataSnapshot['consumers'] =>
+    consumers.filter(({ start, groupName }) => start === 'group' && groupName !== undefined)
+  const known = new Set(successorsIn(before).map(({ id }) => id))
+  const added = successorsIn(after).find(({ id }) => !known.has(id))
+  return added && `group ${added.groupName!} is replacing another group of ${added.topic}`
 }
 
 /** Returns the names of the topics that were deleted between two snapshots, even if neither snapshot has them. */

@@ -12,6 +12,7 @@ import {
   backupMetadata,
   deadLetterTopics,
   deletedTopics,
+  finishedTakeover,
   partitionIds,
   withoutClients,
 } from './backup-metadata.js'
@@ -121,6 +122,7 @@ export class ClusterCopy {
       obstacle:
         this.#lostStart(readings, starts) ??
         this.#lostPartition(readings, unread) ??
+        finishedTakeover(before, middle) ??
         (hasCoordinators ? tear : undefined),
     }
   }

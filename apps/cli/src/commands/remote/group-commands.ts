@@ -15,6 +15,7 @@ import {
   withProtocol,
   withTopic,
 } from './group-target.js'
+import { type LeftBehind, leftBehindText } from './left-behind.js'
 import { GROUP_STATS_HEADING, type GroupStats, groupStats, groupStatsCells } from './list-stats.js'
 import type { MessageContext } from './message-context.js'
 import { printRows, remoteCommand, type RemoteFlags } from './remote-command.js'
@@ -33,6 +34,8 @@ interface GroupConsumer {
 }
 
 interface GroupTopic extends GroupConsumer {
+  readonly replaced_by?: readonly string[]
+  readonly left_behind?: LeftBehind
   readonly lag: number
   readonly partitions: readonly {
     readonly partition: string
@@ -162,6 +165,10 @@ async function describeGroup(
       response: { ...response, topics: withSeen },
     })
   if (flags.json === true) return
+  for (const { topic, replaced_by: successors = [], left_behind: left } of topics) {
+    const rest = left === undefined ? '' : ` Left behind: ${leftBehindText(left)}.`
+    if (successors.length > 0) context.say(`${topic}: Replaced by ${successors.join(', ')}.${rest}`)
+  }
   if (topics.length > 0 && topics.every(({ settings }) => settings !== undefined)) {
     context.say('')
     printRows(context, flags, { rows: settingsRows(topics), response })

@@ -11,6 +11,7 @@ import {
   withProtocol,
   withTopic,
 } from './group-target.js'
+import { type LeftBehind, leftBehindText } from './left-behind.js'
 import type { MessageContext } from './message-context.js'
 import { remoteCommand, type RemoteFlags } from './remote-command.js'
 
@@ -33,7 +34,7 @@ const ACTIONS = {
 }
 
 type Verb = keyof typeof ACTIONS
-type StateFlags = RemoteFlags & TargetFlags
+type StateFlags = RemoteFlags & TargetFlags & { readonly discardJobs?: true }
 
 interface TopicResult {
   readonly topic: string
@@ -45,7 +46,11 @@ interface TopicResult {
 export function addStateCommands(group: Command, context: MessageContext): void {
   for (const verb of Object.keys(ACTIONS) as Verb[]) {
     const command = withTopic(group.command(verb).description(ACTIONS[verb].what))
-    if (verb === 'delete') withProtocol(command)
+    if (verb === 'delete')
+      withProtocol(command).option(
+        '--discard-jobs',
+        'delete a replaced group even if it has jobs that no new group has taken over',
+      )
     remoteCommand<StateFlags, [string]>(command, context, async (sluice, flags, name) => {
       const { isKafka, subscriptions, consumers, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
       if (isKafka && verb !== 'delete')
@@ -57,7 +62,7 @@ export function addStateCommands(group: Command, context: MessageContext): void 
       if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
       const results = isKafka
         ? topics.map((topic) => ({ topic, result: 'changed' }) as const)
-        : await changeAll(sluice, verb, consumers)
+        : await changeAll(sluice, verb, consumers, flags)
       const summary = `${isKafka ? 'Kafka group' : 'Group'} ${name} is ${ACTIONS[verb].done}`
       const lines = flags.json === true ? [jsonOf(name, results)] : linesOf(summary, results)
       for (const line of lines) context.say(line)
@@ -73,8 +78,9 @@ async function changeAll(
   sluice: Sluice,
   verb: Verb,
   consumers: readonly ListedConsumer[],
+  flags: StateFlags,
 ): Promise<readonly TopicResult[]> {
-  if (consumers.length === 1) return [await change(sluice, verb, consumers[0]!)]
+  if (consumers.length === 1) return [await change(sluice, verb, consumers[0]!, flags)]
   const results: TopicResult[] = []
   let hasFailed = false
   for (const consumer of consumers) {
@@ -85,7 +91,7 @@ async function changeAll(
       results.push({ topic, result: 'skipped', detail })
     } else
       try {
-        results.push(await change(sluice, verb, consumer))
+        results.push(await change(sluice, verb, consumer, flags))
       } catch (error) {
         hasFailed = true
         results.push({ topic, result: 'failed', detail: `Failed: ${messageOf(error)}` })
@@ -97,10 +103,17 @@ async function changeAll(
 async function change(
   sluice: Sluice,
   verb: Verb,
-  { topic, consumer_id, paused }: ListedConsumer,
+  { topic, consumer_id, paused, replaced_by }: ListedConsumer,
+  { discardJobs }: StateFlags,
 ): Promise<TopicResult> {
   const { path, done } = ACTIONS[verb]
-  const response = await sluice.request('POST', `/consumer/${path}`, { consumer_id, topic_name: topic })
+  const response = await sluice.request('POST', `/consumer/${path}`, {
+    consumer_id,
+    topic_name: topic,
+    discard_jobs: replaced_by && discardJobs,
+  })
+  const left = response['left_behind'] as LeftBehind | undefined
+  if (left !== undefined) return { topic, result: 'changed', detail: `Discarded ${leftBehindText(left)}.` }
   const successors = response['was_replaced_by'] as readonly string[] | undefined
   if (successors !== undefined) {
     const effect = successors.length === 0 ? '' : ', so each of these groups now runs the jobs'

@@ -1,6 +1,6 @@
 import Type from 'typebox'
 import { type Field, required } from '../../definition/fields.js'
-import { Flag, List, Positive, Text, TopicName } from '../../definition/response.js'
+import { Count, Flag, List, Positive, Strict, Text, TopicName } from '../../definition/response.js'
 import { NAME } from '../../definition/value-types.js'
 import { TOPIC_SPELLINGS } from '../../request-fields.js'
 import { EffectiveSettings } from './consumer-settings.js'
@@ -8,6 +8,23 @@ import { topicNameField, type TopicRequest } from './topic.js'
 
 export const groupParams = { group: required(NAME, 'Name of the consumer group.') }
 export const GroupName = Text('Name of the consumer group.')
+
+export const LeftBehind = Type.Optional(
+  Strict(
+    {
+      delayed: Count('Jobs that are not due yet.'),
+      waiting: Count('Jobs that wait for a worker or a retry.'),
+      failed: Count('Failed jobs.'),
+      accuracy: Type.Enum(['exact', 'at_least'], {
+        description: '`at_least` if not all jobs could be examined in time.',
+      }),
+    },
+    {
+      description:
+        'After a replacement with a narrower filter: the jobs of the old group that no new group has taken over.',
+    },
+  ),
+)
 
 export const groupInTopic = {
   topic: TopicName,

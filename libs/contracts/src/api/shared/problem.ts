@@ -34,6 +34,7 @@ export const PROBLEM_KINDS = [
   'group_blocked',
   'group_stalled',
   'handler_hung',
+  'replacement_incomplete',
   'group_uncommitted',
   'lag_growing',
   'dead_letters',

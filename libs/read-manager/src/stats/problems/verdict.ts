@@ -38,6 +38,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   kafka_listener_missing: 'brokers have no Kafka listener',
   transaction_open: 'open transactions hold up consumers',
   group_failing: 'groups fail all their messages',
+  replacement_incomplete: 'groups are paused, and not completely replaced',
   group_blocked: 'groups are blocked by dead letters',
   group_stalled: 'groups have finished no message for a minute',
   group_uncommitted: 'Kafka groups have partitions without a committed offset',

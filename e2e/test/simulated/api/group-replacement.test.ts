@@ -1,0 +1,288 @@
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
+import { type Published, Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+import { sluice as runSluice } from '../command.js'
+import { joinGroup, type Leased } from './group-member.js'
+
+const WAIT_MS = 60_000
+/** Long enough for several checks of failures and retention. */
+const SETTLED_MS = 6000
+
+let cluster: SupervisedCluster
+let sluice: Sluice
+let backups: SimulatedBackups
+/** Replaced at feature level 7. */
+let earlier: Awaited<ReturnType<typeof withFailures>>
+
+beforeAll(async () => {
+  Object.assign(DEFAULT_SETTINGS, { featureLevel: 7 })
+  cluster = await SupervisedCluster.start({
+    env: { BROKER_RETENTION_CHECK_MS: '500', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
+  }).finally(() => Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }))
+  sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { timeoutMs: WAIT_MS })
+  backups = new SimulatedBackups(currentWorld(), cluster.simulated)
+  await sluice.request('PATCH', '/settings', { dead_after_ms: { consumer: 5000 } })
+  earlier = await withFailures('earlier', ['a1', 'b1'])
+  await replace('earlier', 'a', 'a')
+})
+afterAll(async () => {
+  await sluice.close({ timeoutMs: 0 })
+  await cluster.destroy()
+})
+
+const join = (topic: string, settings?: object) => joinGroup(sluice, topic, settings)
+const replace = (topic: string, group: string, type?: unknown, from = 'workers') =>
+  join(topic, { group, start: { group: from }, ...(type !== undefined && { filter: { headers: { type } } }) })
+/** A value's first letter is its type. */
+const publish = (topic: string, value: string, options = {}) =>
+  sluice.publish(topic, value, { headers: { type: value[0]! }, ...options })
+const stateOf = async (receipt: Published, group = 'workers') =>
+  (await sluice.job(receipt, { group }).status()).state
+const run = async (...args: string[]) => (await runSluice(args, cluster)).output
+const ranBy = async (member: Awaited<ReturnType<typeof join>>) => (await member.drain()).flat().sort()
+
+async function withFailures(topic: string, values: readonly string[]) {
+  await sluice.request('POST', '/topics', { topic, partitions: 1, retention_acked_ms: 1000 })
+  const old = await join(topic, { dead_letter_topic: `${topic}-failed` })
+  const failed = await Promise.all(values.map((value) => publish(topic, value, { key: value.slice(1) })))
+  await old.settle('nack', await old.take(), { dead_letter: true })
+  for (const job of failed) await eventually(async () => expect(await stateOf(job)).toBe('failed'), WAIT_MS)
+  return { old, failed }
+}
+
+/** Returns the old group's member, for which one job waits. */
+async function abandon(topic: string, pause?: 'before' | 'after') {
+  await publish(topic, 'running')
+  const old = await join(topic)
+  const running = await old.take()
+  if (pause === 'before') await old.send('pause')
+  await expect(replace(topic, 'new')).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
+  if (pause === 'after') await old.send('pause')
+  await old.settle('ack', running)
+  await publish(topic, 'next')
+  return old
+}
+
+async function problemsIn(topic: string): Promise<string> {
+  const { groups } = await sluice.request('GET', '/group-stats')
+  return JSON.stringify((groups as readonly { topic: string }[]).filter((one) => one.topic === topic))
+}
+
+test('level 7 rejects a split, and a replacement that would forget a predecessor', async () => {
+  const { old, failed } = await withFailures('chain', ['a1'])
+  let last = await replace('chain', 'g1', 'a')
+  await expect(replace('chain', 'b', 'b')).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  await old.send('deregister')
+  for (let n = 2; n <= 16; n++) {
+    const next = await replace('chain', `g${n}`, 'a', `g${n - 1}`)
+    await last.send('deregister')
+    last = next
+  }
+  await expect(replace('chain', 'g17', 'a', 'g16')).rejects.toMatchObject({ code: 'GROUP_LIMIT' })
+  expect(await stateOf(failed[0]!)).toBe('failed')
+})
+
+describe.each([7, 8])('at feature level %i', (level) => {
+  beforeAll(async () => {
+    await sluice.request('PATCH', '/settings', { feature_level: level })
+  })
+
+  test.each(['deleted', 'pruned'])(
+    'a failed job stays retriable after its replaced group is %s',
+    async (how) => {
+      const topic = `${how}-${level}`
+      const { failed } = await withFailures(topic, ['a1'])
+      const next = await replace(topic, 'new')
+      await eventually(async () => {
+        await next.take()
+        const command =
+          how === 'deleted' ? ['group', 'delete', 'workers'] : ['client', 'prune', '--include-groups']
+        expect(await run(...command, '--topic', topic)).toContain(`Group workers is deleted in ${topic}.`)
+      }, WAIT_MS)
+      await delay(SETTLED_MS)
+      expect(await sluice.job(failed[0]!).retry()).toMatchObject({ retried: true })
+      expect(await ranBy(next)).toEqual(['a1'])
+    },
+  )
+
+  test('a narrower filter reports the jobs that it leaves behind, and only an explicit deletion drops them', async () => {
+    const topic = `narrow-${level}`
+    const { old, failed } = await withFailures(topic, ['a1', 'b1'])
+    const left = await publish(topic, 'b2')
+    await old.settle('release', await old.take())
+    for (const value of ['a2', 'b3']) await publish(topic, value)
+    for (const value of ['a4', 'b4']) await publish(topic, value, { delayMs: 3_600_000 })
+    const next = await replace(topic, 'a', 'a')
+    expect(next.response).toMatchObject({
+      left_behind: { delayed: 1, waiting: 2, failed: 1, accuracy: 'exact' },
+      warnings: [{ code: 'JOBS_LEFT_BEHIND' }],
+    })
+    expect(await ranBy(next)).toEqual(['a2'])
+    await delay(2 * SETTLED_MS)
+    expect([await stateOf(left), await stateOf(failed[1]!), await stateOf(failed[1]!, 'a')]).toEqual([
+      'waiting',
+      'failed',
+      'unknown',
+    ])
+    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 2 }, failed: { count: 2 } })
+    await expect(sluice.job(failed[1]!).retry()).rejects.toThrow('left behind')
+    expect(await problemsIn(topic)).toContain('only partly replaced')
+    expect(await run('group', 'describe', 'workers')).toContain(
+      `${topic}: Replaced by a. Left behind: 1 delayed, 2 waiting`,
+    )
+    expect(await run('client', 'prune', '--include-groups', '--dry-run', '--topic', topic)).toMatch(
+      /^Group a would.*\nclients/,
+    )
+    await expect(old.send('deregister')).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
+    expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain(
+      'Discarded 1 delayed, 2 waiting and 1 failed jobs',
+    )
+  })
+
+  test('health names the group of an abandoned replacement, and the remedy', async () => {
+    const topic = `health-${level}`
+    await abandon(topic)
+    expect(await problemsIn(topic)).toContain(`sluice group resume workers --topic ${topic}`)
+  })
+})
+
+describe('at the newest feature level', () => {
+  test('a group that was replaced at level 7 can be split, and then deleted', async () => {
+    const members = [await replace('earlier', 'a', 'a'), await replace('earlier', 'b', 'b')]
+    await earlier.old.send('deregister')
+    await delay(SETTLED_MS)
+    for (const job of earlier.failed) await sluice.job(job).retry()
+    expect(await Promise.all(members.map(ranBy))).toEqual([['a1'], ['b1']])
+  })
+
+  test('a failed job stays retriable through 18 replacements', async () => {
+    const { old, failed } = await withFailures('long-chain', ['a1'])
+    let last = old
+    for (let n = 1; n <= 18; n++) {
+      const next = await replace('long-chain', `g${n}`, undefined, String(last.response['group']))
+      await last.send('deregister')
+      last = next
+    }
+    await delay(SETTLED_MS)
+    await sluice.job(failed[0]!).retry()
+    expect(await ranBy(last)).toEqual(['a1'])
+  })
+
+  test('the old workers continue after an abandoned replacement, unless an operator has paused them', async () => {
+    const members = await Promise.all([
+      abandon('plain'),
+      abandon('before', 'before'),
+      abandon('after', 'after'),
+      abandon('finished'),
+    ])
+    await replace('finished', 'new')
+    await delay(35_000)
+    expect(await Promise.all(members.map(ranBy))).toEqual([['next'], [], [], []])
+  })
+
+  test.each(['kept', 'deleted'])(
+    'after a split, requests reach the matching group while the old one is %s',
+    async (fate) => {
+      const topic = `split-${fate}`
+      const { old, failed } = await withFailures(topic, ['a1', 'b1', 'a2', 'b2', 'a3', 'b3'])
+      const both = (name: string, options: (type: string) => object = () => ({})) =>
+        Promise.all(['a', 'b'].map((type) => publish(topic, type + name, options(type))))
+      const unique = () =>
+        both('-unique', (dedupKey) => ({ dedupKey, dedupUntil: 'finished', dedupGroup: 'workers' }))
+      const [early, late] = [await both('-early'), await both('-late')]
+      await both('-keyed', () => ({ key: 'gone' }))
+      await both('-delayed', () => ({ key: 'gone', delayMs: 3_600_000 }))
+      const a = await replace(topic, 'a', 'a')
+      const held = await unique()
+      for (const job of early) expect(await sluice.job(job).cancel()).toMatchObject({ state: 'cancelled' })
+      await expect(replace(topic, 'b', ['a', 'b'])).rejects.toThrow('do not overlap')
+      const b = await replace(topic, 'b', { not: 'a' })
+      if (fate === 'deleted') await old.send('deregister')
+      await delay(SETTLED_MS)
+
+      const listed = async (group: string) =>
+        (await sluice.request('GET', `/topics/${topic}/jobs?state=failed&group=${group}`))[
+          'jobs'
+        ] as readonly Leased[]
+      expect((await Promise.all(['workers', 'a', 'b'].map(listed))).map(({ length }) => length)).toEqual([
+        6, 3, 3,
+      ])
+      expect((await unique()).map(({ duplicate }) => duplicate)).toEqual([true, true])
+      for (const job of late) await sluice.job(job).cancel()
+      expect(await sluice.cancelJobs(topic, { key: 'gone' })).toEqual({ cancelled: 4, cancelling: 0 })
+      for (const job of failed.slice(0, 2))
+        expect(await sluice.job(job).retry()).toMatchObject({ retried: true })
+      expect(await sluice.retryJobs(topic, { key: '2' })).toMatchObject({ retried: 2 })
+      expect(await sluice.request('POST', `/topics/${topic}-failed/redrive`, {})).toMatchObject({
+        moved: 2,
+        republished: 0,
+      })
+      const results = Promise.all(held.map((job) => sluice.job(job).result()))
+      expect(await ranBy(a)).toEqual(['a-unique', 'a1', 'a2', 'a3'])
+      expect((await unique()).map(({ duplicate }) => duplicate)).toEqual([undefined, true])
+      expect(await ranBy(b)).toEqual(['b-unique', 'b1', 'b2', 'b3'])
+      await results
+    },
+  )
+
+  test('jobs stay recoverable after the narrower group is replaced by a wider one, and deleted', async () => {
+    const topic = 'widened'
+    const { old } = await withFailures(topic, ['a1'])
+    for (const value of ['b1', 'a2']) await publish(topic, value)
+    const narrow = await replace(topic, 'a', 'a')
+    await narrow.drain()
+    await publish(topic, 'a3')
+    await sluice.job(await publish(topic, 'b-cancelled')).cancel()
+    const wide = await replace(topic, 'all', undefined, 'a')
+    await narrow.send('deregister')
+    expect(await ranBy(wide)).toEqual(['a3'])
+    await expect(old.send('deregister')).rejects.toThrow('1 waiting and 0 failed')
+    expect(await ranBy(await replace(topic, 'b', 'b'))).toEqual(['b1'])
+  })
+
+  test('a deletion in several topics that fails half way reports each', async () => {
+    for (const topic of ['first', 'second', 'third']) {
+      await publish(topic, 'b1')
+      await join(topic, { group: 'shared' })
+    }
+    await replace('second', 'a', 'a', 'shared')
+    expect(await runSluice(['group', 'delete', 'shared'], cluster)).toEqual({
+      code: 1,
+      output: expect.stringMatching(
+        /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/,
+      ),
+    })
+  })
+
+  test('a backup restores exactly the unfinished jobs, whenever a replacement happens during it', async () => {
+    const steps = ['part=consumers', 'commits/pause', 'part=producers']
+    const topics = steps.map((_, i) => `backup-${i}`)
+    for (const topic of topics) {
+      await publish(topic, 'completed')
+      await (await join(topic)).drain()
+      await sluice.job(await publish(topic, 'cancelled')).cancel()
+      await publish(topic, 'waiting')
+    }
+    const unfinished = await abandon('backup-abandoned')
+    const directories: string[] = []
+    for (const [i, step] of steps.entries()) {
+      let replaced: Promise<unknown> | undefined
+      const beforeRequest = async (path: string): Promise<void> => {
+        if (path.includes(step)) await (replaced ??= replace(topics[i]!, 'new'))
+      }
+      directories.push(await backups.take({ beforeRequest }))
+      expect(replaced).toBeDefined()
+    }
+    for (const [i, directory] of directories.entries()) {
+      await backups.restore(directory)
+      expect(await ranBy(await replace(topics[i]!, 'new'))).toEqual(['waiting'])
+    }
+    await delay(35_000)
+    expect(await ranBy(unfinished)).toEqual(['next'])
+  })
+})

@@ -1,0 +1,111 @@
+import { hasFeature, type TopicName } from '@sluice/domain'
+import type { CommandOf } from '../command/command.js'
+import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
+import { type Change, type Outcome, rejected } from './outcome.js'
+import type { ClusterTables } from './tables.js'
+import { rivalAmong, sharesAmong, successorsOf } from './takeovers.js'
+
+const UNCHANGED: Outcome = { result: {}, changes: {} }
+
+/** Leaves the pause of an operator, or of a finished takeover, as it is. */
+export function beginTakeover(
+  { consumers }: ClusterTables,
+  { id, topic, at }: CommandOf<'begin-takeover'>,
+): Outcome {
+  const consumer = consumers.get(id)
+  if (consumer?.topic !== topic)
+    return rejected('GROUP_NOT_FOUND', 'The group to start from was just deleted.', 'start')
+  if (consumer.isPaused === true && consumer.takeoverAttemptAt === undefined) return UNCHANGED
+  const paused = { ...consumer, isPaused: true, takeoverAttemptAt: at }
+  consumers.put(paused)
+  return { result: {}, changes: { consumers: [paused] } }
+}
+
+/** Also removes the consumers of the attempts, so that none can finish with an outdated copy. */
+export function abandonTakeover(tables: ClusterTables, command: CommandOf<'abandon-takeover'>): Outcome {
+  const { consumers, health } = tables
+  const consumer = consumers.get(command.id)
+  if (consumer?.takeoverAttemptAt === undefined) return UNCHANGED
+  const attempts = successorsOf(consumers, consumer.topic, consumer.id)
+  const times = [
+    consumer.takeoverAttemptAt,
+    ...attempts.map(({ id }) => health.get('consumer', id)!.lastSeenAt),
+  ]
+  if (times.some((at) => at > command.lastSeenAtMax)) return UNCHANGED
+  for (const { id } of attempts) {
+    consumers.remove(id)
+    health.remove('consumer', id)
+  }
+  const resumed = withPause(consumer, false)
+  consumers.put(resumed)
+  const reason = `group ${consumer.groupName!} of topic ${consumer.topic}: resumed, because its replacement was abandoned`
+  return {
+    result: {},
+    changes: {
+      consumers: [resumed],
+      removed: attempts.map(({ id }) => ({ kind: 'consumer', id })),
+      auditEvents: [tables.recordOfGroup(command, 'consumer-changed', consumer.id, reason)],
+    },
+  }
+}
+
+/** Such a pause does not end automatically. */
+export function withPause(consumer: ConsumerInfo, isPaused: boolean): ConsumerInfo {
+  const changed = { ...consumer, isPaused }
+  delete changed.takeoverAttemptAt
+  delete changed.wasReplaced
+  return changed
+}
+
+/** Returns the changed predecessor, or `undefined` if the consumer may not take over. */
+export function commitTakeover(
+  { consumers, settings }: ClusterTables,
+  { topic, predecessors: [first] = [], leases }: ConsumerInfo,
+): readonly ConsumerInfo[] | undefined {
+  const predecessor = first && consumers.get(first.id)
+  if (predecessor === undefined) return undefined
+  const shares = sharesAmong(successorsOf(consumers, topic, predecessor.id), predecessor.id)
+  if (!hasFeature(settings.featureLevel, 'groupSplits')) return shares.length === 0 ? [] : undefined
+  if (rivalAmong(shares, leases?.filter) !== undefined) return undefined
+  const replaced = { ...withPause(predecessor, true), wasReplaced: true } as const
+  consumers.put(replaced)
+  return [replaced]
+}
+
+/** Records what the successors of deleted groups still need: their dead-letter topics and filters. */
+export function recordDeletedGroups(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
+  if (!hasFeature(tables.settings.featureLevel, 'groupSplits')) return {}
+  const topics = new Map<string, TopicInfo>()
+  const consumers = new Map<number, ConsumerInfo>()
+  for (const { id, topic, leases, isPaused, predecessors = [] } of deleted) {
+    const successors = isPaused === true ? successorsOf(tables.consumers, topic, id) : []
+    if (successors.length === 0) continue
+    const { deadLetterTopic, filter = null } = leases!
+    topics.set(topic, recordDeadLetterTopic(tables, topic, deadLetterTopic))
+    if (predecessors.every((one) => tables.consumers.get(one.id) === undefined)) continue
+    for (const successor of successors) {
+      const changed = {
+        ...successor,
+        predecessors: successor.predecessors!.map((one) => (one.id === id ? { ...one, filter } : one)),
+      }
+      tables.consumers.put(changed)
+      consumers.set(changed.id, changed)
+    }
+  }
+  return { topics: [...topics.values()], consumers: [...consumers.values()] }
+}
+
+/** Records a topic that may still have dead letters of another, and drops the recorded ones that have been deleted. */
+export function recordDeadLetterTopic(
+  tables: ClusterTables,
+  source: TopicName,
+  former: TopicName,
+): TopicInfo {
+  const topic = tables.topics.get(source)!
+  const kept = (topic.formerDeadLetterTopics ?? []).filter(
+    (name) => name !== former && tables.topics.has(name),
+  )
+  const changed = { ...topic, formerDeadLetterTopics: [...kept, former] }
+  tables.topics.set(topic.name, changed)
+  return changed
+}

@@ -1,0 +1,76 @@
+import type { PartitionClient } from '@sluice/broker-client'
+import type { JobReport, JobStatusRequest } from '@sluice/contracts'
+import type { FilterJson, GroupId } from '@sluice/domain'
+import type { ConsumerInfo } from '@sluice/metadata'
+import { inheritedStatus } from './inherited-status.js'
+
+/** A group that has jobs of the group that a request names. After a split or a narrower filter, there are several. */
+export interface JobOwner {
+  readonly consumer: ConsumerInfo
+  /** The existing groups that it has taken over, newest first. Each has the outcomes of the jobs that it finished. */
+  readonly predecessors: readonly ConsumerInfo[]
+  /** It runs nothing, and has only the jobs that its successors have left behind. */
+  readonly isReplaced: boolean
+}
+
+export interface JobOwnerParts {
+  readonly partitions: Pick<PartitionClient, 'jobStatus'>
+  readonly timeoutMs: number
+}
+
+type Positions = JobStatusRequest['jobs']
+type StatusIn = (consumer: ConsumerInfo) => Promise<JobReport>
+
+/** Returns `undefined` if one of the owners has no filter. */
+export function filtersOf(owners: readonly JobOwner[]): readonly FilterJson[] | undefined {
+  const filters = owners.flatMap(({ consumer }) => consumer.leases!.filter ?? [])
+  return filters.length === owners.length ? filters : undefined
+}
+
+/** Returns the owner of each of a partition's jobs. */
+export function findOwners(
+  parts: JobOwnerParts,
+  owners: readonly JobOwner[],
+  raftGroupId: GroupId,
+  jobs: Positions,
+): Promise<readonly JobOwner[]> {
+  return Promise.all(statusLookups(parts, raftGroupId, jobs).map((statusIn) => ownerAmong(owners, statusIn)))
+}
+
+/** Chooses by filter. Several can match, as all do once the message is deleted, and then one that knows the job wins. */
+export async function ownerAmong(owners: readonly JobOwner[], statusIn: StatusIn): Promise<JobOwner> {
+  if (owners.length === 1) return owners[0]!
+  const reports = await Promise.all(owners.map(({ consumer }) => statusIn(consumer)))
+  const matching = owners
+    .map((owner, i) => ({ owner, own: reports[i]! }))
+    .filter(({ own }) => own.isRejected !== true)
+  const running = matching.filter(({ owner }) => !owner.isReplaced)
+  const knowing = running.find(({ own }) => own.state !== 'unknown')
+  if (knowing !== undefined) return knowing.owner
+  for (const { owner, own } of running)
+    if ((await inheritedStatus(own, owner.predecessors, statusIn)).predecessor !== undefined) return owner
+  return matching[0]?.owner ?? owners[0]!
+}
+
+/** Returns a function for each job. They share one lookup per consumer. */
+export function statusLookups(
+  parts: JobOwnerParts,
+  raftGroupId: GroupId,
+  jobs: Positions,
+): readonly StatusIn[] {
+  const lookups = new Map<number, Promise<ReadonlyMap<number, JobReport>>>()
+  const lookUp = async (consumerId: number): Promise<ReadonlyMap<number, JobReport>> => {
+    const reports = new Map<number, JobReport>()
+    // A response can omit some jobs, but not all.
+    for (let left = [...jobs.keys()]; left.length > 0; left = left.filter((i) => !reports.has(i))) {
+      const request = { consumerId, jobs: left.map((i) => jobs[i]!), waitMs: 0 }
+      for (const { index, job } of await parts.partitions.jobStatus(raftGroupId, request, parts))
+        reports.set(left[index]!, job)
+    }
+    return reports
+  }
+  return jobs.map((_, i) => async ({ id }) => {
+    if (!lookups.has(id)) lookups.set(id, lookUp(id))
+    return (await lookups.get(id)!).get(i)!
+  })
+}

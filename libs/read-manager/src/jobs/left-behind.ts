@@ -1,0 +1,82 @@
+import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { LeftJobs, ResponseOf } from '@sluice/contracts'
+import { BrokerError } from '@sluice/domain'
+import type { Clock } from '@sluice/foundation'
+import { type ConsumerInfo, isPartlyReplaced, type PartitionInfo, sharesOf } from '@sluice/metadata'
+import { countUnmatched } from './delayed-jobs.js'
+
+export type LeftBehind = NonNullable<ResponseOf<'registerConsumer'>['left_behind']>
+
+export interface LeftBehindParts {
+  readonly metadata: Pick<MetadataFollower, 'state'>
+  readonly partitions: Pick<PartitionClient, 'countLeftJobs' | 'listScheduled'>
+  readonly clock: Clock
+}
+
+/** A count starts no further request after this time. */
+const COUNT_MS = 2000
+
+/** Counts the jobs of a replaced group that no successor has. Returns `undefined` if the filters can leave none. */
+export async function countLeftBehind(
+  { metadata: { state }, partitions, clock }: LeftBehindParts,
+  consumer: ConsumerInfo,
+): Promise<LeftBehind | undefined> {
+  if (!isPartlyReplaced(state, consumer)) return undefined
+  const shares = sharesOf(state, consumer).map(({ filter, successor }) => ({
+    filter,
+    successorId: successor.id,
+    successorFilter: successor.leases!.filter,
+  }))
+  const deadline = clock.monotonic() + COUNT_MS
+  const counts = { delayed: 0, waiting: 0, failed: 0 }
+  const countDelayed = async (log: PartitionInfo): Promise<boolean> => {
+    const taken = shares.map(({ successorFilter }) => successorFilter)
+    const { count, accuracy } = await countUnmatched(
+      { partitions, timeoutMs: COUNT_MS },
+      log,
+      consumer.leases!.filter,
+      taken,
+    )
+    counts.delayed = count
+    return accuracy === 'exact'
+  }
+  const countStored = async ({ groupId }: PartitionInfo): Promise<boolean> => {
+    let from: number | undefined = 0
+    while (from !== undefined && clock.monotonic() < deadline) {
+      const request = { consumerId: consumer.id, from, shares }
+      const page: LeftJobs = await partitions.countLeftJobs(groupId, request, { timeoutMs: COUNT_MS })
+      counts.waiting += page.waiting
+      counts.failed += page.failed
+      from = page.next
+    }
+    return from === undefined
+  }
+  // The delayed jobs come first, because one that becomes due meanwhile is then found in its partition.
+  const log = state.scheduleLog(consumer.topic)
+  const hasAllDelayed = log === undefined || (await countDelayed(log).catch(asIncomplete))
+  const scans = state.partitionsOf(consumer.topic).map((one) => countStored(one).catch(asIncomplete))
+  const isComplete = (await Promise.all(scans)).every(Boolean) && hasAllDelayed
+  return { ...counts, accuracy: isComplete ? 'exact' : 'at_least' }
+}
+
+function asIncomplete(error: unknown): false {
+  if (error instanceof BrokerError) return false
+  throw error
+}
+
+/** Returns `undefined` if it is certain that no job was left behind. */
+export function leftBehindText(consumer: ConsumerInfo, left: LeftBehind | undefined): string | undefined {
+  if (left === undefined) return undefined
+  const { delayed, waiting, failed, accuracy } = left
+  const isNone = delayed + waiting + failed === 0
+  if (isNone && accuracy === 'exact') return undefined
+  const amount = isNone
+    ? 'may have'
+    : `has ${accuracy === 'exact' ? '' : 'at least '}${delayed} delayed, ${waiting} waiting and ${failed} failed`
+  return `Group ${consumer.groupName!} of topic ${consumer.topic} ${amount} jobs that no new group has taken over. To run them, start another group from it, with a filter for the rest.`
+}
+
+/** Continues a sentence about one job or its dead letter. */
+export function leftBehindReason({ groupName }: ConsumerInfo): string {
+  return `was left behind by a replacement, because it does not match the group's filter. Start another group from group ${groupName!}, with a filter that matches it.`
+}

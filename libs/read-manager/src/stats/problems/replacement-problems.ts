@@ -1,0 +1,46 @@
+import { FEATURE_LEVELS } from '@sluice/domain'
+import { type ConsumerInfo, isPartlyReplaced, type MetadataState } from '@sluice/metadata'
+import type { Problem } from './problem.js'
+
+/** Reports a paused group with jobs that no other group runs in its place. */
+export function replacementProblem(
+  state: MetadataState,
+  consumer: ConsumerInfo | undefined,
+  lag: number | null,
+): Problem | undefined {
+  if (consumer?.isPaused !== true || consumer.leases === undefined) return undefined
+  const finding = findingOf(state, consumer, lag !== 0)
+  return (
+    finding && {
+      kind: 'replacement_incomplete',
+      severity: 'warning',
+      ...finding,
+      group: consumer.groupName!,
+      topic: consumer.topic,
+    }
+  )
+}
+
+function findingOf(
+  state: MetadataState,
+  consumer: ConsumerInfo,
+  mayHaveLag: boolean,
+): Pick<Problem, 'summary' | 'detail'> | undefined {
+  const { topic, takeoverAttemptAt, wasReplaced } = consumer
+  const name = consumer.groupName!
+  if (isPartlyReplaced(state, consumer))
+    return {
+      summary: `Group ${name} is only partly replaced`,
+      detail: `It is paused, and keeps the jobs of ${topic} that no new group's filter matches. "sluice group describe ${name}" counts them. Start another group from it with a filter for the rest, or delete it.`,
+    }
+  const successors = state.successorsOf(consumer)
+  if (successors.some(({ groupName }) => groupName !== undefined)) return undefined
+  const detail = `No group runs its jobs in ${topic}. Start the new group's worker, or run "sluice group resume ${name} --topic ${topic}".`
+  if (successors.length > 0 || takeoverAttemptAt !== undefined)
+    return { summary: `Group ${name} is paused for a replacement that has not finished`, detail }
+  if (wasReplaced) return { summary: `Group ${name} is paused, and its replacement was deleted`, detail }
+  // This level does not record the reason for a pause.
+  if (mayHaveLag && state.settings.featureLevel === FEATURE_LEVELS.groupTakeover)
+    return { summary: `Group ${name} was paused by an operator or an abandoned replacement`, detail }
+  return undefined
+}

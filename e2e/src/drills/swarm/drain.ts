@@ -3,7 +3,7 @@ import { discarding } from './commands/dead-letters.js'
 import { deletion } from './commands/groups.js'
 import { retry } from './commands/jobs.js'
 import { SCHEDULE_ID } from './commands/topics.js'
-import { currentGroups, type Group, type Message, ownerOf, type Topic } from './ledger.js'
+import { currentGroups, type Group, matches, type Message, ownerOf, type Topic } from './ledger.js'
 import type { TopicView } from './observation.js'
 import { addressOf, ignoreRejection, type Swarm } from './swarm.js'
 import { acknowledge, fetchJobs } from './worker.js'
@@ -47,8 +47,12 @@ async function completeJobs(
   group: Group,
 ): Promise<void> {
   // A job without its message cannot be retried, but its dead letter can block other jobs.
+  // The dead letter of a job that was left behind keeps its original.
   for (const letter of letters)
-    if (!stored.has(letter.message) && ownerOf(topic, letter.consumerId) === group)
+    if (
+      (!stored.has(letter.message) || !matches(group, letter.message)) &&
+      ownerOf(topic, letter.consumerId, letter.message) === group
+    )
       await discarding(swarm, letter).run().catch(ignoreRejection)
 
   for (const [message, { state }] of statuses.get(group)!)

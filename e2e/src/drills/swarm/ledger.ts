@@ -65,6 +65,8 @@ export interface Group {
   readonly member: string | undefined
   /** The groups that it has replaced, newest first. */
   predecessors: readonly Pick<Group, 'id' | 'name'>[]
+  /** An abandoned replacement has paused it, so it may resume at any time. */
+  mayResume?: boolean
   /** By message name. */
   readonly jobs: Map<string, Expectation>
   /** The messages whose dead letter must exist, by name. */
@@ -110,14 +112,27 @@ export function jobIdOf({ partition, offset, timestamp }: Position): string {
   return `${partition.split('.').at(-1)!}:${offset}:${timestamp}`
 }
 
-/** Returns the group that now has the jobs of the group with this consumer id or name. */
-export function ownerOf({ groups }: Topic, reference: number | string): Group | undefined {
-  const own = groups.find(({ id, name }) => id === reference || name === reference)
-  const wanted = own?.id ?? reference
-  return (
-    groups.findLast(({ predecessors }) =>
-      predecessors.some(({ id, name }) => id === wanted || name === wanted),
-    ) ?? own
+/** Returns the group with this consumer id or name and its successors: the running ones first, and then the newest. */
+export function familyOf({ groups }: Topic, reference: number | string): readonly Group[] {
+  const known = [...groups, ...groups.toReversed().flatMap(({ predecessors }) => predecessors)]
+  const wanted = known.find(({ id, name }) => id === reference || name === reference)?.id
+  const family = groups.filter((group) => [group, ...group.predecessors].some(({ id }) => id === wanted))
+  const isReplaced = ({ id }: Group): boolean =>
+    family.some(({ predecessors }) => predecessors.some((one) => one.id === id))
+  return family.reverse().sort((a, b) => Number(isReplaced(a)) - Number(isReplaced(b)))
+}
+
+/** Returns the member of a family that now has a job. That is a replaced group if the job was left behind. */
+export function ownerOf(topic: Topic, reference: number | string, message?: Message): Group | undefined {
+  const family = familyOf(topic, reference)
+  return family.find((group) => message !== undefined && matches(group, message)) ?? family[0]
+}
+
+/** Returns the other running groups that share a predecessor with this one, and match the message through a widened filter. */
+export function rivalsOf(topic: Topic, group: Group, message: Message): readonly Group[] {
+  const family = familyOf(topic, (group.predecessors.at(-1) ?? group).id)
+  return currentGroups(topic).filter(
+    (other) => other !== group && family.includes(other) && matches(other, message),
   )
 }
 
@@ -138,8 +153,14 @@ function isMatch(match: Match | undefined, value: string | undefined): boolean {
 }
 
 /** Records that a job's dead letter may be removed. The groups that this one has replaced share that dead letter. */
-export function releaseLetter(topic: Topic, group: Group, { name }: Message): void {
+export function releaseLetter(topic: Topic, group: Group, message: Message): void {
+  const { name } = message
   group.letters.delete(name)
+  const rivals = rivalsOf(topic, group, message)
+  for (const one of rivals.length === 0 ? [] : [group, ...rivals]) {
+    one.letters.delete(name)
+    one.jobs.set(name, 'uncertain')
+  }
   for (const old of topic.groups) {
     if (!group.predecessors.some(({ id }) => id === old.id)) continue
     old.letters.delete(name)

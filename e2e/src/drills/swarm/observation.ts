@@ -9,7 +9,7 @@ import {
   jobIdOf,
   type Message,
   messageAt,
-  ownerOf,
+  familyOf,
   type Topic,
   TOPIC_NAMES,
 } from './ledger.js'
@@ -88,7 +88,9 @@ export function lettersOf(topic: Topic, records: readonly StoredMessage[]): read
 }
 
 export function hasLetter({ topic, letters }: TopicView, group: Group, message: Message): boolean {
-  return letters.some((letter) => letter.message === message && ownerOf(topic, letter.consumerId) === group)
+  return letters.some(
+    (letter) => letter.message === message && familyOf(topic, letter.consumerId).includes(group),
+  )
 }
 
 /** Returns the model's message for a stored one, and records its position. */

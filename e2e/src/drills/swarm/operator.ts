@@ -33,6 +33,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   deleteEverywhere: 1,
   deleteDeadLetterTopic: 1,
   replaceGroup: 9,
+  splitGroup: 9,
   deleteReplacedGroup: 9,
   restore: 9,
 }

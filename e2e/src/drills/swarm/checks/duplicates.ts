@@ -5,6 +5,7 @@ import {
   matches,
   type Message,
   ownerOf,
+  rivalsOf,
   type Topic,
 } from '../ledger.js'
 
@@ -21,9 +22,12 @@ export function mayHoldKey(topic: Topic, message: Message, at: number): boolean 
     if (fields['dedup_until'] !== 'finished') return false
   }
   const name = fields['dedup_group'] as string | undefined
-  const named = ownerOf(topic, name ?? 'workers')
+  const named = ownerOf(topic, name ?? 'workers', message)
   if (name !== undefined && named === undefined) return true
-  const awaited = named !== undefined && matches(named, message) ? [named] : currentGroups(topic)
+  const awaited =
+    named !== undefined && currentGroups(topic).includes(named) && matches(named, message)
+      ? [named, ...rivalsOf(topic, named, message)]
+      : currentGroups(topic)
   const expectations = awaited.map((group) => expectationOf(group, message))
   return (
     expectations.length === 0 ||

@@ -33,7 +33,9 @@ export function checkIsolation(command: string, scope: Scope, before: TopicView,
     if (scope.messages === undefined && scope.groups.some(({ id }) => id === row.consumer_id)) continue
     const [from, to] = [row, after.groups.find(({ consumer_id: id }) => id === row.consumer_id)]
     if (to === undefined) throw changed(`group ${row.group}`, 'present', 'deleted')
-    for (const field of ['paused', 'settings'] as const)
+    const mayResume =
+      from.paused && before.topic.groups.some((one) => one.id === row.consumer_id && one.mayResume === true)
+    for (const field of mayResume ? (['settings'] as const) : (['paused', 'settings'] as const))
       if (JSON.stringify(from[field]) !== JSON.stringify(to[field]))
         throw changed(
           `"${field}" in group ${row.group}`,

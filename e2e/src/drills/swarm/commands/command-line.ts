@@ -66,5 +66,8 @@ async function runGroupCommand({ cluster, journal }: Swarm, verb: string, name: 
     clock: systemClock,
   })
   journal.add({}, `sluice group ${verb} ${name}`)
-  await program.parseAsync(['group', verb, name, '--json', '--url', cluster.url], { from: 'user' })
+  await program.parseAsync(
+    ['group', verb, name, ...(verb === 'delete' ? ['--discard-jobs'] : []), '--json', '--url', cluster.url],
+    { from: 'user' },
+  )
 }

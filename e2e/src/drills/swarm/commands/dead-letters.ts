@@ -54,8 +54,12 @@ function redrive(
   const options = swarm.options('redrive', fields.topic)
   const name = options['group'] as string | undefined
   const letters = candidates.filter((letter) => {
-    const owner = ownerOf(sourceOf(swarm, letter), letter.consumerId)
-    return name === undefined || owner === undefined || owner === ownerOf(sourceOf(swarm, letter), name)
+    const owner = ownerOf(sourceOf(swarm, letter), letter.consumerId, letter.message)
+    return (
+      name === undefined ||
+      owner === undefined ||
+      owner === ownerOf(sourceOf(swarm, letter), name, letter.message)
+    )
   })
   const isDryRun = options['dry_run'] === true
   return {
@@ -83,7 +87,7 @@ function redrive(
 }
 
 function recordRemoval(topic: Topic, { consumerId, message }: Letter, next: 'open' | 'discarded'): void {
-  const owner = ownerOf(topic, consumerId)
+  const owner = ownerOf(topic, consumerId, message)
   if (owner === undefined) return
   const expected = expectationOf(owner, message)
   if (expected === 'failed') owner.jobs.set(message.name, next)
@@ -97,7 +101,9 @@ function lettersIn({ views }: Target, deadLetterTopic: string): readonly Letter[
 
 function scopeOf(swarm: Swarm, letters: readonly Letter[]): Scope {
   return {
-    groups: letters.flatMap((letter) => ownerOf(sourceOf(swarm, letter), letter.consumerId) ?? []),
+    groups: letters.flatMap(
+      (letter) => ownerOf(sourceOf(swarm, letter), letter.consumerId, letter.message) ?? [],
+    ),
     messages: letters.map(({ message }) => message),
   }
 }

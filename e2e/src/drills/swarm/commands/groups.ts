@@ -1,9 +1,12 @@
+import { SluiceError } from '@sluice/client'
+import { isOwed, jobFinding } from '../checks/accounting.js'
 import { NOTHING } from '../checks/isolation.js'
 import type { Fields } from '../features/option-sets.js'
 import {
   currentGroups,
   expectationOf,
   EXPECTATIONS,
+  familyOf,
   type Filter,
   firstExpectation,
   type Group,
@@ -130,14 +133,39 @@ export function deletion(swarm: Swarm, topic: Topic, group: Group): Action {
   return {
     scope: { groups: [group] },
     async run() {
-      await swarm.sendAs(group, 'deregisterConsumer')
+      try {
+        await swarm.sendAs(group, 'deregisterConsumer')
+        await checkNoneLeft(swarm, topic, group)
+      } catch (error) {
+        if (!(error instanceof SluiceError) || error.code !== 'GROUP_NOT_EMPTY') throw error
+        await swarm.sendAs(group, 'deregisterConsumer', { discard_jobs: true })
+      }
       recordDeletion(swarm, topic, group)
     },
   }
 }
 
+/** Without `discard_jobs`, the deletion of a replaced group must drop no job. */
+async function checkNoneLeft(swarm: Swarm, topic: Topic, group: Group): Promise<void> {
+  if (currentGroups(topic).includes(group)) return
+  const known = [...topic.messages]
+  const stored = await readStored(swarm, topic)
+  const left = known.find(
+    (message) => stored.has(message) && isOwed(group, message) && ownerOf(topic, group.id, message) === group,
+  )
+  if (left !== undefined)
+    throw jobFinding('job-lost', group, left, 'it was left behind, and deleted with the group')
+}
+
 export function recordDeletion(swarm: Swarm, topic: Topic, group: Group): void {
   const before = currentGroups(topic)
+  // A predecessor that stays replaced may or may not count the deleted group's jobs as left behind.
+  for (const old of topic.groups.filter(({ id }) => group.predecessors.some((one) => one.id === id)))
+    for (const message of familyOf(topic, old.id).length > 2 ? topic.messages : [])
+      if (ownerOf(topic, old.id, message) === group && matches(old, message)) {
+        old.jobs.set(message.name, 'uncertain')
+        old.letters.delete(message.name)
+      }
   topic.groups = topic.groups.filter((other) => other !== group)
   swarm.leases = swarm.leases.filter((lease) => lease.group !== group)
   for (const old of currentGroups(topic)) if (!before.includes(old)) reinstate(topic, old, group)
@@ -145,12 +173,12 @@ export function recordDeletion(swarm: Swarm, topic: Topic, group: Group): void {
 
 /** Resuming a replaced group undoes the replacement. */
 export function resumption(swarm: Swarm, topic: Topic, group: Group): Action {
-  const owner = ownerOf(topic, group.id)!
+  const family = familyOf(topic, group.id)
   return {
-    scope: { groups: [group, owner] },
+    scope: { groups: family },
     async run() {
       await swarm.sendAs(group, 'resumeConsumer')
-      if (owner !== group) reinstate(topic, group, owner)
+      for (const other of family) if (other !== group) reinstate(topic, group, other)
       for (const other of topic.groups) {
         const index = other.predecessors.findIndex(({ id }) => id === group.id)
         if (index >= 0) other.predecessors = other.predecessors.slice(0, index)

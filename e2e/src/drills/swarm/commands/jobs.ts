@@ -3,7 +3,9 @@ import { jobFinding } from '../checks/accounting.js'
 import { NOTHING } from '../checks/isolation.js'
 import type { Fields } from '../features/option-sets.js'
 import {
+  currentGroups,
   expectationOf,
+  familyOf,
   type Group,
   jobIdOf,
   KEYS,
@@ -11,6 +13,7 @@ import {
   type Message,
   ownerOf,
   releaseLetter,
+  rivalsOf,
   type Topic,
 } from '../ledger.js'
 import { withdraw } from '../publisher.js'
@@ -23,7 +26,7 @@ export const JOB_COMMANDS: Commands = {
     const message = jobIn(swarm, target, ['waiting', 'active', 'retrying'])
     if (message === undefined) return undefined
     return {
-      scope: { groups: [ownerOf(topic, group.id)!], messages: [message] },
+      scope: { groups: [ownerOf(topic, group.id, message)!], messages: [message] },
       async run() {
         const fields = { topic: topic.name, group: group.name, job_id: jobIdOf(message.position!) }
         const { job } = await swarm.send('cancelJob', fields, { topic: topic.name, message: message.name })
@@ -34,7 +37,6 @@ export const JOB_COMMANDS: Commands = {
 
   cancelDelayedJob(swarm, { topic, group, delayed }) {
     if (delayed.size === 0) return undefined
-    const owner = ownerOf(topic, group.id)!
     const fields = { topic: topic.name, group: group.name }
     return {
       scope: NOTHING,
@@ -47,6 +49,7 @@ export const JOB_COMMANDS: Commands = {
           { ...fields, job_id: job!.job_id },
           { topic: topic.name, message: message.name },
         )
+        const owner = ownerOf(topic, group.id, message)!
         if (!matches(owner, message)) throw jobFinding('job-state', owner, message, 'it is listed as delayed')
         withdraw(swarm, topic, message)
       },
@@ -54,18 +57,20 @@ export const JOB_COMMANDS: Commands = {
   },
 
   cancelJobsOfKey(swarm, { topic, group }) {
-    const owner = ownerOf(topic, group.id)!
+    const ownerFor = (message: Message): Group => ownerOf(topic, group.id, message)!
     const key = pick(swarm.random, KEYS)
-    const messages = topic.messages.filter((message) => message.key === key && matches(owner, message))
+    const messages = topic.messages.filter(
+      (message) => message.key === key && matches(ownerFor(message), message),
+    )
     const options = swarm.options('cancelJobs', topic.name)
     return {
-      scope: { groups: [owner], messages },
+      scope: { groups: familyOf(topic, group.id), messages },
       async run() {
         await sendAllPages(swarm, 'cancelJobs', group, { key, ...options })
         for (const message of messages)
           if (message.position !== undefined) recordCancellation(topic, group, message)
           else if (options['delayed'] !== false) withdraw(swarm, topic, message)
-          else if (message.dueAt <= Date.now()) owner.jobs.set(message.name, 'uncertain')
+          else if (message.dueAt <= Date.now()) ownerFor(message).jobs.set(message.name, 'uncertain')
       },
     }
   },
@@ -76,21 +81,20 @@ export const JOB_COMMANDS: Commands = {
   },
 
   retryJobsOfKey(swarm, { topic, group }) {
-    const owner = ownerOf(topic, group.id)!
     const key = pick(swarm.random, KEYS)
     const messages = topic.messages.filter((message) => message.key === key)
     return {
-      scope: { groups: [owner], messages },
+      scope: { groups: familyOf(topic, group.id), messages },
       async run() {
         await sendAllPages(swarm, 'retryJobs', group, { key })
-        for (const message of messages) recordRetry(topic, owner, message)
+        for (const message of messages) recordRetry(topic, ownerOf(topic, group.id, message)!, message)
       },
     }
   },
 }
 
 export function retry(swarm: Swarm, topic: Topic, group: Group, message: Message): Action {
-  const owner = ownerOf(topic, group.id)!
+  const owner = ownerOf(topic, group.id, message)!
   return {
     scope: { groups: [owner], messages: [message] },
     async run() {
@@ -102,15 +106,20 @@ export function retry(swarm: Swarm, topic: Topic, group: Group, message: Message
 }
 
 function recordRetry(topic: Topic, group: Group, message: Message): void {
-  if (expectationOf(group, message) !== 'failed') return
+  if (expectationOf(group, message) !== 'failed' || !currentGroups(topic).includes(group)) return
   group.jobs.set(message.name, 'open')
   releaseLetter(topic, group, message)
 }
 
 function recordCancellation(topic: Topic, named: Group, message: Message): void {
-  const owner = ownerOf(topic, named.id)!
+  const owner = ownerOf(topic, named.id, message)!
+  for (const rival of rivalsOf(topic, owner, message)) releaseLetter(topic, rival, message)
   if (!['open', 'replayed'].includes(expectationOf(owner, message))) return
   owner.jobs.set(message.name, 'cancelling')
+  // The successors record the cancellation of a job that they have left behind.
+  if (!currentGroups(topic).includes(owner))
+    for (const other of familyOf(topic, named.id))
+      if (!matches(other, message)) other.jobs.set(message.name, 'left')
   releaseLetter(topic, owner, message)
 }
 

@@ -1,6 +1,14 @@
 import { SluiceError } from '@sluice/client'
 import { accountForJobs } from '../checks/accounting.js'
-import { currentGroups, expectationOf, type Group, matches, type Topic } from '../ledger.js'
+import {
+  currentGroups,
+  expectationOf,
+  type Filter,
+  type Group,
+  matches,
+  ownerOf,
+  type Topic,
+} from '../ledger.js'
 import { readStored } from '../observation.js'
 import type { Swarm } from '../swarm.js'
 import { acknowledge } from '../worker.js'
@@ -20,6 +28,19 @@ export const REPLACEMENT_COMMANDS: Commands = {
     return running && replacement(swarm, { ...target, group: running.group }, { isAbandoned: true })
   },
 
+  /** Takes over the invoices, or else the jobs that an earlier successor has left behind. */
+  splitGroup(swarm, target) {
+    const { topic } = target
+    const group =
+      swarm.oneOf(topic.groups.filter((one) => !currentGroups(topic).includes(one))) ?? target.group
+    const { key, headers } = ownerOf(topic, group.id)!.filter ?? {}
+    const filter =
+      key === 'k1'
+        ? { key: { not: key } }
+        : { headers: { type: headers?.type === 'invoice' ? 'news' : 'invoice' } }
+    return replacement(swarm, { ...target, group }, { isAbandoned: false, filter })
+  },
+
   deleteReplacedGroup(swarm, { topic }) {
     const old = swarm.oneOf(topic.groups.filter((group) => !currentGroups(topic).includes(group)))
     return old && deletion(swarm, topic, old)
@@ -29,19 +50,21 @@ export const REPLACEMENT_COMMANDS: Commands = {
 function replacement(
   swarm: Swarm,
   { topic, group: old }: Target,
-  { isAbandoned }: { readonly isAbandoned: boolean },
+  { isAbandoned, filter }: { readonly isAbandoned: boolean; readonly filter?: Filter },
 ): Action | undefined {
   const name = freeName(swarm, topic)
   if (name === undefined) return undefined
   const options = {
     filter: swarm.chance(0.5) ? old.filter : undefined,
     ...swarm.options('group', topic.name),
+    ...(filter && { filter }),
     start: { group: old.name },
   }
   const attempt = (): Promise<Group | undefined> =>
     register(swarm, topic, name, options).catch((error: unknown) => {
-      if (error instanceof SluiceError && error.message.includes('is now paused')) return undefined
-      throw error
+      if (!(error instanceof SluiceError) || error.code !== 'GROUP_NOT_EMPTY') throw error
+      old.mayResume = true
+      return undefined
     })
   let successor: Group | undefined
   return {
@@ -63,6 +86,7 @@ function replacement(
 }
 
 async function inherit(swarm: Swarm, topic: Topic, old: Group, successor: Group): Promise<void> {
+  old.mayResume = false
   successor.predecessors = [{ id: old.id, name: old.name }, ...old.predecessors]
   await readStored(swarm, topic)
   for (const message of topic.messages) {

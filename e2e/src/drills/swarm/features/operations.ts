@@ -66,7 +66,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   seek: { options: ['seek'], sets: ['to', 'partition', 'offset'] },
   pauseConsumer: {},
   resumeConsumer: {},
-  deregisterConsumer: {},
+  deregisterConsumer: { sets: ['discard_jobs'] },
   alterGroup: { options: ['group'] },
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
   cancelJob: { sets: ['group'] },

@@ -23,6 +23,7 @@ import type { Placement } from './placement/open-placement.js'
 import type { Schedulers } from './scheduling/schedulers.js'
 import type { BackgroundTask } from './background-tasks.js'
 import { truncateLogs } from './retention/log-truncation.js'
+import { KEY_EXPIRY_ROUND_MS } from './retention/key-expiry.js'
 import { TICKET_RETENTION_ROUND_MS } from './retention/ticket-retention.js'
 import type { Upkeep } from './open-upkeep.js'
 import type { StoredFailures } from './work-queues/stored-failures.js'
@@ -195,6 +196,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       isIdle,
       run: sweeping((some) => upkeep.outcomeRetention.enforce(some)),
     },
+    { name: 'expiry of dedup keys', everyMs: KEY_EXPIRY_ROUND_MS, run: upkeep.expireKeys },
     { name: 'retention of tickets', everyMs: TICKET_RETENTION_ROUND_MS, run: upkeep.expireTickets },
     {
       name: 'topic compaction and batch joining',

@@ -23,6 +23,7 @@ import { openSliceUpkeep } from './retention/open-slice-upkeep.js'
 import { Retention } from './retention/retention.js'
 import type { SpaceReclamation } from './retention/space-reclamation.js'
 import { RecentRefresh } from './metadata/recent-refresh.js'
+import { expireKeys } from './retention/key-expiry.js'
 import { expireTickets } from './retention/ticket-retention.js'
 import { TopicCompaction } from './retention/topic-compaction.js'
 
@@ -65,6 +66,7 @@ export interface Upkeep {
   readonly compression: BackgroundCompression
   readonly departedConsumers: DepartedConsumers
   readonly outcomeRetention: OutcomeRetention
+  readonly expireKeys: () => Promise<void>
   readonly expireTickets: (signal: AbortSignal) => Promise<void>
   readonly replicaChecks: ReplicaCheckRounds
   /** Compares a partition's replicas, both in the background and on an operator's request. */
@@ -162,6 +164,7 @@ export function openUpkeep(needs: Needs): Upkeep {
         return terms.resultRetentionMs ?? RESULT_RETENTION_MS_DEFAULT
       },
     }),
+    expireKeys: () => expireKeys(partitions.replicas, needs.metadata.source),
     async expireTickets(signal) {
       const { source } = needs.metadata
       if (!needs.isClockWrong())

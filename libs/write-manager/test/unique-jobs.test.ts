@@ -31,6 +31,7 @@ async function passDays(count: number): Promise<void> {
   for (let day = 0; day < count; day++) {
     partition().aheadMs += DAY_MS
     partition().replica.growOlder()
+    partition().replica.expireKeys()
     // It commits after whatever the sweep has proposed.
     await partition().replica.leader().appends.removeSource('none')
   }

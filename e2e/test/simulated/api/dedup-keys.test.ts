@@ -1,9 +1,11 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { type Message, type Published, type PublishOptions, Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { acknowledgedInEachDatabase } from '../../../src/checks/databases.js'
 import { FAULT_SETTINGS } from '../../../src/harness/fault-settings.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
 
 let cluster: SupervisedCluster
 let sluice: Sluice
@@ -46,6 +48,29 @@ test('a dedup key counts across producers, message keys and added partitions, an
   )
   expect(await messagesOf('orders')).toMatchObject([{ text: 'first', dedupKey: 'order-7', headers: {} }])
   expect(await publishAnew('other', 'first', { dedupKey: 'order-7' })).not.toHaveProperty('duplicate')
+})
+
+test('a broker that is cut off while the window is lengthened keeps its dedup keys', async () => {
+  await sluice.request('POST', '/topics', { topic: 'longer', partitions: 1, dedup_window_ms: 60_000 })
+  await publishAnew('longer', 'first', { dedupKey: 'a' })
+  const { name } = await cluster.leaderOf('longer.1')
+  const { network } = currentWorld()
+  const heals = cluster.simulated.services
+    .filter((other) => other.name !== name)
+    .flatMap((other) => [
+      network.impair(name, other.name, { isCut: true }),
+      network.impair(other.name, name, { isCut: true }),
+    ])
+  await delay(10_000)
+  await sluice.request('PATCH', '/topics/longer', { dedup_window_ms: 3_600_000 })
+  await delay(180_000)
+  for (const heal of heals) heal()
+  await until(
+    async () => (await cluster.leaderOf('longer.1')).name === name,
+    120_000,
+    () => `${name} does not lead again`,
+  )
+  expect(await publishAnew('longer', 'again', { dedupKey: 'a' })).toMatchObject({ duplicate: true })
 })
 
 test('concurrent duplicates are stored once, and the messages around them keep their order', async () => {

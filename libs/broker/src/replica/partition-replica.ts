@@ -279,9 +279,13 @@ export class PartitionReplica implements StateMachine {
     return this.#state.heldKeys
   }
 
-  /** Expires old idempotency keys and dedup keys. Call it once a minute. */
+  /** Expires old idempotency keys. Call it once a minute. */
   growOlder(): void {
     this.#state.growOlder()
+  }
+
+  /** Expires dedup keys, held keys and recent tickets. */
+  expireKeys(): void {
     this.#limits.dedupKeyPolicy.removeExpired(this, this.#limits.clock.now())
     if (this.heldKeys.size > 0) this.#leader?.holds.sweep()
   }

@@ -3,6 +3,7 @@ import { MUTANTS } from '../chaos/mutants.js'
 import { TRANSACTION_MUTANTS } from '../chaos/transaction-mutants.js'
 import { MUTANTS as MODEL_MUTANTS } from '../model/mutants.js'
 import { REGRESSIONS } from '../scenarios/mutants.js'
+import { SWARM_MUTANTS } from '../swarm/mutants.js'
 import type { ScenarioName } from './scenarios.js'
 
 export interface SimulatedMutant extends Mutant {
@@ -58,6 +59,7 @@ export const SIMULATED_MUTANTS: readonly SimulatedMutant[] = [
     scenario: TRANSACTION_MUTANTS.includes(mutant) ? ('transactions' as const) : ('chaos' as const),
   })),
   ...MODEL_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'model' as const })),
+  ...SWARM_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'swarm' as const, episodes: 12 })),
   ...REGRESSIONS,
 ].map((mutant) => ({ faults: [], seed: SEEDS[mutant.id] ?? 1, ...mutant }))
 

@@ -8,7 +8,7 @@ export const TYPES = ['invoice', 'news']
 export const EXPECTATIONS = {
   open: { isOwed: true, mayRun: true },
   failed: { isOwed: true, mayRun: false },
-  /** A seek has reopened a failed job, which has not run since. */
+  /** A seek has reopened a failed job, which keeps its dead letter until it ends again. */
   replayed: { isOwed: true, mayRun: true },
   completed: { isOwed: false, mayRun: false },
   cancelling: { isOwed: false, mayRun: false },

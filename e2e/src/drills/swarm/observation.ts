@@ -22,6 +22,8 @@ export interface Letter {
   /** The position in the dead-letter topic. */
   readonly place: { readonly topic: string; readonly partition: string; readonly offset: number }
   readonly consumerId: number
+  /** When the job was delivered, which tells its failures apart. */
+  readonly deliveredAt: string
   readonly message: Message
 }
 
@@ -83,7 +85,12 @@ export function lettersOf(topic: Topic, records: readonly StoredMessage[]): read
     })
     if (message?.id !== headerOf(record, 'id')) return []
     const consumerId = Number(headerOf(record, 'dead-letter-consumer'))
-    return { place: { topic: topicOfPartition(partition), partition, offset }, consumerId, message }
+    return {
+      place: { topic: topicOfPartition(partition), partition, offset },
+      consumerId,
+      deliveredAt: headerOf(record, 'dead-letter-delivered-at'),
+      message,
+    }
   })
 }
 
@@ -126,7 +133,9 @@ function recordOutcomes({ journal }: Swarm, view: TopicView): void {
       const expected = expectationOf(group, message)
       // A seek can pass a job whose last attempt has just failed.
       const hasFailed =
-        state === 'failed' && ['open', 'skipped'].includes(expected) && hasLetter(view, group, message)
+        state === 'failed' &&
+        ['open', 'replayed', 'skipped'].includes(expected) &&
+        hasLetter(view, group, message)
       if (!hasFailed && !(state === 'cancelled' && expected === 'cancelling')) continue
       group.jobs.set(message.name, hasFailed ? 'failed' : 'cancelled')
       if (hasFailed) group.letters.add(message.name)

@@ -13,7 +13,15 @@ import { HANDLERS } from './worker.js'
 
 const FEATURES = [...OPTION_NAMES, ...Object.keys(HANDLERS), ...Object.keys(COMMANDS)]
 /** Most commands matter only to jobs that these features produce, so most seeds enable them. */
-const FAVOURED = new Set(['deadLetter', 'keepRunning', 'replaceGroup', 'restore', 'group.filter'])
+const FAVOURED = new Set([
+  'deadLetter',
+  'keepRunning',
+  'replaceGroup',
+  'restore',
+  'group.filter',
+  'group.dead_letter_topic',
+  'message.delay_ms',
+])
 const COMMANDS_PER_EPISODE = 2
 
 /** The combination test: each seed uses a random subset of all options and commands (swarm testing). */
@@ -22,7 +30,7 @@ export const swarm: Scenario = async (world, context) => {
   const share = pick(random, [0.25, 0.5, 0.75])
   const enabled = FEATURES.filter((feature) => random.next() < (FAVOURED.has(feature) ? 0.75 : share))
   context.say(`enabled: ${enabled.join(' ')}`)
-  const brokers = random.below(8) === 0 ? 3 : 1
+  const brokers = random.below(12) === 0 ? 3 : 1
   const cluster = await startCluster(world, context, {
     brokers,
     readManagers: Math.min(brokers, 2),

@@ -7,6 +7,7 @@ import {
   expectationOf,
   EXPECTATIONS,
   type Group,
+  type Message,
   releaseLetter,
   type Topic,
 } from './ledger.js'
@@ -68,13 +69,18 @@ export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields
       throw jobFinding('job-rerun', group, message, 'it ran after the group was replaced')
     if (!EXPECTATIONS[expectationOf(group, message)].mayRun)
       throw jobFinding('job-rerun', group, message, 'it ran')
-    group.jobs.set(message.name, 'open')
-    releaseLetter(topic, group, message)
+    recordDelivery(topic, group, message)
     swarm.leases = swarm.leases.filter((lease) => lease.group !== group || lease.message !== message)
     swarm.leases.push({ group, message, ackId: record.ack_id!, validUntil: sentAt + response.lease_ms! })
     swarm.pairs.add(topic.name, optionsIn('consume', fields))
   }
   return response.messages.length
+}
+
+function recordDelivery(topic: Topic, group: Group, message: Message): void {
+  if (expectationOf(group, message) !== 'replayed') group.jobs.set(message.name, 'open')
+  releaseLetter(topic, group, message)
+  if (expectationOf(group, message) === 'replayed') group.letters.add(message.name)
 }
 
 export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {}): Promise<void> {
@@ -85,7 +91,7 @@ export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {
   if (expected === 'failed' || expected === 'cancelled') return
   group.jobs.set(
     message.name,
-    expected === 'open' && Date.now() < lease.validUntil ? 'completed' : 'uncertain',
+    EXPECTATIONS[expected].isOwed && Date.now() < lease.validUntil ? 'completed' : 'uncertain',
   )
   group.letters.delete(message.name)
 }

@@ -6,6 +6,7 @@ import {
   EXPECTATIONS,
   type Group,
   type Message,
+  ownerOf,
   type Topic,
 } from '../ledger.js'
 import { hasLetter, observe, type Status, type TopicView } from '../observation.js'
@@ -17,7 +18,7 @@ const GRACE_STEPS_MS = [200, 2000, 10_000]
 const PERMITTED_STATES: Readonly<Partial<Record<Expectation, readonly Status['state'][]>>> = {
   open: ['waiting', 'active', 'retrying'],
   failed: ['failed'],
-  replayed: ['waiting'],
+  replayed: ['waiting', 'active', 'retrying'],
   completed: ['completed', 'unknown'],
   cancelling: ['cancelling', 'cancelled', 'unknown'],
   cancelled: ['cancelled', 'unknown'],
@@ -68,7 +69,19 @@ function checkJob(view: TopicView, group: Group, message: Message): Finding | un
     return jobFinding(isOwed(group, message) ? 'job-lost' : 'job-state', group, message, `it is ${state}`)
   if (group.letters.has(message.name) && !hasLetter(view, group, message))
     return jobFinding('letter-lost', group, message, 'its dead letter is deleted')
+  if (view.stored.has(message) && hasStaleLetter(view, group, message))
+    return jobFinding('letter-stale', group, message, 'it keeps the dead letter of an earlier failure')
   return undefined
+}
+
+function hasStaleLetter({ topic, letters }: TopicView, group: Group, message: Message): boolean {
+  const own = letters.filter(
+    (letter) => letter.message === message && ownerOf(topic, letter.consumerId) === group,
+  )
+  return (
+    new Set(own.map(({ deliveredAt }) => deliveredAt)).size >
+    (expectationOf(group, message) === 'completed' ? 0 : 1)
+  )
 }
 
 function isPresent({ stored, delayed }: TopicView, message: Message): boolean {

@@ -32,7 +32,7 @@ export function mayHoldKey(topic: Topic, message: Message, at: number): boolean 
   return (
     expectations.length === 0 ||
     expectations.some(
-      (expected) => ['filtered', 'left', 'cancelling'].includes(expected) || EXPECTATIONS[expected].mayRun,
+      (expected) => ['left', 'cancelling'].includes(expected) || EXPECTATIONS[expected].mayRun,
     )
   )
 }

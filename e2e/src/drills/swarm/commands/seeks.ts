@@ -1,6 +1,6 @@
 import { pick } from '../../pick.js'
 import type { Fields } from '../features/option-sets.js'
-import { type Expectation, expectationOf, type Group, releaseLetter, type Topic } from '../ledger.js'
+import { type Expectation, expectationOf, type Group, type Topic } from '../ledger.js'
 import { readStored } from '../observation.js'
 import { addressOf, ignoreRejection, type Swarm } from '../swarm.js'
 import type { Action, Commands, Target } from './command.js'
@@ -53,6 +53,5 @@ async function seek(swarm: Swarm, topic: Topic, group: Group, fields: Fields): P
     const next = (message.position!.offset < cursor ? PASSED : replayed)[expectationOf(group, message)]
     if (next === undefined) continue
     group.jobs.set(message.name, stored.has(message) ? next : 'uncertain')
-    if (next === 'replayed') releaseLetter(topic, group, message)
   }
 }

@@ -1,0 +1,41 @@
+import type { Mutant } from '../chaos/mutant.js'
+
+/** Each of these restores a fault of version 0.6.0. */
+export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
+  {
+    id: 'seek-erases-dead-letters',
+    bug: 'A seek removes the dead letters of the jobs that it replays, before they have run.',
+    changes: [
+      {
+        file: 'libs/broker/dist/work-queues/failure-check.js',
+        find: "!leases.isCancelled(offset))\n            return 'open';",
+        replace: "!leases.isCancelled(offset))\n            return 'stale';",
+      },
+    ],
+    caughtBy: ['letter-lost', 'job-lost'],
+  },
+  {
+    id: 'cancels-outside-filter',
+    bug: "Cancelling a key's jobs deletes delayed messages that the group's filter rejects.",
+    changes: [
+      {
+        file: 'libs/broker/dist/scheduling/delayed-cancellation.js',
+        find: 'delayedMatcher(key, filter)',
+        replace: 'delayedMatcher(key)',
+      },
+    ],
+    caughtBy: ['job-lost'],
+  },
+  {
+    id: 'resume-undoes-replacement',
+    bug: 'A resume that spans topics also resumes a replaced group.',
+    changes: [
+      {
+        file: 'apps/cli/dist/commands/remote/group-states.js',
+        find: "verb === 'resume' && successors !== undefined",
+        replace: 'false',
+      },
+    ],
+    caughtBy: ['isolation'],
+  },
+]

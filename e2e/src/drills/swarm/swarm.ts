@@ -15,7 +15,7 @@ export interface Lease {
   readonly group: Group
   readonly message: Message
   readonly ackId: string
-  /** An ack is certain to complete the job only before this time. */
+  /** An ack is certain to complete the job only before this time. A seek sets it to 0. */
   validUntil: number
 }
 

@@ -85,8 +85,10 @@ function recordDelivery(topic: Topic, group: Group, message: Message): void {
 
 export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {}): Promise<void> {
   const { group, message } = lease
-  if (!(await settle(swarm, lease, 'acknowledge', fields))) return
-  const expected = expectationOf(group, message)
+  const isAccepted = await settle(swarm, lease, 'acknowledge', fields)
+const expected = expectationOf(group, message)
+// A seek replays a cancelling job whose handler succeeds, and rejects that ack.
+if (!isAccepted && !(expected === 'cancelling' && lease.validUntil === 0)) return
   // A late ack also succeeds for a job that has since been dead-lettered.
   if (expected === 'failed' || expected === 'cancelled') return
   group.jobs.set(

@@ -41,6 +41,9 @@ const SEEDS: Readonly<Record<string, number>> = {
   'deletes-too-much': 45,
   'gives-ids-twice': 2,
   'rewrite-drops-pending-offsets': 1,
+  'seek-erases-dead-letters': 2,
+  'cancels-outside-filter': 24,
+  'forgets-dead-letter-topic': 15,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

@@ -1,3 +1,4 @@
+import { delay } from '@sluice/foundation'
 import { accountForJobs, isOwed, jobFinding } from './checks/accounting.js'
 import { discarding } from './commands/dead-letters.js'
 import { deletion } from './commands/groups.js'
@@ -11,6 +12,8 @@ import { acknowledge, fetchJobs } from './worker.js'
 const ROUNDS_MAX = 8
 /** Longer than every delay, lease and backoff. */
 const JUMP_MS = 3_600_000
+/** Lets the background work act on the deletions, before a retry can hide the effect. */
+const CLEANUP_MS = 3000
 const FINAL_STATES = new Set(['completed', 'cancelled', 'unknown'])
 
 /** Proves that the unfinished jobs are runnable or retriable, by completing them all. */
@@ -18,6 +21,7 @@ export async function drain(swarm: Swarm): Promise<void> {
   swarm.journal.add({}, 'all groups are resumed, and drain their jobs')
   await accountForJobs(swarm)
   for (const topic of swarm.topics) await removeObstacles(swarm, topic)
+  await delay(CLEANUP_MS)
   for (let round = 0; ; round++) {
     const views = await accountForJobs(swarm)
     const [left] = views.flatMap(unfinishedJobs)

@@ -64,7 +64,7 @@ export interface Group {
   /** The name of its worker, in partition order. */
   readonly member: string | undefined
   /** The groups that it has replaced, newest first. */
-  predecessors: readonly Pick<Group, 'id' | 'name'>[]
+  predecessors: readonly Pick<Group, 'id' | 'name' | 'filter'>[]
   /** An abandoned replacement has paused it, so it may resume at any time. */
   mayResume?: boolean
   /** By message name. */
@@ -125,7 +125,16 @@ export function familyOf({ groups }: Topic, reference: number | string): readonl
 /** Returns the member of a family that now has a job. That is a replaced group if the job was left behind. */
 export function ownerOf(topic: Topic, reference: number | string, message?: Message): Group | undefined {
   const family = familyOf(topic, reference)
-  return family.find((group) => message !== undefined && matches(group, message)) ?? family[0]
+  if (message === undefined) return family[0]
+  return family.find((group) => matches(group, message) && !wasHandedOn(topic, group, message)) ?? family[0]
+}
+
+/** A job stays with the successor that took it over, also if that has since been replaced and deleted. */
+function wasHandedOn({ groups }: Topic, old: Group, message: Message): boolean {
+  return groups.some(({ predecessors }) => {
+    const index = predecessors.findIndex(({ id }) => id === old.id)
+    return index > 0 && matches(predecessors[index - 1]!, message)
+  })
 }
 
 /** Returns the other running groups that share a predecessor with this one, and match the message through a widened filter. */
@@ -142,7 +151,7 @@ export function currentGroups(topic: Topic): readonly Group[] {
 }
 
 /** Independent of the product's implementation, which it checks. */
-export function matches({ filter }: Group, { key, type }: Message): boolean {
+export function matches({ filter }: Pick<Group, 'filter'>, { key, type }: Message): boolean {
   return isMatch(filter?.key, key) && isMatch(filter?.headers?.type, type)
 }
 

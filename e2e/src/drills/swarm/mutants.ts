@@ -27,18 +27,30 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
     caughtBy: ['job-lost'],
   },
   {
-id: 'forgets-dead-letter-topic',
-bug: "A successor loses the failed jobs in a deleted group's own dead-letter topic.",
-changes: [{file: 'libs/metadata/dist/state/takeover-commands.js', find: 'topics.set(topic, recordDeadLetterTopic(tables, topic, deadLetterTopic));', replace: ''}],
-caughtBy: ['job-lost'],
-},
-{
-id: 'backs-up-half-a-replacement',
-bug: 'An online backup has a new group without the jobs that it took over, so finished jobs run again.',
-changes: [{file: 'apps/cli/dist/backup/online/cluster-copy.js', find: 'finishedTakeover(before, middle) ??', replace: ''}],
-caughtBy: ['job-state', 'job-lost'],
-},
-{
+    id: 'forgets-dead-letter-topic',
+    bug: "A successor loses the failed jobs in a deleted group's own dead-letter topic.",
+    changes: [
+      {
+        file: 'libs/metadata/dist/state/takeover-commands.js',
+        find: 'topics.set(topic, recordDeadLetterTopic(tables, topic, deadLetterTopic));',
+        replace: '',
+      },
+    ],
+    caughtBy: ['job-lost'],
+  },
+  {
+    id: 'backs-up-half-a-replacement',
+    bug: 'An online backup has a new group without the jobs that it took over, so finished jobs run again.',
+    changes: [
+      {
+        file: 'apps/cli/dist/backup/online/cluster-copy.js',
+        find: 'finishedTakeover(before, middle) ??',
+        replace: '',
+      },
+    ],
+    caughtBy: ['job-state', 'job-lost'],
+  },
+  {
     id: 'resume-undoes-replacement',
     bug: 'A resume that spans topics also resumes a replaced group.',
     changes: [

@@ -1,7 +1,9 @@
 import { pick } from '../pick.js'
 import { checkExits, startCluster } from '../scenarios/cluster-scenario.js'
 import type { Scenario } from '../simulate/scenario.js'
+import { accountForJobs } from './checks/accounting.js'
 import { checkBounds } from './checks/bounds.js'
+import { restore } from './commands/cluster.js'
 import { createTopic } from './commands/topics.js'
 import { drain } from './drain.js'
 import { OPTION_NAMES, validPairs } from './features/pairs.js'
@@ -18,6 +20,7 @@ const FAVOURED = new Set([
   'keepRunning',
   'replaceGroup',
   'restore',
+  'cancelJobsOfKey',
   'group.filter',
   'group.dead_letter_topic',
   'message.delay_ms',
@@ -43,6 +46,10 @@ export const swarm: Scenario = async (world, context) => {
     for (; episodes < context.episodes; episodes++) await playEpisode(run)
     await drain(run)
     await checkBounds(run)
+    if (run.lastBackup !== undefined) {
+      await restore(run, run.lastBackup)
+      await accountForJobs(run)
+    }
   } catch (error) {
     if (!(error instanceof Finding)) throw error
     const violations = [...checkExits(cluster), { check: error.check, detail: error.message }]

@@ -43,6 +43,7 @@ export class Swarm {
   leases: Lease[] = []
   lastBackup: Backup | undefined
   messageCount = 0
+  restoreCount = 0
   #client: Sluice
 
   constructor(

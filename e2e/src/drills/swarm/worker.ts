@@ -86,9 +86,9 @@ function recordDelivery(topic: Topic, group: Group, message: Message): void {
 export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {}): Promise<void> {
   const { group, message } = lease
   const isAccepted = await settle(swarm, lease, 'acknowledge', fields)
-const expected = expectationOf(group, message)
-// A seek replays a cancelling job whose handler succeeds, and rejects that ack.
-if (!isAccepted && !(expected === 'cancelling' && lease.validUntil === 0)) return
+  const expected = expectationOf(group, message)
+  // A seek replays a cancelling job whose handler succeeds, and rejects that ack.
+  if (!isAccepted && !(expected === 'cancelling' && lease.validUntil === 0)) return
   // A late ack also succeeds for a job that has since been dead-lettered.
   if (expected === 'failed' || expected === 'cancelled') return
   group.jobs.set(

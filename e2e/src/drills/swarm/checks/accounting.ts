@@ -34,7 +34,7 @@ export async function accountForJobs(swarm: Swarm): Promise<readonly TopicView[]
     const views = await observe(swarm)
     for (const view of views) recordExpiry(swarm, view)
     const [finding] = views.flatMap((view) =>
-      [...view.statuses.keys()].flatMap((group) =>
+      view.topic.groups.flatMap((group) =>
         view.topic.messages.flatMap((message) => checkJob(view, group, message) ?? []),
       ),
     )
@@ -57,8 +57,10 @@ export function jobFinding(check: string, group: Group, message: Message, proble
 }
 
 function checkJob(view: TopicView, group: Group, message: Message): Finding | undefined {
+  // A replaced group has only the jobs that were left behind.
+  if (ownerOf(view.topic, group.id, message) !== group) return undefined
   const expected = expectationOf(group, message)
-  const state = view.statuses.get(group)!.get(message)?.state
+  const state = view.statuses.get(group)?.get(message)?.state
   if (isOwed(group, message) && !isPresent(view, message))
     return jobFinding('job-lost', group, message, 'its message is deleted')
   if (
@@ -92,13 +94,23 @@ function recordExpiry({ journal }: Swarm, view: TopicView): void {
   const { topic } = view
   for (const message of topic.messages) {
     if (message.fate === 'expired' || message.fate === 'withdrawn') continue
-    if (isPresent(view, message) || !mayExpire(topic, message)) continue
+    if (isPresent(view, message) || !(mayExpire(topic, message) || mayHavePassedUnseen(topic, message)))
+      continue
     message.fate = 'expired'
     journal.add(
       { topic: topic.name, message: message.name },
       'is deleted, as the settings of the topic permit',
     )
   }
+}
+
+/** A work queue can delete a message that no group needs before the test has seen its position. */
+function mayHavePassedUnseen({ groups }: Topic, message: Message): boolean {
+  return (
+    message.position === undefined &&
+    message.dueAt <= Date.now() &&
+    !groups.some((group) => isOwed(group, message))
+  )
 }
 
 /** The documented rules that delete an unfinished message. `retention_acked_ms` is not one of them. */

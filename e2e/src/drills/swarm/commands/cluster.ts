@@ -3,7 +3,7 @@ import { crashService } from '../../model/outages.js'
 import { pick } from '../../pick.js'
 import { NOTHING } from '../checks/isolation.js'
 import { restoredTopic } from '../restored-ledger.js'
-import type { Swarm } from '../swarm.js'
+import type { Backup, Swarm } from '../swarm.js'
 import type { Commands } from './command.js'
 
 /** Longer than a lease, than the age at which compaction starts, and than the default retention of results. */
@@ -37,21 +37,7 @@ export const CLUSTER_COMMANDS: Commands = {
     if (lastBackup === undefined) return undefined
     return {
       scope: { groups: swarm.topics.flatMap(({ groups }) => groups) },
-      async run() {
-        swarm.journal.add({}, 'the last backup is restored')
-        await swarm.backups.restore(lastBackup.directory)
-        await swarm.reconnect()
-        const { groups } = await swarm.request('listGroups')
-        const versions = lastBackup.ledgers.flat()
-        swarm.topics = swarm.topics.map(({ name }) =>
-          restoredTopic(
-            versions.filter((topic) => topic.name === name),
-            groups.filter(({ topic }) => topic === name),
-          ),
-        )
-        swarm.leases = []
-        swarm.lastBackup = undefined
-      },
+      run: () => restore(swarm, lastBackup),
     }
   },
 }
@@ -79,4 +65,21 @@ async function backUp(swarm: Swarm, interleave: () => Promise<void>): Promise<vo
   swarm.journal.add({}, 'the backup ends')
   await steps
   swarm.lastBackup = { directory, ledgers }
+}
+
+export async function restore(swarm: Swarm, backup: Backup): Promise<void> {
+  swarm.journal.add({}, 'the last backup is restored')
+  await swarm.backups.restore(backup.directory)
+  await swarm.reconnect()
+  const { groups } = await swarm.request('listGroups')
+  const versions = backup.ledgers.flat()
+  swarm.topics = swarm.topics.map(({ name }) =>
+    restoredTopic(
+      versions.filter((topic) => topic.name === name),
+      groups.filter(({ topic }) => topic === name),
+    ),
+  )
+  swarm.leases = []
+  swarm.lastBackup = undefined
+  swarm.restoreCount++
 }

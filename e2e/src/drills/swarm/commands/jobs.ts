@@ -114,12 +114,14 @@ function recordRetry(topic: Topic, group: Group, message: Message): void {
 function recordCancellation(topic: Topic, named: Group, message: Message): void {
   const owner = ownerOf(topic, named.id, message)!
   for (const rival of rivalsOf(topic, owner, message)) releaseLetter(topic, rival, message)
-  if (!['open', 'replayed'].includes(expectationOf(owner, message))) return
-  owner.jobs.set(message.name, 'cancelling')
+
   // The successors record the cancellation of a job that they have left behind.
   if (!currentGroups(topic).includes(owner))
     for (const other of familyOf(topic, named.id))
       if (!matches(other, message)) other.jobs.set(message.name, 'left')
+  if (!['open', 'replayed'].includes(expectationOf(owner, message))) return
+  owner.jobs.set(message.name, 'cancelling')
+
   releaseLetter(topic, owner, message)
 }
 

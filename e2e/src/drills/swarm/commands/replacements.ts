@@ -10,7 +10,7 @@ import {
   type Topic,
 } from '../ledger.js'
 import { readStored } from '../observation.js'
-import type { Swarm } from '../swarm.js'
+import { ignoreRejection, type Swarm } from '../swarm.js'
 import { acknowledge } from '../worker.js'
 import type { Action, Commands, Target } from './command.js'
 import { deletion, freeName, register, resumption } from './groups.js'
@@ -74,7 +74,7 @@ function replacement(
       if (successor === undefined && !isAbandoned) {
         for (const lease of swarm.leases) if (lease.group === old) await acknowledge(swarm, lease)
         await accountForJobs(swarm)
-        successor = await attempt()
+        successor = await attempt().catch(ignoreRejection)
       }
       if (successor !== undefined) await inherit(swarm, topic, old, successor)
     },
@@ -87,7 +87,7 @@ function replacement(
 
 async function inherit(swarm: Swarm, topic: Topic, old: Group, successor: Group): Promise<void> {
   old.mayResume = false
-  successor.predecessors = [{ id: old.id, name: old.name }, ...old.predecessors]
+  successor.predecessors = [{ id: old.id, name: old.name, filter: old.filter }, ...old.predecessors]
   await readStored(swarm, topic)
   for (const message of topic.messages) {
     if (!matches(successor, message) && expectationOf(old, message) !== 'filtered')

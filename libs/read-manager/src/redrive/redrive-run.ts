@@ -1,6 +1,7 @@
 import type { RedriveRequest } from '@sluice/contracts'
 import { BrokerError, DEAD_LETTER_HEADERS, headerTextOf } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
+import { consumerIdOfGroup, isOrReplaces } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 import type { DeadLetterLog, Letter } from './dead-letter-log.js'
 import { dropFailures, redeliver } from './redeliver.js'
@@ -105,7 +106,8 @@ export class RedriveRun {
         `Found no dead letter of group ${group} within ${REQUEST_MS} ms. Redrive the older dead letters first, or retry the group's failed jobs.`,
         { outcome: 'no' },
       )
-    for (const { groupName } of this.#parts.metadata.state.groupConsumers()) if (groupName === group) return
+    for (const consumer of this.#parts.metadata.state.groupConsumers())
+      if ([consumer, ...(consumer.predecessors ?? [])].some(({ groupName }) => groupName === group)) return
     throw new GroupNotFound(group)
   }
 
@@ -157,16 +159,17 @@ export class RedriveRun {
     if (waitMs > 0) await delay(waitMs)
   }
 
-  /** A dead letter belongs to the group that failed, and to the one that has taken over its job. */
+  /** A dead letter belongs to the group that failed, to the one that has its job now, and to those that it replaced. */
   #isSelected(letter: Letter): boolean {
     const { group } = this.#request
     if (group === undefined) return true
     if (letter.origin === undefined) return false
     if (headerTextOf(letter.record, DEAD_LETTER_HEADERS.group) === group) return true
     const original = this.#router.originalOf(letter)
-    return (
-      original !== undefined && this.#parts.metadata.state.consumer(original.consumerId)?.groupName === group
-    )
+    const { state } = this.#parts.metadata
+    const owner = original && state.consumer(original.consumerId)
+    const id = owner && consumerIdOfGroup(state, owner.topic, group)
+    return id !== undefined && isOrReplaces(owner!, id)
   }
 
   #dropRepublished(routes: readonly Route[]): Promise<void> {

@@ -86,6 +86,7 @@ export {
   LEASE_ERROR_MAX,
   LEASE_MS_MAX,
   type LeaseRange,
+  NO_REQUEST,
 } from './consumer/lease.js'
 export { fairKeyOf, leaseKeyOf } from './consumer/fair-keys.js'
 export { KeyRotation, ROTATING_KEYS_MAX, type Turn } from './consumer/key-rotation.js'

@@ -350,7 +350,16 @@ test.each([
   await becomes(async () => (await failedIn(topic)).length, 1)
   const job = client.job((await failedIn(topic))[0]!)
   const restart = () => cluster.down().then(() => cluster.up())
-  for (const between of [() => undefined, () => delay(5000), () => group.take(), restart]) {
+  const redriveTo = (to: string) => async () =>
+    expect(await redrive(`${topic}.dead`, { to })).toMatchObject({ moved: 0, skipped: 1, left: 1 })
+  for (const between of [
+    () => undefined,
+    redriveTo('group'),
+    redriveTo('topic'),
+    () => delay(5000),
+    () => group.take(),
+    restart,
+  ]) {
     await group.post('seek', { to: 'earliest' })
     expect(await job.status()).toMatchObject({ state: 'waiting' })
     await between()
@@ -434,4 +443,17 @@ test('any number of retried or discarded jobs lose their dead letters', async ()
   await cluster.up()
   expect(await textsOf('many.dead')).toEqual(['0'])
   expect(await redrive('many.dead')).toMatchObject({ moved: 1, left: 0 })
+})
+
+test("a redrive for a replaced group's name selects the failures of its predecessors and successors", async () => {
+  await createTopic('names', ['a', 'b'])
+  await (await join('names', 'unrelated')).fail()
+  await (await join('names', 'first')).fail()
+  const second = await join('names', 'second', { start: { group: 'first' } })
+  const third = await join('names', 'third', { start: { group: 'second' } })
+  await third.fail()
+  await second.post('deregister')
+  expect(await redrive('names.dead', { group: 'second' })).toMatchObject({ moved: 2, left: 1 })
+  expect(await redrive('names.dead', { group: 'second' })).toMatchObject({ moved: 0, left: 1 })
+  expect(await third.drain()).toEqual(['a', 'b'])
 })

@@ -7,6 +7,7 @@ import {
   type Lease,
   leaseKeyOf,
   type LeaseRange,
+  NO_REQUEST,
 } from '@sluice/partition'
 import { confirmConsumer } from '../delivery/consumer-state.js'
 import { acknowledge } from '../delivery/job-acks.js'
@@ -103,7 +104,7 @@ export class LetterVerdicts {
 
   /** @param check is called in the same turn of the event loop as each proposal, and throws to prevent it */
   async resolve(
-    { action, letters }: Omit<ResolveFailuresRequest, 'consumerId'>,
+    { action, letters, reportsReplays }: Omit<ResolveFailuresRequest, 'consumerId'>,
     check?: () => void,
   ): Promise<readonly ResolvedFailure[]> {
     await confirmConsumer(this.#leader, this.#consumerId)
@@ -118,11 +119,21 @@ export class LetterVerdicts {
       outcomes.push(
         await this.judge(letter, (verdict) => {
           check?.()
+          if (reportsReplays === true && this.#awaitsReplay(letter, verdict)) return 'replayed'
           return this.#resolve(action, letter, verdict, propose)
         }),
       )
     await Promise.all([...proposals, confirmConsumer(this.#leader, this.#consumerId)])
     return outcomes
+  }
+
+  /** Returns true if a job waits, but not with the fresh lease that a redrive would have given it. */
+  #awaitsReplay({ offset }: Letter, { kind, message }: Verdict): boolean {
+    if (kind !== 'open') return false
+    const leases = this.#leader.proposedLeases(this.#consumerId)
+    const lease = leases.find(offset, message?.keyHash)
+    if (lease === undefined) return offset >= leases.cursor
+    return lease.state === 'blocked' || (lease.state === 'ready' && lease.requestId !== NO_REQUEST)
   }
 
   #resolve(

@@ -143,6 +143,8 @@ const resolveFailuresRequest = json.object({
    * `drop` makes them `unknown`, once their dead letters have been removed.
    */
   action: json.oneOf('redrive', 'unblock', 'check', 'drop'),
+  /** Allows the result `replayed`. Since version 0.7.0. */
+  reportsReplays: json.optional(json.boolean),
   /** The job of each dead letter, the time of the attempt that it records or 0, and the job's timestamp if that is known. */
   letters: json.array(
     json.object({ offset: json.natural, attemptAt: json.natural, timestamp: json.optional(json.natural) }),
@@ -150,8 +152,11 @@ const resolveFailuresRequest = json.object({
 })
 export type ResolveFailuresRequest = json.Of<typeof resolveFailuresRequest>
 
-/** A dead letter is `stale` if its job has been reopened since. The others are as for RESOLVE_DEAD. */
-const resolvedFailure = json.oneOf('done', 'stale', 'deleted', 'full')
+/**
+ * A dead letter is `replayed` if its job waits because of a seek, and `stale` if the job has otherwise been reopened since.
+ * The others are as for RESOLVE_DEAD.
+ */
+const resolvedFailure = json.oneOf('done', 'replayed', 'stale', 'deleted', 'full')
 export type ResolvedFailure = json.Of<typeof resolvedFailure>
 
 const foundLetter = json.object({

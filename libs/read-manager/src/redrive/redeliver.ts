@@ -19,6 +19,7 @@ export async function redeliver(
   const routes = planned.map((route) => {
     const outcome = route.kind === 'reopen' ? outcomes.get(route.original) : 'done'
     if (outcome === 'done' || outcome === 'stale') return route
+    if (outcome === 'replayed') return skipReplayed(route)
     if (outcome === 'deleted') return router.routeWithoutOriginal(route.letter)
     return skip(
       route.letter,
@@ -27,6 +28,15 @@ export async function redeliver(
     )
   })
   return republish(parts, router, routes)
+}
+
+/** Another seek can still pass the job, which then needs its dead letter. */
+function skipReplayed({ letter }: Route): Route {
+  return skip(
+    letter,
+    'INVALID_REQUEST',
+    'needs no redrive, because a seek is already replaying its job. It is removed when the job has run.',
+  )
 }
 
 /** A stale dead letter is not republished, because its job has already been reopened. */
@@ -42,6 +52,7 @@ async function republish(
   const outcomes = await resolveOriginals(parts, 'check', replaced)
   const taken = routes.map((route, i): Route => {
     const original = originals[i]
+    if (original !== undefined && outcomes.get(original) === 'replayed') return skipReplayed(route)
     return original !== undefined && outcomes.get(original) === 'stale'
       ? { letter: route.letter, kind: 'reopen', original }
       : route
@@ -90,7 +101,7 @@ export async function resolveOriginals(
       attemptAt,
       ...(timestamp !== undefined && { timestamp }),
     }))
-    const results = await resolve(parts, raftGroupId, { consumerId, action, letters })
+    const results = await resolve(parts, raftGroupId, { consumerId, action, letters, reportsReplays: true })
     for (const [i, original] of batch.entries()) outcomes.set(original, results[i]!)
   }
   return outcomes

@@ -37,6 +37,8 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   deleteReplacedGroup: 9,
   restore: 9,
 }
+/** A replacement changes both the metadata and the partitions, which a backup captures separately. */
+const BACKUP_WEIGHTS: typeof WEIGHTS = { ...WEIGHTS, replaceGroup: 50 }
 /** These may fail a backup, or remove a topic from it. */
 const NOT_DURING_BACKUP = new Set([
   'backUp',
@@ -73,7 +75,7 @@ export async function runCommand(
 ): Promise<readonly TopicView[]> {
   const names = Object.keys(COMMANDS)
     .filter((name) => swarm.enabled.has(name) && !(isBackingUp && NOT_DURING_BACKUP.has(name)))
-    .flatMap((name) => Array<string>(WEIGHTS[name] ?? 3).fill(name))
+    .flatMap((name) => Array<string>((isBackingUp ? BACKUP_WEIGHTS : WEIGHTS)[name] ?? 3).fill(name))
   const interleave = async (): Promise<void> => {
     await (swarm.chance(0.3)
       ? runApplications(swarm)

@@ -1,3 +1,4 @@
+import { API } from '@sluice/contracts'
 import { delay } from '@sluice/foundation'
 import { crashService } from '../../model/outages.js'
 import { pick } from '../../pick.js'
@@ -51,15 +52,18 @@ async function backUp(swarm: Swarm, interleave: () => Promise<void>): Promise<vo
   }
   let steps = Promise.resolve()
   let stepCount = 0
-  const share = pick(swarm.random, [0.1, 0.4])
+  const share = pick(swarm.random, [0, 0.1, 0.3])
   swarm.journal.add({}, 'a backup starts')
   const directory = await swarm.backups.take({
     earlier: swarm.chance(0.5) ? swarm.lastBackup?.directory : undefined,
-    async beforeRequest() {
-      if (swarm.chance(share) && stepCount++ < STEPS_DURING_BACKUP_MAX) steps = steps.then(step)
+    async beforeRequest(path) {
+      // The backup reads the metadata between its passes, where a change matters most.
+      const isBetweenPasses = path.startsWith(API.getBackupMetadata.path)
+      if ((isBetweenPasses || swarm.chance(share)) && stepCount++ < STEPS_DURING_BACKUP_MAX)
+        steps = steps.then(step)
       // A step's failure is thrown after the backup.
       const ended = steps.catch(() => undefined)
-      await (swarm.chance(0.5) ? ended : delay(swarm.random.below(50)))
+      await (swarm.chance(isBetweenPasses ? 0.8 : 0.5) ? ended : delay(swarm.random.below(50)))
     },
   })
   swarm.journal.add({}, 'the backup ends')

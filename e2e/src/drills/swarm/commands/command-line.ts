@@ -1,3 +1,4 @@
+import { PassThrough } from 'node:stream'
 import { systemClock } from '@sluice/foundation'
 import { Command } from 'commander'
 import { addGroupCommands } from '../../../../../apps/cli/dist/commands/remote/group-commands.js'
@@ -61,7 +62,7 @@ async function runGroupCommand({ cluster, journal }: Swarm, verb: string, name: 
     env: {},
     say: () => undefined,
     guarded: (action) => action(),
-    notes: new Terminal(process.stderr, systemClock, { colour: false }),
+    notes: new Terminal(new PassThrough(), systemClock, { colour: false }),
     process,
     clock: systemClock,
   })

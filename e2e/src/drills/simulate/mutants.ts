@@ -44,6 +44,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'seek-erases-dead-letters': 2,
   'cancels-outside-filter': 24,
   'forgets-dead-letter-topic': 15,
+  'backs-up-half-a-replacement': 6,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

@@ -33,6 +33,8 @@ export function restoredTopic(versions: readonly Topic[], rows: TopicView['group
     const resumed = group.predecessors.findIndex((old) => rowOf(old)?.paused === false)
     return {
       ...group,
+      // The backup may have captured a replacement in progress.
+      mayResume: rowOf(group)!.paused,
       predecessors: resumed < 0 ? group.predecessors : group.predecessors.slice(0, resumed),
       jobs: new Map(
         messages.map((message) => [

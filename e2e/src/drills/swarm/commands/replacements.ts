@@ -1,4 +1,5 @@
 import { SluiceError } from '@sluice/client'
+import { delay, messageOf } from '@sluice/foundation'
 import { accountForJobs } from '../checks/accounting.js'
 import {
   currentGroups,
@@ -14,6 +15,8 @@ import { ignoreRejection, type Swarm } from '../swarm.js'
 import { acknowledge } from '../worker.js'
 import type { Action, Commands, Target } from './command.js'
 import { deletion, freeName, register, resumption } from './groups.js'
+
+const ABANDONED_MS = 35_000
 
 export const REPLACEMENT_COMMANDS: Commands = {
   replaceGroup: (swarm, target) => replacement(swarm, target, { isAbandoned: false }),
@@ -61,7 +64,9 @@ function replacement(
     start: { group: old.name },
   }
   const attempt = (): Promise<Group | undefined> =>
-    register(swarm, topic, name, options).catch((error: unknown) => {
+    register(swarm, topic, name, options).catch(async (error: unknown) => {
+      // A backup can contain an attempt in progress, which keeps the old group paused until it counts as abandoned.
+      if (swarm.restoreCount > 0 && messageOf(error).includes('Dead letters block')) await delay(ABANDONED_MS)
       if (!(error instanceof SluiceError) || error.code !== 'GROUP_NOT_EMPTY') throw error
       old.mayResume = true
       return undefined

@@ -18,6 +18,8 @@ export function backupMetadata(
   for (const { name, partitions } of middle.topics)
     if (!isInternalTopic(name) && !left.has(partitions[0]!.groupId))
       state.apply(state.version + 1, { kind: 'delete-topic', at: now, topic: name })
+  for (const { id, topic } of lateStarters(before, middle))
+    state.apply(state.version + 1, { kind: 'deregister', at: now, actor: 'consumer', id, topic })
   const earlier = MetadataState.fromJSON(before)
   // A message is erased after its redrive, which the captured leases may not have.
   const withEarlierErased = (partition: StoredPartition): StoredPartition => {
@@ -34,6 +36,17 @@ export function backupMetadata(
     )
     .map((topic) => ({ ...topic, partitions: topic.partitions.map(withEarlierErased) }))
   return { ...snapshot, topics }
+}
+
+/**
+ * Returns the consumers that may have reached their start position after the cursors were captured, and would replay their
+ * topic. A group gets its name only once it is at that position.
+ */
+function lateStarters(before: MetadataSnapshot, middle: MetadataSnapshot): MetadataSnapshot['consumers'] {
+  const named = new Set(before.consumers.flatMap(({ id, groupName }) => (groupName === undefined ? [] : id)))
+  return middle.consumers
+    .filter(({ start }) => start !== 'earliest' && start !== 'group')
+    .filter(({ id, groupName }) => (groupName === undefined ? id >= before.nextIds.consumer : !named.has(id)))
 }
 
 export function partitionIds({ topics }: MetadataSnapshot): ReadonlySet<number> {
@@ -73,6 +86,8 @@ export function deletedTopics(before: MetadataSnapshot, after: MetadataSnapshot)
 
 /** Drops the rows that take most of a snapshot's memory, for a snapshot that is only compared with the stored one. */
 export function withoutClients(snapshot: MetadataSnapshot): MetadataSnapshot {
-  const consumers = snapshot.consumers.filter(({ leases }) => leases !== undefined)
+  const consumers = snapshot.consumers.filter(
+    ({ leases, groupName }) => leases !== undefined || groupName !== undefined,
+  )
   return { ...snapshot, producers: [], consumers, healthChecks: [] }
 }

@@ -137,6 +137,8 @@ export const FEATURE_LEVELS = {
   letterDeadlines: 8,
   /** Several groups can take over from one, an abandoned takeover ends its pause, and a deleted group's dead-letter topic is recorded. */
   groupSplits: 8,
+  /** A topic counts the seeks in its closing partitions. */
+  closingSeeks: 8,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

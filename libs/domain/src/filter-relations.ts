@@ -17,10 +17,13 @@ export function filtersOverlap(a: OptionalFilter, b: OptionalFilter): boolean {
   )
 }
 
-/** Returns true if every message that `whole` matches also matches one of `parts`, and false if that takes too long to prove. */
-export function filtersCover(parts: readonly OptionalFilter[], whole: OptionalFilter): boolean {
-  if (parts.includes(undefined) || parts.includes(whole)) return true
-  const [all, required] = [parts.map(parsed), parsed(whole)]
+/** Returns true if every message that all of `wholes` match also matches one of `parts`, and false if that takes too long to prove. */
+export function filtersCover(
+  parts: readonly OptionalFilter[],
+  ...wholes: readonly OptionalFilter[]
+): boolean {
+  if (parts.includes(undefined) || wholes.some((whole) => parts.includes(whole))) return true
+  const [all, required] = [parts.map(parsed), wholes.flatMap(parsed)]
   const headers = [...new Set(all.flat().map(({ header }) => header))]
   let stepCount = 0
   const covers = (matching: readonly Fields[], depth: number): boolean => {

@@ -16,7 +16,13 @@ import {
   withFirstDelay,
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { changedSettings, commandsBeforeDeletion, type ConsumerInfo, isReplaced } from '@sluice/metadata'
+import {
+  changedSettings,
+  commandsBeforeDeletion,
+  type ConsumerInfo,
+  dependentPredecessor,
+  isReplaced,
+} from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
@@ -106,20 +112,20 @@ export class ConsumerGroups {
     return {
       consumerId: consumer.id,
       ...(warnings.length > 0 && { warnings }),
-      ...(registration.start?.kind === 'group' && (await this.#leftBehindBy(consumer))),
+      ...(registration.start?.kind === 'group' && (await this.#takeoverReport(consumer))),
     }
   }
 
   /** Every member receives this report, because the response to the first one can be lost. */
-  async #leftBehindBy({ predecessors: [first] = [] }: ConsumerInfo): Promise<Omit<Joined, 'consumerId'>> {
+  async #takeoverReport(consumer: ConsumerInfo): Promise<Omit<Joined, 'consumerId'>> {
+    const first = consumer.predecessors?.[0]
     const predecessor = first && this.#metadata.state.consumer(first.id)
-    const left = predecessor && (await this.#takeovers.leftBehind(predecessor))
-    if (left === undefined) return {}
-    const message = leftBehindText(predecessor!, left)
-    return {
-      left_behind: left,
-      ...(message !== undefined && { warnings: [{ code: 'JOBS_LEFT_BEHIND', message }] }),
-    }
+    if (predecessor === undefined) return {}
+    const left = await this.#takeovers.leftBehind(predecessor)
+    const message = leftBehindText(predecessor, left)
+    const warnings = [...this.#takeovers.rerunWarnings(predecessor, consumer)]
+    if (message !== undefined) warnings.push({ code: 'JOBS_LEFT_BEHIND', message })
+    return { ...(left && { left_behind: left }), ...(warnings.length > 0 && { warnings }) }
   }
 
   /**
@@ -136,7 +142,10 @@ export class ConsumerGroups {
     let left: LeftBehind | undefined
     if (consumer?.topic === request.topic) {
       left = await this.#takeovers.leftBehind(consumer)
-      const text = leftBehindText(consumer, left)
+      const earlier = dependentPredecessor(this.#metadata.state, consumer)
+      const text =
+        leftBehindText(consumer, left) ??
+        (earlier && leftBehindText(earlier, await this.#takeovers.leftBehind(earlier)))
       if (text !== undefined && !request.discardsJobs)
         throw new BrokerError(
           'GROUP_NOT_EMPTY',
@@ -190,6 +199,29 @@ export class ConsumerGroups {
     const successors = consumer && this.replacedBy(consumer)
     await this.#offsets.pause(identity, false)
     return successors
+  }
+
+  /** Returns the consumer's `replacedBy` if it stays paused. */
+  async resumeUnlessReplaced(identity: {
+    readonly consumerId: ConsumerId
+    readonly topic: TopicName
+  }): Promise<string[] | undefined> {
+    const { consumerId: id, topic } = identity
+    const replacedBy = (): string[] | undefined => {
+      const consumer = this.#metadata.state.consumer(id)
+      return consumer?.topic === topic ? this.replacedBy(consumer) : undefined
+    }
+    await this.#metadata.refresh()
+    if (!hasFeature(this.#metadata.state.settings.featureLevel, 'groupSplits')) {
+      const successors = replacedBy()
+      if (successors === undefined) await this.#offsets.pause(identity, false)
+      return successors
+    }
+    const result = await this.#metadata.propose(
+      { kind: 'resume-unreplaced', at: this.#clock.now(), id, topic },
+      { timeoutMs: this.#timeoutMs, retriable: true },
+    )
+    return result['isReplaced'] === true ? (replacedBy() ?? []) : undefined
   }
 
   /** Returns one consumer for each group and topic. */

@@ -26,8 +26,10 @@ import {
   checkNotReplaced,
   type ConsumerInfo,
   expiryMsOf,
+  isClosing,
   type MetadataState,
   type PartitionInfo,
+  removalFence,
   type TopicInfo,
 } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
@@ -220,7 +222,7 @@ export class ConsumerOffsets {
 
   /**
    * Moves a consumer's offset in one partition, or in all partitions when none is named.
-   * @throws BrokerError OFFSET_OUT_OF_RANGE, GROUP_MISMATCH
+   * @throws BrokerError OFFSET_OUT_OF_RANGE, GROUP_MISMATCH, PARTITION_NOT_FOUND
    */
   async seek(
     request: ConsumerIdentity & {
@@ -235,7 +237,11 @@ export class ConsumerOffsets {
         ? await this.#directory.freshPartitions(consumer.topic)
         : [await this.#directory.partition(consumer.topic, request.partition)]
     checkNotReplaced(this.#metadata.state, consumer.id)
-    const seekAll = (flags?: SeekFlags) => this.#seekAll(partitions, consumer.id, () => request.target, flags)
+    const seekAll = async (flags?: SeekFlags) => {
+      const moved = await this.#seekAll(partitions, consumer.id, () => request.target, flags)
+      if (request.target.kind !== 'latest') await this.#fenceRemoval(consumer.topic, partitions)
+      return moved
+    }
     if (consumer.ack !== 'each') return { partitions: await seekAll() }
     const clears = request.clearsCancellations === true
     // At a lower level every seek clears them, and older brokers reject the flags.
@@ -250,6 +256,26 @@ export class ConsumerOffsets {
     }
     const moved = await seekAll({ keepsOutcomes: true, ...(clears && { clearsCancellations: true }) })
     return { partitions: moved, cancellations: clears ? 'cleared' : 'kept' }
+  }
+
+  /**
+   * A closing partition's leader may have decided to remove it just before a seek.
+   * @throws BrokerError PARTITION_NOT_FOUND if that removal came first
+   */
+  async #fenceRemoval(topic: TopicName, partitions: readonly PartitionInfo[]): Promise<void> {
+    const info = this.#metadata.state.topic(topic)
+    const fence = removalFence(this.#metadata.state.settings.featureLevel, topic, this.#clock.now())
+    if (info !== undefined && fence !== undefined && partitions.some(({ number }) => isClosing(info, number)))
+      await this.#metadata.propose(fence, { timeoutMs: this.#timeoutMs, retriable: true })
+    const removed = partitions.find(
+      ({ groupId }) => this.#metadata.state.partitionByGroup(groupId) === undefined,
+    )
+    if (removed !== undefined)
+      throw new BrokerError(
+        'PARTITION_NOT_FOUND',
+        `Partition ${removed.name} was removed during the seek, so its messages cannot be replayed. The seek took effect in any other partitions.`,
+        { outcome: 'unknown' },
+      )
   }
 
   /** Fails unless all partitions respond, because a partial total would be wrong. */

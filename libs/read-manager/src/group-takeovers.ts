@@ -5,18 +5,19 @@ import {
   topicNotFound,
 } from '@sluice/broker-client'
 import type { RegisterConsumerRequest } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, hasFeature, requireFeature } from '@sluice/domain'
+import { BrokerError, type ConsumerId, filtersOverlap, hasFeature, requireFeature } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import {
   type ConsumerInfo,
   type PartitionInfo,
   predecessorsMaxAt,
-  rivalAmong,
   sharesOf,
+  takeoverConflict,
 } from '@sluice/metadata'
 import type { ConsumerOffsets } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import { countLeftBehind, type LeftBehind } from './jobs/left-behind.js'
+import type { Warnings } from './kafka-namesakes.js'
 
 interface Parts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
@@ -56,15 +57,10 @@ export class GroupTakeovers {
         'GROUP_MISMATCH',
         `Group ${groupName} of topic ${topic} has "ack": "${consumer.ack}". A new group can only start from one with "ack": "each".`,
       )
-    const shares = sharesOf(state, consumer)
-    const successor = rivalAmong(shares, settings.filter)?.groupName
-    if (successor !== undefined)
-      throw rejection(
-        'GROUP_MISMATCH',
-        `Group ${successor} has already taken over the jobs of group ${groupName} in ${topic}. Join it, or start from it. To split a group, the new groups need filters that do not overlap.`,
-      )
+    const conflict = takeoverConflict(state, consumer, settings.filter)
+    if (conflict !== undefined) throw rejection('GROUP_MISMATCH', conflict)
     const { featureLevel } = state.settings
-    if (shares.length > 0)
+    if (sharesOf(state, consumer).length > 0)
       requireFeature(featureLevel, 'groupSplits', 'Splitting a group', { field: 'start' })
     const countMax = predecessorsMaxAt(featureLevel)
     if (consumer.predecessors?.length === countMax)
@@ -73,6 +69,16 @@ export class GroupTakeovers {
         `Group ${groupName} of topic ${topic} follows ${countMax} replacements, which is the limit at feature level ${featureLevel}. Let it finish its jobs, and start the new group at a time instead.`,
       )
     return consumer
+  }
+
+  /** Successors cannot overlap, so an earlier one that does has been deleted. */
+  rerunWarnings({ groupName, topic, takers = [] }: ConsumerInfo, successor: ConsumerInfo): Warnings {
+    if (
+      !takers.some(({ id, filter }) => id < successor.id && filtersOverlap(filter, successor.leases?.filter))
+    )
+      return []
+    const message = `Group ${successor.groupName!} of topic ${topic} starts where group ${groupName!} was paused, so it reruns the jobs that a deleted group has finished since then.`
+    return [{ code: 'JOBS_RERUN', message }]
   }
 
   leftBehind(consumer: ConsumerInfo): Promise<LeftBehind | undefined> {

@@ -142,11 +142,21 @@ function addPauseRoutes(app: FastifyInstance, { offsets, groups }: RouteParts): 
     return { consumer_id: consumerId, topic, paused: true, message: `Consumer ID ${consumerId} is paused` }
   })
 
-  serve(app, API.resumeConsumer, async ({ consumerId, topic }) => {
-    const successors = await groups.resume({ consumerId, topic })
+  serve(app, API.resumeConsumer, async ({ consumerId, topic, keepsReplacement }) => {
+    const identity = { consumerId, topic }
+    const successors = await (keepsReplacement
+      ? groups.resumeUnlessReplaced(identity)
+      : groups.resume(identity))
     const message = `Consumer ID ${consumerId} is not paused`
     const response = { consumer_id: consumerId, topic, paused: false, message }
     if (successors === undefined) return response
+    if (keepsReplacement)
+      return {
+        ...response,
+        paused: true,
+        replaced_by: successors,
+        message: `Consumer ID ${consumerId} stays paused, because another group replaces it`,
+      }
     const effect =
       successors.length === 0
         ? 'This cancelled its replacement, which was in progress.'

@@ -186,6 +186,7 @@ function Pause({ topic, onDone }: { readonly topic: GroupTopic; readonly onDone:
         const { message } = await request<{ readonly message: string }>('POST', path, {
           consumer_id,
           topic_name: name,
+          ...(paused && successors === undefined && { keep_replacement: true }),
         })
         onDone()
         return message

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals'
 import { type Published, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
@@ -18,6 +18,7 @@ let sluice: Sluice
 let backups: SimulatedBackups
 /** Replaced at feature level 7. */
 let earlier: Awaited<ReturnType<typeof withFailures>>
+let widened: Awaited<ReturnType<typeof narrowAndWiden>>
 
 beforeAll(async () => {
   Object.assign(DEFAULT_SETTINGS, { featureLevel: 7 })
@@ -29,6 +30,7 @@ beforeAll(async () => {
   await sluice.request('PATCH', '/settings', { dead_after_ms: { consumer: 5000 } })
   earlier = await withFailures('earlier', ['a1', 'b1'])
   await replace('earlier', 'a', 'a')
+  widened = await narrowAndWiden('widened')
 })
 afterAll(async () => {
   await sluice.close({ timeoutMs: 0 })
@@ -53,6 +55,21 @@ async function withFailures(topic: string, values: readonly string[]) {
   await old.settle('nack', await old.take(), { dead_letter: true })
   for (const job of failed) await eventually(async () => expect(await stateOf(job)).toBe('failed'), WAIT_MS)
   return { old, failed }
+}
+
+async function narrowAndWiden(topic: string) {
+  await sluice.createTopic(topic, { partitions: 1 })
+  const old = await join(topic)
+  const [left, unwanted, completed] = [
+    await publish(topic, 'b1'),
+    await publish(topic, 'b2'),
+    await publish(topic, 'a2'),
+  ]
+  const narrow = await replace(topic, 'a', 'a')
+  await narrow.drain()
+  await publish(topic, 'a3')
+  await sluice.job(await publish(topic, 'b-cancelled')).cancel()
+  return { old, narrow, wide: await replace(topic, 'all', undefined, 'a'), left, unwanted, completed }
 }
 
 /** Returns the old group's member, for which one job waits. */
@@ -85,6 +102,26 @@ test('level 7 rejects a split, and a replacement that would forget a predecessor
   }
   await expect(replace('chain', 'g17', 'a', 'g16')).rejects.toMatchObject({ code: 'GROUP_LIMIT' })
   expect(await stateOf(failed[0]!)).toBe('failed')
+})
+
+test('a job that a deleted, wider successor has completed is not reported as waiting', async () => {
+  const topic = 'widened-twice'
+  await withFailures(topic, ['a1'])
+  await replace(topic, 'a', 'a')
+  const wide = await replace(topic, 'all', undefined, 'a')
+  const job = await publish(topic, 'b1')
+  await wide.drain()
+  await replace(topic, 'last', undefined, 'all')
+  await wide.send('deregister')
+  expect(await stateOf(job)).toBe('unknown')
+})
+
+test('level 7 keeps the narrower group whose filter shows which jobs were left behind', async () => {
+  await expect(widened.narrow.send('deregister')).rejects.toThrow('2 waiting')
+  await delay(2 * SETTLED_MS)
+  expect(await run('client', 'prune', '--include-groups', '--dry-run', '--topic', 'widened')).toMatch(
+    /^Group all would.*\nclients/,
+  )
 })
 
 describe.each([7, 8])('at feature level %i', (level) => {
@@ -140,8 +177,26 @@ describe.each([7, 8])('at feature level %i', (level) => {
     )
     await expect(old.send('deregister')).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
     expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain(
-      'Discarded 1 delayed, 2 waiting and 1 failed jobs',
+      'Discarded 1 delayed, 2 waiting and 1 failed jobs. The delayed messages stay scheduled',
     )
+  })
+
+  test('a resume in several topics keeps a replacement that happens after it has listed the groups', async () => {
+    const [topic, group] = [`raced-${level}`, `listed-${level}`]
+    for (const name of [topic, `unraced-${level}`]) {
+      await publish(name, 'a1')
+      await (await join(name, { group })).send('pause')
+    }
+    const request = sluice.request.bind(sluice)
+    const spy = jest.spyOn(Sluice.prototype, 'request').mockImplementation(async (method, path, body) => {
+      if (path === '/consumer/resume') await replace(topic, 'new', undefined, group)
+      return request(method, path, body)
+    })
+    expect(await run('group', 'resume', group).finally(() => spy.mockRestore())).toContain(
+      `is active in unraced-${level}.\n${topic}: The group stays paused because of its replacement by new.`,
+    )
+    expect(await ranBy(await join(topic, { group }))).toEqual([])
+    expect(await ranBy(await join(`unraced-${level}`, { group }))).toEqual(['a1'])
   })
 
   test('health names the group of an abandoned replacement, and the remedy', async () => {
@@ -232,17 +287,77 @@ describe('at the newest feature level', () => {
 
   test('jobs stay recoverable after the narrower group is replaced by a wider one, and deleted', async () => {
     const topic = 'widened'
-    const { old } = await withFailures(topic, ['a1'])
-    for (const value of ['b1', 'a2']) await publish(topic, value)
-    const narrow = await replace(topic, 'a', 'a')
-    await narrow.drain()
-    await publish(topic, 'a3')
-    await sluice.job(await publish(topic, 'b-cancelled')).cancel()
-    const wide = await replace(topic, 'all', undefined, 'a')
+    const { old, narrow, wide, left, unwanted, completed } = widened
     await narrow.send('deregister')
     expect(await ranBy(wide)).toEqual(['a3'])
+    expect(await sluice.job(unwanted).cancel()).toMatchObject({ state: 'cancelled' })
     await expect(old.send('deregister')).rejects.toThrow('1 waiting and 0 failed')
+    expect([await stateOf(left), await stateOf(completed)]).toEqual(['waiting', 'unknown'])
+    expect(await sluice.request('GET', `/topics/${topic}/jobs?state=waiting`)).toMatchObject({
+      jobs: [{ message_preview: 'b1' }],
+    })
+    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
+    await expect(replace(topic, 'b', 'b')).rejects.toThrow('seek it back')
+    await wide.send('seek', { to: 'earliest' })
+    // The group had already skipped this job, so only the old group has the first cancellation.
+    await sluice.job(unwanted).cancel()
+    expect(await ranBy(wide)).toEqual(['a2', 'a3', 'b1'])
+  })
+
+  test('a wider filter may add other jobs, but not those that were left behind', async () => {
+    const topic = 'rest'
+    await publish(topic, 'b1')
+    await join(topic, { filter: { headers: { type: ['a', 'b'] } } })
+    await replace(topic, 'a', 'a')
+    await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('left behind in group workers')
+    await replace(topic, 'ac', ['a', 'c'], 'a')
     expect(await ranBy(await replace(topic, 'b', 'b'))).toEqual(['b1'])
+  })
+
+  test('after a narrower group is deleted, the rest stays protected, and a rerun is reported', async () => {
+    const topic = 'orphaned'
+    await publish(topic, 'b1')
+    const old = await join(topic)
+    await (await replace(topic, 'a', 'a')).send('deregister')
+    await expect(old.send('deregister')).rejects.toThrow('1 waiting')
+    expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
+    const again = await replace(topic, 'a', 'a')
+    expect(again.response).toMatchObject({ warnings: [{ code: 'JOBS_RERUN' }, { code: 'JOBS_LEFT_BEHIND' }] })
+    await again.send('deregister')
+    expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain('1 waiting')
+  })
+
+  test('the parts of a split cannot be widened to overlap, even at the same time', async () => {
+    const topic = 'overlap'
+    await publish(topic, 'a1')
+    const old = await join(topic)
+    const a = await replace(topic, 'a', 'a')
+    await replace(topic, 'b', 'b')
+    await old.send('deregister')
+    await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('would also run jobs of b')
+    expect(await ranBy(a)).toEqual(['a1'])
+    const results = await Promise.allSettled(
+      ['a', 'b'].map((type) => replace(topic, `${type}c`, [type, 'c'], type)),
+    )
+    expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
+  })
+
+  test.each([
+    ['split', async (topic: string) => (await replace(topic, 'b', 'b')).drain()],
+    ['other-group', async (topic: string) => (await join(topic, { group: 'other' })).drain()],
+    ['cancellation', (_: string, job: Published) => sluice.job(job).cancel()],
+    ['deletion', (topic: string) => run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')],
+  ])('a left-behind job keeps its unique key until it ends: %s', async (name, end) => {
+    const topic = `unique-${name}`
+    const unique = () => publish(topic, 'b1', { dedupKey: 'b', dedupUntil: 'finished' })
+    const job = await unique()
+    await join(topic)
+    await replace(topic, 'a', 'a')
+    await delay(1000)
+    expect((await unique()).duplicate).toBe(true)
+    await end(topic, job)
+    await delay(1000)
+    expect((await unique()).duplicate).toBeUndefined()
   })
 
   test('a deletion in several topics that fails half way reports each', async () => {
@@ -257,6 +372,25 @@ describe('at the newest feature level', () => {
         /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/,
       ),
     })
+  })
+
+  test('consumers that are created throughout a backup neither fail it, nor replay their topic after a restore', async () => {
+    const topic = 'late'
+    await publish(topic, 'old')
+    const early = await join(topic, { group: 'early', ack: 'auto', start: 'latest' })
+    const late: Awaited<ReturnType<typeof join>>[] = []
+    const directory = await backups.take({
+      async beforeRequest(path) {
+        if (!path.includes('commits/pause')) return
+        for (const settings of [{ group: `late-${late.length}` }, { group: undefined, ephemeral: true }])
+          late.push(await join(topic, { start: 'latest', ...settings }))
+      },
+    })
+    await backups.restore(directory)
+    await publish(topic, 'new')
+    expect(await early.take()).toMatchObject([{ message: 'new' }])
+    expect(late).not.toEqual([])
+    for (const one of late) await expect(one.take()).rejects.toMatchObject({ code: 'CONSUMER_NOT_FOUND' })
   })
 
   test('a backup restores exactly the unfinished jobs, whenever a replacement happens during it', async () => {

@@ -10,7 +10,7 @@ import { type FoundJob, JobScan } from './job-scan.js'
 export async function countLeftJobs(
   leader: PartitionLeader,
   messages: JobMessages,
-  { consumerId, from, shares }: LeftJobsRequest,
+  { consumerId, from, to = Infinity, shares }: LeftJobsRequest,
 ): Promise<LeftJobs> {
   await confirmAll(leader)
   const { replica } = leader
@@ -29,7 +29,7 @@ export async function countLeftJobs(
             'unknown'))
   })
   const counts = { waiting: 0, failed: 0 }
-  const end = replica.nextOffset
+  const end = Math.min(to, replica.nextOffset)
   const scan = new JobScan(leader, messages, { consumerId, states: ['waiting', 'retrying', 'failed'] })
   const next = await scan.forEach(from, end, (job) => {
     if (job.message !== undefined && !tests.some((has) => has(job)))

@@ -96,14 +96,16 @@ export class PartitionCloser {
     this.#readSince.set(groupId, since)
     if (now() - since < graceMs) return
     this.#readSince.delete(groupId)
+    const seekCount = state.topic(led.info.topic)?.closingSeekCount
     if (!isExpired && (await this.#isNeeded(led))) return
     await propose({
       kind: 'remove-partition',
       at: now(),
       groupId,
       reason: isExpired ? 'it holds no messages' : `${readers.count} consumers have read it`,
-      // This guards against a consumer that registers after the check.
+      // These guard against a consumer that registers or seeks after the check.
       ...(isExpired ? {} : { newestConsumer: readers.newestId }),
+      ...(seekCount !== undefined && { seekCount }),
     })
   }
 

@@ -155,3 +155,20 @@ test.each([
   await rounds()
   expect(isThere()).toBe(true)
 })
+
+test('a seek during the check delays the removal until the next check', async () => {
+  const command = { at: clock.now(), topic: 'orders' }
+  propose({ kind: 'register-consumer', ...command, start: 'earliest', ack: 'auto' })
+  await one.replica.leader().appends.produce(batchOf(['a']))
+  await seek(1)
+  propose({ kind: 'close-partition', ...command })
+  failedOffsets = () => {
+    failedOffsets = () => Promise.resolve([])
+    propose({ kind: 'note-closing-seek', ...command })
+    return failedOffsets()
+  }
+  await rounds()
+  expect(isThere()).toBe(true)
+  await rounds()
+  expect(isThere()).toBe(false)
+})

@@ -137,7 +137,7 @@ export const registerConsumer = defineOperation({
       List(
         Strict({
           code: Text(
-            '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches.',
+            '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs.',
           ),
           message: Text('The warning, for a log.'),
         }),

@@ -185,6 +185,7 @@ export type TakeoverProgress = json.Of<typeof takeoverProgress>
 const leftJobsRequest = json.object({
   consumerId: json.natural,
   from: json.natural,
+  to: json.optional(json.natural),
   /** For each successor, the filter with which its jobs were first taken over, and its own. */
   shares: json.array(
     json.object({

@@ -128,8 +128,14 @@ export const COMMAND_SCHEMAS = {
   ),
   'add-partition': command(1, { topic, expectedCount: optional(natural) }),
   'close-partition': command(2, { topic, expectedCount: optional(natural) }),
-  /** Rejected if the topic has a consumer after `newestConsumer`, whose progress the proposer has not checked. */
-  'remove-partition': command(2, { groupId: positive, reason: text, newestConsumer: optional(positive) }),
+  /** Rejected if the topic has a consumer after `newestConsumer`, or more seeks than `seekCount`, which the proposer has not checked. */
+  'remove-partition': command(
+    2,
+    { groupId: positive, reason: text, newestConsumer: optional(positive), seekCount: optional(positive) },
+    ({ seekCount }) => (seekCount === undefined ? 0 : LEVELS.closingSeeks),
+  ),
+  /** Follows a seek in a closing partition, and invalidates the removals that were decided before it. */
+  'note-closing-seek': command(LEVELS.closingSeeks, { topic }),
   /** With `createsTopic`, it also creates a missing topic. Idempotent. */
   'create-schedule-log': command(LEVELS.sources, { topic, createsTopic: isTrue }),
   /** Creates the internal topic of Kafka's consumer groups. Idempotent. */
@@ -186,6 +192,8 @@ export const COMMAND_SCHEMAS = {
     ({ change }) => groupSettingsLevel(change),
   ),
   'pause-consumer': command(LEVELS.pausedConsumers, { id: positive, topic, isPaused: isTrue }),
+  /** Resumes a consumer, unless a group has replaced it or is doing so. */
+  'resume-unreplaced': command(LEVELS.groupSplits, { id: positive, topic }),
   /** Pauses a group for an attempt to replace it. */
   'begin-takeover': command(LEVELS.groupSplits, { id: positive, topic }),
   /** Ends that pause, unless the takeover has finished, or was active after `lastSeenAtMax`. */

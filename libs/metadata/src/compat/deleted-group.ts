@@ -1,7 +1,8 @@
-import { hasFeature } from '@sluice/domain'
+import { filtersCover, hasFeature } from '@sluice/domain'
 import type { MetadataCommand } from '../command/command.js'
 import type { ConsumerInfo } from '../entities/entities.js'
 import type { MetadataState } from '../state/metadata-state.js'
+import { isPartlyReplaced, sharesOf } from '../state/replaced-groups.js'
 
 /**
  * Returns the commands to commit before a consumer is deleted. Without the feature `groupSplits`, only a change of a
@@ -18,4 +19,16 @@ export function commandsBeforeDeletion(
   if (deadLetterTopic === undefined || [deadLetterTopic, `${topic}.dead`].includes(leases!.deadLetterTopic))
     return []
   return [{ kind: 'alter-consumer', at, id, topic, change: { deadLetterTopic } }]
+}
+
+/**
+ * Returns the predecessor whose left-behind jobs a group's deletion would hide. Without the feature `groupSplits`, its
+ * filter is forgotten, and a wider successor then seems to have taken them over.
+ */
+export function dependentPredecessor(state: MetadataState, consumer: ConsumerInfo): ConsumerInfo | undefined {
+  if (hasFeature(state.settings.featureLevel, 'groupSplits')) return undefined
+  if (sharesOf(state, consumer).every(({ filter }) => filtersCover([consumer.leases?.filter], filter)))
+    return undefined
+  const [predecessor] = (consumer.predecessors ?? []).flatMap(({ id }) => state.consumer(id) ?? [])
+  return predecessor !== undefined && isPartlyReplaced(state, predecessor) ? predecessor : undefined
 }

@@ -132,6 +132,8 @@ export interface TopicInfo {
   readonly kafkaSettings?: Readonly<Record<string, string>>
   /** Dead-letter topics that the topic's consumers used earlier, and whose dead letters can still be redriven. */
   readonly formerDeadLetterTopics?: readonly TopicName[]
+  /** The number of seeks in closing partitions, which fences their removal. */
+  readonly closingSeekCount?: number
 }
 
 export interface ProducerInfo {
@@ -167,8 +169,8 @@ export interface ConsumerInfo {
   readonly predecessors?: readonly Predecessor[]
   /** Set while only an unfinished takeover keeps the group paused: the time of its latest attempt. */
   readonly takeoverAttemptAt?: number
-  /** Set from the end of a takeover until the group is resumed. It needs the feature `groupSplits`. */
-  readonly wasReplaced?: true
+  /** The latest groups that have started from this one, also deleted ones, until it is resumed. It needs the feature `groupSplits`. */
+  readonly takers?: readonly { readonly id: ConsumerId; readonly filter?: FilterJson }[]
   /** The latest IP addresses from which the consumer registered or members joined its group, oldest first. */
   readonly hosts?: readonly string[]
   readonly createdAt: number

@@ -160,6 +160,13 @@ export function pauseConsumer(tables: ClusterTables, command: CommandOf<'pause-c
   return { result: {}, changes: { consumers: changed } }
 }
 
+export function resumeUnreplaced(tables: ClusterTables, command: CommandOf<'resume-unreplaced'>): Outcome {
+  const { id, topic } = command
+  if (tables.consumers.get(id)?.isPaused === true && successorsOf(tables.consumers, topic, id).length > 0)
+    return { result: { isReplaced: true }, changes: {} }
+  return pauseConsumer(tables, { ...command, kind: 'pause-consumer', isPaused: false })
+}
+
 /** A resumed group has its own jobs again, and so also those of its predecessors. */
 function detachedSuccessors(
   { consumers }: ClusterTables,

@@ -12,7 +12,8 @@ export type RunnerChoices = readonly (readonly JobRunner[])[]
 
 /**
  * Returns the groups that a unique job or a tick may wait for. If the awaited groups reject it, it must stay unique for
- * those that run it: the default group, or else all others.
+ * those that run it: the default group, or else all others. If none does, it waits in the newest replaced group that
+ * matches it, from which a split can still take it.
  */
 export function runnerChoices(
   state: MetadataState,
@@ -23,13 +24,13 @@ export function runnerChoices(
   const awaited = awaitedIds.map(runnerOf)
   if (awaited.length === 0) return []
   if (awaited.some(({ filter }) => filter === undefined)) return [awaited]
-  const all = [...state.consumersOf(topic)].filter(
-    (id) => state.consumer(id)?.groupName !== undefined && state.successorOf(topic, id) === undefined,
-  )
+  const groups = [...state.consumersOf(topic)].filter((id) => state.consumer(id)?.groupName !== undefined)
+  const replaced = groups.filter((id) => state.successorOf(topic, id) !== undefined).sort((a, b) => b - a)
   return [
     awaited,
     Array.from(awaitedGroups(state, topic, DEFAULT_GROUP).values(), runnerOf),
-    all.map(runnerOf),
+    groups.filter((id) => !replaced.includes(id)).map(runnerOf),
+    ...replaced.map((id) => [runnerOf(id)]),
   ]
 }
 

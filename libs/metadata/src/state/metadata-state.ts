@@ -27,6 +27,7 @@ import {
   noteClock,
   noteMemberHost,
   pauseConsumer,
+  resumeUnreplaced,
   registerConsumer,
   registerProducer,
 } from './actor-commands.js'
@@ -50,6 +51,7 @@ import {
   createScheduleLog,
   createTopic,
   deleteTopic,
+  noteClosingSeek,
   removePartition,
 } from './topic-commands.js'
 import type { Mark } from '../command/command-fields.js'
@@ -372,6 +374,8 @@ export class MetadataState {
         return alterTopic(this.#tables, command)
       case 'close-partition':
         return closePartition(this.#tables, command)
+      case 'note-closing-seek':
+        return noteClosingSeek(this.#tables, command)
       case 'remove-partition':
         return removePartition(this.#tables, command)
       case 'delete-topic':
@@ -404,6 +408,8 @@ export class MetadataState {
         return alterConsumer(this.#tables, command)
       case 'note-member-host':
         return noteMemberHost(this.#tables, command)
+      case 'resume-unreplaced':
+        return resumeUnreplaced(this.#tables, command)
       case 'pause-consumer':
         return pauseConsumer(this.#tables, command)
       case 'begin-takeover':

@@ -31,7 +31,13 @@ export function isPartlyReplaced(state: Groups, consumer: ConsumerInfo): boolean
   return leavesRest(sharesOf(state, consumer), consumer)
 }
 
-function leavesRest(shares: readonly Share[], { leases }: ConsumerInfo): boolean {
+/** Like `isPartlyReplaced`, but also after the narrower groups have been deleted. */
+export function mayHaveLeftJobs(state: Groups, consumer: ConsumerInfo): boolean {
+  const shares = sharesOf(state, consumer)
+  return leavesRest(shares.length > 0 ? shares : (consumer.takers ?? []), consumer)
+}
+
+function leavesRest(shares: readonly Partial<Pick<Share, 'filter'>>[], { leases }: ConsumerInfo): boolean {
   return shares.length > 0 && !filtersCover([...new Set(shares.map(({ filter }) => filter))], leases?.filter)
 }
 
@@ -60,7 +66,9 @@ export function ownersOf(
   const members = state.successorsOf({ topic, id }).filter(({ groupName }) => groupName !== undefined)
   if (own !== undefined) members.push(own)
   const replacedIds = new Set(members.flatMap(({ predecessors = [] }) => predecessors.map((one) => one.id)))
-  const hasFilters = members.some(({ leases }) => leases?.filter !== undefined)
+  const hasFilters = members.some(({ leases, predecessors = [] }) =>
+    [leases, ...predecessors].some((one) => typeof one?.filter === 'string'),
+  )
   return {
     running: members.filter((one) => !replacedIds.has(one.id)),
     replaced: members.filter((one) => hasFilters && leavesRest(sharesAmong(members, one.id), one)),

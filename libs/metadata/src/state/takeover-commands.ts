@@ -3,8 +3,10 @@ import type { CommandOf } from '../command/command.js'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
 import { type Change, type Outcome, rejected } from './outcome.js'
 import type { ClusterTables } from './tables.js'
-import { rivalAmong, sharesAmong, successorsOf } from './takeovers.js'
+import { takeoverConflict } from './takeover-conflicts.js'
+import { sharesAmong, successorsOf } from './takeovers.js'
 
+const TAKERS_MAX = 64
 const UNCHANGED: Outcome = { result: {}, changes: {} }
 
 /** Leaves the pause of an operator, or of a finished takeover, as it is. */
@@ -53,21 +55,30 @@ export function abandonTakeover(tables: ClusterTables, command: CommandOf<'aband
 export function withPause(consumer: ConsumerInfo, isPaused: boolean): ConsumerInfo {
   const changed = { ...consumer, isPaused }
   delete changed.takeoverAttemptAt
-  delete changed.wasReplaced
+  delete changed.takers
   return changed
 }
 
 /** Returns the changed predecessor, or `undefined` if the consumer may not take over. */
 export function commitTakeover(
   { consumers, settings }: ClusterTables,
-  { topic, predecessors: [first] = [], leases }: ConsumerInfo,
+  { id: takerId, topic, predecessors: [first] = [], leases }: ConsumerInfo,
 ): readonly ConsumerInfo[] | undefined {
   const predecessor = first && consumers.get(first.id)
   if (predecessor === undefined) return undefined
   const shares = sharesAmong(successorsOf(consumers, topic, predecessor.id), predecessor.id)
   if (!hasFeature(settings.featureLevel, 'groupSplits')) return shares.length === 0 ? [] : undefined
-  if (rivalAmong(shares, leases?.filter) !== undefined) return undefined
-  const replaced = { ...withPause(predecessor, true), wasReplaced: true } as const
+  const groups = {
+    settings,
+    consumer: (id: number) => consumers.get(id),
+    successorsOf: ({ id }: { readonly id: number }) => successorsOf(consumers, topic, id),
+  }
+  const filter = leases?.filter
+  if (takeoverConflict(groups, predecessor, filter) !== undefined) return undefined
+  const takers = [...(predecessor.takers ?? []), { id: takerId, ...(filter && { filter }) }].slice(
+    -TAKERS_MAX,
+  )
+  const replaced = { ...withPause(predecessor, true), takers }
   consumers.put(replaced)
   return [replaced]
 }

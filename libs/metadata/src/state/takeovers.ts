@@ -1,4 +1,4 @@
-import { filtersOverlap, hasFeature, type LeaseTerms, type OptionalFilter } from '@sluice/domain'
+import { hasFeature, type LeaseTerms, type OptionalFilter } from '@sluice/domain'
 import type { ConsumerInfo, Predecessor } from '../entities/entities.js'
 import type { TopicActors } from './topic-actors.js'
 
@@ -36,11 +36,6 @@ export function sharesAmong(candidates: readonly ConsumerInfo[], id: number): re
     }
     return [{ successor, filter: leases?.filter }]
   })
-}
-
-/** Returns a successor that may already have some of the jobs that this filter matches. */
-export function rivalAmong(shares: readonly Share[], filter: OptionalFilter): ConsumerInfo | undefined {
-  return shares.find((share) => filtersOverlap(share.filter, filter))?.successor
 }
 
 /** Returns true if the consumer has this id, or has replaced the group that had it. */

@@ -83,6 +83,14 @@ export function closePartition(tables: ClusterTables, command: CommandOf<'close-
   }
 }
 
+export function noteClosingSeek(tables: ClusterTables, command: CommandOf<'note-closing-seek'>): Outcome {
+  const topic = tables.topics.get(command.topic)
+  if (topic === undefined) return topicNotFound(command.topic)
+  const changed = { ...topic, closingSeekCount: (topic.closingSeekCount ?? 0) + 1 }
+  tables.topics.set(topic.name, changed)
+  return { result: {}, changes: { topics: [changed] } }
+}
+
 /** Idempotent. */
 export function removePartition(tables: ClusterTables, command: CommandOf<'remove-partition'>): Outcome {
   const partition = tables.partitions.get(command.groupId)
@@ -97,6 +105,8 @@ export function removePartition(tables: ClusterTables, command: CommandOf<'remov
       'PARTITION_LIMIT',
       `cannot remove partition ${partition.name}: consumer ${newest} has not read it yet`,
     )
+  if (command.newestConsumer !== undefined && command.seekCount !== topic.closingSeekCount)
+    return rejected('PARTITION_LIMIT', `cannot remove partition ${partition.name}: a seek may replay it`)
   const rest = {
     ...topic,
     partitions: topic.partitions.filter(({ number }) => number !== partition.number),

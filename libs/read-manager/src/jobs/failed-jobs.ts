@@ -10,7 +10,8 @@ import { missingMessageText } from './missing-message.js'
 
 export interface FailedJobParts extends RedriveParts {
   readonly jobDirectory: JobDirectory
-  readonly partitions: RedriveParts['partitions'] & Pick<PartitionClient, 'findLetter' | 'jobStatus'>
+  readonly partitions: RedriveParts['partitions'] &
+    Pick<PartitionClient, 'findLetter' | 'jobStatus' | 'countLeftJobs'>
 }
 
 /** @throws BrokerError FORBIDDEN */

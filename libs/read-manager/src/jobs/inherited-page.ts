@@ -5,7 +5,7 @@ import { canBeInherited, inheritedStatus } from './inherited-status.js'
 import { type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
 
 interface Parts {
-  readonly partitions: Pick<PartitionClient, 'scanJobs' | 'jobStatus'>
+  readonly partitions: Pick<PartitionClient, 'scanJobs' | 'jobStatus' | 'countLeftJobs'>
   readonly timeoutMs: number
 }
 
@@ -42,7 +42,7 @@ export async function inheritedPage(
       )
       const sources = await Promise.all(
         lookups.map(async (lookUp, i) => {
-          const { consumer, predecessors } = await ownerAmong(owners, lookUp)
+          const { consumer, predecessors } = await ownerAmong(parts, owners, raftGroupId, lookUp)
           const statusIn: typeof lookUp = async (one) =>
             one.id === consumerIds[age] ? jobs[i]! : lookUp(one)
           return (

@@ -16,7 +16,7 @@ import { otherGroupsField } from './other-groups.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly partitions: FailedJobParts['partitions'] &
-    Pick<PartitionClient, 'cancelJob' | 'retryJob' | 'jobStatus' | 'listScheduled'>
+    Pick<PartitionClient, 'cancelJob' | 'retryJob' | 'jobStatus' | 'countLeftJobs' | 'listScheduled'>
 }
 
 /** @throws BrokerError FORBIDDEN */

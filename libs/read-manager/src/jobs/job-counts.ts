@@ -29,7 +29,9 @@ export async function countJobs(
     countDelayedJobs(parts, owners),
     Promise.all(running.flatMap(countsOf)),
     Promise.all([...predecessors.values()].flatMap(countsOf)),
-    Promise.all(owners.map(({ consumer }) => countLeftBehind(parts, consumer))),
+    Promise.all(
+      owners.filter(({ isReplaced }) => isReplaced).map(({ consumer }) => countLeftBehind(parts, consumer)),
+    ),
   ])
   const sum = (state: keyof JobCounts, all = own): JobCount => totalOf(all.map((counts) => counts[state]))
   const withLeft = (state: 'waiting' | 'failed', taken: JobCount): JobCount =>

@@ -4,7 +4,7 @@ import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice
 import { type ConsumerInfo, ownersOf, type PartitionInfo } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 import type { DelayedJob, JobKeys, KeyTarget } from './job-keys.js'
-import type { JobOwner } from './job-owners.js'
+import { type JobOwner, takenShares } from './job-owners.js'
 
 export interface StoredJob {
   readonly kind: 'stored'
@@ -61,6 +61,7 @@ export class JobDirectory {
       consumer,
       predecessors: (consumer.predecessors ?? []).flatMap(({ id }) => state.consumer(id) ?? []),
       isReplaced: replaced.includes(consumer),
+      shares: takenShares(state, consumer),
     }))
   }
 

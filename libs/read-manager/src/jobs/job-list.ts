@@ -18,7 +18,10 @@ import { walkPartitions } from './partition-walk.js'
 
 interface JobListParts extends DelayedJobsParts {
   readonly directory: ConsumerDirectory
-  readonly partitions: Pick<PartitionClient, 'listJobs' | 'scanJobs' | 'jobStatus' | 'listScheduled'>
+  readonly partitions: Pick<
+    PartitionClient,
+    'listJobs' | 'scanJobs' | 'jobStatus' | 'countLeftJobs' | 'listScheduled'
+  >
 }
 
 type ReadPage = (partition: PartitionInfo, from: number, limit: number) => Promise<JobPage>

@@ -1,7 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { JobReport, JobStatusRequest } from '@sluice/contracts'
+import type { JobReport, JobStatusRequest, LeftJobsRequest } from '@sluice/contracts'
 import type { FilterJson, GroupId } from '@sluice/domain'
-import type { ConsumerInfo } from '@sluice/metadata'
+import { type ConsumerInfo, type MetadataState, sharesOf } from '@sluice/metadata'
 import { inheritedStatus } from './inherited-status.js'
 
 /** A group that has jobs of the group that a request names. After a split or a narrower filter, there are several. */
@@ -11,15 +11,25 @@ export interface JobOwner {
   readonly predecessors: readonly ConsumerInfo[]
   /** It runs nothing, and has only the jobs that its successors have left behind. */
   readonly isReplaced: boolean
+  /** What its successors have taken over. */
+  readonly shares: LeftJobsRequest['shares']
 }
 
 export interface JobOwnerParts {
-  readonly partitions: Pick<PartitionClient, 'jobStatus'>
+  readonly partitions: Pick<PartitionClient, 'jobStatus' | 'countLeftJobs'>
   readonly timeoutMs: number
 }
 
 type Positions = JobStatusRequest['jobs']
 type StatusIn = (consumer: ConsumerInfo) => Promise<JobReport>
+
+export function takenShares(state: MetadataState, consumer: ConsumerInfo): LeftJobsRequest['shares'] {
+  return sharesOf(state, consumer).map(({ filter, successor }) => ({
+    filter,
+    successorId: successor.id,
+    successorFilter: successor.leases!.filter,
+  }))
+}
 
 /** Returns `undefined` if one of the owners has no filter. */
 export function filtersOf(owners: readonly JobOwner[]): readonly FilterJson[] | undefined {
@@ -34,11 +44,20 @@ export function findOwners(
   raftGroupId: GroupId,
   jobs: Positions,
 ): Promise<readonly JobOwner[]> {
-  return Promise.all(statusLookups(parts, raftGroupId, jobs).map((statusIn) => ownerAmong(owners, statusIn)))
+  return Promise.all(
+    statusLookups(parts, raftGroupId, jobs).map((statusIn) =>
+      ownerAmong(parts, owners, raftGroupId, statusIn),
+    ),
+  )
 }
 
 /** Chooses by filter. Several can match, as all do once the message is deleted, and then one that knows the job wins. */
-export async function ownerAmong(owners: readonly JobOwner[], statusIn: StatusIn): Promise<JobOwner> {
+export async function ownerAmong(
+  parts: JobOwnerParts,
+  owners: readonly JobOwner[],
+  raftGroupId: GroupId,
+  statusIn: StatusIn,
+): Promise<JobOwner> {
   if (owners.length === 1) return owners[0]!
   const reports = await Promise.all(owners.map(({ consumer }) => statusIn(consumer)))
   const matching = owners
@@ -49,7 +68,27 @@ export async function ownerAmong(owners: readonly JobOwner[], statusIn: StatusIn
   if (knowing !== undefined) return knowing.owner
   for (const { owner, own } of running)
     if ((await inheritedStatus(own, owner.predecessors, statusIn)).predecessor !== undefined) return owner
+  // A widened successor also matches the jobs that were left behind before it started.
+  for (const { owner, own } of running.length > 0 ? matching : []) {
+    if (own.state !== 'waiting' && own.state !== 'retrying') continue
+    if (running.some((one) => hasGapAfter(one.owner, owner.consumer.id))) continue
+    const request = {
+      consumerId: owner.consumer.id,
+      from: own.offset,
+      to: own.offset + 1,
+      shares: owner.shares,
+    }
+    if ((await parts.partitions.countLeftJobs(raftGroupId, request, parts)).waiting > 0) return owner
+  }
   return matching[0]?.owner ?? owners[0]!
+}
+
+/** Returns true if a deleted group may have finished jobs that a predecessor's direct successor did not take. */
+function hasGapAfter({ consumer, predecessors }: JobOwner, predecessorId: number): boolean {
+  return (consumer.predecessors ?? [])
+    .filter(({ id }) => id > predecessorId)
+    .slice(0, -1)
+    .some(({ id }) => predecessors.every((one) => one.id !== id))
 }
 
 /** Returns a function for each job. They share one lookup per consumer. */

@@ -30,7 +30,7 @@ interface KeyJobsParts {
   readonly commands: Pick<JobCommands, 'cancel' | 'retry'>
   readonly partitions: Pick<
     PartitionClient,
-    'cancelDelayed' | 'cancelFiltered' | 'cancelKeyJobs' | 'scanJobs' | 'jobStatus'
+    'cancelDelayed' | 'cancelFiltered' | 'cancelKeyJobs' | 'scanJobs' | 'jobStatus' | 'countLeftJobs'
   >
   readonly clock: Clock
   readonly timeoutMs: number

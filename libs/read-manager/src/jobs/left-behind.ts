@@ -2,8 +2,9 @@ import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { LeftJobs, ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { type ConsumerInfo, isPartlyReplaced, type PartitionInfo, sharesOf } from '@sluice/metadata'
+import { type ConsumerInfo, mayHaveLeftJobs, type PartitionInfo, sharesOf } from '@sluice/metadata'
 import { countUnmatched } from './delayed-jobs.js'
+import { takenShares } from './job-owners.js'
 
 export type LeftBehind = NonNullable<ResponseOf<'registerConsumer'>['left_behind']>
 
@@ -21,16 +22,12 @@ export async function countLeftBehind(
   { metadata: { state }, partitions, clock }: LeftBehindParts,
   consumer: ConsumerInfo,
 ): Promise<LeftBehind | undefined> {
-  if (!isPartlyReplaced(state, consumer)) return undefined
-  const shares = sharesOf(state, consumer).map(({ filter, successor }) => ({
-    filter,
-    successorId: successor.id,
-    successorFilter: successor.leases!.filter,
-  }))
+  if (!mayHaveLeftJobs(state, consumer)) return undefined
+  const shares = takenShares(state, consumer)
   const deadline = clock.monotonic() + COUNT_MS
   const counts = { delayed: 0, waiting: 0, failed: 0 }
   const countDelayed = async (log: PartitionInfo): Promise<boolean> => {
-    const taken = shares.map(({ successorFilter }) => successorFilter)
+    const taken = sharesOf(state, consumer).map(({ successor }) => successor.leases!.filter)
     const { count, accuracy } = await countUnmatched(
       { partitions, timeoutMs: COUNT_MS },
       log,

@@ -2,7 +2,12 @@ import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { ClientDeletion } from '@sluice/contracts'
 import { hasFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { commandsBeforeDeletion, isPartlyReplaced, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
+import {
+  commandsBeforeDeletion,
+  dependentPredecessor,
+  mayHaveLeftJobs,
+  REMOVED_CLIENTS_MAX,
+} from '@sluice/metadata'
 import { type HealthSearch, matches, searchHealth } from './health-search.js'
 
 /** Without the feature `clientExpiry`, each client needs its own command. */
@@ -39,7 +44,12 @@ export async function deleteDeadClients(
   let count = 0
   await searchHealth(metadata.state, search, ({ id }) => {
     const consumer = includesGroups ? metadata.state.consumer(id) : undefined
-    if (consumer !== undefined && isPartlyReplaced(metadata.state, consumer)) return true
+    if (
+      consumer !== undefined &&
+      (mayHaveLeftJobs(metadata.state, consumer) ||
+        dependentPredecessor(metadata.state, consumer) !== undefined)
+    )
+      return true
     if (++count > countMax) return isDryRun
     ids.push(id)
     return true

@@ -1,4 +1,4 @@
-import type { Sluice } from '@sluice/client'
+import { type Sluice, SluiceError } from '@sluice/client'
 import { messageOf } from '@sluice/foundation'
 import type { Command } from 'commander'
 import { confirmDeletion } from './group-deletion.js'
@@ -84,14 +84,15 @@ async function changeAll(
   const results: TopicResult[] = []
   let hasFailed = false
   for (const consumer of consumers) {
-    const { topic, replaced_by: successors } = consumer
+    const { topic } = consumer
     if (hasFailed) results.push({ topic, result: 'skipped', detail: 'Not attempted.' })
-    else if (verb === 'resume' && successors !== undefined) {
-      const detail = `The group stays paused because of ${replacementText(successors)}. To undo that, resume it with --topic ${topic}.`
-      results.push({ topic, result: 'skipped', detail })
-    } else
+    else
       try {
-        results.push(await change(sluice, verb, consumer, flags))
+        results.push(
+          await (verb === 'resume'
+            ? resumeUnlessReplaced(sluice, consumer)
+            : change(sluice, verb, consumer, flags)),
+        )
       } catch (error) {
         hasFailed = true
         results.push({ topic, result: 'failed', detail: `Failed: ${messageOf(error)}` })
@@ -100,20 +101,42 @@ async function changeAll(
   return results
 }
 
+async function resumeUnlessReplaced(sluice: Sluice, consumer: ListedConsumer): Promise<TopicResult> {
+  if (consumer.replaced_by !== undefined) return stillReplaced(consumer.topic, consumer.replaced_by)
+  try {
+    return await change(sluice, 'resume', consumer, { keepsReplacement: true })
+  } catch (error) {
+    if (!(error instanceof SluiceError) || error.response['field'] !== 'keep_replacement') throw error
+    const detail = 'If the group was replaced, this undid it: a cluster before 0.7.0 cannot check that.'
+    return { detail, ...(await change(sluice, 'resume', consumer, {})) }
+  }
+}
+
+function stillReplaced(topic: string, successors: readonly string[]): TopicResult {
+  const detail = `The group stays paused because of ${replacementText(successors)}. To undo that, resume it with --topic ${topic}.`
+  return { topic, result: 'skipped', detail }
+}
+
 async function change(
   sluice: Sluice,
   verb: Verb,
-  { topic, consumer_id, paused, replaced_by }: ListedConsumer,
-  { discardJobs }: StateFlags,
+  { topic, consumer_id, paused }: ListedConsumer,
+  { discardJobs, keepsReplacement }: { readonly discardJobs?: true; readonly keepsReplacement?: true },
 ): Promise<TopicResult> {
   const { path, done } = ACTIONS[verb]
   const response = await sluice.request('POST', `/consumer/${path}`, {
     consumer_id,
     topic_name: topic,
-    discard_jobs: replaced_by && discardJobs,
+    discard_jobs: paused ? discardJobs : undefined,
+    keep_replacement: keepsReplacement,
   })
+  if ('replaced_by' in response) return stillReplaced(topic, response['replaced_by'] as readonly string[])
   const left = response['left_behind'] as LeftBehind | undefined
-  if (left !== undefined) return { topic, result: 'changed', detail: `Discarded ${leftBehindText(left)}.` }
+  if (left !== undefined) {
+    const kept =
+      left.delayed > 0 ? ' The delayed messages stay scheduled, for any other group that matches them.' : ''
+    return { topic, result: 'changed', detail: `Discarded ${leftBehindText(left)}.${kept}` }
+  }
   const successors = response['was_replaced_by'] as readonly string[] | undefined
   if (successors !== undefined) {
     const effect = successors.length === 0 ? '' : ', so each of these groups now runs the jobs'

@@ -177,7 +177,9 @@ export function resumption(swarm: Swarm, topic: Topic, group: Group): Action {
   return {
     scope: { groups: family },
     async run() {
-      await swarm.sendAs(group, 'resumeConsumer')
+      const keepsReplacement = swarm.chance(0.2)
+      await swarm.sendAs(group, 'resumeConsumer', keepsReplacement ? { keep_replacement: true } : {})
+      if (keepsReplacement) return
       for (const other of family) if (other !== group) reinstate(topic, group, other)
       for (const other of topic.groups) {
         const index = other.predecessors.findIndex(({ id }) => id === group.id)

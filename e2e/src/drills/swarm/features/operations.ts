@@ -65,7 +65,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   leave: { sets: ['member'] },
   seek: { options: ['seek'], sets: ['to', 'partition', 'offset'] },
   pauseConsumer: {},
-  resumeConsumer: {},
+  resumeConsumer: { sets: ['keep_replacement'] },
   deregisterConsumer: { sets: ['discard_jobs'] },
   alterGroup: { options: ['group'] },
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },

@@ -26,7 +26,7 @@ function findingOf(
   consumer: ConsumerInfo,
   mayHaveLag: boolean,
 ): Pick<Problem, 'summary' | 'detail'> | undefined {
-  const { topic, takeoverAttemptAt, wasReplaced } = consumer
+  const { topic, takeoverAttemptAt, takers } = consumer
   const name = consumer.groupName!
   if (isPartlyReplaced(state, consumer))
     return {
@@ -38,7 +38,8 @@ function findingOf(
   const detail = `No group runs its jobs in ${topic}. Start the new group's worker, or run "sluice group resume ${name} --topic ${topic}".`
   if (successors.length > 0 || takeoverAttemptAt !== undefined)
     return { summary: `Group ${name} is paused for a replacement that has not finished`, detail }
-  if (wasReplaced) return { summary: `Group ${name} is paused, and its replacement was deleted`, detail }
+  if (takers !== undefined)
+    return { summary: `Group ${name} is paused, and its replacement was deleted`, detail }
   // This level does not record the reason for a pause.
   if (mayHaveLag && state.settings.featureLevel === FEATURE_LEVELS.groupTakeover)
     return { summary: `Group ${name} was paused by an operator or an abandoned replacement`, detail }

@@ -56,7 +56,7 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
     changes: [
       {
         file: 'apps/cli/dist/commands/remote/group-states.js',
-        find: "verb === 'resume' && successors !== undefined",
+        find: "verb === 'resume'",
         replace: 'false',
       },
     ],

@@ -15,7 +15,12 @@ import type { RaftGroupId, Wal } from '@sluice/raft'
 import { Metrics } from '@sluice/service'
 import { pino } from 'pino'
 import { stageBackupOutcomes } from './backup/backup-outcomes.js'
-import { type BackupContents, restoredBatches, restoredState } from './backup/restored-partition.js'
+import {
+  type BackupContents,
+  restoredBatches,
+  restoredState,
+  withoutOrphanedSources,
+} from './backup/restored-partition.js'
 import { type BrokerConfig, readBrokerConfig } from './config.js'
 import { IdentityFile } from './joining/identity-file.js'
 import type { NodeIdentity } from './joining/node-identity.js'
@@ -143,12 +148,15 @@ async function restoreReplicas(stores: Stores, backup: BackupContents, brokerId:
     }
   }
   const skippedTerms = hasFeature(backup.metadata.settings.featureLevel, 'restoredTerms') ? SKIPPED_TERMS : 0
+  const groupIds = new Set(
+    backup.metadata.topics.flatMap(({ partitions }) => partitions.map(({ groupId }) => groupId)),
+  )
   let replicaCount = 0
   for (const topic of backup.metadata.topics)
     for (const { groupId, number, name, replicas } of topic.partitions) {
       if (!(replicas as readonly number[]).includes(brokerId)) continue
       const partition = await backup.partition(groupId)
-      const saved = await restoredState(partition, isClosing(topic, number))
+      const saved = withoutOrphanedSources(await restoredState(partition, isClosing(topic, number)), groupIds)
       const { state, outcomes } = await stageBackupOutcomes(
         stores.outcomes,
         { groupId, state: { ...saved, appliedTerm: saved.appliedTerm + skippedTerms } },

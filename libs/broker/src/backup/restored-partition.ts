@@ -1,4 +1,4 @@
-import { BrokerError, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
+import { BrokerError, SCHEDULER_SOURCE, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
 import type { MetadataSnapshot } from '@sluice/metadata'
 import { abortOpenTransactions, type PartitionSnapshot, type StoredBatch } from '@sluice/partition'
 import { decodePartitionState } from '../copying/partition-snapshot.js'
@@ -26,6 +26,7 @@ export interface BackedUpPartition {
 
 /** The record batches of one database transaction have about this size. */
 const CHUNK_BYTES = 4 * 1024 * 1024
+const RELEASE_SOURCE = new RegExp(`^${SCHEDULER_SOURCE}(\\d+)$`)
 
 /**
  * Combines the parts of a partition's state that a backup captured at different times, and aborts its open transactions.
@@ -45,6 +46,22 @@ export async function restoredState(
     isClosed: isClosing && state.isClosed === true,
     cursors: backup.consumers === undefined ? [] : (await decodePartitionState(backup.consumers)).cursors,
   }
+}
+
+/**
+ * Removes the source positions of schedule logs that the restored cluster lacks. A backup omits a schedule log that was
+ * created during it, but can have the messages that this log has released.
+ * @param groupIds all partitions of the restored cluster
+ */
+export function withoutOrphanedSources(
+  state: PartitionSnapshot,
+  groupIds: ReadonlySet<number>,
+): PartitionSnapshot {
+  const sources = state.sources?.filter(({ id }) => {
+    const logId = RELEASE_SOURCE.exec(id)?.[1]
+    return logId === undefined || groupIds.has(Number(logId))
+  })
+  return { ...state, ...(sources && { sources }) }
 }
 
 /**

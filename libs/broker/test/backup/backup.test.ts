@@ -8,6 +8,7 @@ import { encodeRecordBatch, encodeSparseBatch, splitBatches, stampBatch, toOffse
 import { freePorts, messageOf } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, MetadataState } from '@sluice/metadata'
+import { MemoryDatabase } from '@sluice/persistence/testing'
 import { pino } from 'pino'
 import { BackupReads } from '../../src/backup/backup-reads.js'
 import { restoredState } from '../../src/backup/restored-partition.js'
@@ -191,6 +192,31 @@ describe('restoring a broker', () => {
     await restoreBroker(envOf(1, 2), backupOf([1, 2]))
     const outcomes = [1, 2].map((id) => start(envOf(id, 2)).then(() => 'started', messageOf))
     expect(await Promise.race(outcomes)).toContain('were not restored alike')
+  })
+
+  test('only the source position of a schedule log that the backup omits is removed', async () => {
+    const state = new MetadataState()
+    const brokers = [{ id: 7, host: '127.0.0.1', port: 1, uuid: '' }]
+    const settings = { ...DEFAULT_SETTINGS, featureLevel: 7 }
+    state.apply(1, { kind: 'bootstrap', at: 1, clusterId: 'old', brokers, settings })
+    state.apply(2, { kind: 'create-topic', at: 1, topic: 'orders', partitions: 1 })
+    state.apply(3, { kind: 'create-schedule-log', at: 1, topic: 'orders' })
+    const kept = ['99', `scheduled:${state.scheduleLog('orders')!.groupId}`, 'scheduled:finished']
+    const sources = [...kept, 'scheduled:99'].map((id) => ({ id, position: 1, token: 'a', baseOffset: 0 }))
+    const producers = await encodePartitionState({ ...STATE, sources })
+    const partition = () =>
+      Promise.resolve({
+        start: STATE.nextOffset,
+        consumers: undefined,
+        producers,
+        batches: Readable.from([]),
+      })
+    const database = new MemoryDatabase()
+
+    await restoreBroker(envOf(1), { id: 'one', at: 1, metadata: state.toJSON(), partition }, database.open)
+
+    const { parts } = database.snapshot().partitions.get(state.topic('orders')!.partitions[0]!.groupId)!
+    expect([...parts['source_positions']!.keys()]).toEqual(kept)
   })
 
   test('a partition that was closed after the metadata was read is restored open', async () => {

@@ -14,11 +14,11 @@ const JUMPS_BEFORE_WRITE = 4
 const FENCED_ROWS_MAX = 20
 
 /** The rows that a partition may keep when all its jobs have finished and expired. Any other table must be empty. */
-function boundsOf(groupCount: number, restoreCount: number): Readonly<Record<string, number>> {
+function boundsOf(groupCount: number): Readonly<Record<string, number>> {
   return {
     consumer_cursors: groupCount,
-    // The test's source, and two of the scheduler. A restore gives the schedule log a new id.
-    source_positions: 3 + restoreCount,
+    // The test's source, the schedule log's, and the finish marks of a work queue.
+    source_positions: 3,
     // Each write deletes the expired rows, so the last ones stay.
     fenced_keys: FENCED_ROWS_MAX,
     // One for each process that has ever written to it, until newer ones evict them.
@@ -58,9 +58,9 @@ async function writeEverywhere(swarm: Swarm): Promise<void> {
   await drain(swarm)
 }
 
-function excessIn({ topics, restoreCount }: Swarm, tables: Tables): readonly Finding[] {
+function excessIn({ topics }: Swarm, tables: Tables): readonly Finding[] {
   return [...tables.partitions].flatMap(([id, { state }]) => {
-    const bounds = boundsOf(topics.find(({ name }) => name === state.topic)?.groups.length ?? 0, restoreCount)
+    const bounds = boundsOf(topics.find(({ name }) => name === state.topic)?.groups.length ?? 0)
     const subject = { topic: TOPIC_NAMES.find((name) => state.topic.includes(name)) }
     return Object.entries(rowsOf(tables, id))
       .filter(([table, rows]) => rows.length > (bounds[table] ?? 0))

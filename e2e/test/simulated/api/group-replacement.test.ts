@@ -207,6 +207,27 @@ describe.each([7, 8])('at feature level %i', (level) => {
 })
 
 describe('at the newest feature level', () => {
+  test('each job is counted once after a split, and after a successor has replayed it', async () => {
+    await publish('counted', 'a1')
+    await (await join('counted')).drain()
+    await sluice.job(await publish('counted', 'b1')).cancel()
+    const a = await replace('counted', 'a', 'a')
+    await replace('counted', 'b', { not: 'a' })
+    const expectCounts = async (waiting: number, completed: number) => {
+      const exact = (count: number) => ({ count, accuracy: 'exact' })
+      expect(await sluice.countJobs('counted')).toMatchObject({
+        waiting: exact(waiting),
+        completed: exact(completed),
+        cancelled: exact(1),
+      })
+    }
+    await expectCounts(0, 1)
+    await a.send('seek', { to: 'earliest' })
+    await expectCounts(1, 0)
+    await a.drain()
+    await expectCounts(0, 1)
+  })
+
   test('a group that was replaced at level 7 can be split, and then deleted', async () => {
     const members = [await replace('earlier', 'a', 'a'), await replace('earlier', 'b', 'b')]
     await earlier.old.send('deregister')

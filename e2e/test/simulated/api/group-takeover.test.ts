@@ -118,16 +118,14 @@ test('through two replacements, lists agree with statuses, a failure can be retr
   const tried = await jobOf('tried').status()
   const replace = (from: string, group: string, order: string) =>
     eventually(() => join(topic, { group, start: { group: from }, order }), WAIT_MS)
-  const expectStates = async (expected: readonly string[], groups: readonly string[], estimated = '') => {
+  const expectStates = async (expected: readonly string[], groups: readonly string[]) => {
     for (const group of groups) {
       const statuses = await Promise.all(ids.map((id) => sluice.job(id, { group }).status()))
       expect(statuses.map(({ state }) => state)).toEqual(expected)
       const counts = await sluice.countJobs(topic, { group })
       for (const state of ['waiting', 'retrying', 'completed', 'failed', 'cancelled'] as const) {
         const wanted = ids.filter((_, i) => expected[i] === state)
-        expect(counts[state]).toMatchObject(
-          state === estimated ? { accuracy: 'estimate' } : { count: wanted.length },
-        )
+        expect(counts[state]).toMatchObject({ count: wanted.length })
         for (const order of ['partition', 'newest']) {
           const listed: string[] = []
           for (let after: string | undefined = ''; after !== undefined;) {
@@ -150,12 +148,11 @@ test('through two replacements, lists agree with statuses, a failure can be retr
   await expectStates(
     [cancelled, completed, completed, cancelled, completed, 'failed', completed, cancelled],
     ['workers', 'fair', 'third'],
-    completed,
   )
 
   await third.send('seek', { partition: `${topic}.1`, offset: 0 })
   const replayed = values.map((value) => (/cancelled|tried|ahead/.test(value) ? cancelled : 'waiting'))
-  await expectStates(replayed, ['workers'], completed)
+  await expectStates(replayed, ['workers'])
   await Promise.all([old.send('deregister'), fair.send('deregister')])
   await expectStates(replayed, ['workers', 'third'])
   expect(await jobOf('tried').status()).toEqual(tried)

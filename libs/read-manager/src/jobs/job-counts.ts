@@ -1,17 +1,18 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobCount, JobCounts, JobGroup } from '@sluice/contracts'
 import type { ConsumerInfo } from '@sluice/metadata'
-import type { ConsumerDirectory } from '../consumer-directory.js'
-import { countDelayedJobs, type DelayedJobsParts } from './delayed-jobs.js'
+import { countDelayedJobs } from './delayed-jobs.js'
+import { type JobListParts, listJobs } from './job-list.js'
 import { countLeftBehind, type LeftBehindParts } from './left-behind.js'
 
-interface JobCountsParts extends DelayedJobsParts, LeftBehindParts {
-  readonly directory: ConsumerDirectory
-  readonly partitions: Pick<PartitionClient, 'countJobs' | 'countLeftJobs' | 'listScheduled'>
+interface JobCountsParts extends JobListParts, LeftBehindParts {
+  readonly partitions: JobListParts['partitions'] & Pick<PartitionClient, 'countJobs'>
 }
 
 /** A sum is only as accurate as its least accurate part, which comes first here. */
 const INEXACT = ['estimate', 'at_least'] as const
+/** A replacement spreads finished jobs over several groups. Up to this many are listed, which counts each once. */
+const LISTED_MAX = 1000
 
 export async function countJobs(
   parts: JobCountsParts,
@@ -44,8 +45,7 @@ export async function countJobs(
   // A takeover copies these jobs, unless their messages were deleted.
   const copied = (state: 'failed' | 'cancelled'): JobCount =>
     mayInherit(state) ? { ...sum(state), accuracy: 'at_least' } : sum(state)
-  return {
-    delayed,
+  const summed: JobCounts = {
     waiting: withLeft('waiting', sum('waiting')),
     active: sum('active'),
     retrying: sum('retrying'),
@@ -60,6 +60,25 @@ export async function countJobs(
         ? { ...sum('cancelled'), accuracy: 'estimate' }
         : copied('cancelled'),
   }
+  if (owners.length === 1 && predecessors.size === 0) return { delayed, ...summed }
+  const listed = async (state: keyof JobCounts): Promise<JobCount> => {
+    if (summed[state].accuracy === 'exact' || summed[state].count > LISTED_MAX) return summed[state]
+    const query = {
+      state,
+      key: undefined,
+      order: 'partition',
+      after: undefined,
+      countMax: LISTED_MAX,
+    } as const
+    const { jobs, next } = await listJobs(parts, { ...group, ...query })
+    return next === undefined ? { count: jobs.length, accuracy: 'exact' } : summed[state]
+  }
+  const [completed, failed, cancelled] = await Promise.all([
+    listed('completed'),
+    listed('failed'),
+    listed('cancelled'),
+  ])
+  return { delayed, ...summed, completed, failed, cancelled }
 }
 
 function totalOf(counts: readonly JobCount[]): JobCount {

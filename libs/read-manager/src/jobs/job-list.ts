@@ -16,7 +16,7 @@ import { filtersOf } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { walkPartitions } from './partition-walk.js'
 
-interface JobListParts extends DelayedJobsParts {
+export interface JobListParts extends DelayedJobsParts {
   readonly directory: ConsumerDirectory
   readonly partitions: Pick<
     PartitionClient,

@@ -4,6 +4,7 @@ import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
 import { sluice } from '../command.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
 
 type Fields = Record<string, unknown>
 
@@ -457,3 +458,25 @@ test("a redrive for a replaced group's name selects the failures of its predeces
   expect(await redrive('names.dead', { group: 'second' })).toMatchObject({ moved: 0, left: 1 })
   expect(await third.drain()).toEqual(['a', 'b'])
 })
+
+test.each(['key', 'partition'])(
+  'in %s order, a dead letter whose original was compacted blocks until it is discarded',
+  async (order) => {
+    const topic = `superseded-${order}`
+    await createTopic(topic, ['a'], { compacted: true })
+    const group = await join(topic, 'workers', { order, on_dead_letter: 'block' })
+    const take = () => group.take({ wait_ms: 2000, ...(order === 'partition' && { member: 'only' }) })
+    await group.post('nack', { ack_ids: [(await take())[0]!['ack_id']] })
+    await becomes(() => textsOf(`${topic}.dead`), ['a'])
+    await client.publish(topic, 'b', { key: 'k' })
+    await client.publish(topic, 'last', { key: 'other' })
+    // Messages are compacted when they are ten minutes old, and the restart removes them from memory.
+    await cluster.down()
+    currentWorld().skip(11 * 60_000)
+    await cluster.up()
+    await becomes(() => textsOf(topic), ['b', 'last'])
+    expect(textsIn(await take())).not.toContain('b')
+    expect(await discard(`${topic}.dead`, { offset: 0 })).toMatchObject({ left: 0 })
+    expect(textsIn(await take())).toContain('b')
+  },
+)

@@ -71,8 +71,13 @@ export class LetterVerdicts {
           attemptAt: startedAt,
           lease,
         })
+      if (job.timestamp === undefined) {
+        // Compaction can remove the message of a job that still blocks its key.
+        const [lease] = proposed.within(offset, offset + 1)
+        return use({ ...job, kind: 'unknown', lease: lease?.state === 'parked' ? lease : undefined })
+      }
       // After a forced recovery or a restore, another message can have the offset.
-      if (job.timestamp === undefined || job.timestamp !== (timestamp ?? job.timestamp))
+      if (job.timestamp !== (timestamp ?? job.timestamp))
         return use({ kind: 'unknown', message: undefined, timestamp: undefined, attemptAt: 0 })
       // A seek cannot replay a job without a message.
       if (

@@ -80,7 +80,7 @@ export { type JobRunner, type RunnerChoices, runnerChoices, runnersOf } from './
 export { activeTermsOf, isOrReplaces, predecessorsMaxAt } from './state/takeovers.js'
 export { takeoverConflict } from './state/takeover-conflicts.js'
 export { removalFence } from './compat/closing-seek.js'
-export { commandsBeforeDeletion, dependentPredecessor } from './compat/deleted-group.js'
+export { commandsBeforeDeletion, dependentPredecessor } from './state/compat/deleted-group.js'
 export {
   checkNotReplaced,
   consumerIdOfGroup,

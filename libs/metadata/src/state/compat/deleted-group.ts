@@ -1,8 +1,8 @@
 import { filtersCover, hasFeature } from '@sluice/domain'
-import type { MetadataCommand } from '../command/command.js'
-import type { ConsumerInfo } from '../entities/entities.js'
-import type { MetadataState } from '../state/metadata-state.js'
-import { isPartlyReplaced, sharesOf } from '../state/replaced-groups.js'
+import type { MetadataCommand } from '../../command/command.js'
+import type { ConsumerInfo } from '../../entities/entities.js'
+import type { MetadataState } from '../metadata-state.js'
+import { isPartlyReplaced, sharesOf } from '../replaced-groups.js'
 
 /**
  * Returns the commands to commit before a consumer is deleted. Without the feature `groupSplits`, only a change of a

@@ -20,6 +20,6 @@ export interface Target extends TopicView {
 }
 
 /** Returns `undefined` if there is nothing to act on. */
-export type Command = (swarm: Swarm, target: Target) => Action | undefined
+type Command = (swarm: Swarm, target: Target) => Action | undefined
 
 export type Commands = Readonly<Record<string, Command>>

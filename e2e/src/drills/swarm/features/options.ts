@@ -2,7 +2,7 @@ import { groupSettings } from '@sluice/domain'
 import { randomId, randomUuid } from '@sluice/foundation'
 import { type Filter, GROUP_NAMES, KEYS } from '../ledger.js'
 
-export interface Option {
+interface Option {
   /** Not needed for an option that is named `field=choice`. */
   readonly values?: readonly unknown[] | ((topic: string) => readonly unknown[])
   /** The request must also have one option of each list. */

@@ -39,9 +39,9 @@ test.each([
         { ...PRODUCERS, includesGroups: false, isDryRun },
         'test',
       )
-    expect(await run(true)).toEqual({ count: batchSize + 2, hasMore: false })
-    expect(await run(false)).toEqual({ count: batchSize, hasMore: true })
-    expect(await run(false)).toEqual({ count: 2, hasMore: false })
+    expect(await run(true)).toEqual({ count: batchSize + 2, hasMore: false, groups: [] })
+    expect(await run(false)).toEqual({ count: batchSize, hasMore: true, groups: [] })
+    expect(await run(false)).toEqual({ count: 2, hasMore: false, groups: [] })
     expect([...state.clients('producer').ids()]).toEqual([2])
   },
 )

@@ -67,6 +67,8 @@ const OTHERS = [
   'DEDUP_GROUP_NOT_FOUND',
   'KAFKA_GROUP_REPLAY',
   'MESSAGES_SKIPPED',
+  'JOBS_LEFT_BEHIND',
+  'JOBS_RERUN',
 ]
 /** OpenTelemetry's library reads its own settings. */
 const OF_OPENTELEMETRY = /^OTEL_/

@@ -27,11 +27,16 @@ export const COMMANDS: Commands = {
   ...CLUSTER_COMMANDS,
 }
 
-/** The default is 3. Commands that erase the state which the others have built are rare. */
+/** The default is 3. Commands that erase the state which the others have built are rare. Those that seldom have a target weigh more. */
 const WEIGHTS: Readonly<Record<string, number>> = {
   recreateTopic: 1,
   deleteEverywhere: 1,
-  deleteDeadLetterTopic: 1,
+  redriveAll: 6,
+  redriveOne: 6,
+  discard: 6,
+  abandonReplacement: 6,
+  cancelScheduled: 9,
+  leaveGroup: 9,
   replaceGroup: 9,
   splitGroup: 9,
   deleteReplacedGroup: 9,

@@ -24,6 +24,10 @@ const FAVOURED = new Set([
   'group.filter',
   'group.dead_letter_topic',
   'message.delay_ms',
+  // These take effect only together with another feature.
+  'message.schedule_id',
+  'leaveGroup',
+  'consumeWithoutGroup',
 ])
 const COMMANDS_PER_EPISODE = 2
 

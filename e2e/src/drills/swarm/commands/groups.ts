@@ -19,6 +19,8 @@ import { readStored } from '../observation.js'
 import { addressOf, type Swarm } from '../swarm.js'
 import type { Action, Commands } from './command.js'
 
+const CONSUMERS_WITHOUT_GROUP = 3
+
 export const GROUP_COMMANDS: Commands = {
   createGroup(swarm, { topic }) {
     const name = freeName(swarm, topic)
@@ -57,13 +59,15 @@ export const GROUP_COMMANDS: Commands = {
       ),
   }),
 
-  leaveGroup: (swarm, { group }) =>
-    group.member === undefined
-      ? undefined
-      : {
-          scope: { groups: [group] },
-          run: () => swarm.sendAs(group, 'leave', { member: group.member }),
-        },
+  leaveGroup(swarm, { topic }) {
+    const group = swarm.oneOf(topic.groups.filter(({ member }) => member !== undefined))
+    return (
+      group && {
+        scope: { groups: [group] },
+        run: () => swarm.sendAs(group, 'leave', { member: group.member }),
+      }
+    )
+  },
 
   pause: (swarm, { topic, group }) => ({
     scope: { groups: [group] },
@@ -76,16 +80,20 @@ export const GROUP_COMMANDS: Commands = {
   consumeWithoutGroup: (swarm, { topic: { name: topic } }) => ({
     scope: NOTHING,
     async run() {
-      const options = swarm.options('consumer', topic)
-      const { consumer_id: id } = await swarm.send('registerConsumer', { topic, ...options }, { topic })
-      const address = addressOf({ id, topic })
-      const response = await swarm.request('consumeByBody', { ...address, max_messages: 100 })
-      const last = 'messages' in response ? response.messages.at(-1) : undefined
-      if (last !== undefined && options['ack'] === 'manual')
-        await swarm.request('acknowledge', { ...address, partition: last.partition, offset: last.offset })
-      await swarm.request('deregisterConsumer', address)
+      for (let count = 0; count < CONSUMERS_WITHOUT_GROUP; count++) await consumeOnce(swarm, topic)
     },
   }),
+}
+
+async function consumeOnce(swarm: Swarm, topic: string): Promise<void> {
+  const options = swarm.options('consumer', topic)
+  const { consumer_id: id } = await swarm.send('registerConsumer', { topic, ...options }, { topic })
+  const address = addressOf({ id, topic })
+  const response = await swarm.request('consumeByBody', { ...address, max_messages: 100 })
+  const last = 'messages' in response ? response.messages.at(-1) : undefined
+  if (last !== undefined && options['ack'] === 'manual')
+    await swarm.request('acknowledge', { ...address, partition: last.partition, offset: last.offset })
+  await swarm.request('deregisterConsumer', address)
 }
 
 export function freeName(swarm: Swarm, { groups }: Topic): string | undefined {

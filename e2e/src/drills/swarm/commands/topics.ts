@@ -65,18 +65,17 @@ export const TOPIC_COMMANDS: Commands = {
   },
 
   setSchedule: (swarm, { topic }) => ({
-    ...harmless(swarm, topic, 'setSchedule', {
-      ...SCHEDULE,
-      cron: '10 */6 * * *',
-      message: SCHEDULE_ID,
-      headers: { id: SCHEDULE_ID, type: pick(swarm.random, TYPES) },
-      ...swarm.options('schedule', topic.name),
-    }),
+    ...scheduling(swarm, topic),
     undo: () => harmless(swarm, topic, 'deleteSchedule', SCHEDULE),
   }),
 
-  runSchedule: (swarm, { topic, delayed }) =>
-    delayed.has(SCHEDULE_ID) ? harmless(swarm, topic, 'runSchedule', SCHEDULE) : undefined,
+  runSchedule: (swarm, { topic, delayed }) => ({
+    scope: NOTHING,
+    async run() {
+      if (!delayed.has(SCHEDULE_ID)) await scheduling(swarm, topic).run()
+      await harmless(swarm, topic, 'runSchedule', SCHEDULE).run()
+    },
+  }),
 }
 
 export async function createTopic(swarm: Swarm, name: string): Promise<void> {
@@ -85,6 +84,16 @@ export async function createTopic(swarm: Swarm, name: string): Promise<void> {
   const topic: Topic = { name, settings, messages: [], repeatable: new Set([SCHEDULE_ID]), groups: [] }
   swarm.topics.push(topic)
   for (const group of GROUP_NAMES.slice(0, 1 + swarm.random.below(2))) await createGroup(swarm, topic, group)
+}
+
+function scheduling(swarm: Swarm, topic: Topic): Action {
+  return harmless(swarm, topic, 'setSchedule', {
+    ...SCHEDULE,
+    cron: '10 */6 * * *',
+    message: SCHEDULE_ID,
+    headers: { id: SCHEDULE_ID, type: pick(swarm.random, TYPES) },
+    ...swarm.options('schedule', topic.name),
+  })
 }
 
 /** A request that must change no existing job. */

@@ -16,6 +16,8 @@ const LAG_MS_MAX = 30_000
 const LAG_SHARE = 0.1
 /** A broker that has been silent for this long has missed a heartbeat. */
 const BROKER_SILENT_MS = 2500
+/** A longer gap between two checks means that this process was suspended. */
+const SUSPENDED_MS = 30_000
 const TYPES = ['producers', 'consumers', 'brokers'] as const
 
 /**
@@ -28,6 +30,8 @@ export class ActivityGatherer {
   #looked: { readonly now: number; readonly monotonic: number } | undefined
   /** Since when this leader has collected reports without a clock jump. */
   #heardSince = 0
+  /** When this process last resumed after a suspension, on the monotonic clock. */
+  #resumedAt = -Infinity
   #expiry: ClientExpiry | undefined
   readonly #seen = {
     producers: new Map<number, number>(),
@@ -68,7 +72,11 @@ export class ActivityGatherer {
         consumers: this.#take('consumers'),
         brokers: this.#take('brokers'),
       })
-    const marks = replica.state.silentActors(at, this.#heardSince)
+    // A suspended leader has received no heartbeats, not even its own.
+    const awaitsHeartbeats = this.#clock.monotonic() - this.#resumedAt <= BROKER_SILENT_MS
+    const marks = replica.state
+      .silentActors(at, this.#heardSince)
+      .filter(({ type }) => type !== 'broker' || !awaitsHeartbeats)
     if (marks.length > 0) await replica.propose({ kind: 'mark', at, marks: marks.slice(0, SEEN_PER_COMMAND) })
     this.#expiry ??= new ClientExpiry(this.#heardSince)
     for (const removal of this.#expiry.round(replica.state, at)) await replica.propose(removal)
@@ -101,6 +109,7 @@ export class ActivityGatherer {
       this.#heardSince = now
       this.#expiry = undefined
     }
+    if (before !== undefined && monotonic - before.monotonic > SUSPENDED_MS) this.#resumedAt = monotonic
     this.#looked = { now, monotonic }
   }
 

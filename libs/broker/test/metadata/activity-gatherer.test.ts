@@ -116,6 +116,14 @@ describe('an inactive actor', () => {
     expect(leader.state.healthCheck('producer', 1)?.lastSeenAt).toBe(now - 700)
   })
 
+  test('is marked after the leader was suspended only if it then misses a heartbeat', async () => {
+    leader.clocks.pass(HOUR_MS)
+    await leader.gatherer.decide(leader)
+    expect(leader.dead).toEqual([])
+    for (let i = 0; i < 3; i++) await leader.second([2])
+    expect(leader.dead).toEqual([3])
+  })
+
   test('is not marked by a leader that has just started tracking', async () => {
     leader.serving = false
     leader.clocks.pass(HOUR_MS)

@@ -48,6 +48,8 @@ export interface Message {
   readonly type: string
   /** The options of its publish request. */
   readonly fields: Readonly<Record<string, unknown>>
+  /** The id of the group that its `dedup_group` named when it was published. */
+  readonly dedupGroupId?: number | undefined
   /** It was not appended before this time. */
   readonly dueAt: number
   /** Absent until the message is seen in its topic. */
@@ -112,11 +114,18 @@ export function jobIdOf({ partition, offset, timestamp }: Position): string {
   return `${partition.split('.').at(-1)!}:${offset}:${timestamp}`
 }
 
-/** Returns the group with this consumer id or name and its successors: the running ones first, and then the newest. */
-export function familyOf({ groups }: Topic, reference: number | string): readonly Group[] {
+/** Returns the ids of the existing or replaced groups with this name. The name now refers to the first. */
+export function idsOfName({ groups }: Topic, name: string | undefined): readonly number[] {
   const known = [...groups, ...groups.toReversed().flatMap(({ predecessors }) => predecessors)]
-  const wanted = known.find(({ id, name }) => id === reference || name === reference)?.id
-  const family = groups.filter((group) => [group, ...group.predecessors].some(({ id }) => id === wanted))
+  return known.filter((group) => group.name === name).map(({ id }) => id)
+}
+
+/** Returns the group with this consumer id or name and its successors: the running ones first, and then the newest. */
+export function familyOf(topic: Topic, reference: number | string): readonly Group[] {
+  const wanted = typeof reference === 'number' ? reference : idsOfName(topic, reference)[0]
+  const family = topic.groups.filter((group) =>
+    [group, ...group.predecessors].some(({ id }) => id === wanted),
+  )
   const isReplaced = ({ id }: Group): boolean =>
     family.some(({ predecessors }) => predecessors.some((one) => one.id === id))
   return family.reverse().sort((a, b) => Number(isReplaced(a)) - Number(isReplaced(b)))

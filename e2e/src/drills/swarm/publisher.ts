@@ -5,6 +5,7 @@ import { Finding, type Subject } from './journal.js'
 import {
   addMessage,
   firstExpectation,
+  idsOfName,
   KEYS,
   type Message,
   type Position,
@@ -45,7 +46,8 @@ export async function publish(swarm: Swarm, topic: Topic): Promise<void> {
     offset === undefined
       ? undefined
       : { partition: partition!, offset, timestamp: timestamp!, seenAt: Date.now() }
-  addMessage(topic, { id, name: id, key, type, fields, dueAt, position })
+  const [dedupGroupId] = idsOfName(topic, fields['dedup_group'] as string | undefined)
+  addMessage(topic, { id, name: id, key, type, fields, dedupGroupId, dueAt, position })
   if (replaced.length > 0) await readStored(swarm, topic)
   for (const message of replaced) withdraw(swarm, topic, message)
 }

@@ -2,6 +2,8 @@ import {
   currentGroups,
   expectationOf,
   EXPECTATIONS,
+  type Group,
+  idsOfName,
   matches,
   type Message,
   ownerOf,
@@ -24,6 +26,14 @@ export function mayHoldKey(topic: Topic, message: Message, at: number): boolean 
   const name = fields['dedup_group'] as string | undefined
   const named = ownerOf(topic, name ?? 'workers', message)
   if (name !== undefined && named === undefined) return true
+  // The key follows a replaced group's successor, also if a new group reuses the name.
+  const successors = idsOfName(topic, name)
+    .filter((id) => id >= (message.dedupGroupId ?? 0))
+    .map((id) => ownerOf(topic, id, message))
+  return [named, ...successors].some((group) => mayBeUnfinished(topic, message, group))
+}
+
+function mayBeUnfinished(topic: Topic, message: Message, named: Group | undefined): boolean {
   const awaited =
     named !== undefined && currentGroups(topic).includes(named) && matches(named, message)
       ? [named, ...rivalsOf(topic, named, message)]

@@ -228,6 +228,23 @@ describe('at the newest feature level', () => {
     await expectCounts(0, 1)
   })
 
+  test('a job is unknown once a successor has cleared its cancellation and skipped it', async () => {
+    const job = await publish('cleared', 'a1')
+    await join('cleared')
+    await sluice.job(job).cancel()
+    const second = await replace('cleared', 'second')
+    await second.send('seek', { to: 'latest' })
+    expect(await stateOf(job)).toBe('cancelled')
+    await second.send('seek', { to: 'earliest', clear_cancellations: true })
+    await second.send('seek', { to: 'latest' })
+    await expect(sluice.job(job).cancel()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
+    const third = await replace('cleared', 'third', undefined, 'second')
+    expect(await stateOf(job)).toBe('unknown')
+    expect(await sluice.countJobs('cleared')).toMatchObject({ cancelled: { count: 0 } })
+    await third.send('seek', { to: 'earliest' })
+    expect(await ranBy(third)).toEqual(['a1'])
+  })
+
   test('a group that was replaced at level 7 can be split, and then deleted', async () => {
     const members = [await replace('earlier', 'a', 'a'), await replace('earlier', 'b', 'b')]
     await earlier.old.send('deregister')

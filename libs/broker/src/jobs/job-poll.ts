@@ -94,7 +94,7 @@ export class JobPoll {
       )
       for (const [i, index] of indexes.entries()) {
         if (versionOf(statuses[i]!) === this.#request.jobs[index]!.version) continue
-        const job = { ...reportOf(offset, statuses[i]!, message?.key), ...(isRejected && { isRejected }) }
+        const job = { ...reportOf(offset, statuses[i]!, message), ...(isRejected && { isRejected }) }
         changed.push({ index, job })
         bytes += sizeOf(job)
         if (bytes >= RESPONSE_LIMITS.bytesMax) return changed

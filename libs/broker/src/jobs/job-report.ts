@@ -11,8 +11,19 @@ export function versionOf({ state, attempts, progress, error, retryAt }: JobStat
   return `${state}-${attempts}-${hash.digest('hex').slice(0, 12)}`
 }
 
-export function reportOf(offset: number, status: JobStatus, key: string | undefined): JobReport {
-  return { ...status, offset, key: status.state === 'unknown' ? undefined : key, version: versionOf(status) }
+export function reportOf(
+  offset: number,
+  status: JobStatus,
+  message: { readonly key?: string | undefined } | undefined,
+): JobReport {
+  const isUnknown = status.state === 'unknown'
+  return {
+    ...status,
+    offset,
+    key: isUnknown ? undefined : message?.key,
+    version: versionOf(status),
+    ...(isUnknown && message !== undefined && { isSkipped: true }),
+  }
 }
 
 /** An estimate. */

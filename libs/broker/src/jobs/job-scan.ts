@@ -106,7 +106,7 @@ export class JobScan {
       if (jobs.length === countMax || bytes >= RESPONSE_LIMITS.bytesMax) return false
       const value = message && this.#messages.valueAt(offset)
       const preview = value && { preview: previewOf(value), sizeBytes: value.length }
-      jobs.push({ ...reportOf(offset, status, message?.key), ...preview })
+      jobs.push({ ...reportOf(offset, status, message), ...preview })
       bytes += sizeOf(jobs.at(-1)!)
       return true
     })

@@ -66,6 +66,8 @@ const jobReport = json.object({
   sizeBytes: json.optional(json.natural),
   /** Never in a list: the message is stored, and the consumer's filter rejects it. */
   isRejected: json.optional(json.boolean),
+  /** The job is `unknown`, although its message is stored and matches the consumer's filter. */
+  isSkipped: json.optional(json.boolean),
   /** A hash of the status, which is the same on every leader. */
   version: json.string,
 })

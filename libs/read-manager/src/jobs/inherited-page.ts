@@ -42,11 +42,12 @@ export async function inheritedPage(
       )
       const sources = await Promise.all(
         lookups.map(async (lookUp, i) => {
-          const { consumer, predecessors } = await ownerAmong(parts, owners, raftGroupId, lookUp)
+          const owner = await ownerAmong(parts, owners, raftGroupId, lookUp)
           const statusIn: typeof lookUp = async (one) =>
             one.id === consumerIds[age] ? jobs[i]! : lookUp(one)
           return (
-            (await inheritedStatus(await statusIn(consumer), predecessors, statusIn)).predecessor ?? consumer
+            (await inheritedStatus(await statusIn(owner.consumer), owner, statusIn)).predecessor ??
+            owner.consumer
           )
         }),
       )

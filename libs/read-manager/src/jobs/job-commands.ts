@@ -114,11 +114,11 @@ export class JobCommands {
 
   #orInherited(
     report: JobReport,
-    { predecessors }: JobOwner,
+    owner: JobOwner,
     { partition, position }: StoredJob,
   ): ReturnType<typeof inheritedStatus> {
     const { partitions } = this.#parts
-    return inheritedStatus(report, predecessors, async ({ id }) => {
+    return inheritedStatus(report, owner, async ({ id }) => {
       const request = { consumerId: id, jobs: [position], waitMs: 0 }
       return (await partitions.jobStatus(partition.groupId, request, this.#parts))[0]?.job
     })

@@ -34,10 +34,14 @@ export function mayHoldKey(topic: Topic, message: Message, at: number): boolean 
 }
 
 function mayBeUnfinished(topic: Topic, message: Message, named: Group | undefined): boolean {
+  // A job that was left behind keeps its key, unless a running group matches it.
+  const others = currentGroups(topic).some((group) => matches(group, message))
+    ? currentGroups(topic)
+    : topic.groups
   const awaited =
     named !== undefined && currentGroups(topic).includes(named) && matches(named, message)
       ? [named, ...rivalsOf(topic, named, message)]
-      : currentGroups(topic)
+      : others
   const expectations = awaited.map((group) => expectationOf(group, message))
   return (
     expectations.length === 0 ||

@@ -240,6 +240,8 @@ describe('at the newest feature level', () => {
     await expect(sluice.job(job).cancel()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
     const third = await replace('cleared', 'third', undefined, 'second')
     expect(await stateOf(job)).toBe('unknown')
+    await second.send('deregister')
+    expect(await stateOf(job)).toBe('unknown')
     expect(await sluice.countJobs('cleared')).toMatchObject({ cancelled: { count: 0 } })
     await third.send('seek', { to: 'earliest' })
     expect(await ranBy(third)).toEqual(['a1'])
@@ -337,8 +339,7 @@ describe('at the newest feature level', () => {
     expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
     await expect(replace(topic, 'b', 'b')).rejects.toThrow('seek it back')
     await wide.send('seek', { to: 'earliest' })
-    // The group had already skipped this job, so only the old group has the first cancellation.
-    await sluice.job(unwanted).cancel()
+    expect(await stateOf(unwanted)).toBe('cancelled')
     expect(await ranBy(wide)).toEqual(['a2', 'a3', 'b1'])
   })
 

@@ -55,11 +55,12 @@ export class PartitionJobs {
   }
 
   /** @throws BrokerError JOB_LIMIT, OVERLOADED */
-  async cancel(job: JobRequest): Promise<JobReport> {
+  async cancel(job: JobRequest & { readonly includesSkipped?: boolean | undefined }): Promise<JobReport> {
     const { consumerId, offset } = job
     await confirmAll(this.#leader)
     await awaitOutcomeRoom(this.#leader, consumerId, 'acknowledge')
     const message = await this.#messages.readWithOpen(offset)
+    if (job.includesSkipped === true && message !== undefined) await this.#cancelSkipped(job, message)
     const leases = this.#leader.proposedLeases(consumerId)
     // A job with an outcome is finished.
     const { state } = jobStatusOf(leases, job, message, undefined)
@@ -112,6 +113,21 @@ export class PartitionJobs {
     return this.#isFiltered
       ? countFilteredJobs(this.#leader, this.#messages, request)
       : countJobs(this.#leader, request)
+  }
+
+  /** Only an unfinished job can be cancelled, so a skipped one is reopened in the same turn of the event loop. */
+  async #cancelSkipped(job: JobRequest, message: KeyedMessage): Promise<void> {
+    const [leader, { consumerId, offset }, { timestamp }] = [this.#leader, job, message]
+    if (timestamp !== Math.max(job.timestamp ?? timestamp, 0)) return
+    await new OutcomeReads(leader, consumerId).withStatus(job, message, async (statusOf) => {
+      const leases = leader.proposedLeases(consumerId)
+      const statuses = [statusOf(job), jobStatusOf(leases, job, message, undefined)]
+      if (statuses.some(({ state }) => state !== 'unknown')) return
+      await Promise.all([
+        leader.updateConsumer({ kind: 'redrive', consumerId, offset }),
+        leader.updateConsumer({ kind: 'cancel', consumerId, offset, timestamp, at: leases.now }),
+      ])
+    })
   }
 
   /** Without an operation, it waits for the proposals that made one unnecessary. */

@@ -15,6 +15,8 @@ const cancelJobRequest = json.object({
   consumerId: json.natural,
   /** Also records the cancellation if the consumer's filter rejects the message, for a successor with a wider filter. */
   ignoresFilter: json.optional(json.boolean),
+  /** Also cancels a job that the consumer has skipped, so that a seek does not run it. */
+  includesSkipped: json.optional(json.boolean),
 })
 
 const retryJobRequest = json.object({

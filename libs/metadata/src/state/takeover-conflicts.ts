@@ -31,7 +31,7 @@ function successorConflict(groups: Groups, group: ConsumerInfo, filter: Optional
   const name = rival.successor.groupName!
   return filtersOverlap(rival.filter, filter)
     ? `Group ${name} has already taken over the ${jobs}. Join it, or start from it. To split a group, the new groups need filters that do not overlap.`
-    : `The filter overlaps that of group ${name}, so both would run the same jobs. To run the left-behind ${jobs} that ${name} matches, seek it back. That also replays completed jobs, and those that were cancelled after it had skipped them.`
+    : `The filter overlaps that of group ${name}, so both would run the same jobs. To run the left-behind ${jobs} that ${name} matches, seek it back. That also replays completed jobs, and any left-behind job whose status is unknown.`
 }
 
 function siblingConflict(groups: Groups, group: ConsumerInfo, filter: OptionalFilter): string | undefined {

@@ -42,12 +42,11 @@ export async function inheritedPage(
       )
       const sources = await Promise.all(
         lookups.map(async (lookUp, i) => {
-          const owner = await ownerAmong(parts, owners, raftGroupId, lookUp)
+          const { consumer, predecessors } = await ownerAmong(parts, owners, raftGroupId, lookUp)
           const statusIn: typeof lookUp = async (one) =>
             one.id === consumerIds[age] ? jobs[i]! : lookUp(one)
           return (
-            (await inheritedStatus(await statusIn(owner.consumer), owner, statusIn)).predecessor ??
-            owner.consumer
+            (await inheritedStatus(await statusIn(consumer), predecessors, statusIn)).predecessor ?? consumer
           )
         }),
       )

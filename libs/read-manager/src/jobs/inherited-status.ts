@@ -12,21 +12,15 @@ export function canBeInherited(state: JobReport['state']): boolean {
  */
 export async function inheritedStatus(
   own: JobReport,
-  {
-    consumer,
-    predecessors,
-  }: { readonly consumer: ConsumerInfo; readonly predecessors: readonly ConsumerInfo[] },
+  predecessors: readonly ConsumerInfo[],
   statusIn: (predecessor: ConsumerInfo) => Promise<JobReport | undefined>,
 ): Promise<{ readonly report: JobReport; readonly predecessor?: ConsumerInfo }> {
-  let successor = { consumer, report: own }
   for (const predecessor of own.state === 'unknown' && own.isRejected !== true ? predecessors : []) {
     const report = (await statusIn(predecessor)) ?? own
-    // The direct successor copied the cancellation, so a seek has cleared it, and another seek would run the job.
-    const isDirect = successor.consumer.predecessors?.[0]?.id === predecessor.id
-    if (report.state === 'cancelled' && isDirect && successor.report.isSkipped === true) break
+    // The group has the message but not its cancellation, so a seek would run the job.
+    if (report.state === 'cancelled' && own.isSkipped === true) break
     if (canBeInherited(report.state)) return { report, predecessor }
     if (report.state !== 'unknown') break
-    successor = { consumer: predecessor, report }
   }
   return { report: own }
 }

@@ -31,7 +31,7 @@ export class JobCommands {
   }
 
   async cancel(request: JobIdRequest, checkScope: CheckScope): Promise<JobView> {
-    const { jobDirectory, partitions } = this.#parts
+    const { jobDirectory } = this.#parts
     const { topic, id } = request
     const owners = await jobDirectory.owners(request)
     let job = await this.#locate(owners, request)
@@ -48,20 +48,24 @@ export class JobCommands {
       }
     }
     if (job.kind !== 'stored') return unstoredJobView(request, job)
-    const { partition, position } = job
+    const { partition } = job
     const owner = await this.#ownerOf(owners, job)
     const report = await this.#cancelIn(owner.consumer, job)
     // Another successor may have a wider filter, or be replaced by a group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
-        await (owner.isReplaced
-          ? partitions.cancelJob(
-              partition.groupId,
-              { consumerId: consumer.id, ...position, ignoresFilter: true },
-              this.#parts,
-            )
-          : this.#cancelIn(consumer, job))
+        await (owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job))
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
+  }
+
+  /** Records the cancellation of a job that was left behind in a successor, which may match it now or later. */
+  async #cancelLeftBehind({ id }: ConsumerInfo, { partition, position }: StoredJob): Promise<void> {
+    for (const option of [{ includesSkipped: true }, { ignoresFilter: true }])
+      await this.#parts.partitions.cancelJob(
+        partition.groupId,
+        { consumerId: id, ...position, ...option },
+        this.#parts,
+      )
   }
 
   async #cancelIn(consumer: ConsumerInfo, { partition, position }: StoredJob): Promise<JobReport> {
@@ -114,11 +118,11 @@ export class JobCommands {
 
   #orInherited(
     report: JobReport,
-    owner: JobOwner,
+    { predecessors }: JobOwner,
     { partition, position }: StoredJob,
   ): ReturnType<typeof inheritedStatus> {
     const { partitions } = this.#parts
-    return inheritedStatus(report, owner, async ({ id }) => {
+    return inheritedStatus(report, predecessors, async ({ id }) => {
       const request = { consumerId: id, jobs: [position], waitMs: 0 }
       return (await partitions.jobStatus(partition.groupId, request, this.#parts))[0]?.job
     })

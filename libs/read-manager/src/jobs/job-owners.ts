@@ -67,7 +67,7 @@ export async function ownerAmong(
   const knowing = running.find(({ own }) => own.state !== 'unknown')
   if (knowing !== undefined) return knowing.owner
   for (const { owner, own } of running)
-    if ((await inheritedStatus(own, owner, statusIn)).predecessor !== undefined) return owner
+    if ((await inheritedStatus(own, owner.predecessors, statusIn)).predecessor !== undefined) return owner
   // A widened successor also matches the jobs that were left behind before it started.
   for (const { owner, own } of running.length > 0 ? matching : []) {
     if (own.state !== 'waiting' && own.state !== 'retrying') continue

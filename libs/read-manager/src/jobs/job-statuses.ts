@@ -191,7 +191,7 @@ export class JobStatuses {
       const { version, ...position } = job
       const { report } = await inheritedStatus(
         own,
-        { consumer, predecessors },
+        predecessors,
         ({ id }) => polls.changes(id, [{ raftGroupId, job: position }], { waits: false })[0]!,
       )
       if (report.version !== version) return report

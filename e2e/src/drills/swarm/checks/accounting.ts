@@ -66,7 +66,12 @@ function checkJob(view: TopicView, group: Group, message: Message): Finding | un
   if (
     state !== undefined &&
     message.fate !== 'expired' &&
-    PERMITTED_STATES[expected]?.includes(state) === false
+    PERMITTED_STATES[expected]?.includes(state) === false &&
+    !(
+      expected === 'discarded' &&
+      state === 'completed' &&
+      mayHaveCompletedEarlier(view.topic, group, message)
+    )
   )
     return jobFinding(isOwed(group, message) ? 'job-lost' : 'job-state', group, message, `it is ${state}`)
   if (group.letters.has(message.name) && !hasLetter(view, group, message))
@@ -74,6 +79,15 @@ function checkJob(view: TopicView, group: Group, message: Message): Finding | un
   if (view.stored.has(message) && hasStaleLetter(view, group, message))
     return jobFinding('letter-stale', group, message, 'it keeps the dead letter of an earlier failure')
   return undefined
+}
+
+/** A replaced group's completion shows again once its successor has discarded the failure of a replay. */
+function mayHaveCompletedEarlier({ groups }: Topic, { predecessors }: Group, message: Message): boolean {
+  return groups.some(
+    (earlier) =>
+      predecessors.some(({ id }) => id === earlier.id) &&
+      ['completed', 'uncertain'].includes(expectationOf(earlier, message)),
+  )
 }
 
 function hasStaleLetter({ topic, letters }: TopicView, group: Group, message: Message): boolean {

@@ -41,10 +41,11 @@ const SEEDS: Readonly<Record<string, number>> = {
   'deletes-too-much': 45,
   'gives-ids-twice': 2,
   'rewrite-drops-pending-offsets': 1,
-  'seek-erases-dead-letters': 2,
-  'cancels-outside-filter': 24,
-  'forgets-dead-letter-topic': 15,
-  'backs-up-half-a-replacement': 6,
+  'seek-erases-dead-letters': 3,
+  'cancels-outside-filter': 58,
+  'forgets-dead-letter-topic': 36,
+  'resume-undoes-replacement': 16,
+  'backs-up-half-a-replacement': 40,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

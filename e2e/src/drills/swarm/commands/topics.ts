@@ -34,13 +34,16 @@ export const TOPIC_COMMANDS: Commands = {
     undo: () => harmless(swarm, topic, 'alterTopic', { partitions: topic.settings['partitions'] ?? 1 }),
   }),
 
-  recreateTopic: (swarm, { topic }) => ({
+  recreateTopic: (swarm, { topic, letters }) => ({
     scope: { groups: topic.groups },
     async run() {
       await swarm.send('deleteTopic', { topic: topic.name }, { topic: topic.name })
       swarm.topics = swarm.topics.filter((other) => other !== topic)
       swarm.leases = swarm.leases.filter(({ group }) => group.topic !== topic.name)
       await createTopic(swarm, topic.name)
+      // The dead letters outlast their topic, and a redrive can republish them to the new one.
+      const { repeatable } = swarm.topics.at(-1)!
+      for (const id of [...topic.repeatable, ...letters.map(({ message }) => message.id)]) repeatable.add(id)
     },
   }),
 

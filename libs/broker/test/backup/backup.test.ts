@@ -200,7 +200,7 @@ describe('restoring a broker', () => {
     const settings = { ...DEFAULT_SETTINGS, featureLevel: 7 }
     state.apply(1, { kind: 'bootstrap', at: 1, clusterId: 'old', brokers, settings })
     state.apply(2, { kind: 'create-topic', at: 1, topic: 'orders', partitions: 1 })
-    state.apply(3, { kind: 'create-schedule-log', at: 1, topic: 'orders' })
+    state.apply(3, { kind: 'create-schedule-log', createsTopic: false, at: 1, topic: 'orders' })
     const kept = ['99', `scheduled:${state.scheduleLog('orders')!.groupId}`, 'scheduled:finished']
     const sources = [...kept, 'scheduled:99'].map((id) => ({ id, position: 1, token: 'a', baseOffset: 0 }))
     const producers = await encodePartitionState({ ...STATE, sources })

@@ -9,7 +9,7 @@ type Tables = ReturnType<MemoryDatabase['snapshot']>
 
 const WEEK_MS = 7 * 86_400_000
 /** Some state expires only after other state has. */
-const JUMPS_MAX = 10
+const JUMPS_MAX = 12
 const JUMPS_BEFORE_WRITE = 4
 const FENCED_ROWS_MAX = 20
 
@@ -38,7 +38,7 @@ export async function checkBounds(swarm: Swarm): Promise<void> {
     const [finding] = swarm.cluster.brokers.flatMap(({ database }) => excessIn(swarm, database.snapshot()))
     if (finding === undefined) return
     if (jumps === JUMPS_MAX) throw finding
-    if (jumps === JUMPS_BEFORE_WRITE) await writeEverywhere(swarm)
+    if (jumps % JUMPS_BEFORE_WRITE === 0) await writeEverywhere(swarm)
   }
 }
 

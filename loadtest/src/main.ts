@@ -1,9 +1,11 @@
 import { Command, Option } from 'commander'
 import { ROW_NAMES } from './behind/rows.js'
 import { DEFAULT_WORKS, WORK_NAMES } from './bench/work-names.js'
+import { COUNTED_WORKLOADS } from './instructions/protocol.js'
 import {
   parseConnections,
   parseCount,
+  parseCountedWorkloads,
   parseLoopbackUrl,
   parsePeers,
   parseRows,
@@ -235,6 +237,20 @@ program
   .option('--rounds <number>', 'number of rounds; the median is reported', parseWhole(1, 100), 3)
   .option('--seconds <number>', 'duration of each workload in each round', parseSeconds, 3)
   .action(runs(() => import('./benchmarks/growth.js')))
+
+program
+  .command('instructions')
+  .summary('repeatable counts of the work of one request')
+  .description(
+    'Counts instructions, calls, allocations and I/O in a simulated cluster: per idle second, lone publish, lone job, and HTTP produce and consume request. Needs valgrind.',
+  )
+  .option('--workloads <list>', COUNTED_WORKLOADS.join(', '), parseCountedWorkloads, COUNTED_WORKLOADS)
+  .option('--no-valgrind', 'omit the instructions, and finish in seconds')
+  .option('--top <number>', 'list this many sources of each count', parseWhole(0), 0)
+  .option('--checkout <folder>', 'count this built checkout instead')
+  .option('--json <file>', 'also write the results to this JSON file')
+  .option('--compare <file>', 'show the changes since the results in this JSON file')
+  .action(runs(() => import('./benchmarks/instructions.js')))
 
 program
   .command('jobs')

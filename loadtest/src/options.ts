@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { ROW_NAMES, type ReadRow, rowsNamed } from './behind/rows.js'
 import { WORK_NAMES } from './bench/work-names.js'
+import { COUNTED_WORKLOADS } from './instructions/protocol.js'
 import { SCENARIO_NAMES, type ScenarioName } from './original.js'
 import { PEER_NAMES, type PeerName, SINGLE_NODE_PEERS } from './peers/system.js'
 import { allWorkloads, type Workload } from './peers/workloads.js'
@@ -59,6 +60,10 @@ export function parseScenarios(list: string): ScenarioName[] {
 
 export function parseRows(list: string): readonly ReadRow[] {
   return rowsNamed(namesIn(list, 'row', ROW_NAMES))
+}
+
+export function parseCountedWorkloads(list: string): readonly string[] {
+  return namesIn(list, 'workload', COUNTED_WORKLOADS)
 }
 
 export function parseWorks(list: string): readonly string[] {

@@ -1,4 +1,4 @@
-import type { SimulatedCluster, TrafficMeter, World } from '@sluice/e2e'
+import type { TrafficMeter, World } from '@sluice/e2e'
 import { addShare, type Counts, type Meter, type Shares } from './protocol.js'
 
 /** Counts the simulated I/O. Create it before the cluster starts, because it sees only new connections. */
@@ -22,14 +22,8 @@ export class IoMeter {
     }
   }
 
-  watchDisks({ brokers }: SimulatedCluster): void {
-    for (const { name, disk } of brokers) {
-      const wait = disk.wait.bind(disk)
-      disk.wait = (operation) => {
-        if (operation === 'sync') addShare(this.#logWrites, name, 1)
-        return wait(operation)
-      }
-    }
+  countLogWrite(broker: string): void {
+    addShare(this.#logWrites, broker, 1)
   }
 
   /** Adds this meter's counts to those of another one. */

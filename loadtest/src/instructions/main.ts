@@ -7,6 +7,7 @@ import { callgrindMeter } from './callgrind-meter.js'
 import { inspectorMeter } from './inspector-meter.js'
 import { IoMeter } from './io-meter.js'
 import type { CountRequest, Round } from './protocol.js'
+import { steadyDisks, steadyWorld } from './steady-world.js'
 import { WORKLOADS } from './workloads.js'
 
 /** Long enough for the previous workload's flushes and verification to end. */
@@ -15,7 +16,7 @@ const SETTLE_MS = 6000
 const { rootUrl, workloads, isUnderCallgrind, resultsFile } = JSON.parse(process.argv[2]!) as CountRequest
 const codeMeter = isUnderCallgrind ? callgrindMeter() : inspectorMeter(rootUrl)
 const simulation = `${rootUrl}e2e/dist/simulation`
-const { simulate } = (await import(`${simulation}/world/world.js`)) as { simulate: typeof e2e.simulate }
+const { World } = (await import(`${simulation}/world/world.js`)) as { World: typeof e2e.World }
 const { SimulatedCluster } = (await import(`${simulation}/simulated-cluster.js`)) as {
   SimulatedCluster: typeof e2e.SimulatedCluster
 }
@@ -24,11 +25,11 @@ const { TrafficMeter } = (await import(`${simulation}/network/traffic-meter.js`)
 }
 const { Sluice } = (await import(`${rootUrl}libs/client/dist/index.js`)) as typeof client
 
-const { result } = await simulate({ seed: 1 }, async (world) => {
+const result = await steadyWorld(World).run(async (world) => {
   // It decodes frames with the product's code, which Callgrind would count.
   const ioMeter = isUnderCallgrind ? undefined : new IoMeter(world, new TrafficMeter(world.network))
   const cluster = await SimulatedCluster.start(world)
-  ioMeter?.watchDisks(cluster)
+  steadyDisks(cluster, (broker) => ioMeter?.countLogWrite(broker))
   const meter = ioMeter?.around(codeMeter) ?? codeMeter
   const rounds: Round[] = []
   for (const name of workloads) {

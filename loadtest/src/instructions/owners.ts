@@ -1,3 +1,5 @@
+import { pathToFileURL } from 'node:url'
+
 export interface StackFrame {
   readonly url: string
   readonly functionName: string
@@ -16,7 +18,7 @@ const SCAFFOLDING = /^(?:e2e|loadtest)\/|\/testing\/|^libs\/foundation\/dist\/ra
 export function ownerOf(stack: readonly StackFrame[], rootUrl: string): string | undefined {
   const frame = stack.find(({ url }) => /^(?:file:|\/|node:_http)/.test(url))
   if (frame === undefined) return undefined
-  const url = frame.url.startsWith('/') ? `file://${frame.url}` : frame.url
+  const url = frame.url.startsWith('/') ? pathToFileURL(frame.url).href : frame.url
   if (url.startsWith('file:') && !url.startsWith(rootUrl)) return undefined
   const file = url.replace(rootUrl, '')
   return SCAFFOLDING.test(file) ? undefined : `${file} ${frame.functionName || '(anonymous)'}`

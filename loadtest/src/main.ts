@@ -100,12 +100,7 @@ program
       .argParser(parseWorkloads)
       .conflicts('connections'),
   )
-  .option(
-    '--warm-up <seconds>',
-    'with --peers: duration of the warm-up of Sluice and RabbitMQ; the others get a third',
-    parseWhole(0, 600),
-    10,
-  )
+  .option('--warm-up <seconds>', "with --peers: duration of each system's warm-up", parseWhole(0, 600), 30)
   .addOption(
     new Option('--write-docs', 'with all peers: write the comparison to the manual and the README').conflicts(
       ['connections', 'workloads'],

@@ -42,6 +42,7 @@ export type Metric =
   | 'p50Ms'
   | 'p99Ms'
   | 'acknowledgedPerSecond'
+  | 'cpuMsPerMessage'
   | 'corePercent'
   | 'brokerPeakMb'
 

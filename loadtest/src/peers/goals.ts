@@ -50,6 +50,12 @@ const GOALS: Readonly<Record<string, readonly Condition[]>> = {
     2,
     RABBITMQ,
   ]),
+  'a lone job': [
+    [series('latency-steady', 'cpuMsPerMessage'), 'at most', 1.2, RABBITMQ],
+    [series('latency-started', 'cpuMsPerMessage'), 'at most', 2, RABBITMQ],
+    [series('latency-steady', 'p50Ms'), 'at most', 1.3, RABBITMQ],
+    [series('latency-steady', 'p99Ms'), 'at most', 2, RABBITMQ],
+  ],
   'idle cluster': [[series('idle', 'corePercent'), 'under', 3]],
   'broker memory': [[{ system: 'sluice', metric: 'brokerPeakMb' }, 'under', 300]],
   'no regression at 100 B': [
@@ -79,6 +85,7 @@ const METRIC_NAMES: Readonly<Record<Metric, string>> = {
   p50Ms: 'p50',
   p99Ms: 'p99',
   acknowledgedPerSecond: 'acknowledged msg/s',
+  cpuMsPerMessage: 'CPU time',
   corePercent: '% of a core',
   brokerPeakMb: 'MB',
 }

@@ -1,13 +1,10 @@
 import { messageOf } from '@sluice/foundation'
 import type { Comparison, ComparisonPlan, Failure, PeerSample } from './comparison.js'
 import type { Contender } from './contender.js'
-import { SINGLE_NODE_PEERS, type SystemName } from './system.js'
 import { runsOn, WARM_UP_WORKLOADS, type Workload } from './workloads.js'
 
 /** The warm-up is split into at most this many workloads. */
 const WARM_UP_STEPS = 12
-/** These servers have no JIT compiler to warm up, so their client libraries get a shorter warm-up. */
-const PRECOMPILED: readonly SystemName[] = ['nats', ...SINGLE_NODE_PEERS]
 /** A system leaves the run after this many failures, because each can last until a timeout. */
 const FAILURES_MAX = 3
 
@@ -38,6 +35,7 @@ export class Rounds {
 
   async run(): Promise<Comparison> {
     const { rounds } = this.#plan
+    await this.#runRound(1, 'first')
     for (let round = 1; round <= rounds; round++) await this.#runRound(round, 'cold')
     for (const contender of this.#contenders)
       await this.#attempt(contender, 'warm-up', () => this.#warmUp(contender))
@@ -48,7 +46,7 @@ export class Rounds {
 
   async #warmUp({ system, measure }: Contender): Promise<void> {
     this.#options.say(`${system.name}: warming up`)
-    const warmUpSeconds = this.#plan.warmUpSeconds / (PRECOMPILED.includes(system.name) ? 3 : 1)
+    const { warmUpSeconds } = this.#plan
     const endsAt = performance.now() + warmUpSeconds * 1000
     for (let step = 0; performance.now() < endsAt; step++)
       await measure(WARM_UP_WORKLOADS[step % WARM_UP_WORKLOADS.length]!, warmUpSeconds / WARM_UP_STEPS)

@@ -22,6 +22,7 @@ const UNITS: Readonly<Record<Metric, string>> = {
   p50Ms: ' ms',
   p99Ms: ' ms',
   acknowledgedPerSecond: ' msg/s',
+  cpuMsPerMessage: ' ms',
   corePercent: '% of a core',
   brokerPeakMb: ' MB',
 }

@@ -15,8 +15,8 @@ interface Common {
   readonly bytes: number
   /** The planned duration as a multiple of the base duration. Defaults to 1. */
   readonly durationFactor?: number
-  /** `cold` runs before the warm-up, and `final` runs once after the last round. */
-  readonly phase?: 'cold' | 'final'
+  /** `first` runs once on the new servers, `cold` before the warm-up, and `final` once after the last round. */
+  readonly phase?: 'first' | 'cold' | 'final'
   /** Runs only on three-broker Sluice clusters, because the peers have no equivalent. */
   readonly isSluiceOnly?: true
   /** Restricts the workload to these systems, to save time. */
@@ -103,6 +103,13 @@ export const WORKERS: WorkersWorkload = {
   prefetch: CONCURRENCY,
 }
 
+const STEADY_JOBS: LatencyWorkload = {
+  ...variantOf(latencyWorkload(KB), 'latency-steady', '60 msg/s'),
+  intervalMs: 1000 / 60,
+  durationFactor: 3,
+  systems: WITH_BASELINE,
+}
+
 export const WARM_UP_WORKLOADS: readonly Workload[] = [
   publishWorkload(64, KB),
   workersWorkload(KB),
@@ -122,13 +129,19 @@ export function allWorkloads(inFlight?: readonly number[]): Workload[] {
     workersWorkload(KB),
     publishWorkload(1, KB),
     latencyWorkload(KB),
+    STEADY_JOBS,
+    {
+      ...variantOf(STEADY_JOBS, 'latency-started', 'right after a start'),
+      durationFactor: 20 / PEER_SECONDS,
+      phase: 'first',
+    },
     {
       ...variantOf(latencyWorkload(KB), 'latency-after-bulk', 'after a bulk load'),
       isAfterBulk: true,
       systems: PRIMARY,
     },
     {
-      ...variantOf(latencyWorkload(KB), 'latency-quiet', '10 msg/s, no warm-up'),
+      ...variantOf(latencyWorkload(KB), 'latency-quiet', '10 msg/s, before the warm-up'),
       intervalMs: 100,
       durationFactor: 2,
       phase: 'cold',

@@ -29,9 +29,10 @@ function run(
   }).run()
 }
 
-test('all rounds of the quiet workload come first, and the idle workload runs once at the end', async () => {
+test('the workloads without a warm-up come first, and the idle workload runs once at the end', async () => {
   const works = (await run([contender('sluice')])).samples.map(({ work }) => work)
-  expect(works.lastIndexOf('latency-quiet')).toBe(1)
+  expect(works.lastIndexOf('latency-started')).toBe(0)
+  expect(works.lastIndexOf('latency-quiet')).toBe(2)
   expect(works.indexOf('idle')).toBe(works.length - 1)
 })
 

@@ -24,6 +24,8 @@ export interface Measurement extends ResourceUse {
   readonly p99Ms: number | null
   /** The publish throughput without the final wait for the flush, which `messagesPerSecond` includes. */
   readonly acknowledgedPerSecond?: number
+  /** The CPU time of the servers and the client. */
+  readonly cpuMsPerMessage?: number | null
   /** The CPU time of the idle servers, as a percentage of one core. */
   readonly corePercent?: number | null
 }
@@ -127,7 +129,7 @@ export class WorkloadRunner {
     // Distinct keys spread the messages over all partitions.
     const target = await this.#createQueue(bytes, partitions, partitions > 1 ? Infinity : undefined)
     const messages = Math.ceil((seconds * 1000) / intervalMs)
-    const leadIn = Math.ceil(messages * LATENCY_LEAD_IN_SHARE)
+    const leadIn = workload.phase === 'first' ? 1 : Math.ceil(messages * LATENCY_LEAD_IN_SHARE)
     const check = new DeliveryCheck(target.payloads, leadIn + messages)
     const { handle, onError } = check
     const started = await Promise.all(
@@ -145,7 +147,9 @@ export class WorkloadRunner {
     check.throwIfFailed()
     const latencies = publishedAt.map((at, i) => check.handledAt[leadIn + i]! - at)
     const [p50Ms, p99Ms] = [quantile(latencies, 0.5), quantile(latencies, 0.99)]
-    return { messages, messagesPerSecond: null, p50Ms, p99Ms, ...use }
+    const cpuMs = Object.values(use.cpuMs ?? {}).reduce((sum, ms) => sum + ms, 0)
+    const cpuMsPerMessage = this.#servers.length === 0 || cpuMs === 0 ? null : cpuMs / messages
+    return { messages, messagesPerSecond: null, p50Ms, p99Ms, cpuMsPerMessage, ...use }
   }
 
   /** The messages of earlier workloads count as stored, because Sluice retains handled messages. */

@@ -101,7 +101,7 @@ function addConsumeRoutes(
     return {
       consumer_id: consumerId,
       cluster_id: clusterId(),
-      ...(ack === 'each' && { topic_lineage: lineage(topic) }),
+      ...(ack === 'each' && { topic_lineage: lineage(topic), accepts_may_wait: true }),
       topic,
       ...details,
       ...(groupName === undefined ? {} : { group: groupName }),

@@ -22,6 +22,7 @@ type Handler = (swarm: Swarm, lease: Lease) => Promise<unknown>
 export const HANDLERS: Readonly<Record<string, Handler>> = {
   returnResult: (swarm, lease) =>
     acknowledge(swarm, lease, { [pick(swarm.random, ['results', 'result_errors'])]: { [lease.ackId]: '1' } }),
+  deferAck: (swarm, lease) => acknowledge(swarm, lease, { may_wait: true }),
   fail: (swarm, lease) => settle(swarm, lease, 'nack', swarm.options('nack', lease.group.topic)),
   postpone: (swarm, lease) => settle(swarm, lease, 'release', swarm.options('release', lease.group.topic)),
   deadLetter: (swarm, lease) => settle(swarm, lease, 'nack', { dead_letter: true }),

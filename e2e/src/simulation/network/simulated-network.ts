@@ -21,7 +21,8 @@ export type Tap = (from: string, to: string) => (bytes: Buffer) => void
 export class SimulatedNetwork {
   tap: Tap | undefined
   readonly #loop: EventLoop
-  readonly #random: Random
+  /** The source of jitter. */
+  readonly random: Random
   readonly #links = new Map<string, Link>()
   readonly #listeners = new Map<number, Listener>()
   /** The name of the last process on each port, so that a cut link also hides that the port is closed. */
@@ -31,7 +32,7 @@ export class SimulatedNetwork {
 
   constructor(loop: EventLoop, random: Random) {
     this.#loop = loop
-    this.#random = random
+    this.random = random
   }
 
   /** Impairs one direction, and returns a function that heals it. */
@@ -93,13 +94,13 @@ export class SimulatedNetwork {
   #endpoint(process: SimulatedProcess, port: number, peer: SimulatedProcess): Endpoint {
     const link = this.#link(process.name, peer.name)
     const onWrite = this.tap?.(process.name, peer.name)
-    return new Endpoint({ process, port, link, random: this.#random, open: this.#open, onWrite })
+    return new Endpoint({ process, port, link, random: this.random, open: this.#open, onWrite })
   }
 
   #link(from: string, to: string): Link {
     const key = `${from} ${to}`
     let link = this.#links.get(key)
-    if (link === undefined) this.#links.set(key, (link = new Link(this.#loop, this.#random)))
+    if (link === undefined) this.#links.set(key, (link = new Link(this.#loop, this.random)))
     return link
   }
 }

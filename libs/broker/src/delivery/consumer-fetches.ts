@@ -172,7 +172,7 @@ export class PartitionFetches {
   async offsets(consumerId: number): Promise<PositionResponse> {
     const search = this.#reader.findAbortedTail(this.#replica)
     if (search !== undefined) await endedWithin([search], TAIL_SEARCH_MS)
-    await this.#leader.barrier()
+    await confirmConsumer(this.#leader, consumerId)
     return {
       logStart: this.#replica.logStart,
       end: this.#replica.nextOffset,

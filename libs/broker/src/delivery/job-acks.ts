@@ -1,5 +1,5 @@
 import type { LeasedRange, Settlement } from '@sluice/contracts'
-import { JOB_RESULT_BYTES_MAX, requireFeature } from '@sluice/domain'
+import { JOB_RESULT_BYTES_MAX, type LeaseTerms, requireFeature } from '@sluice/domain'
 import { type ConsumerLeases, type ConsumerOutcome, type FinishedJob, isFailure } from '@sluice/partition'
 import type { PartitionReader } from './partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -8,7 +8,7 @@ import { evictExcess } from './compat/resident-eviction.js'
 import { awaitOutcomeRoom } from './outcome-room.js'
 
 export interface AckRules {
-  readonly deliveriesMax?: number | undefined
+  readonly terms?: Partial<LeaseTerms> | undefined
   /** Every gap raises `knownFrom`, so most ordinary acks of a compacted topic would otherwise store an outcome. */
   readonly isCompacted?: boolean | undefined
   /** Returns true for a job that may still have the dead letter of an earlier failure. */
@@ -21,6 +21,9 @@ interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'>
 }
 
 type Result = Pick<FinishedJob, 'isError' | 'text'> & { readonly isDead?: true }
+
+/** A lease with less time left could expire during the failover that loses its deferred ack. */
+const DEFERRED_LEASE_MS_MIN = 5000
 
 const NO_RESULT: Result = { isError: false, text: '' }
 const FAILURE: Result = { ...NO_RESULT, isDead: true }
@@ -43,10 +46,14 @@ export function acknowledge(
   if (results !== undefined) requireFeature(leader.replica.featureLevel, 'jobs', 'Storing a result')
   const plain = { kind: 'acknowledge', consumerId, messages } as const
   const operation = logEpoch === undefined ? plain : { ...plain, logEpoch }
-  const stored = leader.replica.hasJobs
-    ? resultsToStore(leader.proposedLeases(consumerId), ack, rules)
-    : undefined
-  if (stored === undefined || stored.size === 0) return leader.updateConsumer(operation)
+  if (!leader.replica.hasJobs) return leader.updateConsumer(operation)
+  const leases = leader.proposedLeases(consumerId)
+  const stored = resultsToStore(leases, ack, rules)
+  if (stored === undefined || stored.size === 0)
+    return leader.updateConsumer(
+      operation,
+      ack.mayWait === true && mayDefer(leader, consumerId, leases, rules),
+    )
   const finish = async (): Promise<ConsumerOutcome> => {
     const room = awaitOutcomeRoom(leader, consumerId, 'acknowledge')
     if (room !== undefined) await room
@@ -73,10 +80,28 @@ export function acknowledge(
   return finish()
 }
 
+/** Returns true if nothing waits for a consumer's acks. Whatever starts to wait later reads or appends, which ends the delay. */
+function mayDefer(
+  leader: PartitionLeader,
+  consumerId: number,
+  leases: ConsumerLeases,
+  { terms }: AckRules,
+): boolean {
+  return (
+    terms !== undefined &&
+    (terms.order ?? 'any') === 'any' &&
+    (terms.keyConcurrency ?? terms.keyRateLimit) === undefined &&
+    leases.cursor >= leader.projection.stableOffset &&
+    leader.replica.heldKeys.size === 0 &&
+    !leader.jobWatchers.isWatching(consumerId) &&
+    (leases.nextExpiry() ?? 0) - leases.now >= DEFERRED_LEASE_MS_MIN
+  )
+}
+
 function resultsToStore(
   leases: ConsumerLeases,
   { messages, results }: Ack,
-  { deliveriesMax = Infinity, isCompacted = false, needsOutcome }: AckRules,
+  { terms, isCompacted = false, needsOutcome }: AckRules,
 ): ReadonlyMap<number, Result> | undefined {
   // An outcome that a seek has kept must be replaced if its job runs after all.
   const inferredFrom = isCompacted ? (leases.outcomeLog?.summary.keptTo ?? 0) : leases.knownFrom
@@ -90,7 +115,7 @@ function resultsToStore(
     for (const lease of leases.within(from, to)) {
       if (lease.state === 'blocked' || lease.requestId !== requestId) continue
       // At feature level 4, only its delivery count marked a lease for the move to the dead-letter topic.
-      if (!isFailure(lease) && lease.deliveries > deliveriesMax) continue
+      if (!isFailure(lease) && lease.deliveries > (terms?.deliveriesMax ?? Infinity)) continue
       for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)
         if (needsOutcome?.(offset) === true || isFailure(lease) || offset < inferredFrom)
           stored.set(offset, isFailure(lease) ? FAILURE : NO_RESULT)

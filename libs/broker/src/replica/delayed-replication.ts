@@ -2,12 +2,12 @@ import { systemClock } from '@sluice/foundation'
 import type { RaftGroup } from '@sluice/raft'
 
 /**
- * How long the replication of a batch with `acks: leader` may be delayed. A longer delay lets followers write several
- * batches with one append and one fsync. A shorter delay loses fewer messages if the leader fails.
+ * How long a batch with `acks: leader` or a deferred ack may wait. A longer delay lets followers write several
+ * entries with one append and one fsync. A shorter delay loses fewer messages if the leader fails.
  */
 const DELAY_MS = 20
 
-/** Batches the replication of entries with `acks: leader`, by sending them to the followers after a short delay. */
+/** Replicates the entries that were proposed with `mayWait` after a short delay. */
 export class DelayedReplication {
   #timer: NodeJS.Timeout | undefined
 
@@ -19,6 +19,7 @@ export class DelayedReplication {
   }
 
   cancel(): void {
+    if (this.#timer === undefined) return
     systemClock.clearTimeout(this.#timer)
     this.#timer = undefined
   }

@@ -50,6 +50,10 @@ export class JobWatchers {
     }
   }
 
+  isWatching(consumerId: number): boolean {
+    return this.#byConsumer.has(consumerId)
+  }
+
   applied(operation: CursorOperation): void {
     const byOffset = this.#byConsumer.get(operation.consumerId)
     if (byOffset === undefined || UPKEEP.has(operation.kind)) return

@@ -38,7 +38,6 @@ import {
   type StrictSequence,
   unpackIds,
 } from '@sluice/partition'
-import { DelayedReplication } from './delayed-replication.js'
 import type { KeyHolds } from './key-holds.js'
 import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
@@ -69,7 +68,6 @@ export class PartitionAppends {
   readonly #replica: LedReplica
   readonly #proposals: PartitionProposals
   readonly #limits: Limits
-  readonly #replication = new DelayedReplication()
   #logEpoch: number | undefined
 
   constructor(leader: Leader, proposals: PartitionProposals, limits: Limits) {
@@ -149,7 +147,6 @@ export class PartitionAppends {
     projection.keepBatch(plan.baseOffset, batchOf(command))
     this.#leader.batchProposed()
     if (isEarly) {
-      this.#replication.soon(this.#replica.group)
       const onPersisted = (done: () => void): void => this.#replica.group.onPersisted(index, done)
       const durability = await this.#limits.earlyResponses.wait(command.length, decided, onPersisted)
       return this.#produced(plan.baseOffset, header.recordCount, {
@@ -238,10 +235,6 @@ export class PartitionAppends {
     const appendedAt = this.#replica.appendTime
     await this.#proposals.propose(encodeHeldKeys({ tickets: added.map((row) => ({ ...row, appendedAt })) }))
       .decided
-  }
-
-  close(): void {
-    this.#replication.cancel()
   }
 
   /** Returns the principal that a new batch's log entry names, and the id that replaces its producer's. */

@@ -109,7 +109,7 @@ export class Leader<Replica extends LedReplica> {
   }
 
   /** Proposes a cursor or lease operation, and resolves with its outcome once it is committed. */
-  async updateConsumer(wanted: CursorOperation): Promise<ConsumerOutcome> {
+  async updateConsumer(wanted: CursorOperation, mayWait = false): Promise<ConsumerOutcome> {
     const { projection } = this
     const operation = this.#doubted.stamp(wanted)
     const { kind, consumerId } = operation
@@ -118,7 +118,7 @@ export class Leader<Replica extends LedReplica> {
     // If this fails, the consumer's acks store outcomes until it succeeds.
     if (passesMessages && !projection.keepsOutcomes(consumerId) && this.replica.hasJobs)
       this.updateConsumer({ kind: 'track', consumerId, knownFrom: 0 }).catch(() => undefined)
-    const { index, place, decided } = this.#proposals.move(operation)
+    const { index, place, decided } = this.#proposals.move(operation, mayWait)
     projection.moved(index, [operation])
     // A subscription can lease the freed messages in the same log entry.
     if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
@@ -284,7 +284,6 @@ export class Leader<Replica extends LedReplica> {
   /** @param successor the new leader, or 0 if none is known */
   end(successor: number): void {
     this.#isCurrent = false
-    this.appends.close()
     this.#proposals.leadershipLost(successor)
     this.#jobWatchers?.wake(0, Infinity)
     this.#waiters.reject(this.replica.notLeader())

@@ -12,7 +12,8 @@ import {
   joinCompactCursors,
   joinLeases,
 } from '@sluice/partition'
-import type { Entry, ProposeResult } from '@sluice/raft'
+import type { Entry, ProposeOptions, ProposeResult } from '@sluice/raft'
+import { DelayedReplication } from './delayed-replication.js'
 import type { LedReplica } from './led-replica.js'
 import { PendingProposals } from './pending-proposals.js'
 
@@ -57,6 +58,7 @@ const CURSORS: SharedForm = {
   join: joinCompactCursors,
 }
 const LEASES: SharedForm = { bytesMax: 32 * 1024, join: joinLeases }
+const DEFERRED: ProposeOptions = { mayWait: true, defersWrite: true }
 
 /**
  * Proposes a partition leader's commands to Raft. Cursor and lease operations from the same event loop iteration share
@@ -65,6 +67,7 @@ const LEASES: SharedForm = { bytesMax: 32 * 1024, join: joinLeases }
 export class PartitionProposals {
   readonly #leader: Leader
   readonly #pending = new PendingProposals<Applied>()
+  readonly #replication = new DelayedReplication()
   #shared: SharedEntry | undefined
 
   constructor(leader: Leader) {
@@ -72,17 +75,18 @@ export class PartitionProposals {
   }
 
   /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
-  propose(command: Uint8Array, options?: { readonly mayWait: boolean }): Proposed {
+  propose(command: Uint8Array, options?: ProposeOptions): Proposed {
     this.#leader.checkCurrent()
     checkEntryLevel(command, this.#leader.replica.featureLevel)
-    return this.#accepted(this.#leader.replica.group.propose([command], options))
+    return this.#accepted(this.#leader.replica.group.propose([command], options), options?.mayWait)
   }
 
   /**
    * Operations share a log entry if the feature level allows it.
+   * @param mayWait lets a lease operation wait briefly for the partition's next Raft round
    * @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION
    */
-  move(operation: CursorOperation): ProposedMove {
+  move(operation: CursorOperation, mayWait = false): ProposedMove {
     this.#leader.checkCurrent()
     const level = this.#leader.replica.featureLevel
     switch (operation.kind) {
@@ -98,6 +102,7 @@ export class PartitionProposals {
           ? this.#share(encodeCompactCursors([operation]), CURSORS)
           : this.#alone(encodeCursors([operation]))
       default:
+        if (mayWait && this.#shared === undefined) return this.#alone(encodeLease(operation), DEFERRED)
         return hasFeature(level, 'leaseTable')
           ? this.#share(encodeLease(operation), LEASES)
           : this.#alone(encodeLease(operation))
@@ -110,11 +115,12 @@ export class PartitionProposals {
 
   /** Fails all proposals in flight with an unknown outcome. @param leader the new leader, or 0 if none is known */
   leadershipLost(leader: number): void {
+    this.#replication.cancel()
     this.#pending.leadershipLost(leader)
   }
 
-  #alone(command: Uint8Array): ProposedMove {
-    const { index, decided } = this.propose(command)
+  #alone(command: Uint8Array, options?: ProposeOptions): ProposedMove {
+    const { index, decided } = this.propose(command, options)
     return { index, decided, place: 0 }
   }
 
@@ -162,9 +168,12 @@ export class PartitionProposals {
     return { index, decided, moves, form, bytesLeft: bytesMax }
   }
 
-  #accepted(outcome: ProposeResult): Proposed {
+  #accepted(outcome: ProposeResult, mayWait = false): Proposed {
     switch (outcome.kind) {
       case 'accepted':
+        // An urgent entry takes the waiting ones with it.
+        if (mayWait) this.#replication.soon(this.#leader.replica.group)
+        else this.#replication.cancel()
         return { index: outcome.firstIndex, decided: this.#pending.wait(outcome.firstIndex, outcome.term) }
       case 'overloaded': {
         const { name } = this.#leader.replica.info

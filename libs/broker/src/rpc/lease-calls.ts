@@ -30,7 +30,7 @@ export const LEASE_HANDLERS = handlers({
     outcomes.record(call, consumers.leases(consumerId), appendTime)
     const { state } = parts.metadata
     const rules = {
-      deliveriesMax: state.consumer(consumerId)?.leases?.deliveriesMax,
+      terms: state.consumer(consumerId)?.leases,
       isCompacted: state.topic(info.topic)?.settings.retentionByKey,
       needsOutcome: parts.failures.outcomeRule(leaderOf(parts, raftGroupId)),
     }

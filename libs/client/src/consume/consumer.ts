@@ -118,6 +118,7 @@ export class Consumer implements DeliveryOwner {
       signal,
       onLost: (error) => this.report(() => parts.onLost?.(error)),
       onUnreleased: (deliveries) => this.#keepOrNack(deliveries),
+      mayAckWait: () => this.#mayAckWait(),
       onIdle: () => this.#wake(),
       onRoom: () => this.#wake(),
     }
@@ -368,7 +369,7 @@ export class Consumer implements DeliveryOwner {
     await nextTurn()
     if (this.#leases === undefined || now - this.#caughtUpAt < this.#leases.intervalMs) return
     const settled = async (): Promise<void> => {
-      while (!this.#settlements.isIdle) await this.#change()
+      while (this.#settlements.isSending) await this.#change()
     }
     await endsWithin(Promise.all([this.#leases.extendDue(), settled()]), CATCH_UP_MS_MAX)
     this.#caughtUpAt = performance.now()
@@ -406,6 +407,22 @@ export class Consumer implements DeliveryOwner {
       onRelease: () => this.#fetches.surplusReleased(),
       onKept: (deliveries) => this.#keep(deliveries),
     })
+  }
+
+  /**
+   * Returns true if the consumer waits only for new messages. If a group member stops meanwhile, it recalls its long poll
+   * from every partition, which also commits a deferred ack.
+   */
+  #mayAckWait(): boolean {
+    return (
+      this.#phase === 'open' &&
+      this.#fetches.isLongPolling &&
+      !this.hasPrefetched &&
+      this.registration.isGroup &&
+      this.#parts.pool === undefined &&
+      this.deliveriesMax > 1 &&
+      this.#policy.isFollowing
+    )
   }
 
   #freeCount(offeredCount = this.#offeredCount): number {

@@ -39,6 +39,10 @@ export class FetchLoop {
     return this.#state !== 'idle'
   }
 
+  get isLongPolling(): boolean {
+    return this.#state === 'long-polling'
+  }
+
   /** Whether the consumer expects messages within a round trip or two, so that a pool's other topics wait for them. */
   get isRefilling(): boolean {
     const { policy, workload } = this.#parts

@@ -39,6 +39,7 @@ export interface Registration {
   readonly clusterId: string | undefined
   /** The topic's creation time, a slash, and an id of the cluster's latest restore. Clusters before 0.5.0 do not report it. */
   readonly lineage?: string | undefined
+  readonly acceptsMayWait?: boolean
   readonly isGroup: boolean
   readonly group?: string | undefined
   readonly workerName?: string | undefined
@@ -135,6 +136,7 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     ephemeral,
     clusterId: response['cluster_id'] as string | undefined,
     lineage: response['topic_lineage'] as string | undefined,
+    acceptsMayWait: response['accepts_may_wait'] === true,
     isGroup: group !== undefined,
     group,
     workerName: group === undefined ? undefined : (options.workerName ?? processName()),

@@ -22,6 +22,9 @@ export interface SettlementsParts {
   readonly onLost: (error: SluiceError) => void
   /** Called with the deliveries that could not be released, because the cluster's version has no release operation. */
   readonly onUnreleased: (deliveries: readonly Delivery[]) => void
+  /** Returns true if nothing in the consumer would wait for the response to an ack that is sent now. */
+  readonly mayAckWait: () => boolean
+  /** Called when `isSending` has become false, or `isIdle` true. */
   readonly onIdle: () => void
   /** Called when `isBacklogged` has become false. */
   readonly onRoom: () => void
@@ -39,20 +42,28 @@ type Send = (deliveries: readonly Delivery[]) => Promise<void>
 
 /**
  * Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight are batched into the
- * next request.
+ * next request. Only an ack that the cluster may defer holds back no others.
  */
 export class Settlements {
   readonly #parts: SettlementsParts
   /** One queue for acks, and one for each distinct release or nack. A queue exists until its last request has completed. */
   readonly #queues = new Map<string, Delivery[]>()
   #queuedResultBytes = 0
+  #acceptsMayWait: boolean
+  #hasDeferredAck = false
 
   constructor(parts: SettlementsParts) {
     this.#parts = parts
+    this.#acceptsMayWait = parts.registration.acceptsMayWait === true
   }
 
   get isIdle(): boolean {
-    return this.#queues.size === 0
+    return this.#queues.size === 0 && !this.#hasDeferredAck
+  }
+
+  /** Whether any request other than a deferred ack is queued or in flight. */
+  get isSending(): boolean {
+    return this.#queues.size > 0
   }
 
   /** Whether handlers produce results faster than the cluster stores them, and must wait. */
@@ -109,6 +120,21 @@ export class Settlements {
 
   readonly #sendAck: Send = (deliveries) => this.#post('ack', deliveries)
 
+  async #sendDeferredAck(deliveries: readonly Delivery[]): Promise<void> {
+    this.#hasDeferredAck = true
+    try {
+      await this.#post('ack', deliveries, { may_wait: true })
+    } catch (error) {
+      // During an upgrade, the request may reach an older read manager than the registration did.
+      if (error instanceof SluiceError && error.response['field'] === 'may_wait') {
+        this.#acceptsMayWait = false
+        for (const delivery of deliveries) this.ack(delivery)
+      } else this.#lose(error)
+    }
+    this.#hasDeferredAck = false
+    if (this.isIdle) this.#parts.onIdle()
+  }
+
   readonly #sendRelease: Send = async (deliveries) => {
     await extensionsOf(deliveries)
     try {
@@ -145,13 +171,15 @@ export class Settlements {
   async #drain(kind: string, queue: Delivery[], send: Send): Promise<void> {
     this.#queues.set(kind, queue)
     await nextTurn()
+    if (kind === 'ack' && this.#acceptsMayWait && !this.#hasDeferredAck && this.#parts.mayAckWait())
+      void this.#sendDeferredAck(this.#dequeue(queue))
     while (queue.length > 0) {
       const deliveries = this.#dequeue(queue)
       if (deliveries.some(hasProgress)) await this.#sendLastProgress(deliveries.filter(hasProgress))
       await send(deliveries).catch(this.#lose)
     }
     this.#queues.delete(kind)
-    if (this.isIdle) this.#parts.onIdle()
+    if (!this.isSending) this.#parts.onIdle()
   }
 
   #dequeue(queue: Delivery[]): readonly Delivery[] {

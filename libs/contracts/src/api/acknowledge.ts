@@ -2,7 +2,7 @@ import Type from 'typebox'
 import { optional, required } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { Count, PartitionName, Success } from '../definition/response.js'
-import { OFFSET, PARTITION } from '../definition/value-types.js'
+import { BOOLEAN, OFFSET, PARTITION } from '../definition/value-types.js'
 import { parseAck, parseAckMessages } from '../parsers/ack-request.js'
 import { BY_ACK_ID } from '../parsers/job-values.js'
 import { Cursor } from './shared/consumer-lag.js'
@@ -17,6 +17,11 @@ const position = {
 const logEpoch = optional(
   OFFSET,
   'The `log_epoch` of all these messages. Their partition then reports the last of them as `last_acked` in its lag. The inbox uses it to detect a restored database.',
+)
+
+const mayWait = optional(
+  BOOLEAN,
+  "Allows a delay of up to 20 ms, so that the ack can share a disk write with the partition's next message. Set it only if the worker continues without waiting for the response.",
 )
 
 const resultFields = {
@@ -45,7 +50,13 @@ export const acknowledge = defineOperation({
       { title: 'By offset', fields: position },
       {
         title: 'By ack id',
-        fields: { ...consumerFields, ack_ids: ackIdsField, log_epoch: logEpoch, ...resultFields },
+        fields: {
+          ...consumerFields,
+          ack_ids: ackIdsField,
+          log_epoch: logEpoch,
+          may_wait: mayWait,
+          ...resultFields,
+        },
       },
     ],
     // Acknowledging is a hot path, and has hand-written parsers.

@@ -121,6 +121,12 @@ export const registerConsumer = defineOperation({
     cluster_id: Text(
       'The id of the cluster, which a restore preserves. Together with `consumer_id`, it identifies the consumer permanently.',
     ),
+    accepts_may_wait: Type.Optional(
+      Type.Boolean({
+        description:
+          'With `ack: each`: true, because an ack can have `may_wait`. Versions up to 0.6.0 omit it.',
+      }),
+    ),
     topic_lineage: Type.Optional(
       Text(
         "With `ack: each`: the topic's creation time, a slash, and an id that changes with every restore or forced recovery of the cluster.",

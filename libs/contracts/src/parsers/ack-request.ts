@@ -18,6 +18,8 @@ export interface SettleMessagesRequest extends ConsumerRequest {
   readonly logEpoch?: number
   /** Only in an ack. */
   readonly results?: AckedResults
+  /** Only in an ack. */
+  readonly mayWait?: true
 }
 
 export const ACK_IDS = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
@@ -27,6 +29,7 @@ const MESSAGES_FIELDS: ReadonlySet<string> = new Set([
   ...CONSUMER_REQUEST_FIELDS,
   'ack_ids',
   'log_epoch',
+  'may_wait',
   'results',
   'result_errors',
 ])
@@ -54,5 +57,6 @@ export function parseAckMessages(body: unknown): SettleMessagesRequest {
     ...consumerRequestOf(fields),
     ...(logEpoch !== undefined && { logEpoch }),
     ...(results !== undefined && { results }),
+    ...(fields.boolean('may_wait') === true && { mayWait: true }),
   }
 }

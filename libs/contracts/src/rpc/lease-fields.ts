@@ -225,6 +225,11 @@ export const leaseResponse = gathered(leaseResponseFields, ({ batches }) => batc
 // Every kind of settlement begins with a duration and an error.
 const noDuration = unused(u32, 0)
 const noError = unused(text, '')
+/** It takes the place of the duration, which brokers up to 0.6.0 ignore in an ack. */
+const ackFlags = u32.map<{ readonly mayWait?: true }>(
+  (flags) => (flags === 1 ? { mayWait: true } : {}),
+  ({ mayWait }) => (mayWait ? 1 : 0),
+)
 
 /** `text` is JSON, empty for a job that returned nothing, or with `isError` the reason why there is no result. */
 const results = list(struct({ offset: natural, isError: bool, text }))
@@ -232,7 +237,7 @@ const results = list(struct({ offset: natural, isError: bool, text }))
 const progress = list(struct({ offset: natural, text }))
 
 const wireSettlement = variants({
-  acknowledge: merged(noDuration, noError),
+  acknowledge: merged(ackFlags, noError),
   /** The leases expire `forMs` from now. */
   extend: merged(struct({ forMs: u32 }), noError),
   nack: struct({ afterMs: u32, error: text }),
@@ -255,7 +260,12 @@ type WireSettlement = Decoded<typeof wireSettlement>
 
 /** `results` and `progress` refer to some of the settled messages. An extension with `progress` never shortens a lease. */
 export type Settlement =
-  | { readonly kind: 'acknowledge'; readonly logEpoch?: number; readonly results?: Decoded<typeof results> }
+  | {
+      readonly kind: 'acknowledge'
+      readonly logEpoch?: number
+      readonly results?: Decoded<typeof results>
+      readonly mayWait?: true
+    }
   | { readonly kind: 'extend'; readonly forMs: number; readonly progress?: Decoded<typeof progress> }
   | Exclude<WireSettlement, { kind: `acknowledge${string}` | `extend${string}` }>
 

@@ -21,6 +21,7 @@ import {
 } from './leader.js'
 import { BLANK, BY_TRANSFER } from './message.js'
 import { RaftLog } from './raft-log.js'
+import { NO_WRITE } from './raft-log.js'
 import { respondToRecovery, Recovery } from './recovery.js'
 import { NodeState } from './node-state.js'
 import type { PeerProgress } from './progress.js'
@@ -386,7 +387,7 @@ export class RaftCore {
     return (
       state.hardStateChanged ||
       state.changed ||
-      state.log.hasPending ||
+      this.#hasLogWrite ||
       !state.outgoing.isEmpty ||
       this.#leader?.needsFlush === true ||
       this.#forwardedReads?.hasAsked === true ||
@@ -401,11 +402,11 @@ export class RaftCore {
     this.#endRecovery()
     this.#leader?.flush()
     this.#forwardedReads?.flush()
-    const stores = state.hardStateChanged || state.log.hasPending
+    const stores = state.hardStateChanged || this.#hasLogWrite
     const persistId = stores ? ++this.#persistId : 0
     if (stores) this.#election?.handedOut(persistId)
     const hardState = stores ? state.takeHardState() : undefined
-    const { snapshot, truncateFrom, entries } = state.log.handOut(persistId)
+    const { snapshot, truncateFrom, entries } = stores ? state.log.handOut(persistId) : NO_WRITE
     if (snapshot !== undefined) this.#applyingTo = snapshot.index
     const applyFrom = this.#applyingTo + 1
     if (this.#mayApply) this.#applyingTo = this.#applyLimit()
@@ -434,6 +435,10 @@ export class RaftCore {
   #forwardRead(token: number): boolean {
     this.#forwardedReads ??= new ForwardedReads(this.#state)
     return this.#forwardedReads.ask(token)
+  }
+
+  get #hasLogWrite(): boolean {
+    return this.#state.log.hasPending && this.#leader?.defersWrite !== true
   }
 
   get #mayApply(): boolean {

@@ -37,6 +37,11 @@ export interface ProposeOptions {
    * another proposal or a read), on a call to `replicate`, or on the next tick.
    */
   readonly mayWait: boolean
+  /**
+   * With `mayWait`, also delays the leader's own write, until the second tick at the latest. If a write is due anyway,
+   * the entries join it and do not wait.
+   */
+  readonly defersWrite?: boolean
 }
 
 export type ProposeResult =
@@ -91,6 +96,10 @@ export class Leader {
     return this.#needsFlush
   }
 
+  get defersWrite(): boolean {
+    return this.#replication.defersWrite
+  }
+
   /** True once a configuration in which this node is not a voter is committed. */
   get isRemoved(): boolean {
     const { membership, commit } = this.#state
@@ -108,7 +117,7 @@ export class Leader {
   /** Returns `quorum-lost` if no majority responded within an election timeout. */
   tick(): 'leads' | 'quorum-lost' {
     const { limits } = this.#state
-    this.replicate()
+    if (this.#replication.tickHold()) this.replicate()
     if (this.#transferee !== undefined && ++this.#transferElapsed >= limits.electionTicks)
       this.#transferee = undefined
     if (++this.#quorumElapsed >= limits.electionTicks) {
@@ -146,16 +155,18 @@ export class Leader {
     return { kind: 'accepted', firstIndex: log.lastIndex + 1, term }
   }
 
-  propose(proposals: readonly Proposal[], { mayWait }: ProposeOptions = { mayWait: false }): ProposeResult {
+  propose(proposals: readonly Proposal[], options?: ProposeOptions): ProposeResult {
     let bytes = 0
     for (const { data } of proposals) bytes += RaftLog.proposalCostBytes(data.length)
     const outcome = this.admit(bytes)
     if (outcome.kind !== 'accepted') return outcome
     const { log } = this.#state
     const { firstIndex, term } = outcome
+    const defersWrite = options?.defersWrite === true
+    const joinsWrite = defersWrite && log.hasPending && !this.defersWrite
     for (const { kind, data } of proposals) log.appendOwn(term, kind, data)
     this.#uncommittedBytes += bytes
-    if (mayWait) this.#replication.hold(firstIndex)
+    if (options?.mayWait === true && !joinsWrite) this.#replication.hold(firstIndex, defersWrite)
     else {
       this.#replication.release()
       this.#needsFlush = true

@@ -22,7 +22,7 @@ export interface LogWrite {
 
 /** Shared by all idle logs, to save memory. Never modified. */
 const NONE: never[] = []
-const NOTHING: LogWrite = { snapshot: undefined, truncateFrom: undefined, entries: NONE }
+export const NO_WRITE: LogWrite = { snapshot: undefined, truncateFrom: undefined, entries: NONE }
 
 /** An in-flight write. Once it completes, the log is durable up to `last`. */
 interface HandedOut {
@@ -165,7 +165,7 @@ export class RaftLog {
 
   /** Returns the pending changes as one write, which the stored log must reflect before the next call. */
   handOut(persistId: number): LogWrite {
-    if (!this.hasPending) return NOTHING
+    if (!this.hasPending) return NO_WRITE
     this.membership.compacted(this.#view.compactedIndex)
     const snapshot = this.#restored
     const truncateFrom = this.#truncateFrom

@@ -10,6 +10,8 @@ export class Replication {
   readonly #state: NodeState
   /** Index of the first log entry whose replication is deferred, or Infinity if none is. */
   #heldFrom: LogIndex = Infinity
+  #heldTicks = 0
+  #defersWrite = false
 
   constructor(state: NodeState) {
     this.#state = state
@@ -99,15 +101,30 @@ export class Replication {
     return smallest
   }
 
+  /** True while all entries that the leader has not written yet may wait for `release`. */
+  get defersWrite(): boolean {
+    return this.#defersWrite
+  }
+
   /** Defers replication from this index on, until `release`. */
-  hold(from: LogIndex): void {
+  hold(from: LogIndex, defersWrite: boolean): void {
+    // Entries that are written at once are due at the first tick.
+    if (!defersWrite) this.#heldTicks = 1
     this.#heldFrom = Math.min(this.#heldFrom, from)
+    this.#defersWrite = defersWrite
+  }
+
+  /** Counts a tick, and returns true if deferred entries are now due. */
+  tickHold(): boolean {
+    return this.#heldFrom !== Infinity && ++this.#heldTicks > 1
   }
 
   /** Returns true if any entries had been deferred. */
   release(): boolean {
     const held = this.#heldFrom !== Infinity
     this.#heldFrom = Infinity
+    this.#heldTicks = 0
+    this.#defersWrite = false
     return held
   }
 

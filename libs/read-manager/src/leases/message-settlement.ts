@@ -37,6 +37,8 @@ interface SettlementParts {
   readonly sweep: Pick<DeadLetterSweep, 'collect'>
 }
 
+const ACK: Settlement = { kind: 'acknowledge' }
+const DEFERRABLE_ACK: Settlement = { kind: 'acknowledge', mayWait: true }
 /** The error that is recorded for a nack without one, so that a dead letter can tell it from an expired lease. */
 const NACKED = 'A worker nacked the message without giving an error.'
 /** More concurrent requests to partitions would overload the connections that all clients share. */
@@ -62,9 +64,8 @@ export class MessageSettlement {
     const { logEpoch, results } = request
     if (results !== undefined) await this.#checkLevel('An ack with results', 'jobs', 'ack')
     const isRemembered = logEpoch !== undefined && hasFeature(this.#featureLevel, 'lastAck')
-    await this.#settle(consumer, request, () =>
-      isRemembered ? { kind: 'acknowledge', logEpoch } : { kind: 'acknowledge' },
-    )
+    const plain = request.mayWait ? DEFERRABLE_ACK : ACK
+    await this.#settle(consumer, request, () => (isRemembered ? { kind: 'acknowledge', logEpoch } : plain))
   }
 
   /** A message on its last attempt goes to the dead-letter topic without a backoff. */

@@ -58,7 +58,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
     omits: { worker: 'It is only a label.' },
   },
   acknowledge: {
-    sets: ['ack_ids', 'results', 'result_errors', 'partition', 'offset'],
+    sets: ['ack_ids', 'results', 'result_errors', 'may_wait', 'partition', 'offset'],
     omits: { log_epoch: 'Only the inbox sends it, which needs a real database.' },
   },
   nack: { options: ['nack'], sets: ['ack_ids', 'dead_letter'] },

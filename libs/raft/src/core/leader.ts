@@ -192,7 +192,7 @@ export class Leader {
 
   receiveAppendResponse(response: RaftMessage): void {
     if (!this.#replication.receiveResponse(response)) return
-    this.#needsFlush = true
+    if (this.#replication.hasNewsFor(response.from)) this.#needsFlush = true
     this.#advanceCommit()
     if (response.from === this.#transferee?.id) this.#handOver(this.#transferee)
   }
@@ -429,11 +429,11 @@ export class Leader {
     this.#admitRecovering()
     const { log, membership } = this.#state
     const before = this.#state.commit
-    if (!this.#replication.advanceCommit()) return
+    if (before === log.lastIndex || !this.#replication.advanceCommit()) return
     for (let i = before + 1; i <= this.#state.commit; i++) this.#uncommittedBytes -= log.costBytes(i)
     invariant(this.#uncommittedBytes >= 0, 'the count of uncommitted bytes must not be negative')
     // Reads may be waiting for the first commit of the term.
-    this.#needsFlush = true
+    if (!this.#state.defersCommits || this.#reads?.hasAsked === true) this.#needsFlush = true
     // Members act on a configuration once it is committed, so send them the commit index immediately.
     if (membership.index > before) this.#tellCommit()
     const { configuration } = membership

@@ -52,6 +52,13 @@ export class Replication {
     return progress.recordRejection(response.index, agreement.index)
   }
 
+  /** Returns true if a member has yet to be sent an entry, or a commit index that is not deferred. */
+  hasNewsFor(peer: NodeId): boolean {
+    const { next, commitSent } = this.progress(peer)!
+    const { log, commit, defersCommits } = this.#state
+    return next <= log.lastIndex || (!defersCommits && commitSent < commit)
+  }
+
   /**
    * Advances the leader's commit index as far as the Raft paper allows, and returns true if it moved.
    * "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N, and

@@ -31,8 +31,9 @@ export interface RaftTransport {
 type StampFor = (peer: NodeId, priority: FramePriority) => RoutedMessage | undefined
 
 interface Waiting {
-  urgent: RoutedMessage[]
-  normal: RoutedMessage[]
+  readonly peer: NodeId
+  readonly urgent: RoutedMessage[]
+  readonly normal: RoutedMessage[]
 }
 
 /**
@@ -44,7 +45,8 @@ export class Outbox {
   readonly #stampFor: StampFor | undefined
   #epoch: number
   #isMuted = false
-  readonly #byPeer = new Map<NodeId, Waiting>()
+  /** The peers that have messages waiting. */
+  #waiting: Waiting[] = []
   readonly #spokenTo = new Set<NodeId>()
   /** Up-to-date followers get identical frames, so the last encoding can often be reused. */
   #last: { readonly messages: readonly RoutedMessage[]; readonly parts: readonly Uint8Array[] } | undefined
@@ -64,10 +66,14 @@ export class Outbox {
     return this.#isMuted
   }
 
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0
+  }
+
   /** Drops the waiting messages, and all others until `resume`. */
   mute(): void {
     this.#isMuted = true
-    this.#byPeer.clear()
+    this.#waiting = []
   }
 
   resume(epoch: number): void {
@@ -78,30 +84,26 @@ export class Outbox {
   add(routed: RoutedMessage): void {
     if (this.#isMuted) return
     const { to, kind } = routed.message
-    let waiting = this.#byPeer.get(to)
+    let waiting = this.#waiting.find(({ peer }) => peer === to)
     if (waiting === undefined) {
-      waiting = { urgent: [], normal: [] }
-      this.#byPeer.set(to, waiting)
+      waiting = { peer: to, urgent: [], normal: [] }
+      this.#waiting.push(waiting)
     }
-    const bulky = kind === MessageKind.APPEND || kind === MessageKind.APPEND_RESPONSE
-    waiting[bulky ? 'normal' : 'urgent'].push(routed)
+    if (kind === MessageKind.APPEND || kind === MessageKind.APPEND_RESPONSE) waiting.normal.push(routed)
+    else waiting.urgent.push(routed)
   }
 
   /** Returns true if messages exceeded the per-peer limit, and remain for the next flush. */
   flush(): boolean {
-    let left = false
-    for (const [peer, waiting] of this.#byPeer) {
-      if (waiting.urgent.length > 0) {
-        this.#sendAll(peer, waiting.urgent, 'urgent')
-        waiting.urgent = []
-      }
-      if (waiting.normal.length > 0) {
-        waiting.normal = this.#sendAll(peer, waiting.normal, 'normal')
-        left ||= waiting.normal.length > 0
-      }
+    const waiting = this.#waiting
+    if (waiting.length === 0) return false
+    this.#waiting = []
+    for (const { peer, urgent, normal } of waiting) {
+      if (urgent.length > 0) this.#sendAll(peer, urgent, 'urgent')
+      if (normal.length > 0) this.#sendAll(peer, normal, 'normal')
     }
     this.#last = undefined
-    return left
+    return !this.isEmpty
   }
 
   /** Sends an empty frame as a process-level heartbeat, unless the peer was sent Raft messages since the last call. */
@@ -110,8 +112,8 @@ export class Outbox {
     this.#last = undefined
   }
 
-  /** Returns the messages that exceed `TURN_BYTES_MAX`. */
-  #sendAll(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): RoutedMessage[] {
+  /** Leaves the messages that exceed `TURN_BYTES_MAX` for the next flush. */
+  #sendAll(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): void {
     this.#spokenTo.add(peer)
     let start = 0
     let frameBytes = 0
@@ -122,13 +124,15 @@ export class Outbox {
         this.#send(peer, messages.slice(start, i), priority)
         start = i
         frameBytes = 0
-        if (turnBytes > TURN_BYTES_MAX) return messages.slice(i)
+        if (turnBytes > TURN_BYTES_MAX) {
+          for (const left of messages.slice(i)) this.add(left)
+          return
+        }
       }
       frameBytes += size
       turnBytes += size
     }
     this.#send(peer, start === 0 ? messages : messages.slice(start), priority)
-    return []
   }
 
   #send(peer: NodeId, messages: readonly RoutedMessage[], priority: FramePriority): void {

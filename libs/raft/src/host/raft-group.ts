@@ -338,8 +338,9 @@ export class RaftGroup {
 
   receive(message: RaftMessage, entries: readonly Entry[]): void {
     if (this.#closed) return
+    const wasQuiesced = this.#core.isQuiesced
     this.#completed().step(message, entries)
-    this.#host.markDirty(this)
+    if (wasQuiesced || this.#core.hasOutput()) this.#host.markDirty(this)
     if (this.#isRecovering || !this.#core.isRecovering) return
     this.#host.rolledBack(
       `node ${message.from} has this node's acknowledgement of entry ${message.commit} of ${this.log.name}, which is not in the log`,
@@ -461,6 +462,7 @@ export class RaftGroup {
     if (!this.#closed) this.log.evictTo?.(Math.min(index, this.#core.durableIndex))
   }
 
+  /** Queues the messages that waited for a write. The host must then flush its outbox. */
   persisted(completion: Completion): void {
     const first = this.#outstanding.shift()
     invariant(first === completion, 'the log must complete writes in submission order')
@@ -470,7 +472,7 @@ export class RaftGroup {
     for (const message of completion.messages) this.#sender.send(message)
     this.#dropStaleWrites()
     this.#writes?.persistedTo(this.#core.durableIndex)
-    this.#host.markDirty(this)
+    if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 
   appliedTo(index: LogIndex): void {

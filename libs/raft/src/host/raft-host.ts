@@ -152,6 +152,7 @@ export class RaftHost implements GroupHost {
   /** Set when a group closes or changes its membership. */
   #peersMayLeave = false
   #ticksToBeat = 0
+  #writesInFlight = 0
   #scheduled = false
   #stopped = false
   #stopTicker: (() => void) | undefined
@@ -579,22 +580,31 @@ export class RaftHost implements GroupHost {
       const writes: LogWrite[] = []
       const completions: Completion[] = []
       for (const group of dirty) group.collect(writes, completions)
-      if (completions.length > 0) this.#options.store.append(writes, () => this.#persisted(completions))
-      else if (writes.length > 0) this.#options.store.append(writes)
+      if (completions.length > 0) {
+        this.#writesInFlight++
+        this.#options.store.append(writes, () => this.#persisted(completions))
+      } else if (writes.length > 0) this.#options.store.append(writes)
       for (const group of dirty) group.carryOut()
-      if (this.#outbox.flush()) this.#schedule()
-      this.#options.transport.flush?.()
+      this.#flush()
     } catch (error) {
       this.fatal(toError(error))
     }
   }
 
+  #flush(): void {
+    if (this.#outbox.flush()) this.#schedule()
+    this.#options.transport.flush?.()
+  }
+
   #persisted(completions: readonly Completion[]): void {
     if (this.#stopped) return
     try {
-      // Responses that waited for the fsync are sent in the next event loop iteration, together with any output they
-      // enable.
+      // The responses wait for a turn only if other messages may share their frames.
+      const mayShare = --this.#writesInFlight > 0 || this.#scheduled
       for (const completion of completions) completion.group.persisted(completion)
+      if (this.#outbox.isEmpty || this.isStopped) return
+      if (mayShare) this.#schedule()
+      else this.#flush()
     } catch (error) {
       this.fatal(toError(error))
     }

@@ -106,6 +106,8 @@ export class HostCluster {
   readonly #timings: Partial<RaftTimings>
   /** Snapshots that are sent do not arrive. */
   losesSnapshots = false
+  /** The node of each turn so far. */
+  turns: number[] = []
   readonly #cut = new Set<string>()
   #queue: (() => void)[] = []
 
@@ -122,6 +124,7 @@ export class HostCluster {
       readonly snapshot?: SnapshotMeta
       readonly uuid?: Uint8Array
       readonly keepsCommit?: boolean
+      readonly defersCommits?: boolean
       readonly seed?: number
     } & Pick<RaftHostOptions, 'epoch' | 'rollbacks'> = {},
   ): Node {
@@ -143,7 +146,13 @@ export class HostCluster {
       },
       random: new SeededRandom(options.seed ?? id),
       timings: this.#timings,
-      scheduler: { soon: (run) => void this.#queue.push(run), every: () => () => undefined },
+      scheduler: {
+        soon: (run) => {
+          this.turns.push(id)
+          this.#queue.push(run)
+        },
+        every: () => () => undefined,
+      },
       snapshots: this.#carrier(id),
       onFatal: (error) => this.failures.push(error),
     })
@@ -154,6 +163,7 @@ export class HostCluster {
       voters: (options.voters ?? [1, 2, 3]).map(idOf),
       applied: machine.applied,
       keepsCommit: options.keepsCommit ?? false,
+      defersCommits: options.defersCommits ?? false,
       machine,
       ...(options.snapshot === undefined ? {} : { snapshot: options.snapshot }),
     }

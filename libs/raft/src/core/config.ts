@@ -19,7 +19,7 @@ export interface CoreConfig {
   readonly hardState: HardState
   /** True if this node lost its log or votes. It must recover from its peers before it votes. */
   readonly isRecovering?: boolean
-  /** Sends a new commit index with the next append or heartbeat instead of immediately. Default false. */
+  /** See `GroupSettings.defersCommits`. */
   readonly defersCommits?: boolean
   /** See `RaftHostOptions.isReluctant`. */
   readonly isReluctant?: (() => boolean) | undefined

@@ -47,6 +47,10 @@ export type ReadIndexResult =
   | { readonly kind: 'not-leader'; readonly leader: NodeId | 0 }
   | { readonly kind: 'overloaded' }
 
+/** Bounds on what a follower applies in bulk, so that it does not block the event loop for long. */
+const DEFERRED_ENTRIES_MAX = 16
+const DEFERRED_BYTES_MAX = 64 * 1024
+
 /**
  * The Raft algorithm for one node in one Raft group. It is deterministic and has no timers, clock or I/O. Its caller,
  * the host, writes to disk and sends over the network what `take` returns.
@@ -70,6 +74,10 @@ export class RaftCore {
   #persistedId = 0
   /** End of the range that the caller is applying. Equals `applied` between ranges. */
   #applyingTo: LogIndex
+  /** The bytes received since this follower began to defer applying, or `undefined` if it does not defer. */
+  #deferredBytes: number | undefined
+  /** The highest index that a read on this follower has waited for. */
+  #readIndex: LogIndex = 0
 
   constructor(config: CoreConfig) {
     this.#state = new NodeState(config)
@@ -159,6 +167,7 @@ export class RaftCore {
   tick(): void {
     const state = this.#state
     if (this.isQuiesced) return
+    this.#deferredBytes = undefined
     this.#forwardedReads?.tick()
     if (this.#recovery !== undefined) {
       state.electionElapsed++
@@ -311,6 +320,7 @@ export class RaftCore {
     // an older configuration is pointless.
     if (snapshot.term > state.term) this.#follow(snapshot.term, 0)
     else if (this.#election !== undefined && snapshot.index > state.commit) this.#follow(state.term, 0)
+    this.#deferredBytes = undefined
     restoreSnapshot(state, snapshot)
     if (state.leader !== 0 && this.takesLog)
       acknowledge(state, { from: state.leader }, Math.max(snapshot.index, state.commit))
@@ -442,6 +452,7 @@ export class RaftCore {
   }
 
   get #mayApply(): boolean {
+    if (this.#deferredBytes !== undefined) return false
     const { applied, commit, log } = this.#state
     return this.#applyingTo === applied && applied < Math.min(commit, log.durableIndex)
   }
@@ -496,6 +507,7 @@ export class RaftCore {
   }
 
   #receive(message: RaftMessage, entries: readonly Entry[]): void {
+    if (message.kind !== MessageKind.APPEND) this.#deferredBytes = undefined
     switch (message.kind) {
       case MessageKind.PRE_VOTE:
       case MessageKind.VOTE:
@@ -507,7 +519,7 @@ export class RaftCore {
         this.#receiveVote(message)
         break
       case MessageKind.APPEND:
-        if (this.#hearLeader(message.from) && this.takesLog) receiveAppend(this.#state, message, entries)
+        if (this.#hearLeader(message.from) && this.takesLog) this.#receiveAppend(message, entries)
         break
       case MessageKind.HEARTBEAT:
         if (this.#recovery === undefined && showsLoss(this.#state, message)) this.recover()
@@ -529,6 +541,7 @@ export class RaftCore {
         this.#leader?.receiveReadRequest(message)
         break
       case MessageKind.READ_INDEX_RESPONSE:
+        this.#readIndex = Math.max(this.#readIndex, message.index)
         this.#forwardedReads?.receive(message)
         break
       case MessageKind.RECOVERY:
@@ -537,6 +550,23 @@ export class RaftCore {
       default:
         unreachable(message.kind)
     }
+  }
+
+  /**
+   * With `defersCommits`, the entries that a series of appends commits are applied together, which is cheaper. A tick or
+   * any other message ends the series.
+   */
+  #receiveAppend(message: RaftMessage, entries: readonly Entry[]): void {
+    const state = this.#state
+    const { applied } = state
+    const mayDefer = state.defersCommits && this.#applyingTo === applied && !this.#mayApply
+    receiveAppend(state, message, entries)
+    if (!mayDefer) return
+    let bytes = this.#deferredBytes ?? 0
+    for (const { data } of entries) bytes += data.length
+    const isFull = bytes >= DEFERRED_BYTES_MAX || state.commit - applied >= DEFERRED_ENTRIES_MAX
+    const isAwaited = applied < this.#readIndex || applied < state.membership.index || this.isRecovering
+    this.#deferredBytes = isFull || isAwaited ? undefined : bytes
   }
 
   /** "If votes received from majority of servers: become leader" (Raft paper, figure 2). */
@@ -624,6 +654,7 @@ export class RaftCore {
   }
 
   #startElection(kind: ElectionKind): void {
+    this.#deferredBytes = undefined
     this.#forwardedReads?.rejectAll()
     if (kind === 'pre-vote') this.#state.becomePreCandidate()
     else this.#state.becomeCandidate()

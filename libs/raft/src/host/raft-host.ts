@@ -103,8 +103,9 @@ export interface GroupSettings {
    */
   readonly keepsCommit?: boolean
   /**
-   * If true, followers learn of a commit, and apply the entry, only with the next append or heartbeat. This saves two
-   * messages per follower and commit. Default false: followers are notified immediately.
+   * If true, followers learn of a commit only with the next append or heartbeat, which saves two messages per follower
+   * and commit. They apply entries in bulk, up to one tick later, unless a read is waiting. Default false: followers
+   * are notified immediately.
    */
   readonly defersCommits?: boolean
   /**

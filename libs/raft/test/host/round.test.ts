@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { HostCluster } from './cluster.js'
+import { HostCluster, idOf } from './cluster.js'
 
 async function deferringCluster(): Promise<HostCluster> {
   const hosts = new HostCluster()
@@ -15,4 +15,36 @@ test('a round takes two turns on the leader, and one on each follower', async ()
   await hosts.propose(1, 'a')
   expect(hosts.texts(1)).toEqual(['a'])
   expect(hosts.turns).toEqual([1, 2, 3, 1])
+})
+
+test('a follower applies in bulk on its next tick', async () => {
+  const hosts = await deferringCluster()
+  for (const text of ['a', 'b', 'c']) await hosts.propose(1, text)
+  expect(hosts.texts(2)).toEqual([])
+  await hosts.tick()
+  expect(hosts.texts(2)).toEqual(['a', 'b'])
+})
+
+test.each([
+  { count: 16, text: 'a' },
+  { count: 3, text: 'a'.repeat(20_000) },
+])('a follower applies without a tick once $count entries have reached a bound', async ({ count, text }) => {
+  const hosts = await deferringCluster()
+  for (let i = 0; i < count; i++) await hosts.propose(1, text)
+  expect(hosts.texts(2)).toHaveLength(0)
+  await hosts.propose(1, text)
+  expect(hosts.texts(2)).toHaveLength(count)
+})
+
+test('neither a read nor a new leader waits for a tick', async () => {
+  const hosts = await deferringCluster()
+  for (const text of ['a', 'b']) await hosts.propose(1, text)
+  const read: string[] = []
+  hosts.group(2).readIndex(() => read.push(...hosts.texts(2)))
+  await hosts.settle()
+  expect(read).toEqual(['a', 'b'])
+  await hosts.propose(1, 'c')
+  hosts.group(1).transferLeadership(idOf(3))
+  await hosts.settle()
+  expect(hosts.texts(3)).toEqual(['a', 'b', 'c'])
 })

@@ -86,7 +86,7 @@ export const RECOVERY_MUTANTS: readonly Mutant[] = [
     id: 'earlier-process-heard',
     bug: "Frames from a peer's earlier process are accepted after a later process has sent one.",
     file: 'host/raft-host.js',
-    find: 'if (epoch < (this.#epochs.get(from) ?? 0))',
+    find: 'if (epoch < (known ?? 0))',
     replace: 'if (false)',
     caughtBy: { kind: 'test', file: 'host/host.test.ts', name: 'an earlier process' },
   },

@@ -1,4 +1,4 @@
-import { BUILD_VERSION, unwrittenBytes } from '@sluice/foundation'
+import { BUILD_VERSION } from '@sluice/foundation'
 import {
   type Entry,
   EntryKind,
@@ -7,6 +7,7 @@ import {
   type RaftGroupId,
   type RaftMessage,
 } from '../core/types.js'
+import { ownMemory, pooledMemory, temporaryView } from './frame-memory.js'
 
 /**
  * The received bytes are not a valid frame of Raft messages. The whole frame is dropped, and none of its messages takes
@@ -102,13 +103,13 @@ export function encodeFrameParts(
   let size = HEAD_BYTES + messages.length * MESSAGE_BYTES
   for (const { entries } of messages)
     for (const { data } of entries) size += ENTRY_BYTES + (data.length < sharedBytesMin ? data.length : 0)
-  const bytes = unwrittenBytes(size)
+  // A transport that takes no parts may rely on a frame filling its ArrayBuffer.
+  const { bytes, view, start } = sharedBytesMin === Infinity ? ownMemory(size) : pooledMemory(size)
   const parts: Uint8Array[] = []
-  let partStart = 0
-  const view = new DataView(bytes.buffer)
-  view.setUint8(0, VERSION)
-  view.setUint32(1, epoch, true)
-  let at = HEAD_BYTES
+  let partStart = start
+  view.setUint8(start, VERSION)
+  view.setUint32(start + 1, epoch, true)
+  let at = start + HEAD_BYTES
   for (const { group, incarnation, message, entries } of messages) {
     view.setUint32(at, group, true)
     view.setUint32(at + 4, incarnation, true)
@@ -138,7 +139,7 @@ export function encodeFrameParts(
       }
     }
   }
-  if (partStart < at) parts.push(partStart === 0 ? bytes : bytes.subarray(partStart))
+  if (partStart < at) parts.push(bytes.subarray(partStart, at))
   return parts
 }
 
@@ -150,7 +151,7 @@ export function decodeFrame(
   bytes: Uint8Array,
   link: { readonly from: NodeId; readonly to: NodeId },
 ): readonly RoutedMessage[] {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const view = temporaryView(bytes)
   checkHead(bytes)
   const messages: RoutedMessage[] = []
   let at = HEAD_BYTES

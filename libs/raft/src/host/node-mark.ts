@@ -62,9 +62,10 @@ export function encodeStamp(stamp: Stamp, seen: NodeMark): RoutedMessage {
 
 /** Returns `undefined` if the frame is not stamped. */
 export function decodeStamp(
-  [first]: readonly RoutedMessage[],
+  messages: readonly RoutedMessage[],
   epoch: number,
 ): { readonly stamp: Stamp; readonly seen: NodeMark } | undefined {
+  const first = messages[0]
   if (first?.group !== STAMP_GROUP) return undefined
   const { from, to, term, index, logTerm, commit, hint, hintTerm, context } = first.message
   return {

@@ -174,13 +174,17 @@ export class RaftHost implements GroupHost {
     this.#scheduler = options.scheduler ?? eventLoop
     const send: RaftTransport['send'] = (peer, frame, priority) =>
       !this.#isStalled && options.transport.send(peer, frame, priority)
+    const transport: RaftTransport = { send }
+    if (options.transport.sendParts !== undefined)
+      transport.sendParts = (peer, parts, priority) =>
+        this.#isStalled ? false : options.transport.sendParts!(peer, parts, priority)
     const { nodeId: node, epoch = 0, random, rollbacks } = options
     invariant(
       rollbacks === undefined || options.epoch !== undefined,
       'the option rollbacks requires an epoch',
     )
     this.#rollbacks = rollbacks && new RollbackWatch(rollbacks, { node, epoch, random })
-    this.#outbox = new Outbox({ send }, epoch, (peer, priority) =>
+    this.#outbox = new Outbox(transport, epoch, (peer, priority) =>
       this.#rollbacks?.stampFor(peer, {
         isUrgent: priority === 'urgent',
         peerEpoch: this.#epochs.get(peer) ?? 0,
@@ -309,10 +313,13 @@ export class RaftHost implements GroupHost {
     const verdict = this.#rollbacks?.check(messages, epoch)
     if (verdict?.kind === 'rolled-back') this.rolledBack(verdict.evidence, verdict.epoch)
     if (verdict !== undefined && verdict.kind !== 'consistent') return
-    if (epoch < (this.#epochs.get(from) ?? 0)) return
-    // The peer is recovering, and may not know its groups' members. Their leaders wake, as if it had been down.
-    if (generationOf(epoch) > generationOf(this.#epochs.get(from) ?? epoch)) this.#watch.lost(from)
-    this.#epochs.set(from, epoch)
+    const known = this.#epochs.get(from)
+    if (epoch !== known) {
+      if (epoch < (known ?? 0)) return
+      // The peer is recovering, and may not know its groups' members. Their leaders wake, as if it had been down.
+      if (generationOf(epoch) > generationOf(known ?? epoch)) this.#watch.lost(from)
+      this.#epochs.set(from, epoch)
+    }
     this.#hear(from)
     for (const { group: id, incarnation, message, entries } of messages) {
       const group = this.#groups.get(id)

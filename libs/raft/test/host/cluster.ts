@@ -1,6 +1,6 @@
 import { invariant, SeededRandom } from '@sluice/foundation'
 import { isMessageFrame } from '../../src/host/codec.js'
-import type { FramePriority } from '../../src/host/outbox.js'
+import type { FramePriority, RaftTransport } from '../../src/host/outbox.js'
 import type { RaftGroup } from '../../src/host/raft-group.js'
 import {
   type GroupSettings,
@@ -125,6 +125,7 @@ export class HostCluster {
       readonly uuid?: Uint8Array
       readonly keepsCommit?: boolean
       readonly defersCommits?: boolean
+      readonly sendParts?: NonNullable<RaftTransport['sendParts']>
       readonly seed?: number
     } & Pick<RaftHostOptions, 'epoch' | 'rollbacks'> = {},
   ): Node {
@@ -135,6 +136,7 @@ export class HostCluster {
       ...(options.rollbacks && { rollbacks: options.rollbacks }),
       store,
       transport: {
+        ...(options.sendParts && { sendParts: options.sendParts }),
         send: (to, frame, priority) => {
           this.frames.push({ from: id, to, frame, priority })
           this.#queue.push(() => {

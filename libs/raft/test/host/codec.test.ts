@@ -89,6 +89,13 @@ describe('frames between hosts', () => {
     )
   })
 
+  test('keep their bytes while later frames are encoded', () => {
+    const batches = fc.sample(fc.array(routed, { maxLength: 5 }), { seed: 1, numRuns: 500 })
+    const frames = batches.map((messages) => encodeFrameParts(messages, 4, 5000)[0]!)
+    expect(new Set(frames.map(({ buffer }) => buffer)).size).toBeGreaterThan(1)
+    expect(frames.map(decoded)).toEqual(batches)
+  })
+
   test('every truncation is rejected, unless it falls between two messages', () => {
     const frame = example()
     for (let length = 0; length < frame.length; length++)

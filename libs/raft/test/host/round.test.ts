@@ -48,3 +48,14 @@ test('neither a read nor a new leader waits for a tick', async () => {
   await hosts.settle()
   expect(hosts.texts(3)).toEqual(['a', 'b', 'c'])
 })
+
+test('a transport that takes parts gets a large entry without a copy', async () => {
+  const hosts = new HostCluster()
+  const sent: Uint8Array[] = []
+  for (const id of [1, 2, 3]) hosts.start(id, { sendParts: (_peer, parts) => sent.push(...parts) > 0 })
+  const leader = await hosts.elect(1)
+  const command = new Uint8Array(20_000)
+  leader.propose([command])
+  await hosts.settle()
+  expect(sent.filter((part) => part === command)).toHaveLength(2)
+})

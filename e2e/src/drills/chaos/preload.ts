@@ -1,6 +1,6 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import fs, { existsSync, fstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { register } from 'node:module'
+import { register, syncBuiltinESMExports } from 'node:module'
 import net from 'node:net'
 import path from 'node:path'
 import { delay } from '@sluice/foundation'
@@ -8,7 +8,7 @@ import { followClockFile } from './broker-clock.js'
 import { mutatedSources } from './mutant.js'
 import { mutantById } from './mutants.js'
 import { delaySync } from './sync-delay.js'
-import { SyncJournal } from './sync-journal.js'
+import { type Descriptor, SyncJournal } from './sync-journal.js'
 
 /**
  * Loaded with `--import` into every process of a cluster under test. It routes connections to brokers through the link
@@ -65,6 +65,33 @@ async function journalSyncs(file: string, delayFile: string): Promise<void> {
     await delaySync(delayFile)
     done()
   }
+  journalCallbackWrites(journal, delayFile)
+}
+
+/** The log writes its batches with `fs.write`. Earlier releases use a file handle. */
+function journalCallbackWrites(journal: SyncJournal, delayFile: string): void {
+  const descriptors = new Map<string, Descriptor>()
+  const apply = (write: typeof fs.write, self: unknown, parameters: unknown[]): unknown => {
+    const [fd, , , length, position] = parameters
+    if (typeof fd === 'number' && typeof length === 'number' && typeof position === 'number') {
+      const key = `${fd} ${fstatSync(fd).ino}`
+      const descriptor = descriptors.get(key) ?? { fd }
+      descriptors.set(key, descriptor)
+      journal.written(descriptor, position, position + length)
+      const done = journal.isWrittenThrough(descriptor) ? journal.syncing(descriptor) : undefined
+      const callback = parameters.pop() as (...results: unknown[]) => void
+      parameters.push(async (error: unknown, ...results: unknown[]) => {
+        if (error === null && done !== undefined) {
+          await delaySync(delayFile)
+          done()
+        }
+        callback(error, ...results)
+      })
+    }
+    return Reflect.apply(write, self, parameters)
+  }
+  fs.write = new Proxy(fs.write, { apply })
+  syncBuiltinESMExports()
 }
 
 function redirectLinks(self: string): void {

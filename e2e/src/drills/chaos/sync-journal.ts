@@ -1,5 +1,4 @@
 import { closeSync, constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs'
-import type { FileHandle } from 'node:fs/promises'
 
 /**
  * The journal records the byte ranges that were written but not fsynced, which a power failure can lose but a kill
@@ -27,6 +26,11 @@ export function unsyncedRanges(journalFile: string): readonly UnsyncedRange[] {
   return ranges
 }
 
+/** One object for as long as the file is open, such as a `FileHandle`. */
+export interface Descriptor {
+  readonly fd: number
+}
+
 interface OpenFile {
   readonly slot: number
   readonly inode: number
@@ -38,7 +42,7 @@ interface OpenFile {
 
 export class SyncJournal {
   readonly #descriptor: number
-  readonly #files = new WeakMap<FileHandle, OpenFile>()
+  readonly #files = new WeakMap<Descriptor, OpenFile>()
   readonly #slot = Buffer.alloc(SLOT_BYTES)
   #slotCount = 0
 
@@ -47,7 +51,7 @@ export class SyncJournal {
   }
 
   /** Records a write. Call it before writing, so that a partial write is covered too. */
-  written(handle: FileHandle, from: number, to: number): void {
+  written(handle: Descriptor, from: number, to: number): void {
     const file = this.#fileOf(handle)
     if (file.from === file.to) file.from = from
     else file.from = Math.min(file.from, from)
@@ -56,7 +60,7 @@ export class SyncJournal {
   }
 
   /** @returns a function to call when the fsync completes; writes made in the meantime stay unsynced */
-  syncing(handle: FileHandle): () => void {
+  syncing(handle: Descriptor): () => void {
     const file = this.#fileOf(handle)
     const { to } = file
     return () => {
@@ -66,7 +70,7 @@ export class SyncJournal {
     }
   }
 
-  isWrittenThrough(handle: FileHandle): boolean {
+  isWrittenThrough(handle: Descriptor): boolean {
     return this.#fileOf(handle).isWrittenThrough
   }
 
@@ -74,7 +78,7 @@ export class SyncJournal {
     closeSync(this.#descriptor)
   }
 
-  #fileOf(handle: FileHandle): OpenFile {
+  #fileOf(handle: Descriptor): OpenFile {
     const known = this.#files.get(handle)
     if (known !== undefined) return known
     const file = {

@@ -109,6 +109,12 @@ export class SimulatedDisks {
       await this.#processes.fileOf(fd).options.disk.wait('cached')
       return this.#processes.open({ ...this.#processes.fileOf(fd).options, flags: flagsOf(mode) })
     })
+    intercept(fs, 'write', ([fd, ...rest], passOn) => {
+      if (Number(fd) < FIRST_SIMULATED_FD) return passOn()
+      const done = rest.pop() as (error: unknown, count?: number) => void
+      const writing = this.#processes.fileOf(Number(fd)).write(...(rest as Parameters<OpenFile['write']>))
+      return void writing.then(({ bytesWritten }) => done(null, bytesWritten), done)
+    })
     intercept(fs, 'writeSync', ([fd, ...rest], passOn) =>
       Number(fd) >= FIRST_SIMULATED_FD
         ? this.#processes.fileOf(Number(fd)).writeSync(...(rest as Parameters<OpenFile['writeSync']>))

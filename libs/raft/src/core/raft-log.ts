@@ -1,4 +1,4 @@
-import { invariant } from '@sluice/foundation'
+import { invariant, InvariantError } from '@sluice/foundation'
 import type { Membership } from './membership.js'
 import type { Entry, EntryKind, LogIndex, LogView, SnapshotMeta, Term } from './types.js'
 
@@ -88,7 +88,7 @@ export class RaftLog {
 
   knownTerm(index: LogIndex): Term {
     const term = this.term(index)
-    invariant(term !== undefined, `entry ${index} must be in the log`)
+    if (term === undefined) throw new InvariantError(`entry ${index} must be in the log`)
     return term
   }
 

@@ -215,7 +215,7 @@ export class Batch {
    */
   finish(prevCrc: number, salt: number, crc32?: Crc32): { readonly bytes: Uint8Array; readonly crc: number } {
     const bytes = this.slab.bytes.subarray(0, this.sizeBytes)
-    bytes.fill(0, this.#length)
+    for (let at = this.#length; at < bytes.length; at++) bytes[at] = 0
     const header = {
       lsn: this.lsn,
       recordCount: this.#recordCount,

@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { type WalFile, type WalFiles, writeWhole } from './files.js'
+import { viewOf } from './format.js'
 
 /*
  * File format, little endian: magic u32 | crc32 u32 of the rest | lsn f64 | node uuid 16 bytes.
@@ -19,7 +20,9 @@ const UUID_BYTES = 16
 export class DurableMark {
   readonly #directory: string
   readonly #files: WalFiles
-  readonly #mark: Buffer
+  readonly #mark = Buffer.alloc(MARK_BYTES)
+  readonly #view = viewOf(this.#mark)
+  readonly #body = this.#mark.subarray(HEAD_BYTES)
   #file: WalFile | undefined
   #lsn = 0
   #writing: Promise<void> | undefined
@@ -32,7 +35,6 @@ export class DurableMark {
   }) {
     this.#directory = parts.directory
     this.#files = parts.files
-    this.#mark = Buffer.alloc(MARK_BYTES)
     this.#mark.writeUInt32LE(MAGIC, 0)
     this.#mark.set(parts.nodeUuid, MARK_BYTES - UUID_BYTES)
   }
@@ -79,8 +81,8 @@ export class DurableMark {
   }
 
   #encoded(): Buffer {
-    this.#mark.writeDoubleLE(this.#lsn, HEAD_BYTES)
-    this.#mark.writeUInt32LE(crc32(this.#mark.subarray(HEAD_BYTES)), 4)
+    this.#view.setFloat64(HEAD_BYTES, this.#lsn, true)
+    this.#view.setUint32(4, crc32(this.#body), true)
     return this.#mark
   }
 

@@ -1,4 +1,4 @@
-import { invariant } from '@sluice/foundation'
+import { InvariantError } from '@sluice/foundation'
 import type { EntryKind, LogIndex } from '../core/types.js'
 
 /** An entry's position in the segment files. The offsets are in bytes from the start of the file. */
@@ -106,7 +106,8 @@ export class EntryIndex {
   }
 
   #held(index: LogIndex): number {
-    invariant(index > this.#base && index <= this.#last, `entry ${index} is not in the log`)
+    const isHeld = index > this.#base && index <= this.#last
+    if (!isHeld) throw new InvariantError(`entry ${index} is not in the log`)
     return this.#at(index)
   }
 
@@ -126,9 +127,12 @@ export class EntryIndex {
     const old = { words: this.#words, capacity: this.#capacity }
     this.#capacity = capacity
     this.#words = new Uint32Array(capacity * WORDS)
-    for (let index = this.#base + 1; index <= this.#last; index++) {
-      const source = slotOf(index, old.capacity) * WORDS
-      this.#words.set(old.words.subarray(source, source + WORDS), this.#at(index))
+    for (let index = this.#base + 1; index <= this.#last;) {
+      const from = slotOf(index, old.capacity)
+      const to = slotOf(index, capacity)
+      const count = Math.min(this.#last - index + 1, old.capacity - from, capacity - to)
+      this.#words.set(old.words.subarray(from * WORDS, (from + count) * WORDS), to * WORDS)
+      index += count
     }
   }
 }

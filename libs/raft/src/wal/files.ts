@@ -1,4 +1,4 @@
-import { constants, writeSync } from 'node:fs'
+import { constants, write, writeSync } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, rename, statfs, unlink } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { type DirectoryLock, lockDirectory } from './lock.js'
@@ -78,7 +78,13 @@ export async function writeDurably(file: WalFile, bytes: Uint8Array, position: n
     await writeWhole(file, bytes, position)
     await file.sync()
   } else {
-    await writeWhole({ write: (part, at) => file.writeThrough!(part, at) }, bytes, position)
+    const count = await file.writeThrough(bytes, position)
+    if (count === bytes.length) return
+    await writeWhole(
+      { write: (part, at) => file.writeThrough!(part, at) },
+      bytes.subarray(count),
+      position + count,
+    )
   }
 }
 
@@ -120,16 +126,29 @@ class LinuxFile extends NodeFile {
   readonly #path: string
   #through: FileHandle | undefined
   #opening: Promise<void> | undefined
+  /** The log writes one batch at a time. Its descriptor must stay open until the write ends. */
+  #writing: Promise<number> | undefined
 
   constructor(handle: FileHandle) {
     super(handle)
     this.#path = `/proc/self/fd/${handle.fd}`
   }
 
-  async writeThrough(bytes: Uint8Array, position: number): Promise<number> {
+  /** Uses the callback API, because `FileHandle.write` allocates several native buffers for each call. */
+  writeThrough(bytes: Uint8Array, position: number): Promise<number> {
+    const through = this.#through
+    if (through === undefined) return this.#openAndWrite(bytes, position)
+    this.#writing = new Promise((done, fail) => {
+      write(through.fd, bytes, 0, bytes.length, position, (error, count) =>
+        error === null ? done(count) : fail(error),
+      )
+    })
+    return this.#writing
+  }
+
+  async #openAndWrite(bytes: Uint8Array, position: number): Promise<number> {
     await (this.#opening ??= this.#open())
-    if (this.#through !== undefined)
-      return (await this.#through.write(bytes, 0, bytes.length, position)).bytesWritten
+    if (this.#through !== undefined) return this.writeThrough(bytes, position)
     const written = await this.write(bytes, position)
     await this.sync()
     return written
@@ -137,6 +156,7 @@ class LinuxFile extends NodeFile {
 
   override async close(): Promise<void> {
     await this.#opening
+    await this.#writing?.catch(() => undefined)
     await this.#through?.close()
     await super.close()
   }

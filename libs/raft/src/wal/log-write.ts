@@ -1,4 +1,4 @@
-import { invariant } from '@sluice/foundation'
+import { InvariantError } from '@sluice/foundation'
 import type { Entry } from '../core/types.js'
 import type { LogWrite } from '../storage/log-store.js'
 import type { Batch } from './batch.js'
@@ -40,13 +40,13 @@ export function addWrite(batch: Batch, log: GroupLog, write: LogWrite): void {
   const { snapshot, truncateFrom, entries, hardState } = write
   if (snapshot !== undefined) {
     const rejection = log.rejectionOfSnapshot(snapshot)
-    invariant(rejection === undefined, `invalid write to Raft group ${log.id}: ${rejection ?? ''}`)
+    if (rejection !== undefined) throw invalidWrite(log, rejection)
     batch.addSnapshot(log.id, snapshot)
     log.restart(snapshot, batch.lsn)
   }
   if (truncateFrom !== undefined && truncateFrom <= log.lastIndex) {
     const rejection = log.rejectionOfTruncate(truncateFrom)
-    invariant(rejection === undefined, `invalid write to Raft group ${log.id}: ${rejection ?? ''}`)
+    if (rejection !== undefined) throw invalidWrite(log, rejection)
     batch.addTruncate(log.id, truncateFrom)
     log.truncateFrom(truncateFrom, batch.lsn)
   }
@@ -63,13 +63,10 @@ function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): voi
   while (start < entries.length) {
     const { index, term } = entries[start]!
     const rejection = log.rejectionOfEntry(index, term)
-    invariant(rejection === undefined, `invalid write to Raft group ${log.id}: ${rejection ?? ''}`)
+    if (rejection !== undefined) throw invalidWrite(log, rejection)
     let end = start + 1
     while (end < entries.length && entries[end]!.term === term) {
-      invariant(
-        entries[end]!.index === index + end - start,
-        `invalid write to Raft group ${log.id}: entries must not have gaps`,
-      )
+      if (entries[end]!.index !== index + end - start) throw invalidWrite(log, 'entries must not have gaps')
       end += 1
     }
     const dataAt = batch.addEntries(log.id, entries, start, end)
@@ -82,4 +79,8 @@ function addEntries(batch: Batch, log: GroupLog, entries: readonly Entry[]): voi
     )
     start = end
   }
+}
+
+function invalidWrite(log: GroupLog, reason: string): InvariantError {
+  return new InvariantError(`invalid write to Raft group ${log.id}: ${reason}`)
 }

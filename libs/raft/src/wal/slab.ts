@@ -5,7 +5,7 @@ export class Slab {
   readonly view: DataView
 
   constructor(sizeBytes: number) {
-    this.bytes = Buffer.allocUnsafeSlow(sizeBytes)
+    this.bytes = new Uint8Array(Buffer.allocUnsafeSlow(sizeBytes).buffer)
     this.view = viewOf(this.bytes)
   }
 }

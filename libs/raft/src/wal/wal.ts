@@ -1,4 +1,4 @@
-import { invariant, systemClock } from '@sluice/foundation'
+import { invariant, InvariantError, systemClock } from '@sluice/foundation'
 import type { LogIndex, RaftGroupId } from '../core/types.js'
 import type { LogStore, LogWrite } from '../storage/log-store.js'
 import { BatchReader } from './batch-reader.js'
@@ -373,7 +373,7 @@ export class Wal implements LogStore {
 
   #known(id: RaftGroupId): GroupLog {
     const log = this.#groups.get(id)
-    invariant(log !== undefined, `the write-ahead log has no Raft group ${id}`)
+    if (log === undefined) throw new InvariantError(`the write-ahead log has no Raft group ${id}`)
     return log
   }
 }

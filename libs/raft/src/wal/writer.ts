@@ -81,7 +81,7 @@ export class LogWriter {
   #lastCrc: number
   #durableLsn: number
   #isSealed: boolean
-  #stats = { syncs: 0, batches: 0, bytes: 0 }
+  readonly #stats = { syncs: 0, batches: 0, bytes: 0 }
 
   #isBusy = false
   /** Monotonic time at which the in-flight write started. */
@@ -117,7 +117,7 @@ export class LogWriter {
   }
 
   get stats(): WriterStats {
-    return this.#stats
+    return { ...this.#stats }
   }
 
   get durableLsn(): number {
@@ -296,24 +296,22 @@ export class LogWriter {
     this.#writingSinceMs = startedMs
     try {
       onWriting?.({ isEmpty: work instanceof Batch && work.isEmpty })
-      await (work instanceof Batch ? this.#write(work) : this.#switchSegment(work))
+      if (work instanceof Batch) {
+        const segment = this.#segment
+        invariant(
+          segment?.seq === work.segmentSeq,
+          'a batch must be written to the segment that it was opened for',
+        )
+        const { bytes, crc } = work.finish(this.#lastCrc, segment.salt, this.#options.crc32)
+        this.#lastCrc = crc
+        await writeDurably(segment.file, bytes, work.offset)
+        segment.sizeBytes = Math.max(segment.sizeBytes, work.offset + bytes.length)
+        this.#count(bytes.length)
+      } else await this.#switchSegment(work)
       onWritten?.(clock.monotonic() - startedMs)
     } finally {
       this.#writingSinceMs = undefined
     }
-  }
-
-  async #write(batch: Batch): Promise<void> {
-    const segment = this.#segment
-    invariant(
-      segment?.seq === batch.segmentSeq,
-      'a batch must be written to the segment that it was opened for',
-    )
-    const { bytes, crc } = batch.finish(this.#lastCrc, segment.salt, this.#options.crc32)
-    this.#lastCrc = crc
-    await writeDurably(segment.file, bytes, batch.offset)
-    segment.sizeBytes = Math.max(segment.sizeBytes, batch.offset + bytes.length)
-    this.#count(bytes.length)
   }
 
   /**
@@ -345,11 +343,9 @@ export class LogWriter {
   }
 
   #count(bytes: number): void {
-    this.#stats = {
-      syncs: this.#stats.syncs + 1,
-      batches: this.#stats.batches + 1,
-      bytes: this.#stats.bytes + bytes,
-    }
+    this.#stats.syncs += 1
+    this.#stats.batches += 1
+    this.#stats.bytes += bytes
   }
 
   #complete(batch: Batch): void {

@@ -46,6 +46,15 @@ describe('a durable write', () => {
     await writeDurably(file, bytes, 0)
     expect(steps).toEqual(['write 7', 'write 3', 'sync'])
   })
+
+  test('continues after a short write', async () => {
+    const path = join(directory, 'segment')
+    const file = await nodeFiles.open(path, 'create')
+    file.writeThrough = (part, position) => file.write(part.subarray(0, 3), position)
+    await writeDurably(file, bytes, 2)
+    await file.close()
+    expect(await readFile(path)).toEqual(Buffer.concat([Buffer.alloc(2), bytes]))
+  })
 })
 
 async function openFilesIn(directory: string): Promise<readonly string[]> {

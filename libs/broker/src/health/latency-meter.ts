@@ -5,6 +5,12 @@ const STALL_MS = 500
 /** Latencies are capped, so that two devices that both stall compare as equal. */
 export const LATENCY_MS_MAX = 2000
 const CHECK_MS = 10
+/**
+ * The timer wakes the process even if its operation has ended. So after this many consecutive operations of a period
+ * within `CHECK_MS`, the first check comes later. That can understate the lower bound of the operation that ends the
+ * series, which has little weight in the mean.
+ */
+const FAST = { operationsMin: 8, checkMs: 80 }
 
 /** Bounds on a device's mean latency during one period. */
 export interface LatencyBounds {
@@ -51,6 +57,8 @@ export class LatencyMeter {
   readonly #clock: Clock
   #operation: Operation | undefined
   #timer: NodeJS.Timeout | undefined
+  #lateTimer: NodeJS.Timeout | undefined
+  #fastCount = 0
   #lower = new Durations()
   #upper = new Durations()
   #hasWork = false
@@ -66,8 +74,8 @@ export class LatencyMeter {
   begin({ isProbe }: { readonly isProbe: boolean }): void {
     invariant(this.#operation === undefined, 'a latency meter measures one operation at a time')
     this.#operation = { startedAt: this.#clock.monotonic(), isProbe, pendingMs: 0 }
-    if (this.#timer === undefined) this.#timer = systemClock.setTimeout(this.#check, CHECK_MS).unref()
-    else this.#timer.refresh()
+    if (this.#fastCount < FAST.operationsMin) this.#timer = this.#restart(this.#timer, CHECK_MS)
+    else this.#lateTimer = this.#restart(this.#lateTimer, FAST.checkMs)
   }
 
   /** A failed operation counts as the highest latency. */
@@ -76,7 +84,9 @@ export class LatencyMeter {
     invariant(operation !== undefined, 'an operation ends after it has begun')
     this.#operation = undefined
     this.#lower.add(hasFailed ? LATENCY_MS_MAX : operation.pendingMs)
-    this.#upper.add(hasFailed ? LATENCY_MS_MAX : this.#clock.monotonic() - operation.startedAt)
+    const tookMs = hasFailed ? LATENCY_MS_MAX : this.#clock.monotonic() - operation.startedAt
+    this.#upper.add(tookMs)
+    this.#fastCount = tookMs < CHECK_MS ? this.#fastCount + 1 : 0
     this.#hasWork ||= !operation.isProbe
   }
 
@@ -110,7 +120,12 @@ export class LatencyMeter {
     this.#lower = new Durations()
     this.#upper = new Durations()
     this.#hasWork = false
+    this.#fastCount = 0
     return bounds
+  }
+
+  #restart(timer: NodeJS.Timeout | undefined, delayMs: number): NodeJS.Timeout {
+    return timer?.refresh() ?? systemClock.setTimeout(this.#check, delayMs).unref()
   }
 
   readonly #check = (): void => {

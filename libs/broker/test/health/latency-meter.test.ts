@@ -40,3 +40,15 @@ test('a stall decides the latency of its period, while it lasts and when it has 
   expect(meter.take()?.upperMs).toBe(LATENCY_MS_MAX)
   expect(meter.take()).toBeUndefined()
 })
+
+test('the lower bound includes a stall after a series of fast operations', async () => {
+  const clock = new ManualClock()
+  const meter = new LatencyMeter(clock)
+  for (let i = 0; i < 20; i++) await meter.measure(() => Promise.resolve())
+  await delay(15)
+  await meter.measure(async () => {
+    clock.advance(600)
+    for (let i = 0; i < 3; i++) await delay(50)
+  })
+  expect(meter.take()?.lowerMs).toBe(600)
+})

@@ -1,6 +1,6 @@
 import type { MetadataFollower } from '@sluice/broker-client'
 import type { MessageInput, ProduceRequest } from '@sluice/contracts'
-import { type Feature, hasFeature, requireFeature } from '@sluice/domain'
+import { type Feature, FEATURE_LEVELS, hasFeature, requireFeature } from '@sluice/domain'
 
 interface FeatureUse {
   readonly field: string
@@ -39,12 +39,15 @@ export const DELAY_FEATURES: readonly FeatureUse[] = [
   { field: 'cancel_schedule_id', feature: 'sourceCancellations', isUsed: ({ delay }) => !!delay?.cancels },
 ]
 
+const FULL_LEVEL = Math.max(...Object.values(FEATURE_LEVELS))
+
 /** Returns the features that a request uses and the cluster lacks. At the current level, it reads no message. */
 export function missingFeatures(
   request: ProduceRequest,
   uses: readonly FeatureUse[],
   { settings }: MetadataFollower['state'],
 ): readonly FeatureUse[] {
+  if (settings.featureLevel >= FULL_LEVEL) return []
   return uses.filter(
     ({ feature, isUsed }) =>
       !hasFeature(settings.featureLevel, feature) && request.messages.some((one) => isUsed(one, request)),

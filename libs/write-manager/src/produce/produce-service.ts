@@ -28,6 +28,8 @@ interface ProduceServiceParts extends ValidatorParts {
   readonly traced?: Pick<TracedBatches, 'note'> | undefined
 }
 
+type Writes = ReturnType<typeof deduplicate>
+
 export class ProduceService {
   readonly chooser = new PartitionChooser()
   readonly missingGroups: MissingGroups
@@ -58,7 +60,7 @@ export class ProduceService {
    * `unknown` if messages may be stored. If only some messages are stored, the error says which.
    */
   publish(request: ProduceRequest, identity: RequestIdentity): Promise<PublishResult> {
-    const published = this.#admitAndPublish(request, identity, this.#order.turnOf(request))
+    const published = this.#runStages(request, identity, this.#order.turnOf(request))
     this.#order.remember(request, identity, published)
     return published.then((result) =>
       result.messages.some(({ duplicate }) => duplicate) ? this.#withOriginals(request, result) : result,
@@ -66,17 +68,24 @@ export class ProduceService {
   }
 
   /**
-   * Admits the producer, and runs the stages again if they chose a partition that no longer takes messages. A topic
-   * shrinks by one partition at a time, so this repeats while the topic changes, until the request's timeout.
+   * The stages of a publish: admit, validate, write and respond. Plain requests reach a partition in the order of their
+   * arrival, so a request must not `await` anything before it is queued unless it has to.
+   *
+   * The stages run again if they chose a partition that no longer takes messages. A topic shrinks by one partition at a
+   * time, so this repeats while the topic changes, until the request's timeout.
    */
-  async #admitAndPublish(request: ProduceRequest, sent: RequestIdentity, turn: Turn): Promise<PublishResult> {
+  async #runStages(request: ProduceRequest, sent: RequestIdentity, turn: Turn): Promise<PublishResult> {
     const { metadata, clock, timeoutMs } = this.#services
     const deadline = clock.monotonic() + timeoutMs
     for (let isFirst = true; ; isFirst = false) {
-      const identity = await this.#validator.admit(request, sent)
+      const admitted = this.#validator.admit(request, sent)
+      const identity = admitted instanceof Promise ? await admitted : admitted
       const topic = metadata.state.topic(request.topic)
       try {
-        return await this.#publish(request, identity, turn)
+        const validated = this.#validator.validate(request, identity)
+        const context = validated instanceof Promise ? await validated : validated
+        const writes = this.#write(context, turn)
+        return await respond(context, writes instanceof Promise ? await writes : writes)
       } catch (error) {
         if (!isClosed(error) || request.messages.some(({ partition }) => partition !== undefined)) throw error
         await this.#validator.refresh()
@@ -86,28 +95,32 @@ export class ProduceService {
     }
   }
 
-  /**
-   * The stages of a publish: validate, place, deduplicate, store and respond. Plain requests reach a partition in the
-   * order of their arrival, so a request must not `await` anything before it is queued unless it has to.
-   */
-  async #publish(request: ProduceRequest, identity: RequestIdentity, turn: Turn): Promise<PublishResult> {
-    const context = await this.#validator.validate(request, identity)
-    if (isSpecial(context)) return respond(context, await this.#storeSpecial(context, turn))
-    const parts = this.#partitioner.place(context)
-    // A pipelined request waits only now, so that its records are prepared while the previous request is being stored.
-    if (turn !== undefined) await turn()
-    const writes = await deduplicate(context, parts, (part) => this.#store(context, part), this.#services)
-    return respond(context, writes)
+  /** Places, deduplicates and stores a request's messages. */
+  #write(context: PublishContext, turn: Turn): Writes {
+    return isSpecial(context)
+      ? this.#storeSpecial(context, turn)
+      : this.#storeInTurn(context, this.#partitioner.place(context), turn)
+  }
+
+  /** A pipelined request waits only now, so that its records are prepared while the previous request is being stored. */
+  #storeInTurn(context: PublishContext, parts: readonly PlacedPart[], turn: Turn): Writes {
+    if (turn !== undefined) return turn().then(() => this.#storeInTurn(context, parts, undefined))
+    return deduplicate(context, parts, (part) => this.#store(context, part), this.#services)
   }
 
   /** Queues a part synchronously, so that each partition keeps the request's order. */
-  async #store({ acks }: PublishContext, part: PlacedPart): Promise<StoredPart> {
+  #store({ acks }: PublishContext, part: PlacedPart): Promise<StoredPart> {
     const { partition, records, sizeBytes, identity } = part
     const { accumulators, traced } = this.#services
     traced?.note(identity.id)
     const stored = accumulators.to(partition).add(records, sizeBytes, identity, acks)
-    const { baseOffset, durability, earlierAt, logAppendTime } = await stored
-    return { partition, baseOffset, durability, earlierAt, logAppendTime }
+    return stored.then(({ baseOffset, durability, earlierAt, logAppendTime }) => ({
+      partition,
+      baseOffset,
+      durability,
+      earlierAt,
+      logAppendTime,
+    }))
   }
 
   /** Completes the response of duplicates. A pipelined request does not wait for this lookup. */
@@ -130,10 +143,9 @@ export class ProduceService {
       await turn?.()
       return storeFromSource(context, this.#services)
     }
-    return storeDuringUpgrade(context, this.#partitioner, this.#services, async (supported, parts) => {
-      if (turn !== undefined) await turn()
-      return deduplicate(supported, parts, (part) => this.#store(supported, part), this.#services)
-    })
+    return storeDuringUpgrade(context, this.#partitioner, this.#services, async (supported, parts) =>
+      this.#storeInTurn(supported, parts, turn),
+    )
   }
 }
 

@@ -13,12 +13,18 @@ export interface PublishResult {
 const RANGES_SHOWN_MAX = 20
 
 /** Waits for a request's writes, and describes each message. */
-export async function respond(context: PublishContext, writes: readonly PartWrite[]): Promise<PublishResult> {
+export function respond(context: PublishContext, writes: readonly PartWrite[]): Promise<PublishResult> {
   const { messages, partialAfterMs } = context.request
-  if (messages.length === 1 && partialAfterMs === undefined) {
-    const stored = await writes[0]!.stored
-    return { messages: [publishedOf(context, writes[0]!.part, stored, 0)], durability: stored.durability }
-  }
+  if (messages.length > 1 || partialAfterMs !== undefined) return respondToBatch(context, writes)
+  const { part, stored } = writes[0]!
+  return stored.then((one) => ({
+    messages: [publishedOf(context, part, one, 0)],
+    durability: one.durability,
+  }))
+}
+
+async function respondToBatch(context: PublishContext, writes: readonly PartWrite[]): Promise<PublishResult> {
+  const { messages, partialAfterMs } = context.request
   const results =
     partialAfterMs === undefined ? await allStored(writes) : await storedWithin(writes, partialAfterMs)
   const published = new Array<Published>(messages.length)

@@ -1,5 +1,5 @@
 import { type ActivityReporter, type MetadataFollower, topicNotFound } from '@sluice/broker-client'
-import { checkDueTime, type ProduceRequest, sizeRejection } from '@sluice/contracts'
+import { checkDueTime, type MessageInput, type ProduceRequest, sizeRejection } from '@sluice/contracts'
 import {
   BrokerError,
   hasFeature,
@@ -38,7 +38,10 @@ const OLD_MS = 20_000
 /** Older metadata is refreshed in the background when an id is hashed. */
 const FRESH_MS = 5000
 
-/** Validates produce requests against the local copy of the metadata, which it refreshes before it rejects one. */
+/**
+ * Validates produce requests against the local copy of the metadata, which it refreshes before it rejects one.
+ * Its checks return a promise only if they have to wait.
+ */
 export class RequestValidator {
   readonly #parts: ValidatorParts
   /** On the monotonic clock. */
@@ -52,35 +55,86 @@ export class RequestValidator {
    * Checks the producer and the feature level, and creates the missing topic of a request without a producer. Returns the
    * identity with the scope of the producer's message ids.
    */
-  async admit(request: ProduceRequest, identity: RequestIdentity): Promise<RequestIdentity> {
-    const { metadata, activity } = this.#parts
+  admit(request: ProduceRequest, identity: RequestIdentity): RequestIdentity | Promise<RequestIdentity> {
+    const { state } = this.#parts.metadata
     const { producerId, topic } = request
-    let producer = producerId === undefined ? undefined : metadata.state.producer(producerId)
-    if (producerId !== undefined && producer?.topic !== topic)
-      producer = await this.#findProducer(request, producerId)
-    for (const { field, feature, subject } of missingFeatures(request, REQUEST_FEATURES, metadata.state))
-      await checkLevel(metadata, field, feature, subject)
-    if (producer !== undefined) activity.seen('producer', producer.id)
-    else if (metadata.state.topic(topic) === undefined) await this.#createTopic(request, identity.by!)
-    const originalId = producer?.originalId
-    return originalId === undefined ? identity : { ...identity, originalId }
+    const producer = producerId === undefined ? undefined : state.producer(producerId)
+    const isKnown = producerId === undefined ? state.topic(topic) !== undefined : producer?.topic === topic
+    return isKnown && missingFeatures(request, REQUEST_FEATURES, state).length === 0
+      ? this.#admitted(identity, producer)
+      : this.#admitAfterRefresh(request, identity, producer)
   }
 
   /** Checks the messages against their topic. */
-  async validate(request: ProduceRequest, identity: RequestIdentity): Promise<PublishContext> {
-    const { metadata, scheduleLogs, clock } = this.#parts
-    let tooLarge = this.#sizeRejection(request)
-    const ageMs = isPlacedById(request, identity) ? clock.monotonic() - this.#refreshedAt : 0
-    if (identity.isRetry || ageMs > OLD_MS || tooLarge !== undefined || this.#seemsInvalid(request)) {
-      await this.refresh()
-      tooLarge = this.#sizeRejection(request)
-    } else if (ageMs > FRESH_MS) void this.refresh().catch(() => undefined)
-    const topic = metadata.state.topic(request.topic)
-    if (topic === undefined) throw topicNotFound(request.topic, request.topicField)
+  validate(request: ProduceRequest, identity: RequestIdentity): PublishContext | Promise<PublishContext> {
+    const ageMs = isPlacedById(request, identity) ? this.#parts.clock.monotonic() - this.#refreshedAt : 0
+    if (identity.isRetry || ageMs > OLD_MS || this.#seemsInvalid(request))
+      return this.#validateWaiting(request, identity, this.refresh())
+    if (ageMs > FRESH_MS) void this.refresh().catch(() => undefined)
+    return request.messages.some(isDelayed)
+      ? this.#validateWaiting(request, identity)
+      : this.#contextOf(request, identity, this.#topicOf(request), this.#logWithKeys(request))
+  }
+
+  async refresh(): Promise<void> {
+    const asked = this.#parts.clock.monotonic()
+    await this.#parts.metadata.refresh()
+    this.#refreshedAt = Math.max(this.#refreshedAt, asked)
+  }
+
+  async #admitAfterRefresh(
+    request: ProduceRequest,
+    identity: RequestIdentity,
+    known: ProducerInfo | undefined,
+  ): Promise<RequestIdentity> {
+    const { metadata } = this.#parts
+    const { producerId, topic } = request
+    const producer =
+      producerId === undefined || known?.topic === topic
+        ? known
+        : await this.#findProducer(request, producerId)
+    for (const { field, feature, subject } of missingFeatures(request, REQUEST_FEATURES, metadata.state))
+      await checkLevel(metadata, field, feature, subject)
+    if (producer === undefined && metadata.state.topic(topic) === undefined)
+      await this.#createTopic(request, identity.by!)
+    return this.#admitted(identity, producer)
+  }
+
+  #admitted(identity: RequestIdentity, producer: ProducerInfo | undefined): RequestIdentity {
+    if (producer === undefined) return identity
+    const { id, originalId } = producer
+    this.#parts.activity.seen('producer', id)
+    return originalId === undefined ? identity : { ...identity, originalId }
+  }
+
+  async #validateWaiting(
+    request: ProduceRequest,
+    identity: RequestIdentity,
+    refreshing?: Promise<void>,
+  ): Promise<PublishContext> {
+    if (refreshing !== undefined) await refreshing
+    const topic = this.#topicOf(request)
+    const tooLarge = this.#sizeRejection(request)
     if (tooLarge !== undefined) throw tooLarge
-    const isDelayed = request.messages.some(({ delay }) => delay !== undefined)
-    if (isDelayed) await this.#checkDelays(request)
-    const scheduleLog = isDelayed ? await scheduleLogs.open(request.topic) : this.#logWithKeys(request)
+    if (!request.messages.some(isDelayed))
+      return this.#contextOf(request, identity, topic, this.#logWithKeys(request))
+    await this.#checkDelays(request)
+    return this.#contextOf(request, identity, topic, await this.#parts.scheduleLogs.open(request.topic))
+  }
+
+  #topicOf({ topic: name, topicField }: ProduceRequest): TopicInfo {
+    const topic = this.#parts.metadata.state.topic(name)
+    if (topic === undefined) throw topicNotFound(name, topicField)
+    return topic
+  }
+
+  #contextOf(
+    request: ProduceRequest,
+    identity: RequestIdentity,
+    topic: TopicInfo,
+    scheduleLog: PartitionInfo | undefined,
+  ): PublishContext {
+    const { metadata, clock } = this.#parts
     const now = clock.now()
     const jumpMs = clock.jump?.sizeMs ?? 0
     return {
@@ -95,12 +149,6 @@ export class RequestValidator {
       scheduleLog,
       timestampRejection: timestampRejection(request, topic, now, jumpMs),
     }
-  }
-
-  async refresh(): Promise<void> {
-    const asked = this.#parts.clock.monotonic()
-    await this.#parts.metadata.refresh()
-    this.#refreshedAt = Math.max(this.#refreshedAt, asked)
   }
 
   async #findProducer({ topic, topicField }: ProduceRequest, producerId: ProducerId): Promise<ProducerInfo> {
@@ -138,16 +186,19 @@ export class RequestValidator {
     return sizeRejection(request, messageBytesMaxOf(settings, featureLevel, limits.messageBytesMax))
   }
 
-  /** Returns whether the request names an unknown partition, or has a timestamp out of bounds. */
+  /** Returns whether a message is too large, names an unknown partition, or has a timestamp out of bounds. */
   #seemsInvalid(request: ProduceRequest): boolean {
+    if (this.#sizeRejection(request) !== undefined) return true
     const { metadata, clock } = this.#parts
-    const { state } = metadata
-    const isUnknown = (number: number | undefined): boolean =>
-      number !== undefined && state.partition(request.topic, number) === undefined
-    return (
-      request.messages.some(({ partition }) => isUnknown(partition)) ||
-      timestampRejection(request, state.topic(request.topic), clock.now(), clock.jump?.sizeMs) !== undefined
-    )
+    let hasTimestamp = false
+    for (const { partition, timestamp } of request.messages) {
+      if (partition !== undefined && metadata.state.partition(request.topic, partition) === undefined)
+        return true
+      hasTimestamp ||= timestamp !== undefined
+    }
+    if (!hasTimestamp) return false
+    const topic = metadata.state.topic(request.topic)
+    return timestampRejection(request, topic, clock.now(), clock.jump?.sizeMs) !== undefined
   }
 
   async #checkDelays(request: ProduceRequest): Promise<void> {
@@ -166,6 +217,10 @@ export class RequestValidator {
     const mayHoldKeys = hasDedupKey(request) && hasFeature(state.settings.featureLevel, 'heldKeys')
     return mayHoldKeys ? state.scheduleLog(request.topic) : undefined
   }
+}
+
+function isDelayed({ delay }: MessageInput): boolean {
+  return delay !== undefined
 }
 
 /** Returns the error for a timestamp outside its topic's bounds, if the producer has set one. */

@@ -66,8 +66,10 @@ export class MessagePartitioner {
   /** Returns the parts, in request order for each partition. */
   place(context: PublishContext): readonly PlacedPart[] {
     const { request, identity } = context
-    if (!isPlacedById(request, identity)) return this.#placeRoundRobin(context)
-    return request.messages.length === 1 ? [this.placeOne(context, 0)] : this.placeInRuns(context)
+    const isSingle = request.messages.length === 1
+    if (isPlacedById(request, identity))
+      return isSingle ? [this.placeOne(context, 0)] : this.placeInRuns(context)
+    return isSingle ? [this.#placeOneRoundRobin(context)] : this.#placeRoundRobin(context)
   }
 
   /** Gives one message an idempotency key of its own. */
@@ -137,9 +139,27 @@ export class MessagePartitioner {
     return parts.map((part) => ('identity' in part ? part : closePart(part, keyOf(part), now)))
   }
 
-  /** Only the load balancer can retry this request. Its retry looks for the first attempt in every partition. */
+  #placeOneRoundRobin(context: PublishContext): PlacedPart {
+    const { request, identity, topic, now } = context
+    const message = request.messages[0]!
+    const record = storedRecordOf(message, context)
+    const sizeBytes = sizeOfRecord(record)
+    const partition =
+      pinnedPartitionOf(message, record, context) ??
+      this.#chooser.roundRobin(topic, { sizeBytes, now }, this.#load)
+    return {
+      partition,
+      records: [record],
+      indexes: [0],
+      sizeBytes: sizeBytes + DEDUP_ENTRY_BYTES,
+      identity: { id: identity.requestId, at: now },
+      earlier: earlierPartitions(context, partition),
+    }
+  }
+
+  /** Only the load balancer can retry this request. */
   #placeRoundRobin(context: PublishContext): readonly PlacedPart[] {
-    const { request, topic, scheduleLog, now } = context
+    const { request, topic, now } = context
     const { requestId, isRetry } = context.identity
     const parts: OpenPart[] = []
     const open = new Map<PartitionInfo, OpenPart>()
@@ -152,19 +172,14 @@ export class MessagePartitioner {
         (shared ??= this.#chooser.roundRobin(topic, { sizeBytes, now }, this.#load))
       let part = open.get(partition)
       if (part === undefined || this.#isFull(part, sizeBytes)) {
-        const earlier =
-          isRetry && partition !== scheduleLog ? topic.partitions.filter((one) => one !== partition) : []
-        part = openPart({ partition, earlier })
+        part = openPart({ partition, earlier: earlierPartitions(context, partition) })
         open.set(partition, part)
         parts.push(part)
       }
       addRecord(part, record, index, sizeBytes)
     }
     if (isRetry && parts.length > 1) checkUnchanged(topic, now)
-    const isSingle = request.messages.length === 1
-    return parts.map((part) =>
-      closePart(part, isSingle ? requestId : partIdempotencyKey(requestId, part.indexes), now),
-    )
+    return parts.map((part) => closePart(part, partIdempotencyKey(requestId, part.indexes), now))
   }
 
   #choose({ topic, now }: PublishContext, pinned: PartitionInfo | undefined, id: string): Destination {
@@ -175,6 +190,16 @@ export class MessagePartitioner {
     const { batchRecordsMax, batchBytesMax } = this.#limits
     return records.length >= batchRecordsMax || sizeBytes + moreBytes > batchBytesMax
   }
+}
+
+/** The retry of a round-robin request looks for the first attempt in every other partition. */
+function earlierPartitions(
+  { identity, topic, scheduleLog }: PublishContext,
+  partition: PartitionInfo,
+): readonly PartitionInfo[] {
+  return identity.isRetry && partition !== scheduleLog
+    ? topic.partitions.filter((one) => one !== partition)
+    : []
 }
 
 function openPart({ partition, earlier }: Destination): OpenPart {

@@ -10,7 +10,7 @@ import {
 import type { RelayedRoute } from '@sluice/service'
 import type { RequestIdentity } from './request-identity.js'
 import type { ProduceService } from './produce-service.js'
-import { runsOf } from './published.js'
+import { isNewInTopic, runsOf } from './published.js'
 
 /**
  * Returns the encoded response.
@@ -28,7 +28,15 @@ export async function produce(
   const checking = produceService.missingGroups.warningsFor(request)
   const found = checking && (await checking)
   const warnings = found?.length === 0 ? undefined : found
-  if (request.single) return encodeJson({ status: 'success', ...messages[0], durability, warnings, message })
+  if (request.single) {
+    const one = messages[0]!
+    if (!isNewInTopic(one) || warnings !== undefined)
+      return encodeJson({ status: 'success', ...one, durability, warnings, message })
+    // The most frequent response. Topic names contain nothing that JSON escapes.
+    return Buffer.from(
+      `{"status":"success","partition":"${one.partition}","offset":${one.offset},"timestamp":${one.timestamp},"durability":"${durability}","message":"${message}"}`,
+    )
+  }
   return encodeJson({
     status: 'success',
     count: messages.length,

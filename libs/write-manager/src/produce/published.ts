@@ -95,6 +95,11 @@ function duplicateOf({ isOwnAttempt }: StoredPart): Pick<Published, 'duplicate' 
   return { duplicate: true, ...(isOwnAttempt && { retried: true }) }
 }
 
+/** Returns whether a message's position is all that the response says about it. */
+export function isNewInTopic(message: Published): message is Position & { readonly duplicate?: never } {
+  return 'offset' in message && !('deliver_at' in message) && message.duplicate === undefined
+}
+
 /** A delayed message reports no position, even if it is a duplicate of a message in the topic. */
 export function withJobId(message: Published): Published {
   if (!('deliver_at' in message && 'offset' in message)) return message

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import { type MessageInput, type ProduceRequest, readRequestFacts } from '@sluice/contracts'
 import type { ProducerId, RecordData } from '@sluice/domain'
 import { randomId, sizeOfParts } from '@sluice/foundation'
@@ -55,7 +55,7 @@ export function hasDedupKey({ messages }: ProduceRequest): boolean {
 
 /** The key is scoped to the producer, not to the request. */
 export function ownIdempotencyKey(producerId: ProducerId, messageId: string): string {
-  return digest(`m/${producerId}/`, messageId)
+  return digest(`m/${producerId}/${messageId}`)
 }
 
 /**
@@ -138,8 +138,9 @@ function delayText({ delay }: MessageInput): string {
   return delay === undefined ? '' : JSON.stringify(delay)
 }
 
-function digest(...parts: readonly (string | Uint8Array)[]): string {
-  const hash = createHash('sha256')
-  for (const part of parts) hash.update(part)
-  return hash.digest('hex').slice(0, 32)
+function digest(prefix: string, ...parts: readonly (string | Uint8Array)[]): string {
+  if (parts.length === 0) return hash('sha256', prefix).slice(0, 32)
+  const state = createHash('sha256').update(prefix)
+  for (const part of parts) state.update(part)
+  return state.digest('hex').slice(0, 32)
 }

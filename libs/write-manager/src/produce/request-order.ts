@@ -13,15 +13,23 @@ const REMEMBERED_MAX = 4096
  * request with that idempotency key, so a client can send it without waiting for the previous response.
  */
 export class RequestOrder {
-  /** Whether each recent batch request was stored, by producer id and idempotency key, oldest first. */
+  /** Whether each recent batch request was stored, by producer id and idempotency key. */
   readonly #outcomes = new Map<string, Promise<boolean>>()
+  /** A ring of the names in `#outcomes`. Asking the map for its oldest key would scan thousands of deleted entries. */
+  readonly #names: string[] = []
+  #next = 0
 
   /** Records the outcome of a request that a later one can name. It may still be in flight. */
   remember(request: ProduceRequest, identity: RequestIdentity, stored: Promise<unknown>): void {
     if (request.producerId === undefined) return
     if (!identity.isClientSupplied || request.single || request.partialAfterMs !== undefined) return
-    this.#outcomes.set(`${request.producerId}/${identity.requestId}`, stored.then(isStored, isNotStored))
-    if (this.#outcomes.size > REMEMBERED_MAX) this.#outcomes.delete(this.#outcomes.keys().next().value!)
+    const name = `${request.producerId}/${identity.requestId}`
+    if (!this.#outcomes.has(name)) {
+      if (this.#names.length === REMEMBERED_MAX) this.#outcomes.delete(this.#names[this.#next]!)
+      this.#names[this.#next] = name
+      this.#next = (this.#next + 1) % REMEMBERED_MAX
+    }
+    this.#outcomes.set(name, stored.then(isStored, isNotStored))
   }
 
   /** Call it before `remember`, so that requests can never wait for each other in a cycle. */

@@ -47,7 +47,8 @@ function jsonText(bytes: Buffer, headers: BodyHeaders): string {
       'UNSUPPORTED_MEDIA_TYPE',
       `content-encoding ${encoding} is not supported; send the body uncompressed`,
     )
-  const charset = CHARSET.exec(headers['content-type'] ?? '')?.[1]
+  const type = headers['content-type']
+  const charset = type === undefined ? undefined : CHARSET.exec(type)?.[1]
   // ASCII text is the same in other charsets, except in UTF-16 and UTF-32, which add zero bytes.
   if (charset !== undefined && !UTF_8.test(charset) && (!isAscii(bytes) || bytes.includes(0)))
     throw new BrokerError('UNSUPPORTED_MEDIA_TYPE', `the body is in ${charset}; send JSON in UTF-8`)

@@ -9,6 +9,7 @@ const CONTAINERS_MAX = 100_000
  * or object. It allows 10,000 messages with about 25 fields and headers each.
  */
 const ITEMS_MAX = 250_000
+const SHORT_CHARACTERS_MAX = 4096
 
 const QUOTE = 0x22
 const COMMA = 0x2c
@@ -24,11 +25,13 @@ const OBJECT_END = 0x7d
 const STRING_CONTENT = /[^"\\]*(?:\\.[^"\\]*){0,1000}/sy
 
 /**
- * Rejects JSON that is expensive to parse, or that would overflow the stack of whatever walks it later. It scans the text once and
+ * Rejects JSON that is expensive to parse, or that would overflow the stack of whatever walks it later. It
  * allocates nothing. Brackets inside strings do not count, and syntax errors are left to the parser.
  * @throws BrokerError INVALID_REQUEST, PAYLOAD_TOO_LARGE
  */
 export function checkJsonStructure(text: string): void {
+  // A short text can exceed only the depth limit, and only if it has that many brackets.
+  if (text.length <= SHORT_CHARACTERS_MAX && countOf(text, '{') + countOf(text, '[') <= DEPTH_MAX) return
   let depth = 0
   let containerCount = 0
   let itemCount = 0
@@ -47,6 +50,14 @@ export function checkJsonStructure(text: string): void {
         throw tooComplex(`has more than ${CONTAINERS_MAX} arrays and objects`)
     }
   }
+}
+
+/** Stops counting above `DEPTH_MAX`. */
+function countOf(text: string, bracket: string): number {
+  let count = 0
+  for (let at = text.indexOf(bracket); at !== -1 && count <= DEPTH_MAX; at = text.indexOf(bracket, at + 1))
+    count++
+  return count
 }
 
 function endOfString(text: string, start: number): number {

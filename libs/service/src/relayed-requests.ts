@@ -126,6 +126,7 @@ function inputOf({ isQuery, body, contentType }: RelayedRequest): unknown {
     attachValues(input, values)
     return input
   }
+  if (contentType === 'application/json') return parseJsonBody(bytes, {})
   if (bytes.length > 0 && !JSON_TYPE.test(contentType)) throw notJson()
   return parseJsonBody(bytes, { 'content-type': contentType })
 }

@@ -24,6 +24,12 @@ export class RequestFields {
     }
   }
 
+  get topicField(): (typeof TOPIC_SPELLINGS)[number] {
+    return this.value('topic_name') === undefined && this.value('topic') !== undefined
+      ? 'topic'
+      : 'topic_name'
+  }
+
   /** Returns the first spelling that the request contains and its value, or else the first spelling and `undefined`. */
   pick(spellings: readonly string[]): { readonly field: string; readonly value: unknown } {
     for (const field of spellings) {
@@ -37,14 +43,20 @@ export class RequestFields {
     return this.#fields.get(field) ?? undefined
   }
 
+  /** Counts a field that is `null` too. It is faster than looking up each of many fields that are rarely used. */
+  hasAny(fields: ReadonlySet<string>): boolean {
+    for (const name of this.#fields.keys()) if (fields.has(name)) return true
+    return false
+  }
+
   /** An explicit `null` resets some settings to their defaults. */
   isNull(field: string): boolean {
     return this.#fields.get(field) === null
   }
 
   topic(): TopicName {
-    const { field, value } = this.pick(TOPIC_SPELLINGS)
-    return toTopicName(value, field)
+    const field = this.topicField
+    return toTopicName(this.value(field), field)
   }
 
   integer(field: string, bounds: Bounds): number | undefined {

@@ -8,14 +8,14 @@ export interface ConsumeRequest extends ConsumerRequest {
   readonly messagesMax: number | undefined
   readonly waitMs: number
   /** The worker holds other messages, so it must not receive a message on its last delivery attempt. */
-  readonly hasOthers?: true
+  readonly hasOthers?: true | undefined
   /**
    * The worker will be busy for a while, so later messages overtake a last attempt, if the order allows that. Implies
    * `hasOthers`.
    */
-  readonly defersLast?: true
+  readonly defersLast?: true | undefined
   /** A last attempt is delivered alone only after an expired lease. */
-  readonly sharesLast?: true
+  readonly sharesLast?: true | undefined
   readonly member: string | undefined
   readonly worker?: string | undefined
 }
@@ -41,15 +41,19 @@ export function parseConsumeRequest(input: unknown): ConsumeRequest {
   const { consumerId, topic, topicField } = consumerRequestOf(fields)
   const member = fields.value('member')
   const worker = fields.value('worker')
+  const messagesMax = fields.integer('max_messages', { min: 1, max: CONSUMED_MESSAGES_MAX })
+  const waitMs = fields.integer('wait_ms', { min: 0, max: WAIT_MS_MAX }) ?? 0
+  const hasOthers = fields.boolean('has_others')
+  const defersLast = fields.boolean('defer_last_attempts') || undefined
   return {
     consumerId,
     topic,
     topicField,
-    messagesMax: fields.integer('max_messages', { min: 1, max: CONSUMED_MESSAGES_MAX }),
-    waitMs: fields.integer('wait_ms', { min: 0, max: WAIT_MS_MAX }) ?? 0,
-    ...(fields.boolean('has_others') ? { hasOthers: true } : {}),
-    ...(fields.boolean('defer_last_attempts') ? { hasOthers: true, defersLast: true } : {}),
-    ...(fields.boolean('share_last_attempts') ? { sharesLast: true } : {}),
+    messagesMax,
+    waitMs,
+    hasOthers: hasOthers || defersLast,
+    defersLast,
+    sharesLast: fields.boolean('share_last_attempts') || undefined,
     member: member === undefined ? undefined : toConsumerGroupName(member, 'member'),
     worker: worker === undefined ? undefined : WORKER_NAME.parse(worker, 'worker'),
   }

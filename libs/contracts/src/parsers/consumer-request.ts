@@ -14,6 +14,6 @@ export function consumerRequestOf(fields: RequestFields): ConsumerRequest {
   return {
     consumerId: toConsumerId(fields.value('consumer_id')),
     topic: fields.topic(),
-    topicField: fields.pick(TOPIC_SPELLINGS).field,
+    topicField: fields.topicField,
   }
 }

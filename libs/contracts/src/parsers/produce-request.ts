@@ -22,7 +22,7 @@ import {
   STRING,
   toPartitionNumber,
 } from '../definition/value-types.js'
-import { invalidField, RequestFields, shown, shownName, TOPIC_SPELLINGS } from '../request-fields.js'
+import { invalidField, RequestFields, shown, shownName } from '../request-fields.js'
 import { toTimestamp } from '../timestamp.js'
 import { type DelayInput, parseDelay, SCHEDULE_ID } from './delay.js'
 import { parseExpiry } from './expiry.js'
@@ -116,6 +116,7 @@ const MESSAGE_FIELDS = [
   'expires_at',
 ] as const
 const IN_LIST: ReadonlySet<string> = new Set(MESSAGE_FIELDS)
+const MESSAGE_OPTIONS: ReadonlySet<string> = new Set(MESSAGE_FIELDS.filter((field) => field !== 'message'))
 const CANCELLATION: ReadonlySet<string> = new Set(['cancel_schedule_id'])
 const SINGLE: ReadonlySet<string> = new Set([
   'producer_id',
@@ -147,7 +148,7 @@ export function parseProduceRequest(body: unknown): ProduceRequest {
   const givenId = fields.value('producer_id')
   if (givenId === undefined)
     throw invalidField('producer_id', 'is missing: get one for the topic with POST /producer/register')
-  return parseFields(fields, toProducerId(givenId), topic, fields.pick(TOPIC_SPELLINGS).field)
+  return parseFields(fields, toProducerId(givenId), topic, fields.topicField)
 }
 
 /** Parses a request that has no producer, and names its topic in the path. @throws BrokerError INVALID_REQUEST */
@@ -231,9 +232,10 @@ function parseSource(value: unknown, messages: readonly MessageInput[]): Produce
 }
 
 function parseList(fields: RequestFields, list: unknown, topic: string): readonly MessageInput[] {
-  for (const field of MESSAGE_FIELDS)
-    if (fields.value(field) !== undefined)
-      throw invalidField(field, 'cannot be combined with messages; set it on each message in the array')
+  if (fields.hasAny(IN_LIST))
+    for (const field of MESSAGE_FIELDS)
+      if (fields.value(field) !== undefined)
+        throw invalidField(field, 'cannot be combined with messages; set it on each message in the array')
   if (!Array.isArray(list) || list.length === 0 || list.length > MESSAGES_PER_REQUEST_MAX)
     throw invalidField('messages', `must be an array of 1 to ${MESSAGES_PER_REQUEST_MAX} messages`)
   return list.map((entry: unknown, i) => {
@@ -298,6 +300,8 @@ function at<T>(path: string, parse: () => T): T {
 
 /** @param path precedes the field names in errors, such as `messages[3].` */
 export function parseMessage(fields: RequestFields, topic: string, path: string): MessageInput {
+  const plain = fields.value('message')
+  if (isValue(plain) && !fields.hasAny(MESSAGE_OPTIONS)) return parseValue(plain)
   const value = valueOf(fields, path)
   const key = textOrBytes(fields, 'key', path)
   const headers = parseHeaders(fields.value('headers'), `${path}headers`)

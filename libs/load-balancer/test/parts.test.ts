@@ -58,6 +58,8 @@ describe('request ids', () => {
     const ids = new RequestIds(Buffer.from('0102030405060708ffffffff', 'hex'))
     expect(ids.next()).toBe('0102030405060708ffffffff00000001')
     expect(ids.next()).toBe('0102030405060708ffffffff00000002')
+    for (let count = 3; count <= 600; count++)
+      expect(ids.next()).toBe(`0102030405060708ffffffff${count.toString(16).padStart(8, '0')}`)
     expect(new RequestIds().next()).not.toBe(new RequestIds().next())
   })
 

@@ -87,7 +87,13 @@ export class FrameRequest {
       }
       if (tracing !== undefined && rule.relayed)
         this.#step = beginTrace(tracing, rule, { body: splitBinaryBody(body).json }, socket)
-      const route = { rule, group: managers[rule.managers], first: manager, waits: this.#waits }
+      const route = {
+        rule,
+        group: managers[rule.managers],
+        first: manager,
+        waits: this.#waits,
+        startedMs: this.#startedMs,
+      }
       this.#forwarded = forwarder.open(route, this.#upstream(authorization), (reply, error) =>
         this.#finish(reply, error),
       )

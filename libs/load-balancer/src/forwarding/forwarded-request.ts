@@ -42,11 +42,15 @@ export type RequestDone = (response: Reply | undefined, error: BrokerError | und
  * receives exactly one response: the manager's, or an error after a failure, a timeout or a shutdown.
  */
 export class ForwardedRequest implements AttemptListener, Waiting {
+  /** Set by `OpenRequests`, to the function that removes this request from it. */
+  release: (() => void) | undefined
   readonly #options: ForwardedRequestOptions
   readonly #done: RequestDone
   readonly #tried: Manager[] = []
   readonly #failures: UpstreamFailure[] = []
   #attempt: Attempt | undefined
+  /** Ends the registration with the manager of the current attempt. */
+  #stopWaiting: (() => void) | undefined
   #everSent = false
   #finished = false
 
@@ -138,7 +142,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
       return
     }
     this.#tried.push(manager)
-    manager.awaited(this)
+    this.#stopWaiting = manager.awaited(this)
     const attempt = this.#options.firstAttempt + this.#tried.length - 1
     this.#attempt =
       this.#relay(manager, attempt) ?? (request.http && this.#send(manager, request.http, attempt))
@@ -219,7 +223,8 @@ export class ForwardedRequest implements AttemptListener, Waiting {
   }
 
   #settle(): void {
-    this.#tried[this.#tried.length - 1]?.settled(this)
+    this.#stopWaiting?.()
+    this.#stopWaiting = undefined
   }
 
   #finish(response: Reply | undefined, error: BrokerError | undefined): void {

@@ -25,6 +25,8 @@ interface Route {
   readonly first: Manager | undefined
   /** True if the request may long-poll for messages. */
   readonly waits: boolean
+  /** The monotonic time at which the request arrived. */
+  readonly startedMs: number
 }
 
 export interface ForwarderLimits {
@@ -120,7 +122,7 @@ export class Forwarder {
         ? beginTrace(this.#tracing, rule, exchange, socket)
         : undefined
     const forwarded = this.open(
-      { rule, group, first: undefined, waits },
+      { rule, group, first: undefined, waits, startedMs },
       upstreamRequest(rule, exchange, identity, step?.context),
       (response, error) => {
         if (response !== undefined) {
@@ -137,14 +139,15 @@ export class Forwarder {
         respondWithFailure(exchange, error)
       },
     )
-    response.once('close', () => {
+    response.on('close', () => {
       this.#open.delete(forwarded)
       forwarded.cancel()
       const seconds = (this.#clock.monotonic() - startedMs) / 1000
-      if (response.writableFinished) counts.responded(response.statusCode, seconds)
+      const isSent = response.writableFinished
+      if (isSent) counts.responded(response.statusCode, seconds)
       else counts.abandoned.observe(seconds)
-      step?.end(response.writableFinished ? response.statusCode : undefined)
-      if (rule.waits && !response.writableFinished) this.#deliveries.cutOff(socket)
+      step?.end(isSent ? response.statusCode : undefined)
+      if (rule.waits && !isSent) this.#deliveries.cutOff(socket)
     })
     // Do not fetch messages for a client that has disconnected: it may already have retried on another connection.
     if (rule.waits)
@@ -156,7 +159,11 @@ export class Forwarder {
    * Creates a request, which counts as in flight until the caller passes it to `ended`. The caller starts it.
    * @throws BrokerError OVERLOADED if too many requests are in flight
    */
-  open({ rule, group, first, waits }: Route, request: UpstreamRequest, done: RequestDone): ForwardedRequest {
+  open(
+    { rule, group, first, waits, startedMs }: Route,
+    request: UpstreamRequest,
+    done: RequestDone,
+  ): ForwardedRequest {
     const { requestsMax, waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
     if (this.#open.count >= requestsMax) {
       const message = `${requestsMax} requests are already in flight at this load balancer; retry later`
@@ -170,26 +177,21 @@ export class Forwarder {
         request,
         retriable: rule.failsOver,
         warnsOfUnknownOutcome: rule.warnsOfUnknownOutcome,
-        deadlineMs: this.#clock.monotonic() + timeoutMs,
+        deadlineMs: startedMs + timeoutMs,
         timeoutMs,
         responseBytesMax,
         undelivered: this.#undelivered,
         firstAttempt: this.#attemptNumbers.next(),
-        number: this.#nextNumber(),
+        number: ++this.#lastNumber,
       },
       done,
     )
-    this.#open.add(forwarded)
+    this.#open.add(forwarded, startedMs)
     return forwarded
   }
 
   ended(forwarded: ForwardedRequest): void {
     this.#open.delete(forwarded)
-  }
-
-  #nextNumber(): number {
-    this.#lastNumber = (this.#lastNumber + 1) % REQUEST_NUMBERS
-    return this.#lastNumber
   }
 
   #passOn(reply: Reply, exchange: Exchange): void {
@@ -214,8 +216,6 @@ export class Forwarder {
   }
 }
 
-/** Request numbers wrap here, because V8 stores smaller integers without a heap allocation. */
-const REQUEST_NUMBERS = 2 ** 30
 const NO_RECEIPT = new Uint8Array(0)
 const JOINED_BYTES_MAX = 2048
 

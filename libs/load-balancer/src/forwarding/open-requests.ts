@@ -1,4 +1,4 @@
-import { type Clock, sharedInterval, systemClock, TurnoverMap } from '@sluice/foundation'
+import { type Clock, sharedInterval, systemClock, TurnoverList } from '@sluice/foundation'
 import type { ForwardedRequest } from './forwarded-request.js'
 
 /** The most by which a timeout fires late. */
@@ -8,7 +8,7 @@ const HORIZON_MS = 500
 /** Checks the deadlines of all requests in flight every `HORIZON_MS`, and sets a timer for the earliest one in between. */
 export class OpenRequests {
   readonly #clock: Clock
-  readonly #requests = new TurnoverMap<number, ForwardedRequest>()
+  readonly #requests = new TurnoverList<ForwardedRequest>()
   #timer: NodeJS.Timeout | undefined
   #sweepAtMs = Infinity
   #stopSweeps: (() => void) | undefined
@@ -21,18 +21,19 @@ export class OpenRequests {
     return this.#requests.size
   }
 
-  add(request: ForwardedRequest): void {
-    this.#requests.set(request.number, request)
+  /** @param now the monotonic time */
+  add(request: ForwardedRequest, now: number): void {
+    request.release = this.#requests.add(request)
     this.#stopSweeps ??= sharedInterval(HORIZON_MS, () => this.#sweep())
-    this.#sweepBy(request.deadlineMs)
+    this.#sweepBy(request.deadlineMs, now)
   }
 
   delete(request: ForwardedRequest): void {
-    this.#requests.delete(request.number)
+    request.release?.()
   }
 
   stopAll(): void {
-    for (const request of [...this.#requests.values()]) request.stop()
+    for (const request of [...this.#requests]) request.stop()
   }
 
   close(): void {
@@ -40,9 +41,8 @@ export class OpenRequests {
     systemClock.clearTimeout(this.#timer)
   }
 
-  #sweepBy(deadlineMs: number): void {
+  #sweepBy(deadlineMs: number, now: number): void {
     if (deadlineMs + sweepIntervalMs >= this.#sweepAtMs) return
-    const now = this.#clock.monotonic()
     const waitMs = Math.max(Math.ceil(deadlineMs - now), sweepIntervalMs)
     if (waitMs > HORIZON_MS) return
     systemClock.clearTimeout(this.#timer)
@@ -53,7 +53,7 @@ export class OpenRequests {
   #sweep(): void {
     this.#sweepAtMs = Infinity
     const now = this.#clock.monotonic()
-    for (const request of [...this.#requests.values()]) if (request.deadlineMs <= now) request.expire()
-    for (const { deadlineMs } of this.#requests.values()) this.#sweepBy(deadlineMs)
+    for (const request of [...this.#requests]) if (request.deadlineMs <= now) request.expire()
+    for (const { deadlineMs } of this.#requests) this.#sweepBy(deadlineMs, now)
   }
 }

@@ -5,6 +5,9 @@ import { isRejection } from '../managers/response.js'
 import type { AttemptListener, Attempt } from '../managers/attempt.js'
 import type { Undelivered } from './undelivered.js'
 
+const JSON_HEADER: readonly string[] = ['content-type', 'application/json; charset=utf-8']
+const PROBLEM_HEADER: readonly string[] = ['content-type', 'application/problem+json']
+
 /** One attempt to send a request to one manager over a multiplexed relay connection. */
 export class RelayedAttempt implements Attempt {
   readonly sent = true
@@ -67,8 +70,8 @@ export class RelayedAttempt implements Attempt {
       this.#listener.failed({ kind: 'refused', address: this.#address, reason })
       return
     }
-    const contentType = isProblem ? 'application/problem+json' : 'application/json; charset=utf-8'
-    const headers = ['content-type', contentType, ...more]
+    const type = isProblem ? PROBLEM_HEADER : JSON_HEADER
+    const headers = more.length === 0 ? type : type.concat(more)
     this.#listener.responded({ status, headers, body: bytes, receipt, isLeased, isBinary })
   }
 

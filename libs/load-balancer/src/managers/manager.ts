@@ -1,6 +1,6 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { delay, messageOf, sharedInterval, systemClock, systemRandom, TurnoverMap } from '@sluice/foundation'
+import { delay, messageOf, sharedInterval, systemClock, systemRandom, TurnoverList } from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
@@ -57,6 +57,7 @@ export type StreamedResponse = Pick<Dispatcher.ResponseData, 'statusCode' | 'hea
 
 /** An in-flight request that is notified if its manager becomes unresponsive. */
 export interface Waiting {
+  /** Higher for a request that arrived later. */
   readonly number: number
   stalled(reason: string): void
 }
@@ -114,7 +115,7 @@ export class Manager {
   #hasAccessControl: boolean | undefined
   #reachableCount: number | undefined
   #isBypassed = false
-  readonly #waiting = new TurnoverMap<number, Waiting>()
+  readonly #waiting = new TurnoverList<Waiting>()
 
   constructor(
     address: ManagerAddress,
@@ -214,9 +215,9 @@ export class Manager {
     return this.#up ? '' : this.#reason
   }
 
-  /** Registers an in-flight request, which is notified if the manager stalls before `settled` is called. */
-  awaited(waiting: Waiting): void {
-    this.#waiting.set(waiting.number, waiting)
+  /** Registers an in-flight request, which is notified if the manager stalls before the returned function is called. */
+  awaited(waiting: Waiting): () => void {
+    return this.#waiting.add(waiting)
   }
 
   dispatch({ method, path, body }: HttpRequest, headers: string[], attempt: HttpAttempt): void {
@@ -227,10 +228,6 @@ export class Manager {
   relay({ isBulk }: Pick<RelayableRequest, 'isBulk'>): RelayLink | undefined {
     const link = isBulk ? this.#bulk : this.#single
     return link.connected ? link : undefined
-  }
-
-  settled(waiting: Waiting): void {
-    this.#waiting.delete(waiting.number)
   }
 
   /** Marks the manager down, and triggers an immediate health check. */
@@ -376,7 +373,7 @@ export class Manager {
   }
 
   #failOver(reason: string): void {
-    for (const waiting of [...this.#waiting.values()]) waiting.stalled(reason)
+    for (const waiting of [...this.#waiting].sort((a, b) => a.number - b.number)) waiting.stalled(reason)
   }
 
   async #checkOverHttp(): Promise<void> {

@@ -9,7 +9,6 @@ import {
 } from '@sluice/domain'
 
 const QUOTE = 0x22
-const COMMA = 0x2c
 const CLOSE = 0x7d
 /** The JSON escape sequence for each byte that needs one. */
 const ESCAPES: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
@@ -19,7 +18,7 @@ const ESCAPES: readonly (Uint8Array | undefined)[] = Array.from({ length: 256 },
 )
 const IS_ESCAPED = Uint8Array.from(ESCAPES, (escape) => (escape === undefined ? 0 : 1))
 const ESCAPE_BYTES_MAX = 6
-const FIRST_BYTES = 1024
+const FIRST_BYTES = 512
 /** Reserved before the first message, for the start of the response. */
 const HEAD_BYTES = 64
 /** Expected after the last message, for the end of the response. */
@@ -107,18 +106,8 @@ export class MessageJson {
   add(partition: string, record: StoredRecord, more = ''): void {
     const { key, value, headers } = record
     const clockOffsetMs = headers.length === 0 ? undefined : clockOffsetOf(record)
-    if (this.#ends.length > 0) this.#byte(COMMA)
-    if (partition !== this.#partition) {
-      this.#partition = partition
-      this.#head = Buffer.from(`{"partition":${JSON.stringify(partition)},"offset":`)
-    }
-    if (record.timestamp !== this.#timestamp) {
-      this.#timestamp = record.timestamp
-      this.#timestampField = Buffer.from(`,"timestamp":${record.timestamp}`)
-    }
-    this.#raw(this.#head)
-    this.#natural(record.offset)
-    this.#raw(this.#timestampField)
+    if (this.#ends.length > 0) this.#beginNext(partition, record)
+    else this.#text(`${headOf(partition)}${record.offset},"timestamp":${record.timestamp}`)
     if (clockOffsetMs !== undefined) this.#text(`,"clock_offset_ms":${clockOffsetMs}`)
     this.#value(value ?? NOTHING)
     if (value === null) this.#raw(TOMBSTONE_FIELD)
@@ -129,8 +118,24 @@ export class MessageJson {
     this.#ends.push(this.#length)
   }
 
+  /** Encodes the fields that messages share only once, which is not worth it for a single message. */
+  #beginNext(partition: string, { offset, timestamp }: StoredRecord): void {
+    if (partition !== this.#partition) {
+      this.#partition = partition
+      this.#head = Buffer.from(`,${headOf(partition)}`)
+    }
+    if (timestamp !== this.#timestamp) {
+      this.#timestamp = timestamp
+      this.#timestampField = Buffer.from(`,"timestamp":${timestamp}`)
+    }
+    this.#raw(this.#head)
+    this.#natural(offset)
+    this.#raw(this.#timestampField)
+  }
+
+  /** @param head ASCII text */
   #enclose(head: string, from: number, tail: string): Buffer {
-    const start = from - Buffer.byteLength(head)
+    const start = from - head.length
     invariant(start >= 0, 'the start of a response fits before its messages')
     this.#text(tail)
     if (this.#values !== undefined && this.count > 0) this.#byte(0)
@@ -226,11 +231,15 @@ export class MessageJson {
   #reserve(count: number): void {
     const needed = this.#length + count
     if (needed <= this.#bytes.length) return
-    const larger = Buffer.allocUnsafe(Math.max(needed, this.#bytes.length * 2))
+    const larger = Buffer.allocUnsafe(Math.max(needed + TAIL_BYTES, this.#bytes.length * 2))
     larger.set(this.bytes, HEAD_BYTES)
     this.#bytes = larger
     this.#words = undefined
   }
+}
+
+function headOf(partition: string): string {
+  return `{"partition":${JSON.stringify(partition)},"offset":`
 }
 
 /** Returns the index of the first byte in [from, to) that is not ASCII or needs an escape, or `to` if there is none. */

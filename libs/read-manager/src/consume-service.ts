@@ -71,7 +71,8 @@ export class ConsumeService {
     const startedMs = clock.monotonic()
     const attempt = request.attempt ?? clock.now() * ATTEMPTS_PER_MS + random.below(ATTEMPTS_PER_MS)
     const caller = new CallerWatch(request.caller, clock)
-    const leftMs = (): number => (longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic())
+    const leftMs = (): number =>
+      request.waitMs === 0 || longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic()
     // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
     let pushed: PushResult | undefined
@@ -172,10 +173,10 @@ export class ConsumeService {
   async #read(request: PassRequest): Promise<Read> {
     const pass = new Pass(this.#parts, request)
     const delivery = await modeOf(pass.request.consumer)(this.#parts, pass)
-    const { messages, skipped, failure } = pass
-    if (messages.count > 0 || failure === undefined) return { pass, delivery }
+    const failure = pass.messages.count > 0 ? undefined : pass.failure
+    if (failure === undefined) return { pass, delivery }
     // The skipped counts of the other partitions are requeued, so that a later request reports them.
-    if (skipped.size > 0) this.undelivered(delivery.receipt)
+    if (pass.skipped.size > 0) this.undelivered(delivery.receipt)
     throw failure
   }
 }

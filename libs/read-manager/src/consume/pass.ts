@@ -202,32 +202,21 @@ export class Pass {
     request: () => Promise<T>,
     { delivers }: { readonly delivers: boolean },
   ): Promise<T | undefined> {
-    const { groupId } = partition
     try {
       const response = await request()
-      this.#parts.suspects.cleared(groupId)
-      this.#forget(partition)
+      this.#responded(partition)
       return response
     } catch (error) {
-      if (isGone(error)) this.#forget(partition)
-      else if (error !== this.#fatal) {
-        if (delivers && isInDoubt(error)) this.inDoubt.add(groupId)
-        this.#unfinished.set(partition, { error: toError(error) })
-        this.#suspect(partition)
-      }
+      this.#failed(partition, error, delivers)
       return undefined
     }
   }
 
   async #takeOnce(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { suspects, limits } = this.#parts
-    // An empty result proves nothing while the partition is requeuing messages, or may hold some for an earlier
-    // attempt.
-    const ahead = new LookAhead(async (partition, timeoutMs) => {
-      if (suspects.has(partition.groupId) || this.notLookedUp.has(partition.groupId)) return false
-      return source.requeues?.isPending(partition) !== true && source.isEmpty(partition, timeoutMs)
-    }, limits.partitionTimeoutMs)
-    for (const [place, partition] of partitions.entries()) {
+    let ahead: LookAhead | undefined
+    for (let place = 0; place < partitions.length; place++) {
+      const partition = partitions[place]!
       const countBefore = this.messages.count
       if (this.room === 0 || this.#bytesLeft <= 0 || this.isOver) {
         // A partition that was not asked may have messages.
@@ -236,15 +225,26 @@ export class Pass {
       }
       if (countBefore > 0 && suspects.has(partition.groupId)) continue
       this.#visitCount++
-      const looked = ahead.isEmpty(partition)
+      const looked = ahead?.isEmpty(partition)
       const isEmpty = looked !== undefined && (await looked)
       if (source.requeues?.isPending(partition) === true)
         this.#unfinished.set(partition, { error: stillRequeuing(partition) })
       else if (isEmpty) this.#unfinished.delete(partition)
       else await this.#take(partition, source, limits.partitionTimeoutMs)
       if (this.#isStopped) return
-      if (this.messages.count === countBefore) ahead.checkAfter(partitions, place)
+      if (this.messages.count === countBefore)
+        (ahead ??= this.#lookAhead(source)).checkAfter(partitions, place)
     }
+  }
+
+  #lookAhead(source: PartitionSource): LookAhead {
+    const { suspects, limits } = this.#parts
+    // An empty result proves nothing while the partition is requeuing messages, or may hold some for an earlier
+    // attempt.
+    return new LookAhead(async (partition, timeoutMs) => {
+      if (suspects.has(partition.groupId) || this.notLookedUp.has(partition.groupId)) return false
+      return source.requeues?.isPending(partition) !== true && source.isEmpty(partition, timeoutMs)
+    }, limits.partitionTimeoutMs)
   }
 
   /** Divides the request's remaining time among the partitions that failed. */
@@ -268,8 +268,27 @@ export class Pass {
   }
 
   async #take(partition: PartitionInfo, source: PartitionSource, timeoutMs: number): Promise<void> {
-    const hasMore = await this.ask(partition, () => source.take(partition, timeoutMs), { delivers: true })
-    if (hasMore === true) this.#unfinished.set(partition, { error: tooLate(partition), hasMore })
+    try {
+      const hasMore = await source.take(partition, timeoutMs)
+      this.#responded(partition)
+      if (hasMore) this.#unfinished.set(partition, { error: tooLate(partition), hasMore })
+    } catch (error) {
+      this.#failed(partition, error, true)
+    }
+  }
+
+  #responded(partition: PartitionInfo): void {
+    this.#parts.suspects.cleared(partition.groupId)
+    this.#forget(partition)
+  }
+
+  #failed(partition: PartitionInfo, error: unknown, delivers: boolean): void {
+    if (isGone(error)) this.#forget(partition)
+    else if (error !== this.#fatal) {
+      if (delivers && isInDoubt(error)) this.inDoubt.add(partition.groupId)
+      this.#unfinished.set(partition, { error: toError(error) })
+      this.#suspect(partition)
+    }
   }
 
   #forget(partition: PartitionInfo): void {

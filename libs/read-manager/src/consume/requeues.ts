@@ -62,10 +62,15 @@ export class Requeues {
       this.add({ consumerId, raftGroupId, requestId, from: 0, attempt, orEarlier: false })
   }
 
+  hasAny(consumerId: number): boolean {
+    return this.#pending.has(consumerId)
+  }
+
   /** While this is true, the partition's later messages must not be delivered. */
   isPending(consumerId: number, raftGroupId: number): boolean {
-    for (const { call } of this.#pending.get(consumerId) ?? [])
-      if (call.raftGroupId === raftGroupId) return true
+    const pending = this.#pending.get(consumerId)
+    if (pending === undefined) return false
+    for (const { call } of pending) if (call.raftGroupId === raftGroupId) return true
     return false
   }
 

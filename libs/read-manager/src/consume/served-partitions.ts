@@ -6,6 +6,7 @@ export class ServedPartitions {
   readonly #numbers = new Map<number, number>()
 
   served(consumerId: number, partitionNumber: number): void {
+    if (this.#numbers.get(consumerId) === partitionNumber) return
     this.#numbers.delete(consumerId)
     this.#numbers.set(consumerId, partitionNumber)
     if (this.#numbers.size > CONSUMERS_MAX) this.#numbers.delete(this.#numbers.keys().next().value!)
@@ -20,6 +21,7 @@ export class ServedPartitions {
     partitions: readonly T[],
     isLast: (partition: T) => boolean,
   ): readonly T[] {
+    if (partitions.length === 1) return partitions
     const last = this.#numbers.get(consumerId) ?? 0
     const start = partitions.findIndex((partition) => partition.number > last)
     const turned = start <= 0 ? partitions : [...partitions.slice(start), ...partitions.slice(0, start)]

@@ -17,7 +17,7 @@ export const autoAck: Mode = async (parts, pass) => {
   const { consumer, isRetry, startedMs } = pass.request
   const source = new CursorSource(parts, pass)
   try {
-    await requeues.settled(consumer.id, limits.partitionTimeoutMs)
+    if (requeues.hasAny(consumer.id)) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
     if (isRetry) await source.lookUp()
     if (pass.messages.count === 0) await pass.visitAll((partitions) => pass.takeInTurn(partitions, source))
   } finally {

@@ -1,4 +1,4 @@
-import type { RequeueCall } from '@sluice/contracts'
+import type { FetchResponse, RequeueCall } from '@sluice/contracts'
 import { BrokerError, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsOf, sizeOfRecord } from '../consume/fetched-records.js'
@@ -39,7 +39,9 @@ export class CursorSource implements PartitionSource {
 
   /** Requeues for the messages that partitions may have delivered, but that are not in the response. */
   get undelivered(): readonly RequeueCall[] {
-    const lost = new Set([...this.#pass.inDoubt, ...this.#pass.notLookedUp])
+    const { inDoubt, notLookedUp } = this.#pass
+    if (inDoubt.size === 0 && notLookedUp.size === 0) return this.#surplus
+    const lost = new Set([...inDoubt, ...notLookedUp])
     return [...this.#surplus, ...Array.from(lost, (raftGroupId) => this.#requeueOf(raftGroupId))]
   }
 
@@ -59,9 +61,10 @@ export class CursorSource implements PartitionSource {
    */
   async lookUp(): Promise<void> {
     const { suspects, limits } = this.#parts
-    const found = await this.#pass.lookUp((partition) => {
+    const found = await this.#pass.lookUp(async (partition) => {
       const timeoutMs = suspects.has(partition.groupId) ? SUSPECT_LOOKUP_MS : Infinity
-      return this.#fetch(partition, Math.min(timeoutMs, limits.partitionTimeoutMs), { lookupOnly: true })
+      const fetching = this.#fetch(partition, Math.min(timeoutMs, limits.partitionTimeoutMs), true)
+      return this.#decode(partition, await fetching)
     })
     for (const [partition, fetched] of found) this.#keep(partition, fetched)
   }
@@ -69,13 +72,17 @@ export class CursorSource implements PartitionSource {
   async take(partition: PartitionInfo, timeoutMs: number): Promise<boolean> {
     const pass = this.#pass
     try {
-      const fetched = await this.#fetch(partition, timeoutMs).catch((error: unknown) => {
+      let fetched: Fetched
+      try {
+        fetched = this.#decode(partition, await this.#fetch(partition, timeoutMs))
+      } catch (error) {
         if (!this.#autoAck || !isInDoubt(error)) throw error
         // This partition is retried before the others are read, or the messages that it may have delivered would be
         // late.
         pass.inDoubt.add(partition.groupId)
-        return this.#fetch(partition, Math.min(IN_DOUBT_MS, Math.max(pass.timeLeftMs, RETRY_MS_MIN)))
-      })
+        const retryMs = Math.min(IN_DOUBT_MS, Math.max(pass.timeLeftMs, RETRY_MS_MIN))
+        fetched = this.#decode(partition, await this.#fetch(partition, retryMs))
+      }
       this.#keep(partition, fetched)
       return fetched.hasMore
     } catch (error) {
@@ -92,24 +99,19 @@ export class CursorSource implements PartitionSource {
     return isEmpty
   }
 
-  async #fetch(
-    { groupId }: PartitionInfo,
-    timeoutMs: number,
-    { lookupOnly } = { lookupOnly: false },
-  ): Promise<Fetched> {
+  #fetch({ groupId }: PartitionInfo, timeoutMs: number, lookupOnly = false): Promise<FetchResponse> {
     const pass = this.#pass
-    const response = await this.#parts.partitions.fetch(
+    const { consumerId, requestId, attempt, skipDeleted } = pass.identity
+    const { room: messagesMax, bytesLeft: bytesMax } = pass
+    const autoAck = this.#autoAck
+    return this.#parts.partitions.fetch(
       groupId,
-      // In Node 20, each property that follows a leading spread costs a microsecond, and a new hidden class.
-      {
-        messagesMax: pass.room,
-        bytesMax: pass.bytesLeft,
-        autoAck: this.#autoAck,
-        lookupOnly,
-        ...pass.identity,
-      },
+      { messagesMax, bytesMax, autoAck, lookupOnly, consumerId, requestId, attempt, skipDeleted },
       pass.within(timeoutMs),
     )
+  }
+
+  #decode({ groupId }: PartitionInfo, response: FetchResponse): Fetched {
     try {
       const records = recordsOf(response)
       if (records.length === 0) this.#cursors.set(groupId, response.cursor)
@@ -121,7 +123,7 @@ export class CursorSource implements PartitionSource {
       }
     } catch (error) {
       // The cursor has moved past messages that cannot be delivered.
-      if (response.delivered) pass.inDoubt.add(groupId)
+      if (response.delivered) this.#pass.inDoubt.add(groupId)
       throw error
     }
   }
@@ -129,9 +131,10 @@ export class CursorSource implements PartitionSource {
   #keep(partition: PartitionInfo, { records, skipped }: Fetched): void {
     const pass = this.#pass
     const kept = Math.min(records.length, pass.room)
-    pass.messages.expect(
-      records.reduce((sum, record) => sum + sizeOfRecord(record) + partition.name.length, 0),
-    )
+    if (kept > 1)
+      pass.messages.expect(
+        records.reduce((sum, record) => sum + sizeOfRecord(record) + partition.name.length, 0),
+      )
     for (let i = 0; i < kept; i++) pass.add(partition, records[i]!)
     if (skipped > 0 && (kept > 0 || records.length === 0)) pass.skipped.set(partition.name, skipped)
     if (kept > 0) pass.delivered(partition)

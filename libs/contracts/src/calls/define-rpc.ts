@@ -61,7 +61,6 @@ export function partitionRpc<Request, Response>(
   const rpc = brokerRpc<Request, Response>(definition)
   const body = 'read' in definition.request ? definition.request : embedded(rest, rpc.request)
   const request = field<PartitionCall<Request>>({
-    size: (call) => 4 + body.size(call.request),
     write: (writer, call) => body.write(writer.u32(call.raftGroupId), call.request),
     read: (reader) => ({ raftGroupId: reader.u32(), request: body.read(reader) }),
   })
@@ -82,7 +81,7 @@ export async function callRpc<Request, Response, Options>(
 export const noBytes: Codec<void> = { encode: () => new Uint8Array(0), decode: () => undefined }
 export const emptyJson: Codec<void> = { encode: () => encodeJson({}), decode: () => undefined }
 
-/** Puts a payload inside a binary field. It is encoded twice, once for its size, so it should be small. */
+/** Puts a payload inside a binary field. */
 export function embedded<T>(container: Field<Uint8Array>, codec: Codec<T>): Field<T> {
   return container.map(
     (bytes) => codec.decode(bytes),

@@ -1,4 +1,5 @@
-import { BinaryReader, BinaryWriter, malformed } from './binary.js'
+import { ByteWriter } from '@sluice/foundation'
+import { BinaryReader, malformed, writeRequestId } from './binary.js'
 
 /** The encoding of a whole request or response. */
 export interface Codec<T> {
@@ -9,9 +10,8 @@ export interface Codec<T> {
 }
 
 interface Layout<T> {
-  size(value: T): number
-  write(writer: BinaryWriter, value: T): unknown
-  read(reader: BinaryReader): T
+  write(this: void, writer: ByteWriter, value: T): unknown
+  read(this: void, reader: BinaryReader): T
 }
 
 /** A little-endian binary encoding that can be part of a larger one. Malformed bytes cause INVALID_REQUEST. */
@@ -33,9 +33,9 @@ export function field<T>(layout: Layout<T>): Field<T> {
   return {
     ...layout,
     encode(value) {
-      const writer = new BinaryWriter(layout.size(value))
+      const writer = ByteWriter.open()
       layout.write(writer, value)
-      return writer.bytes
+      return writer.finish()
     },
     decode(bytes) {
       const reader = new BinaryReader(bytes)
@@ -46,28 +46,24 @@ export function field<T>(layout: Layout<T>): Field<T> {
     map: (fromWire, toWire) =>
       field({
         read: (reader) => fromWire(layout.read(reader)),
-        size: (value) => layout.size(toWire(value)),
         write: (writer, value) => layout.write(writer, toWire(value)),
       }),
   }
 }
 
 export const u8 = field<number>({
-  size: () => 1,
   write: (writer, value) => writer.u8(value),
   read: (reader) => reader.u8(),
 })
 
 export const u32 = field<number>({
-  size: () => 4,
   write: (writer, value) => writer.u32(value),
   read: (reader) => reader.u32(),
 })
 
 /** A non-negative safe integer, as an f64. */
 export const natural = field<number>({
-  size: () => 8,
-  write: (writer, value) => writer.natural(value),
+  write: (writer, value) => writer.f64(value),
   read: (reader) => reader.natural(),
 })
 
@@ -76,26 +72,22 @@ export const wideBool = natural.map<boolean>(Boolean, Number)
 
 /** 32 hex digits, as 16 bytes. */
 export const hexId = field<string>({
-  size: () => 16,
-  write: (writer, value) => writer.requestId(value),
+  write: writeRequestId,
   read: (reader) => reader.requestId(),
 })
 
 export const text = field<string>({
-  size: (value) => 4 + Buffer.byteLength(value),
   write: (writer, value) => writer.text(value),
   read: (reader) => reader.text(),
 })
 
 /** Length-prefixed bytes. Like `rest`, they are decoded as a view of the received buffer. */
 export const bytes = field<Uint8Array>({
-  size: (value) => 4 + value.length,
   write: (writer, value) => writer.u32(value.length).raw(value),
   read: (reader) => reader.bytes(reader.u32()),
 })
 
 export const rest = field<Uint8Array>({
-  size: (value) => value.length,
   write: (writer, value) => writer.raw(value),
   read: (reader) => reader.rest(),
 })
@@ -114,7 +106,6 @@ export function oneOf<Name extends string>(...names: readonly Name[]): Field<Nam
 /** Items that fill the rest of the payload. */
 export function repeated<T>(item: Field<T>): Field<readonly T[]> {
   return field<readonly T[]>({
-    size: (values) => values.reduce((sum, value) => sum + item.size(value), 0),
     write(writer, values) {
       for (const value of values) item.write(writer, value)
     },
@@ -130,7 +121,6 @@ export function repeated<T>(item: Field<T>): Field<readonly T[]> {
 export function list<T>(item: Field<T>, countMax = Infinity): Field<readonly T[]> {
   const items = repeated(item)
   return field<readonly T[]>({
-    size: (values) => 4 + items.size(values),
     write: (writer, values) => items.write(writer.u32(values.length), values),
     read(reader) {
       const count = reader.u32()
@@ -145,7 +135,6 @@ export function list<T>(item: Field<T>, countMax = Infinity): Field<readonly T[]
 /** An optional last field. Older versions reject trailing bytes, so set it only if the receiver knows it. */
 export function trailing<T>(last: Field<T>): Field<T | undefined> {
   return field<T | undefined>({
-    size: (value) => (value === undefined ? 0 : last.size(value)),
     write: (writer, value) => value === undefined || last.write(writer, value),
     read: (reader) => (reader.remaining > 0 ? last.read(reader) : undefined),
   })
@@ -160,16 +149,15 @@ export const trailingFlag = trailing(bool).map<boolean | undefined>(
 /** Named fields, in the order of their declaration. */
 export function struct<T extends Fields>(fields: T): Field<Struct<{ [K in keyof T]: Decoded<T[K]> }>>
 export function struct(fields: Fields): Field<unknown> {
-  const members = Object.entries(fields).map(([name, type]) => ({ name, type }))
+  const members = Object.entries(fields).map(([name, type]) => ({ name, write: type.write, read: type.read }))
   return field<Record<string, unknown>>({
-    size: (value) => members.reduce((sum, { name, type }) => sum + type.size(value[name]), 0),
     write(writer, value) {
-      for (const { name, type } of members) type.write(writer, value[name])
+      for (const { name, write } of members) write(writer, value[name])
     },
     read(reader) {
       const value: Record<string, unknown> = {}
-      for (const { name, type } of members) {
-        const member = type.read(reader)
+      for (const { name, read } of members) {
+        const member = read(reader)
         if (member !== undefined) value[name] = member
       }
       return value
@@ -189,7 +177,6 @@ export function flags(required: Record<string, number>, optional = {}): Field<Re
     isRequired: name in required,
   }))
   return field<Record<string, boolean>>({
-    size: () => 1,
     write: (writer, value) =>
       writer.u8(bits.reduce((byte, { name, mask }) => (value[name] === true ? byte | mask : byte), 0)),
     read(reader) {
@@ -209,7 +196,6 @@ export function merged<A extends object, B, C = unknown>(
   c?: Field<C>,
 ): Field<A & B & C> {
   return field<A & B & C>({
-    size: (value) => a.size(value) + b.size(value) + (c?.size(value) ?? 0),
     write(writer, value) {
       a.write(writer, value)
       b.write(writer, value)
@@ -235,7 +221,6 @@ export function variants(kinds: Fields): Field<unknown> {
   const bodies = new Map(Object.entries(kinds))
   const tag = oneOf(...bodies.keys())
   return field<{ readonly kind: string }>({
-    size: (value) => 1 + bodies.get(value.kind)!.size(value),
     write(writer, value) {
       tag.write(writer, value.kind)
       bodies.get(value.kind)!.write(writer, value)

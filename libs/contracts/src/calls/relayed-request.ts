@@ -1,5 +1,5 @@
-import { type ByteParts, partsOf } from '@sluice/foundation'
-import { BinaryReader, BinaryWriter } from './binary.js'
+import { type ByteParts, ByteWriter, partsOf } from '@sluice/foundation'
+import { BinaryReader, writeRequestId } from './binary.js'
 
 export interface RelayedRequest {
   /** The public path as OpenAPI writes it, such as `/consumer/consume` or `/topics/{topic}/messages`. */
@@ -84,17 +84,11 @@ export function encodeRelayedRequest(request: RelayedRequest): readonly Uint8Arr
     (request.isQuery ? QUERY : 0) |
     (hasOwnLogId ? OWN_LOG_ID : 0) |
     (topic === undefined ? 0 : TOPIC)
-  const idBytes = hasOwnLogId ? 32 : 16
-  const texts = Buffer.byteLength(path) + Buffer.byteLength(contentType) + Buffer.byteLength(authorization)
-  const topicBytes = topic === undefined ? 0 : 4 + Buffer.byteLength(topic)
-  const writer = new BinaryWriter(idBytes + 8 + 1 + 12 + texts + topicBytes)
-    .requestId(request.requestId)
-    .natural(request.attempt)
-    .u8(flags)
-  if (hasOwnLogId) writer.requestId(request.logId)
+  const writer = writeRequestId(ByteWriter.open(), request.requestId).f64(request.attempt).u8(flags)
+  if (hasOwnLogId) writeRequestId(writer, request.logId)
   writer.text(path).text(contentType).text(authorization)
   if (topic !== undefined) writer.text(topic)
-  return [writer.bytes, request.body]
+  return [writer.finish(), request.body]
 }
 
 function contentTypeWithTrace({ contentType, traceparent, tracestate = '' }: RelayedRequest): string {
@@ -133,18 +127,16 @@ export function decodeRelayedRequest(bytes: Uint8Array): RelayedRequest {
 }
 
 export function encodeRelayedResponse(response: RelayedResponse<ByteParts>): readonly Uint8Array[] {
-  const { status, isProblem, receipt, body } = response
-  // Most responses have no additional headers. A header never contains a line break.
-  const headers = response.headers.length === 0 ? undefined : Buffer.from(response.headers.join('\n'))
-  const headersBytes = headers === undefined ? 0 : 4 + headers.length
+  const { status, isProblem, headers, receipt, body } = response
   const flags =
     (isProblem ? PROBLEM : 0) |
-    (headers === undefined ? 0 : HEADERS) |
+    (headers.length === 0 ? 0 : HEADERS) |
     (response.isBinary ? BINARY : 0) |
     (response.isLeased ? LEASED : 0)
-  const writer = new BinaryWriter(4 + 1 + headersBytes + 4 + receipt.length).u32(status).u8(flags)
-  if (headers !== undefined) writer.u32(headers.length).raw(headers)
-  return [writer.u32(receipt.length).raw(receipt).bytes, ...partsOf(body)]
+  const writer = ByteWriter.open().u32(status).u8(flags)
+  // A header never contains a line break.
+  if (headers.length > 0) writer.text(headers.join('\n'))
+  return [writer.u32(receipt.length).raw(receipt).finish(), ...partsOf(body)]
 }
 
 /** @throws BrokerError INVALID_REQUEST */

@@ -115,9 +115,7 @@ const outcomePlace = json.object({ consumerId: json.natural, offset: json.natura
 export type OutcomePlace = json.Of<typeof outcomePlace>
 
 const storedBatch = field<{ readonly term: number; readonly index: number; readonly bytes: Uint8Array }>({
-  size: (batch) => 4 + 8 + 8 + batch.bytes.length,
-  write: (writer, batch) =>
-    writer.u32(batch.bytes.length).natural(batch.term).natural(batch.index).raw(batch.bytes),
+  write: (writer, batch) => writer.u32(batch.bytes.length).f64(batch.term).f64(batch.index).raw(batch.bytes),
   read(reader) {
     const length = reader.u32()
     return { term: reader.natural(), index: reader.natural(), bytes: reader.bytes(length) }

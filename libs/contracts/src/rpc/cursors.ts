@@ -45,7 +45,6 @@ const fetchResponse = gathered(
     skipped: natural,
     batches: list(bytes),
   }),
-  ({ batches }) => batches,
 )
 export type FetchResponse = Decoded<typeof fetchResponse>
 

@@ -220,7 +220,7 @@ const leaseResponseFields = struct({
   },
 )
 
-export const leaseResponse = gathered(leaseResponseFields, ({ batches }) => batches)
+export const leaseResponse = gathered(leaseResponseFields)
 
 // Every kind of settlement begins with a duration and an error.
 const noDuration = unused(u32, 0)

@@ -171,9 +171,7 @@ export const LEASE_RPCS = {
     method: 45,
     retry: 'once',
     request: subscribeCall,
-    response: gathered(subscribeResponse, (pushed) =>
-      pushed.kind === 'leased' ? pushed.response.batches : [],
-    ),
+    response: gathered(subscribeResponse),
   }),
   UNSUBSCRIBE: brokerRpc({ method: 46, retry: 'idempotent', request: subscriptionId, response: noBytes }),
   /** Returns the messages that it rejected, because they are unacknowledged but no longer leased to their request. */

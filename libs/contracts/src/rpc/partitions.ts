@@ -39,11 +39,10 @@ const MISSING: KeyLookup = { kind: 'missing' }
 
 /** One produce request can look up 640,000 keys, for which `variants` is too slow. A fenced key has zeros. */
 const keyOutcome = field<KeyOutcome>({
-  size: () => 17,
   write: (writer, outcome) =>
     outcome.kind === 'fenced'
-      ? writer.u8(0).natural(0).natural(0)
-      : writer.u8(1).natural(outcome.baseOffset).natural(outcome.at),
+      ? writer.u8(0).f64(0).f64(0)
+      : writer.u8(1).f64(outcome.baseOffset).f64(outcome.at),
   read(reader) {
     if (outcomeKind.read(reader) === 'stored')
       return { kind: 'stored', baseOffset: reader.natural(), at: reader.natural() }
@@ -60,7 +59,6 @@ const keyLookup = keyOutcome.map<KeyLookup>(
 
 /** The bytes of `list(hexId)`, without a string for each id. */
 const packedIds = field<Uint8Array>({
-  size: (ids) => 4 + ids.length,
   write: (writer, ids) => writer.u32(ids.length / 16).raw(ids),
   // The received buffer may be reused while the handler waits.
   read: (reader) => Buffer.from(reader.bytes(16 * reader.u32())),

@@ -6,5 +6,8 @@ export function partsOf(bytes: ByteParts): readonly Uint8Array[] {
 }
 
 export function sizeOfParts(bytes: ByteParts): number {
-  return ArrayBuffer.isView(bytes) ? bytes.length : bytes.reduce((sum, part) => sum + part.length, 0)
+  if (ArrayBuffer.isView(bytes)) return bytes.length
+  let sizeBytes = 0
+  for (let i = 0; i < bytes.length; i++) sizeBytes += bytes[i]!.length
+  return sizeBytes
 }

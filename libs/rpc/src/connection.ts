@@ -114,10 +114,9 @@ export class Connection {
   readonly #flush = (): void => {
     this.#flushing = undefined
     if (this.#closed || this.#queue.length === 0) return
-    const frames = this.#queue
+    const chunks = packFrames(this.#queue, this.#version, this.#queuedBytes)
     this.#queue = []
     this.#queuedBytes = 0
-    const chunks = packFrames(frames, this.#version)
     if (chunks.length === 1) {
       this.#socket.write(chunks[0])
       return

@@ -1,4 +1,4 @@
-import { type ByteParts, partsOf, sizeOfParts, unwrittenBytes } from '@sluice/foundation'
+import { type ByteParts, ByteWriter, partsOf, sizeOfParts, unwrittenBytes } from '@sluice/foundation'
 import { protocolName } from './protocol.js'
 import { RpcError } from './rpc-error.js'
 
@@ -40,39 +40,33 @@ export function payloadBytesMax(frameBytesMax: number): number {
 /** Parts of at least this size are sent without copying. Smaller ones are cheaper to copy into one buffer. */
 const COPIED_BELOW_BYTES = 8 * 1024
 
-/** Encodes frames into as few chunks as possible without copying large payloads. */
-export function packFrames(frames: readonly Frame<ByteParts>[], version: number): readonly Uint8Array[] {
+/**
+ * Encodes frames into as few chunks as possible without copying large payloads.
+ * @param sizeBytes the frames' total size, if it is known
+ */
+export function packFrames(
+  frames: readonly Frame<ByteParts>[],
+  version: number,
+  sizeBytes = 0,
+): readonly Uint8Array[] {
+  const writer = ByteWriter.open(COPIED_BELOW_BYTES)
+  if (sizeBytes > COPIED_BELOW_BYTES) writer.reserve(copiedBytesOf(frames))
+  for (const { kind, method, id, payload } of frames) {
+    writer
+      .u32(HEADER_BYTES + sizeOfParts(payload))
+      .u32(kind | (versionByte(version) << 8) | (method << 16))
+      .u32(id)
+    if (ArrayBuffer.isView(payload)) writer.raw(payload)
+    else for (const part of payload) writer.raw(part)
+  }
+  return writer.finishParts()
+}
+
+function copiedBytesOf(frames: readonly Frame<ByteParts>[]): number {
   let copiedBytes = frames.length * (LENGTH_BYTES + HEADER_BYTES)
   for (const { payload } of frames)
     for (const { length } of partsOf(payload)) if (length < COPIED_BELOW_BYTES) copiedBytes += length
-  const slab = Buffer.allocUnsafe(copiedBytes)
-  const chunks: Uint8Array[] = []
-  let start = 0
-  let at = 0
-  for (const frame of frames) {
-    at = writeHeader(slab, at, frame, version)
-    for (const part of partsOf(frame.payload)) {
-      if (part.length < COPIED_BELOW_BYTES) {
-        slab.set(part, at)
-        at += part.length
-        continue
-      }
-      if (start < at) chunks.push(slab.subarray(start, at))
-      chunks.push(part)
-      start = at
-    }
-  }
-  if (start < at) chunks.push(start === 0 ? slab : slab.subarray(start))
-  return chunks
-}
-
-/** Returns the offset of the payload. */
-function writeHeader(into: Buffer, at: number, frame: Frame<ByteParts>, version: number): number {
-  into.writeUInt32LE(HEADER_BYTES + sizeOfParts(frame.payload), at)
-  into[at + 4] = frame.kind
-  into[at + 5] = versionByte(version)
-  into.writeUInt16LE(frame.method, at + 6)
-  return into.writeUInt32LE(frame.id, at + 8)
+  return copiedBytes
 }
 
 /** Reads a u32 without a DataView, which would take longer to create than reading the whole header. */

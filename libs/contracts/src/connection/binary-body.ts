@@ -8,12 +8,14 @@ import { invalidField } from '../request-fields.js'
  */
 export const BINARY_BODY_TYPE = 'application/vnd.sluice.binary'
 
-/** Splits a binary body into its JSON and its message values. Both are views of `body`. */
+const NO_VALUES = Buffer.alloc(0)
+
+/** Splits a binary body into its JSON and its message values. Neither is copied. */
 export function splitBinaryBody(body: Buffer): { readonly json: Buffer; readonly values: Buffer } {
   // JSON never contains a zero byte.
   const end = body.indexOf(0)
   return end === -1
-    ? { json: body, values: body.subarray(0, 0) }
+    ? { json: body, values: NO_VALUES }
     : { json: body.subarray(0, end), values: body.subarray(end + 1) }
 }
 

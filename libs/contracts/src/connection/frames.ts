@@ -1,4 +1,5 @@
 import { BrokerError } from '@sluice/domain'
+import { ByteWriter } from '@sluice/foundation'
 
 /**
  * The protocol of the persistent WebSocket connection between a client and a load balancer. `docs/internals/connection.md`
@@ -75,7 +76,7 @@ export function decodeClientFrames(message: Buffer, framesMax: number): readonly
     if (size < HEAD_BYTES || size > message.length - at)
       throw malformed('its size does not match the message')
     if (frames.length === framesMax) throw malformed(`a message may have at most ${framesMax} frames`)
-    const frame = message.subarray(at, at + size)
+    const frame = size === message.length ? message : message.subarray(at, at + size)
     // A view would keep the whole message in memory for as long as this request waits, outside any budget.
     const isCopied = message.length > SMALL_MESSAGE_BYTES && size < message.length / 2
     frames.push(decodeFrame(isCopied ? Buffer.from(frame) : frame))
@@ -85,11 +86,13 @@ export function decodeClientFrames(message: Buffer, framesMax: number): readonly
 }
 
 function decodeFrame(frame: Buffer): ClientFrame {
-  const [type, id] = [frame[4]!, frame.readUInt32LE(5)]
+  const type = frame[4]!
+  const id = frame.readUInt32LE(5)
   if (type === CANCEL && frame.length === HEAD_BYTES) return { kind: 'cancel', id }
   if (type !== REQUEST || frame.length < REQUEST_HEAD_BYTES)
     throw malformed(`no frame of type ${type} has ${frame.length} bytes`)
-  const [operation, flags] = [frame[9]!, frame[10]!]
+  const operation = frame[9]!
+  const flags = frame[10]!
   const path = CONNECTION.operations[operation - 1]
   if (path === undefined) throw malformed(`operation ${operation} is unknown`)
   if (flags > RETRY) throw malformed(`the flags ${flags} are unknown`)
@@ -111,30 +114,13 @@ export function serverFrameBytes(frame: ServerFrame): number {
 /** Returns the consecutive parts of one WebSocket message. A large body is a part, and not copied. */
 export function encodeServerFrames(frames: readonly ServerFrame[]): readonly Uint8Array[] {
   const sizeBytes = frames.reduce((sum, frame) => sum + serverFrameBytes(frame) - sharedBytesOf(frame), 0)
-  const bytes = Buffer.allocUnsafe(sizeBytes)
-  const parts: Uint8Array[] = []
-  let partStart = 0
-  let at = 0
+  const writer = ByteWriter.open(SHARED_BYTES_MIN).reserve(sizeBytes)
   for (const frame of frames) {
-    const start = at
-    at += serverFrameBytes(frame) - sharedBytesOf(frame)
-    bytes.writeUInt32LE(serverFrameBytes(frame), start)
-    bytes[start + 4] = frame.kind === 'response' ? RESPONSE : USE_HTTP
-    bytes.writeUInt32LE(frame.id, start + 5)
-    if (frame.kind === 'use-http') {
-      bytes[start + HEAD_BYTES] = frame.isInDoubt ? 1 : 0
-      continue
-    }
-    bytes.writeUInt16LE(frame.status, start + HEAD_BYTES)
-    bytes.writeUInt32LE(frame.retryAfterSeconds, start + HEAD_BYTES + 2)
-    if (sharedBytesOf(frame) === 0) bytes.set(frame.body, start + RESPONSE_HEAD_BYTES)
-    else {
-      parts.push(bytes.subarray(partStart, at), frame.body)
-      partStart = at
-    }
+    writer.u32(serverFrameBytes(frame))
+    if (frame.kind === 'use-http') writer.u8(USE_HTTP).u32(frame.id).u8(Number(frame.isInDoubt))
+    else writer.u8(RESPONSE).u32(frame.id).u16(frame.status).u32(frame.retryAfterSeconds).raw(frame.body)
   }
-  if (partStart < at) parts.push(partStart === 0 ? bytes : bytes.subarray(partStart))
-  return parts
+  return writer.finishParts()
 }
 
 function sharedBytesOf(frame: ServerFrame): number {

@@ -77,8 +77,14 @@ export class BrokerPeers implements RaftTransport {
     this.#learned.delete(brokerId)
   }
 
+  /** The frame waits for `flush`. */
   send(peer: NodeId, frame: ByteParts): boolean {
-    return this.#links.get(peer)?.link.send(RpcMethod.RAFT, frame) ?? false
+    return this.#links.get(peer)?.link.enqueue(RpcMethod.RAFT, frame) ?? false
+  }
+
+  /** Needs no `flush`, because snapshots are sent outside the Raft host's rounds. */
+  sendSnapshotFrame(peer: NodeId, frame: Uint8Array): boolean {
+    return this.link(peer)?.send(RpcMethod.RAFT, frame) ?? false
   }
 
   sendParts(peer: NodeId, parts: readonly Uint8Array[]): boolean {

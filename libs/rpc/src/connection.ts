@@ -74,19 +74,25 @@ export class Connection {
    * connection is closed.
    */
   send(frame: Frame<ByteParts>): boolean {
+    if (!this.enqueue(frame)) return false
+    this.#flushing ??= systemClock.setImmediate(this.#flush)
+    return true
+  }
+
+  /** Like `send`, but the caller must call `flush`. */
+  enqueue(frame: Frame<ByteParts>): boolean {
     const size = frameSizeBytes(frame.payload)
     if (this.#closed || this.bufferedBytes + size > this.#limits.writeBufferBytesMax) return false
     this.#hasSent = true
     this.#queue.push(frame)
     this.#queuedBytes += size
-    this.#flushing ??= systemClock.setImmediate(this.#flush)
     return true
   }
 
   /** Sends the queued frames now, instead of at the end of the event loop turn. */
   flush(): void {
-    if (this.#flushing === undefined) return
-    systemClock.clearImmediate(this.#flushing)
+    if (this.#queuedBytes === 0) return
+    if (this.#flushing !== undefined) systemClock.clearImmediate(this.#flushing)
     this.#flush()
   }
 

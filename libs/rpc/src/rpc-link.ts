@@ -112,8 +112,12 @@ export class RpcLink {
 
   /** Sends a one-way message. Returns false if it was dropped: not connected, too large, or the buffer is full. */
   send(method: number, payload: ByteParts): boolean {
-    if (sizeOfParts(payload) > payloadBytesMax(this.#limits.frameBytesMax)) return false
-    return this.#connection?.send({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
+    return this.#connectionFor(payload)?.send({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
+  }
+
+  /** Like `send`, but the caller must call `flush`. That saves scheduling a write, and cancelling it again. */
+  enqueue(method: number, payload: ByteParts): boolean {
+    return this.#connectionFor(payload)?.enqueue({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
   }
 
   /** Sends the queued frames now, instead of at the end of the event loop turn. */
@@ -132,6 +136,10 @@ export class RpcLink {
     this.#pending.rejectAll(closedError)
     this.#connection?.end(closedError('unknown'))
     return Promise.resolve()
+  }
+
+  #connectionFor(message: ByteParts): Connection | undefined {
+    return sizeOfParts(message) > payloadBytesMax(this.#limits.frameBytesMax) ? undefined : this.#connection
   }
 
   #rejection(sizeBytes: number): RpcError | undefined {

@@ -52,3 +52,11 @@ test('flushed frames are sent immediately, and only once', async () => {
   await setImmediate()
   expect(writes).toEqual([2 * frameSizeBytes(payload), frameSizeBytes(payload)])
 })
+
+test('an enqueued frame waits for the flush', async () => {
+  connection.enqueue(frame)
+  await setImmediate()
+  expect(writes).toEqual([])
+  connection.flush()
+  expect(writes).toEqual([frameSizeBytes(payload)])
+})

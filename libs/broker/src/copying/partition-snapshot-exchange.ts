@@ -28,7 +28,7 @@ export function snapshotExchange({
   return new SnapshotExchange({
     store: snapshots,
     random,
-    send: (peer, frame) => peers.send(peer, frame),
+    send: (peer, frame) => peers.sendSnapshotFrame(peer, frame),
     uuidOf: (group) => host().group(group)?.log.uuid,
     onReceived: (group, from, term, { index }, source) => {
       logger.info({ groupId: group, from, term, index }, 'received a snapshot of a partition')

@@ -119,9 +119,8 @@ export class GroupLeader {
     let inDoubt = false
     let last: CallFailure | undefined
     let retryUntil = deadline
-    for (;;) {
+    for (let now = startedAt; ; now = this.#clock.monotonic()) {
       call.signal?.throwIfAborted()
-      const now = this.#clock.monotonic()
       const gone = this.#group.gone?.()
       if (gone !== undefined) throw gone
       if (call.isWanted !== undefined && !(await call.isWanted())) throw this.#unwanted(inDoubt)
@@ -179,31 +178,36 @@ export class GroupLeader {
    */
   #try(member: BrokerAddress, call: LeaderCall, remainingMs: number): Promise<Uint8Array> {
     const tryTimeoutMs = call.tryTimeoutMs ?? (call.retriable ? TRY_TIMEOUT_MS : remainingMs)
-    const response = this.#links.to(member).request(call.method, call.payload, {
+    // A request with its own attempt timeout is a long poll, so its silence is expected.
+    const isWatched = this.#group.probe !== undefined && call.retriable && call.tryTimeoutMs === undefined
+    const response: Promise<Uint8Array> = this.#links.to(member).request(call.method, call.payload, {
       timeoutMs: Math.min(remainingMs, tryTimeoutMs),
       signal: call.signal,
+      watch: isWatched
+        ? { afterMs: SILENT_MS, onSlow: (fail) => this.#watchForSuccessor(member, response, fail) }
+        : undefined,
     })
-    // A request with its own attempt timeout is a long poll, so its silence is expected.
-    if (this.#group.probe === undefined || !call.retriable || call.tryTimeoutMs !== undefined) return response
-    return new Promise((resolve, reject) => {
-      let isOver = false
-      const watch = async (turn: number): Promise<void> => {
-        const leaderId = await this.#askOther(member, turn)
-        if (isOver) return
-        if (leaderId === undefined) timer = systemClock.setTimeout(() => void watch(turn + 1), SILENT_MS)
-        else {
-          const text = `${this.#group.name}: the leader did not respond and was replaced by broker ${leaderId}`
-          reject(new BrokerError('TIMEOUT', text, { component: 'broker', outcome: 'unknown', leaderId }))
-        }
+    return response
+  }
+
+  #watchForSuccessor(silent: BrokerAddress, response: Promise<unknown>, fail: (error: Error) => void): void {
+    let isOver = false
+    let timer: NodeJS.Timeout | undefined
+    const watch = async (turn: number): Promise<void> => {
+      const leaderId = await this.#askOther(silent, turn)
+      if (isOver) return
+      if (leaderId === undefined) timer = systemClock.setTimeout(() => void watch(turn + 1), SILENT_MS)
+      else {
+        const text = `${this.#group.name}: the leader did not respond and was replaced by broker ${leaderId}`
+        fail(new BrokerError('TIMEOUT', text, { component: 'broker', outcome: 'unknown', leaderId }))
       }
-      let timer = systemClock.setTimeout(() => void watch(0), SILENT_MS)
-      const stopWatching = (): void => {
-        isOver = true
-        systemClock.clearTimeout(timer)
-      }
-      response.then(resolve, reject)
-      response.then(stopWatching, stopWatching)
-    })
+    }
+    const stopWatching = (): void => {
+      isOver = true
+      systemClock.clearTimeout(timer)
+    }
+    response.then(stopWatching, stopWatching)
+    void watch(0)
   }
 
   /** Asks one other member which broker, if any, has replaced `silent`. Never throws. */

@@ -1,8 +1,18 @@
 import { systemClock, TurnoverMap } from '@sluice/foundation'
 import { RpcError } from './rpc-error.js'
 
+/** Notices a slow response, without a timer for each request. */
+export interface SlowWatch {
+  readonly afterMs: number
+  /** Called at most once. The request keeps waiting until its timeout, unless `fail` is called. */
+  onSlow(fail: (error: Error) => void): void
+}
+
 interface Pending {
   readonly deadline: number
+  /** The time at which the request becomes slow, and after that its deadline. */
+  checkAt: number
+  readonly watch: SlowWatch | undefined
   readonly resolve: (payload: Uint8Array) => void
   readonly reject: (error: Error) => void
   /** False while the request is waiting for a connection, in which case the peer has certainly not processed it. */
@@ -32,16 +42,18 @@ export class PendingRequests {
 
   add(
     timeoutMs: number,
-    { sent }: { readonly sent: boolean },
+    { sent, watch }: { readonly sent: boolean; readonly watch?: SlowWatch | undefined },
   ): { readonly id: number; readonly response: Promise<Uint8Array> } {
     while (this.#byId.has(this.#nextId)) this.#nextId = (this.#nextId + 1) >>> 0
     const id = this.#nextId
     this.#nextId = (this.#nextId + 1) >>> 0
-    const deadline = systemClock.monotonic() + timeoutMs
+    const now = systemClock.monotonic()
+    const deadline = now + timeoutMs
+    const checkAt = watch === undefined ? deadline : Math.min(now + watch.afterMs, deadline)
     const response = new Promise<Uint8Array>((resolve, reject) => {
-      this.#byId.set(id, { deadline, resolve, reject, sent })
+      this.#byId.set(id, { deadline, checkAt, watch, resolve, reject, sent })
     })
-    if (deadline + SWEEP_MS < this.#sweepAt) this.#setSweeper(deadline)
+    if (checkAt + SWEEP_MS < this.#sweepAt) this.#setSweeper(checkAt)
     return { id, response }
   }
 
@@ -73,16 +85,18 @@ export class PendingRequests {
     this.#clearSweeper()
     const now = systemClock.monotonic()
     let earliest = Number.POSITIVE_INFINITY
-    for (const [id, { deadline, sent }] of this.#byId) {
-      if (deadline > now) earliest = Math.min(earliest, deadline)
-      else if (sent) this.reject(id, new RpcError('TIMEOUT', 'the request timed out', { outcome: 'unknown' }))
-      else
-        this.reject(
-          id,
-          new RpcError('CONNECT_FAILED', 'timed out waiting for a connection', { outcome: 'no' }),
-        )
+    for (const [id, pending] of this.#byId) {
+      if (pending.deadline <= now) {
+        this.reject(id, timeoutError(pending))
+        continue
+      }
+      if (pending.checkAt <= now) {
+        pending.checkAt = pending.deadline
+        pending.watch?.onSlow((error) => this.reject(id, error))
+      }
+      earliest = Math.min(earliest, pending.checkAt)
     }
-    if (earliest < Number.POSITIVE_INFINITY) this.#setSweeper(earliest)
+    if (earliest < this.#sweepAt) this.#setSweeper(earliest)
   }
 
   /** The timer does not keep the process alive, because the socket of a pending request already does. */
@@ -99,4 +113,10 @@ export class PendingRequests {
     this.#sweeper = undefined
     this.#sweepAt = Number.POSITIVE_INFINITY
   }
+}
+
+function timeoutError({ sent }: Pending): RpcError {
+  return sent
+    ? new RpcError('TIMEOUT', 'the request timed out', { outcome: 'unknown' })
+    : new RpcError('CONNECT_FAILED', 'timed out waiting for a connection', { outcome: 'no' })
 }

@@ -14,7 +14,7 @@ import {
   UPGRADE_PATH,
 } from './hello.js'
 import { DEFAULT_LIMITS, type RpcLimits } from './limits.js'
-import { PendingRequests } from './pending-requests.js'
+import { PendingRequests, type SlowWatch } from './pending-requests.js'
 import { commonVersion, mismatchText, OFFER } from './protocol.js'
 import { RpcError, type RpcErrorCode } from './rpc-error.js'
 import { isSilence, SilenceError } from './silence.js'
@@ -36,6 +36,12 @@ export interface RpcLinkOptions {
   /** Called when the peer rejects the connection. The link keeps reconnecting. */
   readonly onRefused?: (rejection: { readonly code: string; readonly message: string }) => void
   readonly limits?: Partial<RpcLimits>
+}
+
+interface RequestOptions {
+  readonly timeoutMs: number
+  readonly signal?: AbortSignal | undefined
+  readonly watch?: SlowWatch | undefined
 }
 
 type LinkFailure = 'CONNECT_FAILED' | 'REFUSED' | 'UNTRUSTED' | 'UNSUPPORTED_VERSION' | 'CONNECTION_LOST'
@@ -88,26 +94,20 @@ export class RpcLink {
    * connection attempt, or starts one immediately. That wait counts towards `timeoutMs`.
    * @throws RpcError, or the signal's reason
    */
-  async request(
+  request(
     method: number,
     payload: ByteParts,
-    options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined },
+    { timeoutMs, signal, watch }: RequestOptions,
   ): Promise<Uint8Array> {
-    const { signal, timeoutMs } = options
-    if (this.#closed) throw closedError('no')
-    if (signal?.aborted) throw toError(signal.reason)
-    const rejection = this.#rejection(sizeOfParts(payload))
-    if (rejection !== undefined) throw rejection
-    const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined })
-    this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload })
-    if (signal === undefined) return response
-    const onAbort = (): void => this.#pending.reject(id, toError(signal.reason))
-    signal.addEventListener('abort', onAbort, { once: true })
+    const rejection = this.#rejection(sizeOfParts(payload), signal)
+    if (rejection !== undefined) return Promise.reject(rejection)
+    const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined, watch })
     try {
-      return await response
-    } finally {
-      signal.removeEventListener('abort', onAbort)
+      this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload })
+    } catch (error) {
+      this.#pending.reject(id, toError(error))
     }
+    return signal === undefined ? response : this.#untilAborted(id, response, signal)
   }
 
   /** Sends a one-way message. Returns false if it was dropped: not connected, too large, or the buffer is full. */
@@ -142,7 +142,19 @@ export class RpcLink {
     return sizeOfParts(message) > payloadBytesMax(this.#limits.frameBytesMax) ? undefined : this.#connection
   }
 
-  #rejection(sizeBytes: number): RpcError | undefined {
+  async #untilAborted(id: number, response: Promise<Uint8Array>, signal: AbortSignal): Promise<Uint8Array> {
+    const onAbort = (): void => this.#pending.reject(id, toError(signal.reason))
+    signal.addEventListener('abort', onAbort, { once: true })
+    try {
+      return await response
+    } finally {
+      signal.removeEventListener('abort', onAbort)
+    }
+  }
+
+  #rejection(sizeBytes: number, signal: AbortSignal | undefined): Error | undefined {
+    if (this.#closed) return closedError('no')
+    if (signal?.aborted) return toError(signal.reason)
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
     // The peer would close the connection on an oversized frame, which would fail all other requests.
     if (sizeBytes > payloadMax)

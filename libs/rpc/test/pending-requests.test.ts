@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { PendingRequests } from '../src/pending-requests.js'
+import { PendingRequests, type SlowWatch } from '../src/pending-requests.js'
 
 const RESPONSE = Uint8Array.of(1)
 
@@ -15,8 +15,8 @@ afterEach(() => {
   jest.useRealTimers()
 })
 
-function ask(name: string, timeoutMs: number, sent = true): number {
-  const { id, response } = pending.add(timeoutMs, { sent })
+function ask(name: string, timeoutMs: number, sent = true, watch?: SlowWatch): number {
+  const { id, response } = pending.add(timeoutMs, { sent, watch })
   response.then(
     () => outcomes.push(`${name} answered`),
     (error: unknown) => outcomes.push(`${name} ${(error as { code: string }).code}`),
@@ -62,4 +62,25 @@ test('a request without a timeout waits until its connection ends, and leaves no
   pending.rejectAll((outcome) => Object.assign(new Error('closed'), { code: outcome }))
   expect(await after(0)).toEqual(['endless unknown', 'very long unknown'])
   expect(jest.getTimerCount()).toBe(0)
+})
+
+test('a slow request is reported once, and then waits until it is failed or times out', async () => {
+  const fails = new Map<string, (error: Error) => void>()
+  const watched = (name: string, timeoutMs: number): number =>
+    ask(name, timeoutMs, true, {
+      afterMs: 400,
+      onSlow(fail) {
+        outcomes.push(`${name} slow`)
+        fails.set(name, fail)
+      },
+    })
+  pending.resolve(watched('fast', 3000), RESPONSE)
+  watched('short', 100)
+  watched('failed', 3000)
+  watched('patient', 3000)
+  expect(await after(399)).toEqual(['fast answered', 'short TIMEOUT'])
+  expect(await after(1)).toEqual(['failed slow', 'patient slow'])
+  fails.get('failed')!(Object.assign(new Error('replaced'), { code: 'REPLACED' }))
+  expect(await after(2599)).toEqual(['failed REPLACED'])
+  expect(await after(1)).toEqual(['patient TIMEOUT'])
 })

@@ -11,6 +11,10 @@ export function addressText(address: { readonly host: string; readonly port: num
   return `${address.host}:${address.port}`
 }
 
+export function isSameAddress(one: BrokerAddress, other: BrokerAddress): boolean {
+  return one.port === other.port && one.host === other.host
+}
+
 export function addressIn(state: MetadataState, brokerId: number): BrokerAddress | undefined {
   const broker = state.broker(brokerId)
   return broker === undefined ? undefined : { id: brokerId, host: broker.host, port: broker.port }

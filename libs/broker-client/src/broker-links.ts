@@ -6,7 +6,8 @@ import { addressText, type BrokerAddress } from './broker-address.js'
 
 /** A pool of one connection per broker, shared by the whole process. */
 export class BrokerLinks {
-  readonly #links = new Map<string, RpcLink>()
+  /** By host and then by port, so that a request does not have to build a key. */
+  readonly #links = new Map<string, Map<number, RpcLink>>()
   readonly #identity: RpcIdentity
   readonly #random: Random
   readonly #limits: Partial<RpcLimits> | undefined
@@ -35,9 +36,40 @@ export class BrokerLinks {
    */
   to(address: BrokerAddress): RpcLink {
     if (this.#closed) throw new BrokerError('SHUTTING_DOWN', 'this process is stopping')
+    return this.#find(address) ?? this.#open(address)
+  }
+
+  /** See `RpcLink.isSilent`. Opens no connection. */
+  isSilent(address: BrokerAddress): boolean {
+    return this.#find(address)?.isSilent === true
+  }
+
+  /** Closes all other connections, so that those to removed brokers do not accumulate. */
+  async keepOnly(addresses: Iterable<BrokerAddress>): Promise<void> {
+    const kept = new Set(Array.from(addresses, addressText))
+    const closing: Promise<void>[] = []
+    for (const [host, byPort] of this.#links) {
+      for (const [port, link] of byPort) {
+        if (kept.has(addressText({ host, port }))) continue
+        byPort.delete(port)
+        closing.push(link.close())
+      }
+      if (byPort.size === 0) this.#links.delete(host)
+    }
+    await Promise.all(closing)
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true
+    await this.keepOnly([])
+  }
+
+  #find({ host, port }: BrokerAddress): RpcLink | undefined {
+    return this.#links.get(host)?.get(port)
+  }
+
+  #open(address: BrokerAddress): RpcLink {
     const key = addressText(address)
-    const known = this.#links.get(key)
-    if (known !== undefined) return known
     const link = new RpcLink({
       host: address.host,
       port: address.port,
@@ -54,29 +86,8 @@ export class BrokerLinks {
       onDown: (error) => this.#logger.debug({ broker: key, err: error }, 'connection to a broker is down'),
       ...(this.#limits === undefined ? {} : { limits: this.#limits }),
     })
-    this.#links.set(key, link)
+    const byPort = this.#links.get(address.host) ?? new Map<number, RpcLink>()
+    this.#links.set(address.host, byPort.set(address.port, link))
     return link
-  }
-
-  /** See `RpcLink.isSilent`. Opens no connection. */
-  isSilent(address: BrokerAddress): boolean {
-    return this.#links.get(addressText(address))?.isSilent === true
-  }
-
-  /** Closes all other connections, so that those to removed brokers do not accumulate. */
-  async keepOnly(addresses: Iterable<BrokerAddress>): Promise<void> {
-    const kept = new Set(Array.from(addresses, addressText))
-    const closing: Promise<void>[] = []
-    for (const [key, link] of this.#links) {
-      if (kept.has(key)) continue
-      this.#links.delete(key)
-      closing.push(link.close())
-    }
-    await Promise.all(closing)
-  }
-
-  async close(): Promise<void> {
-    this.#closed = true
-    await this.keepOnly([])
   }
 }

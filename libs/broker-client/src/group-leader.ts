@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, delay, messageOf, type Random, systemClock } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
 import { retryDelayMs } from './retry-delay.js'
-import { addressText, type BrokerAddress } from './broker-address.js'
+import { type BrokerAddress, isSameAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { type CallFailure, judgeFailure } from './call-failure.js'
 import { LeaderRoute } from './leader-route.js'
@@ -56,7 +56,7 @@ export interface GroupMembers {
   /** Returns the error to throw once the Raft group is known to be permanently deleted. */
   gone?(): BrokerError | undefined
   /** A cheap request that only the leader serves. Other members reject it with NOT_LEADER, and name the leader. */
-  readonly probe?: { readonly method: number; readonly payload: Uint8Array }
+  readonly probe?: { readonly method: number; encode(): Uint8Array }
 }
 
 /**
@@ -212,17 +212,17 @@ export class GroupLeader {
 
   /** Asks one other member which broker, if any, has replaced `silent`. Never throws. */
   async #askOther(silent: BrokerAddress, turn: number): Promise<number | undefined> {
-    const others = this.#group.members().filter((one) => addressText(one) !== addressText(silent))
+    const others = this.#group.members().filter((one) => !isSameAddress(one, silent))
     const other = others[turn % others.length]
     const { probe } = this.#group
     if (other === undefined || probe === undefined || this.#links.closed) return undefined
     try {
-      await this.#links.to(other).request(probe.method, probe.payload, { timeoutMs: SILENT_MS })
+      await this.#links.to(other).request(probe.method, probe.encode(), { timeoutMs: SILENT_MS })
       return other.id
     } catch (error) {
       const { leaderId } = judgeFailure(error)
       const leader = leaderId === undefined ? undefined : this.#group.addressOf(leaderId)
-      return leader === undefined || addressText(leader) === addressText(silent) ? undefined : leaderId
+      return leader === undefined || isSameAddress(leader, silent) ? undefined : leaderId
     }
   }
 

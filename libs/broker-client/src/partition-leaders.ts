@@ -39,16 +39,17 @@ export class PartitionLeaders {
   of(raftGroupId: GroupId): GroupLeader {
     const known = this.#leaders.get(raftGroupId)
     if (known !== undefined) return known
+    const members = this.#cachedMembers(raftGroupId)
     const leader = new GroupLeader(
       {
         name: this.#metadata.state.partitionByGroup(raftGroupId)?.name ?? `Raft group ${raftGroupId}`,
-        members: () => this.#members(raftGroupId),
-        voters: () => this.#members(raftGroupId),
+        members,
+        voters: members,
         addressOf: (brokerId) => addressIn(this.#metadata.state, brokerId),
         gone: () => this.#gone(raftGroupId),
         probe: {
           method: RpcMethod.OFFSETS,
-          payload: RPC.OFFSETS.request.encode({ raftGroupId, request: 0 }),
+          encode: () => RPC.OFFSETS.request.encode({ raftGroupId, request: 0 }),
         },
       },
       this.#parts,
@@ -60,6 +61,17 @@ export class PartitionLeaders {
   #gone(raftGroupId: GroupId): BrokerError | undefined {
     if (!this.#metadata.state.wasRemoved(raftGroupId)) return undefined
     return new BrokerError('TOPIC_NOT_FOUND', 'the topic was deleted', { component: 'broker', outcome: 'no' })
+  }
+
+  #cachedMembers(raftGroupId: GroupId): () => readonly BrokerAddress[] {
+    let members: readonly BrokerAddress[] = []
+    let cachedVersion = -1
+    return () => {
+      const { version } = this.#metadata.state
+      if (version !== cachedVersion) members = this.#members(raftGroupId)
+      cachedVersion = version
+      return members
+    }
   }
 
   #members(raftGroupId: GroupId): readonly BrokerAddress[] {

@@ -2,7 +2,7 @@ import { callRpc, type LeaseResponse, RPC, type Rpc, type SubscribeCall } from '
 import type { GroupId } from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
-import { addressText, type BrokerAddress } from './broker-address.js'
+import { type BrokerAddress, isSameAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { AWAIT_SLACK_MS } from './partition-calls.js'
 import type { PartitionLeaders } from './partition-leaders.js'
@@ -52,19 +52,19 @@ export class Subscription {
     this.#links = links
     this.#request = request
     this.#wake = wake
-    const shares = new Map<string, Share>()
+    const shares: Share[] = []
     for (const raftGroupId of raftGroupIds) {
       const broker = leaders.of(raftGroupId).likely
       if (broker === undefined) this.#ready.add(raftGroupId)
       else {
-        const share = shares.get(addressText(broker)) ?? { broker, raftGroupIds: [] }
-        shares.set(addressText(broker), share)
-        share.raftGroupIds.push(raftGroupId)
+        const share = shares.find((one) => isSameAddress(one.broker, broker))
+        if (share === undefined) shares.push({ broker, raftGroupIds: [raftGroupId] })
+        else share.raftGroupIds.push(raftGroupId)
       }
     }
     if (this.#ready.size > 0) wake()
-    for (const share of shares.values()) {
-      const responded = this.#subscribe(share, shares.size === 1).then(() => {
+    for (const share of shares) {
+      const responded = this.#subscribe(share, shares.length === 1).then(() => {
         this.#open.delete(share)
         this.#wake()
       })

@@ -1,8 +1,8 @@
 import { systemClock } from './clock.js'
 import { processLocal } from './process-local.js'
 
-/** The promise resolvers of the `arrivalsSeen` calls in the current event loop iteration. */
-const resolvers = processLocal((): (() => void)[] => [])
+/** The wait of the `arrivalsSeen` calls in the current event loop iteration. */
+const currentTurn = processLocal((): { seen: Promise<void> | undefined } => ({ seen: undefined }))
 
 /**
  * Resolves once the event loop has processed all I/O that had arrived before the call. After a stall, a process reads a
@@ -10,16 +10,11 @@ const resolvers = processLocal((): (() => void)[] => [])
  * waits for that iteration. All calls in one iteration share the same wait.
  */
 export function arrivalsSeen(): Promise<void> {
-  return new Promise((resolve) => {
-    const asking = resolvers()
-    if (asking.length === 0) systemClock.setImmediate(endOfTurn)
-    asking.push(resolve)
-  })
-}
-
-function endOfTurn(): void {
-  const asked = resolvers().splice(0)
-  systemClock.setImmediate(() => {
-    for (const resolve of asked) resolve()
-  })
+  const turn = currentTurn()
+  return (turn.seen ??= new Promise((resolve) => {
+    systemClock.setImmediate(() => {
+      turn.seen = undefined
+      systemClock.setImmediate(resolve)
+    })
+  }))
 }

@@ -9,7 +9,14 @@ import {
   RPC,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
-import { arrivalsSeen, type ByteParts, endedWithin, messageOf, TurnoverMap } from '@sluice/foundation'
+import {
+  arrivalsSeen,
+  type ByteParts,
+  deferred,
+  endedWithin,
+  messageOf,
+  TurnoverMap,
+} from '@sluice/foundation'
 import { FRAME_LIMITS } from './frame-limits.js'
 import { type ClusterView, encodeHealth, type ManagerHealth } from './manager-health.js'
 import { RelayMethod } from './relay-method.js'
@@ -73,8 +80,9 @@ export class RelayServer {
    * The waiting clients, by connection and then by attempt number, because each load balancer numbers its own attempts.
    */
   readonly #callers = new Map<RpcConnection, TurnoverMap<number, OpenCaller>>()
-  readonly #responding = new TurnoverMap<number, Promise<unknown>>()
-  #lastResponse = 0
+  #inFlight = 0
+  /** Resolves when the last request in flight ends while the server is closing. */
+  readonly #drained = deferred<undefined>()
   #isClosing = false
 
   constructor(options: RelayServerOptions) {
@@ -112,7 +120,7 @@ export class RelayServer {
    */
   async close(): Promise<void> {
     this.#isClosing = true
-    await endedWithin(this.#responding.values(), CLOSE_MS)
+    if (this.#inFlight > 0) await endedWithin([this.#drained.promise], CLOSE_MS)
     // Lets the last responses reach the socket.
     await arrivalsSeen()
     await this.#rpc.close()
@@ -121,12 +129,7 @@ export class RelayServer {
   #request(method: number, payload: Uint8Array, connection: RpcConnection): ByteParts | Promise<ByteParts> {
     if (method === RelayMethod.CALL) {
       if (this.#isClosing) return encodeRelayedResponse(STOPPING)
-      const response = this.#respond(decodeRelayedRequest(payload), connection)
-      const number = ++this.#lastResponse
-      this.#responding.set(number, response)
-      const forget = (): void => void this.#responding.delete(number)
-      response.then(forget, forget)
-      return response
+      return this.#respond(decodeRelayedRequest(payload), connection)
     }
     if (method === RelayMethod.HEALTH && this.#options.health !== undefined) {
       const { isReady, hasAccessControl, time } = this.#options.health()
@@ -144,6 +147,7 @@ export class RelayServer {
     const callers = this.#callersOf(connection)
     const caller = new OpenCaller(connection.isClosed)
     callers.set(request.attempt, caller)
+    this.#inFlight++
     try {
       const response = await this.#options.handle(request, caller)
       if (!caller.gone || response.receipt.length === 0) return encodeRelayedResponse(response)
@@ -151,6 +155,7 @@ export class RelayServer {
       return encodeRelayedResponse({ ...response, receipt: NO_RECEIPT })
     } finally {
       callers.delete(request.attempt)
+      if (--this.#inFlight === 0 && this.#isClosing) this.#drained.resolve(undefined)
     }
   }
 

@@ -226,6 +226,14 @@ describe('the partition client', () => {
     expect(cluster.callsOf(RpcMethod.PRODUCE).slice(before)).toMatchObject([{ brokerId: next }])
   })
 
+  test("routes by the current metadata after it has looked up a partition's members", async () => {
+    createTopic('orders')
+    const raftGroupId = toGroupId(cluster.groupOf('orders'))
+    expect(client.partitions.likelyLeader(raftGroupId)).toBeUndefined()
+    await client.metadata.refresh()
+    expect(client.partitions.likelyLeader(raftGroupId)).toBe(cluster.leaderOf(raftGroupId))
+  })
+
   test('abandons a hung leader as soon as another member knows its successor', async () => {
     await client.close()
     client = connect(systemClock)

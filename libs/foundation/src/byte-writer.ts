@@ -109,7 +109,7 @@ export class ByteWriter {
     return bytes
   }
 
-  /** Where the parts end depends only on what was written, and not on the room in the slab. */
+  /** The boundaries of the parts depend only on what was written, and not on the room in the slab. */
   finishParts(): readonly Uint8Array[] {
     const parts = this.#parts === undefined ? [this.#take()] : this.#endPart()
     this.#release()

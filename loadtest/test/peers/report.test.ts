@@ -19,6 +19,7 @@ function rounds(system: SystemName, work: string, ...values: number[]): PeerSamp
     messagesPerSecond: value,
     p50Ms: value,
     p99Ms: value,
+    cpuMsPerMessage: value,
     corePercent: value,
     ...(work === 'idle' ? { brokerPeakMb: value } : {}),
   }))

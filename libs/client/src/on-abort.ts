@@ -21,6 +21,16 @@ export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   }
 }
 
+/**
+ * Like `onAbort`, for a signal of the library that has not aborted. The listener stays, so that the next request need not
+ * add it again.
+ */
+export function onOwnAbort(signal: AbortSignal, callback: () => void): () => void {
+  const { callbacks } = watches.get(signal) ?? watch(signal)
+  callbacks.add(callback)
+  return () => void callbacks.delete(callback)
+}
+
 function watch(signal: AbortSignal): Watch {
   const callbacks = new Set<() => void>()
   const listener = (): void => {

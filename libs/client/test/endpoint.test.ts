@@ -177,3 +177,13 @@ test('part of a large response shows that the connection is alive', async () => 
   stub.sockets[0]!.send(Buffer.alloc(10), { fin: false })
   await eventually(() => expect(wasHeard()).toBe(true))
 })
+
+test('a request times out by its own deadline, between a shorter and a longer one', async () => {
+  await untilConnected()
+  stub.onFrame = () => undefined
+  const aborting = new AbortController()
+  const requests = [send(), send({ timeoutMs: 1, signal: aborting.signal }), send({ timeoutMs: 20 })]
+  aborting.abort()
+  await Promise.allSettled(requests)
+  await expect(requests[2]).rejects.toThrow('no response within 20 ms')
+})

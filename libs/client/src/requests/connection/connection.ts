@@ -1,5 +1,6 @@
 import type { createConnection, Socket } from 'node:net'
 import { WebSocket } from 'ws'
+import { onOwnAbort } from '../../on-abort.js'
 import type { SluiceError } from '../../sluice-error.js'
 import type { ClusterAddress } from '../cluster-address.js'
 import { type ConnectOptions, connectorFor } from '../connector.js'
@@ -29,8 +30,10 @@ const IDS_MAX = 2 ** 30
 interface Pending {
   readonly resolve: (response: ServerFrame) => void
   readonly reject: (error: unknown) => void
-  /** Stops the request's timeout, and its listening for an abort. */
-  readonly release: () => void
+  readonly timeoutMs: number
+  /** Monotonic time. */
+  readonly deadline: number
+  readonly stopListening: (() => void) | undefined
 }
 
 /**
@@ -48,6 +51,9 @@ export class Connection {
   #queuedBytes = 0
   #lastId = 0
   #isRetired = false
+  /** Fires no later than the earliest deadline, and keeps the process alive while a request is in flight. */
+  #timer: NodeJS.Timeout | undefined
+  #timerAt = Infinity
 
   /** @param onClose called once, with whether the connection had been established */
   constructor(
@@ -99,18 +105,11 @@ export class Connection {
     const frame = encodeRequest({ id, path, isRetry, key, body })
     if (frame.length > this.#bytesMax) return undefined
     return new Promise((resolve, reject) => {
-      const cancel = (): void => {
-        this.#send(encodeCancel(id))
-        this.#take(id)?.reject(signal!.reason)
-      }
-      // A load balancer responds to every request within its own timeout, so this one is broken.
-      const timer = setTimeout(() => this.#fail(new Error(`no response within ${timeoutMs} ms`)), timeoutMs)
-      signal?.addEventListener('abort', cancel)
-      const release = (): void => {
-        clearTimeout(timer)
-        signal?.removeEventListener('abort', cancel)
-      }
-      this.#pending.set(id, { resolve, reject, release })
+      const deadline = performance.now() + timeoutMs
+      const stopListening = signal && onOwnAbort(signal, () => this.#cancel(id, signal.reason))
+      this.#pending.set(id, { resolve, reject, timeoutMs, deadline, stopListening })
+      if (deadline < this.#timerAt) this.#checkAt(deadline)
+      else this.#timer!.ref()
       this.#send(frame)
     })
   }
@@ -131,6 +130,30 @@ export class Connection {
     // The closing handshake would start a timer that keeps the process alive.
     if (this.#webSocket.readyState === WebSocket.OPEN) this.#socket?.destroySoon()
     else this.#webSocket.terminate()
+  }
+
+  #cancel(id: number, reason: unknown): void {
+    this.#send(encodeCancel(id))
+    this.#take(id)?.reject(reason)
+  }
+
+  #checkAt(deadline: number): void {
+    clearTimeout(this.#timer)
+    this.#timerAt = deadline
+    this.#timer = setTimeout(
+      () => this.#checkDeadlines(),
+      Math.max(Math.ceil(deadline - performance.now()), 0),
+    )
+  }
+
+  #checkDeadlines(): void {
+    const reached = this.#timerAt
+    this.#timerAt = Infinity
+    const [first] = [...this.#pending.values()].sort((a, b) => a.deadline - b.deadline)
+    if (first === undefined) return
+    if (first.deadline > reached) this.#checkAt(first.deadline)
+    // A load balancer responds to every request within its own timeout, so this one is broken.
+    else this.#fail(new Error(`no response within ${first.timeoutMs} ms`))
   }
 
   #send(frame: Buffer): void {
@@ -164,12 +187,14 @@ export class Connection {
   #take(id: number): Pending | undefined {
     const pending = this.#pending.get(id)
     this.#pending.delete(id)
-    pending?.release()
+    pending?.stopListening?.()
+    if (this.#pending.size === 0) this.#timer?.unref()
     if (this.#isRetired) this.retire()
     return pending
   }
 
   #fail(cause: Error): void {
+    clearTimeout(this.#timer)
     this.#webSocket.terminate()
     const error: SluiceError = unreachable(this.#base, cause, 'unknown')
     for (const id of [...this.#pending.keys()]) this.#take(id)?.reject(error)

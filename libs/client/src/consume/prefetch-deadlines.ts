@@ -1,6 +1,7 @@
 import type { Delivery } from './delivery.js'
 
-const CHECK_MS = 25
+/** The bounds of the time until the next check. */
+const CHECK_MS = { min: 25, max: 250 } as const
 
 /** The messages of one fetch response, and the monotonic time by which they should have started. */
 interface Deadline {
@@ -8,11 +9,12 @@ interface Deadline {
   readonly dueAt: number
 }
 
-/** Detects prefetched messages that wait too long for a handler. Its timer runs only while messages wait. */
+/** Detects prefetched messages that wait too long for a handler. Its timer stops at a check that finds none. */
 export class PrefetchDeadlines {
   readonly #onOverdue: () => void
   #deadlines: readonly Deadline[] = []
   #timer: NodeJS.Timeout | undefined
+  #checkAt = Infinity
 
   /** @param onOverdue called repeatedly while a prefetched message is overdue */
   constructor(onOverdue: () => void) {
@@ -21,20 +23,25 @@ export class PrefetchDeadlines {
 
   add(deliveries: readonly Delivery[], waitMsMax: number): void {
     if (deliveries.length === 0 || waitMsMax === Infinity) return
-    this.#deadlines = [
-      ...this.#deadlines.filter(isOpen),
-      { deliveries, dueAt: performance.now() + waitMsMax },
-    ]
-    this.#timer ??= setInterval(() => this.#check(), CHECK_MS).unref()
+    const now = performance.now()
+    this.#deadlines = [...this.#deadlines.filter(isOpen), { deliveries, dueAt: now + waitMsMax }]
+    this.#checkWithin(waitMsMax, now)
+  }
+
+  #checkWithin(waitMs: number, now: number): void {
+    const delayMs = Math.min(Math.max(Math.ceil(waitMs), CHECK_MS.min), CHECK_MS.max)
+    if (now + delayMs >= this.#checkAt) return
+    clearTimeout(this.#timer)
+    this.#checkAt = now + delayMs
+    this.#timer = setTimeout(() => this.#check(), delayMs).unref()
   }
 
   #check(): void {
     const now = performance.now()
+    this.#checkAt = Infinity
     this.#deadlines = this.#deadlines.filter(isOpen)
     if (this.#deadlines.some(({ dueAt }) => dueAt <= now)) this.#onOverdue()
-    if (this.#deadlines.length > 0) return
-    clearInterval(this.#timer)
-    this.#timer = undefined
+    for (const { dueAt } of this.#deadlines) this.#checkWithin(dueAt - now, now)
   }
 }
 

@@ -15,13 +15,13 @@ export async function postWithNewerFields(
   options: RequestOptions,
 ): Promise<Reply> {
   // A literal that starts with a spread and adds properties gets a new hidden class each time, which is far slower.
-  const body = Object.assign({}, identity, fields)
-  if (leases?.isLegacy !== false) return requests.post(path, body, options)
+  const bodyWith = (more?: object): object => Object.assign({}, identity, fields, more)
+  if (leases?.isLegacy !== false) return requests.post(path, bodyWith(), options)
   try {
-    return await requests.post(path, Object.assign({}, body, newer), options)
+    return await requests.post(path, bodyWith(newer), options)
   } catch (error) {
     const isUnknown = error instanceof SluiceError && error.code === 'INVALID_REQUEST'
     if (!isUnknown || !Object.hasOwn(newer, String(error.response['field']))) throw error
-    return requests.post(path, body, { ...options, isRetry: true })
+    return requests.post(path, bodyWith(), { ...options, isRetry: true })
   }
 }

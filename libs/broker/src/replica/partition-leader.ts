@@ -120,8 +120,8 @@ export class Leader<Replica extends LedReplica> {
       this.updateConsumer({ kind: 'track', consumerId, knownFrom: 0 }).catch(() => undefined)
     const { index, place, decided } = this.#proposals.move(operation, mayWait)
     projection.moved(index, [operation])
-    // A subscription can lease the freed messages in the same log entry.
-    if (FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
+    // A subscription can lease the freed messages in the same log entry. An operation that may wait frees none.
+    if (!mayWait && FREES_MESSAGES.has(kind)) this.#waiters.settled(consumerId)
     const applied = await decided
     invariant(
       applied.kind === 'cursors',

@@ -1,4 +1,4 @@
-import { hashValue, invariant, secureRandomBelow } from '@sluice/foundation'
+import { hashValue, hashWord, invariant, secureRandomBelow } from '@sluice/foundation'
 import { REQUEST_ID_BYTES, writeRequestId } from '../entries/request-id.js'
 
 const CAPACITY_MIN = 16
@@ -119,6 +119,15 @@ export class IdRing {
     invariant(this.#slots.filter((slot) => slot !== 0).length === newest.size, 'each id has one slot')
   }
 
+  /** Counts the slots that looking up every id once would read. */
+  countProbes(): number {
+    let count = 0
+    for (const [slot, held] of this.#slots.entries())
+      if (held !== 0)
+        count += 1 + ((slot - this.#homeOf(this.#ids, (held - 1) * WORDS)) & (this.#slots.length - 1))
+    return count
+  }
+
   #placeOf(position: number): number {
     return (this.#first + position) & (this.#capacity - 1)
   }
@@ -139,10 +148,7 @@ export class IdRing {
 
   #homeOf(words: Uint32Array, at: number): number {
     let hash = SEED
-    for (let word = 0; word < WORDS; word++) {
-      hash = Math.imul(hash ^ words[at + word]!, 0x9e3779b1)
-      hash ^= hash >>> 15
-    }
+    for (let word = 0; word < WORDS; word++) hash = hashWord(hash, words[at + word]!)
     return hash & (this.#slots.length - 1)
   }
 

@@ -1,7 +1,8 @@
 import { crc32c } from './crc32c.js'
-import { batchHeader } from './dedup-entries.js'
+import { floatHeaderAt } from './dedup-entries.js'
+import { float64At, writeFloat64, writeInt32 } from './fixed-width.js'
 import { logEpochHeader, writeLogEpoch } from './log-epoch.js'
-import { ATTRIBUTES_AT, CRC_AT, type RecordData, viewOf } from './record-batch.js'
+import { ATTRIBUTES_AT, CRC_AT, type RecordData } from './record-batch.js'
 
 /**
  * The name of the header, in a batch's first record, that holds the time at which the leader appended the batch (f64,
@@ -9,14 +10,14 @@ import { ATTRIBUTES_AT, CRC_AT, type RecordData, viewOf } from './record-batch.j
  * batch fields unchanged.
  */
 const APPENDED_HEADER = 'sluice.appended'
-const TIME_BYTES = 8
+const EMPTY_TIME = { key: APPENDED_HEADER, value: new Uint8Array(8) }
 const EMPTY_EPOCH = logEpochHeader(0)
 
 /** Adds empty append-time and log-epoch headers to a batch's first record, for the partition's leader to fill in. */
 export function withAppendTime(records: readonly RecordData[]): readonly RecordData[] {
   const first = records[0]
   if (first === undefined) return records
-  const headers = [...first.headers, { key: APPENDED_HEADER, value: new Uint8Array(TIME_BYTES) }, EMPTY_EPOCH]
+  const headers = [...first.headers, EMPTY_TIME, EMPTY_EPOCH]
   return [{ ...first, headers }, ...records.slice(1)]
 }
 
@@ -25,17 +26,17 @@ export function withAppendTime(records: readonly RecordData[]): readonly RecordD
  * checksum. Does nothing if the batch has no append-time header.
  */
 export function stampAppendTime(batch: Uint8Array, ms: number, logEpoch = 0): void {
-  const place = batchHeader(batch, APPENDED_HEADER)
-  if (place?.length !== TIME_BYTES) return
-  viewOf(place).setFloat64(0, ms, true)
+  const at = floatHeaderAt(batch, APPENDED_HEADER)
+  if (at === undefined) return
+  writeFloat64(batch, at, ms)
   writeLogEpoch(batch, logEpoch)
-  viewOf(batch).setUint32(CRC_AT, crc32c(batch.subarray(ATTRIBUTES_AT)))
+  writeInt32(batch, CRC_AT, crc32c(batch.subarray(ATTRIBUTES_AT)))
 }
 
 /** Returns epoch milliseconds, or `undefined` for a batch written below feature level 4. */
 export function appendTimeOf(batch: Uint8Array): number | undefined {
-  const place = batchHeader(batch, APPENDED_HEADER)
-  if (place?.length !== TIME_BYTES) return undefined
-  const ms = viewOf(place).getFloat64(0, true)
+  const at = floatHeaderAt(batch, APPENDED_HEADER)
+  if (at === undefined) return undefined
+  const ms = float64At(batch, at)
   return Number.isSafeInteger(ms) && ms > 0 ? ms : undefined
 }

@@ -111,8 +111,23 @@ export function packedDedupEntries(batch: Uint8Array): Uint8Array | null {
  * @throws BrokerError CORRUPT_BATCH
  */
 export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null {
+  const reader = readerAtHeader(batch, name)
+  return reader === undefined ? null : reader.view(reader.varint())
+}
+
+/** Like `batchHeader`, but returns the byte position of a value that is an f64. */
+export function floatHeaderAt(batch: Uint8Array, name: string): number | undefined {
+  const reader = readerAtHeader(batch, name)
+  if (reader === undefined) return undefined
+  const length = reader.varint()
+  const at = reader.span(length)
+  return length === 8 ? at : undefined
+}
+
+/** Returns a reader whose next field is the header's value. */
+function readerAtHeader(batch: Uint8Array, name: string): ByteReader | undefined {
   // Compaction has removed all messages of this batch.
-  if (batch.length === BATCH_HEADER_BYTES) return null
+  if (batch.length === BATCH_HEADER_BYTES) return undefined
   const reader = new ByteReader(batch, BATCH_HEADER_BYTES, batch.length)
   reader.varint()
   reader.byte()
@@ -122,10 +137,10 @@ export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null 
   reader.span(reader.varint())
   const headerCount = reader.varint()
   for (let i = 0; i < headerCount; i++) {
-    if (reader.isText(reader.varint(), name)) return reader.view(reader.varint())
+    if (reader.isText(reader.varint(), name)) return reader
     reader.span(reader.varint())
   }
-  return null
+  return undefined
 }
 
 /** @throws BrokerError CORRUPT_BATCH when an entry refers to records beyond `recordCount` */

@@ -1,5 +1,6 @@
-import { batchHeader } from './dedup-entries.js'
-import { type RecordData, type RecordHeader, viewOf } from './record-batch.js'
+import { floatHeaderAt } from './dedup-entries.js'
+import { float64At, writeFloat64 } from './fixed-width.js'
+import type { RecordData, RecordHeader } from './record-batch.js'
 
 /**
  * The header, in a batch's first record, that holds the log epoch of all its messages (f64, little endian). A leader
@@ -45,14 +46,14 @@ export function withLogEpoch<Record extends RecordData>(
 
 /** Fills in a batch's epoch header, if it has one. The caller recomputes the checksum. */
 export function writeLogEpoch(batch: Uint8Array, epoch: number): void {
-  const place = batchHeader(batch, EPOCH_HEADER)
-  if (place?.length === EPOCH_BYTES) viewOf(place).setFloat64(0, epoch, true)
+  const at = floatHeaderAt(batch, EPOCH_HEADER)
+  if (at !== undefined) writeFloat64(batch, at, epoch)
 }
 
 /** Returns `undefined` for a batch that a version before 0.5.0 has built, appended or rewritten. */
 export function logEpochOf(batch: Uint8Array): number | undefined {
-  const place = batchHeader(batch, EPOCH_HEADER)
-  if (place?.length !== EPOCH_BYTES) return undefined
-  const epoch = viewOf(place).getFloat64(0, true)
+  const at = floatHeaderAt(batch, EPOCH_HEADER)
+  if (at === undefined) return undefined
+  const epoch = float64At(batch, at)
   return Number.isSafeInteger(epoch) && epoch > 0 ? epoch : undefined
 }

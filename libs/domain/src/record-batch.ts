@@ -1,6 +1,15 @@
 import { crc32c } from './crc32c.js'
 import { corrupt, ByteReader } from './byte-reader.js'
-import { type Offset, toOffset } from './offset.js'
+import {
+  bigInt64At,
+  int16At,
+  int32At,
+  int64At,
+  writeBigInt64,
+  writeInt32,
+  writeInt64,
+} from './fixed-width.js'
+import type { Offset } from './offset.js'
 
 /*
  * Kafka's record batch, magic 2 (KIP-98), big endian:
@@ -79,31 +88,29 @@ export function viewOf(bytes: Uint8Array): DataView {
  */
 export function readBatchHeader(bytes: Uint8Array): BatchHeader {
   if (bytes.length < BATCH_HEADER_BYTES) throw corrupt(`${bytes.length} bytes are too few for a batch header`)
-  const view = viewOf(bytes)
-  const batchLength = view.getInt32(BATCH_LENGTH_AT)
+  const batchLength = int32At(bytes, BATCH_LENGTH_AT)
   if (batchLength !== bytes.length - LENGTH_OVERHEAD_BYTES)
     throw corrupt(
       `its length field is ${batchLength}, but ${bytes.length - LENGTH_OVERHEAD_BYTES} bytes follow`,
     )
-  if (view.getInt8(MAGIC_AT) !== MAGIC)
-    throw corrupt(`its magic byte is ${view.getInt8(MAGIC_AT)}, expected 2`)
-  const attributes = view.getInt16(ATTRIBUTES_AT)
+  if (bytes[MAGIC_AT] !== MAGIC) throw corrupt(`its magic byte is ${bytes[MAGIC_AT]!}, expected 2`)
+  const attributes = int16At(bytes, ATTRIBUTES_AT)
   if (attributes !== 0)
     throw corrupt(`its attributes are ${attributes}, but compressed and control batches are not supported`)
-  const recordCount = view.getInt32(RECORD_COUNT_AT)
-  const lastOffsetDelta = view.getInt32(LAST_OFFSET_DELTA_AT)
+  const recordCount = int32At(bytes, RECORD_COUNT_AT)
+  const lastOffsetDelta = int32At(bytes, LAST_OFFSET_DELTA_AT)
   if (recordCount < 0 || lastOffsetDelta < 0 || lastOffsetDelta < recordCount - 1)
     throw corrupt(`the record count ${recordCount} does not match the last offset delta ${lastOffsetDelta}`)
   return {
-    baseOffset: toOffset(safe(view.getBigInt64(BASE_OFFSET_AT), 'base offset')),
-    leaderEpoch: view.getInt32(LEADER_EPOCH_AT),
-    crc: view.getUint32(CRC_AT),
+    baseOffset: safe(int64At(bytes, BASE_OFFSET_AT), 'base offset') as Offset,
+    leaderEpoch: int32At(bytes, LEADER_EPOCH_AT),
+    crc: int32At(bytes, CRC_AT) >>> 0,
     lastOffsetDelta,
-    baseTimestamp: safe(view.getBigInt64(BASE_TIMESTAMP_AT), 'base timestamp'),
-    maxTimestamp: safe(view.getBigInt64(MAX_TIMESTAMP_AT), 'max timestamp'),
-    producerId: view.getBigInt64(PRODUCER_ID_AT),
-    producerEpoch: view.getInt16(PRODUCER_EPOCH_AT),
-    baseSequence: view.getInt32(BASE_SEQUENCE_AT),
+    baseTimestamp: safe(int64At(bytes, BASE_TIMESTAMP_AT), 'base timestamp'),
+    maxTimestamp: safe(int64At(bytes, MAX_TIMESTAMP_AT), 'max timestamp'),
+    producerId: bigInt64At(bytes, PRODUCER_ID_AT),
+    producerEpoch: int16At(bytes, PRODUCER_EPOCH_AT),
+    baseSequence: int32At(bytes, BASE_SEQUENCE_AT),
     recordCount,
     sizeBytes: bytes.length,
   }
@@ -153,14 +160,13 @@ function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
 
 /** Writes a record batch's base offset and leader epoch in place. The checksum does not cover these fields. */
 export function stampBatch(bytes: Uint8Array, baseOffset: Offset, leaderEpoch: number): void {
-  const view = viewOf(bytes)
-  view.setBigInt64(BASE_OFFSET_AT, BigInt(baseOffset))
-  view.setInt32(LEADER_EPOCH_AT, leaderEpoch)
+  writeInt64(bytes, BASE_OFFSET_AT, baseOffset)
+  writeInt32(bytes, LEADER_EPOCH_AT, leaderEpoch)
 }
 
 /** The checksum covers this field, so `stampAppendTime` must follow. */
 export function stampProducerId(bytes: Uint8Array, producerId: bigint): void {
-  viewOf(bytes).setBigInt64(PRODUCER_ID_AT, producerId)
+  writeBigInt64(bytes, PRODUCER_ID_AT, producerId)
 }
 
 /**
@@ -234,7 +240,10 @@ export function decodeRecordsAt(
 }
 
 export function isIntact(bytes: Uint8Array): boolean {
-  return crc32c(bytes.subarray(ATTRIBUTES_AT)) === viewOf(bytes).getUint32(CRC_AT)
+  return (
+    bytes.length >= BATCH_HEADER_BYTES &&
+    crc32c(bytes.subarray(ATTRIBUTES_AT)) === int32At(bytes, CRC_AT) >>> 0
+  )
 }
 
 /** @param next the lowest offset delta that this record may have */
@@ -274,8 +283,7 @@ function boundedLength(length: number): number {
   return length
 }
 
-function safe(value: bigint, field: string): number {
-  const number = Number(value)
+function safe(number: number, field: string): number {
   if (!Number.isSafeInteger(number) || (field === 'base offset' && number < 0))
     throw corrupt(`its ${field} is out of range`)
   return number
@@ -290,11 +298,10 @@ export function splitBatches(bytes: Uint8Array): {
   readonly batches: readonly Uint8Array[]
   readonly rest: Uint8Array
 } {
-  const view = viewOf(bytes)
   const batches: Uint8Array[] = []
   let at = 0
   while (at + LENGTH_OVERHEAD_BYTES <= bytes.length) {
-    const sizeBytes = LENGTH_OVERHEAD_BYTES + view.getInt32(at + BATCH_LENGTH_AT)
+    const sizeBytes = LENGTH_OVERHEAD_BYTES + int32At(bytes, at + BATCH_LENGTH_AT)
     if (sizeBytes < BATCH_HEADER_BYTES) throw corrupt(`${sizeBytes} bytes are too few for a batch header`)
     if (at + sizeBytes > bytes.length) break
     batches.push(bytes.subarray(at, at + sizeBytes))

@@ -1,9 +1,9 @@
 import { invariant, unwrittenBytes } from '@sluice/foundation'
 import { crc32c } from './crc32c.js'
 import { varlongSize, writeVarlong } from './byte-reader.js'
+import { writeBigInt64, writeInt16, writeInt32, writeInt64 } from './fixed-width.js'
 import {
   ATTRIBUTES_AT,
-  BASE_OFFSET_AT,
   BASE_SEQUENCE_AT,
   BASE_TIMESTAMP_AT,
   BATCH_HEADER_BYTES,
@@ -18,7 +18,6 @@ import {
   PRODUCER_ID_AT,
   RECORD_COUNT_AT,
   type RecordData,
-  viewOf,
 } from './record-batch.js'
 
 /**
@@ -95,18 +94,15 @@ function encode(
     if (record.timestamp > maxTimestamp) maxTimestamp = record.timestamp
   }
   const bytes = unwrittenBytes(size).fill(0, 0, BATCH_HEADER_BYTES)
-  const view = viewOf(bytes)
-  view.setBigInt64(BASE_OFFSET_AT, 0n)
-  view.setInt32(BATCH_LENGTH_AT, size - LENGTH_OVERHEAD_BYTES)
-  view.setInt8(MAGIC_AT, MAGIC)
-  view.setInt16(ATTRIBUTES_AT, 0)
-  view.setInt32(LAST_OFFSET_DELTA_AT, places.lastOffsetDelta)
-  view.setBigInt64(BASE_TIMESTAMP_AT, BigInt(baseTimestamp))
-  view.setBigInt64(MAX_TIMESTAMP_AT, BigInt(maxTimestamp))
-  view.setBigInt64(PRODUCER_ID_AT, input.producerId ?? -1n)
-  view.setInt16(PRODUCER_EPOCH_AT, input.producerEpoch ?? -1)
-  view.setInt32(BASE_SEQUENCE_AT, input.baseSequence ?? -1)
-  view.setInt32(RECORD_COUNT_AT, records.length)
+  writeInt32(bytes, BATCH_LENGTH_AT, size - LENGTH_OVERHEAD_BYTES)
+  bytes[MAGIC_AT] = MAGIC
+  writeInt32(bytes, LAST_OFFSET_DELTA_AT, places.lastOffsetDelta)
+  writeInt64(bytes, BASE_TIMESTAMP_AT, baseTimestamp)
+  writeInt64(bytes, MAX_TIMESTAMP_AT, maxTimestamp)
+  writeBigInt64(bytes, PRODUCER_ID_AT, input.producerId ?? -1n)
+  writeInt16(bytes, PRODUCER_EPOCH_AT, input.producerEpoch ?? -1)
+  writeInt32(bytes, BASE_SEQUENCE_AT, input.baseSequence ?? -1)
+  writeInt32(bytes, RECORD_COUNT_AT, records.length)
   let at = BATCH_HEADER_BYTES
   for (let i = 0; i < records.length; i++) {
     const record = records[i]!
@@ -117,7 +113,7 @@ function encode(
     })
   }
   invariant(at === size, 'the encoded batch has the computed size')
-  view.setUint32(CRC_AT, crc32c(bytes.subarray(ATTRIBUTES_AT)))
+  writeInt32(bytes, CRC_AT, crc32c(bytes.subarray(ATTRIBUTES_AT)))
   return bytes
 }
 

@@ -2,16 +2,20 @@ import { asBuffer } from './as-buffer.js'
 
 /** Reads little-endian fields in sequence, with bounds checks. A format adds its own fields and its error. */
 export abstract class BoundedReader {
-  protected readonly buffer: Buffer
-  readonly #bytes: Uint8Array
+  protected readonly source: Uint8Array
   readonly #end: number
   #at: number
+  #buffer: Buffer | undefined
 
   constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
-    this.buffer = asBuffer(bytes)
-    this.#bytes = bytes
+    this.source = bytes
     this.#at = start
-    this.#end = end
+    this.#end = end < bytes.length ? end : bytes.length
+  }
+
+  /** Created on first use, because a view of a small array makes V8 move that array off the heap. */
+  protected get buffer(): Buffer {
+    return (this.#buffer ??= asBuffer(this.source))
   }
 
   get at(): number {
@@ -27,16 +31,16 @@ export abstract class BoundedReader {
   }
 
   u8(): number {
-    return this.buffer[this.skip(1)]!
+    return this.source[this.skip(1)]!
   }
 
   u32(): number {
-    return this.buffer.readUInt32LE(this.skip(4))
+    return uint32At(this.source, this.skip(4))
   }
 
   /** Returns a view, not a copy. */
   bytes(length: number): Uint8Array {
-    return this.#bytes.subarray(this.skip(length), this.#at)
+    return this.source.subarray(this.skip(length), this.#at)
   }
 
   rest(): Uint8Array {
@@ -57,4 +61,9 @@ export abstract class BoundedReader {
 
   /** @param predicate completes a sentence about the input, such as "is truncated" */
   protected abstract malformed(predicate: string): Error
+}
+
+/** Reads a little-endian integer. The caller checks the bounds. */
+export function uint32At(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }

@@ -57,11 +57,12 @@ export abstract class FieldReader extends VarintReader {
   abstract operation(opcode: number, consumerId: number, skippedCount?: number): Operation
 
   requestId(): string {
-    return readRequestId(this.buffer, this.skip(REQUEST_ID_BYTES))
+    return readRequestId(this.source, this.skip(REQUEST_ID_BYTES))
   }
 
   text(): string {
-    return this.buffer.toString('utf8', this.skip(this.number()), this.at)
+    const length = this.number()
+    return length === 0 ? '' : this.buffer.toString('utf8', this.skip(length), this.at)
   }
 
   optional(): number | undefined {

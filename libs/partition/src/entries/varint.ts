@@ -20,16 +20,18 @@ export function writeVarint(into: Uint8Array, at: number, value: number): number
 export class VarintReader extends BoundedReader {
   /** Reads a varint. @throws BrokerError CORRUPT_BATCH if it is truncated or not a safe integer */
   number(): number {
-    let value = 0
-    let scale = 1
-    for (let i = 0; i < VARINT_BYTES_MAX; i++) {
-      const byte = this.u8()
+    let value = this.u8()
+    if (value < 0x80) return value
+    value &= 0x7f
+    const { source, at } = this
+    for (let i = 0, scale = 0x80; i < VARINT_BYTES_MAX - 1; i++, scale *= 0x80) {
+      // After the end of the input, `skip` throws.
+      const byte = source[at + i] ?? 0
       value += (byte & 0x7f) * scale
-      if (byte < 0x80) {
-        if (Number.isSafeInteger(value)) return value
-        break
-      }
-      scale *= 0x80
+      if (byte >= 0x80) continue
+      this.skip(i + 1)
+      if (Number.isSafeInteger(value)) return value
+      break
     }
     throw this.malformed('has a number that is too large')
   }

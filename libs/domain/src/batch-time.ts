@@ -19,7 +19,7 @@ export const PLAUSIBLE_TIME_MIN_MS = 315_532_800_000
  */
 export function timeOfBatch(
   { maxTimestamp }: Pick<BatchHeader, 'maxTimestamp'>,
-  entries: readonly DedupEntry[],
+  entries: readonly Pick<DedupEntry, 'at'>[],
 ): number {
   const last = entries.at(-1)
   if (last === undefined) return maxTimestamp

@@ -1,6 +1,14 @@
+import { asBuffer, uint32At } from '@sluice/foundation'
 import { corrupt, ByteReader } from './byte-reader.js'
+import { float64At } from './fixed-width.js'
 import type { KeyHold } from './key-hold.js'
-import { BATCH_HEADER_BYTES, readBatchHeader, type RecordData, viewOf } from './record-batch.js'
+import {
+  BATCH_HEADER_BYTES,
+  type BatchHeader,
+  readBatchHeader,
+  type RecordData,
+  viewOf,
+} from './record-batch.js'
 
 /*
  * Dedup entries record which messages of a batch belong to which produce request, so that a retried request is stored
@@ -47,6 +55,12 @@ export interface DedupEntry {
   readonly tickets?: readonly string[] | undefined
 }
 
+/** A deduplication entry whose idempotency key has not been converted to a string. */
+export interface LocatedEntry extends Pick<DedupEntry, 'at' | 'first' | 'count'> {
+  /** The key's byte position in the encoded entries. */
+  readonly idAt: number
+}
+
 /** Adds the entries as a header of the first record. */
 export function withDedupEntries(
   records: readonly RecordData[],
@@ -77,11 +91,11 @@ export function withArrivalTime(records: readonly RecordData[], at: number): rea
 export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 
 /** @throws BrokerError CORRUPT_BATCH */
-export function readDedupEntries(batch: Uint8Array): readonly DedupEntry[] {
+export function readDedupEntries(batch: Uint8Array, header?: BatchHeader): readonly DedupEntry[] {
   const packed = packedDedupEntries(batch)
   if (packed === null) return []
-  const entries = decodeDedupEntries(packed, readBatchHeader(batch).recordCount)
-  if (packed[0] !== KEYED_VERSION) return entries
+  const entries = decodeDedupEntries(packed, (header ?? readBatchHeader(batch)).recordCount)
+  if (!hasKeyHashes(packed)) return entries
   const holds = jsonHeader(batch, HOLDS_HEADER) as readonly (KeyHold | null)[] | undefined
   const tickets = jsonHeader(batch, TICKETS_HEADER) as readonly (readonly string[] | null)[] | undefined
   if (holds === undefined && tickets === undefined) return entries
@@ -145,24 +159,33 @@ function readerAtHeader(batch: Uint8Array, name: string): ByteReader | undefined
 
 /** @throws BrokerError CORRUPT_BATCH when an entry refers to records beyond `recordCount` */
 export function decodeDedupEntries(packed: Uint8Array, recordCount: number): readonly DedupEntry[] {
-  const isKeyed = packed[0] === KEYED_VERSION
+  const isKeyed = hasKeyHashes(packed)
+  const hex = asBuffer(packed)
+  return locateDedupEntries(packed, recordCount).map(({ idAt, at, first, count }) => {
+    const id = hex.toString('hex', idAt, idAt + 16)
+    const keyHash = isKeyed ? hex.toString('hex', idAt + ENTRY_BYTES, idAt + KEYED_ENTRY_BYTES) : NO_KEY_HASH
+    return keyHash === NO_KEY_HASH ? { id, at, first, count } : { id, at, first, count, keyHash }
+  })
+}
+
+export function hasKeyHashes(packed: Uint8Array): boolean {
+  return packed[0] === KEYED_VERSION
+}
+
+/** Like `decodeDedupEntries`, but leaves the keys as bytes. */
+export function locateDedupEntries(packed: Uint8Array, recordCount: number): readonly LocatedEntry[] {
+  const isKeyed = hasKeyHashes(packed)
   const entryBytes = isKeyed ? KEYED_ENTRY_BYTES : ENTRY_BYTES
   if ((packed[0] !== VERSION && !isKeyed) || (packed.length - 1) % entryBytes !== 0)
     throw corrupt('its dedup entries are malformed')
-  const view = viewOf(packed)
-  const hex = Buffer.from(packed.buffer, packed.byteOffset, packed.length)
-  const entries: DedupEntry[] = []
-  for (let at = 1; at < packed.length; at += entryBytes) {
-    const entry = {
-      id: hex.toString('hex', at, at + 16),
-      at: view.getFloat64(at + 16, true),
-      first: view.getUint32(at + 24, true),
-      count: view.getUint32(at + 28, true),
-    }
-    if (entry.count < 1 || entry.first + entry.count > recordCount || !Number.isSafeInteger(entry.at))
+  const entries: LocatedEntry[] = []
+  for (let idAt = 1; idAt < packed.length; idAt += entryBytes) {
+    const at = float64At(packed, idAt + 16)
+    const first = uint32At(packed, idAt + 24)
+    const count = uint32At(packed, idAt + 28)
+    if (count < 1 || first + count > recordCount || !Number.isSafeInteger(at))
       throw corrupt('a dedup entry has an invalid record range or time')
-    const keyHash = isKeyed ? hex.toString('hex', at + ENTRY_BYTES, at + entryBytes) : NO_KEY_HASH
-    entries.push(keyHash === NO_KEY_HASH ? entry : { ...entry, keyHash })
+    entries.push({ idAt, at, first, count })
   }
   return entries
 }
@@ -171,7 +194,7 @@ export function decodeDedupEntries(packed: Uint8Array, recordCount: number): rea
 export function writeDedupTimes(batch: Uint8Array, ms: number): void {
   const packed = packedDedupEntries(batch)
   if (packed === null) return
-  const entryBytes = packed[0] === KEYED_VERSION ? KEYED_ENTRY_BYTES : ENTRY_BYTES
+  const entryBytes = hasKeyHashes(packed) ? KEYED_ENTRY_BYTES : ENTRY_BYTES
   const view = viewOf(packed)
   for (let at = FIRST_ENTRY_TIME_AT; at < packed.length; at += entryBytes) view.setFloat64(at, ms, true)
 }
@@ -179,7 +202,8 @@ export function writeDedupTimes(batch: Uint8Array, ms: number): void {
 function encodeDedupEntries(entries: readonly DedupEntry[]): Uint8Array {
   const isKeyed = entries.some(({ keyHash }) => keyHash !== undefined)
   const entryBytes = isKeyed ? KEYED_ENTRY_BYTES : ENTRY_BYTES
-  const packed = Buffer.alloc(1 + entries.length * entryBytes)
+  // Unlike `alloc`, this uses Node's pool.
+  const packed = Buffer.allocUnsafe(1 + entries.length * entryBytes).fill(0)
   packed[0] = isKeyed ? KEYED_VERSION : VERSION
   let at = 1
   for (const { id, at: time, first, count, keyHash } of entries) {

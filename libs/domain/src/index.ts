@@ -132,6 +132,7 @@ export { logEpochOf, markLogEpoch, newLogEpoch, withLogEpoch } from './log-epoch
 export { endWithin, offsetsIn, recordAt, sliceBatch, withoutBatchHeaders } from './batch-slice.js'
 export {
   BATCH_HEADER_BYTES,
+  type BatchHeader,
   decodeRecords,
   isIntact,
   isSparse,
@@ -153,8 +154,11 @@ export {
   FIRST_ENTRY_TIME_AT,
   DEDUP_ENTRY_BYTES,
   type DedupEntry,
+  hasKeyHashes,
   type KeyLookup,
   type KeyOutcome,
+  locateDedupEntries,
+  type LocatedEntry,
   NO_IDEMPOTENCY_KEY,
   OWN_HEADER_PREFIX,
   packedDedupEntries,

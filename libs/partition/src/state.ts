@@ -1,6 +1,10 @@
 import {
   appendTimeOf,
+  type BatchHeader,
   freedKeysOf,
+  hasKeyHashes,
+  locateDedupEntries,
+  packedDedupEntries,
   readBatchHeader,
   readDedupEntries,
   readKeylessTickets,
@@ -428,7 +432,8 @@ export class PartitionState {
       header.baseOffset === this.#nextOffset,
       `the batch at Raft log index ${index} starts at offset ${header.baseOffset}, but the partition ends at ${this.#nextOffset}`,
     )
-    const entries = readDedupEntries(bytes)
+    this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
+    const entries = this.#addKeys(bytes, header)
     const batch: ResidentBatch = {
       baseOffset: header.baseOffset,
       lastOffset: header.baseOffset + header.recordCount - 1,
@@ -439,10 +444,6 @@ export class PartitionState {
       bytes,
     }
     this.#nextOffset = batch.lastOffset + 1
-    this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
-    this.#duplicates.addBatch(entries, header.baseOffset)
-    this.dedupKeys.add(entries, header.baseOffset, this.#appendedAt)
-    this.heldKeys.add(entries, batch, this.#appendedAt)
     this.#batches.push(batch)
     this.#batchBytes += bytes.length
     if (header.producerId >= 0n) {
@@ -463,6 +464,23 @@ export class PartitionState {
       if (source !== undefined) this.sources.set({ ...source, baseOffset: header.baseOffset })
     }
     return batch
+  }
+
+  /** Remembers a batch's idempotency keys and dedup keys, and returns its dedup entries. */
+  #addKeys(bytes: Uint8Array, header: BatchHeader): readonly { readonly at: number }[] {
+    const { baseOffset } = header
+    const packed = packedDedupEntries(bytes)
+    if (packed === null) return []
+    if (!hasKeyHashes(packed)) {
+      const located = locateDedupEntries(packed, header.recordCount)
+      this.#duplicates.addPacked(packed, located, baseOffset)
+      return located
+    }
+    const entries = readDedupEntries(bytes, header)
+    this.#duplicates.addBatch(entries, baseOffset)
+    this.dedupKeys.add(entries, baseOffset, this.#appendedAt)
+    this.heldKeys.add(entries, { baseOffset, bytes }, this.#appendedAt)
+    return entries
   }
 
   /**

@@ -1,5 +1,11 @@
 import assert from 'node:assert/strict'
-import type { KeyOutcome } from '@sluice/domain'
+import {
+  encodeRecordBatch,
+  type KeyOutcome,
+  locateDedupEntries,
+  packedDedupEntries,
+  withDedupEntries,
+} from '@sluice/domain'
 import { describe, expect, test } from '@jest/globals'
 import { DuplicateBudget } from '../src/dedup/duplicate-budget.js'
 import { DUPLICATE_WINDOW_CALLS, DuplicateWindow } from '../src/dedup/duplicate-window.js'
@@ -28,6 +34,23 @@ test('the newest ids are kept up to the limit, and adding one again renews it', 
   expect(window.get(id(1))).toEqual(stored(7))
   expect(window.get(id(10_000))).toBeUndefined()
   expect(window.get(id(30_000))).toEqual(stored(30_000))
+})
+
+test('ids that are added as bytes are found by their hex digits', () => {
+  const entries = [0, 1, 2].map((first) => ({
+    id: `f${first}0123456789abcdef0123456789abcd`,
+    at: 2 ** 41 + first,
+    first,
+    count: 1,
+  }))
+  const records = entries.map(() => ({ timestamp: 1, key: null, value: null, headers: [] }))
+  const packed = packedDedupEntries(encodeRecordBatch({ records: withDedupEntries(records, entries) }))!
+  const window = new DuplicateWindow()
+  window.addPacked(packed, locateDedupEntries(packed, records.length), 2 ** 40)
+  window.checkConsistency()
+  expect(entries.map((entry) => window.get(entry.id))).toEqual(
+    entries.map(({ at, first }) => ({ kind: 'stored', baseOffset: 2 ** 40 + first, at })),
+  )
 })
 
 test('ids expire after ten minutes, and newer ones stay', () => {

@@ -113,7 +113,7 @@ export class PartitionAppends {
     const { appendTime } = this.#replica
     const logAppendTime = this.#replica.rules.hasLogAppendTime ? appendTime : undefined
     const stored = logAppendTime === undefined ? batch : toLogAppendTime(batch, logAppendTime)
-    const entries = readDedupEntries(stored)
+    const entries = readDedupEntries(stored, header)
     const repeated = strict === undefined ? this.#repeated(projection, entries, source) : undefined
     if (repeated !== undefined) {
       await this.#leader.appliedTo(repeated.index)
@@ -126,13 +126,14 @@ export class PartitionAppends {
     const { principal, alias } = this.#ownershipOf(strict)
     const command =
       inPlace && principal === undefined ? encodeAppendInPlace(stored) : encodeAppend(stored, principal)
-    if (alias !== undefined) stampProducerId(batchOf(command), alias)
-    stampBatch(batchOf(command), toOffset(plan.baseOffset), this.#replica.term)
+    const logged = batchOf(command)
+    if (alias !== undefined) stampProducerId(logged, alias)
+    stampBatch(logged, toOffset(plan.baseOffset), this.#replica.term)
     this.#logEpoch ??= newLogEpoch(this.#limits.clock.now(), systemRandom())
     const isMarked = hasFeature(this.#replica.featureLevel, 'markedEpochs')
-    stampAppendTime(batchOf(command), appendTime, isMarked ? markLogEpoch(this.#logEpoch) : this.#logEpoch)
+    stampAppendTime(logged, appendTime, isMarked ? markLogEpoch(this.#logEpoch) : this.#logEpoch)
     invariant(
-      alias === undefined || appendTimeOf(batchOf(command)) !== undefined,
+      alias === undefined || appendTimeOf(logged) !== undefined,
       'a batch with an alias gets its checksum with its append time',
     )
     const isEarly =
@@ -144,7 +145,7 @@ export class PartitionAppends {
     projection.appended(index, identity, plan.baseOffset, entries, principal)
     if (source !== undefined)
       projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
-    projection.keepBatch(plan.baseOffset, batchOf(command))
+    projection.keepBatch(plan.baseOffset, logged)
     this.#leader.batchProposed()
     if (isEarly) {
       const onPersisted = (done: () => void): void => this.#replica.group.onPersisted(index, done)

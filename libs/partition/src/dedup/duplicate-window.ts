@@ -1,4 +1,4 @@
-import { type DedupEntry, type KeyOutcome, NO_IDEMPOTENCY_KEY } from '@sluice/domain'
+import { type DedupEntry, type KeyOutcome, type LocatedEntry, NO_IDEMPOTENCY_KEY } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import type { FencedKey, StoredDedupEntries } from '../rows.js'
 import { DuplicateBudget } from './duplicate-budget.js'
@@ -85,6 +85,14 @@ export class DuplicateWindow {
         this.add(id, { kind: 'stored', baseOffset: baseOffset + first, at })
   }
 
+  /** Like `addBatch`, for encoded entries without dedup keys. */
+  addPacked(packed: Uint8Array, entries: readonly LocatedEntry[], baseOffset: number): void {
+    for (const { idAt, at, first } of entries) {
+      this.#reserveOne()
+      this.#ring.push(packed, [baseOffset + first, at], idAt)
+    }
+  }
+
   fence(id: string, nextOffset: number): void {
     if (this.get(id) !== undefined) return
     this.add(id, { kind: 'fenced' })
@@ -99,9 +107,7 @@ export class DuplicateWindow {
    * @param id 32 hexadecimal digits
    */
   add(id: string, known: KeyOutcome): void {
-    if (this.size === DUPLICATE_WINDOW_CALLS) this.#forgetOldest()
-    this.#budget.takeOne()
-    this.#ages[this.#ages.length - 1]!++
+    this.#reserveOne()
     this.#ring.push(id, known.kind === 'fenced' ? [FENCED_OFFSET, 0] : [known.baseOffset, known.at])
   }
 
@@ -132,6 +138,12 @@ export class DuplicateWindow {
       this.#ages.reduce((sum, count) => sum + count) === this.size,
       'each idempotency key has one age',
     )
+  }
+
+  #reserveOne(): void {
+    if (this.size === DUPLICATE_WINDOW_CALLS) this.#forgetOldest()
+    this.#budget.takeOne()
+    this.#ages[this.#ages.length - 1]!++
   }
 
   #forgetOldest(): void {

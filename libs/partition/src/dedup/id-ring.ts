@@ -44,7 +44,7 @@ export class IdRing {
   /** Looks up the id at byte `at`. */
   has(ids: Uint8Array, at: number): boolean {
     if (this.#count === 0) return false
-    for (let i = 0; i < REQUEST_ID_BYTES; i++) idBytes[i] = ids[at + i]!
+    loadId(ids, at)
     return this.#slots[this.#slotOf()] !== 0
   }
 
@@ -57,11 +57,11 @@ export class IdRing {
     return new Uint8Array(this.#ids.buffer, this.#placeOf(position) * REQUEST_ID_BYTES, REQUEST_ID_BYTES)
   }
 
-  /** @param id 32 hexadecimal digits, or 16 bytes */
-  push(id: string | Uint8Array, fields: readonly number[]): void {
+  /** @param id 32 hexadecimal digits, or bytes that have the id at position `at` */
+  push(id: string | Uint8Array, fields: readonly number[], at = 0): void {
     if (this.#count === this.#capacity) this.#resize(Math.max(CAPACITY_MIN, this.#capacity * 2))
     if (typeof id === 'string') writeRequestId(idBytes, 0, id)
-    else idBytes.set(id)
+    else loadId(id, at)
     const place = this.#placeOf(this.#count++)
     for (let word = 0; word < WORDS; word++) this.#ids[place * WORDS + word] = idWords[word]!
     for (let field = 0; field < this.#fieldCount; field++)
@@ -134,9 +134,9 @@ export class IdRing {
 
   /** Returns the slot of the id in `idWords`, or the free slot where it would go. */
   #slotOf(): number {
+    const slots = this.#slots
     let slot = this.#homeOf(idWords, 0)
-    while (this.#slots[slot] !== 0 && !this.#isAt(this.#slots[slot]! - 1))
-      slot = (slot + 1) & (this.#slots.length - 1)
+    while (slots[slot] !== 0 && !this.#isAt(slots[slot]! - 1)) slot = (slot + 1) & (slots.length - 1)
     return slot
   }
 
@@ -183,4 +183,8 @@ export class IdRing {
       this.#slots[this.#slotOf()] = place + 1
     }
   }
+}
+
+function loadId(bytes: Uint8Array, at: number): void {
+  for (let i = 0; i < REQUEST_ID_BYTES; i++) idBytes[i] = bytes[at + i]!
 }

@@ -12,6 +12,7 @@ import {
   isSparse,
   readBatchHeader,
   stampBatch,
+  type RecordHeader,
   type StoredRecord,
 } from './record-batch.js'
 import { encodeRecordBatch, encodeSparseBatch } from './record-encoder.js'
@@ -22,6 +23,8 @@ interface Places {
   readonly starts: Uint32Array
   /** Offset of each record relative to the base offset; `undefined` when every offset has a record. */
   readonly deltas: Uint32Array | undefined
+  /** The batch-level headers that every slice carries. Set by the first slice. */
+  carried: readonly RecordHeader[] | undefined
 }
 
 const known = new WeakMap<Uint8Array, Places>()
@@ -40,7 +43,8 @@ export function sliceBatch(
 ): Uint8Array {
   const header = readBatchHeader(bytes)
   if (isAbortedGap(bytes)) return encodeAbortedGap({ ...header, from, to: from + count })
-  const { starts, deltas } = placesOf(bytes, header)
+  const places = placesOf(bytes, header)
+  const { starts, deltas } = places
   const delta = from - header.baseOffset
   const index = firstFrom(deltas, delta)
   const end = firstFrom(deltas, delta + count)
@@ -50,8 +54,9 @@ export function sliceBatch(
     kept === undefined || kept.length === end - index
       ? decode(index, end - index)
       : kept.map((offset) => decode(firstFrom(deltas, offset - header.baseOffset), 1)[0]!)
-  const typed = withTimestampType(stored.map(withoutBatchHeaders), logAppendTimeOf(bytes))
-  const records = withLogEpoch(typed, logEpochOf(bytes))
+  const records = stored.map(withoutBatchHeaders)
+  const carried = (places.carried ??= carriedHeadersOf(bytes))
+  if (records[0] !== undefined) records[0] = { ...records[0], headers: [...records[0].headers, ...carried] }
   const slice =
     isSparse(header) || records.length < end - index
       ? encodeSparseBatch({
@@ -62,6 +67,11 @@ export function sliceBatch(
       : encodeRecordBatch({ records })
   stampBatch(slice, toOffset(from), header.leaderEpoch)
   return slice
+}
+
+function carriedHeadersOf(bytes: Uint8Array): readonly RecordHeader[] {
+  const blank = { timestamp: 0, key: null, value: null, headers: [] }
+  return withLogEpoch(withTimestampType([blank], logAppendTimeOf(bytes)), logEpochOf(bytes))[0]!.headers
 }
 
 /** Returns the offset at which a slice that starts at `from` must end to fit into `bytesMax`. It has at least one message. */
@@ -128,7 +138,7 @@ function placesOf(bytes: Uint8Array, header: BatchHeader): Places {
     }
     reader.span(end - reader.position)
   }
-  const places = { starts, deltas }
+  const places = { starts, deltas, carried: undefined }
   known.set(bytes, places)
   return places
 }

@@ -29,8 +29,8 @@ export function markLogEpoch(epoch: number): number {
 
 /** @param epoch 0 for a header that the partition's leader fills in */
 export function logEpochHeader(epoch: number): RecordHeader {
-  const value = Buffer.allocUnsafe(EPOCH_BYTES)
-  value.writeDoubleLE(epoch)
+  const value = new Uint8Array(EPOCH_BYTES)
+  writeFloat64(value, 0, epoch)
   return { key: EPOCH_HEADER, value }
 }
 

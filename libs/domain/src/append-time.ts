@@ -1,15 +1,10 @@
 import { crc32c } from './crc32c.js'
 import { floatHeaderAt } from './dedup-entries.js'
 import { float64At, writeFloat64, writeInt32 } from './fixed-width.js'
+import { APPENDED_HEADER } from './header-names.js'
 import { logEpochHeader, writeLogEpoch } from './log-epoch.js'
 import { ATTRIBUTES_AT, CRC_AT, type RecordData } from './record-batch.js'
 
-/**
- * The name of the header, in a batch's first record, that holds the time at which the leader appended the batch (f64,
- * little endian). Using a header keeps the time invisible to code that stores or copies batches, and leaves Kafka's
- * batch fields unchanged.
- */
-const APPENDED_HEADER = 'sluice.appended'
 const EMPTY_TIME = { key: APPENDED_HEADER, value: new Uint8Array(8) }
 const EMPTY_EPOCH = logEpochHeader(0)
 

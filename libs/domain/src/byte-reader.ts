@@ -1,4 +1,5 @@
 import { BrokerError } from './errors.js'
+import { decodeCommonName } from './header-names.js'
 
 // Dropping a byte-order mark would let a client's header name decode as an internal one.
 const utf8 = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true })
@@ -92,14 +93,18 @@ export class ByteReader {
     const start = this.span(length)
     if (start === -1) throw corrupt('a header has no key')
     if (length !== ascii.length) return false
-    for (let i = 0; i < length; i++) if (this.#bytes[start + i] !== ascii.charCodeAt(i)) return false
+    const bytes = this.#bytes
+    // Internal names share a prefix, so they differ at the end.
+    for (let i = length - 1; i >= 0; i--) if (bytes[start + i] !== ascii.charCodeAt(i)) return false
     return true
   }
 
   text(length: number): string {
     const start = this.span(length)
     if (start === -1) throw corrupt('a header has no key')
-    return utf8.decode(this.#bytes.subarray(start, start + length))
+    return (
+      decodeCommonName(this.#bytes, start, length) ?? utf8.decode(this.#bytes.subarray(start, start + length))
+    )
   }
 }
 

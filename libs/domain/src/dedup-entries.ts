@@ -1,6 +1,7 @@
 import { asBuffer, uint32At } from '@sluice/foundation'
 import { corrupt, ByteReader } from './byte-reader.js'
 import { float64At } from './fixed-width.js'
+import { ENTRIES_HEADER } from './header-names.js'
 import type { KeyHold } from './key-hold.js'
 import {
   BATCH_HEADER_BYTES,
@@ -32,7 +33,6 @@ export const NO_IDEMPOTENCY_KEY = '0'.repeat(32)
 
 /** The name prefix of Sluice's internal message headers. Clients cannot set these headers and never see them. */
 export const OWN_HEADER_PREFIX = 'sluice.'
-const ENTRIES_HEADER = 'sluice.runs'
 const HOLDS_HEADER = 'sluice.holds'
 const TICKETS_HEADER = 'sluice.tickets'
 

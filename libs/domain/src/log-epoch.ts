@@ -1,13 +1,8 @@
 import { floatHeaderAt } from './dedup-entries.js'
 import { float64At, writeFloat64 } from './fixed-width.js'
+import { EPOCH_HEADER } from './header-names.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
-/**
- * The header, in a batch's first record, that holds the log epoch of all its messages (f64, little endian). A leader
- * chooses a new epoch in each term. Unlike the term, it differs between clusters that were restored from one backup, so
- * an epoch and an offset identify a message.
- */
-const EPOCH_HEADER = 'sluice.epoch'
 const EPOCH_BYTES = 8
 /** The inbox divides an epoch, without its mark, by this number to get its start time. */
 const EPOCHS_PER_MS = 1024

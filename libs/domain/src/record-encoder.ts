@@ -2,6 +2,7 @@ import { invariant, unwrittenBytes } from '@sluice/foundation'
 import { crc32c } from './crc32c.js'
 import { varlongSize, writeVarlong } from './byte-reader.js'
 import { writeBigInt64, writeInt16, writeInt32, writeInt64 } from './fixed-width.js'
+import { encodeCommonName } from './header-names.js'
 import {
   ATTRIBUTES_AT,
   BASE_SEQUENCE_AT,
@@ -122,7 +123,7 @@ function sizeOf(record: RecordData, delta: number, index: number): number {
     1 + varlongSize(delta) + varlongSize(index) + nullableSize(record.key) + nullableSize(record.value)
   bodyBytes += varlongSize(record.headers.length)
   for (const { key, value } of record.headers) {
-    const keyBytes = isAscii(key) ? key.length : Buffer.byteLength(key)
+    const keyBytes = encodeCommonName(key)?.length ?? (isAscii(key) ? key.length : Buffer.byteLength(key))
     bodyBytes += varlongSize(keyBytes) + keyBytes + nullableSize(value)
   }
   return bodyBytes
@@ -158,6 +159,8 @@ function isAscii(text: string): boolean {
 
 /** Header names are usually short and ASCII, and copying them is much faster than allocating a buffer for each. */
 function writeName(bytes: Uint8Array, at: number, name: string): number {
+  const common = encodeCommonName(name)
+  if (common !== undefined) return writeNullable(bytes, at, common)
   if (!isAscii(name)) return writeNullable(bytes, at, Buffer.from(name))
   const start = writeVarlong(bytes, at, name.length)
   for (let i = 0; i < name.length; i++) bytes[start + i] = name.charCodeAt(i)

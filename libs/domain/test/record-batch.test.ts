@@ -101,6 +101,12 @@ test('arbitrary records round-trip', () => {
   )
 })
 
+test('header names that resemble the common internal ones round-trip', () => {
+  const keys = ['sluice.runs', 'Sluice.runs', 'sluice.runS', 'sluice.epoch', 'sluice.runé', 'sluice.appended']
+  const records = [{ ...THREE[0]!, headers: keys.map((key) => ({ key, value: null })) }]
+  expect(decodeRecords(encodeRecordBatch({ records }))[0]!.headers).toEqual(records[0]!.headers)
+})
+
 test('positions cut out the same keys, values and times as decoding does', () => {
   fc.assert(
     fc.property(recordsArbitrary, (records) => {

@@ -5,6 +5,7 @@ import type {
   FirstCursorOperation,
   RequeueRangeOperation,
 } from '../consumer/cursor-operation.js'
+import { joinEntries } from './join-entries.js'
 import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
 import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
 
@@ -51,12 +52,11 @@ export function compactCursorsBytesMax(count: number): number {
 /** Merges entries of one operation each, in order. */
 export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
   if (entries.length === 1) return entries[0]!
-  const bytes = new Uint8Array(compactCursorsBytesMax(entries.length))
+  const headerBytes = writeVarint(new Uint8Array(1 + VARINT_BYTES_MAX), 1, entries.length)
+  const bytes = joinEntries(entries, SINGLE_HEADER_BYTES, headerBytes)
   bytes[0] = COMPACT_CURSORS
-  let at = writeVarint(bytes, 1, entries.length)
-  for (const entry of entries)
-    for (let i = SINGLE_HEADER_BYTES; i < entry.length; i++) bytes[at++] = entry[i]!
-  return bytes.slice(0, at)
+  writeVarint(bytes, 1, entries.length)
+  return bytes
 }
 
 function fieldsOf(operation: FirstCursorOperation): [op: number, ...numbers: number[]] {

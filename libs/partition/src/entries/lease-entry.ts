@@ -1,5 +1,6 @@
 import { BrokerError, FEATURE_LEVELS } from '@sluice/domain'
 import { BUILD_VERSION, invariant } from '@sluice/foundation'
+import { joinEntries } from './join-entries.js'
 import { encodeFields, type Field, FieldReader, type Operation } from './lease-fields.js'
 import { LEASE_FORMS, type LeaseForm } from './lease-forms.js'
 
@@ -42,10 +43,9 @@ export function encodeLease(operation: Operation): Uint8Array {
 
 /** Merges entries of one operation each, in order. The result requires at least feature level 5. */
 export function joinLeases(entries: readonly Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(entries.reduce((sum, { length }) => sum + length - 1, 1))
+  if (entries.length === 1 && entries[0]![0] === LEASES) return entries[0]!
+  const bytes = joinEntries(entries, 1, 1)
   bytes[0] = LEASES
-  let at = 1
-  for (const entry of entries) for (let i = 1; i < entry.length; i++) bytes[at++] = entry[i]!
   return bytes
 }
 

@@ -29,6 +29,8 @@ export class PackedRows<Row extends { readonly id: number }, Common> {
   /** The lowest id of each page's range. */
   readonly #starts: number[] = []
   #size = 0
+  /** One request looks up the same row many times. */
+  #lastRead: Row | undefined
 
   constructor(packing: Packing<Row, Common>) {
     this.#packing = packing
@@ -39,10 +41,11 @@ export class PackedRows<Row extends { readonly id: number }, Common> {
   }
 
   get(id: number): Row | undefined {
+    if (this.#lastRead?.id === id) return this.#lastRead
     const page = this.#pages[this.#pageOf(id)]
     if (page === undefined) return undefined
     const at = firstAtLeast(page.ids, id)
-    return page.ids[at] === id ? this.#rowAt(page, at) : undefined
+    return page.ids[at] === id ? (this.#lastRead = this.#rowAt(page, at)) : undefined
   }
 
   put(row: Row): void {
@@ -121,6 +124,7 @@ export class PackedRows<Row extends { readonly id: number }, Common> {
   }
 
   #writable(position: number): Page<Common> {
+    this.#lastRead = undefined
     const { ids, commons, numbers, isShared } = this.#pages[position]!
     if (isShared)
       this.#pages[position] = { ids: [...ids], commons: [...commons], numbers: [...numbers], isShared: false }

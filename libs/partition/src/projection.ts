@@ -4,6 +4,7 @@ import { Consumer } from './consumer/consumer.js'
 import type { CursorOperation } from './consumer/cursor-operation.js'
 import { blankCursor, deliveryOf, type Unread, unreadOf } from './consumer/cursor.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
+import { countOf } from './consumer/lease.js'
 import {
   type BatchIdentity,
   advanceSequence,
@@ -295,6 +296,21 @@ export class LeaderProjection {
       now,
       partitionBytes: this.#state.leaseBytes,
     })
+  }
+
+  /** True if the request holds leases or a report of skipped messages, which must be undone if its response is lost. */
+  hasReceived(consumerId: number, requestId: string): boolean {
+    const table = this.#consumer(consumerId)?.table
+    return (
+      table !== undefined &&
+      (table.reportOf(requestId) !== undefined || table.index.heldBy(requestId).length > 0)
+    )
+  }
+
+  /** Includes expired leases. */
+  countHeldBy(consumerId: number, requestId: string): number {
+    const held = this.#consumer(consumerId)?.table?.index.heldBy(requestId) ?? []
+    return held.reduce((sum, lease) => sum + countOf(lease), 0)
   }
 
   keepsOutcomes(consumerId: number): boolean {

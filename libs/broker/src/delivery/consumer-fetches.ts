@@ -135,8 +135,10 @@ export class PartitionFetches {
   async requeue(request: RequeueRequest): Promise<void> {
     this.#fences.requeued(this.#raftGroupId, request)
     const earlier = this.#earlierDelivery(request)
-    const leases = this.#leader.proposedLeases(request.consumerId)
-    if (earlier === undefined && !leases.hasReceived(request.requestId)) {
+    if (
+      earlier === undefined &&
+      !this.#leader.projection.hasReceived(request.consumerId, request.requestId)
+    ) {
       const forgotten = this.#forgottenOf(request, request)
       if (forgotten !== undefined) return this.#requeueForgotten(request, forgotten, request.from)
       // An earlier attempt of this requeue may be in flight, so success is reported only after that one commits.

@@ -65,8 +65,12 @@ export async function passGaps(
 }
 
 /** Ends the expired leases of deleted or cancelled messages. Returns `undefined` if there are none. */
-export function dropAbandoned(leader: PartitionLeader, consumerId: number): Promise<unknown> | undefined {
-  const messages = leader.proposedLeases(consumerId).abandoned()
+export function dropAbandoned(
+  leader: PartitionLeader,
+  consumerId: number,
+  leases = leader.proposedLeases(consumerId),
+): Promise<unknown> | undefined {
+  const messages = leases.abandoned()
   if (messages.length === 0) return undefined
   return leader.updateConsumer({ kind: 'nack', consumerId, messages, until: 0, error: '' })
 }
@@ -76,6 +80,6 @@ export function requeueEarlier(
   leader: PartitionLeader,
   { consumerId, requestId, attempt }: Pick<LeaseRequest, 'consumerId' | 'requestId' | 'attempt'>,
 ): Promise<unknown> | undefined {
-  if (!leader.proposedLeases(consumerId).hasReceived(requestId)) return undefined
+  if (!leader.projection.hasReceived(consumerId, requestId)) return undefined
   return leader.updateConsumer({ kind: 'requeue', consumerId, requestId, attempt, from: 0, orEarlier: true })
 }

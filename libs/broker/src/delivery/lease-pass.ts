@@ -160,7 +160,7 @@ export class LeasePass {
     const isFirst = this.#leased.count === 0
     // Once the request holds a lease, a takeover waits for it.
     if (isFirst) this.#takeovers.checkLease(consumerId)
-    const dropping = isFirst ? dropAbandoned(this.#leader, consumerId) : undefined
+    const dropping = isFirst ? dropAbandoned(this.#leader, consumerId, leases) : undefined
     if (dropping !== undefined) return dropping.then(() => 'continue')
     if (order === 'partition' && leases.isBusy(requestId))
       return isFirst ? this.#leader.barrier().then(() => 'done') : 'done'
@@ -375,8 +375,7 @@ export class LeasePass {
   #checkNotOvertaken(): void {
     const { consumerId, requestId } = this.#request
     this.#fences.pass(this.#replica.info.groupId, this.#request)
-    const leases = this.#leader.proposedLeases(consumerId)
-    if (leases.countHeldBy(requestId) !== this.#leased.count)
+    if (this.#leader.projection.countHeldBy(consumerId, requestId) !== this.#leased.count)
       throw new BrokerError(
         'MANAGER_UNAVAILABLE',
         'this consume request was superseded by a retry, which released its leases',

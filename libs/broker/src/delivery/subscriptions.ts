@@ -166,7 +166,7 @@ export class Subscriptions {
   async #lease(leader: PartitionLeader, request: LeaseRequest): Promise<SubscribeResponse> {
     const { groupId } = leader.replica.info
     // A lease would requeue what the request already holds. A delayed subscription must not do that.
-    if (leader.proposedLeases(request.consumerId).hasReceived(request.requestId))
+    if (leader.projection.hasReceived(request.consumerId, request.requestId))
       return { kind: 'ended', raftGroupIds: [groupId] }
     return {
       kind: 'leased',

@@ -195,7 +195,7 @@ describe('a lease of a batch that is not committed yet', () => {
     stores[0]!.entryCounts.length = 0
     const produced = Promise.allSettled([produce()])
     await until(() => stores[0]!.entryCounts.length > 0, 10_000)
-    expect(partition.replica.leader().projection.leases(CONSUMER, Date.now()).countHeldBy(id(1))).toBe(1)
+    expect(partition.replica.leader().projection.countHeldBy(CONSUMER, id(1))).toBe(1)
     await passTime()
     isLeaderIsolated = false
     await passTime()

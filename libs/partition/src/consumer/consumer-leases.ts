@@ -270,15 +270,6 @@ export class ConsumerLeases {
     return this.counts.parked > 0
   }
 
-  /** True if the request holds leases or a report of skipped messages, which must be undone if its response is lost. */
-  hasReceived(requestId: string): boolean {
-    return this.#table.reportOf(requestId) !== undefined || this.countHeldBy(requestId) > 0
-  }
-
-  countHeldBy(requestId: string): number {
-    return this.#index.heldBy(requestId).reduce((sum, lease) => sum + countOf(lease), 0)
-  }
-
   heldBy(requestIds: Iterable<string>): readonly HeldMessages[] {
     const { now } = this.#parts
     return [...new Set(requestIds)]

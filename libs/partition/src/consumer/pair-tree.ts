@@ -25,6 +25,7 @@ export class PairTree<Value> {
   /** Takes constant time. */
   clone(): PairTree<Value> {
     const copy = new PairTree<Value>()
+    if (this.#size === 0) return copy
     copy.#root = this.#root
     copy.#height = this.#height
     copy.#size = this.#size
@@ -37,7 +38,7 @@ export class PairTree<Value> {
   }
 
   get isEmpty(): boolean {
-    return this.#root.items.length === 0
+    return this.#size === 0
   }
 
   get first(): Value | undefined {
@@ -57,16 +58,18 @@ export class PairTree<Value> {
   }
 
   atOrAfter(major: number, minor: number): Value | undefined {
+    if (this.#size === 0) return undefined
     return nearest(this.#root, this.#height, major, minor, 1) as Value | undefined
   }
 
   before(major: number, minor: number): Value | undefined {
+    if (this.#size === 0) return undefined
     return nearest(this.#root, this.#height, major, minor, -1) as Value | undefined
   }
 
   /** Appends the values whose major key is in [from, to) to `found`, in order. */
   collect(from: number, to: number, found: Value[] = []): Value[] {
-    collect(this.#root, this.#height, from, to, found)
+    if (this.#size > 0) collect(this.#root, this.#height, from, to, found)
     return found
   }
 
@@ -91,7 +94,7 @@ export class PairTree<Value> {
     const wasPresent = this.#delete(this.#root, this.#height, major, minor)
     for (; this.#height > 0 && this.#root.items.length === 1; this.#height--)
       this.#root = this.#root.items[0] as TreeNode
-    this.#size -= Number(wasPresent)
+    if (wasPresent) this.#size--
     return wasPresent
   }
 
@@ -100,8 +103,10 @@ export class PairTree<Value> {
     const isPresent = isAt(node, count, major, minor)
     if (height === 0) {
       if (isPresent) node.items[count] = value
-      else insert(node, count, major, minor, value)
-      this.#size += Number(!isPresent)
+      else {
+        insert(node, count, major, minor, value)
+        this.#size++
+      }
       return
     }
     if (count === 0) {

@@ -22,7 +22,10 @@ export interface AwaitedUpdate {
   readonly consumerId?: number
 }
 
-/** The long polls that are waiting on one partition. They share a single timer. */
+/**
+ * The long polls that are waiting on one partition. They share a single timer, which keeps running after
+ * the last one ends, because the next usually follows at once.
+ */
 export class EndWaiters {
   readonly #clock: Clock
   #waiters: Waiter[] = []
@@ -47,8 +50,9 @@ export class EndWaiters {
         },
       )
     return new Promise((resolve, reject) => {
-      this.#waiters.push({ offset, consumerId, deadline: this.#clock.monotonic() + waitMs, resolve, reject })
-      this.#sweepIn(waitMs)
+      const now = this.#clock.monotonic()
+      this.#waiters.push({ offset, consumerId, deadline: now + waitMs, resolve, reject })
+      this.#sweepIn(waitMs, now)
     })
   }
 
@@ -77,7 +81,8 @@ export class EndWaiters {
     this.#notify()
     const waiters = this.#waiters
     this.#waiters = []
-    this.#stopIfIdle()
+    systemClock.clearTimeout(this.#sweeper?.timer)
+    this.#sweeper = undefined
     for (const waiter of waiters) waiter.reject(error)
   }
 
@@ -85,10 +90,12 @@ export class EndWaiters {
     if (this.#listeners !== undefined) for (const listener of this.#listeners) listener()
   }
 
-  #sweepIn(waitMs: number): void {
+  #sweepIn(waitMs: number, now: number): void {
     const inMs = Math.max(Math.ceil(waitMs), SWEEP_MS_MIN)
-    const atMs = this.#clock.monotonic() + inMs
-    if (this.#sweeper !== undefined && this.#sweeper.atMs <= atMs) return
+    const atMs = now + inMs
+    // A leftover timer that fires just before the only deadline would delay it by a whole interval.
+    const latestMs = this.#waiters.length === 1 ? atMs - SWEEP_MS_MIN : atMs
+    if (this.#sweeper !== undefined && this.#sweeper.atMs <= latestMs) return
     systemClock.clearTimeout(this.#sweeper?.timer)
     this.#sweeper = { timer: systemClock.setTimeout(() => this.#sweep(), inMs), atMs }
   }
@@ -98,20 +105,13 @@ export class EndWaiters {
     const now = this.#clock.monotonic()
     this.#release((waiter) => waiter.deadline <= now)
     if (this.#waiters.length > 0)
-      this.#sweepIn(Math.min(...this.#waiters.map(({ deadline }) => deadline)) - now)
+      this.#sweepIn(Math.min(...this.#waiters.map(({ deadline }) => deadline)) - now, now)
   }
 
   #release(isDone: (waiter: Waiter) => boolean): void {
     const done = this.#waiters.filter(isDone)
     if (done.length === 0) return
     this.#waiters = this.#waiters.filter((waiter) => !isDone(waiter))
-    this.#stopIfIdle()
     for (const waiter of done) waiter.resolve()
-  }
-
-  #stopIfIdle(): void {
-    if (this.#waiters.length > 0) return
-    systemClock.clearTimeout(this.#sweeper?.timer)
-    this.#sweeper = undefined
   }
 }

@@ -13,7 +13,7 @@ import {
   timeOfBatchBytes,
   type KeyOutcome,
 } from '@sluice/domain'
-import { checkDerived, hashEach, invariant, unreachable } from '@sluice/foundation'
+import { checkDerived, hashEach, invariant, InvariantError, unreachable } from '@sluice/foundation'
 import { decodePartitionCommand } from './entries/command.js'
 import { Consumer, type ConsumerOutcome } from './consumer/consumer.js'
 import type { CursorOperation } from './consumer/cursor-operation.js'
@@ -416,22 +416,23 @@ export class PartitionState {
   }
 
   #advance(index: number, term: number): void {
-    invariant(
-      index === this.#appliedIndex + 1,
-      `Raft log entry ${index} does not follow the partition's last applied entry ${this.#appliedIndex}`,
-    )
+    if (index !== this.#appliedIndex + 1)
+      throw new InvariantError(
+        `Raft log entry ${index} does not follow the partition's last applied entry ${this.#appliedIndex}`,
+      )
     this.#appliedIndex = index
     this.#appliedTerm = term
   }
 
   #append(index: number, term: number, bytes: Uint8Array, principal: string | undefined): ResidentBatch {
     const header = readBatchHeader(bytes)
-    invariant(!this.#isClosed, `the batch at Raft log index ${index} comes after the partition was closed`)
+    if (this.#isClosed)
+      throw new InvariantError(`the batch at Raft log index ${index} comes after the partition was closed`)
     // The leader computed the offset from exactly the entries that precede this one.
-    invariant(
-      header.baseOffset === this.#nextOffset,
-      `the batch at Raft log index ${index} starts at offset ${header.baseOffset}, but the partition ends at ${this.#nextOffset}`,
-    )
+    if (header.baseOffset !== this.#nextOffset)
+      throw new InvariantError(
+        `the batch at Raft log index ${index} starts at offset ${header.baseOffset}, but the partition ends at ${this.#nextOffset}`,
+      )
     this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
     const entries = this.#addKeys(bytes, header)
     const batch: ResidentBatch = {

@@ -321,7 +321,7 @@ export class PartitionFetches {
         await this.#reader.load(this.#replica, missing)
         continue
       }
-      invariant(range !== undefined, `offset ${from} is committed`)
+      invariant(range !== undefined, 'the next offset to deliver is committed')
       // A gap is skipped by delivering it to an unused request id, unless the response has to report deleted messages.
       const isGap = range.count === 0 && unread.skipped === 0
       const given = await this.#leader.updateConsumer({

@@ -39,7 +39,7 @@ export class FetchFences {
         field: 'consumer_id',
         outcome: 'no',
       })
-    const known = this.#get(keyOf(raftGroupId, fetch))
+    const known = this.#get(raftGroupId, fetch)
     if (
       fetch.lookupOnly &&
       (known === undefined || known === fetch.attempt || Math.abs(known) < fetch.attempt)
@@ -60,7 +60,7 @@ export class FetchFences {
 
   /** Fences a delayed fetch of the attempt that has requeued its messages. */
   requeued(raftGroupId: number, requeue: RequestName & { readonly attempt: number }): void {
-    const known = this.#get(keyOf(raftGroupId, requeue))
+    const known = this.#get(raftGroupId, requeue)
     if (known === undefined || Math.abs(known) <= requeue.attempt)
       this.#put(raftGroupId, requeue, -requeue.attempt)
   }
@@ -73,7 +73,9 @@ export class FetchFences {
     this.#newer = new Map()
   }
 
-  #get(key: string): number | undefined {
+  #get(raftGroupId: number, request: RequestName): number | undefined {
+    if (this.#newer.size === 0 && this.#older.size === 0) return undefined
+    const key = keyOf(raftGroupId, request)
     return this.#newer.get(key) ?? this.#older.get(key)
   }
 }

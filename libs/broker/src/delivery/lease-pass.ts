@@ -241,7 +241,7 @@ export class LeasePass {
       return 'done'
     if (missing !== undefined && (range === undefined || this.#loads < PAGES_PER_READ))
       return this.#load(missing)
-    invariant(range !== undefined, `offset ${from} is in the partition`)
+    invariant(range !== undefined, 'the next offset to lease is in the partition')
     const overdue = canExpire(earlier, deliveriesMax) ? leased.firstOverdue(range) : undefined
     if (overdue === from)
       return this.#request.order !== 'partition' && undecidedIn(range, this.#replica.clock).has(from)

@@ -342,7 +342,7 @@ function rangeOf(
   for (const batch of batches) {
     const { baseOffset, lastOffset, bytes } = batch
     if (count === messagesMax || to >= end) break
-    invariant(baseOffset <= to && to <= lastOffset, `the batch at ${baseOffset} holds offset ${to}`)
+    invariant(baseOffset <= to && to <= lastOffset, 'the batches of a read are consecutive')
     const isLarge = isWhole !== true && bytes.length > LARGE_BATCH_BYTES
     const endHere = Math.min(isLarge ? endWithin(bytes, to, bytesMax) : lastOffset + 1, end)
     const left = messagesMax - count

@@ -104,15 +104,10 @@ export function advanceSequence(
   stored: { readonly baseOffset: number; readonly at: number; readonly principal: string | undefined },
 ): SequenceRow {
   const earlier = known !== undefined && known.epoch === batch.producerEpoch ? known.batches : []
-  return {
-    producerId: batch.producerId,
-    epoch: batch.producerEpoch,
-    lastSequence: (batch.baseSequence + batch.recordCount - 1) % SEQUENCE_COUNT,
-    batches: [
-      ...earlier.slice(-(REMEMBERED_BATCHES_MAX - 1)),
-      { sequence: batch.baseSequence, count: batch.recordCount, baseOffset: stored.baseOffset },
-    ],
-    at: stored.at,
-    ...(stored.principal !== undefined && { principal: stored.principal }),
-  }
+  const { baseOffset, at, principal } = stored
+  const batches = earlier.slice(1 - REMEMBERED_BATCHES_MAX)
+  batches.push({ sequence: batch.baseSequence, count: batch.recordCount, baseOffset })
+  const lastSequence = (batch.baseSequence + batch.recordCount - 1) % SEQUENCE_COUNT
+  const row = { producerId: batch.producerId, epoch: batch.producerEpoch, lastSequence, batches, at }
+  return principal === undefined ? row : { ...row, principal }
 }

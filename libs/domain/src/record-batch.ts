@@ -178,8 +178,8 @@ export function decodeRecords(
   bytes: Uint8Array,
   from?: Offset,
   countMax = Number.MAX_SAFE_INTEGER,
+  header = readBatchHeader(bytes),
 ): StoredRecord[] {
-  const header = readBatchHeader(bytes)
   const skip = from === undefined ? 0 : Math.max(0, from - header.baseOffset)
   if (isSparse(header)) return decodeSparse(bytes, header, { skip, countMax })
   const reader = new ByteReader(bytes, BATCH_HEADER_BYTES, bytes.length)

@@ -19,8 +19,7 @@ export interface RecordPositions {
  * Returns the byte positions of the keys and values in a record batch, with which SQL queries extract its records.
  * @throws BrokerError CORRUPT_BATCH
  */
-export function recordPositions(bytes: Uint8Array): RecordPositions {
-  const header = readBatchHeader(bytes)
+export function recordPositions(bytes: Uint8Array, header = readBatchHeader(bytes)): RecordPositions {
   const { recordCount } = header
   const offsetDeltas: number[] | undefined = isSparse(header) ? [] : undefined
   const reader = new ByteReader(bytes, BATCH_HEADER_BYTES, bytes.length)

@@ -48,7 +48,7 @@ export class BatchRows {
 
   add(groupId: number, batch: StoredBatch, upTo: RunningTotals): void {
     const header = checkedHeader(batch)
-    const positions = recordPositions(batch.bytes)
+    const positions = recordPositions(batch.bytes, header)
     const { offsetDeltas } = positions
     if (offsetDeltas !== undefined) this.sparseGroupIds.add(groupId)
     const runs = packedDedupEntries(batch.bytes)

@@ -57,7 +57,7 @@ function checkedRecords(
     while (at < ranges.length && next < end) {
       if (baseOffset > next) throw gap(next)
       const to = Math.min(ranges[at]!.to, end)
-      for (const record of decodeRecords(batch, toOffset(next), to - next)) found[at]!.push(record)
+      for (const record of decodeRecords(batch, toOffset(next), to - next, header)) found[at]!.push(record)
       next = to
       if (next < ranges[at]!.to) break
       skipFull()

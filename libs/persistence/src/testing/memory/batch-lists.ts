@@ -72,13 +72,13 @@ export function copyBatch({
 }
 
 export function toBatchRow(batch: StoredBatch, { latestTimestamp, endBytes }: RunningTotals): BatchRow {
-  const { baseTimestamp } = checkedHeader(batch)
-  const { timestampDeltas, offsetDeltas } = recordPositions(batch.bytes)
+  const header = checkedHeader(batch)
+  const { timestampDeltas, offsetDeltas } = recordPositions(batch.bytes, header)
   const runs = packedDedupEntries(batch.bytes)
   return Object.assign(copyBatch(batch), {
     latestTimestamp,
     endBytes,
-    baseTimestamp,
+    baseTimestamp: header.baseTimestamp,
     timestampDeltas,
     offsetDeltas,
     runs: runs === null || runs.length === 0 ? null : Buffer.from(runs),

@@ -1,6 +1,7 @@
-import { CompiledQuery } from 'kysely'
+import { sql } from 'kysely'
 import { CRASH_SAFETY_OFF, type CrashSafetySetting } from './connection/crash-safety.js'
 import type { Database } from './connection/database.js'
+import { prepared } from './connection/prepared-statements.js'
 
 /** Below 2^26, so that the product of two remainders is a safe integer. */
 const PRIME = 67_108_859
@@ -23,7 +24,7 @@ export interface DatabaseProbe {
   readonly serverId: string
 }
 
-const PROBE = CompiledQuery.raw(`
+const PROBE = sql.raw(`
   SELECT coalesce(sum((group_id % ${PRIME}) * (applied_index % ${PRIME}) % ${PRIME}), 0)::bigint AS "appliedChecksum",
     coalesce((SELECT applied_index FROM metadata_state), 0) AS "metadataIndex",
     ${CRASH_SAFETY_OFF} AS "settingsOff",
@@ -32,6 +33,6 @@ const PROBE = CompiledQuery.raw(`
 
 /** Reads with one query what a broker needs to tell whether its database has lost data, or could lose it. */
 export async function probeDatabase(db: Database): Promise<DatabaseProbe> {
-  const { rows } = await db.executeQuery<DatabaseProbe>(PROBE)
+  const { rows } = await prepared<DatabaseProbe>`${PROBE}`.execute(db)
   return rows[0]!
 }

@@ -1,5 +1,6 @@
 import { type RawBuilder, sql, type SqlBool } from 'kysely'
 import type { Database } from '../connection/database.js'
+import { prepared } from '../connection/prepared-statements.js'
 import { ofGroup } from './rechecked.js'
 
 /** Ranges per condition of `partsOf`, which limits how many tables one query locks. */
@@ -45,7 +46,7 @@ export const ATTACHED_SLICES = `
 
 /** Falls back to the catalogue while `batch_slices` is empty or lists a dropped slice. */
 export async function newestSlice(db: Database): Promise<number> {
-  const listed = await sql<{ slice: number }>`
+  const listed = await prepared<{ slice: number }>`
     SELECT max(slice) AS slice FROM batch_slices HAVING to_regclass('record_batches_' || max(slice)) IS NOT NULL`.execute(
     db,
   )

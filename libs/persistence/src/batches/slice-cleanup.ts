@@ -1,6 +1,7 @@
 import { sql } from 'kysely'
 import { makeSlice, newestSlice, tableOf } from './batch-slices.js'
 import { compressionTarget, isCompressed, markCompressed } from './compressed-slices.js'
+import { prepared } from '../connection/prepared-statements.js'
 import type { Database } from '../connection/database.js'
 import {
   compressingSlices,
@@ -133,7 +134,7 @@ export class BatchSlices {
 
   /** Creates a new slice if the newest is full. It may be called while `tidy` or `compress` runs. */
   async openNext(): Promise<void> {
-    const { rows } = await sql<{ newest: number; count: number; bytes: number | null }>`
+    const { rows } = await prepared<{ newest: number; count: number; bytes: number | null }>`
       SELECT max(slice) AS newest, count(*) AS count,
         pg_total_relation_size(to_regclass('record_batches_' || max(slice))) AS bytes
       FROM batch_slices`.execute(this.#db)

@@ -88,7 +88,7 @@ export function openPool(options: DatabaseOptions): { readonly pool: pg.Pool; re
   pool.on('error', onError)
   // The pool handles errors of idle connections only. One that breaks inside a transaction must not crash the process.
   pool.on('connect', (client) => client.on('error', onError))
-  const dialect = settings.dialect({ pool: timedPool(pool, statementTimeoutMs, options.onFailure) })
+  const dialect = settings.dialect({ pool: timedPool(pool, settings, options.onFailure) })
   return { pool, db: new Kysely<Tables>({ dialect }) }
 }
 

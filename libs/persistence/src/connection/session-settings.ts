@@ -27,11 +27,11 @@ const SET_UP_TIMEOUT_MS = 5_000
  * therefore runs in a transaction that sets them locally.
  */
 export class SessionSettings {
-  readonly #statementTimeoutMs: number
+  readonly statementTimeoutMs: number
   #isPooled = false
 
   constructor(statementTimeoutMs: number) {
-    this.#statementTimeoutMs = statementTimeoutMs
+    this.statementTimeoutMs = statementTimeoutMs
   }
 
   /** True once any connection has been found to go through a pooler. */
@@ -54,7 +54,7 @@ export class SessionSettings {
   statement(scope: 'session' | 'transaction'): string {
     const isLocal = scope === 'transaction'
     return `${commitsOnDisk(scope)},
-      set_config('statement_timeout', '${this.#statementTimeoutMs}', ${isLocal}),
+      set_config('statement_timeout', '${this.statementTimeoutMs}', ${isLocal}),
       set_config('idle_in_transaction_session_timeout', '${IDLE_TRANSACTION_MS}', ${isLocal})`
   }
 
@@ -84,10 +84,11 @@ class SettingDriver implements Driver {
   }
 
   async beginTransaction(connection: SettingConnection, mode: TransactionSettings): Promise<void> {
-    await this.#plain.beginTransaction(connection.plain, mode)
+    const isolation = mode.isolationLevel === undefined ? '' : `ISOLATION LEVEL ${mode.isolationLevel}`
+    const begin = `BEGIN ${isolation} ${mode.accessMode ?? ''}; ${this.#settings.statement('transaction')}`
     connection.isInTransaction = true
     try {
-      await connection.executeQuery(CompiledQuery.raw(this.#settings.statement('transaction')))
+      await connection.executeQuery(CompiledQuery.raw(begin))
     } catch (error) {
       // Kysely does not roll back a transaction that failed to begin.
       await this.rollbackTransaction(connection).catch(() => undefined)

@@ -2,6 +2,8 @@ import { delay, systemClock } from '@sluice/foundation'
 import type { PostgresPool, PostgresPoolClient, PostgresQueryResult } from 'kysely'
 import type pg from 'pg'
 import { CopyInput } from './copy-input.js'
+import { namedStatementOf } from './prepared-statements.js'
+import type { SessionSettings } from './session-settings.js'
 
 /** The server counts as unreachable this long after the statement timeout. */
 const GRACE_MS = 2_000
@@ -12,18 +14,12 @@ type OnFailure = ((error: unknown) => void) | undefined
 /**
  * Adds a client-side timeout to a pool. PostgreSQL cancels slow statements itself, but if its machine disappears, no
  * response arrives and TCP retransmits for about 15 minutes.
- *
- * @param statementTimeoutMs the server's statement timeout
  */
-export function timedPool(pool: pg.Pool, statementTimeoutMs: number, onFailure?: OnFailure): PostgresPool {
+export function timedPool(pool: pg.Pool, settings: SessionSettings, onFailure?: OnFailure): PostgresPool {
   return {
     // Kysely's client type also supports cursors, which are not used.
     connect: async () =>
-      new TimedConnection(
-        await pool.connect(),
-        statementTimeoutMs,
-        onFailure,
-      ) as unknown as PostgresPoolClient,
+      new TimedConnection(await pool.connect(), settings, onFailure) as unknown as PostgresPoolClient,
     end: async () => {
       const ended = new AbortController()
       const end = pool.end().finally(() => ended.abort())
@@ -34,14 +30,14 @@ export function timedPool(pool: pg.Pool, statementTimeoutMs: number, onFailure?:
 
 class TimedConnection {
   readonly #client: pg.PoolClient
-  readonly #statementTimeoutMs: number
+  readonly #settings: SessionSettings
   readonly #onFailure: OnFailure
   #failure: Error | undefined
 
-  constructor(client: pg.PoolClient, statementTimeoutMs: number, onFailure: OnFailure) {
+  constructor(client: pg.PoolClient, settings: SessionSettings, onFailure: OnFailure) {
     this.#onFailure = onFailure
     this.#client = client
-    this.#statementTimeoutMs = statementTimeoutMs
+    this.#settings = settings
   }
 
   async query<R>(sql: string, parameters: readonly unknown[]): Promise<PostgresQueryResult<R>> {
@@ -51,21 +47,18 @@ class TimedConnection {
     const silence = new Promise<never>((_resolve, reject) => {
       const giveUp = (): void => {
         this.#failure = new Error(
-          `PostgreSQL has not responded to a statement for ${this.#statementTimeoutMs + GRACE_MS} ms`,
+          `PostgreSQL has not responded to a statement for ${this.#settings.statementTimeoutMs + GRACE_MS} ms`,
         )
         reject(this.#failure)
       }
       // Two timers, so that a process that was paused can still read a pending response after the first has expired.
       timer = systemClock.setTimeout(
         () => (timer = systemClock.setTimeout(giveUp, GRACE_MS)),
-        this.#statementTimeoutMs,
+        this.#settings.statementTimeoutMs,
       )
     })
     try {
-      const [first] = parameters
-      const response =
-        first instanceof CopyInput ? first.send(this.#client, sql) : this.#client.query(sql, [...parameters])
-      return (await Promise.race([response, silence])) as PostgresQueryResult<R>
+      return (await Promise.race([this.#send(sql, parameters), silence])) as PostgresQueryResult<R>
     } catch (error) {
       this.#onFailure?.(error)
       throw error
@@ -77,5 +70,13 @@ class TimedConnection {
   /** Returns the connection to the pool, or closes it if it has timed out. */
   release(): void {
     this.#client.release(this.#failure)
+  }
+
+  #send(text: string, parameters: readonly unknown[]): Promise<unknown> {
+    const [first] = parameters
+    if (first instanceof CopyInput) return first.send(this.#client, text)
+    // A pooler may run the next transaction in a session that has not prepared the statement.
+    const named = this.#settings.isPooled ? undefined : namedStatementOf(text)
+    return this.#client.query(named ?? text, [...parameters])
   }
 }

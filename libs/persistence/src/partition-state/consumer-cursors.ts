@@ -5,6 +5,7 @@ import { readLeases, writeLeases } from './consumer-leases.js'
 import { readOutcomes, writeOutcomes } from './job-outcomes.js'
 import { forEachRow } from '../connection/paged-rows.js'
 import { decodeDeliveries, encodeDeliveries } from './stored-deliveries.js'
+import { preparedFor } from '../connection/prepared-statements.js'
 import type { Tables } from '../connection/tables.js'
 import type { StoredPart } from './stored-part.js'
 import type { ProvenTable } from '../proofs/proven-tables.js'
@@ -57,7 +58,7 @@ async function writeSome(
   await deleteConsumers(transaction, 'consumer_cursors', moved.filter(isBlank))
   const rows = moved.filter((row) => !isBlank(row))
   if (rows.length === 0) return
-  await sql`
+  await preparedFor(rows)`
     INSERT INTO consumer_cursors AS stored (group_id, consumer_id, cursor, known_from, outcome_log, last_acked, grants)
     SELECT group_id, consumer_id, cursor, nullif(known_from, '')::bigint, nullif(outcome_log, '')::jsonb,
       nullif(last_acked, '')::jsonb, grants::jsonb

@@ -3,6 +3,7 @@ import { sql, type Transaction } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import { forEachRow } from '../connection/paged-rows.js'
 import { toAsciiJson } from '../connection/storable-text.js'
+import { preparedFor } from '../connection/prepared-statements.js'
 import type { Tables } from '../connection/tables.js'
 import { sameRow } from '../proofs/row-proofs.js'
 import type { Tally } from '../proofs/tally.js'
@@ -18,7 +19,7 @@ export async function writeLeases(
     removedLeases === 'all' ? [] : removedLeases.map((from) => ({ groupId, consumerId, from })),
   )
   if (removed.length > 0)
-    await sql`
+    await preparedFor(removed)`
       DELETE FROM consumer_leases AS stored
       USING unnest(
         ${int4Array(removed.map((row) => row.groupId))}::integer[],
@@ -37,7 +38,7 @@ export async function writeLeases(
     for (let bytes = 0; bytes < STATEMENT_BYTES && at < written.length; bytes += texts.at(-1)!.length)
       texts.push(toAsciiJson(written[at++]!.lease))
     const some = written.slice(at - texts.length, at)
-    await sql`
+    await preparedFor(some)`
       INSERT INTO consumer_leases AS stored (group_id, consumer_id, first_offset, state, lease)
       SELECT * FROM unnest(
         ${int4Array(some.map((row) => row.groupId))}::integer[],

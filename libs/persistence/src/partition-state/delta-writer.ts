@@ -10,6 +10,7 @@ import { writeOutcomeDeltas } from '../outcomes/outcome-chunks.js'
 import { checkRows } from '../proofs/row-proofs.js'
 import { sealFlush } from './flush-checks.js'
 import { writeParts } from './stored-parts.js'
+import { preparedFor } from '../connection/prepared-statements.js'
 import type { Tables } from '../connection/tables.js'
 
 /**
@@ -131,7 +132,7 @@ async function lockStates(
 ): Promise<Map<number, StoredState>> {
   const groupIds = deltas.map((delta) => delta.groupId)
   // The timestamp is capped, so that one batch from a fast clock does not affect all later batches.
-  const { rows } = await sql<StoredState>`
+  const { rows } = await preparedFor(deltas)<StoredState>`
     SELECT group_id, applied_index, applied_term, end_bytes, slice,
       CASE WHEN latest_timestamp IS NOT NULL
         THEN least(latest_timestamp, ${clock.now() + CLOCK_AHEAD_MAX_MS}::bigint)
@@ -257,7 +258,7 @@ async function writeStates(
 ): Promise<void> {
   // A partition's first delta has no row to lock and check, so the WHERE clause guards it against a concurrent writer.
   const unlocked = deltas.map((delta) => delta.groupId).filter((groupId) => !stored.has(groupId))
-  const { rows } = await sql<{ group_id: number }>`
+  const { rows } = await preparedFor(deltas)<{ group_id: number }>`
     INSERT INTO partition_state AS state (group_id, topic, number, applied_index, applied_term, next_offset,
       log_start, latest_timestamp, end_bytes, slice, log_configuration, appended_at)
     SELECT row.group_id, row.topic, row.number, row.applied_index, row.applied_term, row.next_offset,

@@ -2,6 +2,7 @@ import type { PartitionDelta } from '@sluice/partition'
 import { type RawBuilder, sql } from 'kysely'
 import { int4Array, int8Array, textArray } from '../connection/binary-array.js'
 import type { Database } from '../connection/database.js'
+import { preparedFor } from '../connection/prepared-statements.js'
 import { sealing } from '../proofs/state-seals.js'
 
 interface RowCount {
@@ -19,7 +20,7 @@ export async function sealFlush(transaction: Database, deltas: readonly Partitio
   const expected = deltas.flatMap(({ groupId, rowCounts = {} }) =>
     Object.entries(rowCounts).map(([name, count]): RowCount => ({ scope: groupId, name, count })),
   )
-  const { rows: surpluses } = await sql<RowCount>`
+  const { rows: surpluses } = await preparedFor(deltas)<RowCount>`
     WITH sealed AS (${sealing(deltas.map(({ groupId }) => groupId))})
     SELECT scope, name, row_count::float8 AS count
     FROM unnest(

@@ -1,6 +1,7 @@
 import type { SequenceRow } from '@sluice/partition'
 import { sql } from 'kysely'
 import { textArray } from '../connection/binary-array.js'
+import { preparedFor } from '../connection/prepared-statements.js'
 import { allChanged, type StoredPart } from './stored-part.js'
 import { sameRow } from '../proofs/row-proofs.js'
 
@@ -22,7 +23,7 @@ export const sequences: StoredPart<'sequences'> = {
       RETURNING ${sameRow('producer_sequences', ['group_id', 'producer_id'], 'row')}`.execute(transaction)
     const rows = changes.flatMap(({ groupId, delta }) => delta.changed.map((row) => ({ groupId, ...row })))
     if (rows.length === 0) return
-    await sql`
+    await preparedFor(rows)`
       INSERT INTO producer_sequences AS stored (group_id, producer_id, epoch, last_sequence, at, batches, principal)
       SELECT group_id, producer_id, epoch, last_sequence, at, batches::jsonb, NULLIF(principal, '')
       FROM unnest(

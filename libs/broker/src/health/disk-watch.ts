@@ -19,6 +19,8 @@ const MIB = 1024 * 1024
 const AMPLE_BYTES = 4096 * MIB
 /** Interval between checks while the log is being written. Producers can use up the margin between two periodic checks. */
 const BUSY_CHECK_MS = 50
+/** The same with ample space, which no disk can fill in this time. */
+const AMPLE_CHECK_MS = 500
 
 /**
  * Monitors the disks of the WAL and the database. When either is nearly full, the broker rejects new messages and the
@@ -67,8 +69,9 @@ export class DiskWatch {
 
   /** Call it after each write to the log. */
   written(): void {
+    const intervalMs = this.hasAmpleSpace ? AMPLE_CHECK_MS : BUSY_CHECK_MS
     // A check of a nearly full disk also queries the other brokers.
-    if (!this.#isNearlyFull && this.#parts.clock.monotonic() - this.#checkedAtMs >= BUSY_CHECK_MS)
+    if (!this.#isNearlyFull && this.#parts.clock.monotonic() - this.#checkedAtMs >= intervalMs)
       void this.check()
   }
 

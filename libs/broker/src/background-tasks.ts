@@ -12,6 +12,8 @@ export interface BackgroundTask {
   readonly everyMs: number
   /** While it returns true, the task runs only every `IDLE_MS`. */
   readonly isIdle?: () => boolean
+  /** While it returns true, a run waits until the process wakes for other periodic work. Defaults to `isIdle`. */
+  readonly isDeferrable?: () => boolean
   readonly runsImmediately?: boolean
   /** A failure is logged, and the next run retries. It should return early when `signal` is aborted. */
   readonly run: (signal: AbortSignal) => Promise<void> | void
@@ -48,14 +50,15 @@ export class BackgroundTasks {
     if (task.runsImmediately === true) this.#run(task)
     let wasRunning = false
     let skippedMs = 0
-    return sharedInterval(task.everyMs, () => {
-      skippedMs += task.everyMs
+    const runIfDue = (lateMs: number): void => {
+      skippedMs += task.everyMs * (1 + Math.floor(lateMs / task.everyMs))
       if (skippedMs < IDLE_MS && task.isIdle?.() === true && !this.#failing.has(task)) return
       skippedMs = 0
       const isRunning = this.#running.has(task)
       if (!isRunning && !wasRunning) this.#run(task)
       wasRunning = isRunning
-    })
+    }
+    return sharedInterval(task.everyMs, runIfDue, task.isDeferrable ?? task.isIdle)
   }
 
   /** Creates no promise for a synchronous run, because that costs more than most runs do. */

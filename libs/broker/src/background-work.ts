@@ -121,8 +121,18 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
         if (known?.state !== 'joining' || known.rack === config.rack) await source.reportAlive()
       }),
     },
-    { name: 'first metadata refresh', everyMs: FREQUENT_MS, run: () => metadata.firstRefresh.attempt() },
-    { name: 'failure detector for forced recovery', everyMs: FREQUENT_MS, run: () => forced.observe() },
+    {
+      name: 'first metadata refresh',
+      everyMs: FREQUENT_MS,
+      isIdle: () => metadata.firstRefresh.isDone,
+      run: () => metadata.firstRefresh.attempt(),
+    },
+    {
+      name: 'failure detector for forced recovery',
+      everyMs: FREQUENT_MS,
+      isDeferrable: isIdle,
+      run: () => forced.observe(),
+    },
     {
       name: 'replica moves',
       everyMs: FREQUENT_MS,
@@ -136,7 +146,12 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       isIdle,
       run: whenReady(placement.reportDropped),
     },
-    { name: 'scheduled messages', everyMs: FREQUENT_MS, run: () => schedulers.wakeAll() },
+    {
+      name: 'scheduled messages',
+      everyMs: FREQUENT_MS,
+      isDeferrable: isIdle,
+      run: () => schedulers.wakeAll(),
+    },
     {
       name: 'preferred leaders',
       everyMs: LEADERSHIP_ROUND_MS,
@@ -177,7 +192,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     { ...parts.elections.task, isIdle },
     { name: 'idle leaders without a majority', everyMs: 1000, run: () => confirmAwaitedLeaders(parts) },
     { name: 'log recovery', everyMs: 1000, isIdle, run: () => recoverLog(parts) },
-    { name: 'repair of damage', everyMs: FREQUENT_MS, run: parts.copying.repair.run },
+    { name: 'repair of damage', everyMs: FREQUENT_MS, isDeferrable: isIdle, run: parts.copying.repair.run },
     { name: 'repair of shared losses', everyMs: 1000, run: () => parts.copying.losses.run(replicas) },
     { name: 'database watch', everyMs: 2000, run: () => upkeep.databaseWatch.check() },
     {
@@ -223,7 +238,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       everyMs: 5000,
       run: (signal) => upkeep.reclamation.deleteLeftovers(signal),
     },
-    { name: 'slice rollover', everyMs: 500, run: () => upkeep.reclamation.rollOver() },
+    { name: 'slice rollover', everyMs: 500, isDeferrable: isIdle, run: () => upkeep.reclamation.rollOver() },
     {
       name: 'compression of older slices',
       everyMs: config.retentionCheckMs,

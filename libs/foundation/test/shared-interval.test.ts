@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { sharedInterval } from '../src/shared-interval.js'
+import { nextSharedTick, sharedInterval } from '../src/shared-interval.js'
 
 beforeEach(() => void jest.useFakeTimers())
 
@@ -30,4 +30,32 @@ test('after a stall, an interval runs once and reports its delay', () => {
   stall.mockRestore()
   cancel()
   expect(delays).toEqual([0, 900])
+})
+
+test('a deferrable interval runs with the others, or else once a second', () => {
+  let isDeferrable = true
+  const run = jest.fn()
+  const countRuns = (): number => {
+    jest.advanceTimersToNextTimer()
+    run.mockClear()
+    jest.advanceTimersByTime(3000)
+    return run.mock.calls.length
+  }
+  const cancel = sharedInterval(100, run, () => isDeferrable)
+  expect(countRuns()).toBe(3)
+  const cancelOther = sharedInterval(500, () => undefined)
+  expect(countRuns()).toBe(6)
+  isDeferrable = false
+  expect(countRuns()).toBe(30)
+  cancel()
+  cancelOther()
+})
+
+test('a wait for the next tick ends with it or with its signal, and leaves no timer', async () => {
+  const stop = new AbortController()
+  const waits = [nextSharedTick(100), nextSharedTick(60_000, stop.signal)]
+  jest.advanceTimersToNextTimer()
+  stop.abort()
+  await Promise.all([...waits, nextSharedTick(100, stop.signal)])
+  expect(jest.getTimerCount()).toBe(0)
 })

@@ -28,6 +28,14 @@ async function count(kind: string): Promise<Count> {
   return countOf(await meter.during(() => delay(SAMPLE_MS)), 'broker-2', kind)
 }
 
+test('an idle broker keeps the pace of its keep-alives, and stays within its budget of RPC frames', async () => {
+  await delay(SAMPLE_MS)
+  const traffic = await meter.during(() => delay(3 * SAMPLE_MS))
+  const perSecond = (kind: string): number => countOf(traffic, 'broker-2', kind).frames / 30
+  expect(perSecond('Raft keep-alive')).toBeCloseTo(4 / 0.3, 0)
+  expect(perSecond('RPC')).toBeLessThan(18)
+})
+
 test('idle partitions add no bytes to the statistics, and send nothing while a broker is down', async () => {
   await sluice.createTopic('narrow', { partitions: 3 })
   await delay(SAMPLE_MS)

@@ -45,7 +45,11 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     store: wal,
     transport: peers,
     random,
-    scheduler: { soon: (run) => void systemClock.setImmediate(run), every: sharedInterval },
+    scheduler: {
+      soon: (run) => void systemClock.setImmediate(run),
+      every: sharedInterval,
+      monotonic: () => systemClock.monotonic(),
+    },
     snapshots: exchange,
     isReluctant: () => needs.fitness.isImpaired,
     isStallShared: needs.isStallShared,

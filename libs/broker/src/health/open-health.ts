@@ -79,7 +79,12 @@ export function openHealth(needs: Needs): Health {
       { name: 'vitals of peers', everyMs: VITALS_MS, run: round },
       { name: 'links to peers', everyMs: VITALS_MS, run: () => links.check() },
       { name: 'clock jumps', everyMs: VITALS_MS, run: () => jumps.save() },
-      { name: 'clock check', everyMs: URGENT_VITALS_MS, run: () => (clocks.isUrgent ? round() : undefined) },
+      {
+        name: 'clock check',
+        everyMs: URGENT_VITALS_MS,
+        isDeferrable: () => !clocks.isUrgent,
+        run: () => (clocks.isUrgent ? round() : undefined),
+      },
     ],
     vitals: () => ({
       machineTime: time.clock.now(),

@@ -45,11 +45,21 @@ export class PeerWatch {
     for (const peer of this.#peers.keys()) if (!peers.has(peer)) this.#peers.delete(peer)
   }
 
-  /** Returns false if the peer is not known to share a group with this node. */
-  heard(from: NodeId): boolean {
+  /** Returns true if all peers are up, and none can time out within this many ticks. */
+  staysUpFor(ticks: number): boolean {
+    for (const { isDown, silentTicks } of this.#peers.values())
+      if (isDown || silentTicks + ticks >= this.#silentTicksMax) return false
+    return true
+  }
+
+  /**
+   * Returns false if the peer is not known to share a group with this node.
+   * @param skippedTicks the ticks that have already passed, but are yet to be counted
+   */
+  heard(from: NodeId, skippedTicks = 0): boolean {
     const peer = this.#peers.get(from)
     if (peer === undefined) return false
-    peer.silentTicks = 0
+    peer.silentTicks = 0 - skippedTicks
     if (!peer.isDown) return true
     peer.isDown = false
     this.#onUp(from)

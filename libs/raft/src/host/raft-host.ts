@@ -12,6 +12,7 @@ import { PeerWatch } from './peer-watch.js'
 import { type Completion, type GroupHost, RaftGroup } from './raft-group.js'
 import { type RollbackOptions, RollbackWatch } from './rollback-watch.js'
 import type { SnapshotCarrier, SnapshotSource, StateMachine } from './state-machine.js'
+import { Ticker } from './ticker.js'
 import { eventLoop, type TurnScheduler } from './turn-scheduler.js'
 
 export interface RaftTimings {
@@ -156,7 +157,7 @@ export class RaftHost implements GroupHost {
   #writesInFlight = 0
   #scheduled = false
   #stopped = false
-  #stopTicker: (() => void) | undefined
+  #ticker: Ticker | undefined
 
   constructor(options: RaftHostOptions) {
     this.#options = options
@@ -198,8 +199,12 @@ export class RaftHost implements GroupHost {
   }
 
   start(): void {
-    invariant(this.#stopTicker === undefined, 'a RaftHost can be started only once')
-    this.#stopTicker = this.#scheduler.every(this.#timings.tickMs, () => this.tick())
+    invariant(this.#ticker === undefined, 'a RaftHost can be started only once')
+    this.#ticker = new Ticker({
+      ...this.#timings,
+      scheduler: this.#scheduler,
+      tick: (skippedTicks) => this.#tick(skippedTicks),
+    })
     const verdict = this.#rollbacks?.checkOwnMark()
     if (verdict?.kind === 'rolled-back') this.rolledBack(verdict.evidence, verdict.epoch)
   }
@@ -209,9 +214,9 @@ export class RaftHost implements GroupHost {
    * the log store is closed.
    */
   stop(): void {
-    if (!this.#stopped && this.#stopTicker !== undefined) this.#rollbacks?.save()
+    if (!this.#stopped && this.#ticker !== undefined) this.#rollbacks?.save()
     this.#stopped = true
-    this.#stopTicker?.()
+    this.#ticker?.stop()
     for (const group of this.#groups.values()) group.close()
   }
 
@@ -354,6 +359,7 @@ export class RaftHost implements GroupHost {
     const retries = Math.max(0, (group.progress(peer)?.snapshotAttempts ?? 0) - 1)
     const ticksLeft = Math.min(SNAPSHOT_RETRY_TICKS * 2 ** retries, SNAPSHOT_RETRY_TICKS_MAX)
     this.#snapshotRetries.push({ group, peer, ticksLeft })
+    this.#ticker?.speedUp()
   }
 
   /**
@@ -366,6 +372,11 @@ export class RaftHost implements GroupHost {
 
   /** Advances the timers of all groups that are not quiesced by one tick. Called every `tickMs` after `start`. */
   tick(): void {
+    this.#tick(0)
+  }
+
+  /** @param skippedTicks how many ticks passed before this one while every group was quiesced */
+  #tick(skippedTicks: number): void {
     if (this.#stopped) return
     try {
       this.#reportDownPeers()
@@ -374,13 +385,18 @@ export class RaftHost implements GroupHost {
         if (group.isQuiesced) this.#awake.delete(group)
       }
       this.#forgetPeers()
-      this.#watch.tick()
-      this.#rollbacks?.tick()
+      for (let i = 0; i <= skippedTicks; i++) {
+        this.#watch.tick()
+        this.#rollbacks?.tick()
+      }
       this.#wakeSome()
       this.#retrySnapshots()
-      if (!this.#isStalled) this.#options.snapshots?.tick()
-      if (++this.#ticksToBeat < this.#timings.heartbeatTicks) return
+      if (!this.#isStalled) for (let i = 0; i <= skippedTicks; i++) this.#options.snapshots?.tick()
+      this.#ticksToBeat += 1 + skippedTicks
+      if (this.#ticksToBeat < this.#timings.heartbeatTicks && this.#ticker?.isSlow !== true) return
       this.#ticksToBeat = 0
+      if (this.#isIdle) this.#ticker?.slowDown()
+      else this.#ticker?.speedUp()
       for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
       this.#respondToUnknownPeers()
       if (!this.#scheduled) this.#options.transport.flush?.()
@@ -395,6 +411,7 @@ export class RaftHost implements GroupHost {
     if (group.isClosed || this.#held.has(group.id)) return
     this.#dirty.add(group)
     this.#awake.add(group)
+    this.#ticker?.speedUp()
     this.#schedule()
   }
 
@@ -460,6 +477,12 @@ export class RaftHost implements GroupHost {
     return store.stalledMs > this.#timings.diskStallMs && isStallShared?.() !== true
   }
 
+  /** True if no timer can expire before the next heartbeat, even if that is late. */
+  get #isIdle(): boolean {
+    const waitingCount = this.#awake.size + this.#toWake.size + this.#snapshotRetries.length
+    return waitingCount === 0 && this.#watch.staysUpFor(this.#timings.heartbeatTicks + 1)
+  }
+
   /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */
   #followSnapshot(log: GroupStorage, snapshot: SnapshotMeta): void {
     const { index, term } = snapshot
@@ -516,6 +539,7 @@ export class RaftHost implements GroupHost {
   }
 
   #onPeerDown(peer: NodeId): void {
+    this.#ticker?.speedUp()
     this.#options.snapshots?.peerDown(peer)
     for (const group of this.#groups.values()) {
       if (group.isQuiesced && group.state.leader === peer) this.#toWake.set(group, peer)
@@ -553,7 +577,7 @@ export class RaftHost implements GroupHost {
   }
 
   #hear(from: NodeId): void {
-    if (!this.#watch.heard(from)) this.#unknownPeers.add(from)
+    if (!this.#watch.heard(from, this.#ticker?.skippedTicks)) this.#unknownPeers.add(from)
   }
 
   /** This node may be waiting to join a group whose leader has quiesced, and must learn that this node is up. */

@@ -6,6 +6,8 @@ export interface TurnScheduler {
   soon(run: () => void): void
   /** Runs the callback periodically, and returns a function that cancels it. */
   every(intervalMs: number, run: () => void): () => void
+  /** The time in milliseconds. With it, a host whose groups are all quiesced wakes only to send heartbeats. */
+  monotonic?(): number
 }
 
 /** Uses `setImmediate`, so that all input of one event loop iteration is processed as a batch. */

@@ -22,6 +22,7 @@ import {
   type RaftGroupId,
   type SnapshotMeta,
 } from '../../src/core/types.js'
+import type { TurnScheduler } from '../../src/host/turn-scheduler.js'
 import type { LogStore } from '../../src/storage/log-store.js'
 import { VolatileStore } from '../../src/storage/volatile-store.js'
 
@@ -127,6 +128,7 @@ export class HostCluster {
       readonly defersCommits?: boolean
       readonly sendParts?: NonNullable<RaftTransport['sendParts']>
       readonly seed?: number
+      readonly timers?: Omit<TurnScheduler, 'soon'>
     } & Pick<RaftHostOptions, 'epoch' | 'rollbacks'> = {},
   ): Node {
     const { store = new VolatileStore(), machine = new TextMachine() } = options
@@ -154,6 +156,7 @@ export class HostCluster {
           this.#queue.push(run)
         },
         every: () => () => undefined,
+        ...options.timers,
       },
       snapshots: this.#carrier(id),
       onFatal: (error) => this.failures.push(error),

@@ -29,7 +29,11 @@ export class Coordinators {
   readonly #parts: Parts
   /** By Raft group id. */
   readonly #leaderships = new Map<number, Leadership>()
-  readonly #stopTicks = sharedInterval(TICK_MS, () => this.#tick())
+  readonly #stopTicks = sharedInterval(
+    TICK_MS,
+    () => this.#tick(),
+    () => this.#leaderships.size === 0,
+  )
   #isClosed = false
 
   constructor(parts: Parts) {

@@ -1,0 +1,69 @@
+import type { TurnScheduler } from './turn-scheduler.js'
+
+interface TickerParts {
+  readonly scheduler: TurnScheduler
+  readonly tickMs: number
+  readonly heartbeatTicks: number
+  readonly tick: (skippedTicks: number) => void
+}
+
+/** A host's timer. While the host is idle, it fires only for heartbeats, and counts the ticks that it has skipped. */
+export class Ticker {
+  readonly #parts: TickerParts
+  #cancel: (() => void) | undefined
+  #isSlow = false
+  /** The monotonic time of the last tick, if any may have been skipped since. */
+  #tickedAt: number | undefined
+
+  constructor(parts: TickerParts) {
+    this.#parts = parts
+    this.#fireEvery(1)
+  }
+
+  get isSlow(): boolean {
+    return this.#isSlow
+  }
+
+  /** Since the last tick. At most `heartbeatTicks`, so that a stall of this process does not count against its peers. */
+  get skippedTicks(): number {
+    return Math.min(Math.floor(this.#elapsedTicks()), this.#parts.heartbeatTicks)
+  }
+
+  /** Call it during a tick. It has no effect if the scheduler has no clock. */
+  slowDown(): void {
+    if (this.#isSlow || this.#cancel === undefined) return
+    this.#tickedAt = this.#parts.scheduler.monotonic?.()
+    if (this.#tickedAt !== undefined) this.#fireEvery(this.#parts.heartbeatTicks)
+  }
+
+  speedUp(): void {
+    if (this.#isSlow) this.#fireEvery(1)
+  }
+
+  stop(): void {
+    this.#cancel?.()
+    this.#cancel = undefined
+    this.#isSlow = false
+  }
+
+  #fireEvery(ticks: number): void {
+    const cancelPrevious = this.#cancel
+    this.#isSlow = ticks > 1
+    this.#cancel = this.#parts.scheduler.every(ticks * this.#parts.tickMs, () => this.#fire())
+    cancelPrevious?.()
+  }
+
+  #fire(): void {
+    const { scheduler, heartbeatTicks, tick } = this.#parts
+    const ticks = this.#tickedAt === undefined ? 1 : Math.round(this.#elapsedTicks())
+    // A shared timer can run the new interval together with the one that it replaces.
+    if (ticks === 0) return
+    this.#tickedAt = this.#isSlow ? scheduler.monotonic?.() : undefined
+    tick(Math.min(ticks - 1, heartbeatTicks))
+  }
+
+  #elapsedTicks(): number {
+    const { scheduler, tickMs } = this.#parts
+    return this.#tickedAt === undefined ? 0 : (scheduler.monotonic!() - this.#tickedAt) / tickMs
+  }
+}

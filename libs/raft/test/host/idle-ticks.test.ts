@@ -1,0 +1,74 @@
+import { expect, test } from '@jest/globals'
+import { HostCluster, idOf } from './cluster.js'
+
+const STEP_MS = 20
+
+/** Three hosts whose timers fire at multiples of their interval, each from its own origin. */
+class TimedCluster extends HostCluster {
+  nowMs = 0
+  wakeCount = 0
+  readonly #timers = new Set<() => void>()
+
+  static async quiesced(): Promise<TimedCluster> {
+    const cluster = new TimedCluster()
+    for (const id of [1, 2, 3]) cluster.#startTimed(id)
+    await cluster.elect(1)
+    await cluster.pass(3000)
+    cluster.wakeCount = 0
+    cluster.takeFrames()
+    return cluster
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (let passedMs = 0; passedMs < ms; passedMs += STEP_MS) {
+      this.nowMs += STEP_MS
+      for (const timer of this.#timers) timer()
+      await this.settle()
+    }
+  }
+
+  #startTimed(id: number): void {
+    const every = (intervalMs: number, run: () => void): (() => void) => {
+      const timer = (): void => {
+        if ((this.nowMs + id * 120) % intervalMs !== 0) return
+        this.wakeCount++
+        run()
+      }
+      this.#timers.add(timer)
+      return () => void this.#timers.delete(timer)
+    }
+    this.start(id, { timers: { every, monotonic: () => this.nowMs } }).host.start()
+  }
+}
+
+test('idle hosts wake only for keep-alives, until a group wakes', async () => {
+  const cluster = await TimedCluster.quiesced()
+  await cluster.pass(3000)
+  expect([cluster.wakeCount, cluster.takeFrames().length]).toEqual([30, 60])
+  await cluster.propose(1, 'a')
+  await cluster.pass(500)
+  expect(cluster.wakeCount).toBe(45)
+})
+
+test.each([
+  [1, 2],
+  [1, 3],
+  [2, 1],
+  [3, 1],
+])('silent node %i is down for idle node %i at the tenth tick', async (silent, observer) => {
+  const cluster = await TimedCluster.quiesced()
+  while (!cluster.takeFrames().some(({ from }) => from === silent)) await cluster.pass(STEP_MS)
+  cluster.stop(silent)
+  await cluster.pass(900)
+  expect(cluster.node(observer).host.hears(idOf(silent))).toBe(true)
+  await cluster.pass(100)
+  expect(cluster.node(observer).host.hears(idOf(silent))).toBe(false)
+})
+
+test("an idle host's own stall does not count against its peers", async () => {
+  const cluster = await TimedCluster.quiesced()
+  cluster.isolate(1)
+  cluster.nowMs += 60_000
+  await cluster.pass(300)
+  expect(cluster.node(1).host.hears(idOf(2))).toBe(true)
+})

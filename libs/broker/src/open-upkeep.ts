@@ -29,6 +29,8 @@ import { expireTickets } from './jobs/ticket-retention.js'
 import { TopicCompaction } from './retention/topic-compaction.js'
 
 const DATABASE_TIMEOUT_MS = 5000
+/** Until flushes have added this much, the newest slice is measured only after each check of the database. */
+const SIZE_STEP_BYTES = 512 * 1024
 
 interface Needs extends Pick<
   MemberParts,
@@ -43,7 +45,7 @@ interface Needs extends Pick<
   | 'random'
   | 'logger'
 > {
-  readonly partitions: Pick<Partitions, 'replicas' | 'flushSeconds'>
+  readonly partitions: Pick<Partitions, 'replicas' | 'flusher' | 'flushSeconds'>
   readonly ranges: RangeCalls
   readonly repair: DamageRepair
   readonly metadata: {
@@ -95,6 +97,8 @@ export function openUpkeep(needs: Needs): Upkeep {
   const { reclamation, compression } = openSliceUpkeep({
     ...needs,
     storedVersion,
+    sizeVersion: () =>
+      `${Math.floor(partitions.flusher.flushedBytes / SIZE_STEP_BYTES)} ${databaseWatch.appliedChecksum}`,
     settingsOf,
     isGone: (groupId) => isGone(needs, groupId),
   })

@@ -1,3 +1,4 @@
+import { nextSharedTick } from '@sluice/foundation'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { Histogram, LATENCY_BOUNDS } from '@sluice/service'
 import type { MemberParts } from '../member-parts.js'
@@ -69,6 +70,7 @@ export function openPartitions(needs: Needs): Partitions {
           flushSeconds.observe((clock.monotonic() - startedMs) / 1000)
         },
       },
+      nextTick: nextSharedTick,
       clock,
       logger,
     }),

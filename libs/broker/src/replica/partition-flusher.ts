@@ -59,6 +59,7 @@ export class PartitionFlusher {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #linger: typeof delay
+  readonly #nextTick: typeof delay
   readonly #dirty = new Set<PartitionReplica>()
   /** In the order of their next retry. */
   readonly #rejected = new Map<PartitionReplica, Rejected>()
@@ -73,6 +74,7 @@ export class PartitionFlusher {
   #flushedMs = -Infinity
   /** The same for the last flush of at least `BURST_BYTES`. */
   #burstMs = -Infinity
+  #flushedBytes = 0
   #bytes = 0
   /** The part of `#bytes` that needs no early flush. */
   #deferrableBytes = 0
@@ -84,10 +86,13 @@ export class PartitionFlusher {
     readonly clock: Clock
     readonly logger: Logger
     readonly linger?: typeof delay
+    /** Waits at most this long, without a wake-up of its own. Defaults to `linger`. */
+    readonly nextTick?: typeof delay
   }) {
     this.#store = parts.store
     this.#clock = parts.clock
     this.#linger = parts.linger ?? delay
+    this.#nextTick = parts.nextTick ?? this.#linger
     this.#logger = parts.logger.child({ component: 'flusher' })
   }
 
@@ -97,6 +102,11 @@ export class PartitionFlusher {
    */
   onStale(listener: (replica: PartitionReplica) => void): void {
     this.#onStale = listener
+  }
+
+  /** The total since this process started. */
+  get flushedBytes(): number {
+    return this.#flushedBytes
   }
 
   get unflushedBytes(): number {
@@ -208,15 +218,21 @@ export class PartitionFlusher {
       waitedMs += GATHER_MS
     ) {
       const bytesBefore = this.#bytes
-      await this.#linger(GATHER_MS, this.#stopped.signal).catch(() => undefined)
-      // A follower learns that a burst's last batch is committed only from the next heartbeat.
-      const isBurst =
-        this.#bytes >= BURST_BYTES || this.#clock.monotonic() - this.#burstMs < GATHER_WHILE_BUSY_MS
-      const hasBurstEnded = isBurst && this.#bytes === bytesBefore
+      // Only a full wait can gather a first flush, or tell that a burst has ended.
+      const isTrickle = gatherMs > GATHER_MS && !this.#isBurst
+      await (isTrickle ? this.#nextTick : this.#linger)(GATHER_MS, this.#stopped.signal).catch(
+        () => undefined,
+      )
+      const hasBurstEnded = this.#isBurst && this.#bytes === bytesBefore
       const promptBytes = this.#bytes - this.#deferrableBytes
       const isDue = waitedMs + GATHER_MS >= gatherMs || hasBurstEnded || promptBytes >= BACKLOG_BYTES
       if ((isDue && promptBytes > 0) || this.#deferrableBytes >= DEFERRED_BYTES) return
     }
+  }
+
+  /** A follower learns that a burst's last batch is committed only from the next heartbeat. */
+  get #isBurst(): boolean {
+    return this.#bytes >= BURST_BYTES || this.#clock.monotonic() - this.#burstMs < GATHER_WHILE_BUSY_MS
   }
 
   #gather(): readonly Share[] {
@@ -279,6 +295,7 @@ export class PartitionFlusher {
       )
       replica.flushed(delta)
       this.#bytes -= bytes
+      this.#flushedBytes += bytes
       if (this.#rejected.delete(replica))
         this.#logger.info(
           { partition: replica.info.name },

@@ -6,12 +6,21 @@ import { SpaceReclamation } from './space-reclamation.js'
 
 interface Needs extends Pick<MemberParts, 'config' | 'stores' | 'clock'> {
   readonly storedVersion: () => string
+  readonly sizeVersion: () => string
   readonly settingsOf: (topic: string) => TopicSettings
   readonly isGone: (groupId: number) => boolean
 }
 
 /** Reclamation and compression share one `Slices`, which makes them take turns. */
-export function openSliceUpkeep({ config, stores, clock, storedVersion, settingsOf, isGone }: Needs): {
+export function openSliceUpkeep({
+  config,
+  stores,
+  clock,
+  storedVersion,
+  sizeVersion,
+  settingsOf,
+  isGone,
+}: Needs): {
   readonly reclamation: SpaceReclamation
   readonly compression: BackgroundCompression
 } {
@@ -23,7 +32,7 @@ export function openSliceUpkeep({ config, stores, clock, storedVersion, settings
     compression: compresses ? { afterMs, retentionOf: settingsOf, clock } : undefined,
   })
   return {
-    reclamation: new SpaceReclamation({ config, stores, slices, storedVersion }),
+    reclamation: new SpaceReclamation({ config, stores, slices, storedVersion, sizeVersion }),
     compression: new BackgroundCompression({ slices, cpuPercent, storedVersion, clock }),
   }
 }

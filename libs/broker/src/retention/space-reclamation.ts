@@ -6,6 +6,8 @@ import { sliceSpace } from '../health/disk-space.js'
 interface Needs extends Pick<MemberParts, 'config' | 'stores'> {
   readonly slices: Slices | undefined
   readonly storedVersion: () => string
+  /** Changes when the newest slice may have grown significantly. */
+  readonly sizeVersion: () => string
 }
 
 /** Frees the disk space of deleted messages, without using more space than the disk has left. */
@@ -33,8 +35,8 @@ export class SpaceReclamation {
 
   /** Opens the next slice if flushes have filled the newest one. An idle broker makes no query. */
   async rollOver(): Promise<void> {
-    const { slices, storedVersion } = this.#needs
-    const version = storedVersion()
+    const { slices, sizeVersion } = this.#needs
+    const version = sizeVersion()
     if (version === this.#rolledVersion) return
     this.#rolledVersion = version
     await slices?.openNext()

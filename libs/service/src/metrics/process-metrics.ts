@@ -2,7 +2,7 @@ import { systemClock, sharedInterval } from '@sluice/foundation'
 import { Histogram } from './histogram.js'
 import type { Metrics } from './metrics.js'
 
-const LOOK_MS = 1000
+const LOOK_MS = 500
 /** In seconds. */
 const DELAY_BOUNDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
 
@@ -36,7 +36,7 @@ export function measureProcess(metrics: Metrics): () => void {
   const delays = new Histogram(DELAY_BOUNDS)
   metrics.histogram(
     'sluice_event_loop_delay_seconds',
-    'Event loop delay, sampled once per second',
+    'Event loop delay, sampled twice per second',
     () => delays,
   )
   return sharedInterval(LOOK_MS, (lateMs) => delays.observe(lateMs / 1000))

@@ -2,7 +2,7 @@ import { delay, systemClock } from '@sluice/foundation'
 import type { PostgresPool, PostgresPoolClient, PostgresQueryResult } from 'kysely'
 import type pg from 'pg'
 import { CopyInput } from './copy-input.js'
-import { namedStatementOf } from './prepared-statements.js'
+import { expirePlans, namedStatementOf } from './prepared-statements.js'
 import type { SessionSettings } from './session-settings.js'
 
 /** The server counts as unreachable this long after the statement timeout. */
@@ -72,11 +72,12 @@ class TimedConnection {
     this.#client.release(this.#failure)
   }
 
-  #send(text: string, parameters: readonly unknown[]): Promise<unknown> {
+  async #send(text: string, parameters: readonly unknown[]): Promise<unknown> {
     const [first] = parameters
     if (first instanceof CopyInput) return first.send(this.#client, text)
     // A pooler may run the next transaction in a session that has not prepared the statement.
     const named = this.#settings.isPooled ? undefined : namedStatementOf(text)
+    if (named !== undefined) await expirePlans(this.#client)
     return this.#client.query(named ?? text, [...parameters])
   }
 }

@@ -3,6 +3,7 @@ import { RpcError } from './rpc-error.js'
 
 /** Notices a slow response, without a timer for each request. */
 export interface SlowWatch {
+  /** `onSlow` may be called up to `SWEEP_MS` early, so that it is never late. */
   readonly afterMs: number
   /** Called at most once. The request keeps waiting until its timeout, unless `fail` is called. */
   onSlow(fail: (error: Error) => void): void
@@ -21,6 +22,7 @@ interface Pending {
 
 /** Minimum interval between timeout checks. A timeout may fire this much late. */
 const SWEEP_MS = 25
+const TIMER_RESOLUTION_MS = 1
 /** The longest timer delay that Node supports. A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
@@ -53,7 +55,8 @@ export class PendingRequests {
     const response = new Promise<Uint8Array>((resolve, reject) => {
       this.#byId.set(id, { deadline, checkAt, watch, resolve, reject, sent })
     })
-    if (checkAt + SWEEP_MS < this.#sweepAt) this.#setSweeper(checkAt)
+    const lateMsMax = checkAt < deadline ? TIMER_RESOLUTION_MS : SWEEP_MS
+    if (checkAt + lateMsMax < this.#sweepAt) this.#setSweeper(checkAt)
     return { id, response }
   }
 
@@ -90,7 +93,7 @@ export class PendingRequests {
         this.reject(id, timeoutError(pending))
         continue
       }
-      if (pending.checkAt <= now) {
+      if (pending.checkAt < Math.min(now + SWEEP_MS, pending.deadline)) {
         pending.checkAt = pending.deadline
         pending.watch?.onSlow((error) => this.reject(id, error))
       }

@@ -84,3 +84,11 @@ test('a slow request is reported once, and then waits until it is failed or time
   expect(await after(2599)).toEqual(['failed REPLACED'])
   expect(await after(1)).toEqual(['patient TIMEOUT'])
 })
+
+test.each([390, 420])('a slow request is not reported late beside a timeout of %i ms', async (timeoutMs) => {
+  ask('other', timeoutMs)
+  ask('watched', 3000, true, { afterMs: 400, onSlow: () => void outcomes.push('slow') })
+  expect(await after(375)).toEqual([])
+  expect(await after(25)).toContain('slow')
+  expect(await after(3000)).not.toContain('slow')
+})

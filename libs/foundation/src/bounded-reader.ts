@@ -31,7 +31,10 @@ export abstract class BoundedReader {
   }
 
   u8(): number {
-    return this.source[this.skip(1)]!
+    const at = this.#at
+    if (at >= this.#end) throw this.malformed('is truncated')
+    this.#at = at + 1
+    return this.source[at]!
   }
 
   u32(): number {
@@ -56,7 +59,7 @@ export abstract class BoundedReader {
   }
 
   end(): void {
-    if (!this.isAtEnd) throw this.malformed(`has ${this.remaining} trailing bytes`)
+    if (this.#at !== this.#end) throw this.malformed(`has ${this.remaining} trailing bytes`)
   }
 
   /** @param predicate completes a sentence about the input, such as "is truncated" */

@@ -1,3 +1,5 @@
+import { BufferView } from './as-buffer.js'
+
 const SLAB_BYTES = 16 * 1024
 /** The most UTF-8 bytes that one UTF-16 code unit needs. */
 const UNIT_BYTES_MAX = 3
@@ -5,13 +7,6 @@ const UNIT_BYTES_MAX = 3
 const MEASURED_LENGTH_MIN = 256
 const NO_SLAB = Buffer.alloc(0)
 const NO_VIEW = new DataView(NO_SLAB.buffer)
-
-/** Creates a view in half the time of `Buffer.from` or `subarray`. */
-const BufferView = Reflect.get(Buffer, Symbol.species) as new (
-  memory: ArrayBuffer,
-  start: number,
-  length: number,
-) => Buffer
 
 /**
  * Encodes little-endian fields in one pass, without knowing their total size.
@@ -45,30 +40,37 @@ export class ByteWriter {
 
   /** Makes room in one step, which saves a large result from growing several times. */
   reserve(sizeBytes: number): this {
-    if (this.#at + sizeBytes > this.#capacity) this.#grow(sizeBytes)
-    return this
+    return this.#at + sizeBytes > this.#capacity ? this.#grow(sizeBytes) : this
   }
 
   u8(value: number): this {
-    const at = this.#advance(1)
+    const at = this.#at
+    if (at + 1 > this.#capacity) return this.#grow(1).u8(value)
+    this.#at = at + 1
     this.#slab[at] = value
     return this
   }
 
   u16(value: number): this {
-    const at = this.#advance(2)
+    const at = this.#at
+    if (at + 2 > this.#capacity) return this.#grow(2).u16(value)
+    this.#at = at + 2
     this.#view.setUint16(at, value, true)
     return this
   }
 
   u32(value: number): this {
-    const at = this.#advance(4)
+    const at = this.#at
+    if (at + 4 > this.#capacity) return this.#grow(4).u32(value)
+    this.#at = at + 4
     this.#view.setUint32(at, value, true)
     return this
   }
 
   f64(value: number): this {
-    const at = this.#advance(8)
+    const at = this.#at
+    if (at + 8 > this.#capacity) return this.#grow(8).f64(value)
+    this.#at = at + 8
     this.#view.setFloat64(at, value, true)
     return this
   }
@@ -78,7 +80,7 @@ export class ByteWriter {
     if (value === '') return this.u32(0)
     const bytesMax =
       value.length < MEASURED_LENGTH_MIN ? UNIT_BYTES_MAX * value.length : Buffer.byteLength(value)
-    const at = this.#advance(4 + bytesMax)
+    const at = this.reserve(4 + bytesMax).#at
     const length = this.#slab.write(value, at + 4)
     this.#view.setUint32(at, length, true)
     this.#at = at + 4 + length
@@ -87,7 +89,7 @@ export class ByteWriter {
 
   /** Stops at the first character that is not a hex digit, and returns the number of bytes written. */
   hex(digits: string): number {
-    const at = this.#advance(digits.length >> 1)
+    const at = this.reserve(digits.length >> 1).#at
     const length = this.#slab.write(digits, at, 'hex')
     this.#at = at + length
     return length
@@ -97,7 +99,8 @@ export class ByteWriter {
     const { length } = bytes
     if (length >= this.#sharedBytesMin) this.#endPart().push(bytes)
     else if (length > 0) {
-      const at = this.#advance(length)
+      const at = this.reserve(length).#at
+      this.#at = at + length
       this.#slab.set(bytes, at)
     }
     return this
@@ -116,13 +119,7 @@ export class ByteWriter {
     return parts
   }
 
-  /** Returns the position of the next `sizeBytes`. It may replace the slab. */
-  #advance(sizeBytes: number): number {
-    if (this.#at + sizeBytes > this.#capacity) this.#grow(sizeBytes)
-    return (this.#at += sizeBytes) - sizeBytes
-  }
-
-  #grow(sizeBytes: number): void {
+  #grow(sizeBytes: number): this {
     const written = this.#take()
     this.#capacity = Math.max(SLAB_BYTES, 2 * written.length + sizeBytes)
     this.#slab = Buffer.allocUnsafeSlow(this.#capacity)
@@ -131,6 +128,7 @@ export class ByteWriter {
     this.#slab.set(written)
     this.#start = 0
     this.#at = written.length
+    return this
   }
 
   #take(): Buffer {

@@ -29,24 +29,25 @@ export type Struct<T> = { readonly [K in keyof T as undefined extends T[K] ? nev
   readonly [K in keyof T as undefined extends T[K] ? K : never]?: T[K]
 }
 
-export function field<T>(layout: Layout<T>): Field<T> {
+export function field<T>({ write, read }: Layout<T>): Field<T> {
   return {
-    ...layout,
+    write,
+    read,
     encode(value) {
       const writer = ByteWriter.open()
-      layout.write(writer, value)
+      write(writer, value)
       return writer.finish()
     },
     decode(bytes) {
       const reader = new BinaryReader(bytes)
-      const value = layout.read(reader)
+      const value = read(reader)
       reader.end()
       return value
     },
     map: (fromWire, toWire) =>
       field({
-        read: (reader) => fromWire(layout.read(reader)),
-        write: (writer, value) => layout.write(writer, toWire(value)),
+        read: (reader) => fromWire(read(reader)),
+        write: (writer, value) => write(writer, toWire(value)),
       }),
   }
 }
@@ -107,7 +108,7 @@ export function oneOf<Name extends string>(...names: readonly Name[]): Field<Nam
 export function repeated<T>(item: Field<T>): Field<readonly T[]> {
   return field<readonly T[]>({
     write(writer, values) {
-      for (const value of values) item.write(writer, value)
+      for (let i = 0; i < values.length; i++) item.write(writer, values[i]!)
     },
     read(reader) {
       const values: T[] = []
@@ -150,13 +151,18 @@ export const trailingFlag = trailing(bool).map<boolean | undefined>(
 export function struct<T extends Fields>(fields: T): Field<Struct<{ [K in keyof T]: Decoded<T[K]> }>>
 export function struct(fields: Fields): Field<unknown> {
   const members = Object.entries(fields).map(([name, type]) => ({ name, write: type.write, read: type.read }))
+  const count = members.length
   return field<Record<string, unknown>>({
     write(writer, value) {
-      for (const { name, write } of members) write(writer, value[name])
+      for (let i = 0; i < count; i++) {
+        const { name, write } = members[i]!
+        write(writer, value[name])
+      }
     },
     read(reader) {
       const value: Record<string, unknown> = {}
-      for (const { name, read } of members) {
+      for (let i = 0; i < count; i++) {
+        const { name, read } = members[i]!
         const member = read(reader)
         if (member !== undefined) value[name] = member
       }
@@ -182,8 +188,10 @@ export function flags(required: Record<string, number>, optional = {}): Field<Re
     read(reader) {
       const byte = reader.u8()
       const value: Record<string, boolean> = {}
-      for (const { name, mask, isRequired } of bits)
+      for (let i = 0; i < bits.length; i++) {
+        const { name, mask, isRequired } = bits[i]!
         if (isRequired || (byte & mask) !== 0) value[name] = (byte & mask) !== 0
+      }
       return value
     },
   })

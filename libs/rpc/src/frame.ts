@@ -1,4 +1,11 @@
-import { type ByteParts, ByteWriter, partsOf, sizeOfParts, unwrittenBytes } from '@sluice/foundation'
+import {
+  type ByteParts,
+  ByteWriter,
+  partsOf,
+  sizeOfParts,
+  uint32At,
+  unwrittenBytes,
+} from '@sluice/foundation'
 import { protocolName } from './protocol.js'
 import { RpcError } from './rpc-error.js'
 
@@ -51,13 +58,14 @@ export function packFrames(
 ): readonly Uint8Array[] {
   const writer = ByteWriter.open(COPIED_BELOW_BYTES)
   if (sizeBytes > COPIED_BELOW_BYTES) writer.reserve(copiedBytesOf(frames))
-  for (const { kind, method, id, payload } of frames) {
+  for (let i = 0; i < frames.length; i++) {
+    const { kind, method, id, payload } = frames[i]!
     writer
       .u32(HEADER_BYTES + sizeOfParts(payload))
       .u32(kind | (versionByte(version) << 8) | (method << 16))
       .u32(id)
-    if (ArrayBuffer.isView(payload)) writer.raw(payload)
-    else for (const part of payload) writer.raw(part)
+    const parts = partsOf(payload)
+    for (let k = 0; k < parts.length; k++) writer.raw(parts[k]!)
   }
   return writer.finishParts()
 }
@@ -67,11 +75,6 @@ function copiedBytesOf(frames: readonly Frame<ByteParts>[]): number {
   for (const { payload } of frames)
     for (const { length } of partsOf(payload)) if (length < COPIED_BELOW_BYTES) copiedBytes += length
   return copiedBytes
-}
-
-/** Reads a u32 without a DataView, which would take longer to create than reading the whole header. */
-function u32At(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
 }
 
 function versionByte(version: number): number {
@@ -96,8 +99,16 @@ export class FrameParser {
 
   /** @throws RpcError PROTOCOL, after which the stream is unusable */
   push(chunk: Uint8Array): void {
+    const { length } = chunk
     let at = 0
-    while (at < chunk.length) at = this.#filled > 0 ? this.#continue(chunk, at) : this.#begin(chunk, at)
+    while (this.#filled > 0 && at < length) at = this.#continue(chunk, at)
+    while (length - at >= LENGTH_BYTES) {
+      const end = at + LENGTH_BYTES + this.#checkedLength(uint32At(chunk, at))
+      if (end > length) break
+      this.#hand(chunk, at, end)
+      at = end
+    }
+    if (at < length) this.#keep(chunk, at)
   }
 
   /** The missing part of a frame that has partly arrived. Bytes can be written there instead of being pushed. */
@@ -122,23 +133,10 @@ export class FrameParser {
     this.#hand(bytes, 0, bytes.length)
   }
 
-  /** Emits every complete frame in the chunk, starting at a frame boundary, and buffers the rest. */
-  #begin(chunk: Uint8Array, start: number): number {
-    let at = start
-    while (chunk.length - at >= LENGTH_BYTES) {
-      const end = at + LENGTH_BYTES + this.#checkedLength(u32At(chunk, at))
-      if (end > chunk.length) break
-      this.#hand(chunk, at, end)
-      at = end
-    }
-    if (at < chunk.length) this.#keep(chunk, at)
-    return chunk.length
-  }
-
   #keep(chunk: Uint8Array, at: number): void {
     const rest = chunk.length - at
     let size = LENGTH_BYTES
-    if (rest >= LENGTH_BYTES) size += this.#checkedLength(u32At(chunk, at))
+    if (rest >= LENGTH_BYTES) size += this.#checkedLength(uint32At(chunk, at))
     this.#partial = unwrittenBytes(size)
     this.#partial.set(chunk.subarray(at))
     this.#filled = rest
@@ -181,7 +179,7 @@ export class FrameParser {
     this.#onFrame({
       kind: kind as FrameKind,
       method: bytes[start + 6]! | (bytes[start + 7]! << 8),
-      id: u32At(bytes, start + 8),
+      id: uint32At(bytes, start + 8),
       payload: bytes.subarray(start + LENGTH_BYTES + HEADER_BYTES, end),
     })
   }

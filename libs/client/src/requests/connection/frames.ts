@@ -1,4 +1,4 @@
-import { isAscii, isUtf8 } from 'node:buffer'
+import { Buffer, isAscii, isUtf8 } from 'node:buffer'
 import type { BinaryBody, Reply } from '../request.js'
 import { parseReply } from '../response.js'
 
@@ -80,10 +80,12 @@ function withHead(size: number, type: number, id: number): Buffer {
 /** Splits a load balancer's WebSocket message into its frames. Returns `undefined` if any of them is malformed. */
 export function decodeServerFrames(message: Buffer): readonly ServerFrame[] | undefined {
   const frames: ServerFrame[] = []
-  for (let at = 0; at < message.length;) {
-    const size = message.length - at < HEAD_BYTES ? 0 : message.readUInt32LE(at)
-    if (size <= HEAD_BYTES || size > message.length - at) return undefined
-    const [type, id] = [message[at + 4], message.readUInt32LE(at + 5)]
+  const { length } = message
+  for (let at = 0; at < length;) {
+    const size = length - at < HEAD_BYTES ? 0 : message.readUInt32LE(at)
+    if (size <= HEAD_BYTES || size > length - at) return undefined
+    const type = message[at + 4]
+    const id = message.readUInt32LE(at + 5)
     if (type === USE_HTTP) frames.push({ kind: 'use-http', id, isInDoubt: message[at + HEAD_BYTES] !== 0 })
     else if (type === RESPONSE && size >= RESPONSE_HEAD_BYTES) {
       const status = message.readUInt16LE(at + HEAD_BYTES)

@@ -31,5 +31,5 @@ export function maskMessage(payload: Buffer): Buffer {
 }
 
 function xorWords(words: Int32Array, key: number): void {
-  for (let i = 0; i < words.length; i++) words[i]! ^= key
+  for (let i = 0, count = words.length; i < count; i++) words[i]! ^= key
 }

@@ -3,8 +3,8 @@ import { REQUEST_ID_BYTES, writeRequestId } from '../entries/request-id.js'
 
 const CAPACITY_MIN = 16
 const WORDS = REQUEST_ID_BYTES / 4
-const idBytes = new Uint8Array(REQUEST_ID_BYTES)
-const idWords = new Uint32Array(idBytes.buffer)
+const idWords = new Uint32Array(WORDS)
+const idBytes = Buffer.from(idWords.buffer)
 /** A random hash seed, so that clients cannot choose ids that collide. */
 const SEED = secureRandomBelow(2 ** 32)
 

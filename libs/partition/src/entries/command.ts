@@ -152,7 +152,7 @@ export function encodeCursors(operations: readonly FirstCursorOperation[]): Uint
     const { op, a, b, attempt } = fieldsOf(operation)
     view.setUint8(at, op)
     view.setUint32(at + 1, operation.consumerId, true)
-    writeRequestId(command, at + 5, operation.requestId)
+    writeRequestId(asBuffer(command), at + 5, operation.requestId)
     view.setFloat64(at + 21, a, true)
     view.setFloat64(at + 29, b, true)
     view.setFloat64(at + 37, attempt, true)
@@ -202,7 +202,8 @@ function encodeOffset(kind: number, offset: number): Uint8Array {
 export function encodeFence(ids: readonly string[]): Uint8Array {
   const command = new Uint8Array(1 + ids.length * ID_BYTES)
   command[0] = FENCE
-  for (const [i, id] of ids.entries()) writeRequestId(command, 1 + i * ID_BYTES, id)
+  const bytes = asBuffer(command)
+  for (const [i, id] of ids.entries()) writeRequestId(bytes, 1 + i * ID_BYTES, id)
   return command
 }
 

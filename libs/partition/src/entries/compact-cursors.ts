@@ -8,6 +8,7 @@ import type {
 import { joinEntries } from './join-entries.js'
 import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
 import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
+import { writeEntry } from './write-entry.js'
 
 /*
  * The varint encoding of the Raft log entries that change consumers' offsets:
@@ -30,19 +31,19 @@ const OPERATION_BYTES_MAX = 1 + REQUEST_ID_BYTES + 4 * VARINT_BYTES_MAX
 const SINGLE_HEADER_BYTES = 2
 
 export function encodeCompactCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
-  const bytes = new Uint8Array(compactCursorsBytesMax(operations.length))
-  bytes[0] = COMPACT_CURSORS
-  let at = writeVarint(bytes, 1, operations.length)
-  for (const operation of operations) {
-    const [op, ...numbers] = fieldsOf(operation)
-    bytes[at] = op
-    at = writeVarint(bytes, at + 1, operation.consumerId)
-    writeRequestId(bytes, at, operation.requestId)
-    at += REQUEST_ID_BYTES
-    for (const number of numbers) at = writeVarint(bytes, at, number)
-  }
-  // Copied to its exact size, because the log retains the entry, and a view would retain the whole buffer.
-  return bytes.slice(0, at)
+  return writeEntry(compactCursorsBytesMax(operations.length), (bytes) => {
+    bytes[0] = COMPACT_CURSORS
+    let at = writeVarint(bytes, 1, operations.length)
+    for (const operation of operations) {
+      const [op, ...numbers] = fieldsOf(operation)
+      bytes[at] = op
+      at = writeVarint(bytes, at + 1, operation.consumerId)
+      writeRequestId(bytes, at, operation.requestId)
+      at += REQUEST_ID_BYTES
+      for (const number of numbers) at = writeVarint(bytes, at, number)
+    }
+    return at
+  })
 }
 
 export function compactCursorsBytesMax(count: number): number {
@@ -75,13 +76,14 @@ function fieldsOf(operation: FirstCursorOperation): [op: number, ...numbers: num
 }
 
 export function encodeRequeueRange({ consumerId, requestId, from, to }: RequeueRangeOperation): Uint8Array {
-  const bytes = new Uint8Array(OPERATION_BYTES_MAX)
-  bytes[0] = REQUEUE_RANGE
-  let at = writeVarint(bytes, 1, consumerId)
-  writeRequestId(bytes, at, requestId)
-  at += REQUEST_ID_BYTES
-  for (const number of [from, to]) at = writeVarint(bytes, at, number)
-  return bytes.slice(0, at)
+  return writeEntry(OPERATION_BYTES_MAX, (bytes) => {
+    bytes[0] = REQUEUE_RANGE
+    let at = writeVarint(bytes, 1, consumerId)
+    writeRequestId(bytes, at, requestId)
+    at += REQUEST_ID_BYTES
+    for (const number of [from, to]) at = writeVarint(bytes, at, number)
+    return at
+  })
 }
 
 /** @throws BrokerError CORRUPT_BATCH */

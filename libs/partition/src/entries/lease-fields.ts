@@ -2,6 +2,7 @@ import type { SetOperation } from '../consumer/cursor-operation.js'
 import type { LeasedMessages, LeaseOperation } from '../consumer/lease-operation.js'
 import { readRequestId, REQUEST_ID_BYTES, writeRequestId } from './request-id.js'
 import { VARINT_BYTES_MAX, VarintReader, writeVarint } from './varint.js'
+import { writeEntry } from './write-entry.js'
 
 /** A `SetOperation` is in a lease entry only if it clears cancellations or has gaps. */
 export type Operation = LeaseOperation | SetOperation
@@ -10,20 +11,22 @@ export type Operation = LeaseOperation | SetOperation
 export type Field = number | string | { readonly requestId: string }
 
 export function encodeFields(entryKind: number, opcode: number, fields: readonly Field[]): Uint8Array {
-  const bytes = Buffer.allocUnsafe(fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2))
-  bytes[0] = entryKind
-  bytes[1] = opcode
-  let at = 2
-  for (const field of fields)
-    if (typeof field === 'number') at = writeVarint(bytes, at, field)
-    else if (typeof field === 'string') {
-      at = writeVarint(bytes, at, Buffer.byteLength(field))
-      at += bytes.write(field, at)
-    } else {
-      writeRequestId(bytes, at, field.requestId)
-      at += REQUEST_ID_BYTES
-    }
-  return new Uint8Array(bytes.subarray(0, at))
+  const bytesMax = fields.reduce((sum: number, field) => sum + bytesMaxOf(field), 2)
+  return writeEntry(bytesMax, (bytes) => {
+    bytes[0] = entryKind
+    bytes[1] = opcode
+    let at = 2
+    for (const field of fields)
+      if (typeof field === 'number') at = writeVarint(bytes, at, field)
+      else if (typeof field === 'string') {
+        at = writeVarint(bytes, at, Buffer.byteLength(field))
+        at += bytes.write(field, at)
+      } else {
+        writeRequestId(bytes, at, field.requestId)
+        at += REQUEST_ID_BYTES
+      }
+    return at
+  })
 }
 
 function bytesMaxOf(field: Field): number {

@@ -7,6 +7,8 @@ import { PairTree } from './pair-tree.js'
 
 /** Limits the expiries that one `advance` processes. */
 const ADVANCED_MAX = 10_000
+/** Up to this many leases, a scan is cheaper than an index by request, which hashes each id on every replica. */
+const SCANNED_MAX = 8
 
 /** Within a key, a leased message sorts first, so that an earlier message that was redriven waits for it. */
 const keyRankOf = ({ key, state }: Lease): number => 2 * key! + (state === 'leased' ? 0 : 1)
@@ -70,7 +72,8 @@ export class LeaseIndex {
   readonly changedKeys: ChangedKeys
   readonly #all: PairTree<Lease>
   readonly #keyed: PairTree<Lease>
-  readonly #leased: PairTree<LeaseRange>
+  /** By the hash of the request id. It exists at least while there are more than `SCANNED_MAX` leases. */
+  #leased: PairTree<LeaseRange> | undefined
   readonly #waiting: PairTree<LeaseRange>
   readonly #available: PairTree<Lease>
   /** The failed messages that are due for redelivery or the dead-letter topic, most attempts first. */
@@ -93,7 +96,6 @@ export class LeaseIndex {
     if (source === undefined) {
       this.#all = new PairTree()
       this.#keyed = new PairTree()
-      this.#leased = new PairTree()
       this.#waiting = new PairTree()
       this.#available = new PairTree()
       this.#failed = new PairTree()
@@ -103,7 +105,7 @@ export class LeaseIndex {
     }
     this.#all = source.#all.clone()
     this.#keyed = source.#keyed.clone()
-    this.#leased = source.#leased.clone()
+    this.#leased = source.#leased?.clone()
     this.#waiting = source.#waiting.clone()
     this.#available = source.#available.clone()
     this.#failed = source.#failed.clone()
@@ -165,14 +167,24 @@ export class LeaseIndex {
 
   /** In offset order. */
   heldBy(requestId: string): readonly LeaseRange[] {
-    if (this.#leased.isEmpty) return []
+    if (this.#counts.leased === 0) return []
+    const isHeld = (lease: Lease): lease is LeaseRange =>
+      lease.state === 'leased' && lease.requestId === requestId
+    if (this.#leased === undefined) return this.#all.collect(0, Infinity).filter(isHeld)
     const hash = hashOf(requestId)
-    return this.#leased.collect(hash, hash + 1).filter((lease) => lease.requestId === requestId)
+    return this.#leased.collect(hash, hash + 1).filter(isHeld)
   }
 
-  /** Includes expired leases. */
+  /** Includes expired leases. The order must never change, because a seek stores its revoked leases in it. */
   held(): Iterable<LeaseRange> {
-    return this.#leased.values()
+    return (this.#leased ?? this.#indexByRequest()).values()
+  }
+
+  #indexByRequest(): PairTree<LeaseRange> {
+    const leased = new PairTree<LeaseRange>()
+    for (const lease of this.#all.collect(0, Infinity))
+      if (lease.state === 'leased') leased.set(hashOf(lease.requestId), lease.from, lease)
+    return leased
   }
 
   get multiKeyed(): readonly LeaseRange[] {
@@ -274,7 +286,8 @@ export class LeaseIndex {
   add(lease: Lease): void {
     this.#all.set(lease.from, 0, lease)
     this.#count(lease, 1)
-    if (lease.state === 'leased') this.#leased.set(hashOf(lease.requestId), lease.from, lease)
+    if (lease.state === 'leased') this.#leased?.set(hashOf(lease.requestId), lease.from, lease)
+    if (this.#all.size > SCANNED_MAX) this.#leased ??= this.#indexByRequest()
     if (lease.state === 'leased' && lease.keys !== undefined) this.#multiKeyed = [...this.#multiKeyed, lease]
     this.changedKeys.add(lease.key)
     if (isFairKey(lease.key)) {
@@ -296,7 +309,8 @@ export class LeaseIndex {
   remove(lease: Lease): void {
     this.#all.delete(lease.from, 0)
     this.#count(lease, -1)
-    if (lease.state === 'leased') this.#leased.delete(hashOf(lease.requestId), lease.from)
+    if (this.#all.isEmpty) this.#leased = undefined
+    else if (lease.state === 'leased') this.#leased?.delete(hashOf(lease.requestId), lease.from)
     if (lease.state === 'leased' && lease.keys !== undefined)
       this.#multiKeyed = this.#multiKeyed.filter((other) => other !== lease)
     this.changedKeys.add(lease.key)
@@ -321,7 +335,7 @@ export class LeaseIndex {
   #derived(): object {
     return {
       keyed: [...this.#keyed.values()],
-      leased: [...this.#leased.values()],
+      leased: [...this.held()],
       waiting: [...this.#waiting.values()],
       available: [...this.#available.values()],
       failed: [...this.#failed.values()],

@@ -9,7 +9,7 @@ interface TreeNode {
   readonly items: unknown[]
 }
 
-/** All nodes derive from it. Its arrays are already typed for doubles and objects, so that V8 sees only one kind of each. */
+/** Its arrays are typed for doubles and objects like those of other nodes, so that V8 sees few kinds of array. */
 const EMPTY: TreeNode = { owner: {}, keys: [0.5].slice(1), items: [{}].slice(1) }
 
 /**
@@ -42,11 +42,16 @@ export class PairTree<Value> {
   }
 
   get first(): Value | undefined {
-    return this.atOrAfter(-Infinity, 0)
+    if (this.#size === 0) return undefined
+    let node = this.#root
+    for (let height = this.#height; height > 0; height--) node = node.items[0] as TreeNode
+    return node.items[0] as Value
   }
 
   get last(): Value | undefined {
-    return this.before(Infinity, 0)
+    let node = this.#root
+    for (let height = this.#height; height > 0; height--) node = node.items.at(-1) as TreeNode
+    return node.items.at(-1) as Value | undefined
   }
 
   get(major: number, minor: number): Value | undefined {
@@ -79,6 +84,11 @@ export class PairTree<Value> {
   }
 
   set(major: number, minor: number, value: Value): void {
+    if (this.#size === 0) {
+      this.#root = { owner: this.#owner, keys: [major, minor], items: [value] }
+      this.#size = 1
+      return
+    }
     const root = (this.#root = this.#owned(this.#root))
     this.#set(root, this.#height, major, minor, value)
     if (root.items.length <= NODE_SIZE_MAX) return
@@ -89,7 +99,12 @@ export class PairTree<Value> {
 
   /** Returns false if the key was absent. */
   delete(major: number, minor: number): boolean {
-    if (this.isEmpty) return false
+    if (this.#size === 0) return false
+    if (this.#size === 1 && isAt(this.#root, 0, major, minor)) {
+      this.#root = EMPTY
+      this.#size = 0
+      return true
+    }
     this.#root = this.#owned(this.#root)
     const wasPresent = this.#delete(this.#root, this.#height, major, minor)
     for (; this.#height > 0 && this.#root.items.length === 1; this.#height--)

@@ -4,7 +4,7 @@ import type { CursorDelivery, CursorRow } from '../rows.js'
  * Hashing a request id's last digits suffices: ids from one load balancer differ at the end, and ids from clients
  * differ everywhere.
  */
-const HASHED_DIGITS = 7
+const HASHED_DIGITS = 4
 
 /**
  * A cursor with a hash of each delivery's request id, used only while no messages are requeued.
@@ -50,7 +50,7 @@ export class IndexedCursor implements CursorRow {
   }
 }
 
-/** Returns 30 bits, which V8 stores in an array without allocating. */
+/** Returns a small integer, which V8 stores in an array without allocating. */
 function hashOf(requestId: string): number {
   let hash = 0
   for (let at = Math.max(requestId.length - HASHED_DIGITS, 0); at < requestId.length; at++)

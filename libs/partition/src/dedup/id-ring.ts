@@ -3,10 +3,8 @@ import { REQUEST_ID_BYTES, writeRequestId } from '../entries/request-id.js'
 
 const CAPACITY_MIN = 16
 const WORDS = REQUEST_ID_BYTES / 4
-const idWords = new Uint32Array(WORDS)
+const idWords = new Int32Array(WORDS)
 const idBytes = Buffer.from(idWords.buffer)
-/** A random hash seed, so that clients cannot choose ids that collide. */
-const SEED = secureRandomBelow(2 ** 32)
 
 /**
  * A queue of 16-byte ids, each with a fixed number of numeric fields, that can be searched by id. An entry is addressed
@@ -18,12 +16,14 @@ const SEED = secureRandomBelow(2 ** 32)
 export class IdRing {
   readonly #fieldCount: number
   #capacity = 0
-  #ids = new Uint32Array(0)
+  #ids = new Int32Array(0)
   #fields = new Float64Array(0)
   /** The hash table, twice the size of the ring. A slot holds a ring index plus one, or 0 if it is free. */
   #slots = new Int32Array(0)
   #first = 0
   #count = 0
+  /** Random, so that clients cannot choose ids that collide. A simulation could not seed one chosen at module load. */
+  #seed = 0
 
   constructor(fieldCount: number) {
     this.#fieldCount = fieldCount
@@ -73,10 +73,11 @@ export class IdRing {
   removeOldest(): void {
     invariant(this.#count > 0, 'an id is removed only from a queue that is not empty')
     const place = this.#first
-    for (let word = 0; word < WORDS; word++) idWords[word] = this.#ids[place * WORDS + word]!
-    const slot = this.#slotOf()
+    const slots = this.#slots
+    let slot = this.#homeOf(this.#ids, place * WORDS)
+    while (slots[slot] !== 0 && slots[slot] !== place + 1) slot = (slot + 1) & (slots.length - 1)
     // The id may have been pushed again since.
-    if (this.#slots[slot] === place + 1) this.#free(slot)
+    if (slots[slot] !== 0) this.#free(slot)
     this.#first = this.#placeOf(1)
     this.#count--
   }
@@ -89,7 +90,7 @@ export class IdRing {
       for (let at = position; at < count; at++) {
         const place = (first + at) & mask
         let hash = 0
-        for (let word = 0; word < WORDS; word++) hash = hashValue(ids[place * WORDS + word], hash)
+        for (let word = 0; word < WORDS; word++) hash = hashValue(ids[place * WORDS + word]! >>> 0, hash)
         for (let field = 0; field < fieldCount; field++)
           hash = hashValue(fields[place * fieldCount + field], hash)
         yield hash
@@ -146,10 +147,14 @@ export class IdRing {
     return true
   }
 
-  #homeOf(words: Uint32Array, at: number): number {
-    let hash = SEED
-    for (let word = 0; word < WORDS; word++) hash = hashWord(hash, words[at + word]!)
-    return hash & (this.#slots.length - 1)
+  #homeOf(words: Int32Array, at: number): number {
+    let hash = this.#seed
+    for (let word = 0; word < WORDS; word++) {
+      hash = Math.imul(hash ^ words[at + word]!, 0x9e3779b1)
+      hash ^= hash >>> 15
+    }
+    // Without this last step, ids that differ only in their last bytes would share a few slots.
+    return hashWord(hash, 0) & (this.#slots.length - 1)
   }
 
   /** Shifts back the entries whose probing had passed over the slot. */
@@ -169,8 +174,9 @@ export class IdRing {
   #resize(capacity: number): void {
     const [ids, fields, first, mask] = [this.#ids, this.#fields, this.#first, this.#capacity - 1]
     const fieldCount = this.#fieldCount
+    if (capacity > 0) this.#seed ||= secureRandomBelow(2 ** 31)
     this.#capacity = capacity
-    this.#ids = new Uint32Array(capacity * WORDS)
+    this.#ids = new Int32Array(capacity * WORDS)
     this.#fields = new Float64Array(capacity * fieldCount)
     this.#slots = new Int32Array(capacity * 2)
     this.#first = 0

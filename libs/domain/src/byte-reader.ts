@@ -29,10 +29,14 @@ export class ByteReader {
     const at = this.#at
     if (at + 1 < this.#end) {
       const first = this.#bytes[at]!
-      const zigzag = first < 0x80 ? first : (first & 0x7f) | (this.#bytes[at + 1]! << 7)
+      if (first < 0x80) {
+        this.#at = at + 1
+        return first & 1 ? ~(first >> 1) : first >> 1
+      }
+      const zigzag = (first & 0x7f) | (this.#bytes[at + 1]! << 7)
       if (zigzag < 0x4000) {
-        this.#at = first < 0x80 ? at + 1 : at + 2
-        return (zigzag >>> 1) ^ -(zigzag & 1)
+        this.#at = at + 2
+        return zigzag & 1 ? ~(zigzag >> 1) : zigzag >> 1
       }
     }
     const value = this.varlong()
@@ -70,11 +74,25 @@ export class ByteReader {
   /** Skips `length` bytes and returns their start position. A length of −1 means null, and returns −1. */
   span(length: number): number {
     if (length === -1) return -1
-    if (length < 0 || length > this.#end - this.#at)
-      throw corrupt(`the field length ${length} is out of bounds`)
     const start = this.#at
-    this.#at += length
+    if (length < 0 || length > this.#end - start) throw corrupt(`the field length ${length} is out of bounds`)
+    this.#at = start + length
     return start
+  }
+
+  /** Skips a length-prefixed field, and returns its length, which is −1 for null. */
+  skipField(): number {
+    const at = this.#at
+    const first = this.#bytes[at]!
+    const end = at + 1 + (first >> 1)
+    // Fast path: a length from 0 to 63.
+    if ((first & 0x81) === 0 && end <= this.#end) {
+      this.#at = end
+      return first >> 1
+    }
+    const length = this.varint()
+    this.span(length)
+    return length
   }
 
   /** Returns a view of the next `length` bytes, or null if `length` is −1. */
@@ -88,12 +106,13 @@ export class ByteReader {
     return new Uint8Array(this.#buffer, this.#byteOffset + start, length)
   }
 
-  /** Skips a string of `length` bytes, and returns whether it equals `ascii`, without decoding it. */
-  isText(length: number, ascii: string): boolean {
-    const start = this.span(length)
-    if (start === -1) throw corrupt('a header has no key')
+  /** Skips a length-prefixed string, and returns whether it equals `ascii`, without decoding it. */
+  isText(ascii: string): boolean {
+    const length = this.skipField()
+    if (length === -1) throw corrupt('a header has no key')
     if (length !== ascii.length) return false
     const bytes = this.#bytes
+    const start = this.#at - length
     // Internal names share a prefix, so they differ at the end.
     for (let i = length - 1; i >= 0; i--) if (bytes[start + i] !== ascii.charCodeAt(i)) return false
     return true

@@ -1,5 +1,6 @@
 import { appendTimeOf } from './append-time.js'
-import { batchHeader, NO_IDEMPOTENCY_KEY, readDedupEntries } from './dedup-entries.js'
+import { NO_IDEMPOTENCY_KEY, readDedupEntries } from './dedup-entries.js'
+import { batchHeader } from './first-record.js'
 import { parsePartitionName, type TopicName } from './ids.js'
 import { readBatchHeader, type RecordData } from './record-batch.js'
 

@@ -1,15 +1,10 @@
 import { asBuffer, uint32At } from '@sluice/foundation'
-import { corrupt, ByteReader } from './byte-reader.js'
+import { corrupt } from './byte-reader.js'
+import { batchHeader } from './first-record.js'
 import { float64At } from './fixed-width.js'
 import { ENTRIES_HEADER } from './header-names.js'
 import type { KeyHold } from './key-hold.js'
-import {
-  BATCH_HEADER_BYTES,
-  type BatchHeader,
-  readBatchHeader,
-  type RecordData,
-  viewOf,
-} from './record-batch.js'
+import { type BatchHeader, readBatchHeader, type RecordData, viewOf } from './record-batch.js'
 
 /*
  * Dedup entries record which messages of a batch belong to which produce request, so that a retried request is stored
@@ -91,8 +86,11 @@ export function withArrivalTime(records: readonly RecordData[], at: number): rea
 export const DEDUP_ENTRY_BYTES = ENTRY_BYTES
 
 /** @throws BrokerError CORRUPT_BATCH */
-export function readDedupEntries(batch: Uint8Array, header?: BatchHeader): readonly DedupEntry[] {
-  const packed = packedDedupEntries(batch)
+export function readDedupEntries(
+  batch: Uint8Array,
+  header?: BatchHeader,
+  packed = packedDedupEntries(batch),
+): readonly DedupEntry[] {
   if (packed === null) return []
   const entries = decodeDedupEntries(packed, (header ?? readBatchHeader(batch)).recordCount)
   if (!hasKeyHashes(packed)) return entries
@@ -117,44 +115,6 @@ function jsonHeader(batch: Uint8Array, name: string): unknown {
  */
 export function packedDedupEntries(batch: Uint8Array): Uint8Array | null {
   return batchHeader(batch, ENTRIES_HEADER)
-}
-
-/**
- * Returns a view of the value of the named header in a batch's first record, or null if it is absent. That record
- * carries the headers that describe the whole batch.
- * @throws BrokerError CORRUPT_BATCH
- */
-export function batchHeader(batch: Uint8Array, name: string): Uint8Array | null {
-  const reader = readerAtHeader(batch, name)
-  return reader === undefined ? null : reader.view(reader.varint())
-}
-
-/** Like `batchHeader`, but returns the byte position of a value that is an f64. */
-export function floatHeaderAt(batch: Uint8Array, name: string): number | undefined {
-  const reader = readerAtHeader(batch, name)
-  if (reader === undefined) return undefined
-  const length = reader.varint()
-  const at = reader.span(length)
-  return length === 8 ? at : undefined
-}
-
-/** Returns a reader whose next field is the header's value. */
-function readerAtHeader(batch: Uint8Array, name: string): ByteReader | undefined {
-  // Compaction has removed all messages of this batch.
-  if (batch.length === BATCH_HEADER_BYTES) return undefined
-  const reader = new ByteReader(batch, BATCH_HEADER_BYTES, batch.length)
-  reader.varint()
-  reader.byte()
-  reader.varlong()
-  reader.varint()
-  reader.span(reader.varint())
-  reader.span(reader.varint())
-  const headerCount = reader.varint()
-  for (let i = 0; i < headerCount; i++) {
-    if (reader.isText(reader.varint(), name)) return reader
-    reader.span(reader.varint())
-  }
-  return undefined
 }
 
 /** @throws BrokerError CORRUPT_BATCH when an entry refers to records beyond `recordCount` */

@@ -21,12 +21,10 @@ export function int64At(bytes: Uint8Array, at: number): number {
   return int32At(bytes, at) * 2 ** 32 + (int32At(bytes, at + 4) >>> 0)
 }
 
-export function bigInt64At(bytes: Uint8Array, at: number): bigint {
-  return copyToScratch(bytes, at).getBigInt64(0)
-}
-
 export function float64At(bytes: Uint8Array, at: number): number {
-  return copyToScratch(bytes, at).getFloat64(0, true)
+  scratch.setInt32(0, int32At(bytes, at))
+  scratch.setInt32(4, int32At(bytes, at + 4))
+  return scratch.getFloat64(0, true)
 }
 
 export function writeInt16(bytes: Uint8Array, at: number, value: number): void {
@@ -55,12 +53,6 @@ export function writeBigInt64(bytes: Uint8Array, at: number, value: bigint): voi
 export function writeFloat64(bytes: Uint8Array, at: number, value: number): void {
   scratch.setFloat64(0, value, true)
   copyFromScratch(bytes, at)
-}
-
-function copyToScratch(bytes: Uint8Array, at: number): DataView {
-  scratch.setInt32(0, int32At(bytes, at))
-  scratch.setInt32(4, int32At(bytes, at + 4))
-  return scratch
 }
 
 function copyFromScratch(bytes: Uint8Array, at: number): void {

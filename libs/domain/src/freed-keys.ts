@@ -1,4 +1,4 @@
-import { batchHeader } from './dedup-entries.js'
+import { batchHeader } from './first-record.js'
 import type { RecordData } from './record-batch.js'
 
 /** In the batch's first record, so that a key is freed atomically with the entry that removes its message. */

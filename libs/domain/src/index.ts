@@ -1,4 +1,4 @@
-export { appendTimeOf, stampAppendTime, withAppendTime } from './append-time.js'
+export { appendTimeOf, readAppendTime, stampAppendTime, withAppendTime } from './append-time.js'
 export { type FilteredFields, FilterMatcher } from './filter-matcher.js'
 export { jobNameOf, type JobSearch, searchesContent, SearchMatcher } from './job-search.js'
 export { compareRanks, type FinishRank, rankTimeOf } from './finish-order.js'
@@ -134,9 +134,12 @@ export {
   BATCH_HEADER_BYTES,
   type BatchHeader,
   decodeRecords,
+  endOffsetOfBatch,
+  hasProducerId,
   isIntact,
   isSparse,
   readBatchHeader,
+  recordCountOf,
   type RecordData,
   type RecordHeader,
   splitBatches,
@@ -166,6 +169,7 @@ export {
   withArrivalTime,
   withDedupEntries,
 } from './dedup-entries.js'
+export { readCommonHeaders } from './first-record.js'
 export {
   checkRecurrence,
   hourlyTicksOf,

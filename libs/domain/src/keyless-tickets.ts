@@ -1,5 +1,5 @@
 import { corrupt } from './byte-reader.js'
-import { batchHeader } from './dedup-entries.js'
+import { batchHeader } from './first-record.js'
 import { scheduledKeyOfTicket, ticketHash } from './dedup-key.js'
 import type { RecordData } from './record-batch.js'
 import type { ScheduledKey } from './schedule-entry.js'

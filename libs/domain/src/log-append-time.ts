@@ -1,7 +1,8 @@
 import { crc32c } from './crc32c.js'
 import { ByteReader, varlongSize, writeVarlong } from './byte-reader.js'
 import { CLOCK_OFFSET_HEADER } from './clock-offset.js'
-import { batchHeader, writeDedupTimes } from './dedup-entries.js'
+import { writeDedupTimes } from './dedup-entries.js'
+import { batchHeader } from './first-record.js'
 import {
   ATTRIBUTES_AT,
   BASE_TIMESTAMP_AT,
@@ -82,7 +83,7 @@ function copyRecord(
   if (headerCount > 0) target.set(batch.subarray(headersAt, end), at)
   const shift = at - headersAt
   for (let left = headerCount; left > 0; left--) {
-    const isClockOffset = reader.isText(reader.varint(), CLOCK_OFFSET_HEADER)
+    const isClockOffset = reader.isText(CLOCK_OFFSET_HEADER)
     const valueBytes = reader.varint()
     const valueAt = reader.position
     reader.span(valueBytes)

@@ -1,4 +1,4 @@
-import { floatHeaderAt } from './dedup-entries.js'
+import { floatHeaderAt } from './first-record.js'
 import { float64At, writeFloat64 } from './fixed-width.js'
 import { EPOCH_HEADER } from './header-names.js'
 import type { RecordData, RecordHeader } from './record-batch.js'
@@ -37,12 +37,6 @@ export function withLogEpoch<Record extends RecordData>(
   const first = records[0]
   if (first === undefined || epoch === undefined) return records
   return records.with(0, { ...first, headers: [...first.headers, logEpochHeader(epoch)] })
-}
-
-/** Fills in a batch's epoch header, if it has one. The caller recomputes the checksum. */
-export function writeLogEpoch(batch: Uint8Array, epoch: number): void {
-  const at = floatHeaderAt(batch, EPOCH_HEADER)
-  if (at !== undefined) writeFloat64(batch, at, epoch)
 }
 
 /** Returns `undefined` for a batch that a version before 0.5.0 has built, appended or rewritten. */

@@ -1,14 +1,6 @@
 import { crc32c } from './crc32c.js'
 import { corrupt, ByteReader } from './byte-reader.js'
-import {
-  bigInt64At,
-  int16At,
-  int32At,
-  int64At,
-  writeBigInt64,
-  writeInt32,
-  writeInt64,
-} from './fixed-width.js'
+import { int16At, int32At, int64At, writeBigInt64, writeInt32, writeInt64 } from './fixed-width.js'
 import type { Offset } from './offset.js'
 
 /*
@@ -82,35 +74,41 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
+/** Headers are read from a copy, because copying this many bytes costs less than creating a view. */
+const COPY_BYTES = 1024
+const copy = new Uint8Array(COPY_BYTES)
+const fields = viewOf(copy)
+
 /**
  * Parses the header of the batch that fills `bytes`. Validates the header's structure, but not the checksum.
  * @throws BrokerError CORRUPT_BATCH
  */
 export function readBatchHeader(bytes: Uint8Array): BatchHeader {
   if (bytes.length < BATCH_HEADER_BYTES) throw corrupt(`${bytes.length} bytes are too few for a batch header`)
-  const batchLength = int32At(bytes, BATCH_LENGTH_AT)
+  copy.set(bytes.length <= COPY_BYTES ? bytes : bytes.subarray(0, BATCH_HEADER_BYTES))
+  const batchLength = fields.getInt32(BATCH_LENGTH_AT)
   if (batchLength !== bytes.length - LENGTH_OVERHEAD_BYTES)
     throw corrupt(
       `its length field is ${batchLength}, but ${bytes.length - LENGTH_OVERHEAD_BYTES} bytes follow`,
     )
   if (bytes[MAGIC_AT] !== MAGIC) throw corrupt(`its magic byte is ${bytes[MAGIC_AT]!}, expected 2`)
-  const attributes = int16At(bytes, ATTRIBUTES_AT)
+  const attributes = fields.getInt16(ATTRIBUTES_AT)
   if (attributes !== 0)
     throw corrupt(`its attributes are ${attributes}, but compressed and control batches are not supported`)
-  const recordCount = int32At(bytes, RECORD_COUNT_AT)
-  const lastOffsetDelta = int32At(bytes, LAST_OFFSET_DELTA_AT)
+  const recordCount = fields.getInt32(RECORD_COUNT_AT)
+  const lastOffsetDelta = fields.getInt32(LAST_OFFSET_DELTA_AT)
   if (recordCount < 0 || lastOffsetDelta < 0 || lastOffsetDelta < recordCount - 1)
     throw corrupt(`the record count ${recordCount} does not match the last offset delta ${lastOffsetDelta}`)
   return {
-    baseOffset: safe(int64At(bytes, BASE_OFFSET_AT), 'base offset') as Offset,
-    leaderEpoch: int32At(bytes, LEADER_EPOCH_AT),
-    crc: int32At(bytes, CRC_AT) >>> 0,
+    baseOffset: safeField(BASE_OFFSET_AT, 'base offset') as Offset,
+    leaderEpoch: fields.getInt32(LEADER_EPOCH_AT),
+    crc: fields.getUint32(CRC_AT),
     lastOffsetDelta,
-    baseTimestamp: safe(int64At(bytes, BASE_TIMESTAMP_AT), 'base timestamp'),
-    maxTimestamp: safe(int64At(bytes, MAX_TIMESTAMP_AT), 'max timestamp'),
-    producerId: bigInt64At(bytes, PRODUCER_ID_AT),
-    producerEpoch: int16At(bytes, PRODUCER_EPOCH_AT),
-    baseSequence: int32At(bytes, BASE_SEQUENCE_AT),
+    baseTimestamp: safeField(BASE_TIMESTAMP_AT, 'base timestamp'),
+    maxTimestamp: safeField(MAX_TIMESTAMP_AT, 'max timestamp'),
+    producerId: fields.getBigInt64(PRODUCER_ID_AT),
+    producerEpoch: fields.getInt16(PRODUCER_EPOCH_AT),
+    baseSequence: fields.getInt32(BASE_SEQUENCE_AT),
     recordCount,
     sizeBytes: bytes.length,
   }
@@ -126,6 +124,21 @@ export function verifyRecordBatch(bytes: Uint8Array): BatchHeader {
   if (crc !== header.crc) throw corrupt(`its CRC-32C is ${crc}, but its header says ${header.crc}`)
   checkRecords(bytes, header)
   return header
+}
+
+/** Reads one field of a batch that is known to be valid. */
+export function recordCountOf(bytes: Uint8Array): number {
+  return int32At(bytes, RECORD_COUNT_AT)
+}
+
+/** Returns the offset that follows a batch that is known to be valid. */
+export function endOffsetOfBatch(bytes: Uint8Array): number {
+  return int64At(bytes, BASE_OFFSET_AT) + int32At(bytes, LAST_OFFSET_DELTA_AT) + 1
+}
+
+/** Reads only the sign of the producer id, and does not validate the batch. */
+export function hasProducerId(bytes: Uint8Array): boolean {
+  return int16At(bytes, PRODUCER_ID_AT) >= 0
 }
 
 /** Returns true if compaction has removed messages from the batch. */
@@ -146,12 +159,12 @@ function checkRecords(bytes: Uint8Array, header: BatchHeader): void {
     reader.byte()
     timestampOf(header, reader.varlong())
     next = checkedDelta(reader.varint(), header, next) + 1
-    reader.span(reader.varint())
-    reader.span(reader.varint())
+    reader.skipField()
+    reader.skipField()
     const headerCount = boundedHeaderCount(reader.varint())
     for (let k = 0; k < headerCount; k++) {
-      if (reader.span(reader.varint()) === -1) throw corrupt('a header has no key')
-      reader.span(reader.varint())
+      if (reader.skipField() === -1) throw corrupt('a header has no key')
+      reader.skipField()
     }
     if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
   }
@@ -283,8 +296,9 @@ function boundedLength(length: number): number {
   return length
 }
 
-function safe(number: number, field: string): number {
-  if (!Number.isSafeInteger(number) || (field === 'base offset' && number < 0))
+function safeField(at: number, field: string): number {
+  const number = fields.getInt32(at) * 2 ** 32 + fields.getUint32(at + 4)
+  if (!Number.isSafeInteger(number) || (at === BASE_OFFSET_AT && number < 0))
     throw corrupt(`its ${field} is out of range`)
   return number
 }

@@ -1,12 +1,7 @@
 import { withAppendTime } from './append-time.js'
 import { corrupt } from './byte-reader.js'
-import {
-  batchHeader,
-  type DedupEntry,
-  NO_IDEMPOTENCY_KEY,
-  withArrivalTime,
-  withDedupEntries,
-} from './dedup-entries.js'
+import { type DedupEntry, NO_IDEMPOTENCY_KEY, withArrivalTime, withDedupEntries } from './dedup-entries.js'
+import { batchHeader } from './first-record.js'
 import { keylessTicketsFor, type Ticketed, withKeylessTickets } from './keyless-tickets.js'
 import type { RecordData } from './record-batch.js'
 import { encodeRecordBatch } from './record-encoder.js'

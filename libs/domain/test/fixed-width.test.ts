@@ -19,7 +19,6 @@ test('fixed-width numbers are read and written as Buffer does it', () => {
       expect(fixed.int16At(bytes, 1)).toBe(bytes.readInt16BE(1))
       expect(fixed.int32At(bytes, 1)).toBe(bytes.readInt32BE(1))
       expect(fixed.int64At(bytes, 1)).toBe(Number(value))
-      expect(fixed.bigInt64At(bytes, 1)).toBe(value)
       expect(fixed.float64At(bytes, 1)).toBe(bytes.readDoubleLE(1))
 
       const written = Buffer.alloc(27)

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { SeededRandom } from '@sluice/foundation'
-import { batchHeader } from '../src/dedup-entries.js'
+import { batchHeader } from '../src/first-record.js'
 import {
   appendTimeAt,
   appendTimeOf,

@@ -1,11 +1,11 @@
 import {
-  appendTimeOf,
   type BatchHeader,
   freedKeysOf,
   hasKeyHashes,
   locateDedupEntries,
-  packedDedupEntries,
+  readAppendTime,
   readBatchHeader,
+  readCommonHeaders,
   readDedupEntries,
   readKeylessTickets,
   sourcePositionOf,
@@ -433,8 +433,9 @@ export class PartitionState {
       throw new InvariantError(
         `the batch at Raft log index ${index} starts at offset ${header.baseOffset}, but the partition ends at ${this.#nextOffset}`,
       )
-    this.#appendedAt = Math.max(this.#appendedAt, appendTimeOf(bytes) ?? 0)
-    const entries = this.#addKeys(bytes, header)
+    const { packedEntries, appendTimeAt } = readCommonHeaders(bytes)
+    this.#appendedAt = Math.max(this.#appendedAt, readAppendTime(bytes, appendTimeAt) ?? 0)
+    const entries = this.#addKeys(bytes, header, packedEntries)
     const batch: ResidentBatch = {
       baseOffset: header.baseOffset,
       lastOffset: header.baseOffset + header.recordCount - 1,
@@ -468,16 +469,19 @@ export class PartitionState {
   }
 
   /** Remembers a batch's idempotency keys and dedup keys, and returns its dedup entries. */
-  #addKeys(bytes: Uint8Array, header: BatchHeader): readonly { readonly at: number }[] {
+  #addKeys(
+    bytes: Uint8Array,
+    header: BatchHeader,
+    packed: Uint8Array | null,
+  ): readonly { readonly at: number }[] {
     const { baseOffset } = header
-    const packed = packedDedupEntries(bytes)
     if (packed === null) return []
     if (!hasKeyHashes(packed)) {
       const located = locateDedupEntries(packed, header.recordCount)
       this.#duplicates.addPacked(packed, located, baseOffset)
       return located
     }
-    const entries = readDedupEntries(bytes, header)
+    const entries = readDedupEntries(bytes, header, packed)
     this.#duplicates.addBatch(entries, baseOffset)
     this.dedupKeys.add(entries, baseOffset, this.#appendedAt)
     this.heldKeys.add(entries, { baseOffset, bytes }, this.#appendedAt)

@@ -2,8 +2,8 @@ import {
   BrokerError,
   decodeRecords,
   hasFeature,
+  hasProducerId,
   originOf,
-  readBatchHeader,
   readDedupEntries,
 } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
@@ -17,7 +17,7 @@ const LETTER_AGE_MS_MAX = 5 * 60_000
  */
 export function checkNotLate(batch: Uint8Array, featureLevel: number, clock: Clock): void {
   // The batches of write managers have a producer id.
-  if (!hasFeature(featureLevel, 'letterDeadlines') || readBatchHeader(batch).producerId >= 0n) return
+  if (!hasFeature(featureLevel, 'letterDeadlines') || hasProducerId(batch)) return
   const ageMs = clock.now() - (readDedupEntries(batch)[0]?.at ?? Infinity)
   if (ageMs > LETTER_AGE_MS_MAX && originOf(decodeRecords(batch)[0]!, false) !== undefined)
     throw new BrokerError(

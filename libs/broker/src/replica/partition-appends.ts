@@ -12,6 +12,7 @@ import {
   markLogEpoch,
   newLogEpoch,
   NO_IDEMPOTENCY_KEY,
+  readCommonHeaders,
   readDedupEntries,
   SCHEDULER_SOURCE,
   type SourcePosition,
@@ -113,7 +114,8 @@ export class PartitionAppends {
     const { appendTime } = this.#replica
     const logAppendTime = this.#replica.rules.hasLogAppendTime ? appendTime : undefined
     const stored = logAppendTime === undefined ? batch : toLogAppendTime(batch, logAppendTime)
-    const entries = readDedupEntries(stored, header)
+    const common = readCommonHeaders(stored)
+    const entries = readDedupEntries(stored, header, common.packedEntries)
     const repeated = strict === undefined ? this.#repeated(projection, entries, source) : undefined
     if (repeated !== undefined) {
       await this.#leader.appliedTo(repeated.index)
@@ -131,7 +133,7 @@ export class PartitionAppends {
     stampBatch(logged, toOffset(plan.baseOffset), this.#replica.term)
     this.#logEpoch ??= newLogEpoch(this.#limits.clock.now(), systemRandom())
     const isMarked = hasFeature(this.#replica.featureLevel, 'markedEpochs')
-    stampAppendTime(logged, appendTime, isMarked ? markLogEpoch(this.#logEpoch) : this.#logEpoch)
+    stampAppendTime(logged, appendTime, isMarked ? markLogEpoch(this.#logEpoch) : this.#logEpoch, common)
     invariant(
       alias === undefined || appendTimeOf(logged) !== undefined,
       'a batch with an alias gets its checksum with its append time',

@@ -1,5 +1,5 @@
 import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
-import { logEpochOf, readBatchHeader, type StoredRecord } from '@sluice/domain'
+import { endOffsetOfBatch, logEpochOf, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsIn } from '../consume/fetched-records.js'
 
@@ -23,8 +23,7 @@ export function messagesOf(
     for (const record of records) {
       while (record.offset >= batchEnd) {
         const batch = batches[next++]!
-        const { baseOffset, lastOffsetDelta } = readBatchHeader(batch)
-        batchEnd = baseOffset + lastOffsetDelta + 1
+        batchEnd = endOffsetOfBatch(batch)
         logEpoch = logEpochOf(batch)
       }
       messages.push({ partition, part: parts[i]!, record, logEpoch })

@@ -1,5 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import { readBatchHeader } from '@sluice/domain'
+import { recordCountOf } from '@sluice/domain'
 import { type Clock, secureRandomBytes, sharedInterval } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { BatchAccumulator, type AccumulatorLimits, type SendBatch } from './batch-accumulator.js'
@@ -93,7 +93,7 @@ export class BatchAccumulators implements PartitionLoad {
       this.#onStored(partition, {
         groupId: partition.groupId,
         end: response.endOffset,
-        records: readBatchHeader(batch).recordCount,
+        records: recordCountOf(batch),
         bytes: batch.length,
       })
     return response

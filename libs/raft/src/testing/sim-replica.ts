@@ -138,16 +138,17 @@ export class SimReplica implements ObservedReplica {
     checks.settled(this)
   }
 
-  /** About half of the single writes go through `reserve` instead of `propose`, so that faults hit both paths. */
+  /** About half of the single writes go through `reserve` instead of `propose`, and some proposals wait, so that faults hit every path. */
   propose(calls: readonly Call[], sizeBytes: number): void {
     const { tag } = this.incarnation
     const commands = calls.map(({ serial, kind, key, expected }) =>
       encodeCommand({ serial, key, expected, tag, isSwap: kind === 'swap' }, sizeBytes),
     )
-    const reserved = calls.length === 1 && calls[0]!.serial % 2 === 0 ? commands[0] : undefined
+    const first = calls[0]!.serial
+    const reserved = calls.length === 1 && first % 2 === 0 ? commands[0] : undefined
     const outcome =
       reserved === undefined
-        ? this.group.propose(commands)
+        ? this.group.propose(commands, { mayWait: first % 5 < 3, defersWrite: first % 5 < 2 })
         : this.group.reserve(reserved.length, () => reserved)
     if (outcome.kind !== 'accepted') {
       for (const call of calls) this.#respond(call, 'refused')

@@ -242,6 +242,7 @@ export class ReplicaSet {
       isRecovering,
       // Followers apply entries only to fill their databases, so a short delay adds no client latency.
       defersCommits: true,
+      appliesInBulk: true,
       machine: replica,
     })
     replica.attach(group)

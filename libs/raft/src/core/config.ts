@@ -21,6 +21,8 @@ export interface CoreConfig {
   readonly isRecovering?: boolean
   /** See `GroupSettings.defersCommits`. */
   readonly defersCommits?: boolean
+  /** See `GroupSettings.appliesInBulk`. */
+  readonly appliesInBulk?: boolean
   /** See `RaftHostOptions.isReluctant`. */
   readonly isReluctant?: (() => boolean) | undefined
   /** Must be in [log.compactedIndex, log.lastIndex]. */

@@ -553,13 +553,13 @@ export class RaftCore {
   }
 
   /**
-   * With `defersCommits`, the entries that a series of appends commits are applied together, which is cheaper. A tick or
+   * With `appliesInBulk`, the entries that a series of appends commits are applied together, which is cheaper. A tick or
    * any other message ends the series.
    */
   #receiveAppend(message: RaftMessage, entries: readonly Entry[]): void {
     const state = this.#state
     const { applied } = state
-    const mayDefer = state.defersCommits && this.#applyingTo === applied && !this.#mayApply
+    const mayDefer = state.appliesInBulk && this.#applyingTo === applied && !this.#mayApply
     receiveAppend(state, message, entries)
     if (!mayDefer) return
     let bytes = this.#deferredBytes ?? 0

@@ -20,6 +20,7 @@ export class NodeState {
   readonly limits: CoreLimits
   readonly log: RaftLog
   readonly defersCommits: boolean
+  readonly appliesInBulk: boolean
   readonly outgoing = new Outgoing()
 
   /** Ticks since this node last heard from a leader, granted a vote or started an election. */
@@ -56,6 +57,7 @@ export class NodeState {
     this.id = config.id
     this.group = config.group
     this.defersCommits = config.defersCommits ?? false
+    this.appliesInBulk = config.appliesInBulk ?? false
     this.membership = new Membership(
       config.id,
       initialConfiguration(config),

@@ -104,11 +104,12 @@ export interface GroupSettings {
    */
   readonly keepsCommit?: boolean
   /**
-   * If true, followers learn of a commit only with the next append or heartbeat, which saves two messages per follower
-   * and commit. They apply entries in bulk, up to one tick later, unless a read is waiting. Default false: followers
-   * are notified immediately.
+   * If true, followers learn of a commit, and apply the entry, only with the next append or heartbeat. This saves two
+   * messages per follower and commit. Default false: followers are notified immediately.
    */
   readonly defersCommits?: boolean
+  /** If true, a follower applies committed entries together, up to one tick late, unless a read is waiting. Default false. */
+  readonly appliesInBulk?: boolean
   /**
    * The snapshot that the state machine was restored from. If a crash left the log older than the snapshot, the log is
    * reset to start after the snapshot.
@@ -272,6 +273,7 @@ export class RaftHost implements GroupHost {
       isReluctant: this.#options.isReluctant,
       ...(settings.isRecovering === undefined ? {} : { isRecovering: settings.isRecovering }),
       ...(settings.defersCommits === undefined ? {} : { defersCommits: settings.defersCommits }),
+      appliesInBulk: settings.appliesInBulk ?? false,
     })
     const { machine, keepsCommit = false } = settings
     const group = new RaftGroup({ core, log, machine, keepsCommit, host: this, outbox: this.#outbox })

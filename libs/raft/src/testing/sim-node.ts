@@ -432,6 +432,7 @@ export class SimNode {
       applied: machine.state.applied,
       keepsCommit: tag % 2 === 0,
       defersCommits: tag % 3 === 0,
+      appliesInBulk: tag % 4 !== 2,
       isRecovering,
       ...(snapshot === undefined ? {} : { snapshot }),
       machine: conditions.snapshots ? machine.withSnapshots() : machine,

@@ -126,6 +126,7 @@ export class HostCluster {
       readonly uuid?: Uint8Array
       readonly keepsCommit?: boolean
       readonly defersCommits?: boolean
+      readonly appliesInBulk?: boolean
       readonly sendParts?: NonNullable<RaftTransport['sendParts']>
       readonly seed?: number
       readonly timers?: Omit<TurnScheduler, 'soon'>
@@ -169,6 +170,7 @@ export class HostCluster {
       applied: machine.applied,
       keepsCommit: options.keepsCommit ?? false,
       defersCommits: options.defersCommits ?? false,
+      ...(options.appliesInBulk && { appliesInBulk: true }),
       machine,
       ...(options.snapshot === undefined ? {} : { snapshot: options.snapshot }),
     }

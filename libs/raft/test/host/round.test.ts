@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals'
 import { HostCluster, idOf } from './cluster.js'
 
-async function deferringCluster(): Promise<HostCluster> {
+async function deferringCluster({ appliesInBulk = true } = {}): Promise<HostCluster> {
   const hosts = new HostCluster()
-  for (const id of [1, 2, 3]) hosts.start(id, { defersCommits: true })
+  for (const id of [1, 2, 3]) hosts.start(id, { defersCommits: true, appliesInBulk })
   await hosts.elect(1)
   await hosts.tick(3)
   return hosts
@@ -15,6 +15,12 @@ test('a round takes two turns on the leader, and one on each follower', async ()
   await hosts.propose(1, 'a')
   expect(hosts.texts(1)).toEqual(['a'])
   expect(hosts.turns).toEqual([1, 2, 3, 1])
+})
+
+test('with only defersCommits, a follower applies an entry with the next append', async () => {
+  const hosts = await deferringCluster({ appliesInBulk: false })
+  for (const text of ['a', 'b', 'c']) await hosts.propose(1, text)
+  expect(hosts.texts(2)).toEqual(['a', 'b'])
 })
 
 test('a follower applies in bulk on its next tick', async () => {

@@ -1,12 +1,12 @@
 import { BrokerError } from '@sluice/domain'
-import { asBuffer, BoundedReader, type ByteWriter } from '@sluice/foundation'
+import { asBuffer, BoundedReader, type ByteWriter, unboxed } from '@sluice/foundation'
 
 /** Reads little-endian fields in sequence. Throws INVALID_REQUEST if the bytes do not match the fields. */
 export class BinaryReader extends BoundedReader {
   natural(): number {
     const value = this.buffer.readDoubleLE(this.skip(8))
     if (!Number.isSafeInteger(value) || value < 0) throw malformed(`${value} is not a non-negative integer`)
-    return value
+    return unboxed(value)
   }
 
   /** Reads 16 bytes as 32 hex digits. */

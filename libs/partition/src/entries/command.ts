@@ -1,5 +1,5 @@
 import { BrokerError, type SourcePosition } from '@sluice/domain'
-import { asBuffer, BUILD_VERSION, invariant, unreachable, unwrittenBytes } from '@sluice/foundation'
+import { asBuffer, BUILD_VERSION, invariant, unboxed, unreachable, unwrittenBytes } from '@sluice/foundation'
 import {
   COMPACT_CURSORS,
   decodeCompactCursors,
@@ -329,5 +329,5 @@ function position(value: number): number {
       'CORRUPT_BATCH',
       `a partition log entry has the invalid offset or attempt number ${value}`,
     )
-  return value
+  return unboxed(value)
 }

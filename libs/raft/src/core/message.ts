@@ -1,7 +1,8 @@
+import { withUnboxedFields } from '@sluice/foundation'
 import { MessageKind, type NodeId, type RaftMessage } from './types.js'
 
 /** Default field values for all Raft messages, so that they share one V8 object shape. */
-export const BLANK: RaftMessage = {
+export const BLANK: RaftMessage = withUnboxedFields({
   kind: MessageKind.HEARTBEAT,
   from: 0 as NodeId,
   to: 0 as NodeId,
@@ -14,7 +15,7 @@ export const BLANK: RaftMessage = {
   hintTerm: 0,
   context: 0,
   count: 0,
-}
+})
 
 /** The `hint` of a vote request in a leadership transfer, which voters process even if they have a live leader. */
 export const BY_TRANSFER = 1

@@ -1,4 +1,4 @@
-import { BUILD_VERSION } from '@sluice/foundation'
+import { BUILD_VERSION, unboxed } from '@sluice/foundation'
 import {
   type Entry,
   EntryKind,
@@ -205,7 +205,7 @@ function natural(view: DataView, at: number): number {
   const value = view.getFloat64(at, true)
   if (!Number.isSafeInteger(value) || value < 0)
     throw new RaftDecodeError(`${value} is not a valid Raft term or log index`)
-  return value
+  return unboxed(value)
 }
 
 const MESSAGE_KINDS: ReadonlySet<number> = new Set(Object.values(MessageKind))

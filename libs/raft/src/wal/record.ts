@@ -1,4 +1,4 @@
-import { BoundedReader } from '@sluice/foundation'
+import { BoundedReader, unboxed } from '@sluice/foundation'
 import {
   type Entry,
   EntryKind,
@@ -228,7 +228,7 @@ class PayloadReader extends BoundedReader {
   u64(): number {
     const value = this.u32() + this.u32() * 2 ** 32
     if (!Number.isSafeInteger(value)) throw new RecordError('a number in a record is not a safe integer')
-    return value
+    return unboxed(value)
   }
 
   /** Reads a count of items of at least `bytesEach` bytes, and checks that they fit into the record. */

@@ -1,4 +1,5 @@
 import { systemClock } from '@sluice/foundation'
+import { tuneCompiler } from './compiler-settings.js'
 import { createLogger } from './logger.js'
 import { logStartFailure, type Service, type StartService } from './service.js'
 
@@ -57,6 +58,7 @@ export async function runService(component: string, start: StartService): Promis
     logStartFailure(logger, err)
     end(1)
   }
+  tuneCompiler()
   void service?.failed?.then((err) => {
     logger.fatal({ err }, `cannot continue: ${err.message}`)
     end(1)

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { deferred } from '@sluice/foundation'
-import { createLogger, logStartFailure, type Service, type StartService } from '@sluice/service'
+import { createLogger, logStartFailure, type Service, type StartService, tuneCompiler } from '@sluice/service'
 import type { Launcher } from './launcher.js'
 import type { ProcessPlan } from './process-plan.js'
 import { HOSTED_DEFAULTS, limitHeapGrowth } from './process-settings.js'
@@ -54,7 +54,10 @@ async function run(
   }
   onStarted()
   // Node rejects the code cache of its own modules once a V8 flag has changed, so this follows the start.
-  if (kind === 'broker') limitHeapGrowth()
+  if (kind === 'broker') {
+    limitHeapGrowth()
+    tuneCompiler()
+  }
   const failure = await Promise.race([terminated, service.failed ?? terminated])
   if (failure === undefined) logger.info('stopping')
   else logger.fatal({ err: failure }, `cannot continue: ${failure.message}`)

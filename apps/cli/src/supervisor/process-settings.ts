@@ -33,10 +33,6 @@ export function limitHeapGrowth(): void {
   collectGarbage()
 }
 
-export function nodeArguments(kind: string, v8Version = process.versions.v8): readonly string[] {
-  return [...heapArguments(kind), ...compilerArguments(v8Version)]
-}
-
 /**
  * Returns the V8 flags that tune garbage collection (GC) for a service. V8 collects the old generation when memory use,
  * including new buffers, reaches a threshold. By default that threshold is only slightly above the size of a slowly
@@ -44,17 +40,8 @@ export function nodeArguments(kind: string, v8Version = process.versions.v8): re
  * the threshold. A broker's heap grows with the number of partitions, so a broker's threshold is a multiple of its heap
  * size, and a smaller young generation offsets the extra memory.
  */
-function heapArguments(kind: string): readonly string[] {
+export function nodeArguments(kind: string): readonly string[] {
   return kind === 'broker'
     ? ['--heap-growing-percent=120', '--max-semi-space-size=8']
     : ['--initial-old-space-size=96']
-}
-
-/**
- * Makes V8 optimise functions sooner. A request runs hundreds of small functions once each, and V8 optimises them only
- * after many thousands of calls, so a lightly loaded cluster would stay slow for minutes. Node versions after 20 reject
- * this flag.
- */
-function compilerArguments(v8Version: string): readonly string[] {
-  return v8Version.startsWith('11.3.') ? ['--interrupt-budget=8000'] : []
 }

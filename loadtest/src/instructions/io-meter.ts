@@ -5,6 +5,8 @@ import { addShare, type Counts, type Meter, type Shares } from './protocol.js'
 export class IoMeter {
   readonly #world: World
   readonly #traffic: TrafficMeter
+  /** Frames are parsed with the product's code, so that must wait until the other meter has stopped. */
+  readonly #unparsed: (() => void)[] = []
   #socketWrites: Shares = {}
   #logWrites: Shares = {}
 
@@ -17,7 +19,8 @@ export class IoMeter {
       const link = `${from} → ${to}`.replaceAll(/-\d+/g, '')
       return (bytes) => {
         addShare(this.#socketWrites, link, 1)
-        countFrames(bytes)
+        const copy = Buffer.from(bytes)
+        this.#unparsed.push(() => countFrames(copy))
       }
     }
   }
@@ -33,7 +36,14 @@ export class IoMeter {
       this.#logWrites = {}
       const eventsBefore = this.#world.events
       let counts: Counts = {}
-      const traffic = await this.#traffic.during(async () => (counts = await inner(action)))
+      const parseFrames = (): void => {
+        for (const parse of this.#unparsed.splice(0)) parse()
+      }
+      parseFrames()
+      const traffic = await this.#traffic.during(async () => {
+        counts = await inner(action)
+        parseFrames()
+      })
       const frames: Shares = {}
       // The sender and the receiver both count a frame.
       for (const kinds of traffic.values())

@@ -26,7 +26,6 @@ const { TrafficMeter } = (await import(`${simulation}/network/traffic-meter.js`)
 const { Sluice } = (await import(`${rootUrl}libs/client/dist/index.js`)) as typeof client
 
 const result = await steadyWorld(World).run(async (world) => {
-  // It decodes frames with the product's code, which Callgrind would count.
   const ioMeter = isUnderCallgrind ? undefined : new IoMeter(world, new TrafficMeter(world.network))
   const cluster = await SimulatedCluster.start(world)
   steadyDisks(cluster, (broker) => ioMeter?.countLogWrite(broker))

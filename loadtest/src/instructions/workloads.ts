@@ -25,6 +25,8 @@ const LONE_MESSAGE = 'x'.repeat(1000)
 const HTTP_MESSAGE = 'x'.repeat(100)
 const CONNECTIONS = 64
 const REQUESTS_PER_CONNECTION = 8
+/** Within this time, the followers apply a round's entries and flush its messages. */
+const CATCH_UP_MS = 1000
 
 export const WORKLOADS: Record<WorkloadName, (target: Target) => Promise<CountedWorkload>> = {
   idle: () =>
@@ -116,6 +118,7 @@ function closedLoop(url: URL, bodies: readonly object[], expected: string): Coun
     operations: bodies.length * REQUESTS_PER_CONNECTION,
     async round() {
       await Promise.all(sockets.map((socket, i) => send(socket, JSON.stringify(bodies[i]))))
+      await delay(CATCH_UP_MS)
     },
     close() {
       for (const socket of sockets) socket.destroy()

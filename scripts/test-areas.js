@@ -144,4 +144,5 @@ export const MEDIUM = [
   'libs/read-manager/test/leased-streams.test.ts',
   'libs/write-manager/test/retried-requests.test.ts',
   'libs/write-manager/test/topic-admin.test.ts',
+  'loadtest/test/instructions/budget.test.ts',
 ]

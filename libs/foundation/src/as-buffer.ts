@@ -10,5 +10,7 @@ export const BufferView = Reflect.get(Buffer, Symbol.species) as new (
 
 /** Returns a Buffer view of the bytes without copying. A Buffer is returned unchanged. */
 export function asBuffer(bytes: Uint8Array): Buffer {
-  return bytes instanceof Buffer ? bytes : new BufferView(bytes.buffer, bytes.byteOffset, bytes.length)
+  return bytes instanceof Buffer
+    ? (bytes as Buffer)
+    : new BufferView(bytes.buffer, bytes.byteOffset, bytes.length)
 }

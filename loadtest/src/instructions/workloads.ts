@@ -51,7 +51,9 @@ export const WORKLOADS: Record<WorkloadName, (target: Target) => Promise<Counted
     await sluice.createTopic('job')
     const stop = new AbortController()
     let handled = 0
-    const worker = sluice.work('job', { concurrency: 64, signal: stop.signal }, () => void handled++)
+    const worker = sluice.work('job', { concurrency: 64, signal: stop.signal }, () => {
+      handled++
+    })
     return {
       operations: LONE_OPERATIONS,
       round: () => publishSingly(sluice, 'job'),

@@ -72,6 +72,7 @@ test.each([
       stores: { postgres: { compression: method, openSlices } } as unknown as Stores,
       clock: new ManualClock(),
       storedVersion: () => '',
+      sizeVersion: () => '',
       settingsOf: () => ({}),
       isGone: () => false,
     })

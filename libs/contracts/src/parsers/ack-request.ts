@@ -57,6 +57,6 @@ export function parseAckMessages(body: unknown): SettleMessagesRequest {
     ...consumerRequestOf(fields),
     ...(logEpoch !== undefined && { logEpoch }),
     ...(results !== undefined && { results }),
-    ...(fields.boolean('may_wait') === true && { mayWait: true }),
+    ...(fields.boolean('may_wait') && { mayWait: true }),
   }
 }

@@ -316,12 +316,12 @@ export class Wal implements LogStore {
     this.#reserve.prepare()
   }
 
-  /** How long the in-flight write or fsync has been waiting for the disk, in milliseconds. 0 if there is none. */
   /** The number of the last durable batch. It continues across restarts. */
   get durableLsn(): number {
     return this.#writer.durableLsn
   }
 
+  /** How long the in-flight write or fsync has been waiting for the disk, in milliseconds. 0 if there is none. */
   get stalledMs(): number {
     return this.#writer.stalledMs
   }

@@ -168,7 +168,7 @@ export class LetterVerdicts {
       )
     } else if (action === 'unblock' && lease !== undefined) {
       const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
-      propose(acknowledge(leader, this.#reader, { consumerId, messages }))
+      propose(acknowledge(leader, this.#reader, { consumerId, messages, discards: true }))
     } else if (action === 'drop' && kind === 'failed' && lease === undefined) {
       leader.openOutcomeLog(consumerId)
       propose(leader.updateConsumer({ kind: 'drop-outcome', consumerId, offset }))

@@ -6,6 +6,7 @@ import type { PartitionLeader } from '../replica/partition-replica.js'
 import { JobMessages } from './job-messages.js'
 import { evictExcess } from './compat/resident-eviction.js'
 import { awaitOutcomeRoom } from './outcome-room.js'
+import { type SettleOperation, settleUnlessRejected } from './rejected-jobs.js'
 
 export interface AckRules {
   readonly terms?: Partial<LeaseTerms> | undefined
@@ -18,6 +19,8 @@ export interface AckRules {
 interface Ack extends Omit<Extract<Settlement, { kind: 'acknowledge' }>, 'kind'> {
   readonly consumerId: number
   readonly messages: readonly LeasedRange[]
+  /** Set by a discard, which also finishes jobs that await their move to the dead-letter topic. */
+  readonly discards?: true
 }
 
 type Result = Pick<FinishedJob, 'isError' | 'text'> & { readonly isDead?: true }
@@ -46,9 +49,10 @@ export function acknowledge(
   if (results !== undefined) requireFeature(leader.replica.featureLevel, 'jobs', 'Storing a result')
   const plain = { kind: 'acknowledge', consumerId, messages } as const
   const operation = logEpoch === undefined ? plain : { ...plain, logEpoch }
-  if (!leader.replica.hasJobs) return leader.updateConsumer(operation)
+  if (!leader.replica.hasJobs) return propose(leader, ack, operation)
   const leases = leader.proposedLeases(consumerId)
   const stored = resultsToStore(leases, ack, rules)
+  // Every dead job is in `stored`.
   if (stored === undefined || stored.size === 0)
     return leader.updateConsumer(
       operation,
@@ -73,11 +77,19 @@ export function acknowledge(
       if (timestamp !== undefined) jobs.push({ offset, timestamp, isError, text })
     }
     leader.openOutcomeLog(consumerId)
-    const decided = leader.updateConsumer({ ...operation, finished: { at: leader.replica.appendTime, jobs } })
+    const decided = propose(leader, ack, { ...operation, finished: { at: leader.replica.appendTime, jobs } })
     evictExcess(leader, consumerId)
     return decided
   }
   return finish()
+}
+
+function propose(
+  leader: PartitionLeader,
+  { discards }: Ack,
+  operation: SettleOperation,
+): Promise<ConsumerOutcome> {
+  return discards === true ? leader.updateConsumer(operation) : settleUnlessRejected(leader, operation)
 }
 
 /** Returns true if nothing waits for a consumer's acks. Whatever starts to wait later reads or appends, which ends the delay. */

@@ -34,6 +34,7 @@ import { isLeasable } from './partition-filter.js'
 import type { PartitionReader } from './partition-reader.js'
 import { acknowledge, type AckRules } from './job-acks.js'
 import { withoutRanges } from './leased-ranges.js'
+import { settleUnlessRejected } from './rejected-jobs.js'
 import type { TakeoverFence } from './takeover-fence.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -176,7 +177,7 @@ export class MessageLeases {
       if (action === 'discard') {
         if (!isDead) return 'done'
         const messages = [{ requestId: lease.requestId, from: offset, to: offset + 1 }]
-        proposed.push(acknowledge(leader, this.#parts.reader, { consumerId, messages }))
+        proposed.push(acknowledge(leader, this.#parts.reader, { consumerId, messages, discards: true }))
         return 'done'
       }
       if (!keys.has(offset) || offset < leader.projection.logStart) return 'deleted'
@@ -292,11 +293,10 @@ export class MessageLeases {
     const queue =
       settlement.kind === 'extend' ? this.#parts.keyQueues.of(this.#leader, { consumerId }) : undefined
     const extensions = queue?.admitExtensions(messages)
-    const { rejected = [] } = await this.#leader.updateConsumer({
-      consumerId,
-      messages: extensions?.admitted ?? messages,
-      ...settlement,
-    })
+    const operation = { consumerId, messages: extensions?.admitted ?? messages, ...settlement }
+    const { rejected = [] } = await (settlement.kind === 'nack'
+      ? settleUnlessRejected(this.#leader, operation)
+      : this.#leader.updateConsumer(operation))
     return extensions === undefined ? rejected : [...rejected, ...extensions.displaced]
   }
 

@@ -301,14 +301,30 @@ export class ConsumerLeases {
 
   /** Returns the parts of `messages` whose leases have expired, and have not been given to another request. */
   expiredAmong(messages: readonly LeasedMessages[]): readonly LeasedMessages[] {
+    return this.#among(
+      messages,
+      (lease) => lease.state === 'leased' && lease.isDead !== true && isExpired(lease.until, this.now),
+    )
+  }
+
+  /** Returns the parts of `messages` that are due for the dead-letter topic, and are not leased for that move. */
+  awaitingMoveAmong(messages: readonly LeasedMessages[]): readonly LeasedMessages[] {
+    if (!this.hasDead) return []
+    return this.#among(
+      messages,
+      (lease) => lease.isDead === true && lease.state !== 'leased' && lease.state !== 'parked',
+    )
+  }
+
+  #among(
+    messages: readonly LeasedMessages[],
+    matches: (lease: LeaseRange) => boolean,
+  ): readonly LeasedMessages[] {
     return messages.flatMap(({ requestId, from, to }) =>
       this.#index
         .within(from, to)
         .flatMap((lease) =>
-          lease.state === 'leased' &&
-          lease.requestId === requestId &&
-          lease.isDead !== true &&
-          isExpired(lease.until, this.now)
+          lease.state !== 'blocked' && lease.requestId === requestId && matches(lease)
             ? { requestId, from: Math.max(from, lease.from), to: Math.min(to, lease.to) }
             : [],
         ),

@@ -1,11 +1,14 @@
 import { rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Clock } from '@sluice/foundation'
 import { nodeFiles, type WalDisk } from './files.js'
 import { fillWithZeros } from './zero-fill.js'
 
 export interface DiskReserveOptions {
   readonly directory: string
   readonly files: WalDisk
+  readonly clock: Clock
+  readonly throttle: () => AbortSignal | undefined
   /** The size of the next segment, and so of the reserve. */
   readonly sizeBytes: () => number
   /** False while something else needs the space. */
@@ -126,10 +129,14 @@ export class DiskReserve {
   }
 
   async #fill(draft: string, sizeBytes: number): Promise<boolean> {
-    const { files, isWanted } = this.#options
+    const { files, clock, isWanted, throttle } = this.#options
     const file = await files.open(draft, 'create')
     try {
-      return await fillWithZeros(file, sizeBytes, () => this.#isClosed || !isWanted())
+      return await fillWithZeros(file, sizeBytes, {
+        clock,
+        isUnwanted: () => this.#isClosed || !isWanted(),
+        throttle: throttle(),
+      })
     } catch {
       return false
     } finally {

@@ -57,6 +57,7 @@ export class SegmentStore {
   #spare: Promise<Draft | undefined> | undefined
   /** Capacity of the newest preallocated segment, which determines the size of the spare. 0 in a new log. */
   #newestBytes = 0
+  #throttle: AbortController | undefined
   #isClosed = false
 
   constructor(options: SegmentStoreOptions) {
@@ -83,6 +84,17 @@ export class SegmentStore {
 
   get spareBytes(): number {
     return this.#options.sizes.after(this.#newestBytes)
+  }
+
+  /** Aborts when preallocation becomes urgent. Undefined if it already is, as on a disk with little free space. */
+  get throttle(): AbortSignal | undefined {
+    return this.#options.sizes.hasAmpleSpace ? this.#throttle?.signal : undefined
+  }
+
+  /** Lets the current preallocation finish at full speed. */
+  endThrottle(): void {
+    this.#throttle?.abort()
+    this.#throttle = undefined
   }
 
   /** Segment numbers have no gaps. */
@@ -126,6 +138,7 @@ export class SegmentStore {
   prepareSpare(newestBytes: number): void {
     if (this.#spare !== undefined) return
     this.#newestBytes = newestBytes
+    this.#throttle = new AbortController()
     this.#spare = this.#fill()
       .catch(() => undefined)
       .finally(this.#options.onSparePrepared)
@@ -150,6 +163,7 @@ export class SegmentStore {
   }
 
   async #takeSpare(): Promise<Draft> {
+    this.endThrottle()
     // If preparing the spare failed, retry now, because disk space may have been freed.
     const spare = (await this.#spare) ?? (await this.#fill())
     this.#spare = undefined
@@ -201,6 +215,7 @@ export class SegmentStore {
   /** Closes all files. A file that is being read is closed when it is released. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.endThrottle()
     const spare = await this.#spare
     await spare?.file.close()
     for (const segment of this.#segments.values()) {
@@ -211,14 +226,15 @@ export class SegmentStore {
 
   /** Preallocates the spare. Returns `undefined` if the store is closed in the meantime. */
   async #fill(): Promise<Draft | undefined> {
-    const { directory, files, sizes } = this.#options
+    const { directory, files, sizes, clock } = this.#options
     const path = join(directory, SPARE_FILE)
     const file = await files.open(path, 'create')
     try {
       // Measure free space only now, because opening the file has emptied any spare that an earlier process left.
       await sizes.measureFreeSpace()
       const sizeBytes = this.spareBytes
-      if (await fillWithZeros(file, sizeBytes, () => this.#isClosed)) return { path, file, sizeBytes }
+      const options = { clock, isUnwanted: (): boolean => this.#isClosed, throttle: this.throttle }
+      if (await fillWithZeros(file, sizeBytes, options)) return { path, file, sizeBytes }
     } catch (error) {
       await file.close()
       await files.remove(path).catch(() => undefined) // frees the space on a full disk

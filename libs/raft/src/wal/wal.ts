@@ -66,7 +66,14 @@ export async function openWal(options: WalOptions): Promise<Wal> {
   // Prepare the reserve after the spare, because the next segment has priority for disk space.
   const onSparePrepared = (): void => reserve.prepare()
   const store = new SegmentStore({ directory, nodeUuid, sizes, files, clock, onSparePrepared })
-  const reserve = new DiskReserve({ directory, files, sizeBytes: () => store.spareBytes, isWanted })
+  const reserve = new DiskReserve({
+    directory,
+    files,
+    clock,
+    throttle: () => store.throttle,
+    sizeBytes: () => store.spareBytes,
+    isWanted,
+  })
   try {
     await files.makeDirectory(directory)
     const lock = await files.lock(directory)
@@ -206,7 +213,10 @@ export class Wal implements LogStore {
         },
         onWriting: options.onWriting,
         onWritten: options.onWritten,
-        freeReserve: () => reserve.free(),
+        freeReserve: () => {
+          store.endThrottle()
+          return reserve.free()
+        },
         onFatal: options.onFatal,
       },
       recovered.position,
@@ -313,6 +323,7 @@ export class Wal implements LogStore {
 
   /** Creates or deletes the reserve file, in the background, according to the option `mayReserve`. */
   adjustReserve(): void {
+    this.#store.endThrottle()
     this.#reserve.prepare()
   }
 

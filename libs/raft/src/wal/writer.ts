@@ -230,6 +230,8 @@ export class LogWriter {
     this.#isWanted = false
     this.#offset = batch.offset + batch.sizeBytes
     this.#load.addBatch(batch.sizeBytes)
+    // The spare must be ready before this segment is full.
+    if (2 * this.#offset > this.#capacityBytes) this.#options.store.endThrottle()
     this.#queue.push(batch)
   }
 

@@ -92,3 +92,24 @@ test.each([
   expect(endings.filter(({ state, letterCount }) => letterCount !== (state === 'failed' ? 1 : 0))).toEqual([])
   expect(new Set(endings.map(({ state }) => state))).toEqual(new Set(['completed', 'failed', 'cancelled']))
 })
+
+test('partitions that race to create the dead-letter topic move their jobs without a retry', async () => {
+  for (let round = 0; round < 5; round++) {
+    const topic = `races-${++topicCount}`
+    await sluice.createTopic(topic, { partitions: 4 })
+    const { consumer_id } = await sluice.request('POST', '/consumer/register', {
+      topic,
+      group: 'workers',
+      ack: 'each',
+    })
+    const receipts = await Promise.all(
+      [1, 2, 3, 4].map((partition) => sluice.publish(topic, 'a', { partition })),
+    )
+    const ack_ids: unknown[] = []
+    while (ack_ids.length < receipts.length)
+      ack_ids.push((await sluice.request('POST', '/consumer/consume', { topic, consumer_id }))['ack_id'])
+    await sluice.request('POST', '/consumer/nack', { topic, consumer_id, ack_ids, dead_letter: true })
+    await delay(2000)
+    for (const receipt of receipts) expect((await sluice.job(receipt).status()).state).toBe('failed')
+  }
+})

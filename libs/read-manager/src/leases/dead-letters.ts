@@ -11,7 +11,7 @@ import { type ConfirmMove, storeAllMoved } from './message-mover.js'
 import { rangesOf } from './offset-ranges.js'
 
 interface DeadLettersParts {
-  readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
+  readonly metadata: Pick<MetadataFollower, 'state' | 'propose' | 'refresh'>
   readonly partitions: Pick<PartitionClient, 'produce' | 'read'>
   readonly leaseClient: Pick<LeaseClient, 'settle'>
   readonly clock: Clock
@@ -155,6 +155,7 @@ export class DeadLetters {
       )
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code !== 'TOPIC_EXISTS') throw error
+      await metadata.refresh()
     }
     const made = metadata.state.topic(name)
     if (made === undefined)

@@ -220,3 +220,22 @@ test('a deeply nested command is rejected, and the stream continues', async () =
   await publish(running.cluster, { topic: 'A' }, ['a'])
   expect(await client.next()).toMatchObject({ message: 'a' })
 })
+
+test('an ack does not overtake the nack that was sent before it', async () => {
+  const consumer = await running.register('A', { ack: 'each' })
+  await publish(running.cluster, { topic: 'A' }, ['a'])
+  const client = new Client(`consumer_id=${consumer}`)
+  await client.next()
+  const ids = [(await client.next())['ack_id']]
+  client.send({ nack: ids, dead_letter: true })
+  client.send({ ack: ids })
+  expect([await client.next(), await client.next()]).toMatchObject([
+    { status: 'success', nack: ids },
+    { ack: ids },
+  ])
+  await eventually(async () =>
+    expect((await running.request('GET', '/topics/A.dead/messages')).body).toMatchObject({
+      messages: [{ message: 'a' }],
+    }),
+  )
+})

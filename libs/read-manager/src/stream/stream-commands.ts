@@ -5,6 +5,8 @@ import type { Logger } from 'pino'
 import type { ConsumerIdentity } from '../consumer-directory.js'
 import type { ConsumerOffsets } from '../consumer-offsets.js'
 import type { MessageSettlement } from '../leases/message-settlement.js'
+import { CommandOrder } from './command-order.js'
+import type { CommandHandler } from './web-socket-client.js'
 
 interface StreamCommandsParts {
   readonly offsets: Pick<ConsumerOffsets, 'acknowledge'>
@@ -30,16 +32,27 @@ export class StreamCommands {
     this.#parts = parts
   }
 
+  /** Returns the handler for one stream. */
+  handlerFor(consumer: ConsumerIdentity, requestId: string): CommandHandler {
+    const order = new CommandOrder()
+    return (text) => this.#respond(consumer, requestId, order, text)
+  }
+
   /**
    * Executes a command such as `{"ack":["…"]}`. The response names the same messages, or after a partial failure only
    * those that failed.
    */
-  async respond({ consumerId, topic }: ConsumerIdentity, requestId: string, text: string): Promise<string> {
+  async #respond(
+    { consumerId, topic }: ConsumerIdentity,
+    requestId: string,
+    order: CommandOrder,
+    text: string,
+  ): Promise<string> {
     let command: Fields = {}
     try {
       command = parseCommand(text)
       const identity = { consumer_id: consumerId, topic_name: topic }
-      await this.#execute(identity, command)
+      await order.run(Object.values(subjectOf(command)).flat(), () => this.#execute(identity, command))
       return JSON.stringify({ status: 'success', ...subjectOf(command) })
     } catch (error) {
       const failure = error instanceof BrokerError ? error : this.#internal(error, requestId)

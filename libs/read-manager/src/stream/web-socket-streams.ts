@@ -96,9 +96,7 @@ export class WebSocketStreams {
       if (socket.destroyed) return
       guarded.add(socket, caller)
       this.#server.handleUpgrade(request, socket, head, (connection) => {
-        const client = new WebSocketClient(connection, (text) =>
-          this.#parts.commands.respond(parsed, requestId, text),
-        )
+        const client = new WebSocketClient(connection, this.#parts.commands.handlerFor(parsed, requestId))
         const running = this.#run(stream, client).finally(() => this.#open.delete(running))
         this.#open.add(running)
       })

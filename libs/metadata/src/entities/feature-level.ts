@@ -3,8 +3,8 @@ export interface FeatureRange {
   readonly max: number
 }
 
-/** The feature levels that this build supports. Until then, a broker can be downgraded. */
-export const FEATURES: FeatureRange = { min: 2, max: 8 }
+/** The feature levels that this build supports. */
+export const FEATURES: FeatureRange = { min: 2, max: 9 }
 
 /** The feature levels assumed for a broker that reports none, and therefore runs Sluice's first version. */
 export const FIRST_FEATURES: FeatureRange = { min: 1, max: 1 }

@@ -16,13 +16,7 @@ export function restoredTopic(versions: readonly Topic[], rows: TopicView['group
   )
   if (lost !== undefined)
     throw new Finding('job-lost', { topic: first.name }, `the restore lost group ${lost.name}`)
-  const messages = last.messages.map((latest): Message => {
-    const original = first.messages.find(({ name }) => name === latest.name)
-    if (original === undefined) return { ...latest, position: undefined, fate: 'uncertain' }
-    return original.position === undefined && original.fate !== latest.fate
-      ? { ...original, fate: 'uncertain' }
-      : original
-  })
+  const messages = last.messages.map((latest) => restoredMessage(versions, latest))
   const groups = rows.map(({ consumer_id: id }): Group => {
     const group = versions.flatMap((version) => version.groups).find((one) => one.id === id)!
     const lineage = [group, ...group.predecessors]
@@ -56,6 +50,16 @@ export function restoredTopic(versions: readonly Topic[], rows: TopicView['group
     groups,
     repeatable: new Set([...last.repeatable, ...releasable.map(({ id }) => id)]),
   }
+}
+
+/** The backup may or may not contain a retry, a move or a withdrawal that happened during it. */
+function restoredMessage(versions: readonly Topic[], latest: Message): Message {
+  const history = versions.map(({ messages }) => messages.find(({ name }) => name === latest.name))
+  const [original] = history
+  const merged = { ...latest, dueAt: Math.min(...history.map((one) => one?.dueAt ?? Infinity)) }
+  if (original === undefined) return { ...merged, position: undefined, fate: 'uncertain' }
+  const { position, fate } = original
+  return { ...merged, position, fate: position === undefined && fate !== latest.fate ? 'uncertain' : fate }
 }
 
 function common(history: readonly Expectation[]): Expectation {

@@ -46,7 +46,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'cancels-outside-filter': 58,
   'forgets-dead-letter-topic': 36,
   'resume-undoes-replacement': 16,
-  'backs-up-half-a-replacement': 40,
+  'backs-up-half-a-replacement': 103,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

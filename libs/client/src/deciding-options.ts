@@ -1,7 +1,10 @@
-/* The option names that must not be ignored, because they decide when a job runs or which jobs are affected. */
+/* The option names that must not be ignored, because they decide when or how often a job runs, or which jobs are affected. */
 
-/** Advice, and the names that it applies to. Case, underscores, hyphens and small typos make no difference. */
-type Rule = readonly [advice: string, names: string]
+/**
+ * Advice, and the names that it applies to. Case, underscores, hyphens and small typos make no difference.
+ * `anyValue` overrides `ignoresFalsy`, for options such as `retries: 0`.
+ */
+export type Rule = readonly [advice: string, names: string, scope?: 'anyValue']
 
 export interface DecidingOptions {
   readonly rules: readonly Rule[]
@@ -14,7 +17,7 @@ export interface DecidingOptions {
 /** Words that are one edit away from a deciding name, but are not typos. In lower case, without separators. */
 export const ORDINARY_WORDS =
   setOf(`sentat expired expiredat scheduled scheduler schedules partitions jobids queued topic
-  time timer stats stage stale smart star decay alter border older crop limited repeated parents patent option`)
+  time timer stats stage stale smart star decay alter border older crop limited repeated parents patent option retried retro tried trees ties trie nack`)
 
 /** Options that select nothing, and that programs share between their workers and other calls. */
 export const SHARED_OPTIONS =
@@ -26,7 +29,8 @@ export const SHARED_OPTIONS =
 const COLUMNS =
   setOf(`at when after until deadline pattern schedule interval unique keys groups jobId job_id groupId group_id
   start_at startsAt starts_at startDate start_date startTime start_time endAt end_at endsAt ends_at endDate end_date endTime
-  end_time dueAt due_at deliveryTime delivery_time validUntil valid_until queueName queue_name children`)
+  end_time dueAt due_at deliveryTime delivery_time validUntil valid_until queueName queue_name children attempt
+  retryCount retry_count`)
 
 /** The values with which other libraries' options ask for what happens anyway. */
 const DEFAULTS: Readonly<Record<string, unknown>> = {
@@ -47,6 +51,10 @@ const DEFAULTS: Readonly<Record<string, unknown>> = {
   immediate: false,
   runOnInit: false,
   skipImmediate: true,
+  noAck: false,
+  no_ack: false,
+  autoAck: false,
+  auto_ack: false,
 }
 
 const DELAY = `delayMs delay delayMillis delayMilliseconds delaySec delaySecs delaySeconds delayInSeconds delayMinutes
@@ -69,9 +77,28 @@ const KEY = 'key keys partitionKey orderingKey routingKey MessageGroupId'
 const GROUP = 'group groupId groupName consumerGroup'
 const TOPIC = 'topics topicName queue queueName'
 const NESTED = 'opts options jobOptions'
-const BACKOFF =
-  'backoffMs backoff backoffStrategy retryDelayMs retryDelay retryBackoff retryDelayMaxMs retryDelayMax retryJitter'
+const BACKOFF = `backoffMs backoff backoffStrategy backoffType backoffDelay retryDelayMs retryDelay retryBackoff retryDelayMaxMs
+  retryDelayMax retryBackoffMax retryJitter retryInterval retryIntervals`
+/** Unlike `maxDeliveries`, these do not count the first attempt. */
+const RETRIES =
+  'retry retries maxRetry maxRetries retriesMax retryLimit retryMax retryCount numRetries retryAttempts maxRedeliveries'
+/** No client of any library uses these for its own requests. */
+const JOB_ATTEMPTS = `maxDeliveries deliveriesMax attempts retryLimit maxDeliver maxDeliveryCount maxDeliveryAttempts deliveryLimit
+  x-delivery-limit maxReceiveCount maxStalledCount`
+const ATTEMPTS = `${JOB_ATTEMPTS} ${RETRIES} maxAttempts maximumAttempts attemptsMax attemptLimit numAttempts tries maxTries noRetry
+  retryPolicy retryStrategy retryOptions retryConfig redrivePolicy deadLetterPolicy`
 const TIME = [DELAY, START, END, EXPIRY, RUN_TIME, INTERVAL, CRON].join(' ')
+
+const USE_MAX_DELIVERIES =
+  'Attempts are a setting of the consumer group. Set "maxDeliveries" in the options of work().'
+const GROUP_RETRIES: readonly Rule[] = [
+  [USE_MAX_DELIVERIES, ATTEMPTS, 'anyValue'],
+  [
+    'Retry delays are a setting of the consumer group. Set "backoffMs" or "retryDelayMs" in the options of work().',
+    BACKOFF,
+    'anyValue',
+  ],
+]
 
 const MESSAGE: readonly Rule[] = [
   ['Use "delayMs" or "deliverAt".', `${DELAY} ${START}`],
@@ -88,6 +115,8 @@ const MESSAGE: readonly Rule[] = [
 ]
 
 const MESSAGE_NAMES = setOf(MESSAGE.map(([, names]) => names).join(' '))
+const NESTED_NAMES = new Set([...MESSAGE_NAMES, ...setOf(`${ATTEMPTS} ${BACKOFF}`)])
+const RETRY_NAMES = setOf(RETRIES)
 
 const CONSUMER: DecidingOptions = {
   rules: [
@@ -99,6 +128,11 @@ const CONSUMER: DecidingOptions = {
     [
       'Use "filter".',
       `filter filterPolicy filterSubject selector headers where jobName jobNames forbiddenFlags minPriority maxPriority partition ${KEY}`,
+    ],
+    ['Use "maxDeliveries", which includes the first attempt.', ATTEMPTS],
+    [
+      'A message is redelivered until it is acknowledged. For a single attempt, set maxDeliveries to 1.',
+      'noAck autoAck',
     ],
     ['Use "order".', 'order ordered ordering fifo lifo'],
     [
@@ -114,8 +148,11 @@ const CONSUMER: DecidingOptions = {
     ['Use schedule().', 'cron crontab repeat every'],
     ['It starts at once, so call it when you are ready for messages.', 'autorun autostart paused'],
   ],
-  // In AMQP, `durable` is a flag, not a name.
-  isHarmless: (name, value) => isDefault(name, value) || (name === 'durable' && value === true),
+  isHarmless: (name, value, options) =>
+    isDefault(name, value) ||
+    // In AMQP, `durable` is a flag, not a name.
+    (name === 'durable' && value === true) ||
+    (RETRY_NAMES.has(name) && 'maxDeliveries' in options && options.maxDeliveries === Number(value) + 1),
 }
 
 const REDELIVERY: DecidingOptions = {
@@ -124,8 +161,14 @@ const REDELIVERY: DecidingOptions = {
       'Use "delayMs".',
       `${TIME} ${BACKOFF} retryAfter retryAfterMs retryAt retryIn retryInMs VisibilityTimeout`,
     ],
+    [
+      'To end the attempts, fail with an UnrecoverableError. To limit them, set "maxDeliveries" in the options of work().',
+      `${ATTEMPTS} requeue`,
+      'anyValue',
+    ],
   ],
   ignoresFalsy: true,
+  isHarmless: (name, value) => value === true && (name === 'requeue' || name === 'retry'),
 }
 
 const JOB: DecidingOptions = {
@@ -145,23 +188,32 @@ const TOPIC_SETTINGS: DecidingOptions = {
     ],
     ['Set "delayMs" in the options of publish().', DELAY],
     ['Use "dedupWindowMs".', 'dedupWindowMs'],
+    ...GROUP_RETRIES,
   ],
 }
 
 /** By method. One that selects jobs needs no entry, because it rejects unknown options by default. */
 export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefined>> = {
+  'new Sluice()': {
+    rules: [
+      [USE_MAX_DELIVERIES, JOB_ATTEMPTS],
+      ['Pass its options to publish(), or for retries to work().', 'defaultJobOptions'],
+    ],
+    isHarmless: (name, value) => name === 'defaultJobOptions' && !hasDecidingOption(value),
+  },
   'publish()': {
-    rules: [...MESSAGE, ['Pass its options directly, such as "delayMs".', NESTED]],
+    rules: [...MESSAGE, ...GROUP_RETRIES, ['Pass its options directly, such as "delayMs".', NESTED]],
     ignoresFalsy: true,
     isHarmless: isHarmlessInPublish,
   },
   'A message of publishAll()': {
-    rules: [...MESSAGE, ['Put the options next to "value".', NESTED]],
+    rules: [...MESSAGE, ...GROUP_RETRIES, ['Put the options next to "value".', NESTED]],
     ignoresFalsy: true,
-    isHarmless: (name, value) => COLUMNS.has(name) || (name !== 'opts' && isHarmlessInPublish(name, value)),
+    isHarmless: (name, value, options) =>
+      COLUMNS.has(name) || (name !== 'opts' && isHarmlessInPublish(name, value, options)),
   },
   'publishAll()': {
-    rules: [['Set it in each message.', [...MESSAGE_NAMES, NESTED].join(' ')]],
+    rules: [['Set it in each message.', [...MESSAGE_NAMES, NESTED].join(' ')], ...GROUP_RETRIES],
     isHarmless: isHarmlessInPublish,
     ignoresFalsy: true,
   },
@@ -183,10 +235,14 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
       ['Use pauseSchedule().', 'paused enabled disabled'],
       ['List the days in "cron".', 'skipDays'],
       ['Use "key".', KEY],
+      ...GROUP_RETRIES,
+      ['Pass its options directly, such as "expiresInMs".', NESTED],
     ],
     // An entry of `schedules()` reports its next run, and may be passed back with a change.
     isHarmless: (name, value, options) =>
-      isDefault(name, value) || ('id' in options && (name === 'deliverAt' || name === 'nextRunAt')),
+      isDefault(name, value) ||
+      isHarmlessNesting(name, value) ||
+      ('id' in options && (name === 'deliverAt' || name === 'nextRunAt')),
   },
   'work()': CONSUMER,
   'workBatch()': CONSUMER,
@@ -210,10 +266,13 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
   'job.status()': JOB,
   'job.result()': JOB,
   'job.cancel()': JOB,
-  'job.retry()': JOB,
+  'job.retry()': { ...JOB, rules: [...JOB.rules, ...GROUP_RETRIES] },
   'outbox()': { rules: [['Use "topics".', `${TOPIC} topic filter only include exclude`]] },
   'topic()': {
-    rules: [['Pass it to the methods of the topic.', `${TIME} ${GROUP} filter defaultJobOptions`]],
+    rules: [
+      ['Pass it to the methods of the topic.', `${TIME} ${GROUP} filter defaultJobOptions`],
+      ...GROUP_RETRIES,
+    ],
   },
   'createTopic()': TOPIC_SETTINGS,
   'alterTopic()': TOPIC_SETTINGS,
@@ -223,13 +282,20 @@ function isDefault(name: string, value: unknown): boolean {
   return DEFAULTS[name] === value
 }
 
-function isHarmlessInPublish(name: string, value: unknown): boolean {
+function isHarmlessInPublish(name: string, value: unknown, options: object): boolean {
   // Receipts name a consumer group, and rows a parent. In BullMQ and pg-boss, these options are objects.
   if (name === 'group' || name === 'parent') return typeof value !== 'object'
-  return (
-    NESTED.split(' ').includes(name) &&
-    !Object.keys(Object(value) as object).some((inner) => MESSAGE_NAMES.has(inner))
-  )
+  // The status of a job counts its past attempts, and may be published again.
+  if (name === 'attempts') return 'id' in options && 'state' in options
+  return isHarmlessNesting(name, value)
+}
+
+function isHarmlessNesting(name: string, value: unknown): boolean {
+  return NESTED.split(' ').includes(name) && !hasDecidingOption(value)
+}
+
+function hasDecidingOption(options: unknown): boolean {
+  return Object.keys(Object(options) as object).some((name) => NESTED_NAMES.has(name))
 }
 
 function setOf(names: string): ReadonlySet<string> {

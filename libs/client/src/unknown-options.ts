@@ -1,5 +1,11 @@
 import { types } from 'node:util'
-import { DECIDING_OPTIONS, type DecidingOptions, ORDINARY_WORDS, SHARED_OPTIONS } from './deciding-options.js'
+import {
+  DECIDING_OPTIONS,
+  type DecidingOptions,
+  type Rule,
+  ORDINARY_WORDS,
+  SHARED_OPTIONS,
+} from './deciding-options.js'
 
 export interface OptionNames {
   /** The method's name for the warning, such as `work()`. */
@@ -21,12 +27,12 @@ const TYPOS_MAX = 2
 const VERDICTS_MAX = 1000
 
 const warned = new Set<string>()
-/** Caches `decidingAdviceFor`, because every message of a stream may have the same unknown option. */
-const verdicts = new Map<string, string | undefined>()
+/** Caches `ruleFor`, because every message of a stream may have the same unknown option. */
+const verdicts = new Map<string, Rule | undefined>()
 
 /**
- * Rejects an unknown option that decides when a job runs or which jobs are affected. Any other causes one process warning,
- * because programs written for earlier versions may pass it.
+ * Rejects an unknown option that decides when or how often a job runs, or which jobs are affected. Any other causes one
+ * process warning, because programs written for earlier versions may pass it.
  * @throws TypeError, or the result of `names.toError`
  */
 export function checkUnknownOptions(options: object, names: OptionNames): void {
@@ -38,12 +44,13 @@ function checkUnknown(name: string, options: Values, names: OptionNames): void {
   if (value === undefined) return
   const { method, toError = TypeError } = names
   const deciding = DECIDING_OPTIONS[method]
-  if (deciding !== undefined && (deciding.ignoresFalsy === true ? Boolean(value) : value !== null)) {
+  if (deciding !== undefined && value !== null) {
     const problem = `${method} has no option "${name}".`
     if (verdicts.size >= VERDICTS_MAX) verdicts.clear()
-    if (!verdicts.has(problem)) verdicts.set(problem, decidingAdviceFor(name, deciding, names))
-    const advice = verdicts.get(problem)
-    if (advice !== undefined && deciding.isHarmless?.(name, value, options) !== true) {
+    if (!verdicts.has(problem)) verdicts.set(problem, ruleFor(name, deciding, names))
+    const [advice, , scope] = verdicts.get(problem) ?? []
+    const decides = Boolean(value) || deciding.ignoresFalsy !== true || scope === 'anyValue'
+    if (advice !== undefined && decides && deciding.isHarmless?.(name, value, options) !== true) {
       // As in `{ ...row, deliverAt: row.run_at }`.
       const isApplied = [...names.known].some(
         (own) => isSame(options[own], value) && advice.includes(`"${own}"`),
@@ -88,20 +95,16 @@ export function warnOnce(
 }
 
 /** Returns `undefined` for a harmless option. */
-function decidingAdviceFor(
-  name: string,
-  { rules }: DecidingOptions,
-  { known }: OptionNames,
-): string | undefined {
+function ruleFor(name: string, { rules }: DecidingOptions, { known }: OptionNames): Rule | undefined {
   const plain = plainOf(name)
   const [closest] = rules
-    .flatMap(([advice, options]) =>
-      options.split(/\s+/).map((option) => ({ advice, option, typos: typosBetween(plain, plainOf(option)) })),
+    .flatMap((rule) =>
+      rule[1].split(/\s+/).map((option) => ({ rule, option, typos: typosBetween(plain, plainOf(option)) })),
     )
     .filter(({ option, typos }) => typos === 0 || (typos === 1 && mayBeTypo(plain, option, known)))
     .sort((a, b) => a.typos - b.typos)
   if (closest === undefined) return undefined
-  return known.has(closest.option) ? `Did you mean "${closest.option}"?` : closest.advice
+  return known.has(closest.option) ? [`Did you mean "${closest.option}"?`, closest.option] : closest.rule
 }
 
 function mayBeTypo(plain: string, option: string, known: ReadonlySet<string>): boolean {

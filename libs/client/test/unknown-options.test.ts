@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
+import { nackDelayOf } from '../src/consume/message-options.js'
 import { Sluice } from '../src/index.js'
 import { failure, placesOf, StubCluster } from './stub-cluster.js'
 
@@ -17,6 +18,10 @@ afterEach(async () => {
   await stub.stop()
 })
 
+const ANY = {
+  '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) },
+} as const
+
 const CALLS = {
   publish: (options: object) => sluice.publish('t', '', options),
   outbox: (options: object) => sluice.publish('t', '', { ...options, transaction: {} }),
@@ -30,6 +35,11 @@ const CALLS = {
   retry: (options: object) => sluice.job('t.1:0:0').retry(...([options] as unknown as [])),
   keyBacklogs: (options: object) => sluice.keyBacklogs('t', options),
   createTopic: (options: object) => sluice.createTopic('t', options),
+  workBatch: (options: object) => sluice.workBatch('t', options, () => undefined),
+  subscribe: (options: object) => sluice.subscribe('t', options),
+  topic: (options: object) => sluice.topic('t', ANY, options),
+  typed: (options: object) => sluice.topic('t', ANY).publish('', options),
+  client: (options: object) => new Sluice(stub.url, options).close(),
 }
 
 test.each([
@@ -65,6 +75,40 @@ test.each([
   expect(stub.requests).toEqual([])
 })
 
+const ATTEMPTS =
+  'attempts retryLimit retry_limit maxAttempts max_attempts retries maxRetries retry tries max_deliver atempts'
+const SETTINGS = `${ATTEMPTS} maxDeliveries max_deliveries deliveriesMax backoff backoffMs retry_delay retryBackoff`
+
+test.each<[keyof typeof CALLS, string]>([
+  ['publish', SETTINGS],
+  ['outbox', SETTINGS],
+  ['message', SETTINGS],
+  ['publishAll', SETTINGS],
+  ['typed', SETTINGS],
+  ['schedule', SETTINGS],
+  ['topic', SETTINGS],
+  ['createTopic', SETTINGS],
+  ['retry', SETTINGS],
+  ['client', 'attempts retryLimit maxDeliveries'],
+  ['work', `${ATTEMPTS} max_deliveries maxStalledCount`],
+  ['workBatch', ATTEMPTS],
+  ['subscribe', ATTEMPTS],
+])('%s rejects an option for retries, even 0 or false, and names the right one', async (call, names) => {
+  for (const name of names.split(' '))
+    for (const value of [1, 0, false])
+      await expect(Promise.resolve({ [name]: value }).then<unknown>(CALLS[call])).rejects.toThrow(
+        new RegExp(`has no option "${name}".*"(maxDeliveries|backoffMs)"`),
+      )
+  expect(stub.requests).toEqual([])
+})
+
+test('a nack rejects an option that would end or limit the attempts', () => {
+  jest.spyOn(process, 'emitWarning').mockReturnValue()
+  for (const options of [{ requeue: false }, { retry: false }, { maxRetries: 0 }])
+    expect(() => nackDelayOf(options as never)).toThrow('UnrecoverableError')
+  expect(nackDelayOf({ requeue: true } as never)).toBeUndefined()
+})
+
 test('a harmless or empty option only causes a warning, which does not excuse a later value', async () => {
   const warn = jest.spyOn(process, 'emitWarning').mockReturnValue()
   const options = { priority: 1, removeOnComplete: true, relay: 1, meta: 1, name: 'a', delay: 0, runAt: null }
@@ -83,7 +127,9 @@ test.each<[keyof typeof CALLS, object]>([
   ['publishAll', { group: 'g' }],
   ['publish', { opts: { removeOnComplete: true } }],
   ['message', { parent: 7, children: 2, option: 'a' }],
-  ['work', { autorun: true }],
+  ['message', { id: 'a', state: 'failed', attempts: 5, retried: true, retry_count: 2 }],
+  ['work', { autorun: true, noAck: false }],
+  ['work', { attempts: 3, retryLimit: 2, maxDeliveries: 3 }],
   ['schedule', { id: 's', state: 'active', deliverAt: 5, nextRunAt: 5, enabled: true, immediately: false }],
   ['schedules', { timeoutMs: 5 }],
   ['work', { partitions: 3, fromBeginning: true, durable: true, groupId: 'g', group: 'g' }],
@@ -113,6 +159,11 @@ test.each<[keyof typeof CALLS, object]>([
   ['publish', { opts: { delay: 5 } }],
   ['publishAll', { opts: { delay: 5 } }],
   ['message', { parent: { id: '1' } }],
+  ['publish', { opts: { attempts: 1 } }],
+  ['schedule', { opts: { attempts: 1 } }],
+  ['client', { defaultJobOptions: { attempts: 1 } }],
+  ['work', { attempts: 1, maxDeliveries: 3 }],
+  ['work', { noAck: true }],
 ])('%s rejects %j', async (call, options) => {
   await expect(Promise.resolve(options).then<unknown>(CALLS[call])).rejects.toThrow('has no option')
 })

@@ -107,15 +107,6 @@ const WORK = {
 
 /** Advice for the option names of BullMQ, pg-boss, KafkaJS, NATS and SQS. */
 const CONSUMER_HINTS = hintsFor({
-  '"maxDeliveries", which includes the first attempt': [
-    'attempts',
-    'maxAttempts',
-    'retries',
-    'maxRetries',
-    'retry',
-    'retryLimit',
-    'max_deliver',
-  ],
   '"leaseMs"': ['lockDuration', 'visibilityTimeout', 'ackWait', 'ack_wait'],
   '"deadLetterTopic"': ['deadLetter', 'deadLetterQueue', 'dlq'],
   '"keyConcurrency"': ['groupConcurrency'],

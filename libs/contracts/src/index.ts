@@ -72,7 +72,7 @@ export {
   type RelayedRequest,
 } from './calls/relayed-request.js'
 export type { TraceContext } from './calls/trace-context.js'
-export { isDeciding } from './deciding-fields.js'
+export { isDeciding, retrySettingOf } from './deciding-fields.js'
 export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
 export { openApiDocument } from './openapi.js'
 export { errorBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'

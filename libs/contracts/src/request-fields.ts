@@ -1,5 +1,5 @@
 import { BrokerError, type TopicName, toTopicName } from '@sluice/domain'
-import { alternativesTo } from './deciding-fields.js'
+import { alternativesTo, retrySettingOf } from './deciding-fields.js'
 
 export interface Bounds {
   readonly min: number
@@ -72,12 +72,20 @@ export class RequestFields {
 
 function unknownField(name: string, allowed: ReadonlySet<string>): BrokerError {
   const meant = alternativesTo(name, allowed)
-  const advice = meant.length === 0 ? '' : ` (use ${meant.join(' or ')})`
+  const advice = meant.length === 0 ? retryAdviceFor(name) : ` (use ${meant.join(' or ')})`
   return new BrokerError(
     'INVALID_REQUEST',
     `unknown field ${shown(name)}${advice}; the valid fields are ${[...allowed].join(', ')}`,
     { field: shownName(name) },
   )
+}
+
+/** Says where a field for retries belongs, as a suffix of an error message. It is empty for any other field. */
+export function retryAdviceFor(name: string): string {
+  const setting = retrySettingOf(name)
+  return setting === undefined
+    ? ''
+    : ` (retries are a setting of the consumer group: set ${setting} in the body of POST /consumer/register or PATCH /groups/{group})`
 }
 
 /** Merges the fields of several parts of a request. A later part overrides an earlier one, except with `null`. */

@@ -36,6 +36,7 @@ export const deleteClients = defineOperation({
         ),
         dry_run: withDefault(BOOLEAN, false, 'Counts all matching clients, and deletes nothing.'),
       },
+      isBulk: true,
     },
     ({ type, topic, inactive_ms, include_groups, dry_run }): ClientDeletion => {
       if (include_groups && type === 'producer')

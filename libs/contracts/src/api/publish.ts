@@ -1,6 +1,6 @@
 import { defineOperation } from '../definition/operation.js'
 import { parsePublishRequest } from '../parsers/produce-request.js'
-import { invalidField, shownName } from '../request-fields.js'
+import { invalidField, retryAdviceFor, shownName } from '../request-fields.js'
 import {
   batchField,
   messageFields,
@@ -30,7 +30,10 @@ export const publish = defineOperation({
     parse({ params, query, body }) {
       const [name] = Object.keys(query ?? {})
       if (name !== undefined)
-        throw invalidField(shownName(name), 'is in the query, but this route reads only its JSON body')
+        throw invalidField(
+          shownName(name),
+          `is in the query, but this route reads only its JSON body${retryAdviceFor(name)}`,
+        )
       return parsePublishRequest((params as { readonly topic?: string }).topic, body)
     },
   },

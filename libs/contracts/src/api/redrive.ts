@@ -66,6 +66,7 @@ export const redrive = defineOperation({
         ),
       },
       input: ({ body }) => body ?? {},
+      isBulk: true,
     },
     ({ topic, to, group, partition, offset, dry_run, max_messages, rate }): RedriveRequest => {
       if (partition !== undefined && offset === undefined)

@@ -1,5 +1,12 @@
-import { isDeciding } from '../deciding-fields.js'
-import { invalidField, RequestFields, shownName, TOPIC_SPELLINGS_ALL } from '../request-fields.js'
+import { isDeciding, isDryRun, isSelector } from '../deciding-fields.js'
+import {
+  invalidField,
+  RequestFields,
+  retryAdviceFor,
+  shown,
+  shownName,
+  TOPIC_SPELLINGS_ALL,
+} from '../request-fields.js'
 import { type Fields, namesOf, readFields, type ValuesOf } from './fields.js'
 
 export interface RequestParts {
@@ -20,7 +27,6 @@ export interface RequestDefinition<Request> {
 }
 
 const PLACES = ['query', 'body'] as const
-const NO_NAMES: ReadonlySet<string> = new Set()
 
 /** The query string and the body are ignored. */
 export const NO_FIELDS: RequestDefinition<undefined> = { parse: () => undefined }
@@ -32,32 +38,54 @@ export const NO_FIELDS: RequestDefinition<undefined> = { parse: () => undefined 
 export const bodyOrQuery = ({ body, query }: RequestParts): unknown => body ?? query
 
 /**
- * Rejects a field that the route would ignore, if it is one of `names`, or decides when or which. Released programs may send
- * other fields there, or repeat those that are read.
+ * Rejects a field that the route would ignore, if it decides when, how often or which, or if `matters` says so. That includes a
+ * field with different values in the query and the body. Released programs may send other fields there, or repeat those that are read.
  * @param input what the route reads
  * @returns `input`
  * @throws BrokerError INVALID_REQUEST
  */
-export function rejectUnread(parts: RequestParts, input: unknown, names = NO_NAMES): unknown {
+export function rejectUnread(
+  parts: RequestParts,
+  input: unknown,
+  matters?: (name: string) => boolean,
+): unknown {
   for (const place of PLACES) {
     const part = parts[place]
     if (part === input || typeof part !== 'object' || part === null) continue
     if (Array.isArray(part) || ArrayBuffer.isView(part)) continue
     for (const [name, value] of Object.entries(part)) {
-      if (value === null || value === '' || name in Object(parts.params)) continue
-      if ((isDeciding(name) || names.has(name)) && !isRead(name, input))
-        throw invalidField(shownName(name), `is in the ${place}, where this route does not read it`)
+      // A bare `?dry_run` asks for one.
+      if (value === null || (value === '' && !isDryRun(name)) || name in Object(parts.params)) continue
+      if (!isDeciding(name) && matters?.(name) !== true) continue
+      const read = readValue(name, input)
+      if (read === undefined)
+        throw invalidField(
+          shownName(name),
+          `is in the ${place}, where this route does not read it${retryAdviceFor(name)}`,
+        )
+      if (!isSame(value, read))
+        throw invalidField(
+          shownName(name),
+          `is ${shown(value)} in the ${place}, but ${shown(read)} in the ${place === 'query' ? 'body' : 'query'}; send it only once`,
+        )
     }
   }
   return input
 }
 
-function isRead(name: string, input: unknown): boolean {
+function readValue(name: string, input: unknown): unknown {
   const fields = Object(input) as Record<string, unknown>
   const spellings: readonly string[] = TOPIC_SPELLINGS_ALL.some((one) => one === name)
-    ? TOPIC_SPELLINGS_ALL
+    ? [name, ...TOPIC_SPELLINGS_ALL]
     : [name]
-  return spellings.some((one) => fields[one] !== undefined && fields[one] !== null)
+  return spellings.map((one) => fields[one]).find((value) => value !== undefined && value !== null)
+}
+
+/** A query has only strings, and repeats a name for a list. */
+function isSame(a: unknown, b: unknown): boolean {
+  const textOf = (value: unknown): string =>
+    JSON.stringify([value].flat().map((item) => (typeof item === 'string' ? item : JSON.stringify(item))))
+  return a === b || textOf(a) === textOf(b)
 }
 
 interface Declaration<Params extends Fields, Others extends Fields> {
@@ -69,6 +97,8 @@ interface Declaration<Params extends Fields, Others extends Fields> {
   readonly input?: (parts: RequestParts) => unknown
   /** Field names that are accepted, but neither documented nor parsed. */
   readonly tolerated?: readonly string[]
+  /** Set if the operation affects everything that its fields do not exclude, so that no selector may be ignored. */
+  readonly isBulk?: true
 }
 
 /** An empty set of fields, for an operation that declares no path parameters, or no query and no body. */
@@ -80,11 +110,12 @@ type NoFields = Readonly<Record<never, never>>
  * @param toRequest checks the rules that concern several fields, and builds the request for the handler
  */
 export function validated<Request, Params extends Fields = NoFields, Others extends Fields = NoFields>(
-  { params, query, body, input, tolerated = [] }: Declaration<Params, Others>,
+  { params, query, body, input, tolerated = [], isBulk }: Declaration<Params, Others>,
   toRequest: (values: ValuesOf<Params> & ValuesOf<Others>, input: RequestFields) => Request,
 ): RequestDefinition<Request> {
   const fields: Fields = body ?? query ?? {}
   const names = new Set([...namesOf(fields), ...tolerated])
+  const matters = (name: string): boolean => names.has(name) || (isBulk === true && isSelector(name))
   const paramNames = new Set(namesOf(params ?? {}))
   const inputOf =
     input ??
@@ -97,7 +128,7 @@ export function validated<Request, Params extends Fields = NoFields, Others exte
     parse(parts) {
       const read = inputOf(parts)
       const given = new RequestFields(read, names)
-      rejectUnread(parts, read, names)
+      rejectUnread(parts, read, matters)
       const values = {
         ...(params === undefined ? {} : readFields(params, new RequestFields(parts.params, paramNames))),
         ...readFields(fields, given),

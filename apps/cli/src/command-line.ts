@@ -5,6 +5,7 @@ import { addBackupCommands } from './commands/backup-commands.js'
 import { createCommandContext } from './commands/command-context.js'
 import { loadEnvFile } from './settings/env-file.js'
 import { isInstalledPackage } from './installation.js'
+import { retryFlagAdvice } from './retry-advice.js'
 import {
   addBrokerCommand,
   addStartCommand,
@@ -43,6 +44,7 @@ export function createProgram(context = createCommandContext()): Command {
     .version(BUILD_VERSION, '-v, --version')
     // Keeps the help wrapped at 80 columns even next to a flag with two long names.
     .configureHelp({ minWidthToWrap: 30 })
+    .configureOutput({ outputError: (text, write) => write(text + retryFlagAdvice(text)) })
     .hook('preAction', (_, command) => context.setFlags(command.optsWithGlobals()))
 
   addStartCommand(program, context)

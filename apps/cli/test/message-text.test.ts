@@ -79,6 +79,7 @@ test('the JSON output of consume is valid input for produce', () => {
   expect(messageOfLine('{"value":{"id":7}}', { headers: {}, isJson: true })).toEqual({ message: '{"id":7}' })
   for (const [wrong, reason] of [
     ['{"value":1,"kye":"k"}', 'unknown field "kye"'],
+    ['{"value":1,"attempts":1}', 'sluice group alter --max-deliveries'],
     ['{"key":"k"}', 'exactly one of value and value_base64'],
     ['{"value_base64":"?"}', 'value_base64 is not base64'],
     ['{"value":1,"headers":{"a":1}}', 'headers must be an object with string values'],

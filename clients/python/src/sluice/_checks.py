@@ -24,18 +24,33 @@ _OTHER_NAMES = {
     "dedup_key": ("jobid", "taskid", "singletonkey", "messagededuplicationid"),
     "key": ("messagegroupid", "routingkey", "partitionkey"),
 }
+#: The options of a worker that other job queues take for each job, in the same spelling.
+_RETRY_OPTIONS = {
+    "max_deliveries": re.compile(
+        "(max|num)?(attempts|tries|retries|retry)|retry(limit|count|policy)|maxdeliver(ies)?|deliveriesmax"
+    ),
+    "backoff": re.compile("backoff.*|retry(delay.*|backoff.*|jitter|intervals?)"),
+}
 
 
 def check_options(options: Mapping[str, object], checks: Mapping[str, Check]) -> dict[str, Any]:
     """Rejects unknown options, and omits those that are `None`."""
     for option in options:
         if option not in checks:
-            plain = option.replace("_", "").lower()
-            meant = [own for own, others in _OTHER_NAMES.items() if own in checks and plain in others]
-            similar = meant or difflib.get_close_matches(option, checks, n=1)
-            advice = f"Did you mean {similar[0]!r}?" if similar else f"The options are {', '.join(checks)}."
-            raise TypeError(f"There is no option {option!r}. {advice}")
+            raise TypeError(f"There is no option {option!r}. {_advice(option, checks)}")
     return {option: checks[option](value, option) for option, value in options.items() if value is not None}
+
+
+def _advice(option: str, checks: Mapping[str, Check]) -> str:
+    plain = option.replace("_", "").lower()
+    retry = next((own for own, others in _RETRY_OPTIONS.items() if others.fullmatch(plain)), None)
+    if retry is not None and retry not in checks:
+        return f"Retries are a setting of the consumer group. Pass {retry!r} to work()."
+    if retry == "max_deliveries":
+        return "Use 'max_deliveries', which includes the first attempt."
+    meant = [own for own, others in _OTHER_NAMES.items() if own in checks and plain in others]
+    similar = meant or difflib.get_close_matches(option, checks, n=1)
+    return f"Did you mean {similar[0]!r}?" if similar else f"The options are {', '.join(checks)}."
 
 
 def text(value: object, name: str) -> str:

@@ -1,5 +1,6 @@
 import { toTimestamp } from '@sluice/contracts'
 import { memberSources } from '@sluice/foundation'
+import { retryAdvice } from '../../../retry-advice.js'
 
 interface DelayFields {
   readonly delay_ms?: number | undefined
@@ -128,7 +129,7 @@ function messageOfJson(text: string, { key: commonKey, headers: common }: LineFo
   if (unknown !== undefined)
     throw new Error(
       `unknown field ${JSON.stringify(unknown)}; the fields are ${[...JSON_FIELDS].join(', ')}. ` +
-        'To publish each line as it is, leave out --json',
+        (retryAdvice(unknown) ?? 'To publish each line as it is, leave out --json'),
     )
   const { key = commonKey, key_base64: keyBytes, timestamp } = fields
   const value = valueOf(fields, text)

@@ -9,7 +9,18 @@ const SEGMENTS_PER_DISK = 128
  * The writes that continue after publishing has stopped, because they drain a backlog or free space. Each stops when
  * the free space falls below this fraction of `stopBytes`, so that it cannot starve those after it.
  */
-const FLOORS = { compaction: 5 / 8, 'dead-letters': 3 / 8, reclamation: 1 / 4, 'group-log': 1 / 16 } as const
+const FLOORS = {
+  compaction: 5 / 8,
+  /** Only a round that is already logged, because a cancellation of its topic's jobs waits for it. */
+  releases: 1 / 2,
+  'dead-letters': 3 / 8,
+  reclamation: 1 / 4,
+  /** The entries of a schedule log that cancel or pause. Below the floor of dead letters, they have an allowance. */
+  cancellations: 1 / 16,
+  'group-log': 1 / 16,
+} as const
+/** A byte is stored about four times, so the allowance fits between the floors of dead letters and of reclamation. */
+const ALLOWANCE = 1 / 32
 
 export type EssentialWrite = keyof typeof FLOORS
 
@@ -30,6 +41,17 @@ export function diskBudget(disk: { readonly totalBytes: number }, segmentBytes: 
 /** Returns the free space that a kind of write must leave. */
 export function floorBytes({ stopBytes }: DiskBudget, write: EssentialWrite): number {
   return stopBytes * FLOORS[write]
+}
+
+/** Returns how much cancellations may write below the floor of dead letters. */
+export function allowanceBytes({ stopBytes }: DiskBudget): number {
+  return stopBytes * ALLOWANCE
+}
+
+/** Returns the flush backlog above which a write is rejected. Publishing alone cannot use up the room of those that end work. */
+export function backlogBytesMax(unflushedBytesMax: number, write: EssentialWrite | undefined): number {
+  const endsWork = write === 'cancellations' || write === 'group-log'
+  return unflushedBytesMax * (endsWork ? 2 : write === 'releases' ? 1.5 : 1)
 }
 
 export function segmentBytesOn({ totalBytes }: { readonly totalBytes: number }, bytesMax: number): number {

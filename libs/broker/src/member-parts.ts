@@ -26,7 +26,7 @@ export interface MemberParts {
   readonly wal: Wal
   readonly marks: MarkStore
   /** Describes the lack of disk space that blocks publishing, or returns `undefined` if there is enough. */
-  readonly diskShortage: (write?: EssentialWrite) => string | undefined
+  readonly diskShortage: (write?: EssentialWrite, sizeBytes?: number) => string | undefined
   readonly diskStats: () => BrokerStats['disk']
   readonly latencyMeters: { readonly disk: LatencyMeter; readonly database: LatencyMeter }
   readonly starts: number

@@ -134,7 +134,7 @@ export class Membership {
       stores,
       wal: log.wal,
       marks: storage.marks,
-      diskShortage: (write) => disk.shortageFor(write),
+      diskShortage: (write, sizeBytes) => disk.shortageFor(write, sizeBytes),
       diskStats: () => disk.stats,
       latencyMeters: storage.latencyMeters,
       starts,

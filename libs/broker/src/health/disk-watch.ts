@@ -1,7 +1,7 @@
 import type { BrokerStats } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { Logger } from 'pino'
-import { diskBudget, type EssentialWrite, floorBytes } from '../disk-budget.js'
+import { allowanceBytes, diskBudget, type EssentialWrite, floorBytes } from '../disk-budget.js'
 import { type DiskSpace, usableBytes } from './disk-space.js'
 
 export interface DiskWatchParts {
@@ -37,6 +37,8 @@ export class DiskWatch {
   #checkedAtMs = 0
   #isNearlyFull = false
   #shortage: string | undefined
+  /** The part of the allowance that cancellations have used. */
+  #allowedBytes = 0
 
   constructor(parts: DiskWatchParts) {
     this.#parts = parts
@@ -51,12 +53,19 @@ export class DiskWatch {
     return !this.#isNearlyFull && this.#disk !== undefined && usableBytes(this.#disk) > AMPLE_BYTES
   }
 
-  /** Like `shortage`, but a write that is given may use part of the remaining space. */
-  shortageFor(write?: EssentialWrite): string | undefined {
+  /**
+   * Like `shortage`, but a write that is given may use part of the remaining space.
+   * @param sizeBytes counts against the write's allowance, if it is admitted
+   */
+  shortageFor(write?: EssentialWrite, sizeBytes = 0): string | undefined {
     const disk = this.#disk
     if (this.#shortage === undefined || write === undefined || disk === undefined) return this.#shortage
-    const floor = floorBytes(diskBudget(disk, this.#parts.segmentBytes), write)
-    return disk.freeBytes < floor ? this.#shortage : undefined
+    const budget = diskBudget(disk, this.#parts.segmentBytes)
+    if (disk.freeBytes < floorBytes(budget, write)) return this.#shortage
+    if (write !== 'cancellations' || disk.freeBytes >= floorBytes(budget, 'dead-letters')) return undefined
+    if (this.#allowedBytes >= allowanceBytes(budget)) return this.#shortage
+    this.#allowedBytes += sizeBytes
+    return undefined
   }
 
   /** The last measurement, or `undefined` if the file system does not report its size. */
@@ -70,9 +79,10 @@ export class DiskWatch {
   /** Call it after each write to the log. */
   written(): void {
     const intervalMs = this.hasAmpleSpace ? AMPLE_CHECK_MS : BUSY_CHECK_MS
+    if (this.#parts.clock.monotonic() - this.#checkedAtMs < intervalMs) return
     // A check of a nearly full disk also queries the other brokers.
-    if (!this.#isNearlyFull && this.#parts.clock.monotonic() - this.#checkedAtMs >= intervalMs)
-      void this.check()
+    if (this.#isNearlyFull) this.#measure().catch(() => undefined)
+    else void this.check()
   }
 
   check(): Promise<void> {
@@ -81,12 +91,10 @@ export class DiskWatch {
   }
 
   async #check(): Promise<void> {
-    const { fullestDisk, segmentBytes, changed, clock, logger } = this.#parts
+    const { segmentBytes, changed, logger } = this.#parts
     const hadRoom = this.#shortage === undefined
-    this.#checkedAtMs = clock.monotonic()
     try {
-      const disk = await fullestDisk()
-      this.#disk = disk
+      const disk = await this.#measure()
       const free = usableBytes(disk)
       const { stopBytes, resumeBytes } = diskBudget(disk, segmentBytes)
       this.#isNearlyFull = free < (this.#isNearlyFull ? resumeBytes : stopBytes)
@@ -100,6 +108,14 @@ export class DiskWatch {
     if (this.#shortage === undefined) logger.info('disk space is available again; publishing has resumed')
     else logger.error({ reason: this.#shortage }, 'this broker is rejecting produce requests')
     changed()
+  }
+
+  async #measure(): Promise<DiskSpace> {
+    const { fullestDisk, segmentBytes, clock } = this.#parts
+    this.#checkedAtMs = clock.monotonic()
+    const disk = (this.#disk = await fullestDisk())
+    if (disk.freeBytes >= floorBytes(diskBudget(disk, segmentBytes), 'dead-letters')) this.#allowedBytes = 0
+    return disk
   }
 
   /** Returns true if a majority of all brokers have this much free space. This broker counts as having none. */

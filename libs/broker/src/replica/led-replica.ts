@@ -26,6 +26,6 @@ export interface LedReplica {
   readonly missingKeys: MissingKeys | undefined
   readonly consumers: CommittedConsumers
   compactedIndex: number
-  shortageFor(write: EssentialWrite): string | undefined
+  shortageFor(write: EssentialWrite, sizeBytes?: number): string | undefined
   notLeader(): BrokerError
 }

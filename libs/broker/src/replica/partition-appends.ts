@@ -39,6 +39,7 @@ import {
   type StrictSequence,
   unpackIds,
 } from '@sluice/partition'
+import type { EssentialWrite } from '../disk-budget.js'
 import type { KeyHolds } from './key-holds.js'
 import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
@@ -86,6 +87,7 @@ export class PartitionAppends {
    * @param strict given for a Kafka producer, whose batches are deduplicated only by their sequence numbers
    * @param inPlace the log may keep and change the batch's memory and the byte before it; otherwise the batch is copied
    * before this returns
+   * @param write given for a batch that may continue during a shortage
    * @throws BrokerError CORRUPT_BATCH, OVERLOADED, NOT_LEADER, STALE_SEQUENCE, SOURCE_BEHIND, SOURCE_LIMIT
    * @throws TransactionRejected
    */
@@ -94,6 +96,7 @@ export class PartitionAppends {
     acks: Durability = 'quorum',
     strict?: StrictSequence,
     inPlace = false,
+    write?: EssentialWrite,
   ): Promise<RpcResponse<'PRODUCE'>> {
     const header = verifyRecordBatch(batch)
     if (isSparse(header))
@@ -102,12 +105,10 @@ export class PartitionAppends {
         outcome: 'no',
       })
     const { projection } = this.#leader
-    let { shortage } = this.#replica
-    if (shortage !== undefined && isDeadLetterBatch(batch))
-      shortage = this.#replica.shortageFor('dead-letters')
-    if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
     // A batch is deduplicated either by its producer's sequence number or by its source position.
     const source = header.producerId < 0n ? sourcePositionOf(batch) : undefined
+    const shortage = this.#shortageFor(batch, source, write)
+    if (shortage !== undefined) throw new BrokerError('OVERLOADED', shortage, { component: 'broker' })
     const plan =
       source === undefined ? projection.planAppend(header, strict) : projection.planSourceAppend(source)
     if (plan.kind !== 'append') return this.#decline(plan, header.recordCount)
@@ -238,6 +239,20 @@ export class PartitionAppends {
     const appendedAt = this.#replica.appendTime
     await this.#proposals.propose(encodeHeldKeys({ tickets: added.map((row) => ({ ...row, appendedAt })) }))
       .decided
+  }
+
+  #shortageFor(
+    batch: Uint8Array,
+    source: SourcePosition | undefined,
+    write: EssentialWrite | undefined,
+  ): string | undefined {
+    const { shortage } = this.#replica
+    if (shortage === undefined) return undefined
+    // A new leader of a schedule log sends the last round again, which stores nothing.
+    if (source !== undefined && this.#leader.projection.planSourceAppend(source).kind !== 'append')
+      return undefined
+    write ??= isRelease(source) ? 'releases' : isDeadLetterBatch(batch) ? 'dead-letters' : undefined
+    return write === undefined ? shortage : this.#replica.shortageFor(write, batch.length)
   }
 
   /** Returns the principal that a new batch's log entry names, and the id that replaces its producer's. */

@@ -22,7 +22,7 @@ import {
   type StateMachine,
   WalCorruptError,
 } from '@sluice/raft'
-import type { EssentialWrite } from '../disk-budget.js'
+import { backlogBytesMax, type EssentialWrite } from '../disk-budget.js'
 import { abortedTailOf } from './aborted-batches.js'
 import { AppendClock } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
@@ -180,11 +180,11 @@ export class PartitionReplica implements StateMachine {
   }
 
   /** Like `shortage`, for a write that may continue on a nearly full disk. */
-  shortageFor(write: EssentialWrite | undefined): string | undefined {
+  shortageFor(write: EssentialWrite | undefined, sizeBytes?: number): string | undefined {
     const unflushedBytes = this.#owner.backlogBytes(this)
-    if (unflushedBytes > this.#limits.unflushedBytesMax)
+    if (unflushedBytes > backlogBytesMax(this.#limits.unflushedBytesMax, write))
       return `${unflushedBytes} bytes are waiting to be flushed to the database, which is slow, down, or rejecting them`
-    return this.#limits.diskShortage(write)
+    return this.#limits.diskShortage(write, sizeBytes)
   }
 
   /** True if background work can add to the flush backlog without causing a shortage. */

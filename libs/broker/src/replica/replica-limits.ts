@@ -22,5 +22,5 @@ export interface ReplicaLimits {
   readonly clock: Clock
   /** The highest feature level whose formats this broker may write. It never decreases. */
   readonly featureLevel: () => number
-  readonly diskShortage: (write?: EssentialWrite) => string | undefined
+  readonly diskShortage: (write?: EssentialWrite, sizeBytes?: number) => string | undefined
 }

@@ -119,8 +119,8 @@ async function schedule(
   acks: Durability,
 ): Promise<RpcResponse<'PRODUCE'>> {
   const scheduler = parts.schedulers.of(leader.replica)
-  await scheduler.admit()
-  const result = await leader.appends.produce(batch, acks)
+  const write = await scheduler.admit(batch)
+  const result = await leader.appends.produce(batch, acks, undefined, false, write)
   scheduler.wake()
   return result
 }

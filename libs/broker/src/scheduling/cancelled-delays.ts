@@ -21,7 +21,7 @@ const PAGE_RECORDS_MAX = 500
 const EXPIRY_GAP_MS = 60_000
 
 interface Turn {
-  append(entries: readonly ScheduleEntry[]): Promise<void>
+  appendAs(write: 'cancellations', entries: readonly ScheduleEntry[]): Promise<void>
 }
 
 /** Tracks the records of cancelled jobs in a schedule log's index. Lists read them, and they are never due. */
@@ -100,7 +100,10 @@ export class CancelledDelays {
     if (records.length === 0) return
     const evictions = this.#evictions(records.length)
     while (records.length > 0)
-      await turn.append([...records.splice(0, PAGE_RECORDS_MAX).map(additionOf), ...evictions.splice(0)])
+      await turn.appendAs('cancellations', [
+        ...records.splice(0, PAGE_RECORDS_MAX).map(additionOf),
+        ...evictions.splice(0),
+      ])
     this.#unlogged.clear()
   }
 
@@ -115,7 +118,7 @@ export class CancelledDelays {
     const keptMs = periods.length === 0 ? RESULT_RETENTION_MS_DEFAULT : Math.max(...periods)
     const before = (expiryTime(clock, keptMs) ?? 0) - keptMs
     const expired = [...this.#keys.values()].filter(([dueAt]) => CANCELLED_TO - dueAt <= before)
-    if (expired.length > 0) await turn.append(expired.map(removalOf))
+    if (expired.length > 0) await turn.appendAs('cancellations', expired.map(removalOf))
   }
 
   #evictions(addedCount: number): ScheduleEntry[] {

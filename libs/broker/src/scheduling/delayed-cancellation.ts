@@ -100,5 +100,6 @@ async function cancelAll(turn: ScheduleTurn, cancelled: readonly IndexedMessage[
       ? { kind: 'remove', key: scheduledKeyOf(message) }
       : { kind: 'cancel', name: message.name },
   )
-  if (entries.length > 0) await turn.append([...entries, ...turn.recordsOfCancelled(cancelled)])
+  if (entries.length > 0)
+    await turn.appendAs('cancellations', [...entries, ...turn.recordsOfCancelled(cancelled)])
 }

@@ -49,7 +49,7 @@ export async function cleanLog(
     .withoutReplaced(waiting)
     .map((message): ScheduleEntry => ({ kind: 'add', message, sequence: message.sequence }))
   // The empty round keeps the newest position in the log, for a replica that rebuilds its index.
-  await turn.append([{ kind: 'round', round: turn.nextRound([], now) }, ...copies])
+  await turn.appendAs('compaction', [{ kind: 'round', round: turn.nextRound([], now) }, ...copies])
   await leader.trim(end)
   return now
 }

@@ -57,7 +57,11 @@ export async function beginRound(
     hasFeature(turn.leader.replica.featureLevel, 'heldKeys') ||
     messages.some(({ details }) => (details.dedupKey ?? details.dedupGroup ?? details.progress) !== undefined)
   const round = turn.nextRound(messages.map(scheduledKeyOf), now, hasNames ? namesOf(messages) : undefined)
-  await turn.append([{ kind: 'round', round }, ...nextTicks])
+  // An empty round only completes the previous one, for which a cancellation may be waiting.
+  await turn.appendAs(due.length === 0 ? 'cancellations' : undefined, [
+    { kind: 'round', round },
+    ...nextTicks,
+  ])
   return { round, messages, endsSchedule: nextTicks.some(({ message }) => !hasNextTick(message)) }
 }
 

@@ -117,15 +117,15 @@ class EditBatch {
 
   #set(name: string, wanted: ScheduledMessage, now: number): EditResult | BrokerError {
     const known = this.#schedule(name)
-    if (known === undefined) {
-      const full = this.#checkRoom(this.#addedCount)
-      if (full !== undefined) return full
-      this.#addedCount++
-    }
+    const full = known === undefined ? this.#checkRoom(this.#addedCount) : undefined
+    if (full !== undefined) return full
     const message = redefined(known, wanted, now)
     const isChanged = known === undefined || contentOf(known) !== contentOf(message)
     if (!isChanged && known.details.setBy?.name === message.details.setBy?.name)
       return { schedule: known, isChanged }
+    const shortage = this.#shortage()
+    if (shortage !== undefined) return shortage
+    if (known === undefined) this.#addedCount++
     this.#store(message)
     return { schedule: message, isChanged }
   }
@@ -141,6 +141,8 @@ class EditBatch {
           outcome: 'no',
         },
       )
+    const shortage = !isPaused && known.details.progress?.isPaused === true ? this.#shortage() : undefined
+    if (shortage !== undefined) return shortage
     const schedule = this.#claim(requestId) ? withPause(known, isPaused, now) : known
     if (schedule !== known) {
       this.#effects.set(requestId, this.#entries.length)
@@ -177,11 +179,21 @@ class EditBatch {
   async commit(): Promise<ReadonlySet<string>> {
     const { leader } = this.#turn
     this.#entries.push(...this.#turn.recordsOfCancelled(this.#cancelled))
-    await (this.#entries.length > 0 ? this.#turn.append(this.#entries, this.#effects) : leader.barrier())
+    await (this.#entries.length > 0
+      ? this.#turn.appendAs('cancellations', this.#entries, this.#effects)
+      : leader.barrier())
     const others = [...this.#requestIds].filter((id) => !this.#effects.has(id))
     // Fencing a request id keeps a delayed attempt from cancelling a later message with the same name.
     const outcomes = others.length > 0 ? await leader.appends.resolveKeys(others) : []
     return new Set([...this.#effects.keys(), ...others.filter((_, i) => outcomes[i]!.kind === 'stored')])
+  }
+
+  /** An edit that adds work is rejected on its own, so that the others in its batch can still be committed. */
+  #shortage(): BrokerError | undefined {
+    const { shortage } = this.#turn.leader.replica
+    return shortage === undefined
+      ? undefined
+      : new BrokerError('OVERLOADED', shortage, { component: 'broker' })
   }
 
   /** Returns false for a retry, which must change nothing. `commit` reports the result of its first attempt. */

@@ -22,9 +22,12 @@ import {
 import { randomId } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import type { ScheduleIndexState } from '@sluice/persistence'
+import type { EssentialWrite } from '../disk-budget.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import type { SchedulingParts } from './scheduling-parts.js'
+
+type MovedKey = Omit<DedupEntry, 'id' | 'at' | 'count'>
 
 /**
  * One decision of a schedule log's leader: it reads the index, and appends the entries that follow from it. No other
@@ -122,10 +125,20 @@ export class ScheduleTurn {
    * @param moved the dedup keys that pass to new entries
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
-  async append(
+  append(
     entries: readonly ScheduleEntry[],
     requestIds?: ReadonlyMap<string, number>,
-    moved: readonly Omit<DedupEntry, 'id' | 'at' | 'count'>[] = [],
+    moved?: readonly MovedKey[],
+  ): Promise<void> {
+    return this.appendAs(undefined, entries, requestIds, moved)
+  }
+
+  /** Like `append`, for entries that add no work, and may therefore continue after publishing has stopped. */
+  async appendAs(
+    write: EssentialWrite | undefined,
+    entries: readonly ScheduleEntry[],
+    requestIds?: ReadonlyMap<string, number>,
+    moved: readonly MovedKey[] = [],
   ): Promise<void> {
     const now = this.#parts.clock.now()
     const records = withFreedKeys(
@@ -139,9 +152,8 @@ export class ScheduleTurn {
       ...Array.from(requestIds ?? [], ([id, first]) => ({ id, first })),
       ...moved.map((key) => ({ ...key, id: randomId() })),
     ].map((key) => ({ ...key, at: now, count: 1 }))
-    await this.leader.appends.produce(
-      encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) }),
-    )
+    const batch = encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) })
+    await this.leader.appends.produce(batch, 'quorum', undefined, false, write)
   }
 
   #freedBy(entries: readonly ScheduleEntry[]): FreedKeys {

@@ -15,10 +15,12 @@ import type {
 import {
   BrokerError,
   CANCELLED_FROM,
+  decodeRecords,
   hasFeature,
   requireFeature,
   type ScheduledMessage,
   scheduledName,
+  scheduleEntryOf,
   scheduleStateOf,
   type ScheduleUsage,
   topicOfScheduleLog,
@@ -130,10 +132,11 @@ export class Scheduler {
   }
 
   /**
-   * Waits until the log can take more messages from producers.
+   * Waits until the log can take a producer's batch.
+   * @returns the kind of write as which the batch may pass a limit, if it needs to
    * @throws BrokerError OVERLOADED, SCHEDULE_LIMIT
    */
-  async admit(): Promise<void> {
+  async admit(batch: Uint8Array): Promise<'cancellations' | undefined> {
     if (this.index.lag > INDEX_LAG_MAX)
       await endedWithin([this.index.upToDate(() => undefined).catch(() => delay(RETRY_MS))], INDEX_WAIT_MS)
     if (this.index.lag > 100 * INDEX_LAG_MAX)
@@ -143,7 +146,11 @@ export class Scheduler {
         { component: 'broker' },
       )
     const full = this.#limitError(0)
+    if ((full ?? this.replica.shortage) === undefined) return undefined
+    if (decodeRecords(batch).every((record) => scheduleEntryOf(record).kind === 'cancel'))
+      return 'cancellations'
     if (full !== undefined) throw full
+    return undefined
   }
 
   /**
@@ -208,7 +215,7 @@ export class Scheduler {
       if (round?.hasSequences === true) return
       if (this.#isUnsent(round))
         throw new BrokerError('NOT_LEADER', `the leader of ${replica.info.name} has changed`)
-      await turn.append([{ kind: 'round', round: turn.nextRound([], round?.at ?? 0) }])
+      await turn.appendAs('cancellations', [{ kind: 'round', round: turn.nextRound([], round?.at ?? 0) }])
     })
     return replica.nextOffset
   }
@@ -392,6 +399,9 @@ export class Scheduler {
     const { state } = turn
     const { round } = state
     if (this.#isUnsent(round)) return { round: round!, messages: await messages.withKeys(state, round!.keys) }
+    // Whatever follows may be rejected, and the last round must not stay open until then.
+    if (this.replica.shortage !== undefined && (round?.keys.length ?? 0) > 0)
+      return beginRound(turn, [], round!.at)
     if (this.#correctedTo !== undefined)
       this.#correctedTo = await correctTicks(turn, this.#parts, this.#correctedTo)
     const now = expiryTime(clock)

@@ -126,16 +126,41 @@ test.each([
 )
 
 test.each([
-  [160, ['compaction', 'dead-letters', 'group-log']],
-  [96, ['dead-letters', 'group-log']],
-  [95, ['group-log']],
+  [160, ['compaction', 'releases', 'dead-letters', 'cancellations', 'group-log']],
+  [128, ['releases', 'dead-letters', 'cancellations', 'group-log']],
+  [96, ['dead-letters', 'cancellations', 'group-log']],
+  [95, ['cancellations', 'group-log']],
   [15, []],
 ])('with %i MiB free, the writes that continue are %j', async (free, expected) => {
   const world = open()
   world.free = free * MIB
   await world.watch.check()
-  const writes = [undefined, 'compaction', 'dead-letters', 'group-log'] as const
+  const writes = [undefined, 'compaction', 'releases', 'dead-letters', 'cancellations', 'group-log'] as const
   expect(writes.filter((write) => world.watch.shortageFor(write) === undefined)).toEqual(expected)
+})
+
+test('below 96 MiB, cancellations may write 8 MiB until that much is free again', async () => {
+  const world = open()
+  const admittedCount = async (free: number): Promise<number> => {
+    world.free = free * MIB
+    await world.watch.check()
+    const shortages = Array.from({ length: 100 }, () => world.watch.shortageFor('cancellations', MIB))
+    return shortages.filter((shortage) => shortage === undefined).length
+  }
+  const counts = []
+  for (const free of [96, 95, 95, 96, 20]) counts.push(await admittedCount(free))
+  expect(counts).toEqual([100, 8, 0, 100, 8])
+})
+
+test('the writes that continue on a nearly full disk stop at their floor, without a periodic check', async () => {
+  const world = open()
+  world.free = 100 * MIB
+  await world.watch.check()
+  world.free = 15 * MIB
+  world.clock.advance(50)
+  world.watch.written()
+  await setImmediate()
+  expect(world.watch.shortageFor('cancellations')).toBeDefined()
 })
 
 test.each([

@@ -730,6 +730,18 @@ test('a broker with a full disk rejects messages with the reason, and still serv
   expect(await one.replica.leader().appends.produce(batchOf(['c']))).toMatchObject({ baseOffset: 1 })
 })
 
+test('cancellations continue until the flush backlog is twice its limit', async () => {
+  one = await SingleReplica.start({ ...LIMITS, unflushedBytesMax: 2000 })
+  one.databaseFault = new Error('down')
+  const { appends } = one.replica.leader()
+  const batch = () => batchOf(['x'.repeat(2500)])
+  const cancel = () => appends.produce(batch(), 'quorum', undefined, false, 'cancellations')
+  await appends.produce(batch())
+  await expect(appends.produce(batch())).rejects.toMatchObject({ code: 'OVERLOADED' })
+  expect(await cancel()).toMatchObject({ baseOffset: 1 })
+  await expect(cancel()).rejects.toMatchObject({ code: 'OVERLOADED' })
+})
+
 describe('the database', () => {
   test('that fails causes OVERLOADED only at the backlog limit, and has every message once after it recovers', async () => {
     one = await SingleReplica.start({ ...LIMITS, unflushedBytesMax: 2000 })

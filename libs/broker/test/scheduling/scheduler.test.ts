@@ -374,7 +374,10 @@ test('a full log rejects messages and new schedules, but not the change of a sch
   await schedule('rx', 'old')
   await add(...Array.from({ length: 999 }, () => messageOf('', now + HOUR_MS)))
   await expect(schedule('ry', '')).rejects.toMatchObject({ code: 'SCHEDULE_LIMIT' })
-  await expect(scheduler.admit()).rejects.toMatchObject({ code: 'SCHEDULE_LIMIT' })
+  const records = [scheduleRecord({ kind: 'add', message: messageOf('', now + HOUR_MS) }, now)]
+  await expect(scheduler.admit(encodeRecordBatch({ records }))).rejects.toMatchObject({
+    code: 'SCHEDULE_LIMIT',
+  })
   expect(await schedule('rx', 'new')).toMatchObject({ isChanged: true })
 })
 

@@ -11,7 +11,8 @@ export const BROKER: readonly Limit[] = [
     unit: 'bytes',
     setting: 'BROKER_UNMATERIALISED_BYTES',
     removedBy: 'The next flush',
-    atLimit: 'Publishing fails with `OVERLOADED`.',
+    atLimit:
+      'Publishing fails with `OVERLOADED`. Cancellations, pauses and offset commits continue up to twice the limit.',
     meter: { name: 'unflushed_bytes', kind: 'broker', read: (broker) => broker.unflushedBytes() },
   },
   {

@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { FEATURES } from '@sluice/metadata'
 import { until } from '../../src/index.js'
+import { Api } from '../../src/harness/api.js'
 import { currentBuild, releasedBuild, RELEASES } from '../../src/harness/mixed/build.js'
 import { fingerprint } from '../../src/harness/mixed/fingerprint.js'
 import { MixedCluster } from '../../src/harness/mixed/mixed-cluster.js'
@@ -77,9 +78,23 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
   expect(migrations.map(({ name }) => name)).toContain('0019_fenced_keys')
   expect(await incompleteTables(running, 2)).toEqual([])
 
+  // Every broker is upgraded. The older managers prevent the raise, also if one of them receives the request.
+  for (const id of [2, 3]) await running.replace(running.broker(id), current)
+  await movesOn(busy, await ledBy(running, busy, current))
+  for (const { plan } of running.writeManagers) {
+    const direct = new Api(plan.port)
+    const { body } = await direct.raw('PATCH', '/settings', JSON.stringify({ feature_level: NEW_LEVEL }))
+    direct.close()
+    expect(body).toMatchObject({ code: 'UNSUPPORTED_VERSION', field: 'feature_level', outcome: 'no' })
+    expect(String(body['message']).match(/manager ".+?" on \S+ runs version [\d.]+/g)).toEqual(
+      [readManagerB!, writeManagerB!].map(
+        ({ plan }) => `manager "${plan.name}" on 127.0.0.1 runs version ${previous.version}`,
+      ),
+    )
+  }
+
   // Upgrade everything, but keep the feature level.
-  for (const process of [running.broker(2), running.broker(3), writeManagerB!, readManagerB!])
-    await running.replace(process, current)
+  for (const process of [writeManagerB!, readManagerB!]) await running.replace(process, current)
   await movesOn(busy, await ledBy(running, busy, current))
   expect((await api.get('/settings')).body['feature_level']).toBe(OLD_LEVEL)
 
@@ -102,6 +117,18 @@ test('a rolling upgrade under load, with one downgrade, loses, duplicates and re
     offset: first['offset'],
     duplicate: true,
   })
+
+  // A manager that returns with the previous version serves nothing.
+  await readManagerB!.stop()
+  readManagerB!.launch(previous)
+  await until(
+    () => readManagerB!.output.includes(`upgrade it to version ${current.version} or later`),
+    60_000,
+    () => readManagerB!.output,
+  )
+  expect((await fetch(`http://127.0.0.1:${readManagerB!.plan.port}/health/ready`)).status).toBe(503)
+  await movesOn(busy, await ledBy(running, busy, current))
+  await running.replace(readManagerB!, current)
 
   // A downgrade is now impossible: the old version is rejected before it changes anything.
   await running.broker(3).stop()

@@ -2,6 +2,7 @@ import { BrokerError } from '@sluice/domain'
 import { Closers, systemClock } from '@sluice/foundation'
 import type { OpenStores } from '@sluice/persistence'
 import { freeReserveOfFullDisk } from '@sluice/raft'
+import type { RpcServer } from '@sluice/rpc'
 import {
   ClockSync,
   describeClock,
@@ -123,11 +124,12 @@ export class Broker implements Service {
       identity,
       storage,
       port: () => this.#port,
+      callers: () => rpc.peers,
       time,
       signal: this.#stopping.signal,
     })
     this.#membership = membership
-    const rpc = createRpcServer({ config, identity, membership, time, callTimes, tracing, logger })
+    const rpc: RpcServer = createRpcServer({ config, identity, membership, time, callTimes, tracing, logger })
     this.#port = await listen({ ...shared, membership, storage, rpc })
     await membership.start()
   }

@@ -45,6 +45,7 @@ import { openVerification, type Verification } from './verification/open-verific
 import { failedOffsets } from './dead-letters/failed-offsets.js'
 import { StoredFailures } from './dead-letters/stored-failures.js'
 import { DeadLetterIndex } from './dead-letters/dead-letter-index.js'
+import { ManagerVersions } from './metadata/manager-versions.js'
 import { AckedRetention } from './retention/acked-retention.js'
 
 /**
@@ -257,6 +258,7 @@ export class ClusterMember {
       partCopies: copying.partCopies,
       isGone: (groupId) => source.state.wasRemoved(groupId),
       activity: metadata.activity,
+      managers: new ManagerVersions({ ...parts, peers }),
       copies: copying.copies,
       salvage: new SalvageReads({
         ...copying,

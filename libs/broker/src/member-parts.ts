@@ -2,6 +2,7 @@ import type { BrokerStats } from '@sluice/contracts'
 import type { Clock, Random } from '@sluice/foundation'
 import type { Stores } from '@sluice/persistence'
 import type { MarkStore, SnapshotStore, Wal } from '@sluice/raft'
+import type { RpcPeer } from '@sluice/rpc'
 import type { ClockSync } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
@@ -22,6 +23,8 @@ export interface MemberParts {
   /** The bootstrap members. Empty on a broker that was added later. */
   readonly bootstrapMembers: readonly BrokerAddress[]
   readonly address: { readonly host: string; readonly port: number }
+  /** Returns the processes that are connected to this broker. */
+  readonly callers: () => readonly RpcPeer[]
   readonly stores: Stores
   readonly wal: Wal
   readonly marks: MarkStore

@@ -11,6 +11,7 @@ import type { BrokerConfig } from './config.js'
 import { checkAdmission } from './joining/admission-check.js'
 import { agreeOnBootstrapMembers } from './joining/bootstrap.js'
 import type { IdentityFile } from './joining/identity-file.js'
+import type { MemberParts } from './member-parts.js'
 import type { Storage } from './storage.js'
 
 interface MembershipParts {
@@ -19,6 +20,7 @@ interface MembershipParts {
   readonly storage: Storage
   /** Known only once the broker is listening. */
   readonly port: () => number
+  readonly callers: MemberParts['callers']
   readonly time: ClockSync
   readonly metrics: Metrics
   readonly closers: Closers
@@ -128,6 +130,7 @@ export class Membership {
       brokerId,
       nodeUuid,
       brokers: this.#addresses(),
+      callers: this.#parts.callers,
       addressesGiven: new Set(this.#configuredAddresses().map(({ id }) => id)),
       bootstrapMembers: config.bootstrap,
       address: { host: config.advertisedHost, port: port() },

@@ -206,6 +206,7 @@ export type {
   ResponseTime,
 } from './rpc/metadata.js'
 export type { DeviceVitals, NodeInfoResponse, NodeJoinCall, Vitals } from './rpc/node.js'
+export type { ConnectedManager } from './rpc/peers.js'
 export type { KeyedJob, ProduceResponse, RepeatedResponse, TracedBatch } from './rpc/partitions.js'
 export type {
   CancelDelayedCall,

@@ -153,6 +153,9 @@ export const FEATURE_LEVELS = {
   lostKeyRemoval: 8,
   /** A schedule can have an interval, a start, an end, a limit and a pause, and records its count and its last run. */
   scheduleControls: 8,
+
+  /** Brokers reject a manager that is too old for the feature level. */
+  managerVersions: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

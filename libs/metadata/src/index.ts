@@ -70,6 +70,7 @@ export {
   supports,
   toFeatureRange,
 } from './entities/feature-level.js'
+export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
 export { changedSettings, settingsOf } from './entities/consumer-settings.js'
 export type { ErasedOffsets } from './entities/erased-offsets.js'

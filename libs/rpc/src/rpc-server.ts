@@ -71,7 +71,7 @@ const REJECTION_GRACE_MS = 1000
 export class RpcServer {
   readonly #options: RpcServerOptions
   readonly #limits: RpcLimits
-  readonly #connections = new Set<Connection>()
+  readonly #connections = new Map<Connection, RpcPeer>()
   readonly #sockets = new Set<Socket>()
   #closed = false
 
@@ -82,6 +82,11 @@ export class RpcServer {
 
   get connectionCount(): number {
     return this.#connections.size
+  }
+
+  /** The caller of each open connection. */
+  get peers(): readonly RpcPeer[] {
+    return [...this.#connections.values()]
   }
 
   attach(server: Server): void {
@@ -95,7 +100,7 @@ export class RpcServer {
   /** Closes every connection. Requests in flight get no response. */
   close(): Promise<void> {
     this.#closed = true
-    for (const connection of [...this.#connections]) connection.end(new Error('the server closed'))
+    for (const connection of [...this.#connections.keys()]) connection.end(new Error('the server closed'))
     for (const socket of this.#sockets) socket.destroy()
     return Promise.resolve()
   }
@@ -252,7 +257,7 @@ export class RpcServer {
         if (!this.#closed) this.#options.onError?.(error, peer)
       },
     })
-    this.#connections.add(connection)
+    this.#connections.set(connection, peer)
   }
 }
 

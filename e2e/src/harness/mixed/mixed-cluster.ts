@@ -69,7 +69,7 @@ export class MixedCluster {
         const own = {
           [`${prefix}_HOST`]: HOST,
           [`${prefix}_PORT`]: String(port),
-          [`${prefix}_ID`]: String(id),
+          [`${prefix}_ID`]: `${app}-${id}`,
         }
         return new MixedProcess({
           app,

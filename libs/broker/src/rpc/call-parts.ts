@@ -26,6 +26,7 @@ import type { DeadBacklogs } from '../delivery/dead-backlogs.js'
 import type { Subscriptions } from '../delivery/subscriptions.js'
 import type { StoredFailures } from '../dead-letters/stored-failures.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
+import type { ManagerVersions } from '../metadata/manager-versions.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { RateShares } from '../metadata/rate-shares.js'
 import type { SharedRateLimits } from '../metadata/shared-rate-limits.js'
@@ -63,6 +64,7 @@ export interface CallParts {
   /** @throws BrokerError STATE_DAMAGED */
   readonly checkNotStopped?: (raftGroupId: number) => void
   readonly activity: ActivityGatherer
+  readonly managers: ManagerVersions
   readonly rateShares: RateShares
   readonly sharedRateLimits: SharedRateLimits
   readonly backups: BackupReads

@@ -11,11 +11,15 @@ const GATHER_MS_MAX = 100
 const ONE_FRAME_ROWS_MAX = 150_000
 
 export const METADATA_HANDLERS = handlers({
-  META_PROPOSE({ metadata, clock }, request) {
+  async META_PROPOSE({ metadata, managers, clock }, request) {
     const command = parseMetadataCommand(request)
     if (metadata.serving) checkRacksAreKnown(metadata.state, command, clock.now())
+    if (metadata.serving && command.kind === 'raise-feature-level')
+      await managers.checkRaise(metadata.state, command.level)
     return metadata.propose(command)
   },
+
+  CONNECTED_MANAGERS: ({ managers }) => managers.connected(),
 
   async META_FOLLOW({ metadata, clock, isLagging }, { from, waitMs, gatherMs = 0, readsChunks }) {
     const receivedAt = clock.monotonic()

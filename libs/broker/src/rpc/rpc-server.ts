@@ -10,6 +10,7 @@ import { brokerIdOf, type BrokerPeers, nodeName } from '../broker-peers.js'
 import type { BrokerConfig } from '../config.js'
 import type { Health } from '../health/open-health.js'
 import type { IdentityFile } from '../joining/identity-file.js'
+import { outdatedManager } from '../metadata/manager-versions.js'
 import type { BrokerCalls } from './broker-calls.js'
 import type { CallTimes } from './call-times.js'
 import { loggedCall } from './logged-call.js'
@@ -82,7 +83,7 @@ class RpcEndpoint {
     peer: RpcPeer,
     connection: RpcConnection,
   ): Promise<ByteParts> {
-    const { membership, time, callTimes } = this.#parts
+    const { identity, membership, time, callTimes } = this.#parts
     if (method === RpcMethod.NODE_INFO) return RPC.NODE_INFO.response.encode(membership.info)
     if (method === RpcMethod.CLOCK) return RPC.CLOCK.response.encode(time.report)
     if (method === RpcMethod.NODE_JOIN) {
@@ -96,6 +97,9 @@ class RpcEndpoint {
     const { member } = membership
     if (member === undefined)
       throw new BrokerError('NOT_LEADER', 'this broker is not part of a cluster yet', { outcome: 'no' })
+    // The manager may have connected just before the feature level was raised.
+    const outdated = outdatedManager(peer, identity.savedLevel)
+    if (outdated !== undefined) throw new BrokerError('UNSUPPORTED_VERSION', outdated, { outcome: 'no' })
     if (method === RpcMethod.VITALS) return RPC.VITALS.response.encode(member.health.vitals())
     if (method === RpcMethod.CONNECTED_PEERS)
       return RPC.CONNECTED_PEERS.response.encode({ peers: member.peers.connected })
@@ -140,9 +144,11 @@ class RpcEndpoint {
     }
   }
 
-  /** Rejects a broker that a forced recovery has fenced, so that its stale data cannot return. */
-  admit({ nodeId }: RpcPeer): { readonly code: string; readonly message: string } | undefined {
-    const id = brokerIdOf(nodeId)
+  /** Rejects an outdated manager, and a broker that a forced recovery has fenced, so that its stale data cannot return. */
+  admit(peer: RpcPeer): { readonly code: string; readonly message: string } | undefined {
+    const outdated = outdatedManager(peer, this.#parts.identity.savedLevel)
+    if (outdated !== undefined) return { code: 'UNSUPPORTED_VERSION', message: outdated }
+    const id = brokerIdOf(peer.nodeId)
     const message = id === undefined ? undefined : this.#parts.membership.member?.fenceAgainst(id)
     return message === undefined ? undefined : { code: 'BROKER_FENCED', message }
   }

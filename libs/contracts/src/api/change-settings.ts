@@ -54,7 +54,7 @@ const body = {
   ),
   feature_level: optional(
     integer({ min: 1, max: 1_000_000 }),
-    'Raises the feature level after an upgrade. Every broker must support the new level. It can never be lowered.',
+    'Raises the feature level after an upgrade. Every broker and running manager must support the new level. It can never be lowered.',
   ),
   rebuild_after_ms: optional(
     TIMEOUT,

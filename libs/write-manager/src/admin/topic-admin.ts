@@ -228,7 +228,7 @@ export class Administration {
 
   /**
    * Changes the cluster's settings. The feature level is raised first, because the others may need it.
-   * @throws BrokerError UNSUPPORTED_VERSION if a broker does not support the requested feature level
+   * @throws BrokerError UNSUPPORTED_VERSION if a broker or a manager does not support the requested feature level
    */
   async changeSettings(
     {

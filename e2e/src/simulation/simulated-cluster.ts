@@ -1,5 +1,6 @@
 import { delay, messageOf } from '@sluice/foundation'
 import { startService as startLoadBalancer } from '@sluice/load-balancer'
+import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { startService as startReadManager } from '@sluice/read-manager'
 import { startService as startWriteManager } from '@sluice/write-manager'
 import { HOST } from './network/simulated-network.js'
@@ -27,6 +28,8 @@ export interface SimulatedClusterOptions {
   /** Settings for every service. */
   readonly env?: Readonly<Record<string, string>>
   readonly kafka?: boolean
+  /** The level at which the cluster is created. Default: the highest. */
+  readonly featureLevel?: number
   /** As with `sluice start --address`, load balancer n lists only the managers with id n, and discovers the others. */
   readonly discovery?: boolean
   /** As with `sluice start --address`, the managers with id n follow the metadata at broker n. */
@@ -78,9 +81,16 @@ export class SimulatedCluster {
 
   static async start(world: World, options: SimulatedClusterOptions = {}): Promise<SimulatedCluster> {
     const cluster = new SimulatedCluster(world, options)
-    for (const service of cluster.services) service.start()
-    await cluster.untilReady()
-    return cluster
+    // Only an older build creates a cluster at a lower level, and this constant is what differs in that build.
+    if (options.featureLevel !== undefined)
+      Object.assign(DEFAULT_SETTINGS, { featureLevel: options.featureLevel })
+    try {
+      for (const service of cluster.services) service.start()
+      await cluster.untilReady()
+      return cluster
+    } finally {
+      if (options.featureLevel !== undefined) Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max })
+    }
   }
 
   get url(): string {

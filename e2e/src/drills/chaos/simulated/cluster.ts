@@ -1,4 +1,3 @@
-import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { SimulatedBackups } from '../../../simulation/simulated-backups.js'
 import type { SimulatedBroker } from '../../../simulation/simulated-broker.js'
 import { SimulatedCluster } from '../../../simulation/simulated-cluster.js'
@@ -55,21 +54,16 @@ export class SimulatedChaosCluster extends ChaosCluster {
     world: World,
     { brokers, featureLevel, env }: SimulatedChaosOptions,
   ): Promise<SimulatedChaosCluster> {
-    // Only an older build creates a cluster at a lower level, and this constant is what differs in that build.
-    Object.assign(DEFAULT_SETTINGS, { featureLevel })
-    try {
-      const cluster = await SimulatedCluster.start(world, {
-        brokers,
-        writeManagers: COPIES,
-        readManagers: COPIES,
-        loadBalancers: COPIES,
-        kafka: true,
-        env,
-      })
-      return new SimulatedChaosCluster(world, cluster, featureLevel)
-    } finally {
-      Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max })
-    }
+    const cluster = await SimulatedCluster.start(world, {
+      brokers,
+      writeManagers: COPIES,
+      readManagers: COPIES,
+      loadBalancers: COPIES,
+      kafka: true,
+      featureLevel,
+      env,
+    })
+    return new SimulatedChaosCluster(world, cluster, featureLevel)
   }
 
   get services(): readonly SimulatedService[] {

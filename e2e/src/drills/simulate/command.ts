@@ -2,6 +2,7 @@ import { Command, Option } from 'commander'
 import { ALL_FAULT_KINDS, parseFaultKinds } from '../chaos/fault.js'
 import { parseBrokers, parseCount, parseDuration, parsePositive } from '../command-line.js'
 import { parseMachineFaults } from '../scenarios/degraded/machine-faults.js'
+import { SWARM_FEATURES } from '../swarm/scenario.js'
 import { type CampaignSettings, runCampaign } from './campaign.js'
 import { huntMutants, rerunWithMutant } from './mutant-hunt.js'
 import { MUTANT_VARIABLE } from './mutants.js'
@@ -28,6 +29,10 @@ export const simulateCommand = new Command('simulate')
       'fault kinds, prefixes or families from `chaos --list`, or those of `degraded`',
     ).default('', 'all'),
   )
+  .option(
+    '--features <list>',
+    'with the scenario swarm, use only these options and commands (default: the seed decides)',
+  )
   .option('--brokers <count>', '3 or 5 (default: the seed decides)', parseBrokers)
   .option('--trace <file>', 'write every event to this file, and save the logs of passing seeds too')
   .option('--coverage <file>', 'with the scenario swarm, accumulate the covered pairs in this file')
@@ -36,7 +41,18 @@ export const simulateCommand = new Command('simulate')
     new Option(
       '--mutants [ids]',
       'expect a check to catch each known bug, or those in a comma-separated list',
-    ).conflicts(['scenario', 'seed', 'seeds', 'minutes', 'episodes', 'faults', 'brokers', 'trace', 'mutant']),
+    ).conflicts([
+      'scenario',
+      'seed',
+      'seeds',
+      'minutes',
+      'episodes',
+      'faults',
+      'features',
+      'brokers',
+      'trace',
+      'mutant',
+    ]),
   )
   .action(async (flags: Flags) => {
     process.exitCode = await run(flags)
@@ -54,6 +70,11 @@ async function run(flags: Flags): Promise<number> {
     simulateCommand.error(`error: the scenario ${flags.scenario} chooses its own faults; remove --faults`)
   if (flags.coverage !== undefined && flags.scenario !== 'swarm')
     simulateCommand.error('error: only the scenario swarm covers pairs; remove --coverage')
+  if (flags.features !== undefined && flags.scenario !== 'swarm')
+    simulateCommand.error('error: only the scenario swarm has features; remove --features')
+  const unknown = flags.features?.split(',').find((feature) => !SWARM_FEATURES.includes(feature))
+  if (unknown !== undefined)
+    simulateCommand.error(`error: unknown feature "${unknown}"; known: ${SWARM_FEATURES.join(', ')}`)
   if (mutants !== undefined)
     return (await huntMutants(mutants === true ? undefined : mutants.split(','))) ? 0 : 1
   if (mutant !== undefined && mutant !== process.env[MUTANT_VARIABLE]) return rerunWithMutant(mutant)

@@ -48,7 +48,7 @@ export async function rerunWithMutant(id: string): Promise<number> {
 
 /** Returns the first expected violation and its replay command. */
 async function hunt(
-  { id, scenario, seed, faults, caughtBy, episodes = EPISODES }: SimulatedMutant,
+  { id, scenario, seed, faults, features, caughtBy, episodes = EPISODES }: SimulatedMutant,
   seeds: number,
 ): Promise<string | undefined> {
   const args = replayArguments({
@@ -56,6 +56,7 @@ async function hunt(
     seed,
     episodes,
     faults: faults.join(),
+    features: features?.join(),
     brokers: scenario === 'chaos' || scenario === 'transactions' ? 3 : undefined,
     mutant: id,
   })

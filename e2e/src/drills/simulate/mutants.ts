@@ -11,6 +11,7 @@ export interface SimulatedMutant extends Mutant {
   /** The seed that caught it last. Any change of the code can alter a seed's trace, so the hunt continues with the next seeds. */
   readonly seed: number
   readonly episodes?: number
+  readonly features?: readonly string[]
 }
 
 export const MUTANT_VARIABLE = 'SIMULATED_MUTANT'
@@ -42,11 +43,6 @@ const SEEDS: Readonly<Record<string, number>> = {
   'gives-ids-twice': 2,
   'believes-incomplete-state': 3,
   'rewrite-drops-pending-offsets': 1,
-  'seek-erases-dead-letters': 3,
-  'cancels-outside-filter': 58,
-  'forgets-dead-letter-topic': 36,
-  'resume-undoes-replacement': 16,
-  'backs-up-half-a-replacement': 103,
 }
 
 /** A light load rarely reaches these bugs, so they need other faults or more episodes. */

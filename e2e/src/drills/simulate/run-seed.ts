@@ -55,10 +55,11 @@ export function replayArguments({
   seed,
   episodes,
   faults,
+  features,
   brokers,
   mutant,
 }: SeedSettings): string[] {
-  const flags = Object.entries({ scenario, seed, episodes, faults, brokers, mutant })
+  const flags = Object.entries({ scenario, seed, episodes, faults, features, brokers, mutant })
   return [
     'simulate',
     ...flags.flatMap(([name, value = '']) => (value === '' ? [] : [`--${name}`, String(value)])),

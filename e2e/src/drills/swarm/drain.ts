@@ -30,7 +30,14 @@ export async function drain(swarm: Swarm): Promise<void> {
       throw jobFinding('job-stuck', left.group, left.message, 'it never runs')
     for (const view of views) for (const group of view.topic.groups) await completeJobs(swarm, view, group)
     await swarm.jump(JUMP_MS)
+    replaceMembers(swarm)
   }
+}
+
+/** A new member of an empty group gets all partitions at once. A returning one waits for the others to return too. */
+function replaceMembers({ topics }: Swarm): void {
+  for (const group of topics.flatMap(({ groups }) => groups))
+    if (group.member !== undefined) group.member = `worker-${Date.now()}`
 }
 
 async function removeObstacles(swarm: Swarm, topic: Topic): Promise<void> {

@@ -66,7 +66,7 @@ export interface Group {
   readonly name: string
   readonly filter: Filter | undefined
   /** The name of its worker, in partition order. */
-  readonly member: string | undefined
+  member: string | undefined
   /** The groups that it has replaced, newest first. */
   predecessors: readonly Pick<Group, 'id' | 'name' | 'filter'>[]
   /** An abandoned replacement has paused it, so it may resume at any time. */
@@ -85,6 +85,8 @@ export interface Topic {
   readonly messages: Message[]
   /** The ids that may be stored more than once. */
   readonly repeatable: Set<string>
+  /** The number of transaction markers and aborted messages, which have offsets but no jobs. */
+  hiddenCount: number
   groups: Group[]
 }
 

@@ -1,7 +1,11 @@
 import type { Mutant } from '../chaos/mutant.js'
 
-/** Each of these restores a fault of version 0.6.0. */
-export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
+interface SwarmMutant extends Omit<Mutant, 'faults'> {
+  /** The hunt enables only these options and commands, so that it does not depend on a rare seed. */
+  readonly features: readonly string[]
+}
+
+export const SWARM_MUTANTS: readonly SwarmMutant[] = [
   {
     id: 'seek-erases-dead-letters',
     bug: 'A seek removes the dead letters of the jobs that it replays, before they have run.',
@@ -12,6 +16,7 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
         replace: "!leases.isCancelled(offset))\n            return 'stale';",
       },
     ],
+    features: ['deadLetter', 'seekBack'],
     caughtBy: ['letter-lost', 'job-lost'],
   },
   {
@@ -24,6 +29,7 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
         replace: 'true',
       },
     ],
+    features: ['group.filter', 'message.delay_ms', 'cancelJobsOfKey'],
     caughtBy: ['job-lost'],
   },
   {
@@ -36,6 +42,7 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
         replace: '',
       },
     ],
+    features: ['group.dead_letter_topic', 'deadLetter', 'replaceGroup', 'deleteReplacedGroup'],
     caughtBy: ['job-lost'],
   },
   {
@@ -48,6 +55,7 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
         replace: '',
       },
     ],
+    features: ['backUp', 'restore', 'replaceGroup', 'deleteReplacedGroup', 'deadLetter'],
     caughtBy: ['job-state', 'job-lost'],
   },
   {
@@ -60,6 +68,29 @@ export const SWARM_MUTANTS: readonly Omit<Mutant, 'faults'>[] = [
         replace: 'false',
       },
     ],
+    features: ['replaceGroup', 'resumeEverywhere'],
     caughtBy: ['isolation'],
+  },
+  {
+    id: 'inbox-applies-redelivery',
+    bug: 'The inbox runs the handler for a message that an earlier transaction has applied.',
+    changes: [
+      {
+        file: 'libs/client/dist/database/inbox-claims.js',
+        find: "letter === 'n'",
+        replace: "letter === 'n' || letter === 'a'",
+      },
+    ],
+    features: ['inbox', 'batchInbox', 'seekBack'],
+    caughtBy: ['inbox-repeated'],
+  },
+  {
+    id: 'inbox-skips-reused-offset',
+    bug: 'After a restore, the inbox acknowledges a new message because it has applied another one at its offset.',
+    changes: [
+      { file: 'libs/client/dist/database/inbox-claims.js', find: 'reused.push(delivery)', replace: '' },
+    ],
+    features: ['inbox', 'batchInbox', 'backUp', 'restore'],
+    caughtBy: ['job-lost'],
   },
 ]

@@ -16,6 +16,10 @@ import {
 import type { Swarm } from './swarm.js'
 
 export type StoredMessage = ResponseOf<'browseMessages'>['messages'][number]
+/** What `identify` reads of a stored or delivered message. */
+type Sighting = Pick<StoredMessage, 'partition' | 'offset' | 'timestamp' | 'headers'> & {
+  readonly [Field in 'key' | (typeof COPIED_FIELDS)[number]]?: StoredMessage[Field] | undefined
+}
 export type Status = ResponseOf<'getJob'>['job']
 
 export interface Letter {
@@ -101,7 +105,7 @@ export function hasLetter({ topic, letters }: TopicView, group: Group, message: 
 }
 
 /** Returns the model's message for a stored one, and records its position. */
-export function identify({ journal }: Swarm, topic: Topic, record: StoredMessage): Message {
+export function identify({ journal }: Swarm, topic: Topic, record: Sighting): Message {
   const { partition, offset, timestamp, key } = record
   const id = headerOf(record, 'id')
   const known = messageAt(topic, record)
@@ -143,7 +147,11 @@ function recordOutcomes({ journal }: Swarm, view: TopicView): void {
     }
 }
 
-async function readStatuses(swarm: Swarm, topic: Topic, group: Group): Promise<ReadonlyMap<Message, Status>> {
+export async function readStatuses(
+  swarm: Swarm,
+  topic: Topic,
+  group: Group,
+): Promise<ReadonlyMap<Message, Status>> {
   const statuses = new Map<Message, Status>()
   for (;;) {
     const left = topic.messages.filter((message) => message.position !== undefined && !statuses.has(message))

@@ -12,6 +12,9 @@ import { JOB_COMMANDS } from './commands/jobs.js'
 import { REPLACEMENT_COMMANDS } from './commands/replacements.js'
 import { SEEK_COMMANDS } from './commands/seeks.js'
 import { TOPIC_COMMANDS } from './commands/topics.js'
+import { INBOX_METHODS, workWithInbox } from './inbox-worker.js'
+import { KAFKA_PRODUCERS, produceWithKafka } from './kafka-producer.js'
+import { currentGroups, TOPIC_NAMES } from './ledger.js'
 import type { TopicView } from './observation.js'
 import { publish } from './publisher.js'
 import { ignoreRejection, type Swarm } from './swarm.js'
@@ -43,6 +46,7 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   splitGroup: 9,
   deleteReplacedGroup: 9,
   restore: 9,
+  raiseFeatureLevel: 9,
 }
 /** A replacement changes both the metadata and the partitions, which a backup captures separately. */
 const BACKUP_WEIGHTS: typeof WEIGHTS = { ...WEIGHTS, replaceGroup: 50 }
@@ -57,18 +61,29 @@ const NOT_DURING_BACKUP = new Set([
 ])
 const PAUSES_MS = [0, 0, 300, 2500]
 const MISTAKE_SHARE = 0.4
+const KAFKA_SHARE = 0.15
+/** In the first topic only, so that a redelivered job often meets the inbox again. */
+const INBOX_SHARE = 0.6
 const DRAWS_MAX = 10
 
 /** Publishes and handles some jobs, and returns the resulting observation. */
 export async function runApplications(swarm: Swarm): Promise<readonly TopicView[]> {
   const { random } = swarm
   for (const topic of swarm.topics) {
-    for (let count = random.below(4); count > 0; count--) await publish(swarm, topic)
+    for (let count = random.below(4); count > 0; count--) {
+      const producer = swarm.maybeOneOf(KAFKA_PRODUCERS, KAFKA_SHARE)
+      await (producer === undefined ? publish(swarm, topic) : produceWithKafka(swarm, topic, producer))
+    }
     if (topic.groups.length === 0) {
       await accountForJobs(swarm)
       await createGroup(swarm, topic, freeName(swarm, topic)!)
     }
-    for (const group of topic.groups) if (swarm.chance(0.6)) await work(swarm, topic, group)
+    for (const group of topic.groups) {
+      if (!swarm.chance(0.6)) continue
+      const hasInbox = topic.name === TOPIC_NAMES[0] && currentGroups(topic).includes(group)
+      const inbox = hasInbox ? swarm.maybeOneOf(INBOX_METHODS, INBOX_SHARE) : undefined
+      await (inbox === undefined ? work(swarm, topic, group) : workWithInbox(swarm, topic, group, inbox))
+    }
   }
   await delay(pick(random, PAUSES_MS))
   return accountForJobs(swarm)

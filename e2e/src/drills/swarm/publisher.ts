@@ -18,8 +18,7 @@ import { ignoreRejection, type Swarm } from './swarm.js'
 type Receipt = Partial<Position> & { readonly duplicate?: true; readonly deliver_at?: number }
 
 export async function publish(swarm: Swarm, topic: Topic): Promise<void> {
-  const id = `m${++swarm.messageCount}`
-  const [key, type] = [pick(swarm.random, [...KEYS, ...KEYS, undefined]), pick(swarm.random, TYPES)]
+  const { id, key, type } = drawContent(swarm)
   const fields = swarm.chance(0.35) ? {} : swarm.options('message', topic.name)
   const subject = { topic: topic.name, message: id }
   const sentAt = Date.now()
@@ -50,6 +49,14 @@ export async function publish(swarm: Swarm, topic: Topic): Promise<void> {
   addMessage(topic, { id, name: id, key, type, fields, dedupGroupId, dueAt, position })
   if (replaced.length > 0) await readStored(swarm, topic)
   for (const message of replaced) withdraw(swarm, topic, message)
+}
+
+export function drawContent(swarm: Swarm): Pick<Message, 'id' | 'key' | 'type'> {
+  return {
+    id: `m${++swarm.messageCount}`,
+    key: pick(swarm.random, [...KEYS, ...KEYS, undefined]),
+    type: pick(swarm.random, TYPES),
+  }
 }
 
 /** Records that a message was cancelled or replaced, for every group, if it was still delayed. */

@@ -56,7 +56,11 @@ export function restoredTopic(versions: readonly Topic[], rows: TopicView['group
 function restoredMessage(versions: readonly Topic[], latest: Message): Message {
   const history = versions.map(({ messages }) => messages.find(({ name }) => name === latest.name))
   const [original] = history
-  const merged = { ...latest, dueAt: Math.min(...history.map((one) => one?.dueAt ?? Infinity)) }
+  const merged: Message = {
+    ...latest,
+
+    dueAt: Math.min(...history.map((one) => one?.dueAt ?? Infinity)),
+  }
   if (original === undefined) return { ...merged, position: undefined, fate: 'uncertain' }
   const { position, fate } = original
   return { ...merged, position, fate: position === undefined && fate !== latest.fate ? 'uncertain' : fate }

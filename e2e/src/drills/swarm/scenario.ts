@@ -7,13 +7,19 @@ import { restore } from './commands/cluster.js'
 import { createTopic } from './commands/topics.js'
 import { drain } from './drain.js'
 import { OPTION_NAMES, validPairs } from './features/pairs.js'
+import { INBOX_METHODS } from './inbox-worker.js'
 import { Finding } from './journal.js'
+import { KAFKA_PRODUCERS } from './kafka-producer.js'
 import { TOPIC_NAMES } from './ledger.js'
 import { COMMANDS, runApplications, runCommand } from './operator.js'
-import { Swarm } from './swarm.js'
+import { firstLevelOf, PREVIOUS_LEVEL, Swarm } from './swarm.js'
 import { HANDLERS } from './worker.js'
 
-const FEATURES = [...OPTION_NAMES, ...Object.keys(HANDLERS), ...Object.keys(COMMANDS)]
+export const SWARM_FEATURES: readonly string[] = [
+  ...OPTION_NAMES,
+  ...[HANDLERS, COMMANDS, KAFKA_PRODUCERS, INBOX_METHODS].flatMap((table) => Object.keys(table)),
+  PREVIOUS_LEVEL,
+]
 /** Most commands matter only to jobs that these features produce, so most seeds enable them. */
 const FAVOURED = new Set([
   'deadLetter',
@@ -26,6 +32,8 @@ const FAVOURED = new Set([
   'message.delay_ms',
   // These take effect only together with another feature.
   'message.schedule_id',
+  'message.dedup_until=finished',
+  'raiseFeatureLevel',
   'leaveGroup',
   'consumeWithoutGroup',
 ])
@@ -35,15 +43,20 @@ const COMMANDS_PER_EPISODE = 2
 export const swarm: Scenario = async (world, context) => {
   const { random } = world
   const share = pick(random, [0.25, 0.5, 0.75])
-  const enabled = FEATURES.filter((feature) => random.next() < (FAVOURED.has(feature) ? 0.75 : share))
-  context.say(`enabled: ${enabled.join(' ')}`)
   const brokers = random.below(12) === 0 ? 3 : 1
+  const enabled = new Set(
+    context.features?.split(',') ??
+      SWARM_FEATURES.filter((feature) => random.next() < (FAVOURED.has(feature) ? 0.75 : share)),
+  )
+  context.say(`--features ${[...enabled].join()}`)
   const cluster = await startCluster(world, context, {
     brokers,
     readManagers: Math.min(brokers, 2),
+    kafka: Object.keys(KAFKA_PRODUCERS).some((feature) => enabled.has(feature)),
+    featureLevel: firstLevelOf(enabled),
     env: { BROKER_RETENTION_CHECK_MS: '1000', BROKER_RETENTION_ACKED_MS_MIN: '1000' },
   })
-  const run = new Swarm(world, cluster, new Set(enabled), context.say)
+  const run = new Swarm(world, cluster, enabled, context.say)
   let episodes = 0
   try {
     for (const name of TOPIC_NAMES) await createTopic(run, name)
@@ -62,7 +75,7 @@ export const swarm: Scenario = async (world, context) => {
   return {
     episodes,
     violations: [...checkExits(cluster), ...cluster.inconsistencies()],
-    pairs: { covered: run.pairs.list(), valid: () => validPairs(FEATURES) },
+    pairs: { covered: run.pairs.list(), valid: () => validPairs(SWARM_FEATURES) },
   }
 }
 

@@ -1,6 +1,8 @@
 import { Sluice, SluiceError } from '@sluice/client'
 import { API, type ResponseOf } from '@sluice/contracts'
 import { delay, invariant, type Random } from '@sluice/foundation'
+import { FEATURES } from '@sluice/metadata'
+import type { BlockingSession } from '../../simulation/postgres/blocking-session.js'
 import { SimulatedBackups } from '../../simulation/simulated-backups.js'
 import type { SimulatedCluster } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
@@ -25,6 +27,9 @@ export interface Backup {
   readonly ledgers: readonly (readonly Topic[])[]
 }
 
+/** The feature with which a cluster starts at the level of the previous release. */
+export const PREVIOUS_LEVEL = 'previousLevel'
+
 /** Covers the elections after a jump in time. */
 const AFTER_JUMP_MS = 3000
 const UNLOGGED_FIELDS = new Set(['topic', 'topic_name', 'consumer_id', 'producer_id', 'ack_ids'])
@@ -42,6 +47,9 @@ export class Swarm {
   /** The deliveries that no worker has settled. */
   leases: Lease[] = []
   lastBackup: Backup | undefined
+  /** The application's database, once an inbox has used it. A restore of the cluster does not change it. */
+  database: BlockingSession | undefined
+  featureLevel: number
   messageCount = 0
   restoreCount = 0
   #client: Sluice
@@ -56,6 +64,7 @@ export class Swarm {
     this.cluster = cluster
     this.random = world.newRandom()
     this.enabled = enabled
+    this.featureLevel = firstLevelOf(enabled)
     this.journal = new Journal(say)
     this.backups = new SimulatedBackups(world, cluster)
     this.#client = this.#connect()
@@ -67,6 +76,15 @@ export class Swarm {
 
   oneOf<Item>(items: readonly Item[]): Item | undefined {
     return items[this.random.below(items.length)]
+  }
+
+  /** Returns one of these features if the seed has enabled any, with the probability `share`. */
+  maybeOneOf<Name extends string>(
+    features: Readonly<Record<Name, unknown>>,
+    share: number,
+  ): Name | undefined {
+    const names = (Object.keys(features) as Name[]).filter((name) => this.enabled.has(name))
+    return this.chance(share) ? this.oneOf(names) : undefined
   }
 
   /** Draws some of the seed's enabled options. */
@@ -152,6 +170,10 @@ export class Swarm {
       },
     })
   }
+}
+
+export function firstLevelOf(enabled: ReadonlySet<string>): number {
+  return enabled.has(PREVIOUS_LEVEL) ? FEATURES.max - 1 : FEATURES.max
 }
 
 export function addressOf({ id, topic }: Pick<Group, 'id' | 'topic'>): Fields {

@@ -1,6 +1,7 @@
 import { SluiceError } from '@sluice/client'
 import { pick } from '../pick.js'
 import { jobFinding } from './checks/accounting.js'
+import { latestStartOf } from './checks/deadlines.js'
 import { type Fields, optionsIn } from './features/option-sets.js'
 import {
   currentGroups,
@@ -45,9 +46,8 @@ export async function work(swarm: Swarm, topic: Topic, group: Group): Promise<vo
     max_messages: 1 + swarm.random.below(4),
     ...swarm.options('consume', topic.name),
   })
-  const names = Object.keys(HANDLERS).filter((name) => swarm.enabled.has(name))
   for (const lease of swarm.leases.filter((one) => one.group === group)) {
-    const name = swarm.chance(0.7) ? swarm.oneOf(names) : undefined
+    const name = swarm.maybeOneOf(HANDLERS, 0.7)
     await (name === undefined ? acknowledge : HANDLERS[name]!)(swarm, lease)
     if (name !== undefined) swarm.pairs.add(topic.name, [name])
   }
@@ -62,28 +62,30 @@ export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields
   if (response === undefined || !('messages' in response)) return 0
   for (const record of response.messages) {
     const message = identify(swarm, topic, record)
-    swarm.journal.add(
-      { topic: topic.name, message: message.name },
-      `runs in ${group.name}, attempt ${record.delivery_count!}`,
-    )
-    if (!currentGroups(topic).includes(group))
-      throw jobFinding('job-rerun', group, message, 'it ran after the group was replaced')
-    if (!EXPECTATIONS[expectationOf(group, message)].mayRun)
-      throw jobFinding('job-rerun', group, message, 'it ran')
-    if (latestStartOf(topic, message) < sentAt)
-      throw jobFinding('job-state', group, message, 'it ran after its deadline')
-    recordDelivery(topic, group, message)
-    swarm.leases = swarm.leases.filter((lease) => lease.group !== group || lease.message !== message)
+    startJob(swarm, topic, group, message, { attempt: record.delivery_count!, sentAt })
     swarm.leases.push({ group, message, ackId: record.ack_id!, validUntil: sentAt + response.lease_ms! })
     swarm.pairs.add(topic.name, optionsIn('consume', fields))
   }
   return response.messages.length
 }
 
-/** An upper bound. A republished copy has its original's fields, but no deadline. */
-function latestStartOf({ repeatable }: Topic, { id, fields, position, wasRetried }: Message): number {
-  if (wasRetried === true || repeatable.has(id)) return Infinity
-  return Number(fields['expires_at'] ?? position!.seenAt + Number(fields['expires_in_ms'] ?? Infinity))
+/** Checks that a delivered job may run, and records it. `sentAt` is a time before the worker requested it. */
+export function startJob(
+  swarm: Swarm,
+  topic: Topic,
+  group: Group,
+  message: Message,
+  { attempt, sentAt }: { readonly attempt: number; readonly sentAt: number },
+): void {
+  swarm.journal.add({ topic: topic.name, message: message.name }, `runs in ${group.name}, attempt ${attempt}`)
+  if (!currentGroups(topic).includes(group))
+    throw jobFinding('job-rerun', group, message, 'it ran after the group was replaced')
+  if (!EXPECTATIONS[expectationOf(group, message)].mayRun)
+    throw jobFinding('job-rerun', group, message, 'it ran')
+  if (latestStartOf(topic, message) < sentAt)
+    throw jobFinding('job-state', group, message, 'it ran after its deadline')
+  recordDelivery(topic, group, message)
+  swarm.leases = swarm.leases.filter((lease) => lease.group !== group || lease.message !== message)
 }
 
 function recordDelivery(topic: Topic, group: Group, message: Message): void {

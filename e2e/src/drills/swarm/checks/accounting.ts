@@ -11,6 +11,7 @@ import {
 } from '../ledger.js'
 import { hasLetter, observe, type Status, type TopicView } from '../observation.js'
 import type { Swarm } from '../swarm.js'
+import { earliestExpiryOf } from './deadlines.js'
 
 /** A job's state and its dead letter agree within about ten seconds. */
 const GRACE_STEPS_MS = [200, 2000, 10_000]
@@ -61,7 +62,12 @@ function checkJob(view: TopicView, group: Group, message: Message): Finding | un
   if (ownerOf(view.topic, group.id, message) !== group) return undefined
   const expected = expectationOf(group, message)
   const { state, error, expires_at: expiresAt = Infinity } = view.statuses.get(group)?.get(message) ?? {}
-  if (state === 'failed' && error === 'expired' && view.stored.has(message) && expiresAt > Date.now())
+  if (
+    state === 'failed' &&
+    error === 'expired' &&
+    view.stored.has(message) &&
+    Math.max(expiresAt, earliestExpiryOf(view.topic, message)) > Date.now()
+  )
     return jobFinding('job-state', group, message, 'it has expired before its deadline')
   if (isOwed(group, message) && !isPresent(view, message))
     return jobFinding('job-lost', group, message, 'its message is deleted')
@@ -130,7 +136,7 @@ function mayHavePassedUnseen({ groups }: Topic, message: Message): boolean {
 }
 
 /** The documented rules that delete an unfinished message. `retention_acked_ms` is not one of them. */
-function mayExpire({ settings, messages }: Topic, message: Message): boolean {
+function mayExpire({ settings, messages, hiddenCount }: Topic, message: Message): boolean {
   const { position, key, dueAt, fields } = message
   if (dueAt > Date.now()) return false
   const later = messages.filter(
@@ -144,8 +150,8 @@ function mayExpire({ settings, messages }: Topic, message: Message): boolean {
     key !== undefined && (fields['tombstone'] === true || later.some((other) => other.key === key))
   return (
     Date.now() - dueAt >= Number(settings['retention_ms'] ?? Infinity) ||
-    later.length >= Number(settings['retention_messages'] ?? Infinity) ||
-    ('retention_bytes' in settings && later.length > 0) ||
+    later.length + hiddenCount >= Number(settings['retention_messages'] ?? Infinity) ||
+    ('retention_bytes' in settings && later.length + hiddenCount > 0) ||
     ('compacted' in settings && isSuperseded)
   )
 }

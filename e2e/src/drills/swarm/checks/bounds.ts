@@ -23,6 +23,7 @@ function boundsOf(groupCount: number): Readonly<Record<string, number>> {
     fenced_keys: FENCED_ROWS_MAX,
     // One for each process that has ever written to it, until newer ones evict them.
     producer_sequences: 1000,
+    producer_transactions: 1000,
   }
 }
 

@@ -1,5 +1,6 @@
 import { API } from '@sluice/contracts'
 import { delay, invariant } from '@sluice/foundation'
+import { FEATURES } from '@sluice/metadata'
 import { crashService } from '../../model/outages.js'
 import { pick } from '../../pick.js'
 import { NOTHING } from '../checks/isolation.js'
@@ -22,6 +23,17 @@ export const CLUSTER_COMMANDS: Commands = {
     scope: NOTHING,
     run: () => swarm.send('changeSettings', swarm.options('defaults', topic.name), {}),
   }),
+
+  raiseFeatureLevel(swarm) {
+    if (swarm.featureLevel === FEATURES.max) return undefined
+    return {
+      scope: NOTHING,
+      async run() {
+        await swarm.send('changeSettings', { feature_level: FEATURES.max }, {})
+        swarm.featureLevel = FEATURES.max
+      },
+    }
+  },
 
   jumpInTime: (swarm) => ({ scope: NOTHING, run: () => swarm.jump(pick(swarm.random, JUMPS_MS)) }),
 
@@ -91,6 +103,7 @@ export async function restore(swarm: Swarm, backup: Backup): Promise<void> {
       groups.filter(({ topic }) => topic === name),
     ),
   )
+  swarm.featureLevel = (await swarm.request('getSettings')).feature_level
   swarm.leases = []
   swarm.lastBackup = undefined
   swarm.restoreCount++

@@ -1,10 +1,12 @@
+import { FEATURES } from '@sluice/metadata'
 import { pick } from '../../pick.js'
 import { NOTHING } from '../checks/isolation.js'
 import type { OperationId } from '../features/operations.js'
 import type { Fields } from '../features/option-sets.js'
 import { GROUP_NAMES, type Topic, TYPES } from '../ledger.js'
+import type { TopicView } from '../observation.js'
 import { withdraw } from '../publisher.js'
-import type { Swarm } from '../swarm.js'
+import { PREVIOUS_LEVEL, type Swarm } from '../swarm.js'
 import type { Action, Commands } from './command.js'
 import { createGroup } from './groups.js'
 
@@ -77,22 +79,33 @@ export const TOPIC_COMMANDS: Commands = {
   runSchedule: onSchedule('runSchedule'),
 }
 
-/** A command that first sets the schedule, unless it exists. */
 function onSchedule(operation: OperationId): Commands[string] {
-  return (swarm, { topic, delayed }) => ({
+  return (swarm, view) => ({
     scope: NOTHING,
     async run() {
-      if (!delayed.has(SCHEDULE_ID)) await scheduling(swarm, topic).run()
-      await harmless(swarm, topic, operation, SCHEDULE).run()
+      await ensureSchedule(swarm, view)
+      await harmless(swarm, view.topic, operation, SCHEDULE).run()
     },
   })
+}
+
+async function ensureSchedule(swarm: Swarm, { topic, delayed }: TopicView): Promise<void> {
+  if (!delayed.has(SCHEDULE_ID)) await scheduling(swarm, topic).run()
 }
 
 export async function createTopic(swarm: Swarm, name: string): Promise<void> {
   const settings = swarm.options('topic', name)
   await swarm.send('createTopic', { topic: name, ...settings }, { topic: name })
-  const topic: Topic = { name, settings, messages: [], repeatable: new Set([SCHEDULE_ID]), groups: [] }
+  const topic: Topic = {
+    name,
+    settings,
+    messages: [],
+    repeatable: new Set([SCHEDULE_ID]),
+    hiddenCount: 0,
+    groups: [],
+  }
   swarm.topics.push(topic)
+  if (swarm.featureLevel < FEATURES.max) swarm.pairs.add(name, [PREVIOUS_LEVEL])
   for (const group of GROUP_NAMES.slice(0, 1 + swarm.random.below(2))) await createGroup(swarm, topic, group)
 }
 

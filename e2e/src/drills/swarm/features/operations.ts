@@ -24,7 +24,8 @@ const PUBLISH: Usage = {
   omits: ENCODINGS,
 }
 const NO_JOBS = 'It changes no job.'
-const KAFKA = 'Kafka clients have no jobs. The scenario `transactions` covers them.'
+const KAFKA =
+  'It concerns Kafka groups or open transactions, which have no jobs. The scenario `transactions` covers them.'
 const REPLICAS = 'It moves replicas or leaders, which the scenario `chaos` covers.'
 const BACKUP = 'The command `backUp` sends it through the code of `sluice backup`.'
 const IDLE =
@@ -58,8 +59,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
     omits: { worker: 'It is only a label.' },
   },
   acknowledge: {
-    sets: ['ack_ids', 'results', 'result_errors', 'may_wait', 'partition', 'offset'],
-    omits: { log_epoch: 'Only the inbox sends it, which needs a real database.' },
+    sets: ['ack_ids', 'results', 'result_errors', 'may_wait', 'partition', 'offset', 'log_epoch'],
   },
   nack: { options: ['nack'], sets: ['ack_ids', 'dead_letter'] },
   release: { options: ['release'], sets: ['ack_ids'] },
@@ -84,10 +84,10 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   discard: { sets: ['partition', 'offset'] },
   changeSettings: {
     options: ['defaults'],
+    sets: ['feature_level'],
     omits: {
       dead_after_ms: NO_JOBS,
       expire_after_ms: IDLE,
-      feature_level: 'The test runs at the highest level.',
       rebuild_after_ms: REPLICAS,
       require_transact_scope: KAFKA,
     },

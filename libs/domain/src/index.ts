@@ -186,6 +186,7 @@ export {
   SCHEDULE_STATES,
   type ScheduleState,
   scheduleStateOf,
+  newestMissedTick,
   tickAfter,
   withNextTick,
   withProgress,

@@ -11,6 +11,8 @@ interface Release {
   readonly restoredAt?: number | undefined
   /** Lets a bulk cancellation recognise a delayed job after its release. */
   readonly firstSequence?: number | undefined
+  /** The time from which `expiresInMs` counts. Default: the due time. */
+  readonly expiresFrom?: number | undefined
   /** Returns the consumer id of one of the topic's groups. */
   readonly idOf: (group: string) => number | undefined
 }
@@ -18,7 +20,7 @@ interface Release {
 /** Converts a delayed message or a tick to the record that is appended to its topic. A dedup key needs `sequence`. */
 export function releasedRecord(
   { dueAt, name, key, value, details, sequence }: ScheduledMessage & { readonly sequence?: number },
-  { now, restoredAt = -Infinity, firstSequence, idOf }: Release,
+  { now, restoredAt = -Infinity, firstSequence, expiresFrom = dueAt, idOf }: Release,
 ): SourceRecord {
   const { timestamp = now, clockOffsetMs, recurrence, dedupKey, dedupGroup: group } = details
   const scheduleId = recurrence === undefined || name === undefined ? undefined : scheduleIdOf(name)
@@ -32,7 +34,7 @@ export function releasedRecord(
   const headers = [
     ...Object.entries(texts).map(([header, text]) => ({ key: header, value: Buffer.from(text) })),
     ...(clockOffsetMs === undefined ? [] : [clockOffsetHeader(clockOffsetMs)]),
-    ...deadlineHeaders(details, dueAt),
+    ...deadlineHeaders(details, expiresFrom),
     ...(firstSequence === undefined || recurrence !== undefined ? [] : [delaySequenceHeader(firstSequence)]),
     ...(dedupKey === undefined ? [] : [dedupKeyHeader(dedupKey)]),
   ]

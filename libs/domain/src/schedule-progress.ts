@@ -22,6 +22,27 @@ export function tickAfter({ details }: ScheduledMessage, after: number): number 
   return nextTick(details.recurrence!, after, details.progress?.anchorAt) ?? NEVER
 }
 
+/**
+ * Returns the newest of the ticks that a due tick's message stands for. The last tick that `limit` allows has no
+ * successors, so it stands only for itself.
+ */
+export function newestMissedTick(tick: ScheduledMessage, now: number): number {
+  const { missed, endAt = Infinity, limit = Infinity } = tick.details.recurrence!
+  if (missed !== 'one' || (tick.details.progress?.tickCount ?? 0) + 1 >= limit) return tick.dueAt
+  const until = Math.min(now, endAt)
+  let newest = tick.dueAt
+  // A binary search, because an outage can span millions of ticks. There is none in (bound, until].
+  for (let bound = until; newest < bound;) {
+    const next = tickAfter(tick, newest)
+    if (next > until) break
+    const middle = Math.floor((next + bound) / 2)
+    const later = tickAfter(tick, middle)
+    if (later > until) bound = middle
+    newest = later > until ? next : Math.max(later, next)
+  }
+  return newest
+}
+
 /** Makes `tickAt` a schedule's next tick, unless the schedule is paused or would exceed its end or its limit. */
 export function withNextTick(schedule: ScheduledMessage, tickAt: number): ScheduledMessage {
   const { recurrence, progress, setBy } = schedule.details

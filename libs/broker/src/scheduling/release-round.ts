@@ -5,6 +5,7 @@ import {
   firstSequenceOf,
   hasFeature,
   hasNextTick,
+  newestMissedTick,
   type ReleaseRound,
   releasedRecord,
   type ScheduleEntry,
@@ -13,6 +14,7 @@ import {
   ticketOf,
   topicOfScheduleLog,
 } from '@sluice/domain'
+import { nextTurn } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { planTick } from './schedule-transitions.js'
@@ -100,7 +102,12 @@ export async function sendRound(
     const records = byPartition.get(number) ?? []
     const name = round.names?.[message.sequence]
     const firstSequence = round.hasSequences === true ? firstSequenceOf(message) : undefined
-    const record = releasedRecord({ ...message, name }, { now: round.at, restoredAt, firstSequence, idOf })
+    const { recurrence, expiresInMs } = message.details
+    const expiresFrom = recurrence && expiresInMs && newestMissedTick(message, round.at)
+    // The search for a missed tick blocks the event loop briefly.
+    if (expiresFrom !== undefined && expiresFrom !== message.dueAt) await nextTurn()
+    const release = { now: round.at, restoredAt, firstSequence, expiresFrom, idOf }
+    const record = releasedRecord({ ...message, name }, release)
     if (name !== undefined && hasProgress(message, state.settings.featureLevel))
       ticks.set(record, { name, createdAt: message.details.progress?.createdAt })
     records.push(

@@ -156,6 +156,8 @@ export const FEATURE_LEVELS = {
 
   /** Brokers reject a manager that is too old for the feature level. */
   managerVersions: 9,
+  /** A delayed unique job that cannot start before its deadline gives up its dedup key. */
+  lateDelayedKeys: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

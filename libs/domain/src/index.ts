@@ -69,6 +69,7 @@ export {
   expiresAtOf,
   type Expiry,
   mayHaveDeadlines,
+  timelinessOf,
   timeOfDeadline,
 } from './job-deadline.js'
 export { clockOffsetHeader, clockOffsetOf, correctedTimeOf, isBatchHeader } from './clock-offset.js'

@@ -1,4 +1,4 @@
-import { asBuffer, type Clock } from '@sluice/foundation'
+import { asBuffer, type Clock, expiryTime, laterTime } from '@sluice/foundation'
 import type { RecordData, RecordHeader } from './record-batch.js'
 
 /** Its value is `at` as a decimal string, followed by a space and `doubtedAt` if that is set. */
@@ -43,6 +43,21 @@ export function deadlineOf({ headers }: Pick<RecordData, 'headers'>): Deadline |
   if (value === undefined) return undefined
   const [at, doubtedAt] = asBuffer(value).toString('latin1').split(' ').map(Number)
   return { at: at!, doubtedAt }
+}
+
+/**
+ * Decides whether a waiting job can still start. It is `undecided` if that depends on an unconfirmed cluster time.
+ * @param notBefore the end of its delay or backoff
+ */
+export function timelinessOf(
+  deadlineAt: number,
+  notBefore: number,
+  clock: Clock,
+): 'in-time' | 'late' | 'undecided' {
+  if (deadlineAt > Math.max(laterTime(clock), notBefore)) return 'in-time'
+  // A delay or backoff that began during the doubt may still be shortened.
+  if (deadlineAt <= notBefore && clock.jump === undefined) return 'late'
+  return deadlineAt <= (expiryTime(clock) ?? -Infinity) ? 'late' : 'undecided'
 }
 
 /** Adds the jump that was in doubt when the deadline was set, unless that has proved wrong. */

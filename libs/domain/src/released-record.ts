@@ -40,7 +40,7 @@ export function releasedRecord(
   ]
   const record = { timestamp, key, value: details.isTombstone ? null : value, headers }
   const hold = group === undefined ? undefined : { group, consumerId: idOf(group) }
-  if (dedupKey !== undefined) {
+  if (dedupKey !== undefined && details.isKeyFreed !== true) {
     const keyHash = dedupKeyHash(dedupKey)
     const tickets = [delayedTicket(sequence!, dueAt), details.ticket ?? []].flat()
     return { ...record, keyHash, hold, tickets: tickets.map((ticket) => ticketHash(keyHash, ticket)) }

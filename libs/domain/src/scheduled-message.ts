@@ -32,6 +32,8 @@ export interface ScheduledDetails extends Expiry {
   /** Set if the message is released with a null value. Its `value` is empty while it waits. */
   readonly isTombstone?: true | undefined
   readonly dedupKey?: string | undefined
+  /** Set once the job has given up its dedup key, because it cannot start before its deadline. */
+  readonly isKeyFreed?: true | undefined
   /** The ticket that the message's source chose. */
   readonly ticket?: string | undefined
   /** The job's ticket, once it has been moved or cancelled. */

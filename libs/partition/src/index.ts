@@ -83,6 +83,7 @@ export { type JobMessage, type JobStatus, jobStatusOf, stateOfLease } from './co
 export type { FinishedJob, KeyBacklog, LeaseOperation, LoggedSettlement } from './consumer/lease-operation.js'
 export {
   type DeliveryHistory,
+  isExpired,
   type Lease,
   LEASE_MS_MAX,
   type LeaseRange,

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
-import { dedupKeyHash, encodeSourceBatch } from '@sluice/domain'
+import { deadlineHeaders, dedupKeyHash, encodeSourceBatch } from '@sluice/domain'
 import { eventually } from '@sluice/foundation/testing'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
@@ -153,4 +153,17 @@ test('below feature level 6, only plain dedup keys are accepted', async () => {
   ]
   expect(responses).toMatchObject(responses.map(() => ({ code: 'UNSUPPORTED_VERSION' })))
   expect(await produce(plain)).toMatchObject({ offset: 0 })
+})
+
+test('a late job that is not committed yet makes no concurrent job a duplicate', async () => {
+  await stop()
+  await start(8)
+  const job = { timestamp: 1, key: null, value: null, keyHash: dedupKeyHash('k'), hold: { group: 'workers' } }
+  const { appends } = (await partition().leader()).replica.leader()
+  const send = (id: string, headers: ReturnType<typeof deadlineHeaders>) =>
+    appends.produce(encodeSourceBatch([{ ...job, headers }], { id, position: 1, token: 't' }, 1))
+  const [late, fresh] = [send('late', deadlineHeaders({ expiresAt: 1 }, 0)), send('fresh', [])]
+  await expect(fresh).rejects.toThrow('still reading the previous job')
+  expect(await late).toMatchObject({ baseOffset: 0 })
+  expect(await produce(UNIQUE)).toMatchObject({ offset: 1 })
 })

@@ -27,9 +27,14 @@ export function hasDeadlines(batch: Uint8Array): boolean {
 }
 
 export function deadlineAt(batch: Uint8Array, offset: number, clock: Clock): number | undefined {
+  const deadline = deadlineIn(batch, offset)
+  return deadline && timeOfDeadline(deadline, clock)
+}
+
+export function deadlineIn(batch: Uint8Array, offset: number): Deadline | undefined {
   const runs = runsOf(batch)
   const run = runs[binarySearch(runs, ({ to }) => to <= offset)]
-  return run === undefined || offset < run.from ? undefined : timeOfDeadline(run, clock)
+  return run === undefined || offset < run.from ? undefined : run
 }
 
 /** Returns the offsets of the jobs that can neither start nor expire until the cluster time is confirmed. */

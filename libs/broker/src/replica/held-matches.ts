@@ -4,7 +4,9 @@ import type { HeldKey } from '@sluice/partition'
 
 /** The leader must read a unique job's message before it can tell whether the job's key is free. */
 export class UnreadHolder extends BrokerError {
-  constructor(partition: string) {
+  readonly row: HeldKey
+
+  constructor(partition: string, row: HeldKey) {
     super(
       'OVERLOADED',
       `${partition} is still reading the previous job with this dedup key; retry with backoff`,
@@ -13,6 +15,7 @@ export class UnreadHolder extends BrokerError {
         outcome: 'no',
       },
     )
+    this.row = row
   }
 }
 

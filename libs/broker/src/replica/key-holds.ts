@@ -19,6 +19,7 @@ import {
   isInSpans,
   type OffsetSpan,
 } from '@sluice/partition'
+import { HeldDeadlines, type HoldingLeader, type KeyState, undecidedHolder } from './held-deadlines.js'
 import { HeldMatches, UnreadHolder } from './held-matches.js'
 import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
@@ -35,10 +36,12 @@ type Limits = Pick<ReplicaLimits, 'clock' | 'dedupKeyPolicy'>
 
 /**
  * Decides, on a partition's leader, which of its `HeldKeys` still reject duplicates. A free key stays in the table for
- * one more deduplication window, so that its job can be found, unless the table is more than half full.
+ * one more deduplication window after its job has finished, so that the job can be found, unless the table is more than
+ * half full.
  */
 export class KeyHolds {
   readonly matches = new HeldMatches()
+  readonly deadlines: HeldDeadlines
   readonly #replica: LedReplica
   readonly #proposals: PartitionProposals
   readonly #limits: Limits
@@ -57,8 +60,9 @@ export class KeyHolds {
   readonly #choices = new WeakMap<readonly number[], RunnerChoices>()
   readonly #unread = new Set<HeldKey>()
 
-  constructor(replica: LedReplica, proposals: PartitionProposals, limits: Limits) {
-    this.#replica = replica
+  constructor(leader: HoldingLeader, proposals: PartitionProposals, limits: Limits) {
+    this.deadlines = new HeldDeadlines(leader, limits.clock)
+    this.#replica = leader.replica
     this.#proposals = proposals
     this.#limits = limits
   }
@@ -67,14 +71,23 @@ export class KeyHolds {
    * Returns the committed message that holds a key, if any.
    * @param next the hold of the new message. A tick has the schedule's current group, which replaces the stored one.
    * @throws UnreadHolder
+   * @throws BrokerError OVERLOADED if the result depends on an unconfirmed time
    */
   holderOf(hash: string, next?: KeyHold): KeyOutcome | undefined {
     const row = this.#replica.heldKeys.get(hash)
     if (row === undefined) return undefined
     const isRegrouped = next?.isTick === true && next.group !== row.group
-    const isHeld = this.#isHeld(row, isRegrouped ? next : row)
-    if (isHeld === undefined) throw new UnreadHolder(this.#replica.info.name)
-    return isHeld ? { kind: 'stored', baseOffset: row.offset, at: row.at } : undefined
+    const state = this.stateOf(row, isRegrouped ? next : row)
+    if (state === 'unread') throw new UnreadHolder(this.#replica.info.name, row)
+    // Ticks follow the earlier time, and an error would hold back all delayed messages of the topic.
+    if (state === 'undecided' && next?.isTick !== true) throw undecidedHolder(this.#replica.info.name)
+    return state === 'free' ? undefined : { kind: 'stored', baseOffset: row.offset, at: row.at }
+  }
+
+  stateOf(row: HeldKey, hold: KeyHold = row): KeyState {
+    return this.#stateAmong(row, hold, (id) =>
+      this.deadlines.stateIn(row, id === undefined ? undefined : this.#metadata.consumer(id)),
+    )
   }
 
   get hasUnread(): boolean {
@@ -88,26 +101,40 @@ export class KeyHolds {
     return rows
   }
 
-  /** Returns `undefined` if that depends on a filter, and the message has not been read. */
-  #isHeld(row: HeldKey, { group, consumerId }: KeyHold = row): boolean | undefined {
+  /** @param stateIn returns the key's state in a group that has not finished the job, or that does not exist yet */
+  #stateAmong(
+    row: HeldKey,
+    { group, consumerId }: KeyHold,
+    stateIn: (consumerId: number | undefined) => KeyState,
+  ): KeyState {
     const { offset, key, isCancelled } = row
-    if (group === undefined) return isCancelled !== true
-    if (this.#replica.committed.lost.has(offset)) return false
+    if (group === undefined) return isCancelled === true ? 'free' : 'held'
+    if (this.#replica.committed.lost.has(offset)) return 'free'
     const choices = this.#choicesOf(consumerId ?? group)
     const [awaited] = choices
-    if (awaited === undefined) return offset >= this.#replica.logStart
+    if (awaited === undefined) return offset >= this.#replica.logStart ? stateIn(undefined) : 'free'
     const isUnfinished = ({ id }: JobRunner): boolean =>
       !this.#metadata.wasDeregistered(id) && !this.#replica.consumers.leases(id).isFinished(offset, key)
+    const combined = (runners: readonly JobRunner[]): KeyState => {
+      let result: KeyState = 'free'
+      for (const runner of runners) {
+        const state = isUnfinished(runner) ? stateIn(runner.id) : 'free'
+        if (state === 'held') return state
+        if (result === 'free') result = state
+      }
+      return result
+    }
     const matches = this.matches.of(row)
-    if (matches !== undefined) return runnersOf(choices, matches).some(isUnfinished)
-    if (awaited.some((runner) => runner.filter === undefined && isUnfinished(runner))) return true
-    return choices.some((runners) => runners.some(isUnfinished)) ? undefined : false
+    if (matches !== undefined) return combined(runnersOf(choices, matches))
+    if (combined(awaited.filter(({ filter }) => filter === undefined)) === 'held') return 'held'
+    return choices.every((runners) => combined(runners) === 'free') ? 'free' : 'unread'
   }
 
+  /** Ignores deadlines: until a late job has finished, its key still finds it. */
   #mustKeep(row: HeldKey): boolean {
-    const isHeld = this.#isHeld(row)
-    if (isHeld === undefined) this.#unread.add(row)
-    return isHeld !== false
+    const state = this.#stateAmong(row, row, () => 'held')
+    if (state === 'unread') this.#unread.add(row)
+    return state !== 'free'
   }
 
   #choicesOf(group: string | number): RunnerChoices {

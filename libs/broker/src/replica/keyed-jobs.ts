@@ -1,5 +1,6 @@
 import type { KeyedJob } from '@sluice/contracts'
 import type { MetadataChanges, MetadataState } from '@sluice/metadata'
+import { UnreadHolder } from './held-matches.js'
 import type { PartitionLeader, PartitionReplica } from './partition-replica.js'
 
 /** Returns the committed messages that a partition remembers under these hashes of dedup keys or tickets. @throws UnreadHolder */
@@ -16,7 +17,9 @@ export function keyedJobsOf(
     const row = replica.heldKeys.get(hash)
     if (row === undefined) continue
     const { offset, at, appendedAt } = row
-    jobs.push({ hash, offset, at, appendedAt, isHeld: holds.holderOf(hash) !== undefined })
+    const state = holds.stateOf(row)
+    if (state === 'unread') throw new UnreadHolder(replica.info.name, row)
+    jobs.push({ hash, offset, at, appendedAt, isHeld: state !== 'free' })
   }
   return jobs
 }

@@ -119,7 +119,7 @@ export class PartitionAppends {
     const entries = readDedupEntries(stored, header, common.packedEntries)
     const repeated = strict === undefined ? this.#repeated(projection, entries, source) : undefined
     if (repeated !== undefined) {
-      await this.#leader.appliedTo(repeated.index)
+      if (await this.#awaitOriginals(repeated.index)) return this.produce(batch, acks, strict, inPlace, write)
       // A deposed leader would not know that a key has become free.
       if (this.#replica.heldKeys.size > 0) await this.#leader.barrier()
       return { repeated: repeated.known }
@@ -203,10 +203,22 @@ export class PartitionAppends {
   async #find(lookUp: () => readonly Known[]): Promise<readonly KeyLookup[]> {
     // A deposed leader may lack the newest keys.
     await this.#leader.barrier()
-    const found = lookUp()
-    await this.#leader.appliedTo(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0))
+    let found = lookUp()
+    while (await this.#awaitOriginals(found.reduce((max, one) => Math.max(max, one?.index ?? 0), 0)))
+      found = lookUp()
     const missing = { kind: 'missing' } as const
     return found.map((one) => (one?.known.kind === 'stored' ? one.known : missing))
+  }
+
+  /**
+   * Waits until the originals that a lookup has found are committed. Returns true if the lookup must be repeated,
+   * because one of them may be a unique job that was already late.
+   */
+  async #awaitOriginals(index: number): Promise<boolean> {
+    const wasProposed = index > this.#replica.appliedIndex
+    const { nextOffset } = this.#replica
+    await this.#leader.appliedTo(index)
+    return wasProposed && this.#replica.heldKeys.mayHaveDeadlinesFrom(nextOffset)
   }
 
   /**

@@ -84,7 +84,7 @@ export class Leader<Replica extends LedReplica> {
 
   get holds(): KeyHolds {
     this.checkCurrent()
-    return (this.#holds ??= new KeyHolds(this.replica, this.#proposals, this.#limits))
+    return (this.#holds ??= new KeyHolds(this, this.#proposals, this.#limits))
   }
 
   get jobWatchers(): JobWatchers {

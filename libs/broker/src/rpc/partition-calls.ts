@@ -33,15 +33,18 @@ export const PARTITION_HANDLERS = handlers({
 
   async FIND_DEDUP_KEYS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
-    if (hasDelayedKeys(leader))
-      await reading(() => parts.schedulers.of(leader.replica).awaitRelease(unpackIds(request)))
-    const found = await withHeldMessages(
-      leader,
-      parts.fetches.reader,
-      () => unpackIds(request),
-      () => leader.appends.findDedupKeys(request),
-    )
-    return confirmOutcomes(leader, found)
+    const hashes = (): readonly string[] => unpackIds(request)
+    const find = async (): Promise<readonly KeyLookup[]> => {
+      if (hasDelayedKeys(leader))
+        await reading(() => parts.schedulers.of(leader.replica).awaitRelease(hashes()))
+      return withHeldMessages(leader, parts.fetches.reader, hashes, () =>
+        leader.appends.findDedupKeys(request),
+      )
+    }
+    const found = await find()
+    const isStale =
+      found.some(({ kind }) => kind === 'stored') && (await freeLateDelays(parts, leader, hashes))
+    return confirmOutcomes(leader, isStale ? await find() : found)
   },
 
   async FIND_KEYED_JOBS(parts, { raftGroupId, request }) {
@@ -90,6 +93,17 @@ function hasDelayedKeys({ replica: { heldKeys, info } }: PartitionLeader): boole
   return heldKeys.size > 0 && topicOfScheduleLog(info.topic) !== undefined
 }
 
+/** Returns true if a schedule log's lookup of these keys must be repeated, because their jobs no longer hold them all. */
+async function freeLateDelays(
+  parts: CallParts,
+  leader: PartitionLeader,
+  hashes: () => readonly string[],
+): Promise<boolean> {
+  return (
+    hasDelayedKeys(leader) && reading(() => parts.schedulers.of(leader.replica).lateDelays.free(hashes()))
+  )
+}
+
 async function produce(
   parts: CallParts,
   { raftGroupId, request: batch }: RpcRequest<'PRODUCE'>,
@@ -105,7 +119,7 @@ async function produce(
       ? withHeldMessages(leader, parts.fetches.reader, hashes, () =>
           leader.appends.produce(batch, acks, undefined, inPlace),
         )
-      : schedule(parts, leader, batch, acks)
+      : schedule(parts, leader, batch, acks, hashes)
   const result = await (acks === 'quorum' ? leader.replica.inSync.guard(append) : append())
   if ('repeated' in result || !result.duplicate) return result
   const logAppendTime = await storedAppendTime(parts.fetches.reader, leader.replica, result.baseOffset)
@@ -117,10 +131,15 @@ async function schedule(
   leader: PartitionLeader,
   batch: Uint8Array,
   acks: Durability,
+  hashes: () => readonly string[],
 ): Promise<RpcResponse<'PRODUCE'>> {
   const scheduler = parts.schedulers.of(leader.replica)
   const write = await scheduler.admit(batch)
-  const result = await leader.appends.produce(batch, acks, undefined, false, write)
+  const append = (): Promise<RpcResponse<'PRODUCE'>> =>
+    leader.appends.produce(batch, acks, undefined, false, write)
+  let result = await append()
+  // Another write manager may have stored a late job since the lookup.
+  if ('repeated' in result && (await freeLateDelays(parts, leader, hashes))) result = await append()
   scheduler.wake()
   return result
 }

@@ -66,8 +66,10 @@ function isJob({ details }: IndexedMessage): boolean {
 
 /** Returns the names that the job can have if it was moved. */
 function namesOf({ ticket, label }: Wanted): readonly string[] {
-  if (label === '') return [scheduledName('moved', ticket)]
-  const keyed = scheduledName('keyed', dedupKeyHash(label))
+  const moved = scheduledName('moved', ticket)
+  if (label === '') return [moved]
+  // A late job that has given up its key is named after its ticket.
+  const keyed = [scheduledName('keyed', dedupKeyHash(label)), moved]
   // Only a dedup key can have this character, which PostgreSQL rejects.
-  return label.includes('\0') ? [keyed] : [keyed, scheduledName('delayed', label.toWellFormed())]
+  return label.includes('\0') ? keyed : [...keyed, scheduledName('delayed', label.toWellFormed())]
 }

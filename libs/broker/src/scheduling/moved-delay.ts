@@ -25,7 +25,7 @@ export function moveOf(
   const { details } = message
   const firstTicket = ticketOf(message)
   const firstSequence = firstSequenceOf(message)
-  const name = message.name ?? scheduledName('moved', firstTicket)
+  const name = (details.isKeyFreed ? undefined : message.name) ?? scheduledName('moved', firstTicket)
   const entries = [
     { kind: 'remove', key: scheduledKeyOf(message) },
     {
@@ -33,7 +33,7 @@ export function moveOf(
       message: { ...message, dueAt, name, details: { ...details, firstTicket, firstSequence } },
     },
   ] as const
-  if (details.dedupKey === undefined) return { entries, keys: [] }
+  if (details.dedupKey === undefined || details.isKeyFreed) return { entries, keys: [] }
   const keyHash = dedupKeyHash(details.dedupKey)
   // The receipt of a duplicate has the position that the key had at the time.
   const tickets = [ticketHash(keyHash, delayedTicket(message.sequence, message.dueAt))]

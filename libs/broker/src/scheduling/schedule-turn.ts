@@ -123,14 +123,16 @@ export class ScheduleTurn {
    * Proposes entries synchronously, as one batch, and resolves when they are committed.
    * @param requestIds the idempotency keys that the partition remembers, each with the index of its entry
    * @param moved the dedup keys that pass to new entries
+   * @param freed the hashes of the dedup keys that waiting messages give up
    * @throws BrokerError NOT_LEADER, OVERLOADED
    */
   append(
     entries: readonly ScheduleEntry[],
     requestIds?: ReadonlyMap<string, number>,
     moved?: readonly MovedKey[],
+    freed?: readonly string[],
   ): Promise<void> {
-    return this.appendAs(undefined, entries, requestIds, moved)
+    return this.appendAs(undefined, entries, requestIds, moved, freed)
   }
 
   /** Like `append`, for entries that add no work, and may therefore continue after publishing has stopped. */
@@ -139,6 +141,7 @@ export class ScheduleTurn {
     entries: readonly ScheduleEntry[],
     requestIds?: ReadonlyMap<string, number>,
     moved: readonly MovedKey[] = [],
+    freed: readonly string[] = [],
   ): Promise<void> {
     const now = this.#parts.clock.now()
     const records = withFreedKeys(
@@ -146,7 +149,7 @@ export class ScheduleTurn {
         entries.map((entry) => scheduleRecord(entry, now)),
         entries.flatMap(cancellationTickets),
       ),
-      this.#freedBy(entries),
+      this.#freedBy(entries, freed),
     )
     const keys = [
       ...Array.from(requestIds ?? [], ([id, first]) => ({ id, first })),
@@ -156,7 +159,7 @@ export class ScheduleTurn {
     await this.leader.appends.produce(batch, 'quorum', undefined, false, write)
   }
 
-  #freedBy(entries: readonly ScheduleEntry[]): FreedKeys {
+  #freedBy(entries: readonly ScheduleEntry[], freed: readonly string[]): FreedKeys {
     const released = entries.flatMap((entry) => {
       if (entry.kind !== 'round') return []
       const repeated = new Set(keyHashesOf(entry.round))
@@ -165,7 +168,7 @@ export class ScheduleTurn {
     const cancelled = entries.flatMap((entry) =>
       entry.kind === 'cancel' ? (keyHashOfName(entry.name) ?? []) : [],
     )
-    return { released, cancelled }
+    return { released: [...released, ...freed], cancelled }
   }
 }
 

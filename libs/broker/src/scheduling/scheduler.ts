@@ -30,6 +30,7 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import { cancelPage, cancelSelected } from './delayed-cancellation.js'
 import { findWaiting, moveWaiting } from './delayed-jobs.js'
 import { EditBatcher } from './edit-batcher.js'
+import { LateDelays } from './late-delays.js'
 import { cleanLog, needsCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
 import { commitEdits, type ScheduleEdit } from './schedule-edits.js'
@@ -60,6 +61,7 @@ const RELEASE_WAIT_MS = 2000
 export class Scheduler {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
+  readonly lateDelays: LateDelays
   readonly #parts: SchedulingParts
   readonly #edits = new EditBatcher(async (edits) =>
     this.#turn((turn) => {
@@ -90,6 +92,7 @@ export class Scheduler {
   constructor(replica: PartitionReplica, parts: SchedulingParts) {
     this.replica = replica
     this.index = new ScheduleIndex(replica, parts)
+    this.lateDelays = new LateDelays(replica, parts, (decide) => this.#turn(decide))
     this.#parts = parts
   }
 

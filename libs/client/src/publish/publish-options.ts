@@ -33,7 +33,7 @@ export interface PublishOptions {
   readonly dedupKey?: string | undefined
   /**
    * How long `dedupKey` rejects duplicates once the message is in the topic. `window` (default): for `dedupWindowMs`.
-   * `finished`: until the job has completed, failed or been cancelled in `dedupGroup`.
+   * `finished`: until the job has completed, failed or been cancelled in `dedupGroup`, or is waiting past its deadline.
    */
   readonly dedupUntil?: 'window' | 'finished' | undefined
   /** The group for `dedupUntil: 'finished'`. Default `workers` if the topic has it, and otherwise all of its groups. */

@@ -1,4 +1,11 @@
-import { type DedupEntry, delayedTicket, type FreedKeys, keyHashes, ticketHash } from '@sluice/domain'
+import {
+  type DedupEntry,
+  delayedTicket,
+  type FreedKeys,
+  keyHashes,
+  mayHaveDeadlines,
+  ticketHash,
+} from '@sluice/domain'
 import { hashEach, invariant } from '@sluice/foundation'
 import { type RowChanges, takeChanges } from '../tracked-rows.js'
 import { type JobTicket, JobTickets } from './job-tickets.js'
@@ -41,9 +48,12 @@ export class HeldKeys {
   readonly #changed = new Set<string>()
   /** The `windowStart` of the last search for orphaned tickets, unless anything has changed since. */
   #searchedAt: number | undefined
+  /** No key from this offset on belongs to a job with a deadline. It is not stored, so it begins after the loaded keys. */
+  #deadlinesEnd: number
 
   constructor(rows: readonly (HeldKey | JobTicket)[] = []) {
     this.#rows = new Map(rows.filter((row) => !('ticketOf' in row)).map((row) => [row.hash, row]))
+    this.#deadlinesEnd = rows.reduce((end, { offset }) => Math.max(end, offset + 1), 0)
     this.tickets = new JobTickets(
       rows.filter((row) => 'ticketOf' in row),
       (hash) => this.#noteChange(hash),
@@ -62,12 +72,18 @@ export class HeldKeys {
     return this.#rows.values()
   }
 
+  /** If this is false, no unique job from this offset on has a deadline, so the leader need not read its message. */
+  mayHaveDeadlinesFrom(offset: number): boolean {
+    return offset < this.#deadlinesEnd
+  }
+
   add(
     entries: readonly DedupEntry[],
     batch: { readonly baseOffset: number; readonly bytes: Uint8Array },
     appendedAt: number,
   ): void {
     let keys: readonly (number | undefined)[] | undefined
+    let hasDeadlines: boolean | undefined
     for (const { keyHash: hash, hold, tickets, first, at } of entries) {
       if (hash === undefined) continue
       const offset = batch.baseOffset + first
@@ -76,6 +92,8 @@ export class HeldKeys {
       if (hold === undefined) continue
       const { dueAt, group, consumerId } = hold
       const key = group === undefined ? undefined : (keys ??= keyHashes(batch.bytes))[first]
+      if (group !== undefined && (hasDeadlines ??= mayHaveDeadlines(batch.bytes)))
+        this.#deadlinesEnd = offset + 1
       this.#rows.delete(hash)
       this.#set({
         hash,

@@ -4,6 +4,7 @@ import { BrokerError, hasFeature, type SourceRecord, ticketHash } from '@sluice/
 import type { PartitionInfo } from '@sluice/metadata'
 import type { BatchAccumulators } from './batching/batch-accumulators.js'
 import type { DedupKeyGuard } from './dedup/dedup-key-guard.js'
+import { supersedes } from './dedup/late-jobs.js'
 import { delayStartOf } from './delays/delay-start.js'
 import { keyIdentityOf, storedRecordOf } from './message-partitioner.js'
 import { sizeOfRecord } from './message-record.js'
@@ -73,7 +74,7 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
   const { request, topic, now } = context
   const source = request.source!
   const contents = new Map<PartitionInfo, { records: SourceRecord[]; indexes: number[] }>()
-  const firsts = new Map<string, { partition: PartitionInfo; record: SourceRecord }>()
+  const firsts = new Map<string, { partition: PartitionInfo; record: SourceRecord; message: MessageInput }>()
   const keylessTickets = hasFeature(context.cluster.settings.featureLevel, 'keylessTickets')
     ? request.tickets
     : undefined
@@ -90,7 +91,9 @@ function divide(context: PublishContext): { readonly parts: readonly SourcePart[
         ? (permanentPartition(topic, message.partition, record.key, keyed?.keyHash) ??
           topic.partitions[source.position % topic.keyPartitions]!)
         : context.scheduleLog!
-    if (keyed !== undefined && !firsts.has(keyed.keyHash)) firsts.set(keyed.keyHash, { partition, record })
+    const first = keyed && firsts.get(keyed.keyHash)
+    if (keyed !== undefined && (first === undefined || supersedes(message, first.message, context)))
+      firsts.set(keyed.keyHash, { partition, record, message })
     const content = contents.get(partition) ?? { records: [], indexes: [] }
     contents.set(partition, content)
     content.records.push(record)

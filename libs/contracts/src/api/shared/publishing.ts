@@ -58,7 +58,7 @@ export const messageFields = {
   ),
   dedup_until: optional(
     DEDUP_UNTIL,
-    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message.',
+    'How long `dedup_key` rejects duplicates once the message is in the topic. `window` (default): for `dedup_window_ms`. `finished`: until `dedup_group` has finished the message, or its job is waiting past its deadline.',
   ),
   dedup_group: optional(
     NAME,

@@ -1,3 +1,4 @@
+import type { MessageInput } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { withOutcome } from '../error-outcome.js'
@@ -11,6 +12,7 @@ import {
   type StorePart,
 } from '../part.js'
 import type { Lookups } from './key-lookup.js'
+import { supersedes } from './late-jobs.js'
 
 /** The partition of the first message with each dedup key, by the key's hash. */
 type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition'>>
@@ -43,23 +45,31 @@ export class DedupKeyGuard {
     parts: readonly PlacedPart[],
     send: StorePart,
   ): Promise<readonly PartWrite[]> {
+    const messageOf = ({ indexes }: PlacedPart): MessageInput => context.request.messages[indexes[0]!]!
     const firstOfKey = new Map<string, PlacedPart>()
     for (const part of parts) {
       const { keyHash } = part.identity
-      if (keyHash !== undefined && !firstOfKey.has(keyHash)) firstOfKey.set(keyHash, part)
+      if (keyHash === undefined) continue
+      const first = firstOfKey.get(keyHash)
+      if (first === undefined || supersedes(messageOf(part), messageOf(first), context))
+        firstOfKey.set(keyHash, part)
     }
-    return this.withKeys(context, firstOfKey, (known) =>
-      parts.map((part) => {
+    return this.withKeys(context, firstOfKey, (known) => {
+      const sent = parts.map((part) => {
         const { keyHash } = part.identity
-        if (keyHash === undefined) return { part, stored: send(part) }
-        const { at, hold } = firstOfKey.get(keyHash)!.identity
-        const original = known.get(keyHash)
-        if (original !== undefined) return { part, stored: asDuplicate(original, hold?.dueAt ?? at) }
+        if (keyHash === undefined) return send(part)
+        if (known.has(keyHash) || firstOfKey.get(keyHash) !== part) return undefined
         const stored = send(part)
         known.set(keyHash, stored)
-        return { part, stored }
-      }),
-    )
+        return stored
+      })
+      return parts.map((part, i) => {
+        if (sent[i] !== undefined) return { part, stored: sent[i] }
+        const keyHash = part.identity.keyHash!
+        const { at, hold } = firstOfKey.get(keyHash)!.identity
+        return { part, stored: asDuplicate(known.get(keyHash)!, hold?.dueAt ?? at) }
+      })
+    })
   }
 
   /** Locks dedup keys, and calls `store` with those that other partitions have. Returns and throws like `store`. */
@@ -105,7 +115,7 @@ export class DedupKeyGuard {
 
   /** Searches the schedule log, and the partitions other than each message's own. Returns the stored positions by key hash. */
   async #findElsewhere(
-    { topic, identity, scheduleLog }: PublishContext,
+    { topic, identity, scheduleLog, jumpMs }: PublishContext,
     firstOfKey: Homes,
   ): Promise<Map<string, Promise<StoredPart>>> {
     const { client, timeoutMs } = this.#lookups
@@ -117,7 +127,8 @@ export class DedupKeyGuard {
     // Encoding the hashes once is much cheaper than omitting each partition's own.
     const packed = Buffer.from(hashes.join(''), 'hex')
     const search = async (partition: PartitionInfo): Promise<void> => {
-      if (homes.every((home) => home === partition)) return
+      // While a jump is in doubt, a key can be undecided. That must fail only this request, and not a shared batch.
+      if (jumpMs === 0 && homes.every((home) => home === partition)) return
       const outcomes = await client.findDedupKeys(partition.groupId, packed, { timeoutMs })
       outcomes.forEach((outcome, i) => {
         if (outcome.kind === 'stored' && homes[i] !== partition)

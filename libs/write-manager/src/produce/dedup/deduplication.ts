@@ -88,7 +88,9 @@ async function withOwnAttempts(
     const holder = holders.get(part)!
     const isHolder = holder.partition === own.partition && holder.baseOffset === own.baseOffset
     const arrival = { now: own.earlierAt!, jumpMs: jumpMsAt(clock, own.earlierAt!) }
-    const dueAt = delay && (isHolder ? holder.earlierAt : dueTimeOf(delay, delayStartOf(delay, arrival)))
+    // Once the schedule log has freed the key, it reports only the arrival time.
+    const knowsDueTime = isHolder && holder.earlierAt !== own.earlierAt
+    const dueAt = delay && (knowsDueTime ? holder.earlierAt : dueTimeOf(delay, delayStartOf(delay, arrival)))
     const earlier = dueAt === undefined ? own : { ...own, earlierAt: dueAt }
     if (messageId === undefined) return { part, stored: Promise.resolve({ ...earlier, isOwnAttempt: true }) }
     // Different requests, with different delays, can share the idempotency key of a message id.

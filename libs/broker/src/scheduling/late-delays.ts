@@ -1,0 +1,99 @@
+import {
+  expiresAtOf,
+  hasFeature,
+  scheduledName,
+  type ScheduleEntry,
+  timelinessOf,
+  topicOfScheduleLog,
+} from '@sluice/domain'
+import { awaitedGroups } from '@sluice/metadata'
+import type { HeldKey, IndexedMessage } from '@sluice/partition'
+import { undecidedHolder } from '../replica/held-deadlines.js'
+import type { PartitionReplica } from '../replica/partition-replica.js'
+import { moveOf } from './moved-delay.js'
+import type { ScheduleTurn } from './schedule-turn.js'
+import type { SchedulingParts } from './scheduling-parts.js'
+
+const PAGE_KEYS_MAX = 1000
+
+type RunTurn = (decide: (turn: ScheduleTurn) => Promise<boolean>) => Promise<boolean>
+
+/**
+ * Frees the dedup keys of delayed unique jobs that cannot start before their deadlines. Such a job stays in the schedule
+ * log under another name, so that a successor does not replace it, and is released without its key.
+ */
+export class LateDelays {
+  readonly #replica: PartitionReplica
+  readonly #parts: SchedulingParts
+  readonly #runTurn: RunTurn
+  /** The deadlines of the keys that have had a duplicate, or infinity. Further duplicates need not read the index. */
+  readonly #deadlines = new WeakMap<HeldKey, number>()
+
+  constructor(replica: PartitionReplica, parts: SchedulingParts, runTurn: RunTurn) {
+    this.#replica = replica
+    this.#parts = parts
+    this.#runTurn = runTurn
+  }
+
+  /**
+   * Frees those of the keys whose jobs are late. Returns true if any key is free now, or is being released.
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
+  async free(hashes: readonly string[]): Promise<boolean> {
+    if (!hasFeature(this.#replica.featureLevel, 'lateDelayedKeys')) return false
+    const suspects = [...new Set(hashes)].filter((hash) => this.#mayBeLate(hash))
+    let isStale = false
+    while (suspects.length > 0)
+      if (await this.#runTurn((turn) => this.#freePage(turn, suspects))) isStale = true
+    return isStale
+  }
+
+  #mayBeLate(hash: string): boolean {
+    const row = this.#replica.heldKeys.get(hash)
+    if (row === undefined || row.isCancelled === true) return false
+    const deadlineAt = this.#deadlines.get(row)
+    return deadlineAt === undefined || timelinessOf(deadlineAt, row.at, this.#parts.clock) !== 'in-time'
+  }
+
+  /** Takes a page from `hashes`, and returns like `free`. */
+  async #freePage(turn: ScheduleTurn, hashes: string[]): Promise<boolean> {
+    const { messages, clock } = this.#parts
+    const { heldKeys, info } = this.#replica
+    const nameOf = (hash: string): string => scheduledName('keyed', hash)
+    const named = await messages.named(turn.state, hashes.slice(0, PAGE_KEYS_MAX).map(nameOf))
+    const releasing = new Set(turn.state.round?.keys.map(([, sequence]) => sequence))
+    const entries: ScheduleEntry[] = []
+    const freed: string[] = []
+    let hasLeft = false
+    for (const hash of hashes.splice(0, named.size)) {
+      const message = named.get(nameOf(hash))
+      const row = heldKeys.get(hash)
+      if (message === undefined || row?.offset !== message.sequence || releasing.has(message.sequence)) {
+        hasLeft = true
+        continue
+      }
+      const deadlineAt = this.#deadlineOf(message)
+      this.#deadlines.set(row, deadlineAt)
+      const timeliness = timelinessOf(deadlineAt, message.dueAt, clock)
+      if (timeliness === 'in-time' || !this.#expiresInGroup(message)) continue
+      if (timeliness === 'undecided') throw undecidedHolder(info.name)
+      const details = { ...message.details, isKeyFreed: true } as const
+      entries.push(...moveOf({ ...message, details }, message.dueAt, entries.length).entries)
+      freed.push(hash)
+    }
+    if (freed.length > 0) await turn.append(entries, undefined, [], freed)
+    return hasLeft || freed.length > 0
+  }
+
+  /** The key of a message that is not a unique job lasts for its window, whatever becomes of the job. */
+  #deadlineOf({ details, dueAt }: IndexedMessage): number {
+    return details.dedupGroup === undefined ? Infinity : (expiresAtOf(details, dueAt) ?? Infinity)
+  }
+
+  /** A group without per-message acknowledgement receives every message. */
+  #expiresInGroup({ details }: IndexedMessage): boolean {
+    const state = this.#parts.metadata()
+    const groups = awaitedGroups(state, topicOfScheduleLog(this.#replica.info.topic)!, details.dedupGroup!)
+    return [...groups.values()].every((id) => state.consumer(id)?.ack === 'each')
+  }
+}

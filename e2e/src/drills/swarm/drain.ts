@@ -3,8 +3,15 @@ import { accountForJobs, isOwed, jobFinding } from './checks/accounting.js'
 import { discarding } from './commands/dead-letters.js'
 import { deletion } from './commands/groups.js'
 import { retry } from './commands/jobs.js'
-import { SCHEDULE_ID } from './commands/topics.js'
-import { currentGroups, type Group, matches, type Message, ownerOf, type Topic } from './ledger.js'
+import {
+  currentGroups,
+  type Group,
+  matches,
+  type Message,
+  ownerOf,
+  SCHEDULE_ID,
+  type Topic,
+} from './ledger.js'
 import type { TopicView } from './observation.js'
 import { addressOf, ignoreRejection, type Swarm } from './swarm.js'
 import { acknowledge, fetchJobs } from './worker.js'

@@ -173,6 +173,7 @@ class InboxWorker {
     if (!this.#hasHandled || !this.#swarm.chance(sql === 'COMMIT' ? CRASH_SHARES.commit : CRASH_SHARES.other))
       return
     this.#say(`the worker crashes after ${sql.slice(0, 30)}`)
+    for (const message of this.#topic.messages) message.mayHaveUnknownLease = true
     this.#process.kill()
   }
 

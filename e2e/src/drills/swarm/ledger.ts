@@ -3,6 +3,8 @@ export const TOPIC_NAMES = ['mail', 'reports']
 export const GROUP_NAMES = ['workers', 'billing', 'audit', 'search']
 export const KEYS = ['k1', 'k2']
 export const TYPES = ['invoice', 'news']
+/** The id of each topic's schedule, and of its ticks. */
+export const SCHEDULE_ID = 'tick'
 
 /** What the cluster owes for a job. One that `isOwed` must stay runnable or retriable. */
 export const EXPECTATIONS = {
@@ -54,6 +56,8 @@ export interface Message {
   dueAt: number
   /** A manual retry or a redrive may have exempted one of its jobs from its deadline. */
   wasRetried?: true
+  /** A crashed worker or a restore may have left a lease that `Swarm.leases` lacks. */
+  mayHaveUnknownLease?: true
   /** Absent until the message is seen in its topic. */
   position?: (Position & { readonly seenAt: number }) | undefined
   /** `withdrawn` while it was delayed, `expired` by a retention limit or compaction, or `uncertain` after a race. */

@@ -72,6 +72,41 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['isolation'],
   },
   {
+    id: 'late-job-holds-key',
+    bug: 'A waiting unique job that is past its deadline makes a fresh job a duplicate, so neither runs.',
+    changes: [
+      { file: 'libs/broker/dist/replica/held-deadlines.js', find: "late: 'free'", replace: "late: 'held'" },
+    ],
+    features: ['message.dedup_until=finished', 'message.expires_in_ms', 'message.expires_at'],
+    caughtBy: ['overdue-original'],
+  },
+  {
+    id: 'expires-with-first-missed-tick',
+    bug: 'A message that stands for missed ticks has the deadline of the first.',
+    changes: [
+      {
+        file: 'libs/broker/dist/scheduling/release-round.js',
+        find: 'newestMissedTick(message, round.at)',
+        replace: 'message.dueAt',
+      },
+    ],
+    features: ['setSchedule', 'schedule.expires_in_ms', 'jumpInTime'],
+    caughtBy: ['early-deadline'],
+  },
+  {
+    id: 'delivers-aborted-jobs',
+    bug: 'The messages of an aborted Kafka transaction become jobs.',
+    changes: [
+      {
+        file: 'libs/broker/dist/delivery/aborted-messages.js',
+        find: 'isAborted(replica, batch) ? placeholderOf(batch) : batch',
+        replace: 'batch',
+      },
+    ],
+    features: ['kafkaCommit', 'kafkaAbort'],
+    caughtBy: ['message-invented'],
+  },
+  {
     id: 'inbox-applies-redelivery',
     bug: 'The inbox runs the handler for a message that an earlier transaction has applied.',
     changes: [

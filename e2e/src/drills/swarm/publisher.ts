@@ -1,7 +1,7 @@
 import { pick } from '../pick.js'
-import { mayHoldKey } from './checks/duplicates.js'
+import { checkDuplicate } from './checks/duplicates.js'
 import { type Fields, optionsIn } from './features/option-sets.js'
-import { Finding, type Subject } from './journal.js'
+import type { Subject } from './journal.js'
 import {
   addMessage,
   firstExpectation,
@@ -31,13 +31,8 @@ export async function publish(swarm: Swarm, topic: Topic): Promise<void> {
   if (receipt.duplicate === true) {
     swarm.journal.add(subject, 'is a duplicate')
     await readStored(swarm, topic)
-    if (sharing('dedup_key').some((other) => mayHoldKey(topic, other, sentAt))) return
-    const last = { ...subject, message: sharing('dedup_key').at(-1)?.name }
-    throw new Finding(
-      'false-duplicate',
-      last,
-      `${id} was dropped, but no job of ${topic.name} holds its dedup key`,
-    )
+    checkDuplicate(swarm, topic, id, sharing('dedup_key'), sentAt)
+    return
   }
   const replaced = sharing('schedule_id')
   const { partition, offset, timestamp, deliver_at: dueAt = sentAt } = receipt

@@ -58,7 +58,7 @@ function restoredMessage(versions: readonly Topic[], latest: Message): Message {
   const [original] = history
   const merged: Message = {
     ...latest,
-
+    mayHaveUnknownLease: true,
     dueAt: Math.min(...history.map((one) => one?.dueAt ?? Infinity)),
   }
   if (original === undefined) return { ...merged, position: undefined, fate: 'uncertain' }

@@ -1,3 +1,5 @@
+import { hasFeature } from '@sluice/domain'
+import { Finding, type Subject } from '../journal.js'
 import {
   currentGroups,
   expectationOf,
@@ -6,15 +8,72 @@ import {
   idsOfName,
   matches,
   type Message,
+  messageAt,
   ownerOf,
+  type Position,
   rivalsOf,
   type Topic,
 } from '../ledger.js'
+import type { TopicView } from '../observation.js'
+import type { Swarm } from '../swarm.js'
+import { isOverdue, latestStartOf } from './deadlines.js'
 
 const WINDOW_MS_DEFAULT = 600_000
 
-/** Returns whether an earlier message may still have held a dedup key at this time. */
-export function mayHoldKey(topic: Topic, message: Message, at: number): boolean {
+/**
+ * Checks a message that was dropped as a duplicate: an earlier one must hold its key, and a unique job must still be able to run.
+ * @param earlier the messages with its dedup key
+ */
+export function checkDuplicate(
+  swarm: Swarm,
+  topic: Topic,
+  id: string,
+  earlier: readonly Message[],
+  sentAt: number,
+): void {
+  const subjectOf = (messages: readonly Message[]): Subject => ({
+    topic: topic.name,
+    message: messages.at(-1)?.name,
+  })
+  const holders = earlier.filter((message) => mayHoldKey(topic, message, sentAt))
+  if (holders.length === 0)
+    throw new Finding(
+      'false-duplicate',
+      subjectOf(earlier),
+      `${id} was dropped, but no job of ${topic.name} holds its dedup key`,
+    )
+  const canNeverRun = (message: Message): boolean =>
+    message.fields['dedup_until'] === 'finished' &&
+    (hasFeature(swarm.featureLevel, 'lateDelayedKeys') || (message.position?.seenAt ?? Infinity) <= sentAt) &&
+    isOverdue(swarm, message, latestStartOf(topic, message), Math.max(sentAt, message.dueAt))
+  if (holders.every(canNeverRun))
+    throw new Finding(
+      'overdue-original',
+      subjectOf(holders),
+      `${id} was dropped as the duplicate of a job that is past its deadline`,
+    )
+}
+
+/** Checks a schedule's run that was dropped because of `overlap: skip`. */
+export function checkSkippedRun(
+  swarm: Swarm,
+  { topic, statuses }: TopicView,
+  position: Omit<Position, 'timestamp'>,
+  sentAt: number,
+): void {
+  const previous = messageAt(topic, position)
+  if (previous === undefined) return
+  const deadlines = [...statuses.values()].map((jobs) => jobs.get(previous)?.expires_at ?? Infinity)
+  if (isOverdue(swarm, previous, Math.min(...deadlines), sentAt))
+    throw new Finding(
+      'overdue-original',
+      { topic: topic.name, message: previous.name },
+      'a run was skipped because of a tick that is past its deadline',
+    )
+}
+
+/** Returns whether an earlier message may still have held a dedup key at this time, whatever its deadline. */
+function mayHoldKey(topic: Topic, message: Message, at: number): boolean {
   const { fields, position, fate } = message
   if (fate === 'withdrawn') return false
   if (position === undefined || fate === 'uncertain') return true

@@ -4,6 +4,7 @@ import { FEATURES } from '@sluice/metadata'
 import { crashService } from '../../model/outages.js'
 import { pick } from '../../pick.js'
 import { NOTHING } from '../checks/isolation.js'
+import { jumpOverTicks } from '../checks/missed-ticks.js'
 import { restoredTopic } from '../restored-ledger.js'
 import type { Backup, Swarm } from '../swarm.js'
 import type { Commands } from './command.js'
@@ -35,7 +36,7 @@ export const CLUSTER_COMMANDS: Commands = {
     }
   },
 
-  jumpInTime: (swarm) => ({ scope: NOTHING, run: () => swarm.jump(pick(swarm.random, JUMPS_MS)) }),
+  jumpInTime: (swarm) => ({ scope: NOTHING, run: () => jumpOverTicks(swarm, pick(swarm.random, JUMPS_MS)) }),
 
   crash: (swarm) => ({
     scope: NOTHING,

@@ -1,16 +1,16 @@
 import { FEATURES } from '@sluice/metadata'
 import { pick } from '../../pick.js'
+import { checkSkippedRun } from '../checks/duplicates.js'
 import { NOTHING } from '../checks/isolation.js'
 import type { OperationId } from '../features/operations.js'
 import type { Fields } from '../features/option-sets.js'
-import { GROUP_NAMES, type Topic, TYPES } from '../ledger.js'
+import { GROUP_NAMES, SCHEDULE_ID, type Topic, TYPES } from '../ledger.js'
 import type { TopicView } from '../observation.js'
 import { withdraw } from '../publisher.js'
 import { PREVIOUS_LEVEL, type Swarm } from '../swarm.js'
 import type { Action, Commands } from './command.js'
 import { createGroup } from './groups.js'
 
-export const SCHEDULE_ID = 'tick'
 const SCHEDULE = { schedule_id: SCHEDULE_ID }
 
 export const TOPIC_COMMANDS: Commands = {
@@ -76,7 +76,17 @@ export const TOPIC_COMMANDS: Commands = {
 
   pauseSchedule: onSchedule('pauseSchedule'),
   resumeSchedule: onSchedule('resumeSchedule'),
-  runSchedule: onSchedule('runSchedule'),
+
+  runSchedule: (swarm, view) => ({
+    scope: NOTHING,
+    async run() {
+      await ensureSchedule(swarm, view)
+      const { name: topic } = view.topic
+      const sentAt = Date.now()
+      const { skipped, ...previous } = await swarm.send('runSchedule', { topic, ...SCHEDULE }, { topic })
+      if (skipped === true) checkSkippedRun(swarm, view, previous, sentAt)
+    },
+  }),
 }
 
 function onSchedule(operation: OperationId): Commands[string] {

@@ -48,6 +48,11 @@ export function expiryHorizon(state: MetadataState, groupId: number, now: number
   return { keysAfter, ticketsAfter }
 }
 
+/** Returns true if replicas may have expired tickets after an earlier horizon, for example because they were suspended. */
+export function isOutdated(earlier: ExpiryHorizon, current: ExpiryHorizon): boolean {
+  return current.ticketsAfter - earlier.ticketsAfter >= MARGIN_MS
+}
+
 /** A replica of version 0.6.0 starts to store tickets with its first flush after the feature level is raised. */
 function ticketsStoredFrom(state: MetadataState): number {
   const raise = state

@@ -3,7 +3,7 @@ import { BrokerError, type ScheduledKey } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { RaftGroup } from '@sluice/raft'
 import { RpcError } from '@sluice/rpc'
-import type { ExpiryHorizon } from './expiry-horizon.js'
+import { type ExpiryHorizon, isOutdated } from './expiry-horizon.js'
 import { DIGEST_FORMAT, labelOf } from './part-digests.js'
 import type { RangeCheck } from './replica-check.js'
 import { type Vote, vote } from './state-vote.js'
@@ -65,12 +65,14 @@ export async function compareState(parts: ComparisonParts, page: StatePage): Pro
           ),
       ),
     )
-    const missed = replies.filter(({ digests, reason }) => digests === undefined && reason === undefined)
-    if (missed.length === 0 || attempt === ATTEMPTS_MAX) return comparisonOf(replies, index)
+    const current = parts.horizonOf(page.groupId)
+    const valid = isOutdated(horizon, current) ? replies.map(({ digests, ...rest }): Reply => rest) : replies
+    const missed = valid.filter(({ digests, reason }) => digests === undefined && reason === undefined)
+    if (missed.length === 0 || attempt === ATTEMPTS_MAX) return comparisonOf(valid, index)
     const overshoot = Math.max(...missed.map(({ appliedIndex }) => appliedIndex! - index))
     lead = overshoot > 0 ? 2 * (lead + overshoot) : 0
     const removedUpTo = Math.max(...missed.map(({ keysAfter = 0 }) => keysAfter))
-    horizon = { ...horizon, keysAfter: Math.max(horizon.keysAfter, removedUpTo) }
+    horizon = { ...current, keysAfter: Math.max(current.keysAfter, horizon.keysAfter, removedUpTo) }
   }
 }
 

@@ -10,7 +10,10 @@ import { filledPartition, PART_NAMES } from '../copying/filled-partition.js'
 const digestsAt = (state: PartitionState) => digestsOf(state.capture(0))
 
 /** Compares two equal replicas with a third. */
-function compareWith(digest: StateCalls['digest']): ReturnType<typeof compareState> {
+function compareWith(
+  digest: StateCalls['digest'],
+  ticketsAfter = (): number => 0,
+): ReturnType<typeof compareState> {
   const equal: StateCalls['digest'] = ({ index }) =>
     Promise.resolve({ appliedIndex: index, digests: { a: '1' } })
   const configuration = { voters: [1, 2, 3], votersOutgoing: [], learners: [] }
@@ -18,7 +21,7 @@ function compareWith(digest: StateCalls['digest']): ReturnType<typeof compareSta
     {
       callsOf: (broker) => ({ digest: broker === 3 ? digest : equal }) as StateCalls,
       groupOf: () => ({ log: { lastIndex: 10 }, configuration }) as never,
-      horizonOf: () => ({ keysAfter: 0, ticketsAfter: 0 }),
+      horizonOf: () => ({ keysAfter: 0, ticketsAfter: ticketsAfter() }),
     },
     { groupId: 2 },
   )
@@ -92,6 +95,18 @@ test('an older broker is not compared', async () => {
     different: [],
     unchecked: [{ broker: 3, reason: 'its version cannot compare state' }],
   })
+})
+
+test('a replica that has expired tickets during a long comparison is compared again', async () => {
+  let horizon = 0
+  const found = await compareWith(
+    ({ index, ticketsAfter }) => {
+      horizon = 3_600_000
+      return Promise.resolve({ appliedIndex: index, digests: { a: ticketsAfter < horizon ? '0' : '1' } })
+    },
+    () => horizon,
+  )
+  expect(found).toMatchObject({ same: [1, 2, 3], different: [] })
 })
 
 test('a replica that has passed the index, or has expired more keys, is compared again', async () => {

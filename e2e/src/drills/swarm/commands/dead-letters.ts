@@ -94,6 +94,9 @@ function recordRemoval(topic: Topic, { consumerId, message }: Letter, next: 'ope
   if (owner === undefined) return
   const expected = expectationOf(owner, message)
   if (expected === 'failed') owner.jobs.set(message.name, next)
+  // A backup can contain the dead letter of a job that was still being moved.
+  if (expected === 'open' && next === 'discarded' && message.mayHaveUnknownLease === true)
+    owner.jobs.set(message.name, 'uncertain')
   if (expected === 'replayed') owner.jobs.set(message.name, 'open')
   releaseLetter(topic, owner, message)
 }

@@ -1,10 +1,12 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
-import { encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
+import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
+import { ErrorCode, PRODUCE } from '@sluice/kafka-protocol'
 import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
 import { DedupKeys } from '@sluice/partition'
 import { digestOfBatches } from '@sluice/persistence'
+import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import { SimulatedBackups } from '../../../src/simulation/simulated-backups.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
@@ -278,4 +280,27 @@ test('a duplicate finds the result of its deleted original', async () => {
   for (const { database, groupId } of replicasOf('jobs'))
     expect(await database.stores().batches.extent(groupId)).toMatchObject({ logStart: 1 })
   expect(await client.publish('jobs', 'a', { dedupKey: 'a' })).toEqual({ ...original, duplicate: true })
+})
+
+test("a Kafka producer's retry of a skipped batch is rejected, and that of an intact one is acknowledged", async () => {
+  await start(1)
+  const produce = async (baseSequence: number): Promise<object | undefined> => {
+    const record = { timestamp: Date.now(), key: null, value: Buffer.from(String(baseSequence)), headers: [] }
+    const records = encodeRecordBatch({ producerId: 7n, producerEpoch: 0, baseSequence, records: [record] })
+    const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
+    const producer = await WireClient.open(cluster.kafkaBrokers[0]!)
+    const { responses } = await producer.send(PRODUCE, 9, { acks: -1, timeoutMs: 30_000, topicData })
+    producer.socket.destroy()
+    return responses[0]!.partitionResponses[0]
+  }
+  for (const sequence of [0, 1, 2]) await produce(sequence)
+  await lose('orders', 1, 1)
+  await skipLost('orders')
+  await restart()
+  expect(await produce(1)).toMatchObject({
+    errorCode: ErrorCode.INVALID_RECORD,
+    errorMessage: expect.stringContaining('lost'),
+  })
+  for (const baseOffset of [0, 2, 3])
+    expect(await produce(baseOffset)).toMatchObject({ errorCode: ErrorCode.NONE, baseOffset })
 })

@@ -3,6 +3,7 @@ import { nextTurn } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { BatchIdentity, TransactionalWriter } from '@sluice/partition'
 import type { PartitionReader } from '../../delivery/partition-reader.js'
+import { skippedSpans } from '../../repair/range-repair.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { KafkaError } from '../kafka-errors.js'
 
@@ -21,7 +22,7 @@ export function isRetry(
  * Checks that a batch with a stored sequence number has the stored keys and values. Some clients reuse a number for other
  * messages, which would be acknowledged and lost. Timestamps may change in a retry, and deleted messages cannot be compared.
  * @param baseOffset the offset of the stored batch
- * @throws KafkaError INVALID_RECORD
+ * @throws KafkaError INVALID_RECORD, also if an operator has skipped the stored batch as lost
  */
 export async function checkRetry(
   reader: PartitionReader,
@@ -29,6 +30,17 @@ export async function checkRetry(
   batch: Uint8Array,
   baseOffset: number,
 ): Promise<void> {
+  const skipped = await reader.storedBatchesAt(
+    replica,
+    baseOffset,
+    { bytesMax: 1, messagesMax: 1 },
+    (stored) => skippedSpans(stored.slice(0, 1)),
+  )
+  if (skipped?.[0] !== undefined)
+    throw new KafkaError(
+      ErrorCode.INVALID_RECORD,
+      `This batch was stored at offset ${baseOffset}, but has been lost since. Send its messages again with a new producer.`,
+    )
   const { recordCount } = readBatchHeader(batch)
   for (let index = 0; index < recordCount; index += RECORDS_PER_TURN) {
     if (index > 0) await nextTurn()

@@ -1,6 +1,7 @@
 export { ActivityReporter } from './activity-reporter.js'
 export { addressText, type BrokerAddress } from './broker-address.js'
 export { BrokerLinks } from './broker-links.js'
+export { judgeFailure } from './call-failure.js'
 export { ClusterClient } from './cluster-client.js'
 export type { LeaseClient } from './lease-client.js'
 export { MetadataFollower, type MetadataListener } from './metadata-follower.js'

@@ -308,6 +308,7 @@ export class ClusterMember {
         parts.logger,
       ),
       kafkaGroups: this.#kafka.groups.calls,
+      kafkaForwarding: this.#kafka.forwarding,
       kafkaOffsets: (some) => this.#kafka.groups.lowestOffsets(some),
       kafkaTransactions: this.#kafka.groups.operatorCalls,
     })
@@ -395,6 +396,7 @@ export class ClusterMember {
     })
     this.#scheduling.schedulers.describe(metrics)
     this.#kafka.groups.transactionReports.describe(metrics)
+    this.#kafka.forwarding.forwarder.describe(metrics)
     this.#fetches.filters.describe(metrics)
     this.elections.describe(metrics)
     this.#limits.describe(metrics)
@@ -435,7 +437,10 @@ export class ClusterMember {
   }
 
   async stop(): Promise<void> {
+    const { server } = this.#kafka
+    server.stopListening()
     await handOver({ ...this.#parts, host: this.host, fitness: this.health.fitness })
+    if (this.peers.connected.length > 0) await server.drain()
     await this.#closers.closeAll()
   }
 
@@ -485,6 +490,7 @@ export class ClusterMember {
     closers.add('metadata', () => this.#metadata.replica.close())
     closers.add('copies', () => this.copying.copies.close())
     closers.add('Kafka groups', () => this.#kafka.groups.close())
+    closers.add('Kafka forwarding', () => this.#kafka.forwarding.forwarder.close())
     closers.add('Kafka listeners', () => this.#kafka.server.close())
   }
 }

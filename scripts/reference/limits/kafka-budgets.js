@@ -1,6 +1,9 @@
 /** The section of the limits reference about Kafka's requests and connections, with the numbers of the built code. */
 import { readFileSync } from 'node:fs'
 import { REQUEST_COST } from '../../../libs/broker/dist/kafka/apis/produce-budget.js'
+import { DRAIN_MS_MAX } from '../../../libs/broker/dist/kafka/forwarding/drain-producers.js'
+import { LEADER_WAIT_MS } from '../../../libs/broker/dist/kafka/forwarding/forward-queue.js'
+import { ATTEMPTS_IN_FLIGHT_MAX } from '../../../libs/broker/dist/kafka/forwarding/forwarder.js'
 import { PATTERN_LIMITS } from '../../../libs/broker/dist/kafka/groups/topic-patterns.js'
 import { IDLE_MS } from '../../../libs/broker/dist/kafka/kafka-connection.js'
 import { LARGE_REQUEST_LIMITS } from '../../../libs/broker/dist/kafka/large-requests.js'
@@ -133,6 +136,13 @@ const REQUESTS = [
 const CONNECTIONS = [
   ['Connections', count(ofBroker('kafka-server', 'CONNECTIONS_MAX')), 'The broker accepts no more.'],
   ['Idle time of a connection', time(IDLE_MS), 'The broker closes the connection.'],
+  [
+    'Wait of a forwarded batch for a leader',
+    time(LEADER_WAIT_MS),
+    'The batch gets `NOT_LEADER_OR_FOLLOWER`.',
+  ],
+  ['Forwarded requests in flight', count(ATTEMPTS_IN_FLIGHT_MAX), 'Further batches wait, as for a leader.'],
+  ['Wait of a stopping broker for its producers', time(DRAIN_MS_MAX), 'The broker closes their connections.'],
   [
     'Authentication of a connection',
     `${time(LOGIN_LIMITS.timeoutMs)}, and ${LOGIN_LIMITS.requestsMax} requests of ${size(LOGIN_BYTES_MAX)}`,

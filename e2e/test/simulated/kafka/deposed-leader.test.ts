@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
 import { encodeRecordBatch } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
-import { ErrorCode, INIT_PRODUCER_ID, PRODUCE } from '@sluice/kafka-protocol'
+import { API_VERSIONS, ErrorCode, INIT_PRODUCER_ID, PRODUCE } from '@sluice/kafka-protocol'
 import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
@@ -35,6 +35,8 @@ test('a deposed leader does not acknowledge the retry of a batch that its succes
   const { brokers } = cluster.simulated
   const address = cluster.kafkaBrokers[brokers.indexOf(leader)]!
   const [first, second] = [await WireClient.open(address), await WireClient.open(address)]
+  // Otherwise, the deposed leader would forward the batch.
+  for (const client of [first, second]) await client.send(API_VERSIONS, 3, { clientSoftwareName: 'test' })
   const { producerId } = await second.send(INIT_PRODUCER_ID, 4, {})
   const produce = async (client: WireClient, baseSequence: number, value: string): Promise<number> => {
     const record = { timestamp: Date.now(), key: null, value: Buffer.from(value), headers: [] }

@@ -1,5 +1,6 @@
 import type { Api } from '@sluice/kafka-protocol'
 import type { KafkaAccess } from './kafka-access.js'
+import type { KafkaClient } from './kafka-client.js'
 
 export interface RequestContext {
   readonly version: number
@@ -11,10 +12,11 @@ export interface RequestContext {
   /** The monotonic time at which the connection was accepted. */
   readonly connectedAt: number
   readonly access: KafkaAccess
+  readonly client: KafkaClient
   /** Identifies the connections that share a quota. */
   readonly tenant: string
   readonly onRejected: (reason: string) => void
-  /** Aborted when the connection closes. */
+  /** Aborted when the connection closes, unless a stopping broker has ended it. */
   readonly signal: AbortSignal
   /** Lets the connection start its next request before this one has a response. Only a pipelined handler may call it. */
   readonly startNext: () => void

@@ -12,6 +12,7 @@ import {
 import { BrokerError } from '@sluice/domain'
 import type { Logger } from 'pino'
 import type { KafkaAccess } from './kafka-access.js'
+import { KafkaClient } from './kafka-client.js'
 import { KafkaError } from './kafka-errors.js'
 import type { PendingLogins } from './pending-logins.js'
 import type { MemoryHolder, RequestMemory } from './request-memory.js'
@@ -30,6 +31,8 @@ export interface ConnectionParts {
   readonly isCutOff: () => boolean
   /** Aborts the TCP connection. */
   readonly reset: () => void
+  /** Called, possibly more than once, when the connection is closed and serves no more requests. */
+  readonly onFinished: () => void
   readonly logins: PendingLogins
   readonly clock: Clock
   readonly logger: Logger
@@ -54,6 +57,7 @@ export const IDLE_MS = 10 * 60_000
 
 /** One client's connection. It starts the requests in the order of their arrival, and responds in that order. */
 export class KafkaConnection implements MemoryHolder, Sender {
+  readonly client = new KafkaClient()
   readonly #socket: Socket
   readonly #parts: ConnectionParts
   readonly #clientHost: string
@@ -67,6 +71,9 @@ export class KafkaConnection implements MemoryHolder, Sender {
   /** The request that starts next, once its turn has come. */
   #next: { readonly frame: Uint8Array; readonly header: RequestHeader | undefined } | undefined
   #inFlightBytes = 0
+  #startedAt: number
+  #respondedAt: number
+  #isEnded = false
   #isBroken = false
   /** True while the connection uses the budget of `logins`, and not `memory`. */
   #isLoggingIn: boolean
@@ -75,7 +82,7 @@ export class KafkaConnection implements MemoryHolder, Sender {
     this.#socket = socket
     this.#parts = parts
     this.#clientHost = socket.remoteAddress ?? ''
-    this.#connectedAt = parts.clock.monotonic()
+    this.#connectedAt = this.#startedAt = this.#respondedAt = parts.clock.monotonic()
     this.#frames = new FrameReader(() =>
       parts.access.isAdmitted ? PRODUCE.requestBytesMax : LOGIN_BYTES_MAX,
     )
@@ -98,9 +105,9 @@ export class KafkaConnection implements MemoryHolder, Sender {
     })
     socket.once('close', () => {
       parts.logins.remove(this)
-      this.#closed.abort(new ProtocolError('The connection is closed.'))
+      if (!this.#isEnded) this.#closed.abort(new ProtocolError('The connection is closed.'))
       // A producer with acks=0 disconnects without waiting, so the requests that have arrived are still served.
-      if (this.#exchanges.length === 0) parts.memory.release(this, Infinity)
+      if (this.#exchanges.length === 0) this.#release()
     })
   }
 
@@ -110,6 +117,13 @@ export class KafkaConnection implements MemoryHolder, Sender {
 
   get tenant(): string {
     return this.#parts.access.tenant ?? this.#clientHost
+  }
+
+  /** The monotonic times at which the latest request started, and since which none has been in flight. */
+  get activity(): { readonly startedAt: number; readonly idleSince: number | undefined } {
+    const isIdle =
+      this.#exchanges.length === 0 && this.#next === undefined && this.#frames.bufferedBytes === 0
+    return { startedAt: this.#startedAt, idleSince: isIdle ? this.#respondedAt : undefined }
   }
 
   /** Starts the requests whose turn has come, and reads on if there is room for more. */
@@ -123,7 +137,7 @@ export class KafkaConnection implements MemoryHolder, Sender {
       return
     }
     if (this.#socket.destroyed) {
-      if (this.#exchanges.length === 0) this.#parts.memory.release(this, Infinity)
+      if (this.#exchanges.length === 0) this.#release()
       return
     }
     const isWaiting = this.#next !== undefined || this.#isBusy()
@@ -138,7 +152,15 @@ export class KafkaConnection implements MemoryHolder, Sender {
     this.#isBroken = true
     this.#parts.logger.debug({ client: this.#clientHost, reason }, 'closing the connection of a Kafka client')
     this.#socket.destroy()
-    this.#parts.memory.release(this, Infinity)
+    if (this.#isEnded) this.#closed.abort(new ProtocolError('The connection is closed.'))
+    this.#release()
+  }
+
+  /** Tells the client to disconnect. The requests that it has sent until then are still served, without a response. */
+  end(): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    this.#socket.end()
   }
 
   reject(reason: string): void {
@@ -147,6 +169,11 @@ export class KafkaConnection implements MemoryHolder, Sender {
   }
 
   readonly #onRejected = (reason: string): void => this.#parts.onRejected(this.#clientHost, reason)
+
+  #release(): void {
+    this.#parts.memory.release(this, Infinity)
+    this.#parts.onFinished()
+  }
 
   /** Moves the connection to the other budget after a login, or after a failed reauthentication. */
   #updateLogin(): void {
@@ -189,6 +216,7 @@ export class KafkaConnection implements MemoryHolder, Sender {
     this.#next = undefined
     const exchange: Exchange = { requestBytes: PREFIX_BYTES + frame.length, response: undefined }
     this.#exchanges.push(exchange)
+    this.#startedAt = this.#parts.clock.monotonic()
     this.#inFlightBytes += exchange.requestBytes
     this.#blocking = exchange
     const responding =
@@ -214,6 +242,7 @@ export class KafkaConnection implements MemoryHolder, Sender {
       listener,
       connectedAt: this.#connectedAt,
       access,
+      client: this.client,
       tenant: this.tenant,
       onRejected: this.#onRejected,
       signal: this.#closed.signal,
@@ -235,6 +264,7 @@ export class KafkaConnection implements MemoryHolder, Sender {
 
   #finish(exchange: Exchange, response: readonly Uint8Array[]): void {
     exchange.response = response
+    this.#respondedAt = this.#parts.clock.monotonic()
     if (this.#blocking === exchange) this.#blocking = undefined
     const socket = this.#socket
     // The responses of one commit share a system call.

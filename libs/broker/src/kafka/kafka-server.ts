@@ -7,6 +7,8 @@ import type { KafkaAddress } from '@sluice/metadata'
 import { type Certificates, detectTls, isPublicHost } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerConfig } from '../config.js'
+import { drainProducers } from './forwarding/drain-producers.js'
+import type { ResponseHolds } from './forwarding/response-holds.js'
 import { KafkaAccess } from './kafka-access.js'
 import { IDLE_MS, KafkaConnection } from './kafka-connection.js'
 import { PendingLogins } from './pending-logins.js'
@@ -19,6 +21,7 @@ interface Parts {
   readonly config: Pick<BrokerConfig, 'kafka' | 'advertisedHost' | 'credentials'>
   readonly control: AccessControl
   readonly router: RequestRouter
+  readonly holds: ResponseHolds
   readonly isCutOff: () => boolean
   /** Returns why the broker cannot serve Kafka clients at the moment, or `undefined` if it can. */
   readonly obstacle: () => string | undefined
@@ -37,6 +40,8 @@ export class KafkaServer {
   readonly addresses: KafkaAddress[] = []
   readonly #parts: Parts
   readonly #servers: Server[] = []
+  readonly #closing: Promise<unknown>[] = []
+  /** Includes closed connections whose requests are still being served. */
   readonly #connections = new Set<KafkaConnection>()
   /** While TLS is optional, the connections that have not sent their first byte. */
   readonly #silent = new Set<Socket>()
@@ -81,12 +86,23 @@ export class KafkaServer {
     this.#stopWatching = config.kafka.certificates?.watch(logger)
   }
 
+  /** Refuses new connections, and continues to serve the open ones. */
+  stopListening(): void {
+    for (const server of this.#servers.splice(0))
+      this.#closing.push(new Promise((resolve) => server.close(resolve)))
+  }
+
+  /** Disconnects the producers whose batches could be forwarded. Call `stopListening` first. */
+  drain(): Promise<void> {
+    return drainProducers({ ...this.#parts, connections: this.#connections })
+  }
+
   async close(): Promise<void> {
     this.#stopWatching?.()
-    const closed = this.#servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)))
+    this.stopListening()
     for (const connection of this.#connections) connection.close('the broker is stopping')
     for (const socket of this.#silent) socket.destroy()
-    await Promise.all(closed)
+    await Promise.all(this.#closing)
   }
 
   readonly #onRejected = (client: string, reason: string): void => {
@@ -148,7 +164,7 @@ export class KafkaServer {
       certificates === undefined
         ? plain
         : new TLSSocket(plain, { isServer: true, secureContext: certificates.context })
-    const connection = new KafkaConnection(socket, {
+    const connection: KafkaConnection = new KafkaConnection(socket, {
       ...this.#parts,
       listener,
       access,
@@ -156,10 +172,10 @@ export class KafkaServer {
       unsent: this.#unsent,
       sentBytes: () => sentBytesOf(plain),
       reset: () => void plain.resetAndDestroy(),
+      onFinished: () => void this.#connections.delete(connection),
       logins: this.#logins,
       onRejected: this.#onRejected,
     })
     this.#connections.add(connection)
-    socket.once('close', () => this.#connections.delete(connection))
   }
 }

@@ -3,7 +3,13 @@ import { toBrokerError } from '@sluice/contracts'
 import { BrokerError, isInternalTopic, isTopicName } from '@sluice/domain'
 import { type Clock, delay, messageOf } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import { type MetadataCommand, openPartitions, type TopicChange, type TopicInfo } from '@sluice/metadata'
+import {
+  type MetadataCommand,
+  openPartitions,
+  type PartitionInfo,
+  type TopicChange,
+  type TopicInfo,
+} from '@sluice/metadata'
 import { checkRacksAreKnown } from '../joining/registration.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
@@ -90,14 +96,20 @@ export class KafkaTopics {
     return this.find(name)
   }
 
-  /** @throws KafkaError, BrokerError NOT_LEADER unless this broker leads the partition */
-  leaderOf(topic: TopicInfo, index: number): PartitionLeader {
+  /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION */
+  partitionOf(topic: TopicInfo, index: number): PartitionInfo {
     const partition = topic.partitions[index]
     if (partition === undefined)
       throw new KafkaError(
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
         `Topic ${topic.name} has no partition ${index}.`,
       )
+    return partition
+  }
+
+  /** @throws KafkaError, BrokerError NOT_LEADER unless this broker leads the partition */
+  leaderOf(topic: TopicInfo, index: number): PartitionLeader {
+    const partition = this.partitionOf(topic, index)
     const replica = this.#parts.replicas.get(partition.groupId)
     if (replica === undefined)
       throw new KafkaError(

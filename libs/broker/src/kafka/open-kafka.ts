@@ -12,6 +12,7 @@ import { produceHandler } from './apis/produce.js'
 import { producersHandler } from './apis/producers.js'
 import { replicaHandlers } from './apis/replicas.js'
 import { topicHandlers } from './apis/topics.js'
+import { type Forwarding, openForwarding } from './forwarding/open-forwarding.js'
 import { openGroups } from './groups/open-groups.js'
 import { KafkaLeaders } from './kafka-leaders.js'
 import type { KafkaParts } from './kafka-parts.js'
@@ -30,9 +31,10 @@ interface Needs
 export interface Kafka {
   readonly server: KafkaServer
   readonly groups: ReturnType<typeof openGroups>
+  readonly forwarding: Forwarding
 }
 
-/** The caller opens the server, and closes both. */
+/** The caller opens the server, and closes it, the groups and the forwarder. */
 export function openKafka(needs: Needs): Kafka {
   const { config, source, clock } = needs
   const logger = needs.logger.child({ part: 'kafka' })
@@ -45,8 +47,9 @@ export function openKafka(needs: Needs): Kafka {
   }
   const control = new AccessControl({ settings: config.keys, metadata: source, clock, logger })
   const groups = openGroups(parts)
+  const forwarding = openForwarding(parts)
   const handlers = [
-    produceHandler(parts),
+    produceHandler(parts, forwarding),
     fetchHandler(parts, (tenant) => server.unsentBytesFor(tenant)),
     ...offsetHandlers(parts),
     ...clusterHandlers(parts),
@@ -68,10 +71,11 @@ export function openKafka(needs: Needs): Kafka {
     config,
     control,
     router: new RequestRouter(handlers, clock, () => source.state.settings.featureLevel),
+    holds: forwarding.holds,
     obstacle,
     isCutOff: () => parts.leaders.isCutOff,
     clock,
     logger,
   })
-  return { server, groups }
+  return { server, groups, forwarding }
 }

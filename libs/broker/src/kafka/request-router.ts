@@ -60,7 +60,7 @@ export class RequestRouter {
     const { apiKey, apiVersion, correlationId } = header
     const handler = this.#handlers.get(apiKey)
     if (handler === undefined)
-      return this.#respondPublicly(header, frame, sasl).catch((error: unknown) =>
+      return this.#respondPublicly(header, frame, context, sasl).catch((error: unknown) =>
         rejectionOf(
           error,
           PUBLIC.find(({ key }) => key === apiKey),
@@ -119,6 +119,7 @@ export class RequestRouter {
   async #respondPublicly(
     header: RequestHeader,
     frame: Uint8Array,
+    { client }: RequestContext,
     sasl: SaslSession,
   ): Promise<readonly Uint8Array[]> {
     const { apiKey, apiVersion, correlationId } = header
@@ -127,6 +128,7 @@ export class RequestRouter {
       case API_VERSIONS.key: {
         // Every client can read version 0, and then retries with a version from the list.
         const isKnown = API_VERSIONS.codecOf(apiVersion) !== undefined
+        if (isKnown) client.softwareName ??= softwareNameOf(header, frame)
         const errorCode = isKnown ? ErrorCode.NONE : ErrorCode.UNSUPPORTED_VERSION
         return encodeResponse(API_VERSIONS, isKnown ? apiVersion : 0, correlationId, {
           errorCode,
@@ -158,6 +160,15 @@ export class RequestRouter {
       default:
         throw new ProtocolError(`The API with the key ${apiKey} is not supported.`)
     }
+  }
+}
+
+/** The response does not depend on the request's body, so a malformed one is no error. */
+function softwareNameOf(header: RequestHeader, frame: Uint8Array): string | undefined {
+  try {
+    return decodeRequest(API_VERSIONS, header, frame).clientSoftwareName || undefined
+  } catch {
+    return undefined
   }
 }
 

@@ -68,6 +68,10 @@ const HANDLERS: Handlers = {
   STATE_REPAIR: ({ localState }, call) => localState.repair(call),
   STATE_INSPECT: ({ localState }, call) => reading(() => localState.inspect(call)),
 
+  FORWARD_BATCHES: ({ kafkaForwarding }, call) => kafkaForwarding.forwarded.store(call),
+  AWAIT_FORWARDS: ({ kafkaForwarding }, { clientId }) => kafkaForwarding.forwarder.awaitAccepted(clientId),
+  HOLD_RESPONSES: ({ kafkaForwarding }, call) => kafkaForwarding.holds.hold(call),
+
   BROKER_STATUS: ({ status }) => reading(status),
   STATS: ({ stats }, request) => stats.stats(request),
   REPORT_CERTIFICATES: ({ stats }, reports) => stats.certificates.record(reports),

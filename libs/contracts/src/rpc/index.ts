@@ -2,6 +2,7 @@ import type { Decoded } from '../calls/field.js'
 import { CERTIFICATE_RPCS } from './certificates.js'
 import { COPY_RPCS } from './copies.js'
 import { CURSOR_RPCS } from './cursors.js'
+import { FORWARDING_RPCS } from './forwarding.js'
 import { GROUP_RPCS } from './groups.js'
 import { BULK_JOB_RPCS } from './bulk-jobs.js'
 import { JOB_RPCS } from './jobs.js'
@@ -30,6 +31,7 @@ export const RPC = {
   ...STATS_RPCS,
   ...CERTIFICATE_RPCS,
   ...TRANSACTION_ADMIN_RPCS,
+  ...FORWARDING_RPCS,
   ...NODE_RPCS,
   ...PEER_RPCS,
 }

@@ -64,11 +64,14 @@ export class BatchIntake {
     this.#parts = parts
   }
 
-  /** Returns the stored form of a batch, or the reason why it cannot be stored. */
+  /**
+   * Returns the stored form of a batch, or the reason why it cannot be stored.
+   * @param replica absent if another broker leads the partition, which then checks the timestamps
+   */
   async convert(
     batch: Uint8Array,
     topic: TopicInfo,
-    replica: PartitionReplica,
+    replica: PartitionReplica | undefined,
     sender: Sender,
     writer: TransactionalWriter,
   ): Promise<Converted | Failure> {
@@ -82,7 +85,10 @@ export class BatchIntake {
       return tooLarge(`The record batch has ${batch.length} bytes, and max.message.bytes is ${limit}.`)
     const bounds = topicRulesOf(topic)
     // The timestamps of a stored batch may have aged past the bound by the time of its retry.
-    const isBounded = limitsTimestamps(bounds) && !isRetry(replica, producerOfClientBatch(batch), writer)
+    const isBounded =
+      limitsTimestamps(bounds) &&
+      replica !== undefined &&
+      !isRetry(replica, producerOfClientBatch(batch), writer)
     const rules = {
       messageBytesMax: fitsAsSent ? MESSAGE_BYTES_CEILING : limit,
       needsKey: settings.retentionByKey === true,

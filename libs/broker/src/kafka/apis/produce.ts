@@ -1,36 +1,26 @@
-import {
-  BrokerError,
-  hasFeature,
-  isTransactionalBatch,
-  producerOfClientBatch,
-  readBatchHeader,
-} from '@sluice/domain'
-import { freeBuffer, nextTurn } from '@sluice/foundation'
+import { hasFeature, isTransactionalBatch, producerOfClientBatch } from '@sluice/domain'
+import { nextTurn } from '@sluice/foundation'
 import { ErrorCode, PRODUCE, ProtocolError, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
-import type { TopicInfo } from '@sluice/metadata'
-import type { StrictSequence, TransactionalWriter } from '@sluice/partition'
-import { storedAppendTime } from '../../delivery/stored-append-time.js'
-import type { ProduceResult } from '../../replica/partition-appends.js'
+import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
+import type { TransactionalWriter } from '@sluice/partition'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
+import type { QueuedBatch } from '../forwarding/forward-queue.js'
+import type { Forwarding } from '../forwarding/open-forwarding.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
 import { type Failure, failureOf, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import { aliasOf } from '../transactions/producer-id.js'
 import { checkTransactScope } from '../transactions/transaction-access.js'
-import { BatchIntake, type Converted, type Sender } from './batch-intake.js'
+import type { Converted, Sender } from './batch-intake.js'
+import { appendFailureOf, type BatchResult, discard, NOT_LEADER, storeBatch } from './batch-store.js'
 import { DEFERRED, ProduceBudget, REQUEST_COST } from './produce-budget.js'
-import { checkRetry, isRetry } from './retry-check.js'
-import { UnsettledBatches } from './unsettled-batches.js'
 
 type Request = RequestOf<typeof PRODUCE>
-type Result =
-  | { readonly baseOffset: number; readonly logStartOffset: number; readonly logAppendTimeMs: number }
-  | (Failure & { readonly baseOffset: -1 })
 
 interface Target {
   readonly topic: TopicInfo
-  readonly index: number
+  readonly partition: PartitionInfo
 }
 
 /** A request yields to the event loop after this much work. */
@@ -46,30 +36,31 @@ const UNIDENTIFIED: Failure = {
   errorMessage: 'A transactional batch needs a transactional id and a producer id.',
 }
 
-export function produceHandler(parts: KafkaParts): Handler {
-  const producing = new Producing(parts)
+export function produceHandler(parts: KafkaParts, forwarding: Forwarding): Handler {
+  const producing = new Producing(parts, forwarding)
   return { ...handle(PRODUCE, (request, context) => producing.respond(request, context)), isPipelined: true }
 }
 
-/** Serves produce requests. A connection's next request starts once all batches of this one are proposed, which keeps their order. */
+/** Serves produce requests. A connection's next request starts once all batches of this one are proposed or queued, which keeps their order. */
 class Producing {
   readonly #parts: KafkaParts
-  readonly #unsettled: UnsettledBatches
-  readonly #intake: BatchIntake
+  readonly #forwarding: Forwarding
   /**
    * The connections that have had a batch deferred. Their requests get the largest budget, because KafkaJS
    * retries the whole request, which would otherwise stop at the same batch every time.
    */
   readonly #deferred = new WeakSet<KafkaAccess>()
 
-  constructor(parts: KafkaParts) {
+  constructor(parts: KafkaParts, forwarding: Forwarding) {
     this.#parts = parts
-    this.#unsettled = new UnsettledBatches(parts.clock)
-    this.#intake = new BatchIntake(parts)
+    this.#forwarding = forwarding
   }
 
   async respond(request: Request, context: RequestContext): Promise<ResponseOf<typeof PRODUCE> | undefined> {
-    const pending = await this.#proposeAll(request, context)
+    const { client, clientId } = context
+    const mayForward = client.needsForwarding(request.acks)
+    if (mayForward) client.forwardedId = clientId
+    const pending = await this.#proposeAll(request, context, mayForward)
     context.startNext()
     const results = await Promise.all(pending)
     // KafkaJS asks a connected broker for the new leader, so it would never leave one that keeps the connection open.
@@ -78,22 +69,34 @@ class Producing {
       disconnectOnFailure(results)
       return undefined
     }
+    const { holds } = this.#forwarding
+    if (mayForward && !holds.isEmpty) await holds.awaitRelease(clientId)
     let place = 0
     return {
       responses: request.topicData.map(({ name, partitionData }) => ({
         name,
-        partitionResponses: partitionData.map(({ index }) => ({ index, ...results[place++]! })),
+        partitionResponses: partitionData.map(({ index }) => ({
+          index,
+          baseOffset: -1,
+          ...results[place++]!,
+        })),
       })),
     }
   }
 
   /** Proposes the batches in order until the request's budget is spent, and returns a pending result for each. */
-  async #proposeAll(request: Request, context: RequestContext): Promise<readonly Promise<Result>[]> {
+  async #proposeAll(
+    request: Request,
+    context: RequestContext,
+    mayForward: boolean,
+  ): Promise<readonly Promise<BatchResult>[]> {
+    const { intake, unsettled, forwarder } = this.#forwarding
     const sender = this.#senderOf(request, context)
     const { budget } = sender
-    const pending: Promise<Result>[] = []
-    const seen = new Set<object>()
+    const pending: Promise<BatchResult>[] = []
+    const seen = new Set<number>()
     let mayRefresh = true
+    let hasAwaitedElsewhere = false
     let yieldAt = STEP_COST
     for (const { name, partitionData } of request.topicData) {
       if (partitionData.length === 0) continue
@@ -110,19 +113,27 @@ class Producing {
         const batch = records ?? NO_BYTES
         budget.startBatch(batch.length)
         const writer = writerOf(request, batch, context.access)
-        const open = mayPublish ? this.#unsettled.add(name, index, batch, writer) : undefined
+        const open = mayPublish ? unsettled.add(name, index, batch, writer) : undefined
         const producer = { ...writer, firstSequence: open?.firstSequence }
-        const admitted = 'errorCode' in topic ? topic : this.#admit(topic, index, seen, budget)
-        const converted =
-          'errorCode' in admitted
-            ? admitted
-            : (transactionFailureOf(request, batch) ??
-              (await this.#intake.convert(batch, topic as TopicInfo, admitted, sender, writer)))
-        if (converted === DEFERRED) this.#deferred.add(context.access)
-        const appending =
-          'errorCode' in converted
-            ? Promise.resolve(failed(converted))
-            : this.#store({ topic: topic as TopicInfo, index }, converted, request.acks, producer)
+        const target = 'errorCode' in topic ? topic : this.#admit(topic, index, seen, budget, mayForward)
+        let appending: Promise<BatchResult>
+        if ('errorCode' in target) {
+          if (target === DEFERRED) this.#deferred.add(context.access)
+          appending = Promise.resolve(target)
+        } else {
+          if (mayForward && forwarder.noteUse(context.client, target.partition) && !hasAwaitedElsewhere) {
+            hasAwaitedElsewhere = true
+            await forwarder.awaitElsewhere(context.clientId)
+          }
+          const converted =
+            transactionFailureOf(request, batch) ??
+            (await intake.convert(batch, target.topic, this.#leading(target), sender, writer))
+          const sent = { records: batch, acks: request.acks, producer, signal: sender.signal }
+          appending =
+            'errorCode' in converted
+              ? Promise.resolve(converted)
+              : this.#store(target, converted, sent, context, mayForward)
+        }
         pending.push(
           appending.then((result) => {
             open?.settle('errorCode' in result ? result.errorCode : ErrorCode.NONE)
@@ -144,22 +155,30 @@ class Producing {
     }
   }
 
-  /** Returns a partition's replica and adds it to `seen`, or returns the reason not to open its batch. */
+  /** Returns a batch's partition and adds it to `seen`, or returns the reason not to open the batch. */
   #admit(
     topic: TopicInfo,
     index: number,
-    seen: Set<object>,
+    seen: Set<number>,
     budget: ProduceBudget,
-  ): PartitionReplica | Failure {
+    mayForward: boolean,
+  ): Target | Failure {
     if (budget.isSpent) return DEFERRED
     try {
-      const { replica } = this.#parts.topics.leaderOf(topic, index)
-      if (seen.has(replica)) return REPEATED
-      seen.add(replica)
-      return replica
+      const { topics } = this.#parts
+      const partition = topics.partitionOf(topic, index)
+      if (!mayForward) topics.leaderOf(topic, index)
+      if (seen.has(partition.groupId)) return REPEATED
+      seen.add(partition.groupId)
+      return { topic, partition }
     } catch (error) {
       return appendFailureOf(error)
     }
+  }
+
+  #leading({ partition }: Target): PartitionReplica | undefined {
+    const replica = this.#parts.replicas.get(partition.groupId)
+    return replica?.isLeading === true ? replica : undefined
   }
 
   /** @param mayRefresh false if the request has already refreshed the metadata for a missing topic */
@@ -186,53 +205,24 @@ class Producing {
     return topics.use(name)
   }
 
-  async #store(
+  /** Proposes a batch synchronously if this broker leads its partition. Otherwise, it forwards or rejects the batch. */
+  #store(
     target: Target,
     converted: Converted,
-    acks: number,
-    producer: StrictSequence,
-  ): Promise<Result> {
-    try {
-      return await this.#append(target, converted, acks, producer)
-    } catch (error) {
-      return failed(appendFailureOf(error))
-    } finally {
-      freeBuffer(converted.stored)
-      converted.release?.()
-    }
-  }
-
-  /** Proposes a batch synchronously, and resolves once it is as durable as `acks` and the topic demand. */
-  async #append(
-    { topic, index }: Target,
-    { stored: batch, release }: Converted,
-    acks: number,
-    producer: StrictSequence,
-  ): Promise<Result> {
-    const { replica, appends } = this.#parts.topics.leaderOf(topic, index)
-    const header = readBatchHeader(batch)
-    if (header.producerId >= 0n && (header.baseSequence < 0 || header.producerEpoch < 0))
-      throw new KafkaError(
-        ErrorCode.INVALID_RECORD,
-        'A batch with a producer id needs an epoch and a sequence number.',
-      )
-    const durability = acks === 1 ? topic.settings.acks : 'quorum'
-    const append = async (): Promise<ProduceResult> => {
-      const isCompared = isRetry(replica, header, producer)
-      const committing = appends.produce(batch, durability, producer)
-      if (!isCompared) freeBuffer(batch)
-      const result = (await committing) as ProduceResult
-      if (result.duplicate) await checkRetry(this.#parts.reader, replica, batch, result.baseOffset)
-      // Other topics must not wait for this one's min.insync.replicas.
-      freeBuffer(batch)
-      release?.()
-      return result
-    }
-    const { baseOffset, duplicate, logAppendTime } = await (acks === -1
-      ? replica.inSync.guard(append)
-      : append())
-    const time = duplicate ? await storedAppendTime(this.#parts.reader, replica, baseOffset) : logAppendTime
-    return { baseOffset, logStartOffset: replica.logStart, logAppendTimeMs: time ?? -1 }
+    batch: QueuedBatch,
+    context: RequestContext,
+    mayForward: boolean,
+  ): Promise<BatchResult> {
+    const { forwarder } = this.#forwarding
+    const { topic, partition } = target
+    const leader = forwarder.isForwarding(context.client, partition)
+      ? undefined
+      : this.#leading(target)?.leader()
+    const write = { topic, acks: batch.acks, producer: batch.producer }
+    const local = leader && storeBatch(this.#parts.reader, leader, converted, write)
+    if (local === undefined) discard(converted)
+    if (mayForward) return forwarder.add(context, partition, batch, local)
+    return local?.then((result) => ('isMoved' in result ? NOT_LEADER : result)) ?? Promise.resolve(NOT_LEADER)
   }
 }
 
@@ -254,24 +244,11 @@ function transactionFailureOf({ transactionalId }: Request, batch: Uint8Array): 
   return transactionalId === null || producerOfClientBatch(batch) === undefined ? UNIDENTIFIED : undefined
 }
 
-function failed(failure: Failure): Result {
-  return { ...failure, baseOffset: -1 }
-}
-
-/** NOT_ENOUGH_REPLICAS tells a producer that the batch was not stored, and that it should retry. */
-function appendFailureOf(error: unknown): Failure {
-  const failure = failureOf(error)
-  if (!(error instanceof BrokerError)) return failure
-  if (error.code === 'OVERLOADED') return { ...failure, errorCode: ErrorCode.NOT_ENOUGH_REPLICAS }
-  // The checksum was correct, so sending the same bytes again cannot help.
-  return error.code === 'CORRUPT_BATCH' ? { ...failure, errorCode: ErrorCode.INVALID_RECORD } : failure
-}
-
 /** A producer with acks=0 learns of a failure only by losing its connection, and then refreshes its metadata. */
-function disconnectOnFailure(results: readonly Result[]): void {
+function disconnectOnFailure(results: readonly BatchResult[]): void {
   for (const result of results) if ('errorCode' in result) throw new ProtocolError(result.errorMessage)
 }
 
-function isNotLeader(result: Result): boolean {
+function isNotLeader(result: BatchResult): boolean {
   return 'errorCode' in result && result.errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER
 }

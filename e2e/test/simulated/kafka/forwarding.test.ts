@@ -1,0 +1,212 @@
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals'
+import { encodeRecordBatch } from '@sluice/domain'
+import { delay } from '@sluice/foundation'
+import { eventually } from '@sluice/foundation/testing'
+import {
+  API_VERSIONS,
+  ErrorCode,
+  INIT_PRODUCER_ID,
+  PRODUCE,
+  SASL_AUTHENTICATE,
+  SASL_HANDSHAKE,
+} from '@sluice/kafka-protocol'
+import { WireClient } from '../../../src/harness/kafka-wire-client.js'
+import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+import { ADMIN_KEY, Keys } from './keyed-clients.js'
+
+// Every connection keeps sending to one broker, as a client with outdated metadata does.
+
+const { NONE, NOT_LEADER_OR_FOLLOWER, TOPIC_AUTHORIZATION_FAILED } = ErrorCode
+const LIMIT_MS = 60_000
+const ARRIVAL_MS = 50
+/** Long enough for an election, but not for the brokers to close their silent connections. */
+const ELECTION_MS = 2000
+
+interface Batch {
+  readonly producerId?: bigint
+  readonly baseSequence?: number
+  readonly acks?: number
+}
+
+let cluster: SupervisedCluster
+let keys: Keys
+let publisherKey: string
+const opened: WireClient[] = []
+
+beforeAll(async () => {
+  cluster = await SupervisedCluster.start({ env: { SLUICE_ADMIN_KEY: ADMIN_KEY } })
+  keys = new Keys(cluster)
+  publisherKey = await createKey('publish:*')
+})
+afterEach(() => opened.splice(0).forEach(({ socket }) => socket.destroy()))
+afterAll(() => cluster.destroy())
+
+const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
+
+async function createKey(scope: string): Promise<string> {
+  return (await keys.http<{ key: string }>('POST', '/access-keys', { scopes: [scope] })).key
+}
+
+async function connect({ id }: SimulatedBroker, key = publisherKey): Promise<WireClient> {
+  const client = await WireClient.open(cluster.kafkaBrokers[id - 1]!)
+  opened.push(client)
+  await client.send(SASL_HANDSHAKE, 1, { mechanism: 'PLAIN' })
+  await client.send(SASL_AUTHENTICATE, 2, { authBytes: Buffer.from(`\0user\0${key}`) })
+  return client
+}
+
+function requestOf(name: string, value: string, { producerId = -1n, baseSequence = -1, acks = -1 }: Batch) {
+  const record = { timestamp: Date.now(), key: null, value: Buffer.from(value), headers: [] }
+  const producerEpoch = producerId < 0n ? -1 : 0
+  const records = encodeRecordBatch({ producerId, producerEpoch, baseSequence, records: [record] })
+  return { acks, timeoutMs: 30_000, topicData: [{ name, partitionData: [{ index: 0, records }] }] }
+}
+
+/** Returns the batch's offset, or the error code as a string. */
+async function produce(client: WireClient, topic: string, value: string, batch: Batch = {}) {
+  const { responses } = await client.send(PRODUCE, 7, requestOf(topic, value, batch))
+  const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!
+  return errorCode === NONE ? baseOffset : String(errorCode)
+}
+
+function leaderOf(topic: string): Promise<SimulatedBroker> {
+  return eventually(async () => {
+    for (const broker of cluster.simulated.brokers) {
+      const response = await fetch(`${broker.url}/status`, {
+        headers: { authorization: `Bearer ${ADMIN_KEY}` },
+      })
+      const { partitions } = (await response.json()) as { partitions: { name: string; role: string }[] }
+      if (partitions.some(({ name, role }) => name === `${topic}.1` && role === 'leader')) return broker
+    }
+    throw new Error(`${topic} has no leader`)
+  }, LIMIT_MS)
+}
+
+/** Creates a topic whose message at offset 0 is `first`. */
+async function createTopic(topic: string): Promise<{ leader: SimulatedBroker; others: SimulatedBroker[] }> {
+  await keys.http('POST', '/topics', { topic, partitions: 1 })
+  const leader = await leaderOf(topic)
+  expect(await produce(await connect(leader), topic, 'first')).toBe(0)
+  return { leader, others: cluster.simulated.brokers.filter((broker) => broker !== leader) }
+}
+
+async function expectStored(topic: string, values: readonly string[]): Promise<void> {
+  const { id } = await leaderOf(topic)
+  await eventually(() => {
+    const stored = cluster.storedMessages(id, topic).get(`${topic}.1`)
+    expect(stored?.map(({ value }) => value)).toEqual(['first', ...values])
+  }, LIMIT_MS)
+}
+
+/** Moves the leadership away from a broker, and back after `meanwhile`. */
+async function inMaintenance(broker: SimulatedBroker, topic: string, meanwhile?: () => Promise<void>) {
+  await keys.http('POST', `/broker/${broker.id}/maintenance`)
+  await eventually(async () => expect((await leaderOf(topic)).id).not.toBe(broker.id), LIMIT_MS)
+  await meanwhile?.()
+  await keys.http('POST', `/broker/${broker.id}/maintenance`, { enabled: false })
+  await eventually(async () => expect((await leaderOf(topic)).id).toBe(broker.id), LIMIT_MS)
+}
+
+test.each(['plain', 'idempotent'])(
+  'pipelined %s batches are stored once and in order while the leader moves away and back',
+  async (topic) => {
+    const { leader } = await createTopic(topic)
+    const client = await connect(leader)
+    const { producerId } = await client.send(INIT_PRODUCER_ID, 4, {})
+    const results: Promise<number | string>[] = []
+    const sending = setInterval(() => {
+      for (let i = 0; i < 2; i++) {
+        const batch = topic === 'plain' ? {} : { producerId, baseSequence: results.length }
+        results.push(produce(client, topic, String(results.length), batch))
+      }
+    }, 2)
+    await inMaintenance(leader, topic).finally(() => clearInterval(sending))
+    expect(await Promise.all(results)).toEqual(numbers(results.length).map((i) => i + 1))
+    await expectStored(topic, numbers(results.length).map(String))
+  },
+)
+
+test('a follower forwards the batches of 1,200 connections at once', async () => {
+  const { others } = await createTopic('crowd')
+  const clients: WireClient[] = []
+  while (clients.length < 1200) clients.push(await connect(others[0]!))
+  const offsets = await Promise.all(clients.map((client) => produce(client, 'crowd', 'x')))
+  expect(new Set(offsets)).toEqual(new Set(numbers(1200).map((i) => i + 1)))
+})
+
+test('a client that names its software is redirected at once, unless it would not retry', async () => {
+  const { others } = await createTopic('named')
+  const client = await connect(others[0]!)
+  await client.send(API_VERSIONS, 3, { clientSoftwareName: 'librdkafka', clientSoftwareVersion: '2.14.0' })
+  expect(await produce(client, 'named', 'rejected')).toBe(String(NOT_LEADER_OR_FOLLOWER))
+  client.post(PRODUCE, 7, requestOf('named', 'unacknowledged', { acks: 0 }))
+  await expectStored('named', ['unacknowledged'])
+})
+
+test('a forwarded batch needs its scope, and is stored under the alias of its key', async () => {
+  const { leader, others } = await createTopic('guarded')
+  const outsider = await connect(others[0]!, await createKey('publish:other'))
+  expect(await produce(outsider, 'guarded', 'denied')).toBe(String(TOPIC_AUTHORIZATION_FAILED))
+  const [forwarding, direct] = [await connect(others[0]!), await connect(leader)]
+  const batch = { producerId: (await direct.send(INIT_PRODUCER_ID, 4, {})).producerId, baseSequence: 0 }
+  expect(await produce(forwarding, 'guarded', 'mine', batch)).toBe(1)
+  expect(await produce(direct, 'guarded', 'mine', batch)).toBe(1)
+  const namesake = await connect(others[0]!, await createKey('publish:guarded'))
+  expect(await produce(namesake, 'guarded', 'theirs', batch)).toBe(2)
+  await expectStored('guarded', ['mine', 'theirs'])
+})
+
+test('a client that switches to the new leader does not overtake its forwarded batch', async () => {
+  const { leader } = await createTopic('switched')
+  const before = await connect(leader)
+  await inMaintenance(leader, 'switched', async () => {
+    const successor = await leaderOf('switched')
+    const after = await connect(successor)
+    const heal = currentWorld().network.impair(leader.name, successor.name, { delayMs: 4 * ARRIVAL_MS })
+    const earlier = produce(before, 'switched', 'earlier')
+    await delay(ARRIVAL_MS)
+    const offsets = await Promise.all([earlier, produce(after, 'switched', 'later')]).finally(heal)
+    expect(offsets).toEqual([1, 2])
+  })
+})
+
+test.each(['committed', 'overwritten'])(
+  'a batch without a sequence number is stored once if the next leader has %s it',
+  async (topic) => {
+    const { leader, others } = await createTopic(topic)
+    const client = await connect(leader)
+    const { network } = currentWorld()
+    const heals = others.map(({ name }) =>
+      topic === 'committed'
+        ? network.impair(name, leader.name, { isCut: true })
+        : network.impair(leader.name, name, { isCut: true }),
+    )
+    const result = produce(client, topic, 'doubtful')
+    await delay(ARRIVAL_MS)
+    leader.process.pause()
+    await delay(ELECTION_MS)
+    const rival = await connect(others[0]!)
+    rival.clientId = 'rival'
+    const rivalOffset = await produce(rival, topic, 'rival')
+    for (const heal of heals) heal()
+    leader.process.resume()
+    const isFirst = topic === 'committed'
+    expect([await result, rivalOffset]).toEqual(isFirst ? [1, 2] : [2, 1])
+    await expectStored(topic, isFirst ? ['doubtful', 'rival'] : ['rival', 'doubtful'])
+  },
+)
+
+test('a stopping broker stores a batch that crosses the end of its connection', async () => {
+  const { leader } = await createTopic('crossing')
+  const client = await connect(leader)
+  expect(await produce(client, 'crossing', 'before')).toBe(1)
+  client.socket.prependOnceListener('end', () =>
+    client.post(PRODUCE, 7, requestOf('crossing', 'crossed', {})),
+  )
+  await leader.stop()
+  leader.start()
+  await cluster.simulated.untilReady([leader])
+  await expectStored('crossing', ['before', 'crossed'])
+})

@@ -1,0 +1,158 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { delay } from '@sluice/foundation'
+import { eventually, until } from '@sluice/foundation/testing'
+import kafkajs, { type ProducerConfig } from 'kafkajs'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { currentWorld } from '../../../src/simulation/world/world.js'
+import { TransactionClients } from './transaction-clients.js'
+
+// KafkaJS resends a failed request only to brokers that have not responded to the same `send()`.
+
+const PARTITIONS = [0, 1, 2, 3, 4, 5]
+const LIMIT_MS = 120_000
+/** CPU costs no virtual time, so only latency limits the rate of a loop. */
+const LATENCY_MS = 10
+
+let cluster: SupervisedCluster
+beforeAll(async () => {
+  cluster = await SupervisedCluster.start({ brokers: 4 })
+  const { network, current } = currentWorld()
+  for (const { name } of cluster.simulated.brokers)
+    network.impair(current.name, name, { delayMs: LATENCY_MS })
+})
+afterAll(() => cluster.destroy())
+
+/** Sends to every partition in a loop, and expects each message once and in order. */
+async function whileProducing(
+  topic: string,
+  config: ProducerConfig,
+  change: (progress: () => Promise<void>) => Promise<void>,
+): Promise<void> {
+  await cluster.api.must('POST', '/topics', { topic, partitions: PARTITIONS.length })
+  const kafka = new kafkajs.Kafka({ brokers: cluster.kafkaBrokers, logLevel: kafkajs.logLevel.NOTHING })
+  // KafkaJS shortens its backoff if NODE_ENV is `test`.
+  const retry = { retries: 5, initialRetryTime: 300, maxRetryTime: 30_000, multiplier: 2, factor: 0.2 }
+  const producer = kafka.producer({ ...config, retry })
+  await producer.connect()
+  const confirmed: string[] = []
+  const stop = new AbortController()
+  const sending = (async () => {
+    while (!stop.signal.aborted) {
+      const value = String(confirmed.length)
+      const transaction = config.transactionalId === undefined ? undefined : await producer.transaction()
+      await (transaction ?? producer).send({
+        topic,
+        messages: PARTITIONS.map((partition) => ({ partition, value })),
+      })
+      await transaction?.commit()
+      confirmed.push(value)
+    }
+  })()
+  const progress = (): Promise<void> => {
+    const count = confirmed.length + 5
+    return Promise.race([sending, until(() => confirmed.length >= count, LIMIT_MS)])
+  }
+  try {
+    await progress()
+    await change(progress)
+    await progress()
+  } finally {
+    stop.abort()
+    await sending.finally(() => producer.disconnect())
+  }
+  const clients = new TransactionClients(cluster)
+  for (const index of PARTITIONS) expect(await clients.committed({ topic, index })).toEqual(confirmed)
+}
+
+async function setMaintenance(id: number, enabled: boolean, topic: string): Promise<void> {
+  await cluster.api.must('POST', `/broker/${id}/maintenance`, { enabled })
+  await eventually(async () => {
+    const leaders = await Promise.all(PARTITIONS.map((index) => cluster.leaderOf(`${topic}.${index + 1}`)))
+    expect(leaders.some((leader) => leader.id === id)).toBe(!enabled)
+  }, LIMIT_MS)
+}
+
+async function restart(id: number, progress: () => Promise<void>): Promise<void> {
+  const broker = cluster.simulated.brokers[id - 1]!
+  await broker.stop()
+  await progress()
+  broker.start()
+  await cluster.simulated.untilReady([broker])
+}
+
+async function forwardedCount(id: number): Promise<number> {
+  const response = await fetch(`${cluster.simulated.brokers[id - 1]!.url}/metrics`)
+  return Number(/^sluice_kafka_forwarded_batches_total\S* (\d+)/m.exec(await response.text())![1])
+}
+
+test.each<[string, ProducerConfig]>([
+  ['plain', {}],
+  ['idempotent', { idempotent: true }],
+  ['transactional', { transactionalId: 'moved' }],
+])('%s producers lose and repeat nothing in a rolling restart', (topic, config) =>
+  whileProducing(topic, config, async (progress) => {
+    for (const id of [1, 2]) {
+      await setMaintenance(id, true, topic)
+      await progress()
+      await restart(id, progress)
+      await setMaintenance(id, false, topic)
+    }
+  }),
+)
+
+test('brokers that stop without maintenance lose and repeat nothing', () =>
+  whileProducing('stopped', { idempotent: true }, async (progress) => {
+    for (const id of [1, 2, 3, 4]) {
+      await restart(id, progress)
+      await setMaintenance(id, false, 'stopped')
+    }
+  }))
+
+test('forwarding ends when the producer refreshes its metadata', () =>
+  whileProducing('refreshed', { metadataMaxAge: 3000 }, async (progress) => {
+    const before = await forwardedCount(1)
+    await setMaintenance(1, true, 'refreshed')
+    await delay(3000)
+    await progress()
+    const count = await forwardedCount(1)
+    expect(count).toBeGreaterThan(before)
+    await progress()
+    expect(await forwardedCount(1)).toBe(count)
+    await setMaintenance(1, false, 'refreshed')
+  }))
+
+test("without KafkaJS's retries, an application that retries whole calls loses nothing in a crash", async () => {
+  const topic = 'crashed'
+  await cluster.api.must('POST', '/topics', { topic, partitions: PARTITIONS.length })
+  const kafka = new kafkajs.Kafka({ brokers: cluster.kafkaBrokers, logLevel: kafkajs.logLevel.NOTHING })
+  const producer = kafka.producer({ retry: { retries: 0 } })
+  await producer.connect()
+  const send = (value: string) =>
+    producer.send({ topic, messages: PARTITIONS.map((partition) => ({ partition, value })) })
+  await eventually(() => send('before'), LIMIT_MS)
+  const leader = cluster.simulated.brokers[(await cluster.leaderOf(`${topic}.1`)).id - 1]!
+  const interrupted = send('during')
+  await delay(LATENCY_MS / 2)
+  leader.kill()
+  await expect(interrupted).rejects.toThrow(/connection/i)
+  await eventually(() => send('during'), LIMIT_MS)
+  await producer.disconnect()
+  leader.start()
+  await cluster.simulated.untilReady([leader])
+  await setMaintenance(leader.id, false, topic)
+  const clients = new TransactionClients(cluster)
+  for (const index of PARTITIONS)
+    expect([...new Set(await clients.committed({ topic, index }))]).toEqual(['before', 'during'])
+})
+
+test('a removed broker forwards without replicas until it stops', () =>
+  whileProducing('removed', { idempotent: true }, async (progress) => {
+    await cluster.api.must('DELETE', '/broker/4')
+    await eventually(async () => {
+      expect((await cluster.api.must('GET', '/brokers'))['brokers']).toHaveLength(3)
+    }, LIMIT_MS)
+    const before = await forwardedCount(4)
+    await progress()
+    expect(await forwardedCount(4)).toBeGreaterThan(before)
+    await cluster.simulated.brokers[3]!.stop()
+  }))

@@ -1,0 +1,18 @@
+/** The client that names its software on its first connection only, and does not split a retry between new leaders. */
+const PLATFORMATIC = 'platformatic-kafka'
+
+/** What a connection's requests have revealed about its client. */
+export class KafkaClient {
+  /** From ApiVersions 3 or later, which KafkaJS does not send. */
+  softwareName: string | undefined
+  /** The client id of the latest produce request whose batches could be forwarded. */
+  forwardedId: string | undefined
+
+  /**
+   * True if the client may lose a batch that is rejected because its leader has moved. Other clients, such as Java's and
+   * librdkafka, learn the new leader from the rejection. A producer with acks=0 never retries.
+   */
+  needsForwarding(acks: number): boolean {
+    return acks === 0 || this.softwareName === undefined || this.softwareName === PLATFORMATIC
+  }
+}

@@ -86,7 +86,7 @@ export class KafkaServer {
     this.#stopWatching = config.kafka.certificates?.watch(logger)
   }
 
-  /** Refuses new connections, and continues to serve the open ones. */
+  /** Rejects new connections, and continues to serve the open ones. */
   stopListening(): void {
     for (const server of this.#servers.splice(0))
       this.#closing.push(new Promise((resolve) => server.close(resolve)))

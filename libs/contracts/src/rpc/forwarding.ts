@@ -21,7 +21,7 @@ const forwardedBatch = struct({
       (sequence) => sequence >>> 0,
     ),
   ),
-  /** Where an earlier leader proposed the batch, without learning whether it was committed. */
+  /** The position that an earlier leader gave the batch, without learning whether it was committed. */
   proposal: optional(struct({ baseOffset: natural, term: natural })),
   /** As the client sent them. */
   records: bytes,

@@ -21,7 +21,7 @@ export const DRAIN_MS_MAX = 3000
 
 /**
  * Disconnects the producers of a stopping broker between two of their requests. KafkaJS can lose a request that fails in
- * flight, but recovers safely from a refused connection, so the listeners must be closed already.
+ * flight, but recovers safely from a rejected connection, so the listeners must be closed already.
  */
 export async function drainProducers({ connections, holds, clock }: Parts): Promise<void> {
   const producers = () => [...connections].filter(({ client }) => client.forwardedId !== undefined)

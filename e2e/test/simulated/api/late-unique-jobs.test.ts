@@ -124,6 +124,17 @@ describe('a unique job in the topic', () => {
     expect(await isDuplicate(topic)).toBe(false)
   })
 
+  test('keeps its key while a group that is being replaced is running it', async () => {
+    const topic = await newTopic()
+    await sluice.publish(topic, 'slow', SHORT)
+    const replaced = work(topic, {}, () => delay(10_000))
+    await delay(1000)
+    const successor = work(topic, { group: 'next', from: { group: 'workers' } }, undefined, 15_000)
+    await delay(5000)
+    expect(await isDuplicate(topic)).toBe(true)
+    expect([await replaced, await successor]).toEqual([['slow'], []])
+  })
+
   test('keeps its key for a group without per-message acknowledgement, which still receives it', async () => {
     const topic = await newTopic()
     await sluice.request('POST', '/consumer/register', { topic, group: 'workers' })
@@ -273,9 +284,11 @@ test.each([{}, { delayMs: HOUR }])(
 test("a late tick does not make overlap: 'skip' drop the next one, but a running tick does", async () => {
   const topic = await newTopic()
   await sluice.schedule(topic, 'poll', { every: 10_000, expiresInMs: 6000, overlap: 'skip' }, 'tick')
+  const publishedCount = async () => (await sluice.listOffsets(topic))[0]!.end
   await delay(21_000)
+  expect(await publishedCount()).toBe(2)
   expect(await work(topic, {}, () => delay(12_000), 14_000)).toEqual(['tick'])
-  expect((await sluice.listOffsets(topic))[0]!.end).toBe(2)
+  expect(await publishedCount()).toBe(2)
   await sluice.unschedule(topic, 'poll')
 })
 

@@ -146,6 +146,17 @@ def test_stopping_is_false_until_a_repeated_progress_value_finds_the_cancellatio
         job.result(LIMIT, on_progress=lambda _: job.cancel())
 
 
+def test_a_group_cancels_a_delayed_job_for_itself_alone(sluice, topic):
+    receipt = sluice.publish(topic, "a", delay=timedelta(hours=1))
+    for group in ("mail", "billing"):
+        sluice.request("POST", "/consumer/register", {"topic": topic, "group": group, "ack": "each"})
+    mail, billing = (sluice.job(receipt, group=group) for group in ("mail", "billing"))
+    with pytest.raises(TypeError, match="True or False"):
+        mail.cancel(for_all_groups="false")
+    assert mail.cancel(for_all_groups=False).state == "cancelled"
+    assert (mail.status().state, billing.status().state) == ("cancelled", "delayed")
+
+
 def test_async_handlers_share_one_loop_and_are_awaited(sluice, topic, workers):
     loops = []
 

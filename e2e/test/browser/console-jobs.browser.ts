@@ -271,6 +271,20 @@ test('a delayed job shows its payload and deadline, and is moved in local time a
   expect(await confirm(late, 'Move')).toMatch(/^alert: .*JOB_NOT_DELAYED$/)
 })
 
+test('a delayed job is cancelled for its own group, unless every group is chosen', async () => {
+  await call('POST', '/topics', { topic: 'shared', partitions: 1 })
+  for (const group of ['workers', 'audit', 'mail'])
+    await call('POST', '/consumer/register', { topic: 'shared', group, ack: 'each' })
+  const { id } = sluice.job(await sluice.publish('shared', 'v', { delayMs: 3_600_000 }))
+  const own = await open(`jobs/shared/workers/${id}`)
+  await click(own, 'Cancel job')
+  expect(await confirm(own, 'Cancel job')).toBe('status: Cancelled the job.')
+  const all = await open(`jobs/shared/audit/${id}`)
+  await click(all, 'Cancel job')
+  await all.getByRole('dialog').getByLabel('for every group').check()
+  expect(await confirm(all, 'Cancel job')).toMatch(/also affects: mail\.$/)
+})
+
 test('a whole queue is counted first, and its cancellation resumes after a stop and after an error', async () => {
   // One request does not reach this many partitions.
   await call('POST', '/topics', { topic: 'flood', partitions: 34 })
@@ -286,9 +300,10 @@ test('a whole queue is counted first, and its cancellation resumes after a stop 
   await click(page, 'Cancel all')
   await dialog.getByText('Found 100 jobs.').waitFor()
   await dialog.getByLabel('delayed', { exact: true }).check()
-  await dialog.getByText('other consumers (audit)').waitFor()
-  await dialog.getByLabel('for every group').check()
   await dialog.getByText('Found 101 jobs.').waitFor()
+  expect(await dialog.innerText()).not.toContain('audit')
+  await dialog.getByLabel('for every group').check()
+  await dialog.getByText('also affects: audit').waitFor()
   expect(await call('GET', '/topics/flood/job-counts')).toMatchObject({
     waiting: { count: 100 },
     delayed: { count: 1 },

@@ -19,6 +19,7 @@ import {
   type BackupContents,
   restoredBatches,
   restoredState,
+  withLateCancellations,
   withoutLostKeys,
   withoutOrphanedSources,
 } from './backup/restored-partition.js'
@@ -152,12 +153,21 @@ async function restoreReplicas(stores: Stores, backup: BackupContents, brokerId:
   const groupIds = new Set(
     backup.metadata.topics.flatMap(({ partitions }) => partitions.map(({ groupId }) => groupId)),
   )
+  const consumerIds = new Set<number>(backup.metadata.consumers.map(({ id }) => id))
   let replicaCount = 0
   for (const topic of backup.metadata.topics)
     for (const { groupId, number, name, replicas } of topic.partitions) {
       if (!(replicas as readonly number[]).includes(brokerId)) continue
       const partition = await backup.partition(groupId)
-      let saved = withoutOrphanedSources(await restoredState(partition, isClosing(topic, number)), groupIds)
+      let saved = await withLateCancellations(
+        await restoredState(partition, isClosing(topic, number)),
+        partition,
+        {
+          open: () => backup.partition(groupId),
+          hasConsumer: (id) => consumerIds.has(id),
+        },
+      )
+      saved = withoutOrphanedSources(saved, groupIds)
       if (partition.lost !== undefined)
         saved = await withoutLostKeys(saved, topic.name, await backup.partition(groupId))
       const { state, outcomes } = await stageBackupOutcomes(

@@ -265,7 +265,10 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
   'job()': { rules: [['Use "group".', `${GROUP} consumer consumerId subscription`]] },
   'job.status()': JOB,
   'job.result()': JOB,
-  'job.cancel()': JOB,
+  'job.cancel()': {
+    ...JOB,
+    rules: [...JOB.rules, ['Use "forAllGroups".', 'for_all_groups allGroups', 'anyValue']],
+  },
   'job.retry()': { ...JOB, rules: [...JOB.rules, ...GROUP_RETRIES] },
   'outbox()': { rules: [['Use "topics".', `${TOPIC} topic filter only include exclude`]] },
   'topic()': {

@@ -33,6 +33,7 @@ export type { Job } from './jobs/job.js'
 export type { RescheduleOptions } from './jobs/job-moves.js'
 export type {
   CancelJobsOptions,
+  CancelOptions,
   JobCounts,
   JobListOptions,
   JobOptions,

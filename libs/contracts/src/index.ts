@@ -11,6 +11,7 @@ export type { ExtendRequest } from './api/extend.js'
 export type { GetJobRequest } from './api/get-job.js'
 export type { RescheduleJobRequest } from './api/reschedule-job.js'
 export { scheduledContentOf } from './scheduled-content.js'
+export type { CancelJobRequest } from './api/cancel-job.js'
 export type { CancelJobsRequest } from './api/cancel-jobs.js'
 export type { RetryJobsRequest } from './api/retry-jobs.js'
 export { type BulkCursor, formatBulkCursor, type JobRange } from './api/shared/bulk-cursor.js'
@@ -196,7 +197,12 @@ export type {
   TakeoverProgress,
   TakeoverRequest,
 } from './rpc/jobs.js'
-export type { CancelledSelection, CancelRangeRequest, CancelSelectedCall } from './rpc/bulk-jobs.js'
+export type {
+  CancelForGroupCall,
+  CancelledSelection,
+  CancelRangeRequest,
+  CancelSelectedCall,
+} from './rpc/bulk-jobs.js'
 export type {
   ActivityReport,
   MetadataChunk,

@@ -158,6 +158,8 @@ export const FEATURE_LEVELS = {
   managerVersions: 9,
   /** A delayed unique job that cannot start before its deadline gives up its dedup key. */
   lateDelayedKeys: 9,
+  /** A group can cancel a delayed job for itself alone, and a released batch lists those cancellations. */
+  groupCancellations: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

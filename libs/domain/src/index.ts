@@ -92,6 +92,13 @@ export {
   ticketOf,
 } from './delayed-job.js'
 export {
+  type AppendedCancellation,
+  cancellationsOf,
+  cancelledAtFor,
+  type CancelledFor,
+  GROUP_CANCELLATIONS_MAX,
+} from './group-cancellations.js'
+export {
   isKeylessHash,
   KEYLESS_TAG,
   type KeylessTicket,

@@ -1,4 +1,5 @@
 import { FilterMatcher } from './filter-matcher.js'
+import type { CancelledFor } from './group-cancellations.js'
 import type { Expiry } from './job-deadline.js'
 import type { FilterJson } from './message-filter.js'
 import type { Recurrence } from './recurrence.js'
@@ -32,7 +33,7 @@ export interface ScheduledDetails extends Expiry {
   /** Set if the message is released with a null value. Its `value` is empty while it waits. */
   readonly isTombstone?: true | undefined
   readonly dedupKey?: string | undefined
-  /** Set once the job has given up its dedup key, because it cannot start before its deadline. */
+  /** Set once the job has given up its dedup key, because it cannot start before its deadline, or `dedupGroup` has cancelled it. */
   readonly isKeyFreed?: true | undefined
   /** The ticket that the message's source chose. */
   readonly ticket?: string | undefined
@@ -44,6 +45,8 @@ export interface ScheduledDetails extends Expiry {
   readonly cancelled?:
     | { readonly at: number; readonly sizeBytes: number; readonly scheduleId?: string | undefined }
     | undefined
+  /** The groups that have cancelled the job, which still waits for the others. */
+  readonly cancelledFor?: CancelledFor | undefined
   /** The group that must finish the message before its dedup key is free, or before its schedule ticks again. */
   readonly dedupGroup?: string | undefined
   /** Set if the message is the next occurrence of a recurring schedule. */

@@ -2,6 +2,7 @@ import { withAppendTime } from './append-time.js'
 import { corrupt } from './byte-reader.js'
 import { type DedupEntry, NO_IDEMPOTENCY_KEY, withArrivalTime, withDedupEntries } from './dedup-entries.js'
 import { batchHeader } from './first-record.js'
+import { type CancelledFor, withCancellations } from './group-cancellations.js'
 import { keylessTicketsFor, type Ticketed, withKeylessTickets } from './keyless-tickets.js'
 import type { RecordData } from './record-batch.js'
 import { encodeRecordBatch } from './record-encoder.js'
@@ -20,7 +21,9 @@ export interface SourcePosition {
   readonly token: string
 }
 
-export type SourceRecord = RecordData & Ticketed & Pick<DedupEntry, 'keyHash' | 'hold' | 'tickets'>
+export type SourceRecord = RecordData &
+  Ticketed &
+  Pick<DedupEntry, 'keyHash' | 'hold' | 'tickets'> & { readonly cancelledFor?: CancelledFor | undefined }
 
 /**
  * Encodes a record batch that is deduplicated by its source position.
@@ -36,7 +39,7 @@ export function encodeSourceBatch(
     if (keyHash !== undefined)
       entries.push({ id: NO_IDEMPOTENCY_KEY, at: now, first: i, count: 1, keyHash, hold, tickets })
   })
-  const ticketed = withKeylessTickets(records, keylessTicketsFor(records, now))
+  const ticketed = withKeylessTickets(withCancellations(records), keylessTicketsFor(records, now))
   const [first, ...rest] = withAppendTime(
     entries.length === 0 ? withArrivalTime(ticketed, now) : withDedupEntries(ticketed, entries),
   )

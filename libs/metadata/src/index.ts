@@ -78,7 +78,7 @@ export { ERASED_MESSAGES_MAX, ERASED_RUNS_MAX, erasedOf } from './state/erase-me
 export { fromStoredTopic, type StoredPartition, type StoredTopic } from './compat/stored-topic.js'
 export { awaitedGroups } from './state/awaited-groups.js'
 export { type JobRunner, type RunnerChoices, runnerChoices, runnersOf } from './state/job-runners.js'
-export { activeTermsOf, isOrReplaces, predecessorsMaxAt } from './state/takeovers.js'
+export { activeTermsOf, isOrReplaces, lineageOf, predecessorsMaxAt } from './state/takeovers.js'
 export { takeoverConflict } from './state/takeover-conflicts.js'
 export { removalFence } from './compat/closing-seek.js'
 export { commandsBeforeDeletion, dependentPredecessor } from './state/compat/deleted-group.js'

@@ -160,3 +160,8 @@ export type { Skips } from './consumer/lease-operation.js'
 export { withCancellations, withoutLeases, withUnknownEndings } from './lost-state.js'
 export { type JobRows, RebuiltCursor } from './rebuilt-cursor.js'
 export { isInSpans, type OffsetSpan } from './offset-span.js'
+export {
+  releasedCancellations,
+  releaseOperationsOf,
+  withCancelledJobs,
+} from './consumer/released-cancellations.js'

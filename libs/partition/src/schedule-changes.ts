@@ -60,6 +60,9 @@ export class ScheduleChanges {
 
   #release(key: ScheduledKey): void {
     this.released.push(key)
+    // The sequence can return under another name.
+    const name = this.added.get(key[1])?.name
+    if (name !== undefined) this.#addedByName.delete(name)
     this.added.delete(key[1])
   }
 

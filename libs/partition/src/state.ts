@@ -26,6 +26,7 @@ import type { LostOffsets } from './dedup/lost-offsets.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
 import { LEASES } from './entries/lease-entry.js'
 import { PartitionConsumers } from './consumer/partition-consumers.js'
+import { releaseOperationsOf } from './consumer/released-cancellations.js'
 import { advanceSequence, producerToEvict, REMEMBERED_PRODUCERS_MAX } from './dedup/producer-sequence.js'
 import type { PartitionOutcomes } from './outcomes/partition-outcomes.js'
 import {
@@ -463,7 +464,12 @@ export class PartitionState {
       if (tickets !== undefined)
         this.heldKeys.tickets.addKeyless(tickets, header.baseOffset, this.#appendedAt)
       const source = sourcePositionOf(bytes)
-      if (source !== undefined) this.sources.set({ ...source, baseOffset: header.baseOffset })
+      if (source === undefined) return batch
+      this.sources.set({ ...source, baseOffset: header.baseOffset })
+      for (const operation of releaseOperationsOf(bytes)) {
+        this.#consumers.hasLeaseRows = true
+        this.#move(operation)
+      }
     }
     return batch
   }

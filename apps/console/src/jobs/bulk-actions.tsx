@@ -27,10 +27,7 @@ export function useBulkActions({ state, deadLetterTopic, ...parts }: BulkParts):
     allowed.Retry.push('retrying')
     if (may('redrive', deadLetterTopic) && may('produce', topic)) allowed.Retry.push('failed')
   }
-  if (may('cancelJobs', topic)) {
-    if (may('cancelScheduled', topic)) allowed.Cancel.push('delayed')
-    allowed.Cancel.push('waiting', 'active', 'retrying')
-  }
+  if (may('cancelJobs', topic)) allowed.Cancel.push('delayed', 'waiting', 'active', 'retrying')
   const listed = (one: BulkVerb) => allowed[one].filter((other) => other === (state ?? other))
   const isSelectable = search === undefined || filterOf(search) !== undefined
   return {

@@ -2,8 +2,9 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { ApiFailure, at } from '../api.js'
 import { Confirmation } from '../parts/confirmation.js'
 import { Failure } from '../parts/failure.js'
+import { useMay } from '../permissions.js'
 import { bulkSteps, NO_STEPS, type Tally } from './bulk-steps.js'
-import { jobsText, otherGroupsText } from './job-actions.js'
+import { AllGroupsChoice, jobsText, otherGroupsText } from './job-actions.js'
 import type { JobPlace } from './job-place.js'
 import { filterOf, type JobSearch } from './job-search.js'
 import type { ListedState } from './job-tabs.js'
@@ -33,6 +34,7 @@ export function BulkDialog({
   onDone,
   onClose,
 }: BulkDialogParts) {
+  const may = useMay()
   const [states, setStates] = useState(listed)
   const [isForAll, setForAll] = useState(false)
   const path = at('topics', topic, `${verb.toLowerCase()}-jobs`)
@@ -69,11 +71,8 @@ export function BulkDialog({
         ) : (
           <StateChoice allowed={allowed} states={states} onChange={setStates} />
         )}
-        {(isForAll || (allowed.includes('delayed') && (isWholeKey || counted.skipped > 0))) && (
-          <label>
-            <input type="checkbox" checked={isForAll} onChange={() => setForAll(!isForAll)} />
-            Cancel delayed jobs for every group
-          </label>
+        {verb === 'Cancel' && may('cancelScheduled', topic) && (isWholeKey || states.includes('delayed')) && (
+          <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />
         )}
       </fieldset>
       {done !== undefined ? (

@@ -22,7 +22,7 @@ interface JobAction {
   readonly effects: Partial<Record<Job['state'], string>>
   readonly isOffered: (may: May, job: Job, deadLetterTopic: string) => boolean
   /** @throws ApiFailure also if the request succeeded, but came too late to have an effect */
-  readonly run: (job: Job) => Promise<ActionNotice>
+  readonly run: (job: Job, isForAllGroups: boolean) => Promise<ActionNotice>
   /** Precedes the number of selected jobs for which `run` has succeeded. */
   readonly done: string
 }
@@ -67,15 +67,17 @@ const CANCEL: JobAction = {
   isDangerous: true,
   done: 'Cancelled',
   effects: {
-    delayed: 'No group will receive it.',
+    delayed: 'This group will not receive it.',
     waiting: 'This group will not receive it.',
     retrying: 'It will not be retried.',
     active: 'Its handler is asked to stop, but may still complete the job.',
   },
-  isOffered: (may, { topic, state }) =>
-    may('cancelJob', topic) && (state !== 'delayed' || may('cancelScheduled', topic)),
-  run: async (asked) => {
-    const { state, other_groups: otherGroups } = (await post<ResponseOf<'cancelJob'>>(asked, 'cancel')).job
+  isOffered: (may, { topic }) => may('cancelJob', topic),
+  run: async (asked, isForAllGroups) => {
+    const fields = isForAllGroups || asked.state !== 'delayed' ? {} : { for_all_groups: false }
+    const { state, other_groups: otherGroups } = (
+      await post<ResponseOf<'cancelJob'>>(asked, 'cancel', fields)
+    ).job
     if (state === 'cancelled') return { text: 'Cancelled the job.', otherGroups }
     if (state === 'cancelling') return { text: STOPPING }
     throw new ApiFailure('NOT_APPLIED', `The job was not cancelled. Its state is ${state}.`)
@@ -138,17 +140,54 @@ export function useJobActions(deadLetterTopic: string, onDone: () => void): JobA
     dialog: moved ? (
       <MoveJob job={moved} onDone={onDone} onClose={() => setMoved(undefined)} />
     ) : (
-      asked && (
-        <Confirmation
-          label={asked.label}
-          isDangerous={asked.action.isDangerous}
-          question={<Question {...asked} />}
-          run={() => runAll(asked).finally(onDone)}
-          onClose={() => setAsked(undefined)}
-        />
-      )
+      asked && <ActionDialog asked={asked} onDone={onDone} onClose={() => setAsked(undefined)} />
     ),
   }
+}
+
+function ActionDialog({
+  asked,
+  onDone,
+  onClose,
+}: {
+  readonly asked: Asked
+  readonly onDone: () => void
+  readonly onClose: () => void
+}) {
+  const may = useMay()
+  const [isForAll, setForAll] = useState(false)
+  const hasChoice =
+    asked.action === CANCEL &&
+    asked.jobs.some(({ state, topic }) => state === 'delayed' && may('cancelScheduled', topic))
+  return (
+    <Confirmation
+      label={asked.label}
+      isDangerous={asked.action.isDangerous}
+      question={
+        <>
+          <Question {...asked} />
+          {hasChoice && <AllGroupsChoice isChecked={isForAll} onChange={setForAll} />}
+        </>
+      }
+      run={() => runAll(asked, isForAll).finally(onDone)}
+      onClose={onClose}
+    />
+  )
+}
+
+export function AllGroupsChoice({
+  isChecked,
+  onChange,
+}: {
+  readonly isChecked: boolean
+  readonly onChange: (isChecked: boolean) => void
+}) {
+  return (
+    <label>
+      <input type="checkbox" checked={isChecked} onChange={() => onChange(!isChecked)} />
+      Cancel delayed jobs for every group
+    </label>
+  )
 }
 
 export function jobsText(jobCount: number): string {
@@ -184,12 +223,12 @@ function Question({ action: { verb, effects }, jobs }: Asked) {
 }
 
 /** @throws ApiFailure unless the action has succeeded for every job */
-async function runAll({ action, jobs }: Asked): Promise<string> {
+async function runAll({ action, jobs }: Asked, isForAllGroups: boolean): Promise<string> {
   if (jobs.length === 1) {
-    const { text, otherGroups = [] } = await action.run(jobs[0]!)
+    const { text, otherGroups = [] } = await action.run(jobs[0]!, isForAllGroups)
     return text + otherGroupsText(otherGroups)
   }
-  const results = await Promise.allSettled(jobs.map(action.run))
+  const results = await Promise.allSettled(jobs.map((job) => action.run(job, isForAllGroups)))
   const failures = results.flatMap((result) =>
     result.status === 'rejected' ? [result.reason as ApiFailure] : [],
   )
@@ -208,6 +247,10 @@ async function runAll({ action, jobs }: Asked): Promise<string> {
   )
 }
 
-function post<T>({ topic, group, job_id }: Job, verb: 'promote' | 'retry' | 'cancel'): Promise<T> {
-  return request<T>('POST', at('topics', topic, 'jobs', job_id, verb), { group })
+function post<T>(
+  { topic, group, job_id }: Job,
+  verb: 'promote' | 'retry' | 'cancel',
+  fields = {},
+): Promise<T> {
+  return request<T>('POST', at('topics', topic, 'jobs', job_id, verb), { group, ...fields })
 }

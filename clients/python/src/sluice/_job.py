@@ -134,10 +134,24 @@ class Job:
             if wait.has_result(status):
                 return status.result
 
-    def cancel(self) -> JobStatus:
-        """Cancels the job, unless it has finished. An active job is `cancelling`, and can still complete."""
+    def cancel(self, *, for_all_groups: bool = True) -> JobStatus:
+        """
+        Cancels the job, unless it has finished. An active job is `cancelling`, and can still complete.
+
+        A delayed job is cancelled for every group. With `for_all_groups=False`, the others still receive it.
+        """
+        if not isinstance(for_all_groups, bool):
+            raise TypeError(f"for_all_groups must be True or False, not {for_all_groups!r}")
         job_id = self._await_relay() if _OUTBOX_ID.match(self.id) else self._permanent_id()
-        status = _status_of(self._post(job_id, "cancel")["job"])
+        # An older cluster rejects the field, so its default is not sent.
+        fields = {} if for_all_groups else {"for_all_groups": False}
+        try:
+            status = _status_of(self._post(job_id, "cancel", fields)["job"])
+        except SluiceError as error:
+            if 'unknown field "for_all_groups"' not in str(error):
+                raise
+            text = "Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster."
+            raise SluiceError("UNSUPPORTED_VERSION", text) from error
         if status.state == "unknown":
             raise _unknown(status)
         return status
@@ -145,7 +159,7 @@ class Job:
     def retry(self) -> bool:
         """Ends a job's backoff, or redelivers a failed job. Returns false if it is in another state."""
         # After a lost response, the job may have run and failed again.
-        return bool(self._post(self._permanent_id(), "retry", is_repeatable=False)["retried"])
+        return bool(self._post(self._permanent_id(), "retry", {}, is_repeatable=False)["retried"])
 
     def promote(self) -> JobStatus:
         """Makes a delayed job due now, for every group. It keeps its id. Raises JOB_NOT_DELAYED."""
@@ -216,9 +230,12 @@ class Job:
         job: Mapping[str, Any] = response["job"]
         return job
 
-    def _post(self, job_id: str, command: str, *, is_repeatable: bool = True) -> Mapping[str, Any]:
+    def _post(
+        self, job_id: str, command: str, fields: Mapping[str, object], *, is_repeatable: bool = True
+    ) -> Mapping[str, Any]:
         path = f"{self._path(job_id)}/{command}"
-        return self._requests.send("POST", path, to_json({"group": self.group}), is_repeatable=is_repeatable)
+        body = to_json({"group": self.group, **fields})
+        return self._requests.send("POST", path, body, is_repeatable=is_repeatable)
 
     def _path(self, job_id: str) -> str:
         return f"/topics/{self.topic}/jobs/{quote(job_id, safe='')}"

@@ -58,6 +58,8 @@ export interface Message {
   wasRetried?: true
   /** A crashed worker or a restore may have left a lease that `Swarm.leases` lacks. */
   mayHaveUnknownLease?: true
+  /** A group has cancelled it for itself alone while it was delayed. */
+  isPartlyCancelled?: true
   /** Absent until the message is seen in its topic. */
   position?: (Position & { readonly seenAt: number }) | undefined
   /** `withdrawn` while it was delayed, `expired` by a retention limit or compaction, or `uncertain` after a race. */

@@ -292,3 +292,20 @@ test('a move needs the scope publish, a matching filter and a valid time', async
   await expect(job.reschedule({ deliverAt: new Date(NaN) })).rejects.toThrow('must be a Date')
   expect(await job.status()).toEqual(before)
 })
+
+test('a key without the scope to publish cancels for its own group, and leaves the messages to later groups', async () => {
+  const topic = 'narrow'
+  const [one] = [await add(topic, 'one', { delayMs: 10_000 }), await add(topic, 'many', { delayMs: 10_000 })]
+  await register(topic)
+  const created = await sluice.request('POST', '/access-keys', { scopes: [`consume:${topic}`] })
+  const narrow = connect(created['key'] as string)
+  const job = narrow.job({ topic, id: one.id })
+  expect(await job.cancel({ forAllGroups: false })).toMatchObject({ state: 'cancelled' })
+  expect(await narrow.cancelJobs(topic, { all: true, forAllGroups: false })).toMatchObject({ cancelled: 1 })
+  expect(await job.cancel().catch(codeOf)).toBe('FORBIDDEN')
+  await narrow.close()
+  await register(topic, { group: 'later' })
+  await delay(15_000)
+  expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 0 }, cancelled: { count: 2 } })
+  expect(await sluice.countJobs(topic, { group: 'later' })).toMatchObject({ waiting: { count: 2 } })
+})

@@ -15,7 +15,9 @@ import {
   isInSpans,
   type OffsetSpan,
   type PartitionSnapshot,
+  releasedCancellations,
   type StoredBatch,
+  withCancelledJobs,
 } from '@sluice/partition'
 import { decodePartitionState } from '../copying/partition-snapshot.js'
 
@@ -80,6 +82,28 @@ export function withoutOrphanedSources(
     return logId === undefined || groupIds.has(Number(logId))
   })
   return { ...state, ...(sources && { sources }) }
+}
+
+/**
+ * Adds the cancellations of the delayed jobs that were released after the backup had captured the consumers.
+ * @param open reads the partition again
+ */
+export async function withLateCancellations(
+  state: PartitionSnapshot,
+  { consumers }: BackedUpPartition,
+  {
+    open,
+    hasConsumer,
+  }: { readonly open: () => Promise<BackedUpPartition>; readonly hasConsumer: (id: number) => boolean },
+): Promise<PartitionSnapshot> {
+  const from = Math.max(consumers ? (await decodePartitionState(consumers)).nextOffset : 0, state.logStart)
+  if (state.sources?.some(({ id, baseOffset }) => RELEASE_SOURCE.test(id) && baseOffset >= from) !== true)
+    return state
+  const late = []
+  for await (const batch of (await open()).batches)
+    for (const job of releasedCancellations(batch))
+      if (from <= job.offset && job.offset < state.nextOffset && hasConsumer(job.consumerId)) late.push(job)
+  return { ...state, cursors: withCancelledJobs(state.cursors, late, state.logStart) }
 }
 
 /** Removes the dedup keys of the messages that an incomplete backup lacks. It may consume the batches. */

@@ -35,6 +35,7 @@ import {
   encodeRemoveSource,
   type JobTicket,
   type LeaderProjection,
+  releaseOperationsOf,
   SOURCES_MAX,
   type StrictSequence,
   unpackIds,
@@ -146,8 +147,11 @@ export class PartitionAppends {
     const { index, decided } = this.#proposals.propose(command, { mayWait: isEarly })
     const identity = alias === undefined ? header : { ...header, producerId: alias }
     projection.appended(index, identity, plan.baseOffset, entries, principal)
-    if (source !== undefined)
+    if (source !== undefined) {
       projection.sourceChanged(index, source.id, { ...source, baseOffset: plan.baseOffset })
+      const operations = releaseOperationsOf(logged)
+      if (operations.length > 0) projection.moved(index, operations)
+    }
     projection.keepBatch(plan.baseOffset, logged)
     this.#leader.batchProposed()
     if (isEarly) {

@@ -1,5 +1,6 @@
 import type { RpcRequest, RpcResponse } from '@sluice/contracts'
 import {
+  cancellationsOf,
   type Durability,
   type KeyLookup,
   type KeyOutcome,
@@ -9,6 +10,7 @@ import {
 import { unpackIds } from '@sluice/partition'
 import { withHeldMessages } from '../delivery/held-messages.js'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
+import { checkHeirs } from '../delivery/inherited-cancellations.js'
 import { keyedJobsOf } from '../replica/keyed-jobs.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkNotLate } from '../dead-letters/late-letters.js'
@@ -51,6 +53,8 @@ export const PARTITION_HANDLERS = handlers({
     const leader = leaderOf(parts, raftGroupId)
     if (hasDelayedKeys(leader)) await reading(() => parts.schedulers.of(leader.replica).awaitRelease(request))
     await leader.barrier()
+    if (hasDelayedKeys(leader) && request.some((hash) => leader.replica.heldKeys.get(hash) !== undefined))
+      return reading(() => parts.schedulers.of(leader.replica).findHeld(() => keyedJobsOf(leader, request)))
     return withHeldMessages(
       leader,
       parts.fetches.reader,
@@ -111,14 +115,18 @@ async function produce(
 ): Promise<RpcResponse<'PRODUCE'>> {
   const leader = leaderOf(parts, raftGroupId)
   checkNotLate(batch, leader.replica.featureLevel, parts.clock)
+  const cancellations = cancellationsOf(batch)
+  if (cancellations !== undefined) await parts.fetches.takeovers.confirm(leader)
   // The request's memory is never reused, and the Raft group id before the batch has been decoded.
   const inPlace = true
   const hashes = (): readonly string[] => readDedupEntries(batch).flatMap(({ keyHash }) => keyHash ?? [])
   const append = (): Promise<RpcResponse<'PRODUCE'>> =>
     topicOfScheduleLog(leader.replica.info.topic) === undefined
-      ? withHeldMessages(leader, parts.fetches.reader, hashes, () =>
-          leader.appends.produce(batch, acks, undefined, inPlace),
-        )
+      ? withHeldMessages(leader, parts.fetches.reader, hashes, () => {
+          if (cancellations !== undefined)
+            checkHeirs(parts.metadata.state, leader.replica.info, cancellations)
+          return leader.appends.produce(batch, acks, undefined, inPlace)
+        })
       : schedule(parts, leader, batch, acks, hashes)
   const result = await (acks === 'quorum' ? leader.replica.inSync.guard(append) : append())
   if ('repeated' in result || !result.duplicate) return result

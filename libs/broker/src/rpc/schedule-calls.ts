@@ -23,6 +23,8 @@ export const SCHEDULE_HANDLERS = handlers({
   DELAYED_END: (parts, { raftGroupId }) => reading(() => schedulerOf(parts, raftGroupId).sequenceEnd()),
   CANCEL_SELECTED: (parts, { raftGroupId, request }) =>
     reading(() => schedulerOf(parts, raftGroupId).cancelSelected(request)),
+  CANCEL_FOR_GROUP: (parts, { raftGroupId, request }) =>
+    reading(() => schedulerOf(parts, raftGroupId).cancelForGroup(request)),
   FIND_DELAYED: (parts, { raftGroupId, request }) =>
     reading(() => schedulerOf(parts, raftGroupId).findDelayed(request)),
   MOVE_DELAYED: (parts, { raftGroupId, request }) =>

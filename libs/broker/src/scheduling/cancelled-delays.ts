@@ -131,22 +131,25 @@ export class CancelledDelays {
   }
 
   #recordOf(message: IndexedMessage): ScheduledMessage {
-    const { name, key, value } = message
-    const { headers, dedupKey, isTombstone } = message.details
-    const at = Math.round(this.#parts.clock.now())
-    return {
-      dueAt: CANCELLED_TO - at,
-      name: undefined,
-      key: key && Buffer.from(key.subarray(0, KEPT_BYTES.key)),
-      value: Buffer.from(value.subarray(0, KEPT_BYTES.value)),
-      details: {
-        headers: Buffer.byteLength(JSON.stringify(headers ?? {})) <= KEPT_BYTES.headers ? headers : undefined,
-        dedupKey,
-        isTombstone,
-        firstTicket: ticketOf(message),
-        cancelled: { at, sizeBytes: value.length, scheduleId: userIdOfName(name) },
-      },
-    }
+    return cancelledRecordOf(message, Math.round(this.#parts.clock.now()))
+  }
+}
+
+export function cancelledRecordOf(message: IndexedMessage, at: number): ScheduledMessage {
+  const { name, key, value } = message
+  const { headers, dedupKey, isTombstone } = message.details
+  return {
+    dueAt: CANCELLED_TO - at,
+    name: undefined,
+    key: key && Buffer.from(key.subarray(0, KEPT_BYTES.key)),
+    value: Buffer.from(value.subarray(0, KEPT_BYTES.value)),
+    details: {
+      headers: Buffer.byteLength(JSON.stringify(headers ?? {})) <= KEPT_BYTES.headers ? headers : undefined,
+      dedupKey,
+      isTombstone,
+      firstTicket: ticketOf(message),
+      cancelled: { at, sizeBytes: value.length, scheduleId: userIdOfName(name) },
+    },
   }
 }
 

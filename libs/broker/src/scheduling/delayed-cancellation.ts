@@ -1,22 +1,28 @@
 import type {
   CancelDelayedCall,
+  CancelForGroupCall,
   CancelledDelayed,
   CancelledSelection,
   CancelSelectedCall,
 } from '@sluice/contracts'
 import {
   CANCELLED_FROM,
+  cancelledAtFor,
   delayedMatcher,
   type FilterJson,
   firstSequenceOf,
   lastOfFullPage,
   type ScheduledKey,
   type ScheduleEntry,
+  topicOfScheduleLog,
 } from '@sluice/domain'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { missedMoves } from './missed-moves.js'
+import { partialCancellation } from './partial-cancellation.js'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
+
+type Matcher = (message: IndexedMessage) => boolean
 
 const PAGE_MESSAGES_MAX = 1000
 /** Pages of newer messages that one call passes. Producers wait before they have added as many, so an operation ends. */
@@ -50,17 +56,23 @@ export async function cancelSelected(
   parts: SchedulingParts,
   call: CancelSelectedCall,
 ): Promise<CancelledSelection> {
-  const matcherOf = (filter: string | null | undefined): ((message: IndexedMessage) => boolean) =>
+  const matcherOf = (filter: string | null | undefined): Matcher =>
     delayedMatcher(call.key, (filter ?? undefined) as FilterJson | undefined)
-  const [owners, others] = [call.owners.map(matcherOf), call.others.map(matcherOf)]
+  const [owners, others] = [call.owners.map(matcherOf), receiversOf(call)]
   const { moved, checkedTo } = await missedMoves(turn, parts, call)
   const { page, next } =
     checkedTo < turn.state.indexedTo ? { page: [], next: call.from } : await olderPage(turn, parts, call)
   const selected = turn.withoutReplaced(
     [...moved, ...page]
       .filter(matcherOf(call.filter))
-      .filter((message) => owners.some((matches) => matches(message))),
+      .filter((message) => owners.some((matches) => matches(message)))
+      .filter((message) => call.isForAllGroups || !isCancelledFor(message, call.lineages?.own)),
   )
+  const { consumerIds } = call
+  if (consumerIds !== undefined) {
+    if (!call.isDryRun) await cancelOwn(turn, parts, selected, { others, consumerIds })
+    return { cancelled: selected.length, skipped: 0, sharing: [], checkedTo, next }
+  }
   const cancelled = selected.filter(
     (message) => call.isForAllGroups || !others.some((matches) => matches(message)),
   )
@@ -72,6 +84,37 @@ export async function cancelSelected(
     checkedTo,
     next,
   }
+}
+
+/** Returns false if the job is not waiting at its key. */
+export async function cancelForGroup(
+  turn: ScheduleTurn,
+  parts: SchedulingParts,
+  call: CancelForGroupCall,
+): Promise<boolean> {
+  const { key, lineages, consumerIds } = call
+  const page = await parts.messages.waiting(turn.state, { from: key, until: key[0], countMax: 1 })
+  const found = turn.withoutReplaced(
+    page.filter(delayedMatcher(undefined)).filter(({ sequence }) => sequence === key[1]),
+  )
+  const open = found.filter((message) => !isCancelledFor(message, lineages.own))
+  await cancelOwn(turn, parts, open, { others: receiversOf(call), consumerIds })
+  return found.length > 0
+}
+
+/** Returns a test for each of the other consumers: whether it will receive a message. */
+function receiversOf({
+  others,
+  lineages,
+}: Pick<CancelSelectedCall, 'others' | 'lineages'>): readonly Matcher[] {
+  return others.map((filter, i) => {
+    const matches = delayedMatcher(undefined, (filter ?? undefined) as FilterJson | undefined)
+    return (message) => matches(message) && !isCancelledFor(message, lineages?.others[i])
+  })
+}
+
+function isCancelledFor({ details }: IndexedMessage, lineage: readonly number[] | undefined): boolean {
+  return cancelledAtFor(details.cancelledFor, lineage) !== undefined
 }
 
 async function olderPage(
@@ -94,12 +137,32 @@ async function olderPage(
   return { page: [], next }
 }
 
+/** Cancels jobs for some consumers, and removes the messages that no other one will receive. */
+async function cancelOwn(
+  turn: ScheduleTurn,
+  { metadata, clock }: SchedulingParts,
+  jobs: readonly IndexedMessage[],
+  { others, consumerIds }: { readonly others: readonly Matcher[]; readonly consumerIds: readonly number[] },
+): Promise<void> {
+  if (jobs.length === 0) return
+  const isShared = (job: IndexedMessage): boolean => others.some((receives) => receives(job))
+  const [shared, unshared] = [jobs.filter(isShared), jobs.filter((job) => !isShared(job))]
+  turn.groupCancellations.checkRoom(shared.length * consumerIds.length)
+  const topic = topicOfScheduleLog(turn.leader.replica.info.topic)!
+  const canceller = { state: metadata(), topic, consumerIds, at: Math.round(clock.now()) }
+  const { entries, freed } = partialCancellation(shared, canceller)
+  await turn.appendAs('cancellations', [...removalsOf(turn, unshared), ...entries], undefined, [], freed)
+}
+
 async function cancelAll(turn: ScheduleTurn, cancelled: readonly IndexedMessage[]): Promise<void> {
+  if (cancelled.length > 0) await turn.appendAs('cancellations', removalsOf(turn, cancelled))
+}
+
+function removalsOf(turn: ScheduleTurn, cancelled: readonly IndexedMessage[]): readonly ScheduleEntry[] {
   const entries = cancelled.map((message): ScheduleEntry =>
     message.name === undefined
       ? { kind: 'remove', key: scheduledKeyOf(message) }
       : { kind: 'cancel', name: message.name },
   )
-  if (entries.length > 0)
-    await turn.appendAs('cancellations', [...entries, ...turn.recordsOfCancelled(cancelled)])
+  return [...entries, ...turn.recordsOfCancelled(cancelled)]
 }

@@ -1,4 +1,4 @@
-import type { RpcRequest, RpcResponse } from '@sluice/contracts'
+import type { KeyedJob, RpcRequest, RpcResponse } from '@sluice/contracts'
 import { dedupKeyHash, labelOf, scheduledName, ticketOf } from '@sluice/domain'
 import type { IndexedMessage } from '@sluice/partition'
 import { moveOf } from './moved-delay.js'
@@ -18,7 +18,13 @@ export async function findWaiting(
   const note = (message: IndexedMessage | undefined): void => {
     if (message === undefined || !isJob(message) || releasing.has(message.sequence)) return
     const { dueAt, sequence, details } = message
-    const job = { dueAt, sequence, ticket: ticketOf(message), label: labelOf(message) }
+    const job = {
+      dueAt,
+      sequence,
+      ticket: ticketOf(message),
+      label: labelOf(message),
+      cancelledFor: details.cancelledFor,
+    }
     byTicket.set(job.ticket, job).set(details.ticket ?? job.ticket, job)
   }
   const missing = (): readonly Wanted[] => wanted.filter(({ ticket }) => !byTicket.has(ticket))
@@ -41,6 +47,19 @@ export async function findWaiting(
       (one) => releasing.has(one.key?.[1] ?? -1) || namesOf(one).some((name) => releasingNames.has(name)),
     ),
   }
+}
+
+/** Adds the groups that have cancelled the jobs of held keys. A job may have moved since the index was read. */
+export function withCancelledFor(turn: ScheduleTurn, jobs: readonly KeyedJob[]): readonly KeyedJob[] {
+  let unindexed: ReturnType<ScheduleTurn['unindexed']> | undefined
+  return jobs.map((job) => {
+    if (!job.isHeld) return job
+    const cancelledFor =
+      job.offset < turn.state.indexedTo
+        ? turn.groupCancellations.of(job.offset)
+        : (unindexed ??= turn.unindexed()).get(scheduledName('keyed', job.hash))?.details.cancelledFor
+    return { ...job, cancelledFor }
+  })
 }
 
 /** A key is never used again, so a retry cannot move the job twice. The request id gives it the first attempt's result. */
@@ -68,7 +87,7 @@ function isJob({ details }: IndexedMessage): boolean {
 function namesOf({ ticket, label }: Wanted): readonly string[] {
   const moved = scheduledName('moved', ticket)
   if (label === '') return [moved]
-  // A late job that has given up its key is named after its ticket.
+  // A unique job that has given up its key is named after its ticket.
   const keyed = [scheduledName('keyed', dedupKeyHash(label)), moved]
   // Only a dedup key can have this character, which PostgreSQL rejects.
   return label.includes('\0') ? keyed : [...keyed, scheduledName('delayed', label.toWellFormed())]

@@ -17,6 +17,7 @@ import {
 import { nextTurn } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
+import { cancellationHeirs } from '../delivery/inherited-cancellations.js'
 import { planTick } from './schedule-transitions.js'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
@@ -94,6 +95,7 @@ export async function sendRound(
   if (topic === undefined || state.scheduleLog(topic.name)?.groupId !== log.groupId)
     throw new BrokerError('TOPIC_NOT_FOUND', `the topic of ${log.name} was deleted`)
   const idOf = (group: string): number | undefined => state.consumerOfGroup(topic.name, group)?.id
+  const withHeirs = cancellationHeirs(state, topic.name)
   const byPartition = new Map<number, SourceRecord[]>()
   const ticks = new Map<SourceRecord, Omit<RecordRunCall, 'run'>>()
   for (const message of messages) {
@@ -102,12 +104,13 @@ export async function sendRound(
     const records = byPartition.get(number) ?? []
     const name = round.names?.[message.sequence]
     const firstSequence = round.hasSequences === true ? firstSequenceOf(message) : undefined
-    const { recurrence, expiresInMs } = message.details
+    const { recurrence, expiresInMs, cancelledFor } = message.details
     const expiresFrom = recurrence && expiresInMs && newestMissedTick(message, round.at)
     // The search for a missed tick blocks the event loop briefly.
     if (expiresFrom !== undefined && expiresFrom !== message.dueAt) await nextTurn()
     const release = { now: round.at, restoredAt, firstSequence, expiresFrom, idOf }
-    const record = releasedRecord({ ...message, name }, release)
+    const released = releasedRecord({ ...message, name }, release)
+    const record = cancelledFor ? { ...released, cancelledFor: withHeirs(cancelledFor) } : released
     if (name !== undefined && hasProgress(message, state.settings.featureLevel))
       ticks.set(record, { name, createdAt: message.details.progress?.createdAt })
     records.push(

@@ -13,6 +13,7 @@ import { type ScheduleIndexState, StaleIndexError } from '@sluice/persistence'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { CancelledDelays } from './cancelled-delays.js'
 import { DoubtedDelays } from './doubted-delays.js'
+import { GroupCancellations } from './group-cancellations.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 /** How much of the log one transaction indexes. It always indexes at least one batch. */
@@ -27,6 +28,7 @@ const NO_KEY: ScheduledKey = [Number.MAX_SAFE_INTEGER, 0]
 export class ScheduleIndex {
   readonly doubted: DoubtedDelays
   readonly cancelled: CancelledDelays
+  readonly groupCancellations: GroupCancellations
   readonly #replica: PartitionReplica
   readonly #parts: SchedulingParts
   #state: ScheduleIndexState | undefined
@@ -47,6 +49,7 @@ export class ScheduleIndex {
     this.#parts = parts
     this.doubted = new DoubtedDelays(parts)
     this.cancelled = new CancelledDelays(parts)
+    this.groupCancellations = new GroupCancellations(parts)
   }
 
   /** The state of the index, or `undefined` until it has been loaded. */
@@ -137,7 +140,10 @@ export class ScheduleIndex {
         this.#floor = FIRST_KEY
         this.#state = undefined
         const loaded = await this.#load()
-        if (loaded !== undefined) await this.cancelled.load(loaded)
+        if (loaded !== undefined) {
+          await this.cancelled.load(loaded)
+          await this.groupCancellations.load(loaded)
+        }
         this.#movesEnd = loaded?.indexedTo ?? 0
         this.#state = loaded
       }
@@ -179,6 +185,7 @@ export class ScheduleIndex {
       await this.cancelled.noteWithdrawn(state, changes)
     this.#state = await this.#parts.indexes.apply(state, changes, progress)
     this.cancelled.noteApplied(changes)
+    this.groupCancellations.noteApplied(changes)
   }
 
   /** Returns the stored index if it was built from this log, and otherwise a new, empty one. */

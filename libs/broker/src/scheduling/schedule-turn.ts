@@ -24,6 +24,7 @@ import type { IndexedMessage } from '@sluice/partition'
 import type { ScheduleIndexState } from '@sluice/persistence'
 import type { EssentialWrite } from '../disk-budget.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import type { GroupCancellations } from './group-cancellations.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
@@ -89,6 +90,10 @@ export class ScheduleTurn {
         named.set(entry.message.name, { ...entry.message, sequence: entry.sequence ?? record.offset })
     }
     return named
+  }
+
+  get groupCancellations(): GroupCancellations {
+    return this.#index.groupCancellations
   }
 
   get movesEnd(): number {

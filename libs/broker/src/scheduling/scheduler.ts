@@ -1,9 +1,11 @@
 import type {
   CancelDelayedCall,
+  CancelForGroupCall,
   CancelledDelayed,
   CancelledSelection,
   CancelScheduledCall,
   CancelSelectedCall,
+  KeyedJob,
   PauseScheduleCall,
   RecordRunCall,
   RpcRequest,
@@ -14,7 +16,6 @@ import type {
 } from '@sluice/contracts'
 import {
   BrokerError,
-  CANCELLED_FROM,
   decodeRecords,
   hasFeature,
   requireFeature,
@@ -27,8 +28,8 @@ import {
 } from '@sluice/domain'
 import { delay, endedWithin, expiryTime, laterTime, systemClock } from '@sluice/foundation'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import { cancelPage, cancelSelected } from './delayed-cancellation.js'
-import { findWaiting, moveWaiting } from './delayed-jobs.js'
+import { cancelForGroup, cancelPage, cancelSelected } from './delayed-cancellation.js'
+import { findWaiting, moveWaiting, withCancelledFor } from './delayed-jobs.js'
 import { EditBatcher } from './edit-batcher.js'
 import { LateDelays } from './late-delays.js'
 import { cleanLog, needsCleaning } from './log-cleaning.js'
@@ -37,6 +38,7 @@ import { commitEdits, type ScheduleEdit } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { CORRECTION_MS_MIN } from './schedule-transitions.js'
 import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
+import { listScheduled } from './scheduled-list.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 import { correctTicks } from './tick-correction.js'
 
@@ -234,6 +236,18 @@ export class Scheduler {
     return page
   }
 
+  /** Returns false if the job was not waiting. @throws BrokerError NOT_LEADER, OVERLOADED, JOB_LIMIT */
+  async cancelForGroup(call: CancelForGroupCall): Promise<boolean> {
+    await this.replica.confirmedLeader()
+    return this.#turn((turn) => cancelForGroup(turn, this.#parts, call))
+  }
+
+  /** Looks up held keys, with the groups that have cancelled their jobs. Call `awaitRelease` first, which updates the index. */
+  async findHeld(lookUp: () => readonly KeyedJob[]): Promise<readonly KeyedJob[]> {
+    if (this.index.state !== undefined && this.index.groupCancellations.count === 0) return lookUp()
+    return this.#turn((turn) => Promise.resolve(withCancelledFor(turn, lookUp())))
+  }
+
   setSchedule(message: ScheduledMessage): Promise<ScheduleSet> {
     return this.#editSchedule({ kind: 'set', name: message.name!, message })
   }
@@ -266,20 +280,11 @@ export class Scheduler {
 
   /** Returns a page of the waiting messages, which includes every change that was acknowledged before the call. */
   async list(query: ScheduledQuery): Promise<ScheduledPage> {
-    const { messages } = this.#parts
     await this.replica.confirmedLeader()
-    return this.#turn(async ({ state }) => ({
+    return this.#turn(async (turn) => ({
       waitingCount: this.index.waitingCount,
       cancelledCount: this.index.cancelled.count,
-      messages:
-        query.kind === 'recurring'
-          ? await messages.recurring(state, query)
-          : query.kind === 'named'
-            ? [(await messages.named(state, [query.name])).get(query.name) ?? []].flat()
-            : await messages.waiting(state, {
-                ...query,
-                until: query.isCancelled === true ? Number.MAX_SAFE_INTEGER : CANCELLED_FROM - 1,
-              }),
+      ...(await listScheduled(turn, this.#parts, query)),
     }))
   }
 

@@ -29,8 +29,8 @@ export interface BulkCancelOptions extends BulkJobsOptions<
   /** Whether to cancel delayed jobs too. Default: true. */
   readonly delayed?: boolean | undefined
   /**
-   * Also cancels the delayed jobs that other groups would receive, which those groups then lose. Default: true for a `key`
-   * without `filter` and `states`, and otherwise false.
+   * Decides about the delayed jobs that other groups would also receive: `false` cancels them for this group alone, and `true`
+   * for every group. Default: true for a `key` without `filter` and `states`. Any other selection skips them.
    */
   readonly forAllGroups?: boolean | undefined
 }

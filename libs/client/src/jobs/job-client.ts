@@ -3,11 +3,11 @@ import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate } from '../standard-schema.js'
 import { rejectUnknownOptions } from '../unknown-options.js'
-import { abortSignal, checker, hintsFor, number, ofType, TIMER_MS_MAX } from '../value-checks.js'
+import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import { cancelJobs, checkCancelOptions, checkRetryOptions, retryJobs } from './bulk-jobs.js'
 import type { BulkCancelOptions, BulkRetryOptions, CancelledJobs, RetriedJobs } from './bulk-options.js'
 import type { Job } from './job.js'
-import type { JobCounts, JobListOptions, JobOptions } from './job-options.js'
+import type { CancelOptions, JobCounts, JobListOptions, JobOptions } from './job-options.js'
 import { cancelJob, moveJob, retryJob } from './job-commands.js'
 import { checkListOptions, listJobs } from './job-list.js'
 import { checkPromoteOptions, dueFieldsOf } from './job-moves.js'
@@ -29,6 +29,7 @@ const checkCountOptions = checker(
   { key: 'List the jobs of a key with jobs().' },
   rejectUnknownOptions,
 )
+const checkJobCancelOptions = checker('job.cancel()', { forAllGroups: oneOf(true, false) }, {})
 const checkResultOptions = checker(
   'job.result()',
   { timeoutMs: number(0, TIMER_MS_MAX), signal: abortSignal, onProgress: ofType('function') },
@@ -84,8 +85,10 @@ export class JobClient {
         return decode(await requests.status(currentId, this.#options()))
       },
       cancel: async (given?: unknown) => {
-        checkNoOptions('job.cancel()', given)
-        return decode(await cancelJob(requests, currentId, this.#options()))
+        checkNoGroup('job.cancel()', given)
+        const chosen: CancelOptions = typeof given === 'object' && given !== null ? given : {}
+        checkJobCancelOptions(chosen)
+        return decode(await cancelJob(requests, currentId, chosen, this.#options()))
       },
       retry: async (given?: unknown) => {
         checkNoOptions('job.retry()', given)

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { RequestOptions } from '../requests/cluster-requests.js'
 import { isCode } from '../sluice-error.js'
+import type { CancelOptions } from './job-options.js'
 import { isKeyId, isOutboxId } from './job-reference.js'
 import type { JobRequests } from './job-requests.js'
 import { type JobFields, statusOf, unknownJobError } from './job-status.js'
@@ -15,12 +16,13 @@ const RELAY_POLL_MS = 100
 export async function cancelJob(
   requests: JobRequests,
   id: string,
+  chosen: CancelOptions,
   options: RequestOptions,
 ): Promise<JobFields> {
   let job: JobFields | undefined
   if (isKeyId(id)) job = await requests.status(id, options)
   else if (isOutboxId(id)) job = await awaitRelay(requests, id, options)
-  if (job === undefined || isIdentified(job)) job = await requests.cancel(job?.job_id ?? id, options)
+  if (job === undefined || isIdentified(job)) job = await requests.cancel(job?.job_id ?? id, chosen, options)
   if (job.state === 'unknown') throw unknownJobError(statusOf(job))
   return job
 }

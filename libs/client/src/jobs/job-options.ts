@@ -6,6 +6,12 @@ export interface JobOptions {
   readonly group?: string | undefined
 }
 
+/** The options of `job.cancel()`. */
+export interface CancelOptions {
+  /** Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it. Default: true. */
+  readonly forAllGroups?: boolean | undefined
+}
+
 /** The options of `jobs()`. */
 export interface JobListOptions extends JobOptions {
   /** The state to list. `active` includes `cancelling`. Default: all states, with the delayed jobs first. */

@@ -2,7 +2,7 @@ import type { ClusterRequests, RequestOptions } from '../requests/cluster-reques
 import { segmentOf } from '../requests/path-segment.js'
 import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
-import type { JobCounts } from './job-options.js'
+import type { CancelOptions, JobCounts } from './job-options.js'
 import type { JobFields } from './job-status.js'
 
 /** The maximum number of jobs in one `watch` request. */
@@ -37,8 +37,15 @@ export class JobRequests {
     return (await this.#get(this.#path(id), {}, options))['job'] as JobFields
   }
 
-  async cancel(id: string, options: RequestOptions): Promise<JobFields> {
-    const sent = this.#requests.post(this.#path(id, 'cancel'), { group: this.group }, options)
+  /** An older cluster rejects the field `for_all_groups`, so its default is not sent. */
+  async cancel(id: string, { forAllGroups }: CancelOptions, options: RequestOptions): Promise<JobFields> {
+    const body = { group: this.group, ...(forAllGroups === false && { for_all_groups: false }) }
+    const sent = this.#requests.post(this.#path(id, 'cancel'), body, options).catch((cause: unknown) => {
+      const isRejected =
+        cause instanceof SluiceError && cause.message.startsWith('unknown field "for_all_groups"')
+      if (!isRejected) throw cause
+      throw ownGroupUnsupported('Nothing was cancelled.', { outcome: 'no', cause })
+    })
     return (await supported(sent))['job'] as JobFields
   }
 
@@ -118,6 +125,14 @@ export class JobRequests {
 export function jobsUnsupported(cause: unknown): SluiceError {
   const text = 'Job status, results and progress need Sluice 0.5.0 and feature level 6. Upgrade the cluster.'
   return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
+}
+
+export function ownGroupUnsupported(
+  effect: string,
+  details: { readonly outcome: 'no' | 'unknown'; readonly cause?: unknown },
+): SluiceError {
+  const text = `Cancelling a delayed job for one group needs Sluice 0.8.0 and feature level 9. ${effect} Upgrade the cluster.`
+  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, ...details })
 }
 
 function supported(sent: Promise<Reply>): Promise<Reply> {

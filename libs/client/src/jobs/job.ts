@@ -1,4 +1,5 @@
 import type { RescheduleOptions } from './job-moves.js'
+import type { CancelOptions } from './job-options.js'
 import type { JobStatus } from './job-status.js'
 import type { ResultOptions } from './result-wait.js'
 
@@ -25,7 +26,7 @@ export interface Job<Result = unknown> {
    * @returns the resulting status. An active job is `cancelling`, and can still complete.
    * @throws JobError JOB_UNKNOWN if the job cannot be found; SluiceError
    */
-  cancel(): Promise<JobStatus<Result>>
+  cancel(options?: CancelOptions): Promise<JobStatus<Result>>
   /**
    * Ends the backoff of a retrying job, or redelivers a failed job with fresh attempts and removes its dead letter.
    * @returns the resulting status, in which `retried` is false if the job was in another state

@@ -1,6 +1,23 @@
+import { withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
+import { validated } from '../definition/request.js'
 import { BareSuccess } from '../definition/response.js'
-import { EXAMPLE_JOB, Job, jobInPath, jobOperation } from './shared/job.js'
+import { BOOLEAN } from '../definition/value-types.js'
+import { parseJobId } from '../job-id.js'
+import {
+  EXAMPLE_JOB,
+  Job,
+  jobGroupField,
+  type JobIdRequest,
+  jobOperation,
+  jobParams,
+  mergedInput,
+} from './shared/job.js'
+
+export interface CancelJobRequest extends JobIdRequest {
+  /** Default: true. */
+  readonly isForAllGroups?: boolean
+}
 
 export const cancelJob = defineOperation({
   ...jobOperation,
@@ -9,8 +26,27 @@ export const cancelJob = defineOperation({
   retry: 'idempotent',
   summary: 'Cancel a job',
   description:
-    'Cancels a job, and returns its resulting status. An active job becomes `cancelling` until its worker stops, and a finished job is unchanged. A delayed job is cancelled for every group, which also needs the scope `publish`.',
-  request: jobInPath,
+    'Cancels a job, and returns its resulting status. An active job becomes `cancelling` until its worker stops, and a finished job is unchanged. A delayed job is cancelled for every group, which also needs the scope `publish`, unless `for_all_groups` is `false`.',
+  request: validated(
+    {
+      params: jobParams,
+      body: {
+        group: jobGroupField,
+        for_all_groups: withDefault(
+          BOOLEAN,
+          true,
+          'Whether a delayed job is cancelled for every group. With `false`, the other groups still receive it, which needs feature level 9. A job that is in the topic is always cancelled for this group alone.',
+        ),
+      },
+      input: ({ body, query }) => mergedInput(query, body),
+    },
+    ({ topic, group, job_id, for_all_groups: isForAllGroups }): CancelJobRequest => ({
+      topic,
+      group,
+      id: parseJobId(job_id, topic),
+      isForAllGroups,
+    }),
+  ),
   response: BareSuccess({ job: Job }),
   example: { params: EXAMPLE_JOB, body: { group: 'workers' } },
   errors: [...jobOperation.errors, 'JOB_LIMIT'],

@@ -22,6 +22,8 @@ const STATES = ['delayed', 'waiting', 'active', 'retrying'] as const
 
 export interface CancelJobsRequest extends BulkJobsRequest<(typeof STATES)[number]> {
   readonly isForAllGroups: boolean
+  /** Cancels shared delayed jobs for this group alone. Otherwise it is absent, because a cursor has a hash of the request. */
+  readonly isForOwnGroup?: true
 }
 
 export const cancelJobs = defineOperation({
@@ -31,7 +33,7 @@ export const cancelJobs = defineOperation({
   retry: 'idempotent',
   summary: 'Cancel many jobs',
   description:
-    'Cancels all unfinished jobs of a group, or those with a key or headers. Each request does a limited part of the work, so repeat it until the response has no `next`. Jobs that are published after the first request are left alone, and schedules continue. Cancelling delayed jobs also needs the scope `publish`.',
+    'Cancels all unfinished jobs of a group, or those with a key or headers. Each request does a limited part of the work, so repeat it until the response has no `next`. Jobs that are published after the first request are left alone, and schedules continue. Cancelling delayed jobs also needs the scope `publish`, unless `for_all_groups` is `false`.',
   request: validated(
     {
       params: topicParams,
@@ -41,7 +43,7 @@ export const cancelJobs = defineOperation({
         delayed: withDefault(BOOLEAN, true, 'Whether to cancel delayed jobs too.'),
         for_all_groups: optional(
           BOOLEAN,
-          'Also cancels the delayed jobs that other groups would receive, which those groups then lose. The default is true only for a `key` without `filter` and `states`.',
+          'Decides about the delayed jobs that other groups would also receive. `false` cancels them for this group alone, and `true` for every group. If it is omitted, a `key` without `filter` and `states` cancels them for every group, and any other selection skips them. Below feature level 9, `false` skips them too.',
         ),
       },
       input: ({ body, query }) => bulkInput(query, body),
@@ -55,7 +57,12 @@ export const cancelJobs = defineOperation({
         STATES.filter((state) => delayed || state !== 'delayed'),
       )
       const isForAllGroups = values.for_all_groups ?? (!all && filter === undefined && states === undefined)
-      return { ...request, isForAllGroups, isKeyOnly: request.isKeyOnly && isForAllGroups }
+      return {
+        ...request,
+        isForAllGroups,
+        isKeyOnly: request.isKeyOnly && isForAllGroups,
+        ...(values.for_all_groups === false && { isForOwnGroup: true }),
+      }
     },
   ),
   response: BareSuccess({

@@ -21,6 +21,19 @@ export type CancelRangeRequest = json.Of<typeof cancelRangeRequest>
 /** The filter of each group, or `null` if it has none. */
 const groupFilters = json.array(json.nullable(json.string))
 
+const consumerIds = json.array(json.natural)
+/** The consumer ids of the owners, and of each of the `others`, together with those of the groups that they have replaced. */
+const lineages = json.object({ own: consumerIds, others: json.array(consumerIds) })
+
+const cancelForGroupCall = json.object({
+  /** The due time and the sequence of the job. */
+  key: json.pair(json.number, json.number),
+  others: groupFilters,
+  lineages,
+  consumerIds,
+})
+export type CancelForGroupCall = json.Of<typeof cancelForGroupCall>
+
 const cancelSelectedCall = json.object({
   ...SELECTION,
   /** The due time and the sequence at which the page starts. */
@@ -33,6 +46,9 @@ const cancelSelectedCall = json.object({
   others: groupFilters,
   /** Also cancels the messages that one of the `others` would receive. */
   isForAllGroups: json.boolean,
+  lineages: json.optional(lineages),
+  /** Cancels those messages for these consumers alone, instead of skipping them. */
+  consumerIds: json.optional(consumerIds),
 })
 export type CancelSelectedCall = json.Of<typeof cancelSelectedCall>
 
@@ -71,6 +87,13 @@ export const BULK_JOB_RPCS = {
     retry: 'query',
     request: json.string,
     response: json.array(json.string),
+  }),
+  /** Cancels a delayed job for some consumers, and returns false if it was not waiting. It needs the feature `groupCancellations`. */
+  CANCEL_FOR_GROUP: partitionRpc({
+    method: 485,
+    retry: 'idempotent',
+    request: cancelForGroupCall,
+    response: json.boolean,
   }),
   /** Like `JOBS_END`, for a schedule log. Every job that it releases afterwards carries its sequence. */
   DELAYED_END: partitionRpc({

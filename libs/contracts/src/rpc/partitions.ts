@@ -116,6 +116,8 @@ const keyedJob = json.object({
   appendedAt: json.number,
   /** True while the message is delayed, or keeps its key because it is unfinished. */
   isHeld: json.boolean,
+  /** Only for a delayed message. */
+  cancelledFor: json.optional(json.record(json.number)),
 })
 export type KeyedJob = json.Of<typeof keyedJob>
 

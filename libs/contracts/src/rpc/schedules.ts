@@ -60,12 +60,15 @@ const query = json.union(
     countMax: json.number,
     /** Includes the records of cancelled jobs, which begin at `CANCELLED_FROM`. */
     isCancelled: json.optional(json.boolean),
+    /** A group's consumer ids. The records then include the jobs that are cancelled for that group alone. */
+    lineage: json.optional(json.array(json.natural)),
   }),
   json.object({
     kind: json.oneOf('recurring'),
     after: json.string,
     countMax: json.number,
     keyId: json.optional(json.string),
+    lineage: json.optional(json.array(json.natural)),
   }),
   json.object({ kind: json.oneOf('named'), name: json.string }),
 )
@@ -75,6 +78,8 @@ export interface ScheduledPage {
   /** The number of delayed messages and schedules in the whole log. */
   readonly waitingCount: number
   readonly cancelledCount?: number | undefined
+  /** The part of `waitingCount` that is cancelled for the query's `lineage`. */
+  readonly groupCancelledCount?: number | undefined
   readonly messages: readonly (ScheduledMessage & { readonly sequence: number })[]
 }
 
@@ -97,6 +102,7 @@ const base64Page = jsonResponse(
   json.object({
     waitingCount: json.number,
     cancelledCount: json.optional(json.number),
+    groupCancelledCount: json.optional(json.number),
     messages: json.array(base64Message),
   }),
 )
@@ -175,7 +181,13 @@ export const SCHEDULE_RPCS = {
     ),
     response: json.array(
       json.nullable(
-        json.object({ dueAt: json.number, sequence: json.number, ticket: json.string, label: json.string }),
+        json.object({
+          dueAt: json.number,
+          sequence: json.number,
+          ticket: json.string,
+          label: json.string,
+          cancelledFor: json.optional(json.record(json.number)),
+        }),
       ),
     ),
   }),

@@ -38,6 +38,11 @@ export function sharesAmong(candidates: readonly ConsumerInfo[], id: number): re
   })
 }
 
+/** Returns the ids of a consumer and of the groups that it has replaced, including deleted ones. */
+export function lineageOf({ id, predecessors = [] }: ConsumerInfo): readonly number[] {
+  return [id, ...predecessors.map((one) => one.id)]
+}
+
 /** Returns true if the consumer has this id, or has replaced the group that had it. */
 export function isOrReplaces({ id, predecessors = [] }: ConsumerInfo, consumerId: number): boolean {
   return id === consumerId || predecessors.some((one) => one.id === consumerId)

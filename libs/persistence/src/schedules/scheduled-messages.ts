@@ -1,4 +1,5 @@
 import {
+  type CancelledFor,
   scheduledBytes,
   type ScheduledDetails,
   type ScheduledKey,
@@ -9,13 +10,21 @@ import type { IndexedMessage } from '@sluice/partition'
 import { type RawBuilder, sql } from 'kysely'
 import { int8Array, textArray } from '../connection/binary-array.js'
 import type { Database } from '../connection/database.js'
-import type { IndexEntry } from './index-entries.js'
+import { checkCurrent, type IndexEntry } from './index-entries.js'
 import type { IndexOutlines } from './index-outlines.js'
 import { checkIndex, isAt, type ScheduleIndexState, StaleIndexError } from './index-state.js'
 import { hasKeyIn, hasNameIn } from './schedule-indexes.js'
 
 /** A page of messages ends after this many bytes, but has at least one message. */
 export const PAGE_BYTES = 1024 * 1024
+
+/** A message that some groups have cancelled, without its payload. */
+export interface PartlyCancelled extends Pick<IndexedMessage, 'dueAt' | 'sequence' | 'name'> {
+  readonly cancelledFor: CancelledFor
+}
+
+/** `details` cannot be parsed in PostgreSQL, which rejects the character U+0000. No header has an object as its value. */
+const CANCELLED_FOR = '"cancelledFor":{'
 
 interface Row {
   readonly due_at: number | null
@@ -85,6 +94,41 @@ export class ScheduledMessages {
         ? byName.entries([afterName], [NAMES_END], count, isAfter)
         : byAccessKey.entries([keyId, afterName], [keyId, NAMES_END], count, isAfter))
       return checked(found, entries)
+    })
+  }
+
+  /** Searches `countMax` messages from the key `from` on. `next` is absent at the end of the index. */
+  partlyCancelled(
+    state: ScheduleIndexState,
+    { from, countMax }: { readonly from: ScheduledKey; readonly countMax: number },
+  ): Promise<{ readonly found: readonly PartlyCancelled[]; readonly next: ScheduledKey | undefined }> {
+    return this.#db.transaction().execute(async (transaction) => {
+      // With outdated statistics, PostgreSQL would sort all later rows.
+      await sql`SET LOCAL enable_sort = off; SET LOCAL jit = off`.execute(transaction)
+      const { rows } = await sql<
+        Pick<IndexEntry, 'dueAt' | 'sequence' | 'name'> & { times: string; isLast: boolean }
+      >`
+        SELECT due_at::float8 AS "dueAt", sequence::float8, name, place = ${countMax} AS "isLast",
+          split_part(split_part(details, ${CANCELLED_FOR}, 2), '}', 1) AS times
+        FROM (
+          SELECT due_at, sequence, name, details, row_number() OVER (ORDER BY ${BY_DUE_TIME} ROWS CURRENT ROW) AS place
+          FROM scheduled_messages WHERE index_id = ${state.id} AND (due_at, sequence) >= (${from[0]}, ${from[1]})
+          ORDER BY ${BY_DUE_TIME} LIMIT ${countMax}
+        ) AS searched
+        WHERE place = ${countMax} OR strpos(details, ${CANCELLED_FOR}) > 0`.execute(transaction)
+      await checkCurrent(transaction, state)
+      const last = rows.find(({ isLast }) => isLast)
+      return {
+        found: rows
+          .filter(({ times }) => times !== '')
+          .map(({ dueAt, sequence, name, times }) => ({
+            dueAt,
+            sequence,
+            name: name ?? undefined,
+            cancelledFor: cancelledForOf(times),
+          })),
+        next: last && [last.dueAt, last.sequence + 1],
+      }
     })
   }
 
@@ -173,6 +217,11 @@ export class ScheduledMessages {
 const BY_DUE_TIME = sql`due_at, sequence`
 /** Sorts after every name. */
 const NAMES_END = '~'
+
+/** It tolerates a damaged row, whose checksum fails when its message is read. */
+function cancelledForOf(times: string): CancelledFor {
+  return Object.fromEntries(Array.from(times.matchAll(/"(\d+)":(\d+)/g), ([, id, at]) => [id!, Number(at)]))
+}
 
 function releasingOf({ round }: ScheduleIndexState): ReadonlySet<number> {
   return new Set(round?.keys.map(([, sequence]) => sequence))

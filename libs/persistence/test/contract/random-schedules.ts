@@ -7,6 +7,7 @@ import { pick } from './random-entries.js'
 
 const IDS = ['a', 'B', '\uff21', '😀']
 const KEY_IDS = ['first', 'second']
+const HEADERS = { trace: 'a\0b', cancelledFor: '"cancelledFor":{"1":2}' }
 const NAMES = IDS.flatMap((id) => [scheduledName('delayed', id), scheduledName('recurring', id)])
 
 /** Indexes random entries of a schedule log, and queries the index. */
@@ -26,6 +27,12 @@ export async function changeSchedules(
   let indexedTo = before.indexedTo
   if (random.below(2) === 0)
     changes.apply({ kind: 'round', round: { position: indexedTo, token: 'token', at: 1, keys } }, indexedTo++)
+  const [rewritten] = changes.round === before.round ? due : []
+  if (rewritten !== undefined) {
+    const message = { ...rewritten, details: { ...rewritten.details, cancelledFor: { 5: indexedTo } } }
+    changes.apply({ kind: 'remove', key: scheduledKeyOf(rewritten) }, indexedTo++)
+    changes.apply({ kind: 'add', message, sequence: rewritten.sequence }, indexedTo++)
+  }
   for (let left = 1 + random.below(8); left > 0; left--) changes.apply(randomEntry(random), indexedTo++)
   const position = { indexedTo, leaderEpoch: random.below(3) }
   const state = await indexes.apply(before, changes, position)
@@ -40,6 +47,7 @@ export async function changeSchedules(
     keyId: pick(random, [undefined, ...KEY_IDS]),
   })
   await messages.usageByKey(state)
+  await messages.partlyCancelled(state, { from: [random.below(4), 0], countMax: 1 + random.below(8) })
   if (random.below(8) > 0) return
   await expect(indexes.apply(before, changes, position)).rejects.toThrow(StaleIndexError)
   await indexes.abandon(groupId)
@@ -57,7 +65,10 @@ function randomEntry(random: Random): ScheduleEntry {
     name: kind && scheduledName(kind, pick(random, IDS)),
     key: pick(random, [null, new Uint8Array(0), Uint8Array.of(0, 255)]),
     value: new Uint8Array(random.below(4)),
-    details: kind === 'recurring' ? { setBy } : { headers: { trace: 'a\0b' } },
+    details:
+      kind === 'recurring'
+        ? { setBy }
+        : { headers: HEADERS, cancelledFor: pick(random, [undefined, { 3: 7, 12: 9 }]) },
   }
   return { kind: 'add', message }
 }

@@ -5,7 +5,7 @@ import type {
   JobReport,
   ResponseOf,
 } from '@sluice/contracts'
-import { requireFeature } from '@sluice/domain'
+import { hasFeature, requireFeature } from '@sluice/domain'
 import { cancelDelayedJobs } from './bulk-delayed.js'
 import { bulkPage, type BulkParts, type BulkRun, commandEach } from './bulk-page.js'
 import { BulkWalk } from './bulk-walk.js'
@@ -17,9 +17,10 @@ type Run = BulkRun<CancelJobsRequest>
 /** Cancels the next selected jobs. The delayed ones come first, because one that becomes due is then found in its partition. */
 export async function cancelJobs(
   parts: BulkParts,
-  request: CancelJobsRequest,
+  asked: CancelJobsRequest,
   checkScope: CheckScope,
 ): Promise<Omit<ResponseOf<'cancelJobs'>, 'status'>> {
+  const request = await supportedPart(parts, asked)
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: false })
   const walk = await BulkWalk.open(parts, request)
@@ -33,6 +34,17 @@ export async function cancelJobs(
     walk.advance(next)
   }
   return { ...counts, ...(request.isDryRun && { dry_run: true }), ...walk.rest }
+}
+
+/** Below feature level 9, `for_all_groups: false` keeps its released meaning: shared jobs are skipped, and reported. */
+async function supportedPart(
+  { metadata }: BulkParts,
+  request: CancelJobsRequest,
+): Promise<CancelJobsRequest> {
+  const { isForOwnGroup, ...released } = request
+  const isSupported = (): boolean => hasFeature(metadata.state.settings.featureLevel, 'groupCancellations')
+  if (isForOwnGroup === true && !isSupported()) await metadata.refresh()
+  return isSupported() ? request : released
 }
 
 async function cancelSlice(run: Run): Promise<CancelledJobs> {

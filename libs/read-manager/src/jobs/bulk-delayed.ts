@@ -1,14 +1,22 @@
 import type { CancelJobsRequest, ResponseOf } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import type { BrokerError } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { BulkRun } from './bulk-page.js'
 import { cancelDelayedOfKey } from './compat/delayed-of-key.js'
-import { otherReaders } from './other-groups.js'
+import { denialOf } from './job-commands.js'
+import {
+  ANY_READER,
+  audienceOf,
+  kafkaReaders,
+  otherReaders,
+  type Reader,
+  remainingReaders,
+} from './other-groups.js'
 
 type Run = BulkRun<CancelJobsRequest>
 type Counts = Pick<ResponseOf<'cancelJobs'>, 'cancelled' | 'skipped' | 'other_groups' | 'shared_with'>
 
-/** Cancels the next selected delayed jobs. That needs the scope `publish` only if there is one. */
+/** Cancels the next selected delayed jobs. That needs the scope `publish` only if it removes one. */
 export async function cancelDelayedJobs(run: Run): Promise<Counts> {
   const { parts, request, walk, checkScope } = run
   if (walk.delayed === undefined) return { cancelled: 0 }
@@ -20,49 +28,43 @@ export async function cancelDelayedJobs(run: Run): Promise<Counts> {
 }
 
 async function cancelSelected(
-  { parts, request, owners, walk }: Run,
+  run: Run,
   log: PartitionInfo,
   denial: BrokerError | undefined,
 ): Promise<Counts> {
-  const { topic, key, filter, isDryRun, isForAllGroups } = request
-  const kafkaGroups = isForAllGroups ? [] : await parts.partitions.kafkaReaders(log.groupId, topic, parts)
-  const readers = [
-    ...otherReaders(parts.metadata.state, owners),
-    ...kafkaGroups.map((group) => ({ group, filter: undefined })),
-  ]
-  const others = [...new Set(readers.map((reader) => reader.filter ?? null))]
+  const { parts, request, owners, walk } = run
+  const { key, filter, isDryRun, isForAllGroups, isForOwnGroup = false } = request
+  const readers = await readersOf(run, denial === undefined)
+  const { places, ...audience } = audienceOf(owners, readers)
+  const rejection = isForOwnGroup ? undefined : denial
   const call = {
+    ...audience,
     key,
     filter,
-    isDryRun: isDryRun || denial !== undefined,
+    isDryRun: isDryRun || rejection !== undefined,
     isForAllGroups,
     owners: owners.map(({ consumer }) => consumer.leases!.filter ?? null),
-    others,
+    consumerIds: isForOwnGroup ? owners.map(({ consumer }) => consumer.id) : undefined,
   }
-  const sharing = new Set<string | null | undefined>()
+  const sharing = new Set<number>()
   let [cancelled, skipped] = [0, 0]
   while (walk.delayed !== undefined && (await walk.pace())) {
     const page = await parts.partitions.cancelSelected(log.groupId, { ...call, ...walk.delayed }, parts)
-    if (denial !== undefined && page.cancelled > 0) throw denial
+    if (rejection !== undefined && page.cancelled > 0) throw rejection
     cancelled += page.cancelled
     skipped += page.skipped
-    for (const index of page.sharing) sharing.add(others[index])
+    for (const index of page.sharing) sharing.add(index)
     if (page.next === undefined) await walk.endDelayed()
     else walk.delayed = { ...walk.delayed, from: page.next, checkedTo: page.checkedTo }
   }
-  const names = readers
-    .flatMap((reader) => (sharing.has(reader.filter ?? null) ? (reader.group ?? []) : []))
-    .sort()
+  const names = readers.flatMap(({ group }, i) => (sharing.has(places[i]!) ? (group ?? []) : [])).sort()
   if (skipped > 0) return { cancelled, skipped, shared_with: names }
   return { cancelled, ...(names.length > 0 && { other_groups: names }) }
 }
 
-function denialOf(check: () => void): BrokerError | undefined {
-  try {
-    check()
-    return undefined
-  } catch (error) {
-    if (error instanceof BrokerError) return error
-    throw error
-  }
+/** Removing a message takes it from later groups too, which a key without the scope `publish` must not do. */
+async function readersOf({ parts, request, owners }: Run, mayPublish: boolean): Promise<readonly Reader[]> {
+  if (request.isForOwnGroup === true) return mayPublish ? remainingReaders(parts, owners) : [ANY_READER]
+  const kafka = request.isForAllGroups ? [] : await kafkaReaders(parts, request.topic)
+  return [...otherReaders(parts.metadata.state, owners), ...kafka]
 }

@@ -7,7 +7,7 @@ import {
   type ScheduledKey,
 } from '@sluice/domain'
 import { type DelayedJobsParts, listedViewOf, search } from './delayed-jobs.js'
-import { filtersOf, type JobOwner } from './job-owners.js'
+import { filtersOf, type JobOwner, lineageOfAll } from './job-owners.js'
 import type { JobViewPage } from './job-view.js'
 
 export const FIRST_CANCELLED: ScheduledKey = [CANCELLED_FROM, 0]
@@ -61,10 +61,17 @@ export class CancelledDelays {
   async count(): Promise<JobCount> {
     const { jobKeys, partitions } = this.#parts
     const log = await jobKeys.scheduleLog(this.#owners[0]!.consumer.topic)
-    const query = { kind: 'waiting', from: [CANCELLED_TO, 0], countMax: 1, isCancelled: true } as const
-    const count =
-      (log && (await partitions.listScheduled(log.groupId, query, this.#parts)))?.cancelledCount ?? 0
-    const accuracy = count < CANCELLED_DELAYS_MAX ? 'exact' : 'at_least'
+    const query = {
+      kind: 'waiting',
+      from: [CANCELLED_TO, 0],
+      countMax: 1,
+      isCancelled: true,
+      lineage: lineageOfAll(this.#owners),
+    } as const
+    const { cancelledCount = 0, groupCancelledCount = 0 } =
+      (log && (await partitions.listScheduled(log.groupId, query, this.#parts))) ?? {}
+    const count = cancelledCount + groupCancelledCount
+    const accuracy = cancelledCount < CANCELLED_DELAYS_MAX ? 'exact' : 'at_least'
     if (count === 0 || filtersOf(this.#owners) === undefined) return { count, accuracy }
     const { found, next } = await this.#search({ countMax: Infinity }, FIRST_CANCELLED)
     return { count: found.length, accuracy: next === undefined ? accuracy : 'at_least' }
@@ -81,6 +88,7 @@ export class CancelledDelays {
       isCancelled: true,
       wanted,
       filters: filtersOf(this.#owners),
+      lineage: lineageOfAll(this.#owners),
       countMax: wanted.countMax,
     })
   }

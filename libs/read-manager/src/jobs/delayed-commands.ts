@@ -10,7 +10,13 @@ import {
 } from '@sluice/contracts'
 import { BrokerError, hasFeature, labelOf, requireFeature, ticketOf } from '@sluice/domain'
 import { type Clock, randomId } from '@sluice/foundation'
-import { applyFilter, deadlineFieldOf, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
+import {
+  applyCancellations,
+  applyFilter,
+  deadlineFieldOf,
+  type DelayedJobsParts,
+  delayedMessage,
+} from './delayed-jobs.js'
 import { jobChanged } from './job-keys.js'
 import { unstoredJobView } from './job-view.js'
 
@@ -97,7 +103,10 @@ async function withWaiting<T>(
   const owners = await jobDirectory.owners(request)
   let { id } = request
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const job = await applyFilter(parts, owners, id, await jobDirectory.locate(topic, id))
+    const job = applyCancellations(
+      owners,
+      await applyFilter(parts, owners, id, await jobDirectory.locate(topic, id)),
+    )
     if (job.kind !== 'delayed')
       throw new BrokerError(
         'JOB_NOT_DELAYED',

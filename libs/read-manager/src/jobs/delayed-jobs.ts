@@ -11,9 +11,9 @@ import {
   type ScheduledPage,
 } from '@sluice/contracts'
 import {
+  cancelledAtFor,
   delayedMatcher,
   expiresAtOf,
-  type FilterJson,
   hasFeature,
   jobNameOf,
   type JobSearch,
@@ -28,10 +28,10 @@ import {
   ticketOf,
 } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
-import type { PartitionInfo } from '@sluice/metadata'
+import { type ConsumerInfo, lineageOf, type PartitionInfo } from '@sluice/metadata'
 import type { JobDirectory, LocatedJob } from './job-directory.js'
 import { type DelayedJob, jobChanged, type JobKeys } from './job-keys.js'
-import { filtersOf, type JobOwner } from './job-owners.js'
+import { filtersOf, type JobOwner, lineageOfAll } from './job-owners.js'
 import { delayedPositionOf, type JobViewPage, titleFieldsOf, unstoredJobView } from './job-view.js'
 
 export interface DelayedJobsParts {
@@ -50,13 +50,19 @@ const KEY_BYTES_MAX = 1024
 export async function listDelayedJobs(
   parts: DelayedJobsParts,
   request: JobListRequest,
-  filters: readonly FilterJson[] | undefined,
+  owners: readonly JobOwner[],
 ): Promise<JobViewPage> {
   const { topic, after, countMax } = request
   const log = await parts.jobKeys.scheduleLog(topic)
   if (log === undefined) return { jobs: [] }
   const from: ScheduledKey = after?.kind === 'delayed' ? after.from : [0, 0]
-  const { found, next } = await search(parts, log, { from, wanted: request, filters, countMax })
+  const { found, next } = await search(parts, log, {
+    from,
+    wanted: request,
+    filters: filtersOf(owners),
+    lineage: lineageOfAll(owners),
+    countMax,
+  })
   const jobs = found.map((message) => listedViewOf(parts, request, message))
   return { jobs, ...(next && { next: formatJobCursor({ kind: 'delayed', from: next }) }) }
 }
@@ -100,14 +106,19 @@ function anyMatcher(
 
 type SearchParts = Pick<DelayedJobsParts, 'partitions' | 'timeoutMs'>
 
-/** Counts the delayed messages that match `filter`, but none of `others`. */
+/** Counts a group's delayed jobs that match none of the filters in `others`. */
 export async function countUnmatched(
   parts: SearchParts,
   log: PartitionInfo,
-  filter: OptionalFilter,
+  consumer: ConsumerInfo,
   others: readonly OptionalFilter[],
 ): Promise<JobCount> {
-  const { found, next } = await search(parts, log, { from: [0, 0], filters: [filter], countMax: Infinity })
+  const { found, next } = await search(parts, log, {
+    from: [0, 0],
+    filters: [consumer.leases!.filter],
+    lineage: lineageOf(consumer),
+    countMax: Infinity,
+  })
   const isTaken = anyMatcher(undefined, others)
   return {
     count: found.filter((message) => !isTaken(message)).length,
@@ -120,6 +131,8 @@ interface Search {
   readonly isCancelled?: boolean
   readonly wanted?: JobSearch
   readonly filters: readonly OptionalFilter[] | undefined
+  /** The jobs that these consumers have cancelled for themselves count as cancelled. */
+  readonly lineage: readonly number[]
   readonly countMax: number
 }
 
@@ -127,27 +140,35 @@ interface Search {
 export async function search(
   parts: SearchParts,
   log: PartitionInfo,
-  { from, wanted = {}, filters, countMax, isCancelled }: Search,
+  { from, wanted = {}, filters, lineage, countMax, isCancelled }: Search,
 ): Promise<{ readonly found: ScheduledPage['messages']; readonly next?: ScheduledKey }> {
   const found = []
   const isJob = anyMatcher(wanted.key, filters)
   const matcher = searchesContent(wanted) ? new SearchMatcher(wanted) : undefined
-  const pageSize =
+  let pageSize =
     (wanted.key ?? matcher ?? filters) === undefined
       ? Math.min(countMax + 1, READ.messagesMax)
       : READ.messagesMax
   let next = from
   for (let pages = 0; pages < READ.pagesMax; pages++) {
-    const query = { kind: 'waiting', from: next, countMax: pageSize, isCancelled } as const
+    const query = {
+      kind: 'waiting',
+      from: next,
+      countMax: pageSize,
+      isCancelled,
+      ...(isCancelled && { lineage }),
+    } as const
     const { messages } = await parts.partitions.listScheduled(log.groupId, query, parts)
     for (const message of messages.filter(isJob)) {
       if (matcher?.matchesDelayed(message) === false) continue
+      if (cancelledAtFor(message.details.cancelledFor, lineage) !== undefined) continue
       if (found.length === countMax) return { found, next: [message.dueAt, message.sequence] }
       found.push(message)
     }
     const last = lastOfFullPage(messages, pageSize)
     if (last === undefined) return { found }
     next = [last.dueAt, last.sequence + 1]
+    pageSize = READ.messagesMax
   }
   return { found, next }
 }
@@ -170,6 +191,14 @@ export async function applyFilter(
   const moved = await parts.jobDirectory.locate(topic, { ...id, ticket: job.ticket })
   if (moved.kind !== 'delayed') return moved
   throw jobChanged()
+}
+
+/** Makes a delayed job `cancelled` if the group has cancelled it for itself. */
+export function applyCancellations(owners: readonly JobOwner[], job: LocatedJob): LocatedJob {
+  if (job.kind !== 'delayed' || job.cancelledFor === undefined) return job
+  return cancelledAtFor(job.cancelledFor, lineageOfAll(owners)) === undefined
+    ? job
+    : { ...job, kind: 'cancelled' }
 }
 
 /** Returns `undefined` if the message has become due, or was cancelled, moved or replaced. */
@@ -219,18 +248,24 @@ export async function countDelayedJobs(
   const [{ topic }, filters] = [owners[0]!.consumer, filtersOf(owners)]
   const log = await parts.jobKeys.scheduleLog(topic)
   if (log === undefined) return { count: 0, accuracy: 'exact' }
+  const lineage = lineageOfAll(owners)
   if (filters !== undefined) {
     const { found, next } = await search(parts, log, {
       from: [0, 0],
       filters,
+      lineage,
       countMax: Infinity,
     })
     return { count: found.length, accuracy: next === undefined ? 'exact' : 'at_least' }
   }
-  const query = { kind: 'recurring', after: '', countMax: READ.messagesMax } as const
-  const { waitingCount, messages } = await parts.partitions.listScheduled(log.groupId, query, parts)
+  const query = { kind: 'recurring', after: '', countMax: READ.messagesMax, lineage } as const
+  const {
+    waitingCount,
+    groupCancelledCount = 0,
+    messages,
+  } = await parts.partitions.listScheduled(log.groupId, query, parts)
   return {
-    count: Math.max(waitingCount - messages.length, 0),
+    count: Math.max(waitingCount - groupCancelledCount - messages.length, 0),
     accuracy: lastOfFullPage(messages, query.countMax) === undefined ? 'exact' : 'estimate',
   }
 }

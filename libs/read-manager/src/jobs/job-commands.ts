@@ -1,26 +1,40 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { JobIdRequest, JobReport, JobView, RetriedJob } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import type { CancelJobRequest, JobIdRequest, JobReport, JobView, RetriedJob } from '@sluice/contracts'
+import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
-import { applyFilter, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
+import { applyCancellations, applyFilter, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
 import { type FailedJobParts, retryFailed, type RetryGroups } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import { findDeadLetters } from './job-dead-letters.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
+import type { DelayedJob } from './job-keys.js'
 import { findOwners, type JobOwner } from './job-owners.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
 import { missingMessageText } from './missing-message.js'
-import { otherGroupsField } from './other-groups.js'
+import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './other-groups.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly partitions: FailedJobParts['partitions'] &
-    Pick<PartitionClient, 'cancelJob' | 'retryJob' | 'jobStatus' | 'countLeftJobs' | 'listScheduled'>
+    Pick<
+      PartitionClient,
+      'cancelJob' | 'retryJob' | 'jobStatus' | 'countLeftJobs' | 'listScheduled' | 'kafkaReaders'
+    >
 }
 
 /** @throws BrokerError FORBIDDEN */
 export type CheckScope = (verb: 'publish' | 'consume' | 'admin', topic: string) => void
+
+export function denialOf(check: () => void): BrokerError | undefined {
+  try {
+    check()
+    return undefined
+  } catch (error) {
+    if (error instanceof BrokerError) return error
+    throw error
+  }
+}
 
 /** Cancels and retries jobs. A command needs the scopes of any other route that has the same effect. */
 export class JobCommands {
@@ -30,17 +44,21 @@ export class JobCommands {
     this.#parts = parts
   }
 
-  async cancel(request: JobIdRequest, checkScope: CheckScope): Promise<JobView> {
+  async cancel(request: CancelJobRequest, checkScope: CheckScope): Promise<JobView> {
     const { jobDirectory } = this.#parts
     const { topic, id } = request
     const owners = await jobDirectory.owners(request)
     let job = await this.#locate(owners, request)
-    if (job.kind === 'delayed' && id.kind === 'key') {
+    if (job.kind === 'delayed' && id.kind === 'key' && request.isForAllGroups === false)
+      job = await this.#cancelForGroup(owners, { key: id.key, job }, checkScope)
+    else if (job.kind === 'delayed' && id.kind === 'key') {
       checkScope('publish', topic)
       const message = await delayedMessage(this.#parts, topic, job)
       job = await jobDirectory.cancelDelayed(topic, id.key, job)
       if (job.kind === 'cancelled' && message !== undefined) {
-        const cancelled = [{ key: message.key, headers: message.details.headers }]
+        const cancelled = [
+          { key: message.key, headers: message.details.headers, cancelledFor: message.details.cancelledFor },
+        ]
         return {
           ...unstoredJobView(request, job),
           ...(await otherGroupsField(this.#parts.metadata, owners, cancelled)),
@@ -56,6 +74,32 @@ export class JobCommands {
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
         await (owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job))
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
+  }
+
+  /** Without the scope `publish`, the message stays even if no other group would receive it. */
+  async #cancelForGroup(
+    owners: readonly JobOwner[],
+    { key, job }: { readonly key: string; readonly job: DelayedJob },
+    checkScope: CheckScope,
+  ): Promise<LocatedJob> {
+    const { metadata, jobDirectory } = this.#parts
+    const { topic } = owners[0]!.consumer
+    if (!hasFeature(metadata.state.settings.featureLevel, 'groupCancellations')) await metadata.refresh()
+    requireFeature(
+      metadata.state.settings.featureLevel,
+      'groupCancellations',
+      'Cancelling a delayed job for one group',
+      {
+        field: 'for_all_groups',
+      },
+    )
+    const mayPublish = denialOf(() => checkScope('publish', topic)) === undefined
+    const { others, lineages } = audienceOf(
+      owners,
+      mayPublish ? await remainingReaders(this.#parts, owners) : [ANY_READER],
+    )
+    const consumerIds = owners.map(({ consumer }) => consumer.id)
+    return jobDirectory.cancelDelayed(topic, key, job, { others, lineages, consumerIds })
   }
 
   /** Records the cancellation of a job that was left behind in a successor, which may match it now or later. */
@@ -87,7 +131,7 @@ export class JobCommands {
     checkScope: CheckScope,
   ): Promise<{ readonly retried: boolean; readonly job: JobView }> {
     const owners = await this.#parts.jobDirectory.owners(request)
-    const job = await this.#locate(owners, request)
+    const job = applyCancellations(owners, await this.#locate(owners, request))
     if (job.kind !== 'stored') return { retried: false, job: unstoredJobView(request, job) }
     const owner = await this.#ownerOf(owners, job)
     const { consumer } = owner

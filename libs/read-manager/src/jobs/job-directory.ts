@@ -3,7 +3,7 @@ import type { JobGroup, JobId } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
 import { type ConsumerInfo, ownersOf, type PartitionInfo } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
-import type { DelayedJob, JobKeys, KeyTarget } from './job-keys.js'
+import type { DelayedJob, ForGroup, JobKeys, KeyTarget } from './job-keys.js'
 import { type JobOwner, takenShares } from './job-owners.js'
 
 export interface StoredJob {
@@ -92,8 +92,13 @@ export class JobDirectory {
   }
 
   /** Returns the stored job instead if it has become due. */
-  async cancelDelayed(topic: TopicName, key: string, job: DelayedJob): Promise<LocatedJob> {
-    return this.#withPartition(topic, await this.#keys.cancel(topic, key, job))
+  async cancelDelayed(
+    topic: TopicName,
+    key: string,
+    job: DelayedJob,
+    forGroup?: ForGroup,
+  ): Promise<LocatedJob> {
+    return this.#withPartition(topic, await this.#keys.cancel(topic, key, job, forGroup))
   }
 
   async #withPartition(topic: TopicName, job: KeyTarget): Promise<LocatedJob> {

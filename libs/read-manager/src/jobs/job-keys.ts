@@ -1,7 +1,8 @@
 import { type MetadataFollower, type PartitionClient, topicNotFound } from '@sluice/broker-client'
-import type { KeyedJob, KeyedJobId, RpcRequest } from '@sluice/contracts'
+import type { CancelForGroupCall, KeyedJob, KeyedJobId, RpcRequest } from '@sluice/contracts'
 import {
   BrokerError,
+  type CancelledFor,
   dedupKeyHash,
   delayedMatcher,
   delayedTicket,
@@ -24,7 +25,10 @@ export interface DelayedJob {
   readonly ticket: string
   /** The end of the job's id. Absent if the job was found by its held dedup key. */
   readonly label?: string
+  readonly cancelledFor?: CancelledFor | undefined
 }
+
+export type ForGroup = Omit<CancelForGroupCall, 'key'>
 
 export type KeyTarget =
   | { readonly kind: 'stored'; readonly partition: number; readonly offset: number }
@@ -41,6 +45,7 @@ interface JobKeysParts {
     | 'findStoredTickets'
     | 'cancelScheduled'
     | 'cancelDelayed'
+    | 'cancelForGroup'
     | 'listScheduled'
   >
 }
@@ -85,7 +90,18 @@ export class JobKeys {
   }
 
   /** Without a ticket, returns the job that holds the key, and otherwise the newest one that had it. @throws BrokerError */
-  async find(topic: string, { key, ticket }: KeyedJobId): Promise<KeyTarget> {
+  async find(topic: string, id: KeyedJobId): Promise<KeyTarget> {
+    const job = await this.#findById(topic, id)
+    const { featureLevel } = this.#parts.metadata.state.settings
+    if (job.kind !== 'cancelled' || id.key === '' || !hasFeature(featureLevel, 'groupCancellations'))
+      return job
+    // The key of a unique job is also cancelled if the job continues for other groups.
+    const key = [job.deliverAt, job.offset] as const
+    const followed = await this.#follow(topic, { ticket: job.ticket, label: id.key, key })
+    return followed.kind === 'delayed' || followed.kind === 'stored' ? followed : job
+  }
+
+  async #findById(topic: string, { key, ticket }: KeyedJobId): Promise<KeyTarget> {
     if (ticket === undefined) return this.#lookUp(topic, dedupKeyHash(key), 'key')
     const job = await this.#findTicket(topic, key, ticket)
     if (job.kind !== 'unknown' || this.#hasKeylessTickets()) return job
@@ -95,12 +111,13 @@ export class JobKeys {
   }
 
   /**
-   * Cancels a delayed message for all groups. If it is no longer waiting, returns what has become of it.
+   * Cancels a delayed message for all groups, or for one. If it is no longer waiting, returns what has become of it.
    * @throws BrokerError OVERLOADED if it has just been moved
    */
-  async cancel(topic: string, key: string, job: DelayedJob): Promise<KeyTarget> {
+  async cancel(topic: string, key: string, job: DelayedJob, forGroup?: ForGroup): Promise<KeyTarget> {
     const log = await this.scheduleLog(topic)
-    if (log !== undefined && (await this.#cancelIn(log, key, job))) return { ...job, kind: 'cancelled' }
+    if (log !== undefined && (await this.#cancelIn(log, key, job, forGroup)))
+      return { ...job, kind: 'cancelled' }
     const current = await this.find(topic, { kind: 'key', key, ticket: job.ticket })
     if (current.kind === 'delayed') throw jobChanged()
     return current
@@ -110,8 +127,11 @@ export class JobKeys {
     { groupId }: PartitionInfo,
     key: string,
     { deliverAt, offset, label }: DelayedJob,
+    forGroup: ForGroup | undefined,
   ): Promise<boolean> {
     const { partitions } = this.#parts
+    if (forGroup !== undefined)
+      return partitions.cancelForGroup(groupId, { ...forGroup, key: [deliverAt, offset] }, TIME)
     if (label !== undefined)
       return (
         (await partitions.cancelDelayed(groupId, { from: [deliverAt, offset], isDryRun: false }, TIME))
@@ -152,8 +172,8 @@ export class JobKeys {
   async #follow(topic: string, wanted: RpcRequest<'FIND_DELAYED'>['request'][number]): Promise<KeyTarget> {
     const waiting = await this.#waiting.find(topic, wanted)
     if (waiting !== null) {
-      const { dueAt, sequence, ticket, label } = waiting
-      return { kind: 'delayed', deliverAt: dueAt, offset: sequence, ticket, label }
+      const { dueAt, sequence, ticket, label, cancelledFor } = waiting
+      return { kind: 'delayed', deliverAt: dueAt, offset: sequence, ticket, label, cancelledFor }
     }
     const stored = await this.#findInTopic(topic, wanted.ticket)
     if (stored !== undefined) return stored
@@ -287,6 +307,17 @@ export function jobChanged(): BrokerError {
   })
 }
 
-function delayedTarget({ isHeld, offset, at }: Pick<KeyedJob, 'isHeld' | 'offset' | 'at'>): DelayedJob {
-  return { kind: isHeld ? 'delayed' : 'cancelled', deliverAt: at, offset, ticket: delayedTicket(offset, at) }
+function delayedTarget({
+  isHeld,
+  offset,
+  at,
+  cancelledFor,
+}: Pick<KeyedJob, 'isHeld' | 'offset' | 'at' | 'cancelledFor'>): DelayedJob {
+  return {
+    kind: isHeld ? 'delayed' : 'cancelled',
+    deliverAt: at,
+    offset,
+    ticket: delayedTicket(offset, at),
+    cancelledFor,
+  }
 }

@@ -15,7 +15,7 @@ import { type DelayedJobsParts, listDelayedJobs } from './delayed-jobs.js'
 import { listByFinishTime, type RankSource } from './finished-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import { checkJobFilter } from './job-filter.js'
-import { filtersOf, type JobOwner } from './job-owners.js'
+import type { JobOwner } from './job-owners.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { listByPublishTime, MERGE_STARTS } from './merged-jobs.js'
 import { needsSearch, type ReadPage, scanJobs, SCANS_MAX } from './partition-scan.js'
@@ -63,7 +63,7 @@ async function sectionsOf(parts: JobListParts, request: JobListRequest): Promise
   const { state, order } = request
   const owners = await parts.jobDirectory.owners(request)
   checkJobFilter(parts.metadata.state, request, { includesFailed: state === undefined || state === 'failed' })
-  const delayed: Section = { list: (rest) => listDelayedJobs(parts, rest, filtersOf(owners)) }
+  const delayed: Section = { list: (rest) => listDelayedJobs(parts, rest, owners) }
   if (state === 'delayed') return [delayed]
   const stored = await storedSections(parts, request, owners)
   if (order === 'finished') return stored

@@ -1,7 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobReport, JobStatusRequest, LeftJobsRequest } from '@sluice/contracts'
 import type { FilterJson, GroupId } from '@sluice/domain'
-import { type ConsumerInfo, type MetadataState, sharesOf } from '@sluice/metadata'
+import { type ConsumerInfo, lineageOf, type MetadataState, sharesOf } from '@sluice/metadata'
 import { inheritedStatus } from './inherited-status.js'
 
 /** A group that has jobs of the group that a request names. After a split or a narrower filter, there are several. */
@@ -35,6 +35,11 @@ export function takenShares(state: MetadataState, consumer: ConsumerInfo): LeftJ
 export function filtersOf(owners: readonly JobOwner[]): readonly FilterJson[] | undefined {
   const filters = owners.flatMap(({ consumer }) => consumer.leases!.filter ?? [])
   return filters.length === owners.length ? filters : undefined
+}
+
+/** Returns the consumer ids whose cancellations of delayed jobs apply to the owners. */
+export function lineageOfAll(owners: readonly JobOwner[]): readonly number[] {
+  return [...new Set(owners.flatMap(({ consumer }) => lineageOf(consumer)))]
 }
 
 /** Returns the owner of each of a partition's jobs. */

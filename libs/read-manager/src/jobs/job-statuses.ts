@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
 import type { Caller } from '../consume/caller.js'
 import type { LongPoll } from '../consume/long-poll.js'
-import { applyFilter, type DelayedJobsParts } from './delayed-jobs.js'
+import { applyCancellations, applyFilter, type DelayedJobsParts } from './delayed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
 import { findOwners, type JobOwner, type JobOwnerParts } from './job-owners.js'
@@ -95,7 +95,7 @@ export class JobStatuses {
       job.kind === 'delayed' &&
       owners[0]!.consumer.groupName === group &&
       version === unstoredJobView({ topic, group, id }, job).version
-    return hasMatched ? job : applyFilter(this.#parts, owners, id, job)
+    return applyCancellations(owners, hasMatched ? job : await applyFilter(this.#parts, owners, id, job))
   }
 
   async #awaitGroup(group: JobGroup, leftMs: TimeLeft): Promise<readonly JobOwner[]> {

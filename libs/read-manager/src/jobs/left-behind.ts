@@ -31,7 +31,7 @@ export async function countLeftBehind(
     const { count, accuracy } = await countUnmatched(
       { partitions, timeoutMs: COUNT_MS },
       log,
-      consumer.leases!.filter,
+      consumer,
       taken,
     )
     counts.delayed = count

@@ -1,20 +1,39 @@
-import type { MetadataFollower } from '@sluice/broker-client'
-import type { JobView } from '@sluice/contracts'
-import { type FilteredFields, type FilterJson, FilterMatcher } from '@sluice/domain'
+import type { MetadataFollower, PartitionClient } from '@sluice/broker-client'
+import type { CancelForGroupCall, JobView } from '@sluice/contracts'
+import {
+  cancelledAtFor,
+  type CancelledFor,
+  type FilteredFields,
+  type FilterJson,
+  FilterMatcher,
+} from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
-import type { MetadataState } from '@sluice/metadata'
-import type { JobOwner } from './job-owners.js'
+import { lineageOf, mayHaveLeftJobs, type MetadataState } from '@sluice/metadata'
+import { type JobOwner, lineageOfAll } from './job-owners.js'
 
 /** A cancellation must stay available without a metadata leader. */
 const REFRESH_MS = 1000
 
 /** A cancelled delayed message. It is `undefined` if the broker has not reported it, so that any filter may match. */
-export type CancelledMessage = FilteredFields | undefined
+export type CancelledMessage =
+  | (FilteredFields & { readonly cancelledFor?: CancelledFor | undefined })
+  | undefined
 
-interface Reader {
+export interface Reader {
   readonly group: string | undefined
   readonly filter?: FilterJson | undefined
+  /** Only a group with jobs has one. */
+  readonly lineage?: readonly number[] | undefined
 }
+
+interface ReaderParts {
+  readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
+  readonly partitions: Pick<PartitionClient, 'kafkaReaders'>
+  readonly timeoutMs: number
+}
+
+/** Stands for any consumer, including later ones, so that no message is removed. */
+export const ANY_READER: Reader = { group: undefined }
 
 /** Names the other groups that would have received any of the delayed messages that a group has cancelled. */
 export async function otherGroupsField(
@@ -24,10 +43,14 @@ export async function otherGroupsField(
 ): Promise<Pick<JobView, 'other_groups'>> {
   if (messages.length === 0) return {}
   await endedWithin([metadata.refresh()], REFRESH_MS)
-  const names = otherReaders(metadata.state, owners).flatMap(({ group, filter }) => {
+  const names = otherReaders(metadata.state, owners).flatMap(({ group, filter, lineage }) => {
     if (group === undefined) return []
     const matcher = filter && new FilterMatcher(filter)
-    return messages.some((message) => message === undefined || matcher?.matches(message) !== false)
+    return messages.some(
+      (message) =>
+        message === undefined ||
+        (matcher?.matches(message) !== false && cancelledAtFor(message.cancelledFor, lineage) === undefined),
+    )
       ? group
       : []
   })
@@ -39,10 +62,57 @@ export function otherReaders(state: MetadataState, owners: readonly JobOwner[]):
   const { topic } = owners[0]!.consumer
   const ownIds = new Set<number>(owners.map(({ consumer }) => consumer.id))
   return [...state.consumersOf(topic)].flatMap((id) => {
-    const { groupName: group, leases, predecessors = [] } = state.consumer(id)!
+    const consumer = state.consumer(id)!
+    const { groupName: group, leases, predecessors = [] } = consumer
     const isPending = group === undefined && predecessors.some((one) => ownIds.has(one.id))
     return ownIds.has(id) || isPending || state.successorOf(topic, id) !== undefined
       ? []
-      : { group, filter: leases?.filter }
+      : { group, filter: leases?.filter, lineage: leases && lineageOf(consumer) }
   })
+}
+
+export async function kafkaReaders(parts: ReaderParts, topic: string): Promise<readonly Reader[]> {
+  const groupId = parts.metadata.state.scheduleLog(topic)?.groupId
+  if (groupId === undefined) return []
+  return (await parts.partitions.kafkaReaders(groupId, topic, parts)).map((group) => ({ group }))
+}
+
+/**
+ * Returns the consumers for which a delayed message must stay after the owners have cancelled it. That includes a replaced
+ * group from which a split can still take jobs. In doubt, every message stays.
+ */
+export async function remainingReaders(
+  parts: ReaderParts,
+  owners: readonly JobOwner[],
+): Promise<readonly Reader[]> {
+  const { metadata } = parts
+  const { topic } = owners[0]!.consumer
+  let readers = [ANY_READER]
+  const read = async (): Promise<void> => {
+    const [kafka] = await Promise.all([kafkaReaders(parts, topic), metadata.refresh()])
+    const { state } = metadata
+    const own = new Set(lineageOfAll(owners))
+    const rests = [...state.consumersOf(topic)]
+      .map((id) => state.consumer(id)!)
+      .filter((one) => !own.has(one.id) && mayHaveLeftJobs(state, one))
+      .map((one) => ({ group: one.groupName, filter: one.leases?.filter, lineage: lineageOf(one) }))
+    readers = [...otherReaders(state, owners), ...rests, ...kafka]
+  }
+  await endedWithin([read()], REFRESH_MS)
+  return readers
+}
+
+/** Describes the readers to a schedule log's leader. `places` has each reader's index in `others`, which alike ones share. */
+export function audienceOf(
+  owners: readonly JobOwner[],
+  readers: readonly Reader[],
+): Pick<CancelForGroupCall, 'others' | 'lineages'> & { readonly places: readonly number[] } {
+  const keyOf = ({ filter, lineage }: Reader): string => JSON.stringify([filter, lineage])
+  const distinct = [...new Map(readers.map((reader) => [keyOf(reader), reader])).values()]
+  const places = new Map(distinct.map((reader, i) => [keyOf(reader), i]))
+  return {
+    others: distinct.map(({ filter }) => filter ?? null),
+    lineages: { own: lineageOfAll(owners), others: distinct.map(({ lineage = [] }) => lineage) },
+    places: readers.map((reader) => places.get(keyOf(reader))!),
+  }
 }

@@ -201,6 +201,8 @@ export function resumption(swarm: Swarm, topic: Topic, group: Group): Action {
 function reinstate(topic: Topic, old: Group, successor: Group): void {
   for (const message of topic.messages) {
     const [own, other] = [expectationOf(old, message), expectationOf(successor, message)]
+    // A former successor no longer inherits the cancellation of a job that is still delayed.
+    if (message.isPartlyCancelled && other === 'cancelled') successor.jobs.set(message.name, 'uncertain')
     if (own !== 'uncertain' && !EXPECTATIONS[own].isOwed) continue
     // The two groups have one dead letter, which returns to the old one.
     if (other !== 'failed' && other !== 'replayed') continue

@@ -1,5 +1,6 @@
+import { hasFeature } from '@sluice/domain'
 import { pick } from '../../pick.js'
-import { jobFinding } from '../checks/accounting.js'
+import { isOwed, jobFinding } from '../checks/accounting.js'
 import { NOTHING } from '../checks/isolation.js'
 import type { Fields } from '../features/option-sets.js'
 import {
@@ -19,6 +20,9 @@ import {
 import { withdraw } from '../publisher.js'
 import type { Swarm } from '../swarm.js'
 import type { Action, Commands, Target } from './command.js'
+
+/** A job that is due sooner may be released during a command. */
+const RELEASE_MARGIN_MS = 3000
 
 export const JOB_COMMANDS: Commands = {
   cancelJob(swarm, target) {
@@ -52,6 +56,23 @@ export const JOB_COMMANDS: Commands = {
         const owner = ownerOf(topic, group.id, message)!
         if (!matches(owner, message)) throw jobFinding('job-state', owner, message, 'it is listed as delayed')
         withdraw(swarm, topic, message)
+      },
+    }
+  },
+
+  cancelDelayedJobForGroup(swarm, { topic, group, delayed }) {
+    if (delayed.size === 0 || !hasFeature(swarm.featureLevel, 'groupCancellations')) return undefined
+    const fields = { topic: topic.name, group: group.name }
+    return {
+      scope: NOTHING,
+      async run() {
+        const job = swarm.oneOf((await swarm.request('listJobs', { ...fields, state: 'delayed' })).jobs)
+        const message = topic.messages.find(({ name }) => name === job?.message_preview)
+        if (message === undefined || message.position !== undefined) return
+        if (message.dueAt < Date.now() + RELEASE_MARGIN_MS) return
+        const request = { ...fields, job_id: job!.job_id, for_all_groups: false }
+        await swarm.send('cancelJob', request, { topic: topic.name, message: message.name })
+        await recordOwnCancellation(swarm, topic, group, message)
       },
     }
   },
@@ -171,6 +192,23 @@ function moving(
         )
     },
   }
+}
+
+async function recordOwnCancellation(
+  swarm: Swarm,
+  topic: Topic,
+  named: Group,
+  message: Message,
+): Promise<void> {
+  const running = currentGroups(topic)
+  message.isPartlyCancelled = true
+  for (const group of familyOf(topic, named.id))
+    if (matches(group, message))
+      group.jobs.set(message.name, running.includes(group) ? 'cancelled' : 'uncertain')
+  // If a group still needs a message that was removed, the next observation reports its loss.
+  if (running.some((group) => isOwed(group, message))) return
+  const { messages } = await swarm.request('listScheduled', { topic: topic.name, limit: 1000 })
+  if (messages.every(({ headers }) => headers?.['id'] !== message.id)) withdraw(swarm, topic, message)
 }
 
 function recordRetry(topic: Topic, group: Group, message: Message): void {

@@ -97,7 +97,8 @@ async function inherit(swarm: Swarm, topic: Topic, old: Group, successor: Group)
   for (const message of topic.messages) {
     if (!matches(successor, message) && expectationOf(old, message) !== 'filtered')
       successor.jobs.set(message.name, 'left')
-    if (message.position === undefined || !matches(successor, message)) continue
+    if ((message.position ?? message.isPartlyCancelled) === undefined || !matches(successor, message))
+      continue
     // The successor receives a message that the old filter rejects, unless the old group has already passed it.
     successor.jobs.set(message.name, matches(old, message) ? expectationOf(old, message) : 'uncertain')
     if (old.letters.has(message.name)) successor.letters.add(message.name)

@@ -71,7 +71,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   deregisterConsumer: { sets: ['discard_jobs'] },
   alterGroup: { options: ['group'] },
   watchJobs: { sets: ['group', 'jobs'], omits: { wait_ms: NO_JOBS } },
-  cancelJob: { sets: ['group'] },
+  cancelJob: { sets: ['group', 'for_all_groups'] },
   promoteJob: { sets: ['group'] },
   rescheduleJob: { sets: ['group', 'delay_ms', 'deliver_at'] },
   retryJob: { sets: ['group'] },

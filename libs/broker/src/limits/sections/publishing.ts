@@ -1,4 +1,4 @@
-import { CANCELLED_DELAYS_MAX } from '@sluice/domain'
+import { CANCELLED_DELAYS_MAX, GROUP_CANCELLATIONS_MAX } from '@sluice/domain'
 import {
   DEDUP_KEYS_PER_PARTITION_MAX,
   DUPLICATE_WINDOW_CALLS,
@@ -90,6 +90,12 @@ export const PUBLISHING: readonly Limit[] = [
     max: CANCELLED_DELAYS_MAX,
     removedBy: "The end of the longest `result_retention_ms` of the topic's groups",
     atLimit: 'The oldest are no longer listed. Their status stays `cancelled`.',
+  },
+  {
+    what: 'Delayed jobs that a group has cancelled while they wait for other groups, per topic',
+    max: GROUP_CANCELLATIONS_MAX,
+    removedBy: "The message's release, replacement, or cancellation for all groups",
+    atLimit: 'A further one fails with `JOB_LIMIT`. A job counts once for each group that has cancelled it.',
   },
   {
     what: 'Tickets in memory per partition',

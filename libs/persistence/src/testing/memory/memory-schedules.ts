@@ -88,6 +88,19 @@ export function memoryScheduledMessages(transact: Transact): Stores['scheduledMe
         return page(messages, countMax)
       }),
 
+    partlyCancelled: (state, { from, countMax }) =>
+      read(state, (index) => {
+        const start = positionOf(index, from)
+        const searched = index.messages.slice(start, start + countMax)
+        const last = searched[countMax - 1]
+        return {
+          found: searched.flatMap(({ dueAt, sequence, name, details: { cancelledFor } }) =>
+            cancelledFor === undefined ? [] : { dueAt, sequence, name, cancelledFor: { ...cancelledFor } },
+          ),
+          next: last && ([last.dueAt, last.sequence + 1] as const),
+        }
+      }),
+
     usageByKey: (state) =>
       read(state, ({ topic, byName }) => {
         const usage = new Map<string, ScheduleUsage>()

@@ -25,7 +25,7 @@ interface BulkFlags<State> extends RemoteFlags {
 
 interface CancelFlags extends BulkFlags<(typeof CANCELLED_STATES)[number]> {
   readonly delayed: boolean
-  readonly forAllGroups?: true
+  readonly forAllGroups?: boolean
 }
 
 type RetryFlags = BulkFlags<(typeof RETRIED_STATES)[number]>
@@ -50,6 +50,7 @@ export function addBulkCommands(
       '--for-all-groups',
       'also cancel the delayed jobs that other groups would receive, as --key alone does',
     )
+    .option('--no-for-all-groups', 'cancel those jobs for this group alone')
   remoteCommand<CancelFlags, [string]>(cancel, context, (sluice, flags, topic) =>
     cancelJobs(sluice, topic, flags, context),
   )
@@ -103,7 +104,9 @@ async function cancelJobs(
     context.process.exitCode = EXIT.unfinished
   }
   if (counts.skipped === undefined) return
-  context.notes.failure(`skipped ${sharedText(counts)}; pass --for-all-groups or --no-delayed`)
+  context.notes.failure(
+    `skipped ${sharedText(counts)}; pass --no-for-all-groups, --for-all-groups or --no-delayed`,
+  )
   context.process.exitCode = EXIT.otherState
 }
 

@@ -15,6 +15,7 @@ interface JobFlags extends RemoteFlags {
   readonly group: string
   readonly dedupKey?: string
   readonly timeout?: number
+  readonly forAllGroups?: boolean
   readonly delay?: number
   readonly deliverAt?: number
 }
@@ -51,11 +52,13 @@ export function addJobCommands(program: Command, context: MessageContext): void 
   )
   oneJobCommand(result, context, showResult)
 
-  const cancel = add('cancel', 'cancel a job; fails if the job finishes first').addOption(
-    new Option('--timeout <time>', "maximum time to wait for an active job's handler to stop")
-      .argParser(parseDuration)
-      .default(CANCEL_TIMEOUT_MS, '60s'),
-  )
+  const cancel = add('cancel', 'cancel a job; fails if the job finishes first')
+    .option('--no-for-all-groups', 'cancel a delayed job for this group alone')
+    .addOption(
+      new Option('--timeout <time>', "maximum time to wait for an active job's handler to stop")
+        .argParser(parseDuration)
+        .default(CANCEL_TIMEOUT_MS, '60s'),
+    )
   oneJobCommand(cancel, context, cancelJob)
 
   oneJobCommand(add('retry', 'end the backoff of a retrying job, or redrive a failed job'), context, retryJob)
@@ -157,7 +160,7 @@ async function showResult({ job, flags, context }: JobCall): Promise<void> {
 }
 
 async function cancelJob({ sluice, job, flags, context }: JobCall): Promise<void> {
-  let status = await job.cancel().catch((error: unknown) => {
+  let status = await job.cancel({ forAllGroups: flags.forAllGroups }).catch((error: unknown) => {
     if (error instanceof JobError && error.job !== undefined) return error.job
     throw error
   })

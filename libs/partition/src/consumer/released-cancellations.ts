@@ -1,0 +1,59 @@
+import { cancellationsOf, readBatchHeader, recordPositions } from '@sluice/domain'
+import { JobOutcomes } from '../compat/job-outcomes.js'
+import type { CursorRow } from '../rows.js'
+import { Consumer } from './consumer.js'
+import { blankCursor } from './cursor.js'
+import { cancelled } from './job-endings.js'
+import type { LeaseOperation } from './lease-operation.js'
+import { LeaseTable } from './lease-table.js'
+import { NO_HISTORY } from './lease.js'
+import { loadRow, wholeRow } from './stored-leases.js'
+
+type Cancellation = Extract<LeaseOperation, { readonly kind: 'cancel' }>
+
+/**
+ * Returns the operations that are applied together with a source's batch. They cancel the jobs that groups had cancelled
+ * while they were delayed, so no lease can come between the release and the cancellation.
+ */
+export function releaseOperationsOf(batch: Uint8Array): readonly LeaseOperation[] {
+  const cancellations = releasedCancellations(batch)
+  const ids = new Set(cancellations.map(({ consumerId }) => consumerId))
+  return [
+    ...Array.from(ids, (consumerId) => ({ kind: 'open-outcome-log', consumerId }) as const),
+    ...cancellations,
+  ]
+}
+
+export function releasedCancellations(batch: Uint8Array): readonly Cancellation[] {
+  const cancellations = cancellationsOf(batch)
+  if (cancellations === undefined) return []
+  const { baseOffset, baseTimestamp } = readBatchHeader(batch)
+  const { timestampDeltas, offsetDeltas } = recordPositions(batch)
+  return cancellations.flatMap(([index, consumerId, at]) => {
+    // Compaction may have removed the message from a stored batch.
+    const delta = timestampDeltas[offsetDeltas?.indexOf(index) ?? index]
+    if (delta === undefined) return []
+    const timestamp = Math.max(baseTimestamp + delta, 0)
+    return { kind: 'cancel', consumerId, offset: baseOffset + index, timestamp, at } as const
+  })
+}
+
+/** Adds cancellations to stored consumers that have not reached those jobs. An `OutcomeLog` gets only their offsets. */
+export function withCancelledJobs(
+  rows: readonly CursorRow[],
+  cancellations: readonly Cancellation[],
+  logStart: number,
+): readonly CursorRow[] {
+  const byId = new Map(rows.map((row) => [row.consumerId, row]))
+  for (const id of new Set(cancellations.map(({ consumerId }) => consumerId))) {
+    const { row, table = new LeaseTable() } = loadRow(byId.get(id) ?? blankCursor(id))
+    for (const job of cancellations.filter(({ consumerId }) => consumerId === id))
+      if (table.outcomes instanceof JobOutcomes)
+        table.outcomes.add(cancelled(NO_HISTORY, job.offset, job), true)
+      else table.openLog(row.cursor).markAhead(job.offset)
+    const consumer = new Consumer(row, table)
+    consumer.trim(logStart)
+    byId.set(id, wholeRow(consumer.row, table, false))
+  }
+  return [...byId.values()]
+}

@@ -46,3 +46,23 @@ function requestIdOf(suffix: string): string {
 export function ackIdOf({ partition, offset, deliveries, requestId }: DeliveredMessage): string {
   return `${partition}.${offset}.${deliveries}.${ackIdSuffix(requestId)}`
 }
+
+/** Removes the repetitions of a delivery. */
+export function distinct(messages: readonly DeliveredMessage[]): readonly DeliveredMessage[] {
+  if (ascendsByPartition(messages)) return messages
+  const byDelivery = new Map<string, DeliveredMessage>()
+  for (const message of messages)
+    byDelivery.set(`${message.partition}.${message.offset}.${message.requestId}`, message)
+  return [...byDelivery.values()]
+}
+
+/** Most requests do, and this check is much faster than a key for each delivery. */
+function ascendsByPartition(messages: readonly DeliveredMessage[]): boolean {
+  if (messages.length === 1) return true
+  const lastOffsets = new Map<number, number>()
+  for (const { partition, offset } of messages) {
+    if (offset <= (lastOffsets.get(partition) ?? -1)) return false
+    lastOffsets.set(partition, offset)
+  }
+  return true
+}

@@ -113,3 +113,26 @@ test('partitions that race to create the dead-letter topic move their jobs witho
     for (const receipt of receipts) expect((await sluice.job(receipt).status()).state).toBe('failed')
   }
 })
+
+test.each([
+  ['ack', 'acknowledged'],
+  ['nack', 'returned'],
+  ['release', 'released'],
+])('%s counts a repeated ack id once, and no extension succeeds after it', async (route, countField) => {
+  const topic = `races-${++topicCount}`
+  await sluice.createTopic(topic)
+  const { consumer_id } = await sluice.request('POST', '/consumer/register', { topic, ack: 'each' })
+  const send = (path: string, body: object) =>
+    sluice.request('POST', `/consumer/${path}`, { topic, consumer_id, ...body })
+  await sluice.publish(topic, 'a')
+  await sluice.publish(topic, 'b')
+  const [a, b] = [(await send('consume', {}))['ack_id'], (await send('consume', {}))['ack_id']]
+  const ack_ids = [a, b, a]
+
+  expect(await send('extend', { ack_ids })).toMatchObject({ extended: 2 })
+  expect(await send(route, { ack_ids })).toMatchObject({ [countField]: 2 })
+  await expect(send('extend', { ack_ids })).rejects.toMatchObject({
+    code: 'LEASE_EXPIRED',
+    response: { ack_ids: [a, b] },
+  })
+})

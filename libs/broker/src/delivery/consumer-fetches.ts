@@ -24,7 +24,6 @@ import { deletedUnread, outOfRange } from './offset-errors.js'
 import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
 import { AttemptOutcomes } from './attempt-outcomes.js'
 import { RateLimits } from './rate-limits.js'
-import { RecentAcks } from './recent-acks.js'
 import { KeyQueues, type TermsOf } from './key-queues.js'
 import { type FenceMetadata, TakeoverFence } from './takeover-fence.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
@@ -45,7 +44,6 @@ export class ConsumerFetches {
   readonly delivered = new DeliveredTimes()
   readonly memberships = new GroupMemberships()
   readonly outcomes = new AttemptOutcomes()
-  readonly acks = new RecentAcks()
   readonly rateLimits = new RateLimits()
 
   constructor(

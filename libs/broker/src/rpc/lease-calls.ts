@@ -26,18 +26,15 @@ export const LEASE_HANDLERS = handlers({
   async SETTLE(parts, { raftGroupId, request: { consumerId, settlement, messages } }) {
     const call = { raftGroupId, consumerId, settlement, messages }
     const { consumers, info } = replicaOf(parts, raftGroupId)
-    const { acks, outcomes } = parts.fetches
     const leases = consumers.leases(consumerId)
-    outcomes.record(call, leases, leases.now)
+    parts.fetches.outcomes.record(call, leases, leases.now)
     const { state } = parts.metadata
     const rules = {
       terms: state.consumer(consumerId)?.leases,
       isCompacted: state.topic(info.topic)?.settings.retentionByKey,
       needsOutcome: parts.failures.outcomeRule(leaderOf(parts, raftGroupId)),
     }
-    const rejected = await reading(() => leasesOf(parts, raftGroupId).settle(call, rules))
-    if (settlement.kind === 'acknowledge' && rejected.length === 0) acks.record(call, messages)
-    return settlement.kind === 'extend' ? acks.unacknowledged(call, rejected) : rejected
+    return reading(() => leasesOf(parts, raftGroupId).settle(call, rules))
   },
 
   async EXTEND(parts, { raftGroupId, request }) {
@@ -45,8 +42,7 @@ export const LEASE_HANDLERS = handlers({
     if (settlement.kind !== 'extend')
       throw new BrokerError('INVALID_REQUEST', `EXTEND cannot carry the settlement ${settlement.kind}`)
     const leases = leasesOf(parts, raftGroupId)
-    const { rejected, cancelled } = await reading(() => leases.extend({ consumerId, settlement, messages }))
-    return { rejected: parts.fetches.acks.unacknowledged({ raftGroupId, consumerId }, rejected), cancelled }
+    return reading(() => leases.extend({ consumerId, settlement, messages }))
   },
 
   HELD: (parts, { raftGroupId, request }) => leasesOf(parts, raftGroupId).held(withBoundedWait(request)),

@@ -32,7 +32,7 @@ export const extend = defineOperation({
   tag: 'Consumers',
   summary: 'Extend leases',
   description:
-    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered. Fails with `LEASE_EXPIRED` for messages that the worker no longer holds, including those that another worker has finished. It also fails for cancelled jobs, which the error lists in `cancelled` too. Their leases are extended, so that they hold their keys until the worker has stopped and released them.',
+    'With `ack: each`: extends the leases of messages that a worker is still processing, so that they are not redelivered. Fails with `LEASE_EXPIRED` for messages that the worker no longer holds, including those that it or another worker has finished. It also fails for cancelled jobs, which the error lists in `cancelled` too. Their leases are extended, so that they hold their keys until the worker has stopped and released them.',
   request: validated(
     {
       body: {

@@ -1,5 +1,5 @@
-import { type DeliveredMessage, parseAckId } from '../ack-id.js'
-import { list, OFFSETS, toPartitionNumber } from '../definition/value-types.js'
+import { type DeliveredMessage, distinct, parseAckId } from '../ack-id.js'
+import { list, OFFSETS, toPartitionNumber, type ValueType } from '../definition/value-types.js'
 import { invalidField, RequestFields } from '../request-fields.js'
 import { CONSUMED_MESSAGES_MAX } from './consume-request.js'
 import { CONSUMER_REQUEST_FIELDS, type ConsumerRequest, consumerRequestOf } from './consumer-request.js'
@@ -22,7 +22,12 @@ export interface SettleMessagesRequest extends ConsumerRequest {
   readonly mayWait?: true
 }
 
-export const ACK_IDS = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
+const ACK_ID_LIST = list({ schema: { type: 'string' }, parse: parseAckId }, CONSUMED_MESSAGES_MAX)
+
+export const ACK_IDS: ValueType<readonly DeliveredMessage[]> = {
+  schema: ACK_ID_LIST.schema,
+  parse: (value, field) => distinct(ACK_ID_LIST.parse(value, field)),
+}
 
 const POSITION_FIELDS: ReadonlySet<string> = new Set([...CONSUMER_REQUEST_FIELDS, 'partition', 'offset'])
 const MESSAGES_FIELDS: ReadonlySet<string> = new Set([

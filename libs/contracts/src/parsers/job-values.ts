@@ -50,8 +50,8 @@ export function parseResults(
   messages: readonly DeliveredMessage[],
 ): AckedResults | undefined {
   if ((fields.value('results') ?? fields.value('result_errors')) === undefined) return undefined
-  const values = valuesOf(fields, 'results')
-  const errors = valuesOf(fields, 'result_errors')
+  const values = valuesOf(fields, 'results', messages)
+  const errors = valuesOf(fields, 'result_errors', messages)
   return new Map(messages.map((message, i) => [message, resultOf(values[i], errors[i])]))
 }
 
@@ -64,7 +64,7 @@ export function parseProgress(
   messages: readonly DeliveredMessage[],
 ): ReadonlyMap<DeliveredMessage, string> {
   const progress = new Map<DeliveredMessage, string>()
-  for (const [i, value] of valuesOf(fields, 'progress').entries()) {
+  for (const [i, value] of valuesOf(fields, 'progress', messages).entries()) {
     if (value === undefined) continue
     const text = jsonOf(value)
     const bytes = Buffer.byteLength(text)
@@ -97,16 +97,19 @@ function resultOf(value: unknown, error: unknown): AckedResult {
   return { isError: true, text: `its JSON has ${bytes} bytes, but the limit is ${JOB_RESULT_BYTES_MAX}` }
 }
 
-/** Returns a field's values in the order of `ack_ids`, which must have been validated. */
-function valuesOf(fields: RequestFields, field: string): readonly unknown[] {
+/** Returns a field's values in the order of `messages`, which were parsed from `ack_ids`. */
+function valuesOf(
+  fields: RequestFields,
+  field: string,
+  messages: readonly DeliveredMessage[],
+): readonly unknown[] {
   const given = fields.value(field)
   if (given === undefined) return []
   const values = BY_ACK_ID.parse(given, field)
   const ackIds = fields.value('ack_ids') as readonly string[]
-  const known = new Set(ackIds)
-  // Each repetition of an id would copy its value.
-  if (known.size < ackIds.length)
+  if (messages.length < ackIds.length)
     throw invalidField('ack_ids', `must not repeat an id in a request with ${field}`)
+  const known = new Set(ackIds)
   for (const ackId in values)
     if (!known.has(ackId)) throw invalidField(field, `has the key ${shown(ackId)}, which is not in ack_ids`)
   return ackIds.map((ackId) => values[ackId])

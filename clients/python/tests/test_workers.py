@@ -50,6 +50,53 @@ def test_a_handler_knows_its_last_attempt(sluice, topic, workers, expected):
     assert seen == expected
 
 
+def test_a_handler_knows_that_its_retry_would_miss_the_deadline(sluice, topic, workers):
+    late = sluice.publish(topic, "late", expires_in=1800)
+    sluice.publish(topic, "in time", expires_in=7200)
+    seen = {}
+
+    def handle(message):
+        seen[message.text] = message.is_last_attempt
+        message.nack()
+
+    workers.start(handle, retry_delay=3600, retry_backoff="fixed", retry_jitter=False)
+    until(lambda: len(seen) == 2)
+    assert seen == {"late": True, "in time": False}
+    assert sluice.job(late).status().last_error is None
+
+
+def test_an_expired_job_keeps_its_last_error(sluice, topic, workers):
+    jobs = []
+
+    def handle(message):
+        if message.text == "first":
+            jobs.append(sluice.job(sluice.publish(topic, "late", expires_in=2)))
+        else:
+            raise ValueError("relay denied")
+
+    sluice.publish(topic, "first")
+    workers.start(handle, retry_delay=2, retry_backoff="fixed", retry_jitter=False)
+    [job] = until(lambda: jobs)
+    with pytest.raises(JobError, match="expired, after the error: ValueError: relay denied"):
+        job.result(timeout=LIMIT)
+    assert (job.status().error, job.status().last_error) == ("expired", "ValueError: relay denied")
+
+
+def test_a_slow_final_nack_holds_back_no_ack(sluice, topic, proxy, proxied_workers):
+    nacking, proceed = threading.Event(), threading.Event()
+    proxy.rules["/nack"] = lambda request: (nacking.set(), proceed.wait(2 * LIMIT), request.forward())[-1]
+    sluice.publish(topic, "bad")
+    proxied_workers.start(
+        lambda one: one.nack() if one.text == "bad" else None, max_deliveries=1, concurrency=2
+    )
+    try:
+        assert nacking.wait(LIMIT)
+        good = sluice.job(sluice.publish(topic, "good"))
+        until(lambda: good.status().state == "completed")
+    finally:
+        proceed.set()
+
+
 @pytest.mark.parametrize("options", [{"timeout": 300}, {"timeout": 0.01, "startup_timeout": math.inf}])
 def test_a_worker_waits_for_its_cluster(closed_url, monkeypatch, options):
     monkeypatch.setattr("sluice._client._STARTUP_SECONDS", 0)

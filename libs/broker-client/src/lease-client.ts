@@ -12,6 +12,8 @@ export interface LeaseClient extends Omit<PartitionCalls, 'awaitLease'> {
   subscribe(raftGroupIds: readonly GroupId[], request: SubscriptionRequest, wake: () => void): Subscription
   /** Asks every broker, and skips those that fail or are too old. */
   findDead(options: { readonly timeoutMs: number }): Promise<readonly DeadBacklog[]>
+  /** Asks every broker, and skips those that fail. Needs the feature `earlyFailures`. */
+  countUnmoved(consumerIds: readonly number[], options: { readonly timeoutMs: number }): Promise<number>
   /** Resolves with true as soon as `findDead` would find a backlog at a broker, and with false after `waitMs` or a failure. */
   awaitDead(brokerId: number, waitMs: number): Promise<boolean>
   awaitLease(
@@ -38,6 +40,14 @@ export function leaseClient(
           .map(({ id }) => metadata.callBroker(id, RPC.FIND_DEAD, undefined, timeoutMs)),
       )
       return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []))
+    },
+    async countUnmoved(consumerIds, { timeoutMs }) {
+      const counts = await Promise.all(
+        metadata.state
+          .brokers()
+          .map(({ id }) => metadata.callBroker(id, RPC.COUNT_UNMOVED, consumerIds, timeoutMs).catch(() => 0)),
+      )
+      return counts.reduce((sum, count) => sum + count, 0)
     },
     awaitDead: (brokerId, waitMs) =>
       metadata.callBroker(brokerId, RPC.FIND_DEAD, waitMs, waitMs + AWAIT_SLACK_MS).then(

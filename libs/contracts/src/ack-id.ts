@@ -8,13 +8,28 @@ export interface DeliveredMessage {
   readonly deliveries: number
   /** Id of the consume request that received the message, as 32 hex digits. */
   readonly requestId: string
+  /** Only for a job with a deadline, so that no other nack has to read its message. Needs the feature `expiryErrors`. */
+  readonly expiry?: DeliveryExpiry
 }
 
-const FORM = /^([1-9][0-9]{0,9})\.([0-9]{1,16})\.([1-9][0-9]{0,9})\.([A-Za-z0-9_-]{22})$/
+interface DeliveryExpiry {
+  /** In milliseconds since the epoch. */
+  readonly deadline: number
+  /** The backoff that the worker was told to expect. */
+  readonly retryDelayMs: number
+}
+
+const FORM =
+  /^([1-9][0-9]{0,9})\.([0-9]{1,16})\.([1-9][0-9]{0,9})\.([A-Za-z0-9_-]{22})(?:\.([0-9]{1,16})\.([0-9]{1,9}))?$/
 
 /** Returns the part of an `ack_id` that all messages of one consume request share. */
 export function ackIdSuffix(requestId: string): string {
   return Buffer.from(requestId, 'hex').toString('base64url')
+}
+
+/** Returns the end of the `ack_id` of a job with a deadline. */
+export function expiryPartOf({ deadline, retryDelayMs }: DeliveryExpiry): string {
+  return `.${deadline}.${retryDelayMs}`
 }
 
 /** @throws BrokerError INVALID_REQUEST */
@@ -26,12 +41,14 @@ export function parseAckId(value: unknown, field: string): DeliveredMessage {
       `${field} has a malformed ack id; send the ack_id of each message unchanged`,
       { field },
     )
-  return {
+  const message = {
     partition: Number(parts[1]),
     offset: Number(parts[2]),
     deliveries: Number(parts[3]),
     requestId: requestIdOf(parts[4]!),
   }
+  if (parts[5] === undefined) return message
+  return { ...message, expiry: { deadline: Number(parts[5]), retryDelayMs: Number(parts[6]) } }
 }
 
 /** The suffix that was decoded last. The ack ids of one request nearly always share it. */
@@ -43,8 +60,8 @@ function requestIdOf(suffix: string): string {
   return decoded.requestId
 }
 
-export function ackIdOf({ partition, offset, deliveries, requestId }: DeliveredMessage): string {
-  return `${partition}.${offset}.${deliveries}.${ackIdSuffix(requestId)}`
+export function ackIdOf({ partition, offset, deliveries, requestId, expiry }: DeliveredMessage): string {
+  return `${partition}.${offset}.${deliveries}.${ackIdSuffix(requestId)}${expiry ? expiryPartOf(expiry) : ''}`
 }
 
 /** Removes the repetitions of a delivery. */

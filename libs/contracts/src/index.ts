@@ -74,7 +74,7 @@ export {
 } from './calls/relayed-request.js'
 export type { TraceContext } from './calls/trace-context.js'
 export { isDeciding, retrySettingOf } from './deciding-fields.js'
-export { ackIdOf, ackIdSuffix, type DeliveredMessage } from './ack-id.js'
+export { ackIdOf, ackIdSuffix, type DeliveredMessage, expiryPartOf } from './ack-id.js'
 export { openApiDocument } from './openapi.js'
 export { errorBody, problemDetails, PROBLEMS, toBrokerError } from './problem.js'
 export {
@@ -160,6 +160,8 @@ export type {
   AwaitLeaseCall,
   ChosenRange,
   DeadBacklog,
+  FailRequest,
+  NackExpiringRequest,
   HeldRange,
   HeldRequest,
   LeaseChosenRequest,

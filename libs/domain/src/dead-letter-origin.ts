@@ -30,6 +30,7 @@ export const DEAD_LETTER_HEADERS = {
   deliveredAt: 'dead-letter-delivered-at',
   expiredAt: 'dead-letter-expired-at',
   error: 'dead-letter-error',
+  lastError: 'dead-letter-last-error',
   stack: 'dead-letter-stack',
 } as const
 

@@ -160,6 +160,10 @@ export const FEATURE_LEVELS = {
   lateDelayedKeys: 9,
   /** A group can cancel a delayed job for itself alone, and a released batch lists those cancellations. */
   groupCancellations: 9,
+  /** A job can be `failed` before its dead letter is stored. */
+  earlyFailures: 9,
+  /** An expired job keeps its handler's last error, and the ack id of a job with a deadline has its retry delay. */
+  expiryErrors: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

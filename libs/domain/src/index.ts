@@ -128,6 +128,7 @@ export {
 } from './group-settings.js'
 export {
   isLastDelivery,
+  isSequential,
   type KeyLimits,
   leaseSettingOf,
   type LeaseTerms,

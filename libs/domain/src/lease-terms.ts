@@ -48,6 +48,11 @@ export function isLastDelivery(deliveries: number, deliveriesMax: number): boole
   return deliveries > 1 && deliveries === deliveriesMax
 }
 
+/** In these orders, separate retry delays would only stall or reorder a batch. */
+export function isSequential({ order }: Pick<LeaseTerms, 'order'>): boolean {
+  return order === 'partition' || order === 'time'
+}
+
 /** The backoff before a nacked message is redelivered, unless the nack specifies its own delay. */
 export interface RetryTerms {
   readonly delayMs: number

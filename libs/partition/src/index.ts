@@ -84,6 +84,8 @@ export type { FinishedJob, KeyBacklog, LeaseOperation, LoggedSettlement } from '
 export {
   type DeliveryHistory,
   isExpired,
+  isFailed,
+  isFailing,
   type Lease,
   LEASE_MS_MAX,
   type LeaseRange,

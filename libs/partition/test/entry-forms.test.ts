@@ -208,12 +208,48 @@ const LEASES_OF_LEVEL_8: typeof LEASES_OF_LEVEL_6 = [
   ],
   ['65030f05', { kind: 'redrive', consumerId: 3, offset: 5, ignoresDeadline: true }],
 ]
+const LEASES_OF_LEVEL_9: typeof LEASES_OF_LEVEL_6 = [
+  ['78030509', { kind: 'fail', consumerId: 3, from: 5, to: 9 }],
+  [
+    `790301730409017801${ids.requestId}05ac02`,
+    { kind: 'nack', consumerId: 3, until: 9, error: 'x', stack: 's', messages: MESSAGES },
+  ],
+  [
+    '7a0364050907060104020003',
+    {
+      kind: 'expire',
+      consumerId: 3,
+      from: 5,
+      to: 9,
+      at: 7,
+      knownFrom: 6,
+      keys: [4],
+      offsets: [5, 8],
+      keepsErrors: true,
+    },
+  ],
+  [
+    '7b0301793c05090702080178',
+    {
+      kind: 'restore-failure',
+      consumerId: 3,
+      offset: 5,
+      at: 9,
+      timestamp: 7,
+      attempts: 2,
+      startedAt: 8,
+      text: 'x',
+      lastError: 'y',
+    },
+  ],
+]
 const ALL_LEASES = [
   ...LEASES,
   ...LEASES_OF_LEVEL_5,
   ...LEASES_OF_LEVEL_6,
   ...LEASES_OF_LEVEL_7,
   ...LEASES_OF_LEVEL_8,
+  ...LEASES_OF_LEVEL_9,
 ]
 const ID = ids.requestId
 const WIDE_ID = `03000000${ID}`
@@ -313,18 +349,19 @@ const GOLDEN: readonly Golden[] = [
     command: { kind: 'compact', batch: batch() },
     encoded: () => encodeCompacted(batch()),
   },
-  ...[LEASES_OF_LEVEL_5, LEASES_OF_LEVEL_6, LEASES_OF_LEVEL_7, LEASES_OF_LEVEL_8].flatMap((samples, i) =>
-    samples.map(([hex, operation]): Golden => ({
-      kind: 10,
-      level: 5 + i,
-      hex: `0a${hex}`,
-      command: { kind: 'cursors', operations: [operation] },
-      encoded: () => encodeLease(operation),
-    })),
+  ...[LEASES_OF_LEVEL_5, LEASES_OF_LEVEL_6, LEASES_OF_LEVEL_7, LEASES_OF_LEVEL_8, LEASES_OF_LEVEL_9].flatMap(
+    (samples, i) =>
+      samples.map(([hex, operation]): Golden => ({
+        kind: 10,
+        level: 5 + i,
+        hex: `0a${hex}`,
+        command: { kind: 'cursors', operations: [operation] },
+        encoded: () => encodeLease(operation),
+      })),
   ),
   {
     kind: 10,
-    level: 8,
+    level: 9,
     hex: `0a${ALL_LEASES.map(([hex]) => hex).join('')}`,
     command: { kind: 'cursors', operations: ALL_LEASES.map(([, operation]) => operation) },
     encoded: () => joinLeases(ALL_LEASES.map(([, operation]) => encodeLease(operation))),

@@ -33,9 +33,9 @@ export function settlementHandlers({ settlement, offsets }: SettlementParts): Ha
       return { ...acknowledged, message }
     },
     async nack(request) {
-      await settlement.nack(request)
+      const final = (await settlement.nack(request)).map(ackIdOf)
       const returned = request.messages.length
-      return { returned, message: `${returned} messages were nacked` }
+      return { returned, message: `${returned} messages were nacked`, ...(final.length > 0 && { final }) }
     },
     async release(request) {
       await settlement.release(request)

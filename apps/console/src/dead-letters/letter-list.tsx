@@ -72,7 +72,7 @@ export function Checkbox({ label, letters, controls }: ListParts & { readonly la
 }
 
 function OneLetter({ letter, controls }: { readonly letter: Letter; readonly controls: Controls }) {
-  const { message, group, consumer, error, stack } = letter
+  const { message, group, consumer, error, lastError, stack } = letter
   const name = `${message.partition} offset ${message.offset}`
   return (
     <article class="letter" aria-label={name}>
@@ -82,6 +82,7 @@ function OneLetter({ letter, controls }: { readonly letter: Letter; readonly con
           {group === undefined ? consumer : <a href={`#/${at('groups', group)}`}>{group}</a>}:{' '}
           <span class="error">{error}</span>
         </h3>
+        {lastError !== undefined && <p class="error">{lastError}</p>}
         {stack !== undefined && <Stack stack={stack} />}
         <Facts letter={letter} />
         <Value message={message} />

@@ -11,6 +11,8 @@ export interface Letter {
   /** The name of the group, or a label for a consumer that has none. */
   readonly consumer: string
   readonly error: string
+  /** The error of the last attempt, if the job has expired since. */
+  readonly lastError: string | undefined
   readonly stack: string | undefined
   readonly attempts: string | undefined
   /** The time of the last delivery, in milliseconds since the epoch. */
@@ -39,6 +41,7 @@ export function letterOf(message: Message): Letter {
     error:
       fact('error') ??
       (partition === undefined ? 'This message is not a dead letter.' : 'No error was recorded.'),
+    lastError: fact('last-error'),
     stack: fact('stack'),
     attempts: fact('deliveries'),
     deliveredAt: Number.isNaN(deliveredAt) ? undefined : deliveredAt,

@@ -49,7 +49,11 @@ export function JobDetail({ topic, group, id, deadLetterTopic }: JobDetailParts)
   )
 }
 
-function Outcome({ job: { state, error, stack, result, result_text, result_error } }: { readonly job: Job }) {
+function Outcome({
+  job: { state, error, last_error, stack, result, result_text, result_error },
+}: {
+  readonly job: Job
+}) {
   return (
     <>
       {state === 'unknown' && (
@@ -60,6 +64,7 @@ function Outcome({ job: { state, error, stack, result, result_text, result_error
       {(error ?? stack) !== undefined && (
         <Part title="Last error">
           <p class="job-error">{error}</p>
+          {last_error !== undefined && <p class="job-error">{last_error}</p>}
           {stack !== undefined && <Stack stack={stack} />}
         </Part>
       )}

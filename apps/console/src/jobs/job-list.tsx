@@ -101,6 +101,7 @@ export function JobList({ onChange, ...parts }: JobListParts) {
               <Previews job={job} />
               {job.progress !== undefined && <Progress job={job} />}
               {job.error !== undefined && <p class="job-error clamped">{job.error}</p>}
+              {job.last_error !== undefined && <p class="job-error clamped">{job.last_error}</p>}
               {job.state === 'failed' && job.attempts > 0 && (
                 <Fold kind="extent" summary="Stack trace">
                   <JobStack job={job} />

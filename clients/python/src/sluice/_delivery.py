@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import math
 import threading
+import time
 from collections.abc import Mapping
 from typing import Any, Literal
 
@@ -30,9 +31,9 @@ class Delivery:
         "expires_at",
         "fields",
         "is_extending",
-        "is_last",
         "is_watched",
         "job_id",
+        "last_from",
         "progress",
         "sent_progress",
         "start_by",
@@ -47,7 +48,12 @@ class Delivery:
         self.ack_id: str = fields["ack_id"]
         self.job_id: str = fields["job_id"]
         self.count: int = fields["delivery_count"]
-        self.is_last: bool = self.count >= max_deliveries
+        #: The monotonic time from which no attempt follows a failure. It is never too early.
+        self.last_from = math.inf
+        if self.count >= max_deliveries:
+            self.last_from = -math.inf
+        elif "retry_delay_ms" in fields:
+            self.last_from = time.monotonic() + (fields["expires_in_ms"] - fields["retry_delay_ms"]) / 1000
         self.state: Literal["open", "settled", "lost"] = "open"
         #: The monotonic time at which the lease may expire.
         self.expires_at = expires_at
@@ -61,6 +67,10 @@ class Delivery:
         #: Whether the handler can notice `stop_reason`.
         self.is_watched = False
         self._stopping: threading.Event | None = None
+
+    @property
+    def is_last(self) -> bool:
+        return time.monotonic() >= self.last_from
 
     @property
     def may_have_stopped(self) -> bool:

@@ -29,7 +29,7 @@ _CROWDED_POLL_SECONDS = 1
 _OUTBOX_ID = re.compile(r"ticket:[0-9a-f-]{36}:")
 _POSITION_ID = re.compile(r"(?:([\w.-]+)\.)?\d+:\d+:-?\d+")
 _TIMES = ("published_at", "started_at", "finished_at", "retry_at", "deliver_at", "expires_at")
-_VALUES = ("progress", "result", "result_error", "error", "stack", "worker")
+_VALUES = ("progress", "result", "result_error", "error", "last_error", "stack", "worker")
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +64,8 @@ class JobStatus:
     other_groups: tuple[str, ...] = ()
     #: The deadline for starting the job. A manual retry ignores it.
     expires_at: datetime | None = None
+    #: The error of the latest failed attempt, if the job has expired since. `error` is then "expired".
+    last_error: str | None = None
 
 
 class JobError(SluiceError):
@@ -325,7 +327,9 @@ def _status_of(job: Mapping[str, Any]) -> JobStatus:
 
 def _raise_for(status: JobStatus) -> None:
     if status.state == "failed":
-        raise JobError("JOB_FAILED", f"Job {status.id} failed: {status.error or 'its lease expired'}", status)
+        cause = f", after the error: {status.last_error}" if status.last_error else ""
+        text = f"Job {status.id} failed: {status.error or 'its lease expired'}{cause}"
+        raise JobError("JOB_FAILED", text, status)
     if status.state == "cancelled":
         raise JobError("JOB_CANCELLED", f"Job {status.id} was cancelled.", status)
     if status.result_error is not None:

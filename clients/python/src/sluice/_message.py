@@ -112,7 +112,7 @@ class Message:
 
     @property
     def is_last_attempt(self) -> bool:
-        """Whether the message is dead-lettered if this attempt fails."""
+        """Whether no attempt follows a failure now: none is left, or the retry would miss the deadline."""
         return self._delivery.is_last
 
     @property

@@ -27,6 +27,15 @@ SHUTDOWN = Settlement("nack", delay_ms=0, error="The worker shut down before the
 _Entry = tuple[Delivery, Result | None]
 
 
+class _Lane:
+    """The settlements that one thread sends."""
+
+    def __init__(self, lock: threading.RLock) -> None:
+        self.queued = threading.Condition(lock)
+        #: The key also says whether the entries have results, because a request stores all outcomes or none.
+        self.queues: dict[tuple[Settlement, bool], list[_Entry]] = {}
+
+
 class Settlements:
     """Sends acks, nacks and releases. Those that accumulate during one request are batched into the next."""
 
@@ -36,9 +45,10 @@ class Settlements:
         self._consumer = consumer
         self._leases = leases
         self._on_sent = on_sent
-        self._queued = threading.Condition(lock)
-        #: The key also says whether the entries have results, because a request stores all outcomes or none.
-        self._queues: dict[tuple[Settlement, bool], list[_Entry]] = {}
+        self._lock = lock
+        self._ordinary = _Lane(lock)
+        #: A final nack waits for its dead letter, so it must not hold back the others.
+        self._final = _Lane(lock)
         self._added_at = 0.0
         self._is_closed = False
         self._interrupt = Interrupt()
@@ -47,7 +57,7 @@ class Settlements:
 
     def add(self, delivery: Delivery, settlement: Settlement, result: Result | None = None) -> None:
         """Does nothing if the delivery is already settled or lost."""
-        with self._queued:
+        with self._lock:
             if delivery.state != "open":
                 return
             delivery.state = "settled"
@@ -60,28 +70,38 @@ class Settlements:
                 result = None
             elif result is None and delivery.progress is not None:
                 result = Result()
-            self._queues.setdefault((settlement, result is not None), []).append((delivery, result))
+            is_exhausted = delivery.count >= self._consumer.max_deliveries
+            is_final = settlement.action == "nack" and (is_exhausted or settlement.dead_letter)
+            lane = self._final if is_final else self._ordinary
+            lane.queues.setdefault((settlement, result is not None), []).append((delivery, result))
             self.count += 1
             self._added_at = time.monotonic()
-            self._queued.notify()
+            lane.queued.notify()
 
     def close(self) -> None:
         """Abandons what has not been sent."""
         self._interrupt.set()
-        with self._queued:
+        with self._lock:
             self._is_closed = True
-            self._queued.notify()
+            self._ordinary.queued.notify()
+            self._final.queued.notify()
 
     def run(self) -> None:
+        self._drain(self._ordinary)
+
+    def run_final(self) -> None:
+        self._drain(self._final)
+
+    def _drain(self, lane: _Lane) -> None:
         while True:
-            with self._queued:
-                self._queued.wait_for(lambda: self._queues or self._is_closed)
+            with self._lock:
+                lane.queued.wait_for(lambda: lane.queues or self._is_closed)
                 if self._is_closed:
                     return
-                key = next(iter(self._queues))
-                entries = self._queues.pop(key)
+                key = next(iter(lane.queues))
+                entries = lane.queues.pop(key)
             self._settle(key[0], entries)
-            with self._queued:
+            with self._lock:
                 self.count -= len(entries)
                 self._on_sent()
 

@@ -108,6 +108,7 @@ class Worker:
         self._runner.open(self._spawn)
         self._spawn("leases", self._leases.run)
         self._spawn("settlements", self._settlements.run)
+        self._spawn("final-nacks", self._settlements.run_final)
         fetching = self._spawn("fetcher", self._fetch_until_stopped)
         self._watch_until(lambda: self.is_stopping)
         self._shut_down(fetching)

@@ -65,7 +65,8 @@ test.each([
     await sluice.request('PATCH', `/groups/${group}`, { max_deliveries: limit })
     const job = sluice.job(await sluice.publish(group, ''), { group })
     await expect(job.result()).rejects.toMatchObject({ code: 'JOB_FAILED' })
-    expect(seen).toEqual({ handled, reported })
+    // The last error is reported after the response to its nack.
+    await eventually(() => expect(seen).toEqual({ handled, reported }))
   },
 )
 

@@ -221,7 +221,10 @@ test('a handler that outlasts handlerTimeoutMs fails its attempt, and frees its 
   )
   await drained('hung')
   expect(handled).toEqual(['1'])
-  expect(errors).toMatchObject([{ code: 'HANDLER_TIMEOUT' }, { code: 'HANDLER_TIMEOUT' }])
+  // The last error is reported after the response to its nack.
+  await eventually(() =>
+    expect(errors).toMatchObject([{ code: 'HANDLER_TIMEOUT' }, { code: 'HANDLER_TIMEOUT' }]),
+  )
   expect(reasons).toEqual(errors)
   expect(await read('hung.dead')).toMatchObject([
     { headers: { 'dead-letter-error': 'The handler was still running after 100 ms.' } },

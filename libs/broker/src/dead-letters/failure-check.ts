@@ -1,6 +1,7 @@
 import {
   DEAD_LETTER_HEADERS,
   FIRST_OUTCOME_SEQUENCE,
+  hasFeature,
   headerTextOf,
   LEASE_ERROR_MAX,
   OUTCOME_SEQUENCES_END,
@@ -196,6 +197,9 @@ export class FailureCheck {
       // A discard may have removed the dead letter since it was read. The first outcome of a log is preceded by a removal.
       if (kind !== 'unknown' || timestamp === undefined || removedTo > Math.max(this.#sequenceEnd, 1)) return
       leader.openOutcomeLog(consumerId)
+      const lastError = hasFeature(leader.replica.featureLevel, 'expiryErrors')
+        ? headerTextOf(record, DEAD_LETTER_HEADERS.lastError)?.slice(0, LEASE_ERROR_MAX)
+        : undefined
       await leader.updateConsumer({
         kind: 'restore-failure',
         consumerId,
@@ -205,6 +209,7 @@ export class FailureCheck {
         attempts: Number(headerTextOf(record, DEAD_LETTER_HEADERS.deliveries)) || 0,
         startedAt,
         text: headerTextOf(record, DEAD_LETTER_HEADERS.error)?.slice(0, LEASE_ERROR_MAX) ?? '',
+        ...(lastError !== undefined && { lastError }),
       })
     })
     return 'repeat'

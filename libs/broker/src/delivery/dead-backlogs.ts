@@ -53,6 +53,16 @@ export class DeadBacklogs {
     return this.#found
   }
 
+  /** Counts the consumers' failed jobs whose dead letters are late. */
+  countUnmoved(consumerIds: readonly number[]): number {
+    const wanted = new Set(consumerIds)
+    let count = 0
+    for (const { isLeading, consumers } of this.#parts.replicas.all())
+      for (const id of isLeading ? consumers.leasingIds() : [])
+        if (wanted.has(id)) count += consumers.leases(id).unmovedCount
+    return count
+  }
+
   #scan(): readonly DeadBacklog[] {
     const { replicas, metadata } = this.#parts
     const found: DeadBacklog[] = []

@@ -1,5 +1,5 @@
 import type { LeaseRequest } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, hasFeature } from '@sluice/domain'
 import { expiryTime } from '@sluice/foundation'
 import {
   availableOf,
@@ -84,7 +84,11 @@ export function planExpiry(
   const to = offsets.at(-1)! + 1
   const passed = isNew ? gapsIn(range).filter((gap) => gap.to < to) : []
   const knownFrom = noteSkipped(leader, consumerId, passed)
-  return { kind: 'expire', consumerId, from, to, offsets, keys, knownFrom, at: leases.now + EXPIRY_MARGIN_MS }
+  const at = leases.now + EXPIRY_MARGIN_MS
+  const expiry = { kind: 'expire', consumerId, from, to, offsets, keys, knownFrom, at } as const
+  return !isNew && hasFeature(replica.featureLevel, 'expiryErrors')
+    ? { ...expiry, keepsErrors: true }
+    : expiry
 }
 
 /** The cursor must not pass a job that is still in time. */

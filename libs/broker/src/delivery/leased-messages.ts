@@ -138,6 +138,7 @@ export class LeasedMessages {
             deliveries: deliveriesMax + 1,
             death: { attempts: deliveries, stack },
             ...(earlier?.hasExpired && { hasExpired: true }),
+            ...(earlier?.lastError !== undefined && { lastError: earlier.lastError }),
           }
         : part,
       batches,

@@ -8,6 +8,7 @@ import type {
   LeasedRange,
   LeaseRequest,
   LeaseResponse,
+  NackExpiringRequest,
   ResolveDeadOutcome,
   ResolveDeadRequest,
   Settlement,
@@ -51,6 +52,8 @@ export interface LeaseParts {
 type Extension = SettleRequest & { readonly settlement: { readonly kind: 'extend' } }
 
 const UNPARKED_AT_ONCE = 10_000
+/** Beyond this size of a consumer's leases, a nack stores no stack, so that stacks never keep new messages from being delivered. */
+const STACKS_UNTIL_BYTES = CONSUMER_LEASE_BYTES_MAX / 4
 const NOTHING: LeaseResponse = { parts: [], skipped: 0, lastWaits: false, batches: [] }
 
 /**
@@ -123,6 +126,24 @@ export class MessageLeases {
       const ack = { consumerId, messages, ...settlement }
       return (await acknowledge(this.#leader, this.#parts.reader, ack, rules)).rejected ?? []
     })
+  }
+
+  /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. */
+  async nackExpiring({
+    consumerId,
+    messages,
+    afterMs,
+    error,
+    stack,
+  }: NackExpiringRequest): Promise<{ readonly rejected: readonly LeasedRange[]; readonly retryAt: number }> {
+    const retryAt = this.#after(afterMs)
+    const keepsStack =
+      stack !== '' && this.#leader.proposedLeases(consumerId).counts.bytes < STACKS_UNTIL_BYTES
+    const operation = { kind: 'nack', until: retryAt, error, ...(keepsStack && { stack }) } as const
+    const rejected = await this.#fenced({ consumerId, messages }, (admitted) =>
+      this.#update(consumerId, admitted, operation),
+    )
+    return { rejected, retryAt }
   }
 
   /** Extends leases, including those of cancelled jobs, whose handlers may still be running. */
@@ -300,22 +321,25 @@ export class MessageLeases {
     return extensions === undefined ? rejected : [...rejected, ...extensions.displaced]
   }
 
+  #after(ms: number): number {
+    return this.#leader.replica.appendTime + Math.min(ms, LEASE_MS_MAX)
+  }
+
   #toOperation(settlement: Exclude<Settlement, { kind: 'acknowledge' }>): LoggedSettlement {
-    const after = (ms: number): number => this.#leader.replica.appendTime + Math.min(ms, LEASE_MS_MAX)
     switch (settlement.kind) {
       case 'extend': {
         const { forMs, progress } = settlement
-        if (progress === undefined) return { kind: 'extend', until: after(forMs) }
+        if (progress === undefined) return { kind: 'extend', until: this.#after(forMs) }
         requireFeature(this.#leader.replica.featureLevel, 'jobs', 'Reporting progress')
         if (progress.some(({ text }) => Buffer.byteLength(text) > JOB_PROGRESS_BYTES_MAX))
           throw new BrokerError('INVALID_REQUEST', `progress is limited to ${JOB_PROGRESS_BYTES_MAX} bytes`)
-        return { kind: 'extend', until: after(forMs), progress }
+        return { kind: 'extend', until: this.#after(forMs), progress }
       }
       case 'nack':
-        return { kind: 'nack', until: after(settlement.afterMs), error: settlement.error }
+        return { kind: 'nack', until: this.#after(settlement.afterMs), error: settlement.error }
       case 'postpone':
         requireFeature(this.#leader.replica.featureLevel, 'postponing', 'Postponing a message')
-        return { kind: 'postpone', until: after(settlement.afterMs) }
+        return { kind: 'postpone', until: this.#after(settlement.afterMs) }
       case 'release':
       case 'reject':
       case 'park':

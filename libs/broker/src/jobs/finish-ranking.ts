@@ -1,7 +1,7 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { compareRanks, type FinishRank } from '@sluice/domain'
 import { nextTurn } from '@sluice/foundation'
-import type { ConsumerLeases, FinalState } from '@sluice/partition'
+import { type ConsumerLeases, type FinalState, isFailed } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { OutcomeReads } from './outcome-reads.js'
 
@@ -14,7 +14,8 @@ const JOINED_OFFSETS_MAX = 256
 
 /** Offsets that a ranking has yet to read. */
 interface Unread {
-  readonly state: FinalState | 'parked'
+  /** `leases` stands for the failed jobs that have a lease instead of an outcome. */
+  readonly state: FinalState | 'leases'
   from: number
   readonly to: number
   /** No job in this range or a later one has finished after this time. */
@@ -41,7 +42,8 @@ export class FinishRanking {
     this.#before = before
     const leases = leader.replica.consumers.leases(consumerId)
     this.#unread = states.flatMap((state) => rangesOf(leases, state, before[0]))
-    if (states.includes('failed') && leases.counts.parked > 0) this.#unread.push(everything('parked'))
+    if (states.includes('failed') && leases.counts.parked + leases.unmovedCount > 0)
+      this.#unread.push(everything('leases'))
     this.#unread.sort((a, b) => b.newestAt - a.newestAt)
   }
 
@@ -66,8 +68,8 @@ export class FinishRanking {
     ) {
       const range = this.#unread[0]!
       range.from =
-        range.state === 'parked'
-          ? this.#readParked(consumerId, range.from, countMax)
+        range.state === 'leases'
+          ? this.#readLeases(consumerId, range.from, countMax)
           : await this.#readOutcomes(outcomes, { ...range, states: [range.state], countMax })
       if (range.from >= range.to) this.#unread.shift()
       await nextTurn()
@@ -92,7 +94,7 @@ export class FinishRanking {
     return next
   }
 
-  #readParked(consumerId: number, from: number, countMax: number): number {
+  #readLeases(consumerId: number, from: number, countMax: number): number {
     const ranks: FinishRank[] = []
     let count = 0
     let next = Infinity
@@ -101,7 +103,7 @@ export class FinishRanking {
         next = lease.from
         break
       }
-      if (lease.state !== 'parked' || lease.deliveredAt.length === 0) continue
+      if (lease.state === 'blocked' || !isFailed(lease) || lease.deliveredAt.length === 0) continue
       for (let offset = Math.max(lease.from, from); offset < lease.to; offset++)
         ranks.push([lease.deliveredAt.at(-1)!, offset])
     }

@@ -84,7 +84,7 @@ function amongLeases(
     waiting: ready,
     active: ready + leased,
     retrying: ready + leased + backingOff,
-    failed: parked,
+    failed: parked + leases.unmovedCount,
     completed: 0,
     cancelled: 0,
   }

@@ -28,6 +28,7 @@ export async function countJobs(
   const { ready, leased, blocked, parked, untried, 'backing-off': backingOff } = leases.counts
   const unfinished = ready + leased + blocked + backingOff
   const active = leases.countActive()
+  const { unmovedCount } = leases
   const waiting = Math.max(untried + nextOffset - cursor - cancelledAheadCount, 0)
   const cancelledFrom = inferredFrom(leases, 'cancelled')
   const cancelledInferred = (outcomeLog?.cancelled.countFrom(logStart) ?? 0) - cancellingAheadCount
@@ -60,7 +61,7 @@ export async function countJobs(
   return {
     waiting: { count: waiting, accuracy: isWaitingExact ? 'exact' : 'estimate' },
     active: { count: active, accuracy: 'exact' },
-    retrying: { count: Math.max(unfinished - untried - active, 0), accuracy: 'exact' },
+    retrying: { count: Math.max(unfinished - untried - active - unmovedCount, 0), accuracy: 'exact' },
     completed: {
       ...countOf(
         { ...completed, isComplete: completed.isComplete && isAckedComplete && !hasUncounted },
@@ -68,7 +69,7 @@ export async function countJobs(
       ),
       ...((isAckedEstimated || mayBeReplayed) && { accuracy: 'estimate' }),
     },
-    failed: countOf(failed, parked),
+    failed: countOf(failed, parked + unmovedCount),
     cancelled: countOf(cancelled, cancelledInferred),
   }
 }

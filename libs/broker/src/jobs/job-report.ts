@@ -29,8 +29,8 @@ export function reportOf(
 
 /** An estimate. */
 export function sizeOf(report: JobReport): number {
-  const { key, result, resultError, progress, error, preview, name, dedupKey } = report
-  return [key, result, resultError, progress, error, preview, name, dedupKey].reduce(
+  const { key, result, resultError, progress, error, lastError, preview, name, dedupKey } = report
+  return [key, result, resultError, progress, error, lastError, preview, name, dedupKey].reduce(
     (sum, text) => sum + (text?.length ?? 0),
     200,
   )

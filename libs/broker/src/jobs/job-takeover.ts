@@ -74,6 +74,7 @@ export class JobTakeover {
       leases.countInFlight() > 0 ||
       leases.hasLiveRevoked ||
       leases.hasExpiredJobs ||
+      leases.unmovedCount > 0 ||
       leases.abandoned().length > 0 ||
       leases.nextDead(deliveriesMax) !== undefined
     if (isRunning(old) || isRunning(this.#leader.proposedLeases(predecessorId))) return 'running'
@@ -229,8 +230,17 @@ export class JobTakeover {
   #restoreFailure(job: EndedJob): void {
     const { consumerId } = this.#request
     const { offset, timestamp = 0, finishedAt: at = this.#own.now } = job
-    const { attempts, startedAt = 0, error: text = '' } = job
-    this.#propose({ kind: 'restore-failure', consumerId, offset, at, timestamp, attempts, startedAt, text })
+    const { attempts, startedAt = 0, error: text = '', lastError } = job
+    const failure = {
+      offset,
+      at,
+      timestamp,
+      attempts,
+      startedAt,
+      text,
+      ...(lastError !== undefined && { lastError }),
+    }
+    this.#propose({ kind: 'restore-failure', consumerId, ...failure })
   }
 
   get #own(): ConsumerLeases {

@@ -19,7 +19,15 @@ import type {
 } from '@sluice/contracts'
 import { BrokerError, type FilterMatcher, type LeaseTerms, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { CONSUMER_LEASE_BYTES_MAX, jobStatusOf, leaseKeyOf, type LeaseOperation } from '@sluice/partition'
+import {
+  availableOf,
+  CONSUMER_LEASE_BYTES_MAX,
+  isDead,
+  jobStatusOf,
+  type Lease,
+  leaseKeyOf,
+  type LeaseOperation,
+} from '@sluice/partition'
 import { confirmAll, confirmConsumer } from '../delivery/consumer-state.js'
 import { exemptionOf } from '../delivery/job-expiry.js'
 import { awaitOutcomeRoom } from '../delivery/outcome-room.js'
@@ -35,6 +43,8 @@ import { reportOf } from './job-report.js'
 import { JobScan } from './job-scan.js'
 import { countLeftJobs } from './left-jobs.js'
 import { rankJobs } from './rank-jobs.js'
+
+type RetryTerms = Pick<LeaseTerms, 'order' | 'keyRateLimit'> & Partial<Pick<LeaseTerms, 'deliveriesMax'>>
 
 /** Serves one request about jobs on a partition's leader. */
 export class PartitionJobs {
@@ -83,15 +93,16 @@ export class PartitionJobs {
     return cancelRange(this.#leader, this.#messages, request)
   }
 
-  /** @throws BrokerError JOB_LIMIT */
-  async retry(job: RetryJobRequest, terms: Pick<LeaseTerms, 'order' | 'keyRateLimit'>): Promise<RetriedJob> {
-    const { consumerId, offset, redrives = false } = job
+  /** @throws BrokerError JOB_LIMIT, OVERLOADED */
+  async retry(job: RetryJobRequest, terms: RetryTerms): Promise<RetriedJob> {
+    const { consumerId, offset, redrives = false, redrivesUnmoved = false } = job
     if (redrives) await checkRemovable(this.#leader.replica, consumerId, pagesAround([job]))
     await confirmAll(this.#leader)
     const message = await this.#messages.readWithOpen(offset)
     const decided = await new OutcomeReads(this.#leader, consumerId).withStatus(job, message, (statusOf) => {
       const leases = this.#leader.proposedLeases(consumerId)
-      const { state } = jobStatusOf(leases, job, message, undefined)
+      const { state, isUnmoved = false } = jobStatusOf(leases, job, message, undefined)
+      if (state === 'retrying') checkHasAttempt(leases.find(offset, message!.keyHash)!, terms)
       if (state === 'retrying')
         return this.#leader.updateConsumer({
           kind: 'end-backoff',
@@ -102,7 +113,8 @@ export class PartitionJobs {
       const hasFailed =
         state === 'failed' ||
         (statusOf(job).state === 'failed' && !this.#leader.projection.removesOutcome(consumerId, offset))
-      if (!hasFailed || !redrives || message === undefined || offset < leases.logStart) return undefined
+      const mayRedrive = redrives ? hasFailed : redrivesUnmoved && isUnmoved
+      if (!mayRedrive || message === undefined || offset < leases.logStart) return undefined
       if (leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX)
         throw this.#full('unfinished jobs; let its workers finish some')
       const key = leaseKeyOf(terms, message.keyHash)
@@ -180,4 +192,14 @@ export class PartitionJobs {
       },
     )
   }
+}
+
+/** @throws BrokerError OVERLOADED if the lease of the job's last attempt has expired, so that there is no backoff to end */
+function checkHasAttempt(lease: Lease, { deliveriesMax = Infinity }: RetryTerms): void {
+  if (lease.state === 'leased' && isDead(availableOf(lease).earlier, deliveriesMax))
+    throw new BrokerError(
+      'OVERLOADED',
+      "The lease of the job's last attempt has expired, and the job is about to fail. Retry it in a few seconds.",
+      { component: 'broker', outcome: 'no' },
+    )
 }

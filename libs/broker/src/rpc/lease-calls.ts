@@ -2,6 +2,7 @@ import { type LeaseResponse, type RpcRequest, WAIT_MS_MAX } from '@sluice/contra
 import { BrokerError, type LeaseTerms } from '@sluice/domain'
 import { largestBacklogs } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
+import { failJobs } from '../delivery/final-nacks.js'
 import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
@@ -44,6 +45,17 @@ export const LEASE_HANDLERS = handlers({
     const leases = leasesOf(parts, raftGroupId)
     return reading(() => leases.extend({ consumerId, settlement, messages }))
   },
+
+  NACK_EXPIRING(parts, { raftGroupId, request }) {
+    const { consumerId, messages, afterMs, error } = request
+    const leases = replicaOf(parts, raftGroupId).consumers.leases(consumerId)
+    const settlement = { kind: 'nack', afterMs, error } as const
+    parts.fetches.outcomes.record({ raftGroupId, consumerId, settlement, messages }, leases, leases.now)
+    return reading(() => leasesOf(parts, raftGroupId).nackExpiring(request))
+  },
+
+  FAIL: (parts, { raftGroupId, request }) => failJobs(leaderOf(parts, raftGroupId), withBoundedWait(request)),
+  COUNT_UNMOVED: ({ deadBacklogs }, consumerIds) => deadBacklogs.countUnmoved(consumerIds),
 
   HELD: (parts, { raftGroupId, request }) => leasesOf(parts, raftGroupId).held(withBoundedWait(request)),
   AWAIT_LEASE: (parts, { raftGroupId, request }) =>

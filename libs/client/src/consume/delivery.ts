@@ -41,6 +41,8 @@ export class Delivery implements MessageDelivery {
   expiresAt = Number.POSITIVE_INFINITY
   /** The deadline for starting the job, in monotonic milliseconds. */
   startBy: number | undefined
+  /** Set if the nack may end the job. It resolves when `isLastAttempt` has the cluster's response, and never rejects. */
+  nacked: Promise<void> | undefined
   /** When the cluster last showed that the job is not cancelled, in monotonic milliseconds. */
   checkedAt = Number.POSITIVE_INFINITY
   /** The extension in flight. It never rejects. */
@@ -62,6 +64,8 @@ export class Delivery implements MessageDelivery {
   /** Set once the job is known to be cancelled. The delivery keeps running until user code stops. */
   cancellation: Error | undefined
   readonly #owner: DeliveryOwner
+  /** Unlike `startBy`, this monotonic deadline is never too early, so no attempt follows one that it marks as the last. */
+  readonly #expiry: { readonly deadline: number; readonly retryDelayMs: number } | undefined
   /** Created on first use, because most handlers never read `message.signal`. */
   #controller: AbortController | undefined
 
@@ -70,6 +74,9 @@ export class Delivery implements MessageDelivery {
     this.ackId = fields.ack_id
     this.logEpoch = fields.log_epoch
     this.isIsolated = isIsolated
+    const { expires_in_ms: leftMs, retry_delay_ms: delayMs } = fields
+    this.#expiry =
+      delayMs === undefined ? undefined : { deadline: performance.now() + leftMs!, retryDelayMs: delayMs }
     this.message = new ReceivedMessage(fields, this)
   }
 
@@ -79,8 +86,21 @@ export class Delivery implements MessageDelivery {
 
   get isLastAttempt(): boolean {
     if (this.isRedelivered !== undefined) return !this.isRedelivered
+    return this.isLastWith(undefined)
+  }
+
+  /** Returns true if no attempt would follow a nack that is sent now. @param delayMs replaces the group's retry delay */
+  isLastWith(delayMs: number | undefined): boolean {
     if (this.ackId === undefined || this.cancellation !== undefined) return true
-    return this.message.deliveryCount >= this.#owner.deliveriesMax
+    if (this.message.deliveryCount >= this.#owner.deliveriesMax) return true
+    return (
+      this.#expiry !== undefined &&
+      performance.now() + (delayMs ?? this.#expiry.retryDelayMs) >= this.#expiry.deadline
+    )
+  }
+
+  get canExpire(): boolean {
+    return this.#expiry !== undefined
   }
 
   get signal(): AbortSignal {

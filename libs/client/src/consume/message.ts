@@ -77,8 +77,8 @@ export interface Message {
   /** The number of this attempt, starting at 1. Always 1 without a group. */
   readonly deliveryCount: number
   /**
-   * True if the message is not retried when this attempt fails. In `onError`, it is also true after an
-   * `UnrecoverableError`. Always true without a group.
+   * True if the message is not retried when this attempt fails: it has no attempts left, or a retry would now begin after
+   * its deadline. In `onError`, it is also true after an `UnrecoverableError`. Always true without a group.
    */
   readonly isLastAttempt: boolean
   /** With `order: 'time'`: true if messages with later timestamps have already been delivered. */

@@ -26,6 +26,7 @@ export interface MessageFields {
   readonly last_attempt?: boolean
   readonly late?: boolean
   readonly expires_in_ms?: number
+  readonly retry_delay_ms?: number
 }
 
 export interface MessageDelivery {

@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { Reply } from '../requests/request.js'
 import { isCode, SluiceError } from '../sluice-error.js'
 import { warnOnce } from '../unknown-options.js'
 import type { Delivery } from './delivery.js'
@@ -38,7 +39,7 @@ const NOT_POSTPONED =
   'Postponing a message requires feature level 6, so it was nacked with the delay, which used up an attempt.'
 const UPGRADE = 'Upgrade the cluster and raise its feature level.'
 
-type Send = (deliveries: readonly Delivery[]) => Promise<void>
+type Send = (deliveries: readonly Delivery[]) => Promise<unknown>
 
 /**
  * Sends acks, nacks and releases. Those of one kind that accumulate while a request is in flight are batched into the
@@ -48,6 +49,8 @@ export class Settlements {
   readonly #parts: SettlementsParts
   /** One queue for acks, and one for each distinct release or nack. A queue exists until its last request has completed. */
   readonly #queues = new Map<string, Delivery[]>()
+  /** Resolves the `nacked` of each delivery whose nack is queued or in flight. */
+  readonly #awaited = new Map<Delivery, () => void>()
   #queuedResultBytes = 0
   #acceptsMayWait: boolean
   #hasDeferredAck = false
@@ -104,15 +107,34 @@ export class Settlements {
   }
 
   #nack(delivery: Delivery, failure: Failure | undefined, delayMs: number | undefined): void {
-    delivery.isRedelivered = !delivery.isLastAttempt && failure?.isUnrecoverable !== true
+    const isLast =
+      delivery.isRedelivered === false || delivery.isLastWith(delayMs) || failure?.isUnrecoverable === true
+    delivery.isRedelivered = !isLast
+    if (isLast || delivery.canExpire)
+      delivery.nacked = new Promise((resolve) => this.#awaited.set(delivery, resolve))
     const fields = { error: failure?.error, delay_ms: delayMs }
     const newer = { stack: failure?.stack }
-    this.#enqueue(JSON.stringify([failure, delayMs]), delivery, async (deliveries) => {
+    // A final nack waits for its dead letter, so it must not hold back the others.
+    this.#enqueue(JSON.stringify([failure, delayMs, isLast]), delivery, async (deliveries) => {
       // An extension that arrived after the nack would replace its delay.
       await extensionsOf(deliveries)
-      const nack = (more?: object): Promise<void> =>
-        this.#post('nack', deliveries, fields, { ...newer, ...more })
-      if (failure?.isUnrecoverable !== true || !(await isSupported(nack({ dead_letter: true })))) await nack()
+      const nack = async (more?: object): Promise<void> => {
+        const final = new Set(
+          (await this.#post('nack', deliveries, fields, { ...newer, ...more }))['final'] as
+            | readonly unknown[]
+            | undefined,
+        )
+        for (const one of deliveries) if (final.has(one.ackId)) one.isRedelivered = false
+      }
+      try {
+        if (failure?.isUnrecoverable !== true || !(await isSupported(nack({ dead_letter: true }))))
+          await nack()
+      } finally {
+        for (const one of deliveries) {
+          this.#awaited.get(one)?.()
+          this.#awaited.delete(one)
+        }
+      }
     })
   }
 
@@ -200,11 +222,11 @@ export class Settlements {
     await jobs.sendProgress(progress, { deadline, signal }, () => Promise.resolve())
   }
 
-  async #post(action: string, deliveries: readonly Delivery[], more = {}, newer = {}): Promise<void> {
+  async #post(action: string, deliveries: readonly Delivery[], more = {}, newer = {}): Promise<Reply> {
     const { registration, signal } = this.#parts
     const fields = { ack_ids: deliveries.map(({ ackId }) => ackId), ...more }
     const deadline = performance.now() + registration.timeoutMs
-    await postWithNewerFields(registration, `consumer/${action}`, { fields, newer }, { deadline, signal })
+    return postWithNewerFields(registration, `consumer/${action}`, { fields, newer }, { deadline, signal })
   }
 }
 
@@ -213,7 +235,7 @@ function hasProgress({ lastProgress }: Delivery): boolean {
 }
 
 /** Awaits a request, and returns false if the cluster is being upgraded and does not support it yet. */
-async function isSupported(request: Promise<void>): Promise<boolean> {
+async function isSupported(request: Promise<unknown>): Promise<boolean> {
   try {
     await request
     return true

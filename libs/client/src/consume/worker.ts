@@ -252,14 +252,26 @@ function failTimedOut(consumer: Consumer, batch: Batch, { handlerTimeoutMs, onEr
   const error = new SluiceError('HANDLER_TIMEOUT', text, { retriable: true, outcome: 'unknown' })
   const unfinished = batch.filter(({ state }) => state === 'running')
   consumer.abandon(batch, error)
-  for (const { message } of unfinished) consumer.report(() => (onError ?? printError)(error, message))
+  for (const delivery of unfinished) report(consumer, delivery, error, onError)
 }
 
 function fail(consumer: Consumer, delivery: Delivery, error: unknown, { onError }: WorkOptions): void {
   consumer.fail(delivery, failureOf(error))
   // Throwing is how a handler stops a cancelled job.
   if (delivery.cancellation !== undefined && delivery.isWatched) return
-  consumer.report(() => (onError ?? printError)(error, delivery.message))
+  report(consumer, delivery, error, onError)
+}
+
+/** If the job may have ended, `onError` waits for the nack's response, so that a fallback finds the job failed and its key free. */
+function report(
+  consumer: Consumer,
+  { message, nacked }: Delivery,
+  error: unknown,
+  onError: WorkOptions['onError'],
+): void {
+  const call = (): void => consumer.report(() => (onError ?? printError)(error, message))
+  if (nacked === undefined || !onError) call()
+  else void nacked.then(call)
 }
 
 function printError(error: unknown, message?: Message): void {

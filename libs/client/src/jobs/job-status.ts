@@ -41,8 +41,10 @@ export interface JobStatus<Result = unknown> {
   readonly resultText?: string
   /** Why a completed job has no valid result. */
   readonly resultError?: string
-  /** The error of the latest failed attempt. */
+  /** The error of the latest failed attempt, or `expired` after the deadline. */
   readonly error?: string
+  /** The error of the latest failed attempt, if the job has expired since. */
+  readonly lastError?: string
   /** The timestamp of the message, once it is in the topic, in milliseconds since the epoch. */
   readonly publishedAt?: number
   /** When the latest attempt started, in milliseconds since the epoch. A job that completed without `results` has none. */
@@ -92,6 +94,7 @@ export interface JobFields extends Omit<
   | 'progressText'
   | 'resultText'
   | 'resultError'
+  | 'lastError'
   | 'retryAt'
   | 'deliverAt'
   | 'expiresAt'
@@ -106,6 +109,7 @@ export interface JobFields extends Omit<
   readonly progress_text?: string
   readonly result_text?: string
   readonly result_error?: string
+  readonly last_error?: string
   readonly retry_at?: number
   readonly deliver_at?: number
   readonly expires_at?: number
@@ -130,6 +134,7 @@ export function statusOf(fields: JobFields): JobStatus {
     resultText,
     resultError,
     error,
+    lastError: fields.last_error,
     stack,
     retryAt,
     deliverAt,
@@ -172,8 +177,9 @@ export function unknownJobError(job: JobStatus): JobError {
 
 /** Returns why a job that has ended has no result, or undefined if it has one or has not ended. */
 export function jobErrorOf(job: JobStatus): JobError | undefined {
-  const { id, state, error = 'its lease expired', resultError } = job
-  if (state === 'failed') return new JobError('JOB_FAILED', `Job ${id} failed: ${error}`, job)
+  const { id, state, error = 'its lease expired', lastError, resultError } = job
+  const cause = lastError === undefined ? '' : `, after the error: ${lastError}`
+  if (state === 'failed') return new JobError('JOB_FAILED', `Job ${id} failed: ${error}${cause}`, job)
   if (state === 'cancelled') return new JobError('JOB_CANCELLED', `Job ${id} was cancelled.`, job)
   if (state === 'unknown') return unknownJobError(job)
   if (resultError === undefined) return undefined

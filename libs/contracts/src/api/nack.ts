@@ -1,7 +1,8 @@
+import Type from 'typebox'
 import { optional, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
-import { Count, Success } from '../definition/response.js'
+import { Count, Success, Text } from '../definition/response.js'
 import { BOOLEAN, STRING } from '../definition/value-types.js'
 import type { SettleMessagesRequest } from '../parsers/ack-request.js'
 import { RETRY_DELAY } from './shared/consumer-settings.js'
@@ -12,7 +13,7 @@ export interface NackRequest extends SettleMessagesRequest {
   readonly delayMs: number | undefined
   /** Stored with each message. */
   readonly error: string
-  /** Kept only for the final attempt. */
+  /** Kept only for the final attempt, and for a job with a deadline. */
   readonly stack: string
   /** Dead-letters the messages without another attempt. */
   readonly isDeadLetter: boolean
@@ -30,7 +31,7 @@ export const nack = defineOperation({
   tag: 'Consumers',
   summary: 'Nack messages',
   description:
-    'With `ack: each`: reports that processing failed. The messages are redelivered after the retry delay, or move to the dead-letter topic if this was their final attempt.',
+    'With `ack: each`: reports that processing failed. The messages are redelivered after the retry delay, or move to the dead-letter topic if this was their final attempt. Their jobs are then `failed` by the time of the response.',
   request: validated(
     {
       body: {
@@ -64,7 +65,15 @@ export const nack = defineOperation({
       isDeadLetter: values.dead_letter,
     }),
   ),
-  response: Success({ returned: Count('Number of messages that were nacked.') }),
+  response: Success({
+    returned: Count('Number of messages that were nacked.'),
+    final: Type.Optional(
+      Type.Array(Text('An ack id.'), {
+        description:
+          'The messages that get no further attempt, if there are any: this was their last one, or the retry would begin after their deadline.',
+      }),
+    ),
+  }),
   example: { body: { ...EXAMPLE_LEASES, delay_ms: 5000, error: 'the printer is out of paper' } },
   errors: LEASE_ERRORS,
 })

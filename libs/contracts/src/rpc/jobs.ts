@@ -24,6 +24,8 @@ const retryJobRequest = json.object({
   consumerId: json.natural,
   /** Also redelivers a failed job, with fresh attempts. Its dead letter stays. */
   redrives: json.optional(json.boolean),
+  /** Like `redrives`, but only for a job that `isUnmoved`. */
+  redrivesUnmoved: json.optional(json.boolean),
 })
 export type RetryJobRequest = json.Of<typeof retryJobRequest>
 
@@ -60,6 +62,7 @@ const jobReport = json.object({
   result: json.optional(json.string),
   resultError: json.optional(json.string),
   error: json.optional(json.string),
+  lastError: json.optional(json.string),
   retryAt: json.optional(json.number),
   expiresAt: json.optional(json.number),
   /** The worker of the latest attempt. */
@@ -76,6 +79,8 @@ const jobReport = json.object({
   isRejected: json.optional(json.boolean),
   /** The job is `unknown`, although its message is stored and matches the consumer's filter. */
   isSkipped: json.optional(json.boolean),
+  /** The job has failed, but its dead letter may not be stored yet. */
+  isUnmoved: json.optional(json.boolean),
   /** Only with `findsOriginals`: an operator has skipped the message, and the leader now ignores its keys. */
   isLost: json.optional(json.boolean),
   /** A hash of the status, which is the same on every leader. */

@@ -153,6 +153,8 @@ export interface LeasedPart extends DeliveryHistory {
   readonly death?: { readonly attempts: number; readonly stack: string } | undefined
   /** The messages are dead-lettered because of their deadlines. Like the next field, it needs the feature `jobExpiry`. */
   readonly hasExpired?: true
+  /** With `hasExpired`: the error of the last attempt. It needs the feature `expiryErrors`. */
+  readonly lastError?: string
   /** The leader's time, if the messages may have deadlines that their worker must obey. */
   readonly respondedAt?: number
 }
@@ -172,6 +174,8 @@ export interface LeaseResponse {
 
 /** A flag in the delivery count. */
 const HAS_EXPIRED = 2 ** 29
+/** With this flag too, `lastError` takes the place of the error, which is always the same. */
+const HAS_LAST_ERROR = HAS_EXPIRED + 2 ** 28
 /**
  * Separates the delivery times from `respondedAt`. A read manager of 0.6.0 ignores the times of a live job, but would
  * dead-letter it for a flag in its delivery count.
@@ -185,12 +189,17 @@ const leasedPart = merged(
 ).map<LeasedPart>(
   (part) => {
     const { deliveries, deliveredAt: times } = part
+    if (deliveries >= HAS_LAST_ERROR) {
+      const expiry = { hasExpired: true, error: 'expired', lastError: part.error } as const
+      return { ...part, deliveries: deliveries - HAS_LAST_ERROR, ...expiry }
+    }
     if (deliveries >= HAS_EXPIRED) return { ...part, deliveries: deliveries - HAS_EXPIRED, hasExpired: true }
     if (times.at(-2) !== TIME_MARKER) return part
     return { ...part, deliveredAt: times.slice(0, -2), respondedAt: times.at(-1)! }
   },
   (part) => {
-    const { deliveries, deliveredAt, hasExpired, respondedAt } = part
+    const { deliveries, deliveredAt, hasExpired, lastError, respondedAt } = part
+    if (lastError !== undefined) return { ...part, deliveries: deliveries + HAS_LAST_ERROR, error: lastError }
     if (hasExpired === true) return { ...part, deliveries: deliveries + HAS_EXPIRED }
     if (respondedAt === undefined) return part
     return { ...part, deliveredAt: [...deliveredAt, TIME_MARKER, respondedAt] }

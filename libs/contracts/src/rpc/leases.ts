@@ -33,6 +33,18 @@ export type SettleCall = SettleRequest & { readonly raftGroupId: number }
 
 const extendResponse = struct({ rejected: list(leasedRange), cancelled: list(leasedRange) })
 
+const nackExpiringRequest = struct({
+  consumerId: u32,
+  afterMs: u32,
+  error: text,
+  stack: text,
+  messages: list(leasedRange),
+})
+export type NackExpiringRequest = Decoded<typeof nackExpiringRequest>
+
+const failRequest = struct({ consumerId: u32, waitMs: u32, messages: list(leasedRange) })
+export type FailRequest = Decoded<typeof failRequest>
+
 const subscribeCall = struct({
   waitMs: u32,
   /** How long the consume request has already waited. The longest wait is served first. */
@@ -190,6 +202,27 @@ export const LEASE_RPCS = {
     request: settleRequest,
     response: extendResponse,
   }),
+  /** Like SETTLE with a nack, for jobs with a deadline. `retryAt` is when their backoff ends. Needs the feature `expiryErrors`. */
+  NACK_EXPIRING: partitionRpc({
+    method: 522,
+    retry: 'idempotent',
+    metricLabel: 'settle',
+    request: nackExpiringRequest,
+    response: struct({ rejected: list(leasedRange), retryAt: natural }),
+  }),
+  /**
+   * Returns once the dead jobs among the messages are `failed`, and waits up to `waitMs` for their dead letters. It lists the
+   * jobs that were on their way there, or parked. Since version 0.8.0.
+   */
+  FAIL: partitionRpc({
+    method: 520,
+    retry: 'idempotent',
+    request: failRequest,
+    response: list(leasedRange),
+    waitMs: ({ waitMs }) => waitMs,
+  }),
+  /** Takes consumer ids, and counts their failed jobs whose dead letters are late. Needs the feature `earlyFailures`. */
+  COUNT_UNMOVED: brokerRpc({ method: 521, retry: 'query', request: list(u32), response: natural }),
   /** Returns the messages that are still leased to some consume requests. */
   HELD: partitionRpc({
     method: 35,

@@ -4,7 +4,15 @@ import { fairKeyOf } from './fair-keys.js'
 import type { KeyedLeases, LeaseIndex } from './lease-index.js'
 import type { LeasedMessages } from './lease-operation.js'
 import { LeaseTable } from './lease-table.js'
-import { countOf, type DeliveryHistory, historyOf, isExpired, type Lease, type LeaseRange } from './lease.js'
+import {
+  countOf,
+  type DeliveryHistory,
+  historyOf,
+  isExpired,
+  isFailed,
+  type Lease,
+  type LeaseRange,
+} from './lease.js'
 
 /** Per consumer and partition. Below feature level 5, it counts all unacknowledged messages, not only leased ones. */
 export const LEASED_MESSAGES_MAX = 10_000
@@ -126,6 +134,10 @@ export class ConsumerLeases {
     return this.#index.hasDead
   }
 
+  get unmovedCount(): number {
+    return this.#index.unmovedCount
+  }
+
   get cursor(): number {
     return Math.max(this.#parts.cursor, this.#parts.logStart)
   }
@@ -229,7 +241,7 @@ export class ConsumerLeases {
     if (offset >= this.cursor)
       return this.#cancelledFrom(offset) === offset && !this.#table.isCancelling(offset)
     const lease = this.find(offset, key)
-    return lease === undefined || lease.state === 'parked'
+    return lease === undefined || isFailed(lease)
   }
 
   #cancelledFrom(offset: number): number {
@@ -336,14 +348,15 @@ export class ConsumerLeases {
     let count = 0
     for (const lease of this.#index.held())
       if (
-        lease.isDead === true ||
-        lease.cancellation !== undefined ||
-        !isExpired(lease.until, this.#parts.now)
+        !isFailed(lease) &&
+        (lease.isDead === true ||
+          lease.cancellation !== undefined ||
+          !isExpired(lease.until, this.#parts.now))
       )
         count += countOf(lease)
     for (const lease of this.#index.failed()) {
       if (lease.isDead !== true) break
-      if (lease.state !== 'leased') count += countOf(lease)
+      if (lease.state !== 'leased' && !isFailed(lease)) count += countOf(lease)
     }
     return count
   }

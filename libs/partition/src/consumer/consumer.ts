@@ -160,6 +160,9 @@ export class Consumer {
         this.#passCancelled(logStart)
         return { changed: true, from, to, skipped: 0 }
       }
+      case 'fail':
+        table.fail(operation.from, operation.to)
+        return this.#outcome(true)
       case 'report-skipped':
         if (cursor < logStart) this.#moveTo(logStart, logStart)
         return { ...this.#outcome(true), skipped: table.report(operation) }

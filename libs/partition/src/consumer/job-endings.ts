@@ -32,6 +32,7 @@ export function cancelled(
     worker,
     progress,
     startedAt: startOf(history),
+    ...(history.lastError !== undefined && { lastError: history.lastError }),
   }
 }
 

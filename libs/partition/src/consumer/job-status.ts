@@ -1,5 +1,5 @@
 import type { ConsumerLeases } from './consumer-leases.js'
-import { historyOf, isExpired, type Lease } from './lease.js'
+import { historyOf, isExpired, isFailed, type Lease } from './lease.js'
 import type { JobOutcome } from './outcome-line.js'
 
 export interface JobStatus {
@@ -18,11 +18,15 @@ export interface JobStatus {
   readonly result?: string | undefined
   readonly resultError?: string
   readonly error?: string | undefined
+  /** The error of the last attempt, if the job has expired since. */
+  readonly lastError?: string | undefined
   readonly retryAt?: number
   readonly worker?: string | undefined
   /** When the latest attempt was delivered. */
   readonly startedAt?: number | undefined
   readonly finishedAt?: number
+  /** The job has failed, but its dead letter may not be stored yet. */
+  readonly isUnmoved?: boolean | undefined
 }
 
 export interface JobMessage {
@@ -57,10 +61,10 @@ export function jobStatusOf(
 
 export function stateOfLease(lease: Lease, now: number): JobStatus['state'] {
   if (lease.state === 'blocked') return 'waiting'
-  if (lease.state === 'parked') return 'failed'
+  if (isFailed(lease)) return 'failed'
   if (lease.cancellation !== undefined) return 'cancelling'
   if (lease.hasExpired === true && lease.state !== 'leased') return 'waiting'
-  // A job fails only once its dead letter is stored, so that a client that sees the failure also finds the dead letter.
+  // A job normally fails once its dead letter is stored, so that a client that sees the failure also finds the dead letter.
   if (lease.isDead === true || (lease.state === 'leased' && !isExpired(lease.until, now))) return 'active'
   return lease.state === 'ready' && lease.deliveries === 0 ? 'waiting' : 'retrying'
 }
@@ -81,9 +85,11 @@ function statusOfLease(lease: Lease, now: number): JobStatus {
     attempts,
     progress: given(progress),
     error: given(error),
+    ...(lease.lastError !== undefined && { lastError: lease.lastError }),
     worker: given(worker),
     startedAt: attempts === 0 ? undefined : deliveredAt.at(-1),
   }
+  if (lease.hasFailed === true) return { ...status, isUnmoved: true }
   return state === 'retrying' && !isExpired(lease.until, now) ? { ...status, retryAt: lease.until } : status
 }
 
@@ -96,6 +102,7 @@ function statusOfOutcome(outcome: JobOutcome): JobStatus {
     worker: given(worker),
     startedAt: startedAt === 0 || attempts === 0 ? undefined : startedAt,
     finishedAt: at,
+    ...(outcome.lastError !== undefined && { lastError: outcome.lastError }),
   }
   if (state === 'no-result') return { ...common, state: 'completed', resultError: text }
   return state === 'completed'

@@ -84,6 +84,7 @@ export class LeaseIndex {
   #expiredJobs: PairTree<LeaseRange> | undefined
   #cancellingCount = 0
   #deadCount = 0
+  #unmovedCount = 0
   /** Replaced instead of changed, because copies of the index share it. */
   #multiKeyed: readonly LeaseRange[] = []
   readonly #counts: Record<Lease['state'] | 'untried' | 'bytes', number>
@@ -113,6 +114,7 @@ export class LeaseIndex {
     this.#expiredJobs = source.#expiredJobs?.clone()
     this.#cancellingCount = source.#cancellingCount
     this.#deadCount = source.#deadCount
+    this.#unmovedCount = source.#unmovedCount
     this.#multiKeyed = source.#multiKeyed
     this.#counts = { ...source.#counts }
     this.#advancedTo = source.#advancedTo
@@ -143,6 +145,11 @@ export class LeaseIndex {
 
   get hasDead(): boolean {
     return this.#deadCount > 0
+  }
+
+  /** The failed jobs whose move to the dead-letter topic has not ended. */
+  get unmovedCount(): number {
+    return this.#unmovedCount
   }
 
   lapsed(): readonly LeaseRange[] {
@@ -343,7 +350,13 @@ export class LeaseIndex {
       expiredJobs: [...(this.#expiredJobs?.values() ?? [])],
       multiKeyed: new Set(this.#multiKeyed),
       fair: (this.#fair ?? new FairIndex()).contents(),
-      counts: [this.#counts, this.#cancellingCount, this.#deadCount, this.#unkeyedAvailableCount],
+      counts: [
+        this.#counts,
+        this.#cancellingCount,
+        this.#deadCount,
+        this.#unmovedCount,
+        this.#unkeyedAvailableCount,
+      ],
     }
   }
 
@@ -399,6 +412,7 @@ export class LeaseIndex {
     this.#counts.bytes += sign * sizeOf(lease)
     if (lease.state === 'blocked') return
     if (lease.isDead === true) this.#deadCount += sign
+    if (lease.hasFailed === true) this.#unmovedCount += count
     if (lease.cancellation !== undefined) this.#cancellingCount += sign
   }
 }

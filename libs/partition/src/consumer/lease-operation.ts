@@ -35,8 +35,8 @@ export type LoggedSettlement =
       readonly at?: number
       readonly progress?: readonly { readonly offset: number; readonly text: string }[]
     }
-  /** The attempt failed, and the messages back off until `until`. */
-  | { readonly kind: 'nack'; readonly until: number; readonly error: string }
+  /** The attempt failed, and the messages back off until `until`. Only a job that can expire needs `stack`. */
+  | { readonly kind: 'nack'; readonly until: number; readonly error: string; readonly stack?: string }
   /** The messages never reached a handler, so the delivery does not count as an attempt. */
   | { readonly kind: 'release' }
   /** The messages back off until `until`, and the delivery does not count as an attempt. */
@@ -118,7 +118,11 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly knownFrom: number
       /** The leader's time by which all their deadlines have passed. */
       readonly at: number
+      /** The jobs keep their errors as `lastError`, and their stacks. It needs the feature `expiryErrors`. */
+      readonly keepsErrors?: true
     }
+  /** Marks the dead jobs of [from, to) as failed, because their dead letters are late. */
+  | { readonly kind: 'fail'; readonly from: number; readonly to: number }
   /** Tells a consume request how many of the consumer's messages retention has deleted, and delivers no messages. */
   | { readonly kind: 'report-skipped'; readonly requestId: string; readonly attempt: number }
   /** Makes a message that the consumer has already received deliverable again, with its attempt count reset. */
@@ -144,7 +148,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
   /** Makes an `unknown` job failed, because its dead letter is stored. */
   | ({ readonly kind: 'restore-failure' } & Pick<
       JobOutcome,
-      'offset' | 'at' | 'timestamp' | 'attempts' | 'startedAt' | 'text'
+      'offset' | 'at' | 'timestamp' | 'attempts' | 'startedAt' | 'text' | 'lastError'
     >)
   /** `before` is an offset. */
   | { readonly kind: 'forget-cancelled'; readonly before: number }

@@ -2,7 +2,7 @@ import type { OffsetRange } from '../outcomes/outcome-window.js'
 import { LeaseIndex } from './lease-index.js'
 import type { KeyBacklog, LeaseOperation } from './lease-operation.js'
 import { expired, leased, type LeaseOf, named, partOf, ready } from './lease-transitions.js'
-import { afterExpiry, countOf, type Lease, type LeaseRange } from './lease.js'
+import { afterExpiry, countOf, isFailing, type Lease, type LeaseRange } from './lease.js'
 
 /** Offsets per blocked list. Small, because delivering one message copies the rest of the list. */
 const BLOCKED_TOGETHER_MAX = 128
@@ -144,14 +144,14 @@ export class LeaseRanges {
 
   /** @param isNew whether the cursor has just passed the messages, so that they are not in the table */
   expire(
-    { from, to, offsets, keys, at }: Extract<LeaseOperation, { readonly kind: 'expire' }>,
+    { from, to, offsets, keys, at, keepsErrors }: Extract<LeaseOperation, { readonly kind: 'expire' }>,
     isNew: boolean,
   ): void {
     this.splitByKey()
     const untried = isNew ? offsets : this.#takeBlocked(keys, new Set(offsets), [from, to])
     for (const [start, end] of isNew ? [] : rangesOf(offsets))
       for (const lease of this.#index.within(start, end))
-        if (lease.state !== 'blocked') this.add(expired(this.cutOut(lease, start, end), at))
+        if (lease.state !== 'blocked') this.add(expired(this.cutOut(lease, start, end), at, keepsErrors))
     for (const [start, end] of rangesOf(untried)) this.add(expired(ready(start, end, undefined), at))
   }
 
@@ -178,6 +178,13 @@ export class LeaseRanges {
   ignoreDeadline(offset: number, key?: number): void {
     const lease = this.take(offset, key)
     if (lease !== undefined) this.add({ ...lease, ignoresDeadline: true })
+  }
+
+  /** A job that was cancelled meanwhile may still end as cancelled. */
+  fail(from: number, to: number): void {
+    for (const lease of this.#index.within(from, to))
+      if (lease.state !== 'blocked' && isFailing(lease) && lease.cancellation === undefined)
+        this.add({ ...this.cutOut(lease, from, to), hasFailed: true })
   }
 
   endBackoff(offset: number): void {

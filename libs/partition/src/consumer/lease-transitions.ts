@@ -64,8 +64,8 @@ export function ready(from: number, to: number, key: number | undefined): LeaseR
   return key === undefined ? range : { ...range, key }
 }
 
-export function expired(range: LeaseRange, at: number): LeaseRange {
-  const { from, to, deliveries, deliveredAt, worker, progress } = afterExpiry(range)
+export function expired(range: LeaseRange, at: number, keepsErrors = false): LeaseRange {
+  const { from, to, deliveries, deliveredAt, worker, progress, error = '', stack } = afterExpiry(range)
   const dead: LeaseRange = {
     state: 'ready',
     from,
@@ -78,6 +78,7 @@ export function expired(range: LeaseRange, at: number): LeaseRange {
     error: 'expired',
     isDead: true,
     hasExpired: true,
+    ...(keepsErrors && error !== '' && { lastError: error, ...(stack !== undefined && { stack }) }),
   }
   return deliveries === 0 ? dead : named(progress === undefined ? dead : { ...dead, progress }, worker)
 }
@@ -124,13 +125,14 @@ export function settled(
   }
   const { attempt, isolation, ...unheld } = range
   switch (settlement.kind) {
-    case 'nack':
-      return {
-        ...unheld,
-        state: 'backing-off',
-        until: settlement.until,
-        error: settlement.error.slice(0, LEASE_ERROR_MAX),
-      }
+    case 'nack': {
+      const { until, error, stack } = settlement
+      const next = { ...unheld, state: 'backing-off', until, error: error.slice(0, LEASE_ERROR_MAX) } as const
+      if (stack !== undefined) return { ...next, stack: stack.slice(0, LEASE_STACK_MAX) }
+      // An earlier attempt's stack must not stay beside the error of this one.
+      const isStale = range.stack !== undefined && range.state === 'leased' && range.isDead !== true
+      return isStale ? { ...next, stack: '' } : next
+    }
     case 'release':
     case 'postpone': {
       if (attempt === undefined) return range
@@ -149,8 +151,10 @@ export function settled(
       // With a spread, each result gets its own hidden class, which slows down every index.
       return Object.assign(unheld, failure, { state: 'ready', until: 0, isDead: true } as const)
     }
-    case 'park':
-      return { ...unheld, state: 'parked', until: 0, stack: '' }
+    case 'park': {
+      const { hasFailed: _, ...rest } = unheld
+      return { ...rest, state: 'parked', until: 0, stack: '' }
+    }
     default:
       return unreachable(settlement)
   }

@@ -12,6 +12,7 @@
  *          redrive ──▶  ready ── lease ── backing-off                                    ╰─ redrive ──▶ ready
  *
  * `expire` makes a message that no worker holds `ready`, but only for the move to the dead-letter topic.
+ * `fail` changes no state, but marks a message that is on its way there as failed.
  * A cancellation finishes a message in any state but `parked`. A leased one is finished when its lease ends.
  * A seek drops every state, except a lease that is being cancelled, which can then be after the cursor. The leases that it
  * drops are remembered as revoked, and a cancellation reinstates one that has not expired.
@@ -43,8 +44,12 @@ export interface DeliveryHistory {
   /** From the last nack or rejection. */
   readonly error?: string
   readonly stack?: string
+  /** The `error` that a job had before its expiry replaced it. `stack` belongs to it. */
+  readonly lastError?: string
   /** The message gets no further attempt. It is leased only for the move to the dead-letter topic. */
   readonly isDead?: true
+  /** The dead job is `failed`, although its dead letter may not be stored yet. Parking clears it. */
+  readonly hasFailed?: true
   /**
    * The job is dead because of its deadline. It has no `key`, blocks nothing, and is not moved before `until`.
    * Without an attempt, `deliveredAt` holds the time of the expiry, which distinguishes this failure from the job's others.
@@ -107,6 +112,15 @@ interface BlockedMessages {
 
 export type Lease = LeaseRange | BlockedMessages
 
+export function isFailed(lease: Lease): boolean {
+  return lease.state === 'parked' || (lease.state !== 'blocked' && lease.hasFailed === true)
+}
+
+/** True if a job has ended its last attempt, and is not `failed` yet. */
+export function isFailing(lease: Lease): boolean {
+  return lease.state !== 'blocked' && lease.isDead === true && lease.hasExpired !== true && !isFailed(lease)
+}
+
 export function countOf(lease: Lease): number {
   return lease.state === 'blocked' ? lease.offsets.length : lease.to - lease.from
 }
@@ -137,6 +151,7 @@ export function sizeOf(lease: Lease): number {
     14 * lease.deliveredAt.length +
     11 * (lease.keys?.length ?? 0) +
     (lease.error?.length ?? 0) +
+    (lease.lastError?.length ?? 0) +
     (lease.worker?.length ?? 0) +
     (lease.progress?.length ?? 0) +
     (lease.stack?.length ?? 0)

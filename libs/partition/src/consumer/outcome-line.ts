@@ -1,9 +1,9 @@
 /*
  * An outcome is stored as a line break and a JSON array in ASCII, without its trailing empty fields:
  *
- *     [offset, at, timestamp, state, attempts, text, worker, progress, sequence, startedAt]
+ *     [offset, at, timestamp, state, attempts, text, worker, progress, sequence, startedAt, lastError]
  *
- * Only the lines of an `OutcomeLog` have the last two fields. The view `finished_jobs` reads this format too.
+ * Only the lines of an `OutcomeLog` have the last three fields. The view `finished_jobs` reads this format too.
  * The state `no-result` is a completed job whose text is its `resultError`.
  */
 import { FIRST_OUTCOME_SEQUENCE, type OutcomeSequence } from '@sluice/domain'
@@ -36,6 +36,8 @@ export interface JobOutcome {
   readonly progress: string
   /** When the last attempt was delivered, or 0 if that is not known. */
   readonly startedAt: number
+  /** The error of the last attempt, if the job has expired since. */
+  readonly lastError?: string
 }
 
 export interface LoggedOutcome extends JobOutcome {
@@ -54,6 +56,7 @@ type Fields = [
   string?,
   OutcomeSequence?,
   number?,
+  string?,
 ]
 
 export function lineOf({
@@ -67,9 +70,10 @@ export function lineOf({
   progress,
   sequence,
   startedAt,
+  lastError = '',
 }: JobOutcome & { readonly sequence?: OutcomeSequence }): string {
   const fields: Fields = [offset, at, timestamp, state, attempts, text, worker, progress]
-  if (sequence !== undefined) fields.push(sequence, startedAt)
+  if (sequence !== undefined) fields.push(sequence, startedAt, lastError)
   while (fields.at(-1) === '') fields.pop()
   return `\n${escapeNonAscii(JSON.stringify(fields))}`
 }
@@ -99,8 +103,10 @@ export function parseLine(line: string): LoggedOutcome {
     progress = '',
     sequence = FIRST_OUTCOME_SEQUENCE,
     startedAt = 0,
+    lastError,
   ] = fields
-  return { offset, at, timestamp, state, attempts, text, worker, progress, startedAt, sequence }
+  const outcome = { offset, at, timestamp, state, attempts, text, worker, progress, startedAt, sequence }
+  return lastError === undefined ? outcome : { ...outcome, lastError }
 }
 
 export function encodeOutcomes(outcomes: readonly LoggedOutcome[]): string {

@@ -224,6 +224,17 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   ],
   nack: [
     {
+      opcode: 121,
+      feature: 'expiryErrors',
+      isPrefix: true,
+      write: ({ stack }) => (stack === undefined ? undefined : [stack]),
+      read(reader, consumerId) {
+        const stack = reader.text()
+        const nack = reader.operation(reader.u8(), consumerId)
+        return nack.kind === 'nack' ? { ...nack, stack } : reader.reject('has a stack without a nack')
+      },
+    },
+    {
       opcode: 4,
       feature: 'leasedConsumers',
       write: ({ until, error, messages }) => [until, error, ...messageFields(messages)],
@@ -327,6 +338,17 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
   ],
   expire: [
     {
+      opcode: 122,
+      feature: 'expiryErrors',
+      isPrefix: true,
+      write: ({ keepsErrors }) => (keepsErrors === true ? [] : undefined),
+      read(reader, consumerId) {
+        const expiry = reader.operation(reader.u8(), consumerId)
+        if (expiry.kind !== 'expire') return reader.reject('keeps errors without an expiry')
+        return { ...expiry, keepsErrors: true }
+      },
+    },
+    {
       opcode: 100,
       feature: 'jobExpiry',
       write: ({ from, to, at, knownFrom, keys, offsets }) =>
@@ -336,6 +358,19 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
         const keys = reader.list(() => reader.number())
         return { kind: 'expire', consumerId, from, to, at, knownFrom, keys, offsets: reader.offsets(from) }
       },
+    },
+  ],
+  fail: [
+    {
+      opcode: 120,
+      feature: 'earlyFailures',
+      write: ({ from, to }) => [from, to],
+      read: (reader, consumerId) => ({
+        kind: 'fail',
+        consumerId,
+        from: reader.number(),
+        to: reader.number(),
+      }),
     },
   ],
   'report-skipped': [
@@ -499,6 +534,18 @@ export const LEASE_FORMS: { readonly [Name in Kind]: Forms<OperationOf<Name>> } 
     },
   ],
   'restore-failure': [
+    {
+      opcode: 123,
+      feature: 'expiryErrors',
+      isPrefix: true,
+      write: ({ lastError }) => (lastError === undefined ? undefined : [lastError]),
+      read(reader, consumerId) {
+        const lastError = reader.text()
+        const failure = reader.operation(reader.u8(), consumerId)
+        if (failure.kind !== 'restore-failure') return reader.reject('has a last error without a failure')
+        return { ...failure, lastError }
+      },
+    },
     {
       opcode: 60,
       feature: 'storedFailures',

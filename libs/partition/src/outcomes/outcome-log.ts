@@ -151,7 +151,7 @@ export class OutcomeLog {
     // Another leader may still have had a message that was compacted, and delivered it.
     else if (outcome.offset < this.#summary.keptTo)
       this.#remove(outcome.offset, outcome.offset + 1, FINAL_STATES)
-    const { offset, at, timestamp, state, attempts, text, worker, progress, startedAt } = outcome
+    const { offset, at, timestamp, state, attempts, text, worker, progress, startedAt, lastError } = outcome
     const {
       keptFrom,
       next: sequence,
@@ -163,7 +163,8 @@ export class OutcomeLog {
       revoked,
     } = this.#summary
     // Every replica runs this for every result, and a literal is much faster than a spread.
-    const logged = { offset, at, timestamp, state, attempts, text, worker, progress, startedAt, sequence }
+    const plain = { offset, at, timestamp, state, attempts, text, worker, progress, startedAt, sequence }
+    const logged = lastError === undefined ? plain : { ...plain, lastError }
     const changed = { completed: segments.completed, failed: segments.failed, cancelled: segments.cancelled }
     const finalState = finalStateOf(logged)
     changed[finalState] = withOutcome(segments[finalState], logged, storedSizeOf(logged))

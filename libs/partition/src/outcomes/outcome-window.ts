@@ -72,6 +72,6 @@ function contains(ranges: readonly OffsetRange[], offset: number): boolean {
 }
 
 /** Estimates the size on disk. It must be the same on every replica. */
-export function storedSizeOf({ text, worker, progress }: JobOutcome): number {
-  return 100 + Buffer.byteLength(text) + worker.length + progress.length
+export function storedSizeOf({ text, worker, progress, lastError = '' }: JobOutcome): number {
+  return 100 + Buffer.byteLength(text) + worker.length + progress.length + lastError.length
 }

@@ -1,5 +1,12 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { CancelJobRequest, JobIdRequest, JobReport, JobView, RetriedJob } from '@sluice/contracts'
+import type {
+  CancelJobRequest,
+  JobIdRequest,
+  JobReport,
+  JobView,
+  RetriedJob,
+  RetryJobRequest,
+} from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
@@ -146,7 +153,12 @@ export class JobCommands {
     let { report } = status
     if (!outcome.isRetried && report.state === 'failed') {
       checkScope('publish', request.topic)
-      outcome = await this.#redrive({ consumer, failedIn: status.predecessor ?? consumer }, job, checkScope)
+      if (outcome.job.isUnmoved === true) {
+        checkScope('admin', consumer.leases!.deadLetterTopic)
+        outcome = await this.#retry(consumer, job, { redrivesUnmoved: true })
+      }
+      if (!outcome.isRetried)
+        outcome = await this.#redrive({ consumer, failedIn: status.predecessor ?? consumer }, job, checkScope)
       report = (await this.#orInherited(outcome.job, owner, job)).report
     }
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
@@ -212,11 +224,11 @@ export class JobCommands {
   #retry(
     { id }: ConsumerInfo,
     { partition, position }: StoredJob,
-    { redrives }: { readonly redrives: boolean },
+    scope: Pick<RetryJobRequest, 'redrives' | 'redrivesUnmoved'>,
   ): Promise<RetriedJob> {
     return this.#parts.partitions.retryJob(
       partition.groupId,
-      { consumerId: id, redrives, ...position },
+      { consumerId: id, ...scope, ...position },
       this.#parts,
     )
   }

@@ -33,6 +33,7 @@ export function deadLetterMove(
     [DEAD_LETTER_HEADERS.deliveredAt]: isUntried ? '' : times,
     ...(isUntried && { [DEAD_LETTER_HEADERS.expiredAt]: times }),
     [DEAD_LETTER_HEADERS.error]: part.error === '' ? noError : part.error,
+    ...(part.lastError !== undefined && { [DEAD_LETTER_HEADERS.lastError]: part.lastError }),
     ...(stack === '' ? {} : { [DEAD_LETTER_HEADERS.stack]: stack }),
   }
   const headers = [

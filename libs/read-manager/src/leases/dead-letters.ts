@@ -1,6 +1,6 @@
 import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
 import type { Settlement } from '@sluice/contracts'
-import { BrokerError, GROUP_SETTINGS, type TopicName } from '@sluice/domain'
+import { BrokerError, GROUP_SETTINGS, hasFeature, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
@@ -13,7 +13,7 @@ import { rangesOf } from './offset-ranges.js'
 interface DeadLettersParts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose' | 'refresh'>
   readonly partitions: Pick<PartitionClient, 'produce' | 'read'>
-  readonly leaseClient: Pick<LeaseClient, 'settle'>
+  readonly leaseClient: Pick<LeaseClient, 'settle' | 'fail'>
   readonly clock: Clock
   readonly timeoutMs: number
   readonly counts: Pick<DeliveryCounts, 'deadLetters' | 'deadLetterFailures'>
@@ -71,7 +71,7 @@ export class DeadLetters {
     requestId: string,
     letters: readonly LeasedMessage[],
   ): Promise<void> {
-    const { leaseClient, clock, counts, logger, timeoutMs } = this.#parts
+    const { metadata, leaseClient, clock, counts, logger, timeoutMs } = this.#parts
     const consumerId = consumer.id
     const settling: Promise<void>[] = []
     const expired = letters.filter(({ part }) => part.hasExpired === true)
@@ -102,6 +102,11 @@ export class DeadLetters {
           )
           // If this fails too, the move is retried when the lease expires.
           await settle({ kind: 'nack', afterMs: RETRY_MS, error: letter.part.error }).catch(() => undefined)
+          // The job would otherwise hold its unique key for as long as the dead-letter topic is unavailable.
+          if (batch !== expired && hasFeature(metadata.state.settings.featureLevel, 'earlyFailures'))
+            await leaseClient
+              .fail(groupId, { consumerId, waitMs: 0, messages }, { timeoutMs })
+              .catch(() => undefined)
         }
       }
       // Without the lease, another read manager may have moved the job, and a retry may have completed it since.

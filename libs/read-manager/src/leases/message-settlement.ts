@@ -14,6 +14,7 @@ import {
   BrokerError,
   type Feature,
   hasFeature,
+  isSequential,
   type LeaseTerms,
   requireFeature,
   retryDelayMs,
@@ -28,7 +29,7 @@ import type { MemberPartitions } from './member-partitions.js'
 interface SettlementParts {
   readonly directory: ConsumerDirectory
   readonly metadata: Pick<MetadataFollower, 'state' | 'refresh'>
-  readonly leaseClient: Pick<LeaseClient, 'settle' | 'extend'>
+  readonly leaseClient: Pick<LeaseClient, 'settle' | 'extend' | 'nackExpiring' | 'fail'>
   readonly activity: Pick<ActivityReporter, 'seen'>
   readonly random: Random
   readonly timeoutMs: number
@@ -45,6 +46,8 @@ const NACKED = 'A worker nacked the message without giving an error.'
 const SHARES_AT_ONCE = 256
 /** Many workers fail at once in an outage, so their nacks with jitter share a limit. Each can still send a few requests. */
 const JITTERED_AT_ONCE = { total: 1024, min: 4 }
+/** How long a final nack waits for its dead letter, before the job fails without it. */
+const MOVE_WAIT_MS = 2000
 
 /**
  * Acks, nacks, releases and extends leased messages. Each method throws LEASE_EXPIRED with the messages that the worker no
@@ -68,25 +71,25 @@ export class MessageSettlement {
     await this.#settle(consumer, request, () => (isRemembered ? { kind: 'acknowledge', logEpoch } : plain))
   }
 
-  /** A message on its last attempt goes to the dead-letter topic without a backoff. */
-  async nack(request: NackRequest): Promise<void> {
+  /**
+   * A message on its last attempt goes to the dead-letter topic without a backoff, and its job is `failed` when this resolves.
+   * @returns the messages that get no further attempt
+   */
+  async nack(request: NackRequest): Promise<readonly DeliveredMessage[]> {
     const { consumer, terms } = await this.#leased(request)
     const { delayMs, stack, isDeadLetter } = request
     const error = request.error === '' ? NACKED : request.error
     if (isDeadLetter) await this.#checkLevel('A nack with dead_letter', 'deliveryStates')
     const canReject = hasFeature(this.#featureLevel, 'deliveryStates')
-    const settlementOf = (deliveries: number): Settlement =>
-      canReject && (isDeadLetter || deliveries >= terms.deliveriesMax)
-        ? { kind: 'reject', error, stack }
-        : {
-            kind: 'nack',
-            afterMs: delayMs ?? retryDelayMs(terms.retry, deliveries, this.#parts.random),
-            error,
-          }
-    // In these orders, separate delays would only stall or reorder the batch.
-    const isSequence = terms.order === 'partition' || terms.order === 'time'
-    const hasJitter = delayMs === undefined && terms.retry.jitter && !isSequence
-    await this.#settle(consumer, request, settlementOf, hasJitter)
+    const settlementOf: SettlementOf = ({ deliveries, expiry }) => {
+      if (canReject && (isDeadLetter || deliveries >= terms.deliveriesMax))
+        return { kind: 'reject', error, stack }
+      const afterMs =
+        delayMs ?? expiry?.retryDelayMs ?? retryDelayMs(terms.retry, deliveries, this.#parts.random)
+      return expiry === undefined ? { kind: 'nack', afterMs, error } : { kind: 'nack', afterMs, error, stack }
+    }
+    const hasJitter = delayMs === undefined && terms.retry.jitter && !isSequential(terms)
+    return this.#settle(consumer, request, settlementOf, hasJitter)
   }
 
   async release(request: ReleaseMessagesRequest): Promise<void> {
@@ -140,25 +143,30 @@ export class MessageSettlement {
     return { consumer, terms: consumer.leases }
   }
 
-  /** Sends one request per partition, and for a nack one per backoff, which depends on the delivery count and the jitter. */
+  /**
+   * Sends one request per partition, and for a nack one per backoff, which depends on the delivery count and the jitter.
+   * @returns the nacked messages that get no further attempt
+   */
   async #settle(
     consumer: ConsumerInfo,
     request: SettledMessages,
-    settlementOf: (deliveries: number) => Settlement,
+    settlementOf: SettlementOf,
     hasJitter = false,
-  ): Promise<void> {
+  ): Promise<readonly DeliveredMessage[]> {
     const { messages } = request
     const shares = new Map<string, Share>()
     // Every partition is looked up before anything is changed.
     for (const run of runsOf(messages)) {
-      const { partition, deliveries } = run[0]!
-      const key = `${partition}/${deliveries}`
+      const { partition, deliveries, expiry } = run[0]!
+      const key = `${partition}/${deliveries}/${expiry?.retryDelayMs ?? ''}`
       let share = shares.get(key)
       if (share === undefined) {
-        const settlement = settlementOf(deliveries)
+        const settlement = settlementOf(run[0]!)
         // Values are sent by offset, so those of an expired and a current delivery must not share a request.
         const hasValues = (request.results ?? request.progress) !== undefined
-        const commonKey = settlement.kind === 'nack' || hasValues ? key : String(partition)
+        const delay = 'stack' in settlement && settlement.kind === 'nack' ? settlement.afterMs : ''
+        const commonKey =
+          settlement.kind === 'nack' || hasValues ? `${partition}:${deliveries}:${delay}` : String(partition)
         share = shares.get(commonKey) ?? {
           partition: await this.#parts.directory.partition(consumer.topic, partition),
           settlement,
@@ -168,7 +176,7 @@ export class MessageSettlement {
       }
       for (const message of run) share.messages.push(message)
     }
-    const rejections: Rejection[] = []
+    const results: Settled[] = []
     const whole = [...new Set(shares.values())]
     const left = hasJitter ? whole.flatMap((share) => splitByDelay(share, settlementOf)) : whole
     while (left.length > 0) {
@@ -179,37 +187,77 @@ export class MessageSettlement {
         .map((share) => this.#settleShare(consumer, withValues(share, request)))
       this.#inFlightCount += settling.length
       try {
-        rejections.push(...(await Promise.all(settling)))
+        results.push(...(await Promise.all(settling)))
       } finally {
         this.#inFlightCount -= settling.length
       }
     }
-    if (rejections.some((rejection) => rejection !== NO_REJECTION))
-      throw leaseExpired(rejections, consumer.topic, messages.length)
+    if (results.every((result) => result === PLAIN)) return []
+    if (results.some(({ lost, cancelled }) => lost.length + cancelled.length > 0))
+      throw leaseExpired(results, consumer.topic, messages.length)
+    return results.flatMap(({ final }) => final)
   }
 
-  async #settleShare({ id }: ConsumerInfo, { partition, settlement, messages }: Share): Promise<Rejection> {
+  async #settleShare({ id: consumerId }: ConsumerInfo, share: Share): Promise<Settled> {
+    const { settlement, messages } = share
+    const result = await this.#send(consumerId, share)
+    this.#parts.counts.settled[settlement.kind] += messages.length - result.lost.length
+    return result
+  }
+
+  async #send(consumerId: number, share: Share): Promise<Settled> {
     const { leaseClient, timeoutMs } = this.#parts
-    const request = { consumerId: id, settlement, messages: rangesOf(messages) }
-    const { rejected, cancelled } =
-      settlement.kind === 'extend' && hasFeature(this.#featureLevel, 'cancelledLeases')
-        ? await leaseClient.extend(partition.groupId, request, { timeoutMs })
-        : { rejected: await leaseClient.settle(partition.groupId, request, { timeoutMs }), cancelled: [] }
-    if (settlement.kind === 'reject')
-      this.#parts.sweep.collect({ groupId: partition.groupId, consumerId: id })
-    const lost = rejected.length === 0 ? [] : messagesIn(rejected, messages)
-    this.#parts.counts.settled[settlement.kind] += messages.length - lost.length
-    if (lost.length + cancelled.length === 0) return NO_REJECTION
-    return { lost, cancelled: messagesIn(cancelled, messages) }
+    const { partition, settlement, messages } = share
+    const request = { consumerId, settlement, messages: rangesOf(messages) }
+    if (settlement.kind === 'extend' && hasFeature(this.#featureLevel, 'cancelledLeases')) {
+      const { rejected, cancelled } = await leaseClient.extend(partition.groupId, request, { timeoutMs })
+      return { lost: messagesIn(rejected, messages), cancelled: messagesIn(cancelled, messages), final: [] }
+    }
+    if (settlement.kind === 'nack' && 'stack' in settlement) {
+      const nack = { ...settlement, consumerId, messages: request.messages }
+      const { rejected, retryAt } = await leaseClient.nackExpiring(partition.groupId, nack, { timeoutMs })
+      const final = messages.filter(({ expiry }) => expiry!.deadline <= retryAt)
+      return { lost: messagesIn(rejected, messages), cancelled: [], final }
+    }
+    const rejected = await leaseClient.settle(partition.groupId, request, { timeoutMs })
+    if (settlement.kind !== 'reject')
+      return rejected.length === 0 ? PLAIN : { ...PLAIN, lost: messagesIn(rejected, messages) }
+    // A repeated nack is rejected once the move has begun, although its job fails.
+    const failed = new Set(messagesIn(await this.#fail(partition, consumerId, request.messages), messages))
+    const lost = messagesIn(rejected, messages).filter((message) => !failed.has(message))
+    return { lost, cancelled: [], final: messages }
+  }
+
+  /** Resolves once the rejected jobs are `failed`, with those that were on their way to the dead-letter topic, or parked. */
+  async #fail(
+    { groupId }: PartitionInfo,
+    consumerId: number,
+    messages: readonly LeasedRange[],
+  ): Promise<readonly LeasedRange[]> {
+    const { leaseClient, sweep, timeoutMs } = this.#parts
+    sweep.collect({ groupId, consumerId })
+    try {
+      return await leaseClient.fail(groupId, { consumerId, messages, waitMs: MOVE_WAIT_MS }, { timeoutMs })
+    } catch (error) {
+      // A broker before 0.8.0 cannot wait.
+      if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION') return []
+      throw error
+    }
   }
 }
 
-/** The messages whose leases the worker no longer holds, and those that it holds for cancelled jobs. */
-type Rejection = Record<'lost' | 'cancelled', readonly DeliveredMessage[]>
+interface Settled {
+  /** The worker no longer holds their leases. */
+  readonly lost: readonly DeliveredMessage[]
+  /** The worker holds their leases, but their jobs are cancelled. */
+  readonly cancelled: readonly DeliveredMessage[]
+  /** They were nacked, and get no further attempt. */
+  readonly final: readonly DeliveredMessage[]
+}
 
-const NO_REJECTION: Rejection = { lost: [], cancelled: [] }
+const PLAIN: Settled = { lost: [], cancelled: [], final: [] }
 
-function leaseExpired(rejections: readonly Rejection[], topic: string, count: number): BrokerError {
+function leaseExpired(rejections: readonly Settled[], topic: string, count: number): BrokerError {
   const lost = rejections.flatMap((rejection) => rejection.lost).map(ackIdOf)
   const cancelled = rejections.flatMap((rejection) => rejection.cancelled).map(ackIdOf)
   const ofAll = `of ${count} messages in topic ${topic}`
@@ -227,10 +275,15 @@ function leaseExpired(rejections: readonly Rejection[], topic: string, count: nu
   )
 }
 
+/** The nack of a job with a deadline has a stack, because the job may expire before its next attempt. */
+type SettlementOf = (
+  message: DeliveredMessage,
+) => Settlement | (Extract<Settlement, { kind: 'nack' }> & { readonly stack: string })
+
 /** Messages of one partition that get the same settlement. */
 interface Share {
   readonly partition: PartitionInfo
-  readonly settlement: Settlement
+  readonly settlement: ReturnType<SettlementOf>
   readonly messages: DeliveredMessage[]
 }
 
@@ -251,10 +304,10 @@ function withValues(share: Share, { results, progress }: SettledMessages): Share
 }
 
 /** Draws a delay for each message of a nack. The log stores the resulting times, so replicas draw nothing. */
-function splitByDelay(share: Share, settlementOf: (deliveries: number) => Settlement): readonly Share[] {
+function splitByDelay(share: Share, settlementOf: SettlementOf): readonly Share[] {
   const byDelay = new Map<number, Share>()
   for (const message of share.messages) {
-    const settlement = settlementOf(message.deliveries)
+    const settlement = settlementOf(message)
     if (settlement.kind !== 'nack') return [share]
     const part = byDelay.get(settlement.afterMs) ?? { partition: share.partition, settlement, messages: [] }
     byDelay.set(settlement.afterMs, part)
@@ -263,13 +316,18 @@ function splitByDelay(share: Share, settlementOf: (deliveries: number) => Settle
   return [...byDelay.values()]
 }
 
-/** Splits messages wherever the partition or the delivery count changes. */
+/** Splits messages wherever the partition, the delivery count or the announced retry delay changes. */
 function runsOf(messages: readonly DeliveredMessage[]): readonly (readonly DeliveredMessage[])[] {
   const runs: DeliveredMessage[][] = []
   let run: DeliveredMessage[] = []
   for (const message of messages) {
     const first = run[0]
-    if (first?.partition === message.partition && first.deliveries === message.deliveries) run.push(message)
+    if (
+      first?.partition === message.partition &&
+      first.deliveries === message.deliveries &&
+      first.expiry?.retryDelayMs === message.expiry?.retryDelayMs
+    )
+      run.push(message)
     else runs.push((run = [message]))
   }
   return runs
@@ -279,6 +337,7 @@ function messagesIn(
   ranges: readonly LeasedRange[],
   messages: readonly DeliveredMessage[],
 ): readonly DeliveredMessage[] {
+  if (ranges.length === 0) return []
   const included = new Set<string>()
   for (const { requestId, from, to } of ranges)
     for (let offset = from; offset < to; offset++) included.add(`${requestId}/${offset}`)

@@ -1,10 +1,28 @@
-import { ackIdSuffix, type LeasedPart, type LeaseResponse } from '@sluice/contracts'
-import { deadlineOf, isLastDelivery, timeOfDeadline } from '@sluice/domain'
+import { ackIdSuffix, expiryPartOf, type LeasedPart, type LeaseResponse } from '@sluice/contracts'
+import {
+  deadlineOf,
+  hasFeature,
+  isLastDelivery,
+  isSequential,
+  retryDelayMs,
+  timeOfDeadline,
+} from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PushResult } from '../consume/consume-request.js'
 import type { Pass } from '../consume/pass.js'
 import { type LeasedMessage, messagesOf } from '../leases/leased-message.js'
 import type { Delivery, ModeParts } from './mode.js'
+
+/** What a job's deadline adds to its delivery. */
+interface Expiry {
+  /** JSON fields, each with a comma before it. */
+  readonly fields: string
+  readonly ackIdPart: string
+  /** A retry would begin after the deadline. */
+  readonly isLast: boolean
+}
+
+const NO_EXPIRY: Expiry = { fields: '', ackIdPart: '', isLast: false }
 
 /**
  * Collects the messages that a consume request with `ack: each` has leased, whatever the consumer's `order` setting.
@@ -20,6 +38,8 @@ export class LeasedMessages {
   readonly #pass: Pass
   readonly #deliveriesMax: number
   readonly #ackIdSuffix: string
+  /** The jitter that all messages share, in an order where separate delays would stall or reorder them. */
+  #sharedDraw: number | undefined
 
   constructor(parts: ModeParts, pass: Pass) {
     this.#parts = parts
@@ -49,20 +69,21 @@ export class LeasedMessages {
   /** @param fields further JSON fields, each with a comma before it */
   add({ partition, part, record, logEpoch }: LeasedMessage, fields = ''): void {
     const { deliveries } = part
-    const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}`
+    const expiry =
+      part.respondedAt === undefined ? NO_EXPIRY : this.#expiryOf(record, deliveries, part.respondedAt)
+    const ackId = `${partition.number}.${record.offset}.${deliveries}.${this.#ackIdSuffix}${expiry.ackIdPart}`
     const isLast = this.#runsAlone(part)
     const last = isLast ? ',"last_attempt":true' : ''
     const epoch = logEpoch === undefined ? '' : `,"log_epoch":${logEpoch}`
-    const expiry = part.respondedAt === undefined ? '' : this.#expiryField(record, part.respondedAt)
     // The client library asks for a binary body, and derives these fields itself.
     const derived =
       this.#pass.request.isBinary === true
         ? ''
-        : `,"job_id":"${partition.name}:${record.offset}:${record.timestamp}"${deliveries < this.#deliveriesMax ? '' : ',"is_last_attempt":true'}`
+        : `,"job_id":"${partition.name}:${record.offset}:${record.timestamp}"${deliveries < this.#deliveriesMax && !expiry.isLast ? '' : ',"is_last_attempt":true'}`
     this.#pass.add(
       partition,
       record,
-      `${fields}${epoch}${expiry}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`,
+      `${fields}${epoch}${expiry.fields}${derived},"ack_id":"${ackId}","delivery_count":${deliveries}${last}`,
     )
     this.counts.set(partition.groupId, (this.counts.get(partition.groupId) ?? 0) + 1)
     this.hasLast ||= isLast
@@ -90,11 +111,24 @@ export class LeasedMessages {
     return leftOut
   }
 
-  /** A duration, because the worker's clock may be wrong. */
-  #expiryField(record: LeasedMessage['record'], now: number): string {
-    const deadline = deadlineOf(record)
-    if (deadline === undefined) return ''
-    return `,"expires_in_ms":${Math.max(timeOfDeadline(deadline, this.#parts.clock) - now, 0)}`
+  /** Draws the retry delay in advance, so that the worker can tell whether an attempt would follow. */
+  #expiryOf(record: LeasedMessage['record'], deliveries: number, now: number): Expiry {
+    const stored = deadlineOf(record)
+    if (stored === undefined) return NO_EXPIRY
+    const { clock, metadata, random } = this.#parts
+    const deadline = Math.max(timeOfDeadline(stored, clock), 0)
+    // A duration, because the worker's clock may be wrong.
+    const leftMs = Math.max(deadline - now, 0)
+    const fields = `,"expires_in_ms":${leftMs}`
+    if (!hasFeature(metadata.state.settings.featureLevel, 'expiryErrors')) return { ...NO_EXPIRY, fields }
+    const terms = this.#pass.request.consumer.leases!
+    const jitter = isSequential(terms) ? { next: () => (this.#sharedDraw ??= random.next()) } : random
+    const delayMs = retryDelayMs(terms.retry, deliveries, jitter)
+    return {
+      fields: `${fields},"retry_delay_ms":${delayMs}`,
+      ackIdPart: expiryPartOf({ deadline: Math.ceil(deadline), retryDelayMs: delayMs }),
+      isLast: delayMs >= leftMs,
+    }
   }
 
   #runsAlone({ deliveries, isShared }: LeasedPart): boolean {

@@ -1,6 +1,6 @@
 import { topicNotFound } from '@sluice/broker-client'
 import type { DeadLetterPosition, DiscardRequest, RedriveRequest } from '@sluice/contracts'
-import { BrokerError, requireFeature, type TopicName } from '@sluice/domain'
+import { BrokerError, hasFeature, requireFeature, type TopicName } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from './dead-letter-log.js'
 import { dropFailures, resolveOriginals } from './redeliver.js'
@@ -10,7 +10,7 @@ import { type RedriveCounts, RedriveRun } from './redrive-run.js'
 import { wrongTopicHint } from './wrong-topic-hint.js'
 
 interface Left {
-  /** The number of messages that are still in the dead-letter topic. */
+  /** The number of messages that are still in the dead-letter topic, or late on their way to it. */
   readonly left: number
 }
 
@@ -18,6 +18,9 @@ interface RedriveResult extends RedriveCounts, Left {
   /** Suggests the dead-letter topic if the request named its empty source topic. Otherwise empty. */
   readonly hint: string
 }
+
+/** How long an unreachable broker delays a redrive. */
+const COUNT_MS = 1000
 
 export class Redrive {
   readonly #parts: RedriveParts
@@ -29,7 +32,7 @@ export class Redrive {
   /**
    * Redrives the messages of a dead-letter topic, or only counts them in a dry run.
    * @throws BrokerError TOPIC_NOT_FOUND. When there are messages and none can be redriven, nothing changes and the
-   * error says why the first cannot.
+   * error says why the first cannot. OVERLOADED if the only dead letters are still on their way.
    */
   async redrive(request: RedriveRequest, checkOrigin: CheckOrigin): Promise<RedriveResult> {
     const { topic, to, group, only, isDryRun } = request
@@ -37,13 +40,21 @@ export class Redrive {
     const { featureLevel } = this.#parts.metadata.state.settings
     if (group !== undefined)
       requireFeature(featureLevel, 'erasedRuns', "Selecting a group's dead letters", { field: 'group' })
+    const unmovedCount = only === undefined ? await this.#countUnmoved(request) : 0
     const run = new RedriveRun(this.#parts, request, new RedriveRouter(this.#parts, checkOrigin, to))
     if (only !== undefined) await run.moveOne(await this.#logAt(partitions, only), only.offset)
     else if (isDryRun) await run.preview(await this.#logsOf(topic))
     else if (group === undefined) await run.moveAll(await this.#logsOf(topic))
     else await run.moveSelected(await this.#logsOf(topic))
+    if (run.counts.moved === 0 && unmovedCount > 0)
+      throw new BrokerError(
+        'OVERLOADED',
+        `The dead letters of ${unmovedCount} failed jobs have not reached ${topic} yet. Retry later, or retry the jobs instead.`,
+        { outcome: 'no' },
+      )
     if (group !== undefined) run.checkSelection(group)
-    const left = await this.#count(topic)
+    const stillUnmovedCount = unmovedCount === 0 ? 0 : await this.#countUnmoved(request)
+    const left = stillUnmovedCount + (await this.#count(topic))
     const hint = run.counts.moved + left === 0 ? wrongTopicHint(this.#parts.metadata.state, topic) : ''
     return { ...run.counts, left, hint }
   }
@@ -61,6 +72,18 @@ export class Redrive {
     await remove()
     await dropFailures(this.#parts, originals)
     return { left: await this.#count(request.topic) }
+  }
+
+  /** Counts the failed jobs whose dead letters are late. */
+  async #countUnmoved({ topic, group }: RedriveRequest): Promise<number> {
+    const { metadata, leaseClient } = this.#parts
+    if (!hasFeature(metadata.state.settings.featureLevel, 'earlyFailures')) return 0
+    const ids = [...metadata.state.groupConsumers()]
+      .filter(
+        ({ leases, groupName }) => leases?.deadLetterTopic === topic && groupName === (group ?? groupName),
+      )
+      .map(({ id }) => id)
+    return ids.length === 0 ? 0 : leaseClient.countUnmoved(ids, { timeoutMs: COUNT_MS })
   }
 
   /** Also refreshes the metadata, on which the routing relies. */

@@ -1,4 +1,4 @@
-import { API, errorBody, keepJobValueDigits, parseAck, parseAckMessages } from '@sluice/contracts'
+import { ackIdOf, API, errorBody, keepJobValueDigits, parseAck, parseAckMessages } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { checkJsonStructure } from '@sluice/service'
 import type { Logger } from 'pino'
@@ -52,8 +52,10 @@ export class StreamCommands {
     try {
       command = parseCommand(text)
       const identity = { consumer_id: consumerId, topic_name: topic }
-      await order.run(Object.values(subjectOf(command)).flat(), () => this.#execute(identity, command))
-      return JSON.stringify({ status: 'success', ...subjectOf(command) })
+      const details = await order.run(Object.values(subjectOf(command)).flat(), () =>
+        this.#execute(identity, command),
+      )
+      return JSON.stringify({ status: 'success', ...subjectOf(command), ...details })
     } catch (error) {
       const failure = error instanceof BrokerError ? error : this.#internal(error, requestId)
       const { ack_ids, field, ...body } = errorBody(failure, 'read-manager')
@@ -68,19 +70,24 @@ export class StreamCommands {
     }
   }
 
-  async #execute(identity: Fields, { ack, nack, release, extend, ...more }: Fields): Promise<void> {
+  /** Returns the further fields of the response. */
+  async #execute(identity: Fields, { ack, nack, release, extend, ...more }: Fields): Promise<Fields> {
     const { settlement, offsets } = this.#parts
     if (Array.isArray(ack)) await settlement.ack(parseAckMessages({ ...more, ...identity, ack_ids: ack }))
     else if (ack !== undefined)
       await offsets.acknowledge(parseAck({ ...more, ...positionOf(ack), ...identity }))
-    else if (nack !== undefined)
-      await settlement.nack(API.nack.request.parse({ body: { ...more, ...identity, ack_ids: nack } }))
-    else if (release !== undefined)
+    else if (nack !== undefined) {
+      const final = await settlement.nack(
+        API.nack.request.parse({ body: { ...more, ...identity, ack_ids: nack } }),
+      )
+      if (final.length > 0) return { final: final.map(ackIdOf) }
+    } else if (release !== undefined)
       await settlement.release(
         API.release.request.parse({ body: { ...more, ...identity, ack_ids: release } }),
       )
     else
       await settlement.extend(API.extend.request.parse({ body: { ...more, ...identity, ack_ids: extend } }))
+    return {}
   }
 
   #internal(error: unknown, requestId: string): BrokerError {

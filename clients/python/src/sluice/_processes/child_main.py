@@ -77,10 +77,10 @@ class _Uplink:
 
 
 class _RemoteDelivery(Delivery):
-    def __init__(self, fields: Mapping[str, Any], is_last: bool, uplink: _Uplink) -> None:
+    def __init__(self, fields: Mapping[str, Any], last_from: float, uplink: _Uplink) -> None:
         # The supervisor watches the lease, and has checked the job's expiry.
         super().__init__(fields, math.inf, math.inf, 0)
-        self.is_last = is_last
+        self.last_from = last_from
         self._uplink = uplink
 
     def report(self, progress: bytes) -> None:
@@ -135,7 +135,7 @@ class _Server:
     def _start(self, handler: Registration, received: Sequence[tuple[Mapping[str, Any], bool]]) -> None:
         uplink = self._uplink
         owner = MessageOwner(handler.settings.topic, uplink.lock, uplink, uplink, handler.requests.encoding)
-        deliveries = [_RemoteDelivery(fields, is_last, uplink) for fields, is_last in received]
+        deliveries = [_RemoteDelivery(fields, last_from, uplink) for fields, last_from in received]
         messages = [Message(delivery.fields, delivery, owner) for delivery in deliveries]
         self._deliveries = {delivery.ack_id: delivery for delivery in deliveries}
         self._current = handler

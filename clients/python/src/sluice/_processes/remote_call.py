@@ -62,7 +62,7 @@ class RemoteCall:
         """Returns whether the handler has ended in time."""
         self._deadline = time.monotonic() + (self._timeout or math.inf)
         child.kill_at = self._deadline + _GRACE_SECONDS
-        child.send("call", self._name, [(one.fields, one.is_last) for one in self._call.deliveries])
+        child.send("call", self._name, [(one.fields, one.last_from) for one in self._call.deliveries])
         forward_at = 0.0
         while not self._call.is_abandoned:
             match child.receive():

@@ -47,11 +47,18 @@ export const deliveredMessage = {
   expires_in_ms: Type.Optional(
     Count('With `ack: each`: the time left until the job expires. Release it if it has not started by then.'),
   ),
+  retry_delay_ms: Type.Optional(
+    Count(
+      'With `expires_in_ms`: the delay after a nack of this attempt, unless the nack has `delay_ms`. No attempt follows once the time left is shorter.',
+    ),
+  ),
   late: Marker('With `order: time`: messages with later timestamps were already delivered.'),
   delivery_count: Type.Optional(
     Positive('With `ack: each`: how many times the message has been delivered, including this delivery.'),
   ),
-  is_last_attempt: Marker('With `ack: each`: a nack moves the message to the dead-letter topic.'),
+  is_last_attempt: Marker(
+    'With `ack: each`: no attempt follows a nack, because this is the last one, or the retry would begin after the deadline.',
+  ),
   last_attempt: Marker(
     'With `ack: each`: process this message separately from others, because a crash would dead-letter it. Unlike `is_last_attempt`, it does not mark every last attempt.',
   ),

@@ -1,0 +1,38 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals'
+import { Sluice } from '@sluice/client'
+import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
+import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { joinGroup } from './group-member.js'
+
+let cluster: SupervisedCluster
+let sluice: Sluice
+
+beforeAll(async () => {
+  Object.assign(DEFAULT_SETTINGS, { featureLevel: 8 })
+  cluster = await SupervisedCluster.start().finally(() =>
+    Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }),
+  )
+  sluice = new Sluice(cluster.simulated.url)
+})
+afterAll(async () => {
+  await sluice.close({ timeoutMs: 0 })
+  await cluster.destroy()
+})
+
+test('at feature level 8, a final nack waits for its dead letter', async () => {
+  const job = sluice.job(await sluice.publish('exports', 'a'))
+  const group = await joinGroup(sluice, 'exports', { deliveries_max: 1 })
+  await group.settle('nack', await group.take())
+  expect(await job.status()).toMatchObject({ state: 'failed' })
+})
+
+test('at feature level 8, a job with a deadline has the ack id and the outcome that version 0.7.0 reads', async () => {
+  const job = sluice.job(await sluice.publish('codes', 'a', { expiresInMs: 3000 }))
+  const group = await joinGroup(sluice, 'codes')
+  const leased = await group.take()
+  expect(leased[0]!.ack_id.split('.')).toHaveLength(4)
+  await group.settle('nack', leased, { error: 'relay denied', stack: 'at relay', delay_ms: 4000 })
+  await group.send('consume', { max_messages: 1, wait_ms: 10_000 })
+  const { state, error, lastError, stack } = await job.status()
+  expect([state, error, lastError, stack]).toEqual(['failed', 'expired', undefined, undefined])
+})

@@ -204,7 +204,7 @@ export const LEASE_RPCS = {
   }),
   /** Like SETTLE with a nack, for jobs with a deadline. `retryAt` is when their backoff ends. Needs the feature `expiryErrors`. */
   NACK_EXPIRING: partitionRpc({
-    method: 522,
+    method: 572,
     retry: 'idempotent',
     metricLabel: 'settle',
     request: nackExpiringRequest,
@@ -215,14 +215,14 @@ export const LEASE_RPCS = {
    * jobs that were on their way there, or parked. Since version 0.8.0.
    */
   FAIL: partitionRpc({
-    method: 520,
+    method: 570,
     retry: 'idempotent',
     request: failRequest,
     response: list(leasedRange),
     waitMs: ({ waitMs }) => waitMs,
   }),
   /** Takes consumer ids, and counts their failed jobs whose dead letters are late. Needs the feature `earlyFailures`. */
-  COUNT_UNMOVED: brokerRpc({ method: 521, retry: 'query', request: list(u32), response: natural }),
+  COUNT_UNMOVED: brokerRpc({ method: 571, retry: 'query', request: list(u32), response: natural }),
   /** Returns the messages that are still leased to some consume requests. */
   HELD: partitionRpc({
     method: 35,

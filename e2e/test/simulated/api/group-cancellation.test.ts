@@ -124,6 +124,20 @@ describe('at feature level 9', () => {
     },
   )
 
+  test('concurrent cancellations of the same jobs by several groups all take effect', async () => {
+    const audit = await join('audit')
+    const values = Array.from({ length: 150 }, (_, i) => `a${i}`)
+    const receipts = await Promise.all(values.map((value) => publish(value)))
+    await Promise.all(
+      receipts.flatMap((receipt) =>
+        ['mail', 'billing', 'mail'].map((group) => jobOf(receipt, group).cancel(OWN)),
+      ),
+    )
+    expect([await counts(), await counts('billing')]).toEqual([{ cancelled: 150 }, { cancelled: 150 }])
+    await due()
+    expect([await ranBy(mail), await ranBy(billing), await ranBy(audit)]).toEqual([[], [], values])
+  })
+
   test('a misspelt option is rejected', async () => {
     const receipt = await publish('a')
     await expect(jobOf(receipt).cancel({ for_all_groups: false } as object)).rejects.toThrow('forAllGroups')

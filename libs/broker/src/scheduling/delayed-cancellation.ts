@@ -12,6 +12,7 @@ import {
   type FilterJson,
   firstSequenceOf,
   lastOfFullPage,
+  scheduledBytes,
   type ScheduledKey,
   type ScheduleEntry,
   topicOfScheduleLog,
@@ -24,6 +25,13 @@ import type { SchedulingParts } from './scheduling-parts.js'
 
 type Matcher = (message: IndexedMessage) => boolean
 
+interface OwnCancellation {
+  readonly jobs: readonly IndexedMessage[]
+  readonly others: readonly Matcher[]
+  readonly consumerIds: readonly number[]
+}
+
+const BATCH = { callsMax: 100, bytesMax: 1024 * 1024 }
 const PAGE_MESSAGES_MAX = 1000
 /** Pages of newer messages that one call passes. Producers wait before they have added as many, so an operation ends. */
 const PASSED_PAGES_MAX = 16
@@ -70,7 +78,7 @@ export async function cancelSelected(
   )
   const { consumerIds } = call
   if (consumerIds !== undefined) {
-    if (!call.isDryRun) await cancelOwn(turn, parts, selected, { others, consumerIds })
+    if (!call.isDryRun) await cancelOwn(turn, parts, [{ jobs: selected, others, consumerIds }])
     return { cancelled: selected.length, skipped: 0, sharing: [], checkedTo, next }
   }
   const cancelled = selected.filter(
@@ -86,20 +94,35 @@ export async function cancelSelected(
   }
 }
 
-/** Returns false if the job is not waiting at its key. */
-export async function cancelForGroup(
+/** Commits the first calls as one batch, and returns for each whether its job was waiting at its key. */
+export async function cancelForGroups(
   turn: ScheduleTurn,
   parts: SchedulingParts,
-  call: CancelForGroupCall,
-): Promise<boolean> {
-  const { key, lineages, consumerIds } = call
-  const page = await parts.messages.waiting(turn.state, { from: key, until: key[0], countMax: 1 })
-  const found = turn.withoutReplaced(
-    page.filter(delayedMatcher(undefined)).filter(({ sequence }) => sequence === key[1]),
+  queued: readonly CancelForGroupCall[],
+): Promise<readonly boolean[]> {
+  const calls = queued.slice(0, BATCH.callsMax)
+  const keys = new Map(calls.map(({ key }) => [key.join(), key]))
+  const found = await parts.messages.withKeys(turn.state, [...keys.values()])
+  const waiting = new Map(
+    turn
+      .withoutReplaced(found.filter(delayedMatcher(undefined)))
+      .map((job) => [scheduledKeyOf(job).join(), job]),
   )
-  const open = found.filter((message) => !isCancelledFor(message, lineages.own))
-  await cancelOwn(turn, parts, open, { others: receiversOf(call), consumerIds })
-  return found.length > 0
+  for (const key of turn.state.round?.keys ?? []) waiting.delete(key.join())
+  const cancellations: OwnCancellation[] = []
+  const results: boolean[] = []
+  let sizeBytes = 0
+  for (const call of calls) {
+    // A second call for one job must see the effect of the first.
+    if (!keys.delete(call.key.join()) || sizeBytes >= BATCH.bytesMax) break
+    const job = waiting.get(call.key.join())
+    results.push(job !== undefined)
+    if (job === undefined || isCancelledFor(job, call.lineages.own)) continue
+    cancellations.push({ jobs: [job], others: receiversOf(call), consumerIds: call.consumerIds })
+    sizeBytes += scheduledBytes(job)
+  }
+  await cancelOwn(turn, parts, cancellations)
+  return results
 }
 
 /** Returns a test for each of the other consumers: whether it will receive a message. */
@@ -141,17 +164,28 @@ async function olderPage(
 async function cancelOwn(
   turn: ScheduleTurn,
   { metadata, clock }: SchedulingParts,
-  jobs: readonly IndexedMessage[],
-  { others, consumerIds }: { readonly others: readonly Matcher[]; readonly consumerIds: readonly number[] },
+  cancellations: readonly OwnCancellation[],
 ): Promise<void> {
-  if (jobs.length === 0) return
-  const isShared = (job: IndexedMessage): boolean => others.some((receives) => receives(job))
-  const [shared, unshared] = [jobs.filter(isShared), jobs.filter((job) => !isShared(job))]
-  turn.groupCancellations.checkRoom(shared.length * consumerIds.length)
   const topic = topicOfScheduleLog(turn.leader.replica.info.topic)!
-  const canceller = { state: metadata(), topic, consumerIds, at: Math.round(clock.now()) }
-  const { entries, freed } = partialCancellation(shared, canceller)
-  await turn.appendAs('cancellations', [...removalsOf(turn, unshared), ...entries], undefined, [], freed)
+  const canceller = { state: metadata(), topic, at: Math.round(clock.now()) }
+  const unshared: IndexedMessage[] = []
+  let addedCount = 0
+  const partial = cancellations.map(({ jobs, others, consumerIds }) => {
+    const shared: IndexedMessage[] = []
+    for (const job of jobs) (others.some((receives) => receives(job)) ? shared : unshared).push(job)
+    addedCount += shared.length * consumerIds.length
+    return partialCancellation(shared, { ...canceller, consumerIds })
+  })
+  if (unshared.length + addedCount === 0) return
+  turn.groupCancellations.checkRoom(addedCount)
+  const entries = [...removalsOf(turn, unshared), ...partial.flatMap((one) => one.entries)]
+  await turn.appendAs(
+    'cancellations',
+    entries,
+    undefined,
+    [],
+    partial.flatMap(({ freed }) => freed),
+  )
 }
 
 async function cancelAll(turn: ScheduleTurn, cancelled: readonly IndexedMessage[]): Promise<void> {

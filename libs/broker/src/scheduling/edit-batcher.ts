@@ -1,36 +1,35 @@
-import { BrokerError, scheduledBytes } from '@sluice/domain'
+import { BrokerError } from '@sluice/domain'
 import { type Deferred, deferred, toError } from '@sluice/foundation'
-import type { EditResult, ScheduleEdit } from './schedule-edits.js'
 
 /** A batch always has at least one edit. */
 const BATCH = { countMax: 500, bytesMax: 512 * 1024 }
 const QUEUE = { countMax: 10_000, bytesMax: 64 * 1024 * 1024 }
 
 /** Commits edits, and returns their results. It may stop early, but handles at least the first edit. */
-type Commit = (edits: readonly ScheduleEdit[]) => Promise<readonly (EditResult | Error)[]>
+type Commit<Edit, Result> = (edits: readonly Edit[]) => Promise<readonly (Result | Error)[]>
 
-interface Queued {
-  readonly edit: ScheduleEdit
+interface Queued<Edit, Result> {
+  readonly edit: Edit
   readonly sizeBytes: number
-  readonly result: Deferred<EditResult>
+  readonly result: Deferred<Result>
 }
 
 /**
  * Group commit for the edits of a schedule log. Only one batch is in flight, so a release round waits for at most one
  * commit, however many edits are queued.
  */
-export class EditBatcher {
-  readonly #commit: Commit
+export class EditBatcher<Edit, Result> {
+  readonly #commit: Commit<Edit, Result>
   /** Includes the batch in flight. */
-  readonly #queue: Queued[] = []
+  readonly #queue: Queued<Edit, Result>[] = []
   #queuedBytes = 0
 
-  constructor(commit: Commit) {
+  constructor(commit: Commit<Edit, Result>) {
     this.#commit = commit
   }
 
   /** @throws BrokerError OVERLOADED if the queue is full, or the error of the edit or its commit */
-  add(edit: ScheduleEdit): Promise<EditResult> {
+  add(edit: Edit, sizeBytes = 0): Promise<Result> {
     if (this.#queue.length >= QUEUE.countMax || this.#queuedBytes >= QUEUE.bytesMax)
       throw new BrokerError(
         'OVERLOADED',
@@ -42,8 +41,8 @@ export class EditBatcher {
       )
     const queued = {
       edit,
-      sizeBytes: edit.kind === 'set' ? scheduledBytes(edit.message) : 0,
-      result: deferred<EditResult>(),
+      sizeBytes,
+      result: deferred<Result>(),
     }
     this.#queuedBytes += queued.sizeBytes
     if (this.#queue.push(queued) === 1) void this.#drain()
@@ -57,14 +56,14 @@ export class EditBatcher {
       for (const [i, { sizeBytes, result }] of this.#queue.splice(0, results.length).entries()) {
         const outcome = results[i]!
         this.#queuedBytes -= sizeBytes
-        if ('isChanged' in outcome) result.resolve(outcome)
-        else result.reject(outcome)
+        if (outcome instanceof Error) result.reject(outcome)
+        else result.resolve(outcome)
       }
     }
   }
 
-  #nextBatch(): readonly ScheduleEdit[] {
-    const edits: ScheduleEdit[] = []
+  #nextBatch(): readonly Edit[] {
+    const edits: Edit[] = []
     let batchBytes = 0
     for (const { edit, sizeBytes } of this.#queue) {
       batchBytes += sizeBytes

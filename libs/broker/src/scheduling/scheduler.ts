@@ -19,6 +19,7 @@ import {
   decodeRecords,
   hasFeature,
   requireFeature,
+  scheduledBytes,
   type ScheduledMessage,
   scheduledName,
   scheduleEntryOf,
@@ -28,13 +29,13 @@ import {
 } from '@sluice/domain'
 import { delay, endedWithin, expiryTime, laterTime, systemClock } from '@sluice/foundation'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import { cancelForGroup, cancelPage, cancelSelected } from './delayed-cancellation.js'
+import { cancelForGroups, cancelPage, cancelSelected } from './delayed-cancellation.js'
 import { findWaiting, moveWaiting, withCancelledFor } from './delayed-jobs.js'
 import { EditBatcher } from './edit-batcher.js'
 import { LateDelays } from './late-delays.js'
 import { cleanLog, needsCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
-import { commitEdits, type ScheduleEdit } from './schedule-edits.js'
+import { commitEdits, type EditResult, type ScheduleEdit } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { CORRECTION_MS_MIN } from './schedule-transitions.js'
 import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
@@ -65,12 +66,15 @@ export class Scheduler {
   readonly index: ScheduleIndex
   readonly lateDelays: LateDelays
   readonly #parts: SchedulingParts
-  readonly #edits = new EditBatcher(async (edits) =>
+  readonly #edits = new EditBatcher<ScheduleEdit, EditResult>(async (edits) =>
     this.#turn((turn) => {
       if (edits.some(({ name }) => name.startsWith(scheduledName('recurring', ''))))
         this.#countedIn = undefined
       return commitEdits(turn, this.#parts, edits, (addedCount) => this.#limitError(addedCount))
     }),
+  )
+  readonly #groupCancellations = new EditBatcher<CancelForGroupCall, boolean>(async (calls) =>
+    this.#turn((turn) => cancelForGroups(turn, this.#parts, calls)),
   )
   #keyUsage: readonly ScheduleUsage[] = []
   /** The leadership in which `#keyUsage` was counted, unless a schedule has been edited since. */
@@ -239,7 +243,7 @@ export class Scheduler {
   /** Returns false if the job was not waiting. @throws BrokerError NOT_LEADER, OVERLOADED, JOB_LIMIT */
   async cancelForGroup(call: CancelForGroupCall): Promise<boolean> {
     await this.replica.confirmedLeader()
-    return this.#turn((turn) => cancelForGroup(turn, this.#parts, call))
+    return this.#groupCancellations.add(call)
   }
 
   /** Looks up held keys, with the groups that have cancelled their jobs. Call `awaitRelease` first, which updates the index. */
@@ -295,7 +299,10 @@ export class Scheduler {
   }
 
   async #editSchedule(edit: ScheduleEdit): Promise<ScheduleSet> {
-    const { schedule, isChanged } = await this.#edits.add(edit)
+    const { schedule, isChanged } = await this.#edits.add(
+      edit,
+      edit.kind === 'set' ? scheduledBytes(edit.message) : 0,
+    )
     return { dueAt: schedule!.dueAt, isChanged, state: scheduleStateOf(schedule!, this.#parts.clock.now()) }
   }
 

@@ -37,7 +37,7 @@ const CALLS = {
   createTopic: (options: object) => sluice.createTopic('t', options),
   workBatch: (options: object) => sluice.workBatch('t', options, () => undefined),
   subscribe: (options: object) => sluice.subscribe('t', options),
-  topic: (options: object) => sluice.topic('t', ANY, options),
+  topic: (options: object) => sluice.topic('t', ANY, options as never),
   typed: (options: object) => sluice.topic('t', ANY).publish('', options),
   client: (options: object) => new Sluice(stub.url, options).close(),
 }

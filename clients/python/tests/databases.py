@@ -44,13 +44,14 @@ async def _django():
 
 @asynccontextmanager
 async def _psycopg():
-    with psycopg.connect(DATABASE_URL, prepare_threshold=0) as connection:
+    # A failed commit leaves the connection open.
+    with closing(psycopg.connect(DATABASE_URL, prepare_threshold=0)) as connection, connection:
         yield connection, connection.execute
 
 
 @asynccontextmanager
 async def _pipeline():
-    with psycopg.connect(DATABASE_URL) as connection, connection.pipeline():
+    with closing(psycopg.connect(DATABASE_URL)) as connection, connection, connection.pipeline():
         yield connection, connection.execute
 
 
@@ -70,8 +71,12 @@ async def _sqlalchemy(driver, is_session):
 
 @asynccontextmanager
 async def _async_psycopg():
-    async with await psycopg.AsyncConnection.connect(DATABASE_URL) as connection:
-        yield connection, connection.execute
+    connection = await psycopg.AsyncConnection.connect(DATABASE_URL)
+    try:
+        async with connection:
+            yield connection, connection.execute
+    finally:
+        await connection.close()
 
 
 @asynccontextmanager

@@ -27,6 +27,7 @@ FAULTS = {
     ),
     "permission": ("SET ROLE pg_monitor", "RESET ROLE", "a", "permission denied"),
     "timeout": ("SET lock_timeout = 1", "RESET lock_timeout", "blocked", "lock timeout"),
+    "statement": ("SET statement_timeout = 500", "RESET statement_timeout", "blocked", "statement timeout"),
 }
 
 
@@ -90,6 +91,21 @@ async def test_the_other_work_commits_after_each_caught_error(library, publish, 
             await awaited(run(remedy))
     assert committed() == list(FAULTS)
     assert database.execute("SELECT cents FROM purchases WHERE customer = %s", [topic]).fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize("library", LIBRARIES)
+@on_loop
+async def test_a_timeout_before_the_savepoint_loses_no_work_unnoticed(library, publish, database, topic):
+    stored = []
+    with suppress(Exception):
+        async with LIBRARIES[library]() as (transaction, run):
+            await awaited(run(f"INSERT INTO purchases VALUES ('{topic}', 1)"))
+            await awaited(run("SET LOCAL statement_timeout = 1"))
+            # PostgreSQL parses the whole query before it runs the first statement.
+            with suppress(Exception):
+                await publish(transaction, "x" * 1_000_000)
+        stored = [(1,)]
+    assert database.execute("SELECT cents FROM purchases WHERE customer = %s", [topic]).fetchall() == stored
 
 
 @pytest.mark.parametrize("library", ["django", "psycopg", "psycopg2"])

@@ -13,6 +13,7 @@ from ._errors import SluiceError, extend_error
 #: libpq's PQTRANS_IDLE.
 _IDLE = 0
 #: SQLAlchemy begins its transaction with its own first statement. Without one, it would not commit.
+#: It runs outside the savepoint, so it is sent only while there is no other work that its timeout could undo.
 _FIRST_STATEMENT = "SELECT 1"
 
 
@@ -24,8 +25,9 @@ def connection_of(transaction: Any) -> Any:
     if _has_async_commit(source):
         connection = None
     elif hasattr(source, "exec_driver_sql"):
-        source.exec_driver_sql(_FIRST_STATEMENT).close()
         connection = source.connection.driver_connection
+        if not (source.in_transaction() and _has_begun(connection)):
+            source.exec_driver_sql(_FIRST_STATEMENT).close()
     elif hasattr(source, "cursor") and not hasattr(source, "fetchone") and not _is_asyncpg(source):
         # Django connects only for the first cursor.
         cursor = source.cursor()
@@ -47,8 +49,10 @@ async def async_connection_of(transaction: Any) -> Any:
     if hasattr(source, "get_bind") and _has_async_commit(source):
         source = await source.connection()
     if hasattr(source, "get_raw_connection"):
-        await finish(source.exec_driver_sql(_FIRST_STATEMENT))
-        source = (await source.get_raw_connection()).driver_connection
+        driver_connection = (await source.get_raw_connection()).driver_connection
+        if not (source.in_transaction() and _has_begun(driver_connection)):
+            await finish(source.exec_driver_sql(_FIRST_STATEMENT))
+        source = driver_connection
     connection = getattr(source, "connection", source)
     if not (_is_asyncpg(connection) or (_is_psycopg(connection) and _has_async_commit(connection))):
         raise TypeError(
@@ -104,13 +108,15 @@ async def execute_async(connection: Any, statements: Sequence[str]) -> None:
 
 
 def _in_transaction(connection: Any) -> Any:
-    if _is_asyncpg(connection):
-        is_open = connection.is_in_transaction()
-    else:
-        is_open = not connection.autocommit or connection.info.transaction_status != _IDLE
-    if not is_open:
+    if not _has_begun(connection) and (_is_asyncpg(connection) or connection.autocommit):
         raise not_in_transaction()
     return connection
+
+
+def _has_begun(connection: Any) -> bool:
+    if _is_asyncpg(connection):
+        return bool(connection.is_in_transaction())
+    return _is_psycopg(connection) and connection.info.transaction_status != _IDLE
 
 
 def not_in_transaction() -> SluiceError:

@@ -21,6 +21,12 @@ _RELEASE = f"RELEASE {_SAVEPOINT}"
 _UNDO = (f"ROLLBACK TO {_SAVEPOINT}", _RELEASE)
 #: After a timeout or a cancellation, only another statement shows whether the transaction is aborted.
 _PROBE = ("SELECT 1",)
+#: Replaces an aborted transaction with one that cannot commit. The commit fills the cursor, whose cast fails.
+_FAIL_COMMIT = (
+    "ROLLBACK AND CHAIN",
+    "DECLARE sluice_outbox CURSOR WITH HOLD FOR "
+    "SELECT ('A write to the outbox has aborted this transaction' || left(random()::text, 0))::integer",
+)
 
 #: SQLSTATEs.
 _NO_TRANSACTION = "25P01"
@@ -28,7 +34,7 @@ _ALREADY_ABORTED = "25P02"
 _SCHEMA_MISSING = ("3F000", "42P01", "42883")
 
 _INVALID_PREFIX = "sluice.publish: "
-_LOST = "A write to the outbox has lost its database connection. The whole transaction is rolled back."
+_LOST = "A failed write to the outbox could not be undone. The whole transaction is rolled back."
 
 #: By the id of a connection or session, so that its next write waits for the recovery from a failed one.
 _turns: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()
@@ -87,6 +93,10 @@ def _recover(connection: Any) -> None:
         connections.execute(connection, _UNDO)
     except Exception:
         log.exception(_LOST)
+        if _ignores_closing(connection):
+            with suppress(Exception):
+                connections.execute(connection, _FAIL_COMMIT)
+                return
         # Unlike an aborted transaction, a closed connection fails its commit.
         connection.close()
 
@@ -100,7 +110,16 @@ async def _recover_async(connection: Any, query: asyncio.Task[None]) -> None:
         await connections.execute_async(connection, _UNDO)
     except Exception:
         log.exception(_LOST)
+        if _ignores_closing(connection):
+            with suppress(Exception):
+                await connections.execute_async(connection, _FAIL_COMMIT)
+                return
         await connection.close()
+
+
+def _ignores_closing(connection: object) -> bool:
+    """psycopg 3 ends a `with` block on a closed connection without a commit, and without an error."""
+    return hasattr(connection, "pgconn")
 
 
 @contextmanager

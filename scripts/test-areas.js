@@ -2,7 +2,7 @@
  * The test files that are too slow for `npm test`, by area. `.ci/run <area>` runs one area, and lists the programs that it
  * needs. A file belongs to one area.
  */
-const DRIVERS = 'drivers|inbox|outbox|outbox-relay|pgbouncer'
+const DRIVERS = 'drivers|inbox|outbox|outbox-errors|outbox-relay|pgbouncer'
 
 export const AREAS = {
   api: [

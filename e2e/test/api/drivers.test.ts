@@ -192,9 +192,7 @@ describe.each(DRIVER_NAMES)('%s', (name) => {
     ['permission', 'REVOKE INSERT ON sluice.outbox FROM app', 1],
     ['timeout', 'BEGIN; LOCK sluice.outbox', 1],
   ]
-  // Without a savepoint, any error of PostgreSQL aborts the transaction.
-  const survivable = faults.filter(([fault]) => fault === 'size' || !/^(kysely|prisma)/.test(name))
-  test.each(survivable)(
+  test.each(faults)(
     'commits or fails loudly after a caught publish error: %s',
     async (fault, cause, size) => {
       await observer.query(cause)

@@ -10,10 +10,6 @@ export const DEDUP_HEADER = 'sluice.dedup'
 /** The rest of the name is the ticket of a message without a dedup key. Its value is null, so older versions ignore it. */
 export const TICKET_HEADER_PREFIX = 'sluice.ticket.'
 
-export function tooLargeText(sizeBytes: string, bytesMax: string): string {
-  return `the message is ${sizeBytes} bytes including its key and headers; the limit is ${bytesMax}. Raise message_bytes_max in the table sluice.settings, and in the topic.`
-}
-
 const UNIQUE = `headers jsonb DEFAULT NULL, deliver_at timestamptz DEFAULT NULL,
   dedup_until text DEFAULT NULL, dedup_group text DEFAULT NULL, outbox text DEFAULT NULL, ticket uuid DEFAULT NULL`
 const OPTIONAL =
@@ -59,7 +55,7 @@ BEGIN
     WHEN value IS NULL THEN 'the value must not be null'
     WHEN jsonb_typeof(headers) <> 'object' THEN 'the headers must be a JSON object'
     WHEN size_bytes > bytes_max
-      THEN format('${tooLargeText('%s', '%s')}', size_bytes, bytes_max)
+      THEN format('the message is %s bytes including its key and headers; the limit is %s. Raise message_bytes_max in the table sluice.settings, and in the topic.', size_bytes, bytes_max)
     WHEN deliver_at > clock_timestamp() + interval '8784 hours' THEN 'deliver_at must be at most 366 days from now'
     WHEN kind = 'cancel' AND schedule_id IS NULL THEN 'schedule_id must not be null'
     WHEN kind <> 'cancel' AND schedule_id IS NOT NULL AND deliver_at IS NULL THEN 'schedule_id needs deliver_at'

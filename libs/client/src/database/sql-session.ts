@@ -3,7 +3,8 @@ import { driverOf } from './drivers.js'
 import { type Run, selectText } from './drivers/driver.js'
 import { StatementGuard } from './drivers/statement-guard.js'
 import { GuardedPool } from './guarded-pool.js'
-import { runInSavepoint } from './savepoint.js'
+import { runRecoverably } from './recoverable-statement.js'
+import { hasSqlState } from './sql-state.js'
 
 /** The SQLSTATE codes for a schema, table or function that does not exist. */
 const MISSING = new Set(['3F000', '42P01', '42883'])
@@ -39,19 +40,15 @@ export class SqlSession {
     return new SqlSession((sql) => driver.run(pool as object, sql), new GuardedPool(pool as object, driver))
   }
 
-  /** @throws TypeError, SluiceError NOT_IN_TRANSACTION */
-  static ofTransaction(transaction: unknown): SqlSession {
-    const driver = driverOf(transaction, 'transaction')
-    if (driver.isPool(transaction as object)) throw notInTransaction('it is a connection pool')
-    return new SqlSession((sql) => driver.run(transaction as object, sql))
-  }
-
-  /** Returns a session that runs each statement of `execute` in a savepoint, if the transaction's driver can. */
-  static withSavepoints(transaction: unknown): Pick<SqlSession, 'execute'> | undefined {
+  /**
+   * Returns a session in the application's own transaction, which a failed statement does not abort.
+   * @throws TypeError, SluiceError NOT_IN_TRANSACTION
+   */
+  static ofTransaction(transaction: unknown): Pick<SqlSession, 'execute'> {
     const driver = driverOf(transaction, 'transaction')
     const handle = transaction as object
-    if (!driver.runsScripts(handle)) return undefined
-    return new SqlSession((sql) => runInSavepoint(handle, (script) => driver.run(handle, script), sql))
+    if (driver.isPool(handle)) throw notInTransaction('it is a connection pool')
+    return new SqlSession((sql) => runRecoverably(driver, handle, sql))
   }
 
   /** The number of transactions that this pool runs concurrently, or infinity if its size is unknown. */
@@ -105,7 +102,7 @@ export function sqlText(value: string | undefined): string {
   return `convert_from(${sqlBytes(value)}, 'UTF8')`
 }
 
-export function notInTransaction(reason: string): SluiceError {
+function notInTransaction(reason: string): SluiceError {
   return new SluiceError(
     'NOT_IN_TRANSACTION',
     `The transaction option needs an open transaction, but ${reason}. The message would be published even after a rollback.`,
@@ -118,6 +115,7 @@ function explained(error: unknown): unknown {
   const { cause } = error as { readonly cause?: unknown }
   if (cause instanceof SluiceError) return cause
   const { code, message = '' } = (cause ?? error) as { readonly code?: string; readonly message?: string }
+  if (hasSqlState(error, '25P01')) return notInTransaction('this connection has none: send BEGIN first')
   if (ENDED.test(message)) return notInTransaction('it has already ended')
   if (MISSING.has(/Raw query failed. Code: `(\w+)`/.exec(message)?.[1] ?? code ?? ''))
     return new SluiceError(

@@ -23,6 +23,8 @@ export interface Driver<Handle extends object = object> {
   run(handle: Handle, sql: string): Promise<unknown>
   /** Returns whether `run` is known to take several statements, and the transaction can safely continue if they fail. */
   runsScripts(handle: Handle): boolean
+  /** Makes the commit of an aborted transaction fail. */
+  abandon(transaction: Handle): Promise<unknown>
   /**
    * Runs `body` in a new transaction, which is committed unless `body` throws. Every statement of the transaction object,
    * and of anything derived from it, passes `guard` when it is executed.
@@ -38,6 +40,17 @@ export async function selectText(run: Run, expression: string): Promise<string |
   const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as readonly object[]
   const [value] = Object.values(rows[0]!) as readonly (string | null)[]
   return value?.slice(1)
+}
+
+/**
+ * Replaces an aborted transaction with one that cannot commit, for a driver that hides its connection. The commit fills the cursor,
+ * and so fails to cast the text.
+ */
+export async function failCommit(run: Run): Promise<void> {
+  await run('ROLLBACK AND CHAIN')
+  await run(
+    "DECLARE sluice_outbox CURSOR WITH HOLD FOR SELECT ('A write to the outbox has aborted this transaction' || left(random()::text, 0))::integer",
+  )
 }
 
 export function unsafeDatabase(reason: string): SluiceError {

@@ -1,4 +1,4 @@
-import { type Body, type Driver, type Run, unsafeDatabase } from './driver.js'
+import { type Body, type Driver, failCommit, type Run, unsafeDatabase } from './driver.js'
 import { lendConnection, nodePostgres, type PgPool } from './node-postgres.js'
 import { postgresJs, type Sql } from './postgres-js.js'
 
@@ -18,6 +18,8 @@ export const drizzle: Driver<Drizzle> = {
   describe: (pool) => backendOf(pool)?.describe(clientOf(pool)) ?? { identity: pool },
   run: (handle, sql) => handle.execute(sql),
   runsScripts: (handle) => backendOf(handle)?.runsScripts(clientOf(handle)) === true,
+  abandon: (transaction) =>
+    backendOf(transaction)?.abandon(clientOf(transaction)) ?? failCommit((sql) => transaction.execute(sql)),
   transact: async (pool, guard, body) => {
     const backend = backendOf(pool)
     if (backend === undefined) throw unsafeDatabase('this Drizzle database uses an unsupported driver')

@@ -20,6 +20,7 @@ export const knex: Driver<Knex> = {
   describe: ({ client }) => ({ identity: client.pool ?? client, size: client.pool?.max }),
   run: (handle, sql) => handle.raw(sql),
   runsScripts: ({ client }) => client.driver?.Client !== undefined,
+  abandon: async ({ client }) => (await client.acquireConnection()).end(),
   transact: async (pool, guard, body) => {
     const connection = await pool.client.acquireConnection()
     const release = (isBroken: boolean): void => {

@@ -1,4 +1,4 @@
-import { type Driver, unsafeDatabase } from './driver.js'
+import { type Driver, failCommit, unsafeDatabase } from './driver.js'
 import type { StatementGuard } from './statement-guard.js'
 
 interface Kysely {
@@ -41,6 +41,11 @@ export const kysely: Driver<Kysely> = {
   run: (handle, sql) => handle.executeQuery(compiled(sql)),
   // Kysely hides its dialect's client, and some clients, such as PGlite, take only single statements.
   runsScripts: () => false,
+  // Only recent versions notice that a commit has rolled back. Holding the connection keeps other statements out.
+  abandon: (transaction) =>
+    transaction
+      .getExecutor()
+      .provideConnection((connection) => failCommit((sql) => connection.executeQuery(compiled(sql)))),
   transact: (pool, guard, body) =>
     pool.transaction().execute(async (transaction) => {
       const executor = transaction.getExecutor()

@@ -1,4 +1,4 @@
-import { type Driver, overlay, type Run } from './driver.js'
+import { type Driver, failCommit, overlay, type Run } from './driver.js'
 import type { StatementGuard } from './statement-guard.js'
 
 export interface PgPool {
@@ -6,6 +6,7 @@ export interface PgPool {
   readonly options?: { readonly max?: number }
   query(sql: string): Promise<unknown>
   connect(): Promise<PgClient>
+  end?(): Promise<void>
 }
 
 export interface PgClient {
@@ -13,6 +14,7 @@ export interface PgClient {
   on(event: 'error', listener: () => void): unknown
   off(event: 'error', listener: () => void): unknown
   release(isBroken?: boolean): void
+  end(): Promise<void>
 }
 
 interface Statement {
@@ -37,6 +39,7 @@ export const nodePostgres: Driver<PgPool> = {
   describe: (pool) => ({ identity: pool, size: pool.options?.max }),
   run: (handle, sql) => handle.query(sql),
   runsScripts: (handle) => 'escapeLiteral' in handle,
+  abandon: (client) => client.end?.() ?? failCommit((sql) => client.query(sql)),
   transact: async (pool, guard, body) =>
     lendConnection(await pool.connect(), guard, async (client, run) => {
       await run('BEGIN')

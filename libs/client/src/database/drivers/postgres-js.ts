@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { Readable, Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Driver, overlay, unsafeDatabase } from './driver.js'
+import { type Driver, failCommit, overlay, unsafeDatabase } from './driver.js'
 import { forever, type StatementGuard } from './statement-guard.js'
 
 type Method = (...parts: unknown[]) => unknown
@@ -38,7 +38,11 @@ export const postgresJs: Driver<Sql> = {
   isPool: (handle) => handle.savepoint === undefined && handle.begin !== undefined,
   describe: (pool) => ({ identity: pool, size: pool.options?.max }),
   run: (handle, sql) => handle.unsafe(sql),
-  runsScripts: () => true,
+  // Unlike a reserved connection, `begin` rejects if any of its queries has failed, even within a savepoint.
+  runsScripts: (handle) => handle.savepoint === undefined,
+  abandon: async (handle) => {
+    if (handle.savepoint === undefined) await failCommit((sql) => handle.unsafe(sql))
+  },
   transact: async (pool, guard, body) => {
     if (pool.CLOSE === undefined) throw unsafeDatabase('its driver only resembles postgres.js')
     if (ignoresLostConnections(pool))

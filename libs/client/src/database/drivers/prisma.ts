@@ -5,7 +5,9 @@ type Scope = (transaction: Prisma) => Promise<unknown>
 
 interface Prisma {
   readonly $connect?: unknown
-  readonly _engine?: object
+  readonly _engine?: { transaction(action: 'rollback', headers: object, info: unknown): Promise<unknown> }
+  /** Calls `action` with the engine's description of the transaction. */
+  _createPrismaPromise(action: (info: unknown) => Promise<unknown>): Promise<unknown>
   $queryRawUnsafe(sql: string): Promise<unknown>
   $extends(extension: object): Prisma
   /** A transaction has this method from version 7 on. */
@@ -18,6 +20,8 @@ interface Operation {
   readonly query: (args: unknown) => Promise<unknown>
 }
 
+const NESTING_MAX = 100
+const TRANSACTION_CLOSED = 'P2028'
 /** Prisma's limits cannot be turned off, so they are set to the longest delay of a timer. */
 const NO_TIMEOUTS = { maxWait: 2 ** 31 - 1, timeout: 2 ** 31 - 1 }
 
@@ -32,6 +36,7 @@ export const prisma: Driver<Prisma> = {
   run: (handle, sql) => handle.$queryRawUnsafe(sql),
   // Prisma batches the queries of one tick. If one fails, it skips the rest but resolves them, so a commit would lose them.
   runsScripts: () => false,
+  abandon: rollBack,
   transact: (pool, guard, body) => {
     const unguarded = new Set<string>()
     const $allOperations = async ({ args, query, __internalParams }: Operation): Promise<unknown> => {
@@ -51,6 +56,17 @@ export const prisma: Driver<Prisma> = {
       NO_TIMEOUTS,
     )
   },
+}
+
+/** Each rollback ends one level of nesting, even if it fails. After the last one, every use of the transaction fails. */
+async function rollBack(transaction: Prisma): Promise<void> {
+  for (let level = 0; level < NESTING_MAX; level++) {
+    try {
+      await transaction._createPrismaPromise((info) => transaction._engine!.transaction('rollback', {}, info))
+    } catch (error) {
+      if ((error as { readonly code?: string }).code === TRANSACTION_CLOSED) return
+    }
+  }
 }
 
 function textOf(args: Operation['args']): string {

@@ -1,0 +1,271 @@
+/** A transaction survives a caught error of the outbox, with every driver and schema. It needs no cluster. */
+import { rmSync } from 'node:fs'
+import path from 'node:path'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
+import type * as Client from '@sluice/client'
+import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
+import { Closers } from '@sluice/foundation'
+import { makeTemporaryFolder, startPostgres } from '@sluice/postgres'
+import { Kysely, PostgresDialect, sql } from 'kysely'
+import pg from 'pg'
+import { installDrivers } from '../../src/harness/drivers/packages.js'
+import {
+  DRIVER_NAMES,
+  openDriver,
+  type OpenDriver,
+  type PrismaClient,
+} from '../../src/harness/drivers/setups.js'
+import { releasedBuild } from '../../src/harness/mixed/build.js'
+
+const SCHEMAS = ['current', '0.7.0', '0.4.0'] as const
+/** No request is sent to it. */
+const CLUSTER_URL = 'http://127.0.0.1:1'
+const DAY_MS = 86_400_000
+/** The topic `blocked` waits for a lock that the observer holds. */
+const FIXTURES = `CREATE TABLE effects (topic text, value text, id serial);
+  SELECT pg_advisory_lock(7);
+  CREATE FUNCTION block() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(7); RETURN NEW; END';
+  CREATE TRIGGER block BEFORE INSERT ON sluice.outbox FOR EACH ROW WHEN (NEW.topic = 'blocked') EXECUTE FUNCTION block()`
+
+const sluice = new Sluice(CLUSTER_URL)
+const databases = new Map<string, { readonly url: string; readonly observer: pg.Client }>()
+const fileClosers = new Closers()
+let closers: Closers
+let driver: OpenDriver
+let observer: pg.Client
+
+const releasedClient = async (version: '0.7.0' | '0.4.0') =>
+  (await import(path.join(releasedBuild(version).root, 'libs/client/dist/index.js'))) as typeof Client
+
+beforeAll(async () => {
+  await installDrivers()
+  const folder = makeTemporaryFolder('outbox')
+  fileClosers.add('folder', () => rmSync(folder, { recursive: true, force: true }))
+  const server = await startPostgres({ dataDirectory: path.join(folder, 'data'), durable: false })
+  fileClosers.add('server', () => server.stop())
+  for (const [index, schema] of SCHEMAS.entries()) {
+    const url = await server.createDatabase(`app${index}`)
+    const client = new pg.Client(url)
+    await client.connect()
+    fileClosers.add('observer', () => client.end())
+    await client.query(
+      schema === 'current' ? DATABASE_SCHEMA : (await releasedClient(schema)).DATABASE_SCHEMA,
+    )
+    await client.query(FIXTURES)
+    databases.set(schema, { url, observer: client })
+  }
+}, 900_000)
+afterAll(async () => {
+  await sluice.close()
+  await fileClosers.closeAll()
+})
+beforeEach(() => {
+  closers = new Closers()
+})
+afterEach(() => closers.closeAll())
+
+async function use(schema: (typeof SCHEMAS)[number]): Promise<string> {
+  const database = databases.get(schema)!
+  observer = database.observer
+  await observer.query('DELETE FROM effects; DELETE FROM sluice.outbox')
+  return database.url
+}
+
+const ORDER = "INSERT INTO effects VALUES ('orders', 'order')"
+const column = async (query: string) =>
+  (await observer.query<unknown[]>({ text: query, rowMode: 'array' })).rows.flat()
+const orders = () => column('SELECT value FROM effects')
+const published = () => column("SELECT convert_from(value, 'UTF8') FROM sluice.outbox ORDER BY id")
+
+/** Returns the code of the call's error. Drizzle wraps the errors of its driver. */
+async function codeOf(call: () => Promise<unknown>): Promise<unknown> {
+  try {
+    await call()
+    return 'succeeded'
+  } catch (error) {
+    const { code, cause } = error as { readonly code?: string; readonly cause?: { readonly code?: string } }
+    return code ?? cause?.code
+  }
+}
+
+const INVALID: readonly object[] = [
+  { dedupKey: '' },
+  { dedupKey: '\0' },
+  { dedupKey: 'a', dedupUntil: 'finished', dedupGroup: 'a b' },
+  { scheduleId: 'order\n7', delayMs: 1000 },
+  { headers: { 'sluice.a': '' } },
+  { headers: Object.fromEntries(Array.from({ length: 101 }, (_, n) => [n, ''])) },
+  { delayMs: 1e300 },
+  { deliverAt: 1e300 },
+  { expiresInMs: 1e300 },
+  { expiresAt: 1e300 },
+]
+
+describe.each(DRIVER_NAMES)('%s', (name) => {
+  async function open(schema: (typeof SCHEMAS)[number]): Promise<void> {
+    driver = openDriver(name, await use(schema), 1)
+    closers.add(name, () => driver.close())
+  }
+
+  test.each(SCHEMAS)('commits its other work after each caught error, with the schema %s', async (schema) => {
+    await open(schema)
+    const codes: Record<string, unknown> = {}
+    await driver.transaction(async (transaction) => {
+      const publish = (topic: string, value: string | null, options?: object) => () =>
+        sluice.publish(topic, value, { ...options, transaction })
+      const under = async (cause: string, remedy: string, call: () => Promise<unknown>) => {
+        await driver.run(transaction, cause)
+        const code = await codeOf(call)
+        await driver.run(transaction, remedy)
+        return code
+      }
+      const locked = (call: () => Promise<unknown>) =>
+        under('SET lock_timeout = 1', 'RESET lock_timeout', call)
+      await driver.run(transaction, ORDER)
+      codes['first'] = await codeOf(publish('t', 'x'.repeat(1_100_000)))
+      await publish('t', 'before')()
+      codes['far'] = await codeOf(publish('t', '', { deliverAt: Date.now() + 730 * DAY_MS }))
+      const messages = [{ value: 'undone' }, { value: 'x'.repeat(1_100_000) }]
+      codes['batch'] = await codeOf(() => sluice.publishAll('t', messages, { transaction }))
+      codes['lock'] = await locked(publish('blocked', ''))
+      codes['tombstone'] = await locked(publish('blocked', null, { key: 'a', tombstone: true }))
+      codes['expiry'] = await locked(publish('blocked', '', { expiresInMs: 5 }))
+      codes['cancel'] = await locked(() => sluice.cancel('blocked', 'a', { transaction }))
+      codes['statement'] = await under(
+        'SET statement_timeout = 300',
+        'RESET statement_timeout',
+        publish('blocked', ''),
+      )
+      codes['role'] = await under('SET ROLE pg_monitor', 'RESET ROLE', publish('t', ''))
+      await publish('t', 'between')()
+      codes['schema'] = await under(
+        'ALTER SCHEMA sluice RENAME TO hidden',
+        'ALTER SCHEMA hidden RENAME TO sluice',
+        publish('t', ''),
+      )
+      await publish('t', 'after')()
+    })
+    const addedLater = schema === '0.4.0' ? 'SCHEMA_MISSING' : '55P03'
+    expect(codes).toEqual({
+      first: 'INVALID_MESSAGE',
+      far: 'INVALID_MESSAGE',
+      batch: 'INVALID_MESSAGE',
+      lock: '55P03',
+      tombstone: '55P03',
+      expiry: addedLater,
+      cancel: addedLater,
+      statement: '57014',
+      role: '42501',
+      schema: 'SCHEMA_MISSING',
+    })
+    expect([await orders(), await published()]).toEqual([['order'], ['before', 'between', 'after']])
+  })
+
+  test.each(['current', '0.7.0'] as const)(
+    'keeps the order of concurrent publishes, with the schema %s',
+    async (schema) => {
+      await open(schema)
+      const values = Array.from({ length: 100 }, (_, n) => String(n))
+      const publishAll = (transaction: object) =>
+        Promise.all(values.map((value) => sluice.publish('t', value, { transaction })))
+      await driver.transaction((transaction) => publishAll(transaction).then(() => publishAll(transaction)))
+      expect(await published()).toEqual([...values, ...values])
+    },
+  )
+
+  test('commits or fails loudly after a timeout during parsing, and its pool still works', async () => {
+    await open('current')
+    const [{ status }] = await Promise.allSettled([
+      driver.transaction((transaction) => timeOutEarly(transaction)),
+    ])
+    expect(await orders()).toEqual(status === 'fulfilled' ? ['order'] : [])
+    await driver.transaction((transaction) => sluice.publish('t', 'next', { transaction }))
+    expect(await published()).toEqual(['next'])
+  })
+})
+
+/** Inserts an order, and catches a timeout that expires before PostgreSQL has parsed the publish. */
+async function timeOutEarly(
+  transaction: object,
+  run = (text: string): Promise<unknown> => driver.run(transaction, text),
+): Promise<void> {
+  await run(ORDER)
+  await run('SET LOCAL statement_timeout = 1')
+  await codeOf(() => sluice.publish('t', 'x'.repeat(4_000_000), { transaction }))
+}
+
+test('a nested transaction of Prisma cannot hide a timeout during parsing', async () => {
+  driver = openDriver('prisma-7', await use('current'), 1)
+  closers.add('prisma', () => driver.close())
+  const committed = driver.transaction(async (transaction) => {
+    await driver.run(transaction, ORDER)
+    await codeOf(() =>
+      (transaction as PrismaClient).$transaction((nested) => timeOutEarly(nested), {
+        maxWait: 60_000,
+        timeout: 60_000,
+      }),
+    )
+  })
+  await expect(committed).rejects.toMatchObject({ code: 'P2028' })
+  expect(await orders()).toEqual([])
+})
+
+describe('with a Kysely dialect that ignores a rollback at the commit', () => {
+  let statements: string[]
+  let db: Kysely<unknown>
+
+  beforeEach(async () => {
+    const connection = new pg.Client(await use('current'))
+    await connection.connect()
+    closers.add('connection', () => connection.end())
+    statements = []
+    const query = async (text: string) => {
+      statements.push(text)
+      return { rows: (await connection.query<object>(text)).rows }
+    }
+    const pool = { connect: () => Promise.resolve({ query, release: () => undefined }) }
+    db = new Kysely({ dialect: new PostgresDialect({ pool: pool as never }) })
+  })
+
+  test('the commit fails after a timeout during parsing', async () => {
+    await expect(
+      db
+        .transaction()
+        .execute((transaction) => timeOutEarly(transaction, (text) => sql.raw(text).execute(transaction))),
+    ).rejects.toThrow('A write to the outbox has aborted this transaction')
+  })
+
+  test('invalid input sends no statement', async () => {
+    await db.transaction().execute(async (transaction) => {
+      const calls = [
+        ...INVALID.map((options) => () => sluice.publish('t', '', { ...options, transaction })),
+        () => sluice.publish('a b', '', { transaction }),
+        () => sluice.cancel('t', '', { transaction }),
+      ]
+      expect(await Promise.all(calls.map(codeOf))).toEqual(calls.map(() => 'INVALID_MESSAGE'))
+    })
+    expect(statements).toEqual(['begin', 'commit'])
+  })
+
+  test('a batch takes one statement and one subtransaction', async () => {
+    await db.transaction().execute((transaction) => sluice.cancel('other', 'a', { transaction }))
+    statements = []
+    const messages = Array.from({ length: 500 }, (_, value) => ({ value }))
+    await db.transaction().execute((transaction) => sluice.publishAll('t', messages, { transaction }))
+    expect(statements).toEqual(['begin', expect.stringContaining('sluice.outbox_try'), 'commit'])
+    expect(
+      await column(
+        "SELECT count(*) || ' in ' || count(DISTINCT xmin::text) FROM sluice.outbox WHERE topic = 't'",
+      ),
+    ).toEqual(['500 in 1'])
+  })
+
+  test('the library of 0.7.0 publishes with the current schema', async () => {
+    const released = new (await releasedClient('0.7.0')).Sluice(CLUSTER_URL)
+    closers.add('client', () => released.close())
+    await db
+      .transaction()
+      .execute((transaction) => released.publish('t', 'old', { expiresInMs: 5, transaction }))
+    expect(await published()).toEqual(['old'])
+  })
+})

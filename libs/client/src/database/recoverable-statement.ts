@@ -1,0 +1,41 @@
+/* PostgreSQL turns the COMMIT of an aborted transaction into a rollback, which most drivers report as a success. */
+import { runCaught } from './caught-statement.js'
+import type { Driver, Run } from './drivers/driver.js'
+import { runInSavepoint } from './savepoint.js'
+import { ABORTED, hasSqlState, isAborted } from './sql-state.js'
+
+/** By transaction. It resolves when all of its statements so far have ended. */
+const settled = new WeakMap<object, Promise<void>>()
+
+/**
+ * Runs a statement whose failure does not abort the transaction. A timeout can still abort it outside the protected part, such as
+ * during parsing, and its commit then fails.
+ */
+export async function runRecoverably(driver: Driver, transaction: object, statement: string): Promise<void> {
+  const own = attempt(driver, transaction, statement)
+  settled.set(
+    transaction,
+    Promise.allSettled([settled.get(transaction), own]).then(() => undefined),
+  )
+  try {
+    await own
+  } catch (error) {
+    // `Promise.all` rejects with the first error, and a commit must not overtake the recovery from another.
+    await settled.get(transaction)
+    throw error
+  }
+}
+
+async function attempt(driver: Driver, transaction: object, statement: string): Promise<void> {
+  // If the connection is lost, the first error is the useful one.
+  const abandon = (): Promise<unknown> => driver.abandon(transaction).catch(() => undefined)
+  const run: Run = async (sql) => await driver.run(transaction, sql)
+  if (driver.runsScripts(transaction)) return runInSavepoint(run, statement, abandon)
+  const runOrAbandon: Run = (sql) =>
+    run(sql).catch(async (error: unknown) => {
+      // The application may recover from an error of its own, with a savepoint.
+      if (!hasSqlState(error, ABORTED) && (await isAborted(run))) await abandon()
+      throw error
+    })
+  return runCaught(runOrAbandon, driver.describe(transaction).identity, statement)
+}

@@ -49,11 +49,12 @@ GROUPS = {
             "max_deliveries": 7,
             "dead_letter_topic": "graves",
             "result_retention": 90,
+            "expired_retention": 600,
             "auto_offset_reset": "none",
         }
         | {"start": NOW - timedelta(hours=1)},
         {"deliveries_max": 7, "dead_letter_topic": "graves", "result_retention_ms": 90_000}
-        | {"auto_offset_reset": "none"},
+        | {"auto_offset_reset": "none", "expired_retention_ms": 600_000},
     ),
 }
 

@@ -85,3 +85,42 @@ test('jobs can expire only from level 8 on, and those that 0.6.0 stored never do
     if (started.push(text) === 2) break
   expect(started).toEqual(['old', 'new'])
 }, 240_000)
+
+test('from level 9 on, retention deletes the jobs that 0.7.0 has expired, but not its failures', async () => {
+  const postgresUrl = process.env['SLUICE_TEST_POSTGRES_URL'] ?? ''
+  const cluster = await MixedCluster.start(releasedBuild('0.7.0'), postgresUrl, 1)
+  closers.add('cluster', () => cluster.destroy())
+  const sluice = new Sluice(`http://127.0.0.1:${cluster.loadBalancer.plan.port}`, { timeoutMs: WAIT_MS })
+  closers.add('client', () => sluice.close())
+  const stores = (values: readonly string[]) =>
+    eventually(async () => {
+      const query = `SELECT value FROM messages WHERE topic LIKE 'codes%' ORDER BY topic, message_offset`
+      expect((await sluice.request('POST', '/broker/1/sql', { query }))['rows']).toEqual(
+        [...values, ...values].map((value) => [value]),
+      )
+    }, WAIT_MS)
+  const setRetention = () => sluice.request('PATCH', '/groups/workers', { expired_retention_ms: 1000 })
+  await sluice.createTopic('codes', { partitions: 1, retentionAckedMs: 1 })
+  const stop = new AbortController()
+  const failing = sluice.work(
+    'codes',
+    { maxDeliveries: 1, onError: () => undefined, signal: stop.signal },
+    () => {
+      throw new Error('expired')
+    },
+  )
+  await sluice.publish('codes', 'failed')
+  await stores(['failed'])
+  await sluice.publish('codes', 'late', { expiresAt: new Date('2001-01-01') })
+  await stores(['failed', 'late'])
+  stop.abort()
+  await failing
+
+  await Promise.all(cluster.processes().map((one) => one.stop('SIGKILL')))
+  const env = { BROKER_RETENTION_CHECK_MS: '100', BROKER_RETENTION_ACKED_MS_MIN: '0' }
+  await Promise.all(cluster.processes().map((one) => one.start(currentBuild(), env)))
+  await expect(setRetention()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  await eventually(() => sluice.request('PATCH', '/settings', { feature_level: 9 }), WAIT_MS)
+  await setRetention()
+  await stores(['failed'])
+}, 240_000)

@@ -30,6 +30,7 @@ import type { OutcomeCheck } from './jobs/outcome-check.js'
 import type { Verification } from './verification/open-verification.js'
 import type { StoredFailures } from './dead-letters/stored-failures.js'
 import type { AckedRetention } from './retention/acked-retention.js'
+import type { ExpiredRetention } from './retention/expired-retention.js'
 
 export interface BackgroundWorkParts extends Pick<
   MemberParts,
@@ -57,6 +58,7 @@ export interface BackgroundWorkParts extends Pick<
   readonly health: Pick<Health, 'fitness' | 'tasks'>
   readonly joining: readonly BackgroundTask[]
   readonly ackedRetention: AckedRetention
+  readonly expiredRetention: ExpiredRetention
   readonly failures: Pick<StoredFailures, 'check' | 'isIdle'>
   readonly schedulers: Schedulers
   readonly keyQueues: KeyQueues
@@ -204,6 +206,11 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'retention of finished messages',
       everyMs: config.retentionCheckMs,
       run: (signal) => parts.ackedRetention.enforce(signal),
+    },
+    {
+      name: 'retention of expired jobs',
+      everyMs: config.retentionCheckMs,
+      run: (signal) => parts.expiredRetention.enforce(signal),
     },
     {
       name: 'failures and their dead letters',

@@ -47,6 +47,7 @@ import { StoredFailures } from './dead-letters/stored-failures.js'
 import { DeadLetterIndex } from './dead-letters/dead-letter-index.js'
 import { ManagerVersions } from './metadata/manager-versions.js'
 import { AckedRetention } from './retention/acked-retention.js'
+import { ExpiredRetention } from './retention/expired-retention.js'
 
 /**
  * Wires together the components that exist only while the broker is a cluster member, and starts and stops them in
@@ -204,11 +205,15 @@ export class ClusterMember {
       reader: fetches.reader,
       checkMs: parts.config.retentionCheckMs,
     })
-    const ackedRetention = new AckedRetention({
+    const retentionParts = {
       ...queueParts,
-      readBatches: (groupId, offset, bytesMax) => stores.batches.read(groupId, offset, bytesMax),
-      kafkaOffsets: (some) => this.#kafka.groups.lowestOffsets(some),
+      readBatches: (groupId: number, offset: number, bytesMax: number) =>
+        stores.batches.read(groupId, offset, bytesMax),
       periodMsMin: parts.config.retentionAckedMsMin,
+    }
+    const ackedRetention = new AckedRetention({
+      ...retentionParts,
+      kafkaOffsets: (some) => this.#kafka.groups.lowestOffsets(some),
     })
     this.#tasks = new BackgroundTasks(
       backgroundWork({
@@ -223,6 +228,7 @@ export class ClusterMember {
         health: this.health,
         joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
+        expiredRetention: new ExpiredRetention({ ...retentionParts, client }),
         failures,
         schedulers,
         keyQueues: fetches.keyQueues,

@@ -22,7 +22,7 @@ export const ORDINARY_WORDS =
 /** Options that select nothing, and that programs share between their workers and other calls. */
 export const SHARED_OPTIONS =
   setOf(`signal timeout timeoutMs logger onError onRetry onProgress onSkipped concurrency batchSize
-  prefetch aheadMax results resultRetentionMs leaseMs handlerTimeoutMs maxDeliveries deliveriesMax deadLetterTopic onDeadLetter
+  prefetch aheadMax results resultRetentionMs expiredRetentionMs leaseMs handlerTimeoutMs maxDeliveries deliveriesMax deadLetterTopic onDeadLetter
   backoffMs retryDelayMs retryBackoff retryDelayMaxMs retryJitter rateLimit keyRateLimit sharedRateLimit keyConcurrency`)
 
 /** In a table row, these usually describe the data, not its delivery. */

@@ -48,6 +48,7 @@ test('every group setting has an option, which is validated and sent as its API 
     keyRateLimit: 8,
     resultRetentionMs: 9000,
     filter: { key: { not: ['a', { prefix: 'b' }] } },
+    expiredRetentionMs: 9500,
   }
   const body = await registrationWith(options)
   const settings = groupSettings()

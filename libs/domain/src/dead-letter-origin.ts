@@ -49,6 +49,8 @@ export interface Origin {
   readonly consumerId: number
   /** When the last attempt was delivered, or the job expired without one, or else 0. It distinguishes the failures of one job. */
   readonly attemptAt: number
+  /** The job missed its deadline. Version 0.7.0 recorded that only for a job without an attempt. */
+  readonly hasExpired?: true
 }
 
 export function headerTextOf({ headers }: RecordData, name: string): string | undefined {
@@ -73,6 +75,9 @@ export function originOf(record: RecordData, isInMovedBatch: boolean): Origin | 
       Date.parse(textOf(DEAD_LETTER_HEADERS.deliveredAt)?.split(',').at(-1) ?? '') ||
       Date.parse(textOf(DEAD_LETTER_HEADERS.expiredAt) ?? '') ||
       0,
+    // A handler can fail with the same error text.
+    ...(textOf(DEAD_LETTER_HEADERS.error) === 'expired' &&
+      textOf(DEAD_LETTER_HEADERS.expiredAt) !== undefined && { hasExpired: true }),
   }
 }
 

@@ -164,6 +164,8 @@ export const FEATURE_LEVELS = {
   earlyFailures: 9,
   /** An expired job keeps its handler's last error, and the ack id of a job with a deadline has its retry delay. */
   expiryErrors: 9,
+  /** The dead letter of an expired job does not keep its original, and a group can limit how long it is kept itself. */
+  expiredRetention: 9,
 }
 
 export type Feature = keyof typeof FEATURE_LEVELS

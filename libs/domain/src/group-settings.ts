@@ -203,6 +203,16 @@ export const GROUP_SETTINGS = {
       'With `ack: each`: the consumer receives only the messages whose `headers` and `key` match. Each field is a string, `{"prefix": string}`, a list of those, or `{"not": ...}` around any of these. The filter of a group cannot change.',
     response: 'The filter on headers and the key, in sorted form. Absent if there is none.',
   },
+  expiredRetentionMs: {
+    type: { kind: 'ms', min: 1000, max: 3650 * DAY_MS },
+    level: FEATURE_LEVELS.expiredRetention,
+    field: 'expired_retention_ms',
+    request:
+      'With `ack: each`: how long the dead letter of an expired job is kept, in milliseconds. Brokers keep it for at least `BROKER_RETENTION_ACKED_MS_MIN` (ten minutes). Other dead letters are not affected. The default is no limit.',
+    response:
+      'How long the dead letter of an expired job is kept, in milliseconds. Absent if there is no limit.',
+    flag: ['--expired-retention <time>', 'how long the dead letter of an expired job is kept, such as 1d'],
+  },
 } as const satisfies Record<string, Definition>
 
 type Table = typeof GROUP_SETTINGS

@@ -83,6 +83,7 @@ export { takeoverConflict } from './state/takeover-conflicts.js'
 export { removalFence } from './compat/closing-seek.js'
 export { commandsBeforeDeletion, dependentPredecessor } from './state/compat/deleted-group.js'
 export {
+  expiredRetentionMsOf,
   checkNotReplaced,
   consumerIdOfGroup,
   isPartlyReplaced,

@@ -126,7 +126,7 @@ export class BatchCompactor {
    */
   add(
     bytes: Uint8Array,
-    { isAborted = false, only }: { isAborted?: boolean; only?: ReadonlySet<number> } = {},
+    { isAborted = false, only }: { isAborted?: boolean; only?: Pick<ReadonlySet<number>, 'has'> } = {},
   ): Uint8Array | undefined {
     const header = readBatchHeader(bytes)
     const { baseOffset, lastOffsetDelta } = header

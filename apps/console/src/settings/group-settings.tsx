@@ -42,6 +42,12 @@ const INPUTS: Record<Exclude<keyof Values, 'order' | 'filter'>, Input> = {
     warning: 'Results that are older than the retention are deleted, and their jobs become unknown.',
     appliesTo: ({ ack }) => ack === 'each',
   },
+  expired_retention_ms: {
+    label: 'Retention of expired jobs (ms)',
+    format: duration,
+    warning: 'The dead letters of jobs that expired longer ago are deleted. Other dead letters are kept.',
+    appliesTo: ({ ack }) => ack === 'each',
+  },
   auto_offset_reset: { label: 'Auto offset reset', choices: ['earliest', 'none'] },
 }
 

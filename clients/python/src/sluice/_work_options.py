@@ -72,6 +72,8 @@ class WorkOptions(TypedDict, total=False):
     key_rate_limit: float | None
     #: How long the outcome of a job is kept. Default: one day.
     result_retention: Duration | None
+    #: How long the dead letter of an expired job is kept, at least ten minutes. Default: no limit.
+    expired_retention: Duration | None
     #: `none` fails the worker if retention has deleted messages that it had not received.
     auto_offset_reset: Literal["earliest", "none"] | None
 
@@ -152,6 +154,7 @@ _DURATIONS: Mapping[str, checks.Check] = {
     "retry_delay": partial(to_ms, high=DAY),
     "retry_delay_max": partial(to_ms, high=DAY),
     "result_retention": partial(to_ms, low=1, high=30 * DAY),
+    "expired_retention": partial(to_ms, low=1, high=3650 * DAY),
 }
 _GROUP_CHECKS: Mapping[str, checks.Check] = {
     "start": _start,

@@ -81,6 +81,8 @@ export interface Group {
   readonly jobs: Map<string, Expectation>
   /** The messages whose dead letter must exist, by name. */
   readonly letters: Set<string>
+  /** The jobs that are past their deadline, but have failed for another reason. */
+  lateFailures?: Set<string>
 }
 
 /** The model of a topic. It is plain data, which a backup clones. */

@@ -28,6 +28,7 @@ export interface Letter {
   readonly consumerId: number
   /** When the job was delivered, which tells its failures apart. */
   readonly deliveredAt: string
+  readonly hasExpired: boolean
   readonly message: Message
 }
 
@@ -93,6 +94,7 @@ export function lettersOf(topic: Topic, records: readonly StoredMessage[]): read
       place: { topic: topicOfPartition(partition), partition, offset },
       consumerId,
       deliveredAt: headerOf(record, 'dead-letter-delivered-at'),
+      hasExpired: headerOf(record, 'dead-letter-error') === 'expired',
       message,
     }
   })

@@ -89,7 +89,9 @@ export class Swarm {
 
   /** Draws some of the seed's enabled options. */
   options(kind: OptionKind, topic: string): Fields {
-    const candidates = Object.keys(OPTIONS[kind]).filter((name) => this.enabled.has(`${kind}.${name}`))
+    const candidates = Object.entries(OPTIONS[kind]).flatMap(([name, { level = 0 }]) =>
+      this.enabled.has(`${kind}.${name}`) && level <= this.featureLevel ? name : [],
+    )
     return drawFields(this.random, OPTIONS[kind], candidates, topic)
   }
 

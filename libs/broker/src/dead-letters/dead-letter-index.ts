@@ -27,6 +27,7 @@ export interface IndexedLetter {
   readonly consumerId: number
   /** See `Origin`. */
   readonly attemptAt: number
+  readonly hasExpired: boolean
 }
 
 interface Scan {
@@ -38,6 +39,8 @@ interface Scan {
   /** The erased offsets from `from` on, when `letters` was last filtered. */
   erasedCount: number
   expiresAtMs: number
+  /** The partition had too many messages to index those of expired jobs. */
+  omitsExpired?: true
 }
 
 /** The dead letters that one partition had at an update. */
@@ -50,6 +53,8 @@ export interface DeadLetterIndexParts {
   readonly client: Pick<PartitionClient, 'position' | 'read'>
   readonly source: { readonly state: MetadataState }
   readonly clock: Clock
+  /** The default is `INDEXED_LETTERS_MAX`. */
+  readonly lettersMax?: number
 }
 
 /** Maximum number of messages in a dead-letter partition that is indexed. At this limit, its index takes 70 MB. */
@@ -88,7 +93,7 @@ export class DeadLetterIndex {
   }
 
   /** Returns the topics that can have dead letters of a partition. */
-  topicsOf({ topic }: PartitionInfo): readonly TopicInfo[] {
+  topicsOf({ topic }: { readonly topic: string }): readonly TopicInfo[] {
     const { state } = this.#parts.source
     // A change of the dead-letter topic below feature level 6 left no record, so the default one is always included.
     const names = new Set([`${topic}.dead`, ...(state.topic(topic)?.formerDeadLetterTopics ?? [])])
@@ -103,10 +108,15 @@ export class DeadLetterIndex {
 
   /**
    * Indexes every dead letter that was stored before this call, and has not been redriven, discarded or deleted.
+   * @param mayOmitExpired lets the update succeed however many expired jobs there are
    * @throws BrokerError if the index is incomplete; the next update resumes
    */
-  async update(topic: TopicInfo, signal?: AbortSignal): Promise<readonly LetterView[]> {
-    const run = (): Promise<readonly LetterView[]> => this.#update(topic, signal)
+  async update(
+    topic: TopicInfo,
+    signal?: AbortSignal,
+    mayOmitExpired = false,
+  ): Promise<readonly LetterView[]> {
+    const run = (): Promise<readonly LetterView[]> => this.#update(topic, signal, mayOmitExpired)
     const update = this.#updates.get(topic.name)?.then(run, run) ?? run()
     this.#updates.set(topic.name, update)
     try {
@@ -181,8 +191,12 @@ export class DeadLetterIndex {
     }
   }
 
-  async #update({ partitions, settings }: TopicInfo, signal?: AbortSignal): Promise<readonly LetterView[]> {
-    const { client, clock } = this.#parts
+  async #update(
+    { partitions, settings }: TopicInfo,
+    signal: AbortSignal | undefined,
+    mayOmitExpired: boolean,
+  ): Promise<readonly LetterView[]> {
+    const { client, clock, lettersMax = INDEXED_LETTERS_MAX } = this.#parts
     const offsets = () => Promise.all(partitions.map(({ groupId }) => client.position(groupId, 0, TIME)))
     // A redrive appends a dead letter that it skips, possibly to another partition, and then deletes the first copy.
     // One of the two is in the scanned ranges, because every start is read before any end.
@@ -190,6 +204,11 @@ export class DeadLetterIndex {
     const ends = partitions.length === 1 ? starts : await offsets()
     const views: LetterView[] = []
     for (const [i, partition] of partitions.entries()) {
+      const [{ logStart }, { end }] = [starts[i]!, ends[i]!]
+      const isTooLarge = end - logStart - erasedOf(partition).count(logStart, end) > lettersMax
+      if (isTooLarge && !mayOmitExpired) throw tooLarge(partition, lettersMax)
+      if (!isTooLarge && this.#scans.get(partition.groupId)?.omitsExpired === true)
+        this.#scans.delete(partition.groupId)
       const expiresAtMs = clock.monotonic() + SCAN_MS
       const scan: Scan = this.#scans.get(partition.groupId) ?? {
         letters: new Map(),
@@ -200,8 +219,9 @@ export class DeadLetterIndex {
       }
       this.#scans.set(partition.groupId, scan)
       if (!isSparse(settings)) scan.expiresAtMs = expiresAtMs
-      dropGone(scan, starts[i]!.logStart, erasedOf(partition))
-      await this.#extend(scan, partition, ends[i]!.end, signal)
+      dropGone(scan, logStart, erasedOf(partition))
+      if (isTooLarge) omitExpired(scan)
+      await this.#extend(scan, partition, end, signal)
       views.push({ partition, scan, from: scan.from, to: scan.to, letters: new Map(scan.letters) })
     }
     return views
@@ -216,10 +236,10 @@ export class DeadLetterIndex {
 
   async #extend(scan: Scan, partition: PartitionInfo, end: number, signal?: AbortSignal): Promise<void> {
     const { groupId, name } = partition
-    if (end - scan.from - erasedOf(partition).count(scan.from, end) > INDEXED_LETTERS_MAX)
-      throw new BrokerError('OVERLOADED', `${name} has more than ${INDEXED_LETTERS_MAX} messages`)
+    const { lettersMax = INDEXED_LETTERS_MAX } = this.#parts
     for (let reads = 0; scan.to < end; reads++) {
       signal?.throwIfAborted()
+      if (scan.omitsExpired === true && letterCount(scan) >= lettersMax) throw tooLarge(partition, lettersMax)
       if (reads === READS_MAX) throw new BrokerError('OVERLOADED', `${name} has not been read to its end yet`)
       const { batches, to, logStart } = await this.#parts.client.read(
         groupId,
@@ -246,11 +266,11 @@ function addLetters(scan: Scan, partition: PartitionInfo, batch: Uint8Array, to:
   for (const record of decodeRecords(batch)) {
     const { offset } = record
     const origin = offset >= scan.to && offset < to ? originOf(record, isMoved) : undefined
-    if (origin === undefined) continue
+    if (origin === undefined || (scan.omitsExpired === true && origin.hasExpired === true)) continue
     const source = partitionName(origin.topic, origin.number)
     const letters = scan.letters.get(source) ?? []
-    const { topic, offset: originalOffset, consumerId, attemptAt } = origin
-    letters.push({ partition, offset, topic, originalOffset, consumerId, attemptAt })
+    const { topic, offset: originalOffset, consumerId, attemptAt, hasExpired = false } = origin
+    letters.push({ partition, offset, topic, originalOffset, consumerId, attemptAt, hasExpired })
     scan.letters.set(source, letters)
   }
 }
@@ -260,9 +280,26 @@ function dropGone(scan: Scan, logStart: number, erased: ErasedOffsets): void {
   scan.from = Math.max(scan.from, logStart)
   scan.to = Math.max(scan.to, logStart)
   scan.erasedCount = erased.count(scan.from)
+  retain(scan, ({ offset }) => offset >= logStart && !erased.has(offset))
+}
+
+function omitExpired(scan: Scan): void {
+  if (scan.omitsExpired !== true) retain(scan, ({ hasExpired }) => !hasExpired)
+  scan.omitsExpired = true
+}
+
+function retain(scan: Scan, isKept: (letter: IndexedLetter) => boolean): void {
   for (const [source, letters] of scan.letters) {
-    const left = letters.filter(({ offset }) => offset >= logStart && !erased.has(offset))
+    const left = letters.filter(isKept)
     if (left.length === 0) scan.letters.delete(source)
     else if (left.length < letters.length) scan.letters.set(source, left)
   }
+}
+
+function letterCount({ letters }: Scan): number {
+  return [...letters.values()].reduce((sum, { length }) => sum + length, 0)
+}
+
+function tooLarge({ name }: PartitionInfo, lettersMax: number): BrokerError {
+  return new BrokerError('OVERLOADED', `${name} has more than ${lettersMax} messages`)
 }

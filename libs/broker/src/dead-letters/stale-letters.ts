@@ -1,4 +1,5 @@
 import type { PartitionClient } from '@sluice/broker-client'
+import type { GroupId } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
 import type { MetadataSource } from '../metadata/metadata-source.js'
@@ -14,12 +15,22 @@ const ERASED_AT_ONCE = 1000
 const TIME = { timeoutMs: 2000 }
 
 /** Removes the stale dead letters of one partition. @throws BrokerError */
-export async function removeStale(
-  { client, source, clock }: StaleLetterParts,
+export function removeStale(
+  parts: StaleLetterParts,
   { partition: { groupId }, from }: LetterView,
   stale: readonly IndexedLetter[],
 ): Promise<void> {
   const offsets = stale.flatMap(({ partition, offset }) => (partition.groupId === groupId ? offset : []))
+  return removeLetters(parts, groupId, from, offsets)
+}
+
+/** @param from the partition's log start, or an earlier one @throws BrokerError */
+export async function removeLetters(
+  { client, source, clock }: StaleLetterParts,
+  groupId: GroupId,
+  from: number,
+  offsets: readonly number[],
+): Promise<void> {
   const current = source.state.partitionByGroup(groupId)
   if (offsets.length === 0 || current === undefined) return
   const logStart = erasedOf(current).with(offsets).firstKept(from)

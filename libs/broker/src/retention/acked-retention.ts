@@ -34,8 +34,8 @@ interface Queue {
   readonly progress: QueueProgress
   readonly marks: StoredMarks
   readonly deletion: SparseDeletion
-  /** The dead letters and the consumers at the last deletion. */
-  checked?: { readonly views: readonly LetterView[]; readonly consumerIds: string } | undefined
+  /** The dead letters and the rules at the last deletion. */
+  checked?: { readonly views: readonly LetterView[]; readonly rules: string } | undefined
   /** The dead letter that limited the last deletion, at a feature level without `sparseDeletion`. */
   letter?: IndexedLetter | undefined
   /** Why the last deletion could not check the dead letters. */
@@ -150,7 +150,7 @@ export class AckedRetention {
       : letter?.originalOffset === replica.logStart
     if (
       isDone &&
-      checked?.consumerIds === this.#consumerIdsOf(replica.info) &&
+      checked?.rules === this.#rulesOf(replica) &&
       !(await hasChanged(checked.views, replica.info))
     )
       return false
@@ -172,9 +172,11 @@ export class AckedRetention {
 
   async #indexDeadLetters(queues: readonly Queue[], signal: AbortSignal): Promise<Indexed> {
     const indexed = new Map<number, LetterView | BrokerError>()
+    // A level never falls, so `#trim` then ignores expired jobs too.
+    const ignoresExpired = queues.every(({ replica }) => hasFeature(replica.featureLevel, 'expiredRetention'))
     for (const topic of new Set(queues.flatMap(({ replica }) => this.#letters.topicsOf(replica.info)))) {
       signal.throwIfAborted()
-      const views = await this.#letters.update(topic, signal).catch(asBrokerError)
+      const views = await this.#letters.update(topic, signal, ignoresExpired).catch(asBrokerError)
       for (const [i, { groupId }] of topic.partitions.entries())
         indexed.set(groupId, views instanceof BrokerError ? views : views[i]!)
     }
@@ -201,13 +203,14 @@ export class AckedRetention {
     // Messages that have become due since the last sample may have dead letters that the index lacks.
     const checkedBefore = progress.dueBefore
     this.#sample(queue, kafka)
-    queue.checked = { views, consumerIds: this.#consumerIdsOf(info) }
+    queue.checked = { views, rules: this.#rulesOf(replica) }
     const before = Math.min(checkedBefore, replica.stableOffset, progress.dueBefore)
     const isSparse = hasFeature(replica.featureLevel, 'sparseDeletion')
+    const ignoresExpired = hasFeature(replica.featureLevel, 'expiredRetention')
     const offsets = new Set(progress.stalled)
     let oldest: IndexedLetter | undefined
     for (const letter of this.#letters.lettersOf(views, info)) {
-      if (letter.originalOffset < logStart) continue
+      if (letter.originalOffset < logStart || (letter.hasExpired && ignoresExpired)) continue
       offsets.add(letter.originalOffset)
       if (letter.originalOffset < (oldest?.originalOffset ?? Infinity)) oldest = letter
     }
@@ -248,8 +251,9 @@ export class AckedRetention {
     return Array.from(state.consumersOf(topic), (id) => state.consumer(id)!)
   }
 
-  #consumerIdsOf({ topic }: PartitionInfo): string {
-    return [...this.#parts.source.state.consumersOf(topic)].join()
+  /** Returns a text that changes when the same dead letters may keep other messages. */
+  #rulesOf({ info, featureLevel }: PartitionReplica): string {
+    return [featureLevel, ...this.#parts.source.state.consumersOf(info.topic)].join()
   }
 }
 

@@ -22,12 +22,14 @@ const PERIOD_MS = 60_000
 const COUNT = 10
 const topic = toTopicName('jobs')
 const at = 1
+const EXPIRED = { [DEAD_LETTER_HEADERS.error]: 'expired', [DEAD_LETTER_HEADERS.expiredAt]: '2030-01-01' }
 
 let jobs: SingleReplica
 let dead: SingleReplica
 let clock: ManualClock
 let state: MetadataState
 let retention: AckedRetention
+let letters: DeadLetterIndex
 let kafkaOffset: number | undefined
 let requestCount = 0
 /** Each runs once, before the next request of its kind. */
@@ -59,7 +61,7 @@ beforeEach(async () => {
 })
 afterEach(() => Promise.all([jobs.destroy(), dead.destroy()]))
 
-function open(): AckedRetention {
+function open(lettersMax = 1000): AckedRetention {
   const hook = async (name: Parameters<typeof hooks.get>[0]): Promise<void> => {
     const run = hooks.get(name)
     hooks.delete(name)
@@ -67,7 +69,8 @@ function open(): AckedRetention {
   }
   const { groupId } = jobs.info
   const source = { state, refresh: () => hook('refresh') }
-  const letters = new DeadLetterIndex({
+  letters = new DeadLetterIndex({
+    lettersMax,
     source,
     clock,
     client: {
@@ -113,11 +116,17 @@ async function finish(consumerId: number, from = 0, to = COUNT): Promise<number>
   return consumerId
 }
 
-async function storeLetter(consumerId: number, offset: number, originHeader = ORIGIN_HEADER): Promise<void> {
+async function storeLetter(
+  consumerId: number,
+  offset: number,
+  originHeader = ORIGIN_HEADER,
+  more = {},
+): Promise<void> {
   const headers = Object.entries({
     [originHeader]: 'jobs.1',
     [DEAD_LETTER_HEADERS.offset]: offset,
     [DEAD_LETTER_HEADERS.consumer]: consumerId,
+    ...more,
   }).map(([key, value]) => ({ key, value: Buffer.from(String(value)) }))
   await dead.replica
     .leader()
@@ -339,4 +348,28 @@ test('an open transaction holds its own messages, and the originals of the dead 
   expect(await period()).toBe(3)
   await dead.replica.leader().trim(2)
   expect(await period()).toBe(COUNT)
+})
+
+test('an expired job keeps no message, even if there are too many to index', async () => {
+  retention = open(5)
+  const mail = await finish(register('mail'))
+  await storeLetter(mail, 3, ORIGIN_HEADER, { [DEAD_LETTER_HEADERS.error]: 'expired' })
+  await storeLetter(mail, 0, ORIGIN_HEADER, EXPIRED)
+  await letters.update(state.topic('failed')!)
+  for (const offset of [1, 2, 4, 5, 6]) await storeLetter(mail, offset, ORIGIN_HEADER, EXPIRED)
+  await storeLetter(mail, 7)
+  await round()
+  expect([await left(PERIOD_MS), holders()]).toEqual([[3, 7], []])
+  // Other users of the index must not take the expired jobs for discarded.
+  await expect(letters.update(state.topic('failed')!)).rejects.toThrow('has more than 5 messages')
+  await dead.replica.leader().trim(5)
+  const found = letters.lettersOf(await letters.update(state.topic('failed')!), jobs.info)
+  expect(found.map(({ originalOffset }) => originalOffset)).toEqual([5, 6, 7])
+})
+
+test('too many failures to index keep every message', async () => {
+  retention = open(2)
+  const mail = await finish(register('mail'))
+  for (const offset of [5, 6, 7]) await storeLetter(mail, offset)
+  expect([await period(), holders()]).toEqual([0, [expect.stringContaining('has more than 2 messages')]])
 })

@@ -85,6 +85,7 @@ const CONSUMER = {
   keyConcurrency: integer(0, 10_000),
   keyRateLimit: number(0, 1_000_000),
   resultRetentionMs: integer(1000, 30 * DAY_MS),
+  expiredRetentionMs: integer(1000, 3650 * DAY_MS),
   filter: messageFilter,
   signal: abortSignal,
   prefetch,

@@ -64,6 +64,11 @@ export interface GroupOptions {
   /** How long a job's result, failure or cancellation is kept. 1 second to 30 days, in milliseconds. Default: one day. */
   readonly resultRetentionMs?: number | undefined
   /**
+   * How long the dead letter of an expired job is kept, in milliseconds. Brokers keep it for at least ten minutes. Other
+   * dead letters are not affected. Default: no limit.
+   */
+  readonly expiredRetentionMs?: number | undefined
+  /**
    * Delivers only the messages whose headers and key match, such as `{ headers: { type: 'order.paid' } }`. The filter
    * of a group cannot change. Default: all messages.
    */

@@ -271,6 +271,7 @@ function groupFields(options: ConsumerOptions): object {
     key_concurrency: options.keyConcurrency,
     key_rate_limit: options.keyRateLimit,
     result_retention_ms: options.resultRetentionMs,
+    expired_retention_ms: options.expiredRetentionMs,
     filter: options.filter,
   }
 }

@@ -74,3 +74,14 @@ export function ownersOf(
     replaced: members.filter((one) => hasFilters && leavesRest(sharesAmong(members, one.id), one)),
   }
 }
+
+/** Returns how long a consumer's expired jobs keep their dead letters. After a split, the longest period applies. */
+export function expiredRetentionMsOf(
+  state: MetadataState,
+  { topic, consumerId }: { readonly topic: string; readonly consumerId: number },
+): number | undefined {
+  const { running, replaced } = ownersOf(state, topic, consumerId)
+  const periodsMs = [...running, ...replaced].map(({ leases }) => leases?.expiredRetentionMs ?? Infinity)
+  const longestMs = Math.max(...periodsMs)
+  return Number.isFinite(longestMs) ? longestMs : undefined
+}

@@ -23,6 +23,7 @@ export function deadLetterMove(
   const noError = part.death === undefined ? EXPIRED_OR_NACKED : LEASE_EXPIRED_ERROR
   const times = attemptTimes.map((ms) => new Date(ms).toISOString()).join()
   const isUntried = part.hasExpired === true && attempts === 0
+  const movedAt = new Date(part.deliveredAt.at(-1) ?? 0).toISOString()
   const about = {
     [DEAD_LETTER_HEADERS.topic]: partition.topic,
     [DEAD_LETTER_HEADERS.partition]: partition.name,
@@ -31,7 +32,7 @@ export function deadLetterMove(
     ...(consumer.groupName === undefined ? {} : { [DEAD_LETTER_HEADERS.group]: consumer.groupName }),
     [DEAD_LETTER_HEADERS.deliveries]: String(attempts),
     [DEAD_LETTER_HEADERS.deliveredAt]: isUntried ? '' : times,
-    ...(isUntried && { [DEAD_LETTER_HEADERS.expiredAt]: times }),
+    ...(part.hasExpired === true && { [DEAD_LETTER_HEADERS.expiredAt]: isUntried ? times : movedAt }),
     [DEAD_LETTER_HEADERS.error]: part.error === '' ? noError : part.error,
     ...(part.lastError !== undefined && { [DEAD_LETTER_HEADERS.lastError]: part.lastError }),
     ...(stack === '' ? {} : { [DEAD_LETTER_HEADERS.stack]: stack }),

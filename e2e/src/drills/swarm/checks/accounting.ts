@@ -12,6 +12,7 @@ import {
 import { hasLetter, observe, type Status, type TopicView } from '../observation.js'
 import type { Swarm } from '../swarm.js'
 import { earliestExpiryOf } from './deadlines.js'
+import { hasOnlyExpiredJobs, recordExpiredLetters } from './expired-jobs.js'
 
 /** A job's state and its dead letter agree within about ten seconds. */
 const GRACE_STEPS_MS = [200, 2000, 10_000]
@@ -33,7 +34,10 @@ const PERMITTED_STATES: Readonly<Partial<Record<Expectation, readonly Status['st
 export async function accountForJobs(swarm: Swarm): Promise<readonly TopicView[]> {
   for (let attempt = 0; ; attempt++) {
     const views = await observe(swarm)
-    for (const view of views) recordExpiry(swarm, view)
+    for (const view of views) {
+      recordExpiredLetters(swarm, view)
+      recordExpiry(swarm, view)
+    }
     const [finding] = views.flatMap((view) =>
       view.topic.groups.flatMap((group) =>
         view.topic.messages.flatMap((message) => checkJob(view, group, message) ?? []),
@@ -116,7 +120,10 @@ function recordExpiry({ journal }: Swarm, view: TopicView): void {
   const { topic } = view
   for (const message of topic.messages) {
     if (message.fate === 'expired' || message.fate === 'withdrawn') continue
-    if (isPresent(view, message) || !(mayExpire(topic, message) || mayHavePassedUnseen(topic, message)))
+    if (
+      isPresent(view, message) ||
+      !(mayExpire(topic, message) || mayHavePassedUnseen(topic, message) || hasOnlyExpiredJobs(view, message))
+    )
       continue
     message.fate = 'expired'
     journal.add(

@@ -1,6 +1,7 @@
 import { Finding } from '../journal.js'
 import { expectationOf, type Group, type Message } from '../ledger.js'
 import type { Status, TopicView } from '../observation.js'
+import { deletesExpired } from './expired-jobs.js'
 
 /** What a command names, and so may change. */
 export interface Scope {
@@ -49,6 +50,7 @@ export function checkIsolation(command: string, scope: Scope, before: TopicView,
       if (!after.stored.has(message) || ['uncertain', 'left'].includes(expectationOf(group, message)))
         continue
       const to = after.statuses.get(group)?.get(message)
+      if (from.error === 'expired' && to?.state === 'unknown' && deletesExpired(after, group)) continue
       if (to !== undefined && !isSpontaneous(from, to))
         throw changed(`${message.name} in group ${group.name}`, from.state, to.state, message)
     }

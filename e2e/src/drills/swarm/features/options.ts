@@ -8,6 +8,8 @@ interface Option {
   /** The request must also have one option of each list. */
   readonly needs?: readonly (readonly string[])[]
   readonly excludes?: readonly string[]
+  /** A cluster at a lower feature level rejects it. */
+  readonly level?: number
 }
 
 export type OptionTable = Readonly<Record<string, Option>>
@@ -51,6 +53,7 @@ const GROUP = withDeclaredRules({
   key_concurrency: { values: [1, 2] },
   key_rate_limit: { values: [20] },
   result_retention_ms: { values: [1000, 60_000] },
+  expired_retention_ms: { values: [1000, 60_000] },
   filter: { values: FILTERS },
 })
 
@@ -129,8 +132,8 @@ export type OptionKind = keyof typeof OPTIONS
 /** Adds an option for each choice of a group setting other than its default, and the orders that a setting needs. */
 function withDeclaredRules(own: OptionTable): OptionTable {
   const table = { ...own }
-  for (const { field, type, orders } of groupSettings()) {
-    const rules = orders === undefined ? {} : { needs: [orders.map((order) => `order=${order}`)] }
+  for (const { field, type, orders, level } of groupSettings()) {
+    const rules = { level, ...(orders && { needs: [orders.map((order) => `order=${order}`)] }) }
     if ('choices' in type) for (const choice of type.choices.slice(1)) table[`${field}=${choice}`] = rules
     else if (field in own) table[field] = { ...own[field], ...rules }
   }

@@ -126,7 +126,8 @@ export const CONSUMING: readonly Limit[] = [
     what: 'Ranges of 32 or more offsets with individually removed dead letters, per partition',
     max: ERASED_RUNS_MAX,
     removedBy: 'Redriving or discarding the older dead letters, or retention',
-    atLimit: 'Removing another one fails with `INVALID_REQUEST`.',
+    atLimit:
+      'Removing another one fails with `INVALID_REQUEST`. `expired_retention_ms` stops 1,024 ranges earlier.',
     meter: {
       name: 'removed_dead_letters_per_partition',
       kind: 'partition',
@@ -136,9 +137,9 @@ export const CONSUMING: readonly Limit[] = [
   {
     what: 'Dead letters per partition of a dead-letter topic',
     max: INDEXED_LETTERS_MAX,
-    removedBy: 'A redrive, a discard or retention',
+    removedBy: 'A redrive, a discard, retention or `expired_retention_ms`',
     atLimit:
-      "A retry by job id can fail, and the source topic's results do not expire by age. `retention_acked_ms` deletes nothing, and the problem `deletion_held` is reported.",
+      "A retry by job id can fail, and the source topic's results do not expire by age. If that many jobs failed without expiring, `retention_acked_ms` deletes nothing, and the problem `deletion_held` is reported.",
     metric: 'sluice_problems',
   },
 ]

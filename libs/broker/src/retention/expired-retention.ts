@@ -1,0 +1,179 @@
+import { BrokerError, decodeRecords, type Origin, originOf, readBatchHeader } from '@sluice/domain'
+import { type Clock, expiryTime } from '@sluice/foundation'
+import { ERASED_RUNS_MAX, erasedOf, expiredRetentionMsOf, type MetadataState } from '@sluice/metadata'
+import { arrivalOf, BatchCompactor } from '@sluice/partition'
+import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.js'
+import { removeLetters, type StaleLetterParts } from '../dead-letters/stale-letters.js'
+import type { MetadataSource } from '../metadata/metadata-source.js'
+import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
+import { canRewrite, type ReadBatches, rewrite, stablePages, type StoredBatch } from './batch-rewrites.js'
+import { stableEndOf } from './stable-batches.js'
+
+interface ExpiredRetentionParts extends StaleLetterParts {
+  readonly source: Pick<MetadataSource, 'state' | 'propose' | 'refresh'>
+  readonly letters: Pick<DeadLetterIndex, 'topicsOf'>
+  readonly replicas: ReadonlyMap<number, PartitionReplica>
+  readonly readBatches: ReadBatches
+  readonly clock: Clock
+  /** A batch is kept for this long, because it holds the idempotency keys of its moves. */
+  readonly periodMsMin: number
+}
+
+/** The retention periods that apply to one dead-letter partition. */
+interface Rules {
+  readonly periodsMs: Set<number>
+  /** Changes whenever a dead letter that was passed may have got a period. */
+  version: string
+}
+
+/** Walks a dead-letter partition for one period, as its batches reach that age. */
+interface Pass {
+  readonly periodMs: number
+  next: number
+  /** When the batch at `next` arrived, if it was too young. */
+  arrivedAt: number
+}
+
+interface DueBatch extends StoredBatch {
+  readonly expired: readonly number[]
+}
+
+/** Pages of about 1 MiB per pass and round. */
+const PAGES_MAX = 256
+/** Leaves room for redrives and discards. */
+const RUNS_MAX = ERASED_RUNS_MAX - 1024
+const NO_KEYS = { offsetOf: () => undefined }
+
+/**
+ * Enforces `expired_retention_ms` in the dead-letter partitions that this broker leads. It removes dead letters as a discard
+ * does, which keeps all counts exact. Those behind an older dead letter are also compacted away, to free their space.
+ */
+export class ExpiredRetention {
+  readonly #parts: ExpiredRetentionParts
+  readonly #terms = new WeakMap<PartitionLeader, { readonly version: string; readonly passes: Pass[] }>()
+  #known:
+    | { readonly state: MetadataState; readonly version: number; readonly rules: Map<number, Rules> }
+    | undefined
+
+  constructor(parts: ExpiredRetentionParts) {
+    this.#parts = parts
+  }
+
+  /** After a failure, the next round continues. */
+  async enforce(signal: AbortSignal): Promise<void> {
+    for (const [groupId, rules] of this.#rules()) {
+      const replica = this.#parts.replicas.get(groupId)
+      if (replica?.isLeading !== true) continue
+      await this.#runPasses(replica.leader(), rules, signal).catch((error: unknown) => {
+        if (!(error instanceof BrokerError)) throw error
+      })
+    }
+  }
+
+  /** By Raft group id. */
+  #rules(): ReadonlyMap<number, Rules> {
+    const { source, letters } = this.#parts
+    const { state } = source
+    if (this.#known?.state === state && this.#known.version === state.topicsVersion) return this.#known.rules
+    const rules = new Map<number, Rules>()
+    for (const { name: topic } of state.topics()) {
+      const consumers = Array.from(state.consumersOf(topic), (id) => state.consumer(id)!)
+      const periodsMs = consumers.flatMap(({ leases }) => leases?.expiredRetentionMs ?? [])
+      if (periodsMs.length === 0) continue
+      const version = consumers
+        .filter(({ leases, groupName }) => (groupName ?? leases?.expiredRetentionMs) !== undefined)
+        .map(({ id, leases, isPaused }) => [id, leases?.expiredRetentionMs, isPaused].join())
+      for (const { groupId } of letters.topicsOf({ topic }).flatMap(({ partitions }) => partitions)) {
+        const own = rules.get(groupId) ?? { periodsMs: new Set(), version: '' }
+        for (const periodMs of periodsMs) own.periodsMs.add(periodMs)
+        own.version += `${version.join(' ')} `
+        rules.set(groupId, own)
+      }
+    }
+    this.#known = { state, version: state.topicsVersion, rules }
+    return rules
+  }
+
+  async #runPasses(
+    leader: PartitionLeader,
+    { periodsMs, version }: Rules,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { replica } = leader
+    if (this.#terms.get(leader)?.version !== version) {
+      const passes = Array.from(periodsMs, (periodMs) => ({ periodMs, next: 0, arrivedAt: 0 }))
+      this.#terms.set(leader, { version, passes })
+    }
+    const { passes } = this.#terms.get(leader)!
+    // A pass that rewrites batches ends the round, so the passes take turns.
+    for (let count = 0; count < passes.length && canRewrite(replica); count++) {
+      const pass = passes.shift()!
+      passes.push(pass)
+      const periodMs = Math.max(pass.periodMs, this.#parts.periodMsMin)
+      const arrivedBy = (expiryTime(this.#parts.clock, periodMs) ?? -Infinity) - periodMs
+      if (Math.max(pass.next, replica.logStart) < stableEndOf(replica) && pass.arrivedAt <= arrivedBy)
+        await rewrite(replica, () => this.#advance(leader, pass, arrivedBy, signal))
+    }
+  }
+
+  async #advance(leader: PartitionLeader, pass: Pass, arrivedBy: number, signal: AbortSignal): Promise<void> {
+    const { replica } = leader
+    // A restarted broker can lead a partition before it has replayed the change that raised a period.
+    await this.#parts.source.refresh()
+    // The previous batch is read again, so that successive rounds do not leave an empty batch each.
+    const from = Math.max(pass.next - 1, replica.logStart)
+    let pageCount = 0
+    for await (const page of stablePages(replica, this.#parts.readBatches, from)) {
+      signal.throwIfAborted()
+      const young = page.find(({ bytes, end }) => end > pass.next && arrivalOf(bytes) > arrivedBy)
+      const due = this.#withExpired(young === undefined ? page : page.slice(0, page.indexOf(young)), pass)
+      if (!(await this.#delete(leader, due))) return
+      pass.next = due.at(-1)?.end ?? pass.next
+      pass.arrivedAt = young === undefined ? 0 : arrivalOf(young.bytes)
+      if (young !== undefined || ++pageCount === PAGES_MAX) return
+    }
+  }
+
+  #withExpired(batches: readonly StoredBatch[], { periodMs, next }: Pass): readonly DueBatch[] {
+    const { state } = this.#parts.source
+    const isDue = (origin: Origin | undefined): boolean =>
+      origin?.hasExpired === true && (expiredRetentionMsOf(state, origin) ?? Infinity) <= periodMs
+    return batches.map((batch) => {
+      const records = batch.isAborted || batch.end <= next ? [] : decodeRecords(batch.bytes)
+      return {
+        ...batch,
+        expired: records.filter((one) => isDue(originOf(one, false))).map(({ offset }) => offset),
+      }
+    })
+  }
+
+  /** Returns false if some of the dead letters, or their bytes, must stay for now. */
+  async #delete(leader: PartitionLeader, batches: readonly DueBatch[]): Promise<boolean> {
+    const { replica } = leader
+    const partition = this.#parts.source.state.partitionByGroup(replica.info.groupId)
+    if (partition === undefined) return false
+    const erased = erasedOf(partition).from(replica.logStart)
+    const offsets = batches
+      .flatMap(({ expired }) => expired)
+      .filter((offset) => offset >= replica.logStart && !erased.has(offset))
+    const isFull = offsets.length > 0 && erased.with(offsets).runs.length > RUNS_MAX
+    if (isFull && offsets[0] !== erased.firstKept(replica.logStart)) return false
+    await removeLetters(this.#parts, partition.groupId, replica.logStart, offsets)
+    for (const replacement of replacementsOf(batches.filter(({ end }) => end > replica.logStart))) {
+      if (replica.shortageFor('reclamation') !== undefined) return false
+      await leader.compact(replacement)
+    }
+    return true
+  }
+}
+
+/** Leaves the batches of other dead letters as they are. */
+function replacementsOf(batches: readonly DueBatch[]): readonly Uint8Array[] {
+  const compactor = new BatchCompactor(NO_KEYS)
+  const made = batches.map(({ bytes, expired }) => {
+    if (expired.length === 0 && readBatchHeader(bytes).recordCount > 0) return compactor.finish()
+    const gone = new Set(expired)
+    return compactor.add(bytes, { only: { has: (offset) => !gone.has(offset) } })
+  })
+  return [...made, compactor.finish()].filter((batch) => batch !== undefined)
+}

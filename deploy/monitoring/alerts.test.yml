@@ -428,6 +428,27 @@ tests:
         alertname: SluiceDeadLetters
         exp_alerts: []
 
+  - name: a failure among expired jobs
+    interval: 1m
+    input_series:
+      - series: 'sluice_dead_letters_total{job="sluice",instance="r1:7201",component="read-manager"}'
+        values: '3+100x11 1204+100x5'
+      - series: 'sluice_expired_jobs_total{job="sluice",instance="r1:7201",component="read-manager"}'
+        values: '0+100x17'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SluiceDeadLetters
+        exp_alerts: []
+      - eval_time: 11m
+        alertname: SluiceDeadLetters
+        exp_alerts: []
+      - eval_time: 13m
+        alertname: SluiceDeadLetters
+        exp_alerts:
+          - exp_labels: { severity: warning, job: sluice }
+            exp_annotations:
+              summary: 'Messages failed and were moved to a dead-letter topic'
+
   - name: clock skew relative to NTP and to Prometheus
     interval: 1m
     input_series:

@@ -157,7 +157,11 @@ groups:
           summary: 'Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} has a growing lag of {{ $value }} messages'
 
       - alert: SluiceDeadLetters
-        expr: sum by (job) (increase(sluice_dead_letters_total[10m])) > 0
+        # Expired jobs are routine. Older read managers do not count them.
+        expr: |
+          sum by (job) (
+            increase((sluice_dead_letters_total - sluice_expired_jobs_total or sluice_dead_letters_total)[10m:30s])
+          ) > 0
         labels: { severity: warning }
         annotations:
           summary: 'Messages failed and were moved to a dead-letter topic'

@@ -148,7 +148,7 @@ function RetryAll({ topic, onDone }: { readonly topic: string; readonly onDone: 
   const question = (
     <p>
       Retry the dead letters of all groups in <strong>{topic}</strong>, the oldest first and up to{' '}
-      {count(REDRIVEN_MAX)}? {RETRY_EFFECT}
+      {count(REDRIVEN_MAX)}? {RETRY_EFFECT} Expired jobs run too.
     </p>
   )
   return <Action label="Retry all" question={question} run={run} />

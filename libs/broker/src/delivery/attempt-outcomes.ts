@@ -31,6 +31,8 @@ export class AttemptOutcomes {
     for (const { requestId, from, to } of messages) {
       const lease = leases.find(from, undefined)
       if (lease?.state !== 'leased' || lease.requestId !== requestId) continue
+      // The move of an expired job is no attempt.
+      if (lease.hasExpired === true) continue
       if (settlement.kind === 'acknowledge' && lease.isDead !== true) {
         this.#byConsumer.set(consumerId, { succeededAt: now })
         return

@@ -35,6 +35,9 @@ const GroupStats = Strict({
   in_flight: Nullable(Count('With `ack: each`: messages whose lease has not expired.')),
   backing_off: Nullable(Count('With `ack: each`: nacked messages that are waiting for a retry.')),
   dead_letters: Nullable(Count("With `ack: each`: the group's messages in its dead-letter topic.")),
+  expired_letters: Type.Optional(
+    Count('The part of `dead_letters` whose jobs expired. Absent if there are none.'),
+  ),
   dead_letter_topic: Nullable(Text("With `ack: each`: the name of the group's dead-letter topic.")),
   problems: List(Problem, 'The problems of the group in this topic, as in `GET /overview`.'),
 })

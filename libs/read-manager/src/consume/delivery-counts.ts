@@ -16,6 +16,7 @@ export class DeliveryCounts {
   }
   lateMessages = 0
   deadLetters = 0
+  expiredJobs = 0
   deadLetterFailures = 0
 
   delivered(messages: number, bytes: number): void {
@@ -52,6 +53,11 @@ export class DeliveryCounts {
       'sluice_dead_letters_total',
       'Messages moved to a dead-letter topic',
       () => this.deadLetters,
+    )
+    metrics.counter(
+      'sluice_expired_jobs_total',
+      'Jobs moved to a dead-letter topic because they missed their deadline; part of sluice_dead_letters_total',
+      () => this.expiredJobs,
     )
     metrics.counter(
       'sluice_dead_letter_failures_total',

@@ -16,7 +16,7 @@ interface DeadLettersParts {
   readonly leaseClient: Pick<LeaseClient, 'settle' | 'fail'>
   readonly clock: Clock
   readonly timeoutMs: number
-  readonly counts: Pick<DeliveryCounts, 'deadLetters' | 'deadLetterFailures'>
+  readonly counts: Pick<DeliveryCounts, 'deadLetters' | 'expiredJobs' | 'deadLetterFailures'>
   readonly logger: Logger
 }
 
@@ -93,6 +93,7 @@ export class DeadLetters {
           const topic = await stored
           await settle({ kind: parks ? 'park' : 'acknowledge' })
           counts.deadLetters += batch.length
+          if (letter.part.hasExpired === true) counts.expiredJobs += batch.length
           logger.info({ ...facts, topic }, 'moved a message to the dead-letter topic')
         } catch (error) {
           counts.deadLetterFailures += batch.length

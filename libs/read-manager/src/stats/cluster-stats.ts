@@ -59,7 +59,10 @@ export class ClusterStats {
     const rows = groups
       .filter(({ stats }) => request.group === undefined || stats.group === request.group)
       .map(({ stats, problem, cause }) => {
-        const letters = stats.dead_letters === 0 ? undefined : deadLetters.get(stats.dead_letter_topic)
+        const letters =
+          stats.dead_letters === (stats.expired_letters ?? 0)
+            ? undefined
+            : deadLetters.get(stats.dead_letter_topic)
         return { ...stats, problems: [cause, problem, letters].filter((one) => one !== undefined) }
       })
     const listed = await withOmittedKafkaGroups(rows, request, { snapshot, kafkaGroups })

@@ -7,17 +7,17 @@ import {
 import type { MessagePosition, StatsRequest } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
-import { erasedOf } from '@sluice/metadata'
 import type { CertificateReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
-import { DeadLetterOwners } from './dead-letter-owners.js'
+import { DeadLetterOwners, type ExpiredLetters } from './dead-letter-owners.js'
 import { type GroupStats, groupStats } from './group-stats.js'
 import type { History } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
 import { certificateProblems } from './problems/certificate-problems.js'
+import { deadLetterProblem, expiredLetterProblem } from './problems/dead-letter-problems.js'
 import { differingVersions, missingListeners } from './problems/deployment-problems.js'
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
-import { deadLetterProblem, groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
+import { groupProblem, idleGroups, mayBeStalled } from './problems/group-problems.js'
 import { HeldPartitions } from './problems/held-partitions.js'
 import { withBrokenLinks } from './problems/link-problems.js'
 import { outOfSyncProblems } from './problems/out-of-sync-brokers.js'
@@ -116,19 +116,24 @@ export class Examiner {
     )
     const uncommitted = new UncommittedGroups(snapshot)
     const [timeOf, clocks] = await Promise.all([
-      this.brokers.times(snapshot, [
-        ...letterPartitions.flatMap(newestMessage),
-        ...timed.flatMap(oldestMessages),
-        ...heldMessages(snapshot),
-        ...uncommitted.messages,
-      ]),
+      this.#owners
+        .update(letterPartitions)
+        .then(() =>
+          this.brokers.times(snapshot, [
+            ...letterPartitions.flatMap((partition) => this.#owners.newestFailure(partition)),
+            ...timed.flatMap(oldestMessages),
+            ...heldMessages(snapshot),
+            ...uncommitted.messages,
+          ]),
+        ),
       this.brokers.clocks(snapshot, this.#parts.clock),
-      this.#owners.update(letterPartitions),
     ])
     const held = new HeldPartitions(snapshot)
     const groups = this.#examineGroups(snapshot, letterTopics, { uncommitted, held }, timeOf)
-    const failing = groups.flatMap(({ stats }) => ((stats.dead_letters ?? 0) > 0 ? [stats] : []))
-    const deadLetters = deadLetterProblems(letterTopics, failing, timeOf, snapshot.at)
+    const failing = groups.flatMap(({ stats }) =>
+      (stats.dead_letters ?? 0) > (stats.expired_letters ?? 0) ? [stats] : [],
+    )
+    const deadLetters = deadLetterProblems(letterTopics, this.#owners, failing, timeOf, snapshot.at)
     const { state } = this.#parts.metadata
     const faultTolerance = faultToleranceOf(snapshot, state, isRefreshed)
     const problems = [
@@ -153,6 +158,9 @@ export class Examiner {
       ...blockedShrinks(snapshot),
       ...idleGroups(snapshot),
       ...deadLetters.values(),
+      ...[...letterTopics].flatMap(
+        ([topic, partitions]) => expiredLetterProblem(state, topic, this.#owners.expired(partitions)) ?? [],
+      ),
       ...groups.toSorted((a, b) => liveLag(b) - liveLag(a)).flatMap(({ problem }) => problem ?? []),
     ]
     problems.push(...outOfSyncProblems(snapshot, this.#history.outOfSync, problems))
@@ -179,16 +187,17 @@ export class Examiner {
     return snapshot.groups.map((group) => {
       const { key, consumer } = group
       const times = oldestMessages(group).map(timeOf)
+      const letters = consumer?.leases && (letterTopics.get(consumer.leases.deadLetterTopic) ?? [])
       const stats = groupStats(group, {
         now,
         lastSeenAt: consumer && this.#lastSeenAt(consumer.id),
         oldestAt:
           times.length === 0 || times.includes(undefined) ? undefined : Math.min(...(times as number[])),
         consumeRate: trends.consumeRate(key),
-        deadLetters:
-          consumer?.leases === undefined
-            ? null
-            : this.#owners.count(consumer.id, letterTopics.get(consumer.leases.deadLetterTopic) ?? []),
+        deadLetters: letters === undefined ? null : this.#owners.count(consumer!.id, letters),
+        expiredLetters: sumOf(
+          this.#owners.expired(letters ?? []).filter((one) => one.consumerId === consumer?.id),
+        ),
       })
       const lastMinute = trends.lastMinute(key)
       const problem =
@@ -239,19 +248,24 @@ function deadLetterTopics(snapshot: Snapshot): ReadonlyMap<string, readonly Part
   )
 }
 
-/** @param failing the groups that have dead letters */
+/** @param failing the groups that have dead letters of jobs which did not expire */
 function deadLetterProblems(
   topics: ReadonlyMap<string, readonly PartitionSnapshot[]>,
+  owners: DeadLetterOwners,
   failing: readonly GroupStats[],
   timeOf: TimeOf,
   now: number,
 ): Examined['deadLetters'] {
   const problems = new Map<string, Problem>()
   for (const [topic, partitions] of topics) {
-    const newestAt = Math.max(...partitions.flatMap(newestMessage).map((one) => timeOf(one) ?? 0), 0)
+    const newest = partitions.flatMap((partition) => owners.newestFailure(partition))
+    const newestAt = Math.max(...newest.map((one) => timeOf(one) ?? 0), 0)
+    const expiredCount = sumOf(owners.expired(partitions))
     const problem = deadLetterProblem({
       topic,
-      count: messageCount(partitions.filter(({ led }) => led !== undefined)) ?? 0,
+      count: (messageCount(partitions.filter(({ led }) => led !== undefined)) ?? 0) - expiredCount,
+      expiredCount,
+      unreadCount: owners.unreadCount(partitions),
       newestAgeMs: now - newestAt,
       groups: [
         ...new Set(
@@ -266,11 +280,8 @@ function deadLetterProblems(
   return problems
 }
 
-/** Returns the newest message of a partition that has not been discarded, if there is one. */
-function newestMessage({ info, led }: PartitionSnapshot): readonly MessagePosition[] {
-  if (led === undefined) return []
-  const offset = erasedOf(info).lastKept(led.end)
-  return offset < led.start ? [] : [[info.groupId, offset]]
+function sumOf(letters: readonly ExpiredLetters[]): number {
+  return letters.reduce((sum, { count }) => sum + count, 0)
 }
 
 /** Returns the oldest unacknowledged message in each partition in which a group has lag. */

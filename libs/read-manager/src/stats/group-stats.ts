@@ -11,6 +11,7 @@ export interface GroupFacts {
   readonly oldestAt: number | undefined
   readonly consumeRate: number | null
   readonly deadLetters: number | null
+  readonly expiredLetters?: number
 }
 
 /** An idle member sends a request at least every 30 seconds, which is the longest long poll. */
@@ -18,7 +19,7 @@ const SILENCE_MS = 40_000
 
 export function groupStats(group: GroupSnapshot, facts: GroupFacts): GroupStats {
   const { name, topic, consumer, kafka, positions } = group
-  const { now, lastSeenAt, oldestAt } = facts
+  const { now, lastSeenAt, oldestAt, expiredLetters = 0 } = facts
   const leases = consumer?.leases
   const named = kafka?.memberCount ?? totalOf(group, 'members') ?? 0
   const isLive = named > 0 || hasAnonymousMember(group, facts)
@@ -42,6 +43,7 @@ export function groupStats(group: GroupSnapshot, facts: GroupFacts): GroupStats 
     in_flight: leases === undefined ? null : totalOf(group, 'inFlight'),
     backing_off: leases === undefined ? null : totalOf(group, 'backingOff'),
     dead_letters: facts.deadLetters,
+    ...(expiredLetters > 0 && { expired_letters: expiredLetters }),
     dead_letter_topic: leases?.deadLetterTopic ?? null,
   }
 }

@@ -38,6 +38,7 @@ export const PROBLEM_KINDS = [
   'group_uncommitted',
   'lag_growing',
   'dead_letters',
+  'expired_letters',
   'results_evicted',
   'deletion_held',
   'shrink_blocked',

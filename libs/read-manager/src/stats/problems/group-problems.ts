@@ -2,14 +2,13 @@ import { FAILING_MESSAGES_MIN } from '@sluice/contracts'
 import type { GroupStats } from '../group-stats.js'
 import type { Trends } from '../history.js'
 import { type GroupSnapshot, omittedGroups, type Snapshot } from '../snapshot.js'
-import { namesText } from './affected-topics.js'
 import { counted, durationText, numberText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
 type Finding = Omit<Problem, 'group' | 'topic'>
 type LastMinute = ReturnType<Trends['lastMinute']>
 
-/** How long a new dead letter, or a group without lag that has lost its members, is reported. */
+/** How long a group without lag that has lost its members is reported. */
 const RECENT_MS = 3_600_000
 /** A lag is not reported as growing while its oldest message is younger than this. */
 const GROWING_AGE_MS = 10_000
@@ -57,31 +56,6 @@ export function idleGroups(snapshot: Snapshot): readonly Problem[] {
         'There are so many idle groups that only the most recently active ones are checked. Delete the groups that are no longer used.',
     },
   ]
-}
-
-/** Reports a dead-letter topic that has recently received a message which is still in it. */
-export function deadLetterProblem(letters: {
-  readonly topic: string
-  readonly count: number
-  readonly newestAgeMs: number
-  /** The groups that are known to have dead letters in the topic, such as `workers in orders`. */
-  readonly groups: readonly string[]
-}): Problem | undefined {
-  const { topic, count, newestAgeMs, groups } = letters
-  if (count === 0 || newestAgeMs >= RECENT_MS) return undefined
-  const origin =
-    groups.length === 1
-      ? `Group ${groups[0]!}`
-      : groups.length > 1
-        ? `Groups ${namesText(groups)}`
-        : 'A consumer'
-  return {
-    kind: 'dead_letters',
-    severity: 'warning',
-    summary: `${topic} has ${counted(count, 'dead letter', 'dead letters')}`,
-    detail: `${origin} could not process ${count === 1 ? 'a message' : 'messages'}, most recently ${durationText(newestAgeMs)} ago. Fix the cause of the error, then redrive or discard the dead letters.`,
-    topic,
-  }
 }
 
 function inactive({ kafka }: GroupSnapshot, stats: GroupStats, now: number): Finding | undefined {

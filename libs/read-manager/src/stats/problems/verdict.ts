@@ -46,6 +46,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   handler_hung: 'groups have a handler that may be hung',
   lag_growing: 'groups have a growing lag',
   dead_letters: 'topics have new dead letters',
+  expired_letters: 'topics keep the dead letters of expired jobs forever',
   results_evicted: 'brokers evict job results early',
   deletion_held: 'topics cannot delete finished messages',
   shrink_blocked: 'topics cannot shrink because of dead consumers',

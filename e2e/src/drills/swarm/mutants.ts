@@ -94,6 +94,15 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['early-deadline'],
   },
   {
+    id: 'confirms-nack-before-failure',
+    bug: 'A final nack is confirmed while its job is still active.',
+    changes: [
+      { file: 'libs/broker/dist/delivery/final-nacks.js', find: 'waitMs > 0 &&', replace: 'false &&' },
+    ],
+    features: ['deadLetter', 'previousLevel'],
+    caughtBy: ['late-failure'],
+  },
+  {
     id: 'delivers-aborted-jobs',
     bug: 'The messages of an aborted Kafka transaction become jobs.',
     changes: [

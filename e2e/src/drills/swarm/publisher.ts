@@ -17,9 +17,10 @@ import { ignoreRejection, type Swarm } from './swarm.js'
 
 type Receipt = Partial<Position> & { readonly duplicate?: true; readonly deliver_at?: number }
 
-export async function publish(swarm: Swarm, topic: Topic): Promise<void> {
+/** @param options the options of the request, instead of random ones */
+export async function publish(swarm: Swarm, topic: Topic, options?: Fields): Promise<void> {
   const { id, key, type } = drawContent(swarm)
-  const fields = swarm.chance(0.35) ? {} : swarm.options('message', topic.name)
+  const fields = options ?? (swarm.chance(0.35) ? {} : swarm.options('message', topic.name))
   const subject = { topic: topic.name, message: id }
   const sentAt = Date.now()
   const content = { message: 'tombstone' in fields ? undefined : id, key, headers: { id, type } }

@@ -1,7 +1,10 @@
 import { SluiceError } from '@sluice/client'
+import type { ResponseOf } from '@sluice/contracts'
 import { pick } from '../pick.js'
 import { jobFinding } from './checks/accounting.js'
 import { latestStartOf } from './checks/deadlines.js'
+import { checkFinalNack } from './checks/final-nacks.js'
+import { retry } from './commands/jobs.js'
 import { type Fields, optionsIn } from './features/option-sets.js'
 import {
   currentGroups,
@@ -13,7 +16,8 @@ import {
   type Topic,
 } from './ledger.js'
 import { identify } from './observation.js'
-import { addressOf, type Lease, type Swarm } from './swarm.js'
+import { publish } from './publisher.js'
+import { addressOf, ignoreRejection, type Lease, type Swarm } from './swarm.js'
 
 const EXTENSION_MS = 30_000
 
@@ -24,9 +28,25 @@ export const HANDLERS: Readonly<Record<string, Handler>> = {
   returnResult: (swarm, lease) =>
     acknowledge(swarm, lease, { [pick(swarm.random, ['results', 'result_errors'])]: { [lease.ackId]: '1' } }),
   deferAck: (swarm, lease) => acknowledge(swarm, lease, { may_wait: true }),
-  fail: (swarm, lease) => settle(swarm, lease, 'nack', swarm.options('nack', lease.group.topic)),
+  fail: (swarm, lease) => nack(swarm, lease, swarm.options('nack', lease.group.topic)),
   postpone: (swarm, lease) => settle(swarm, lease, 'release', swarm.options('release', lease.group.topic)),
-  deadLetter: (swarm, lease) => settle(swarm, lease, 'nack', { dead_letter: true }),
+  deadLetter: (swarm, lease) => nack(swarm, lease, { dead_letter: true }),
+  async deadLetterAndRetry(swarm, lease) {
+    const { group, message } = lease
+    await nack(swarm, lease, { dead_letter: true })
+    await retry(swarm, topicOf(swarm, group), group, message).run().catch(ignoreRejection)
+  },
+  /** Publishes another job with the failed one's dedup key. */
+  async deadLetterAndFallBack(swarm, lease) {
+    const { group, message } = lease
+    await nack(swarm, lease, { dead_letter: true })
+    const keyFields = Object.entries(message.fields).filter(([name]) => name.startsWith('dedup_'))
+    await publish(
+      swarm,
+      topicOf(swarm, group),
+      Object.fromEntries(keyFields.filter(([, value]) => value !== undefined)),
+    )
+  },
   /** Leaves the lease to a later step, or to its expiry. */
   keepRunning: () => Promise.resolve(),
   reportProgress: (swarm, { group, message, ackId }) =>
@@ -63,7 +83,13 @@ export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields
   for (const record of response.messages) {
     const message = identify(swarm, topic, record)
     startJob(swarm, topic, group, message, { attempt: record.delivery_count!, sentAt })
-    swarm.leases.push({ group, message, ackId: record.ack_id!, validUntil: sentAt + response.lease_ms! })
+    swarm.leases.push({
+      group,
+      message,
+      ackId: record.ack_id!,
+      hasDeadline: record.expires_in_ms !== undefined,
+      validUntil: sentAt + response.lease_ms!,
+    })
     swarm.pairs.add(topic.name, optionsIn('consume', fields))
   }
   return response.messages.length
@@ -96,7 +122,7 @@ function recordDelivery(topic: Topic, group: Group, message: Message): void {
 
 export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {}): Promise<void> {
   const { group, message } = lease
-  const isAccepted = await settle(swarm, lease, 'acknowledge', fields)
+  const isAccepted = (await settle(swarm, lease, 'acknowledge', fields)) !== undefined
   const expected = expectationOf(group, message)
   // A seek replays a cancelling job whose handler succeeds, and rejects that ack.
   if (!isAccepted && !(expected === 'cancelling' && lease.validUntil === 0)) return
@@ -109,17 +135,30 @@ export async function acknowledge(swarm: Swarm, lease: Lease, fields: Fields = {
   group.letters.delete(message.name)
 }
 
-/** Returns false if the lease was no longer valid. */
-async function settle(
+async function nack(swarm: Swarm, lease: Lease, fields: Fields): Promise<void> {
+  const sentAt = Date.now()
+  const response = await settle(swarm, lease, 'nack', fields)
+  if (response === undefined) return
+  // A job whose retry would miss its deadline is in `final` too, but fails only when its turn comes.
+  if (fields['dead_letter'] === true || (response.final !== undefined && !lease.hasDeadline))
+    await checkFinalNack(swarm, lease, sentAt)
+}
+
+/** Returns `undefined` if the lease was no longer valid. */
+function settle<Id extends 'acknowledge' | 'nack' | 'release'>(
   swarm: Swarm,
   lease: Lease,
-  operation: 'acknowledge' | 'nack' | 'release',
+  operation: Id,
   fields: Fields,
-): Promise<boolean> {
+): Promise<ResponseOf<Id> | undefined> {
   const { group, message, ackId } = lease
   swarm.leases = swarm.leases.filter((other) => other !== lease)
   const request = swarm.sendAs(group, operation, { ack_ids: [ackId], ...fields }, message)
-  return (await request.catch(ignoreCode('LEASE_EXPIRED'))) !== undefined
+  return request.catch(ignoreCode('LEASE_EXPIRED'))
+}
+
+function topicOf({ topics }: Swarm, group: Group): Topic {
+  return topics.find(({ name }) => name === group.topic)!
 }
 
 function ignoreCode(code: SluiceError['code']): (error: unknown) => undefined {

@@ -103,6 +103,19 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     caughtBy: ['late-failure'],
   },
   {
+    id: 'cancels-for-every-group',
+    bug: 'A delayed job that one group cancels for itself is cancelled for all groups.',
+    changes: [
+      {
+        file: 'libs/read-manager/dist/jobs/job-commands.js',
+        find: 'request.isForAllGroups === false',
+        replace: 'false',
+      },
+    ],
+    features: ['message.delay_ms', 'cancelDelayedJobForGroup'],
+    caughtBy: ['job-lost'],
+  },
+  {
     id: 'delivers-aborted-jobs',
     bug: 'The messages of an aborted Kafka transaction become jobs.',
     changes: [

@@ -66,7 +66,7 @@ export async function compareState(parts: ComparisonParts, page: StatePage): Pro
       ),
     )
     const current = parts.horizonOf(page.groupId)
-    const valid = isOutdated(horizon, current) ? replies.map(({ digests, ...rest }): Reply => rest) : replies
+    const valid = isOutdated(horizon, current) ? replies.map(withoutDigests) : replies
     const missed = valid.filter(({ digests, reason }) => digests === undefined && reason === undefined)
     if (missed.length === 0 || attempt === ATTEMPTS_MAX) return comparisonOf(valid, index)
     const overshoot = Math.max(...missed.map(({ appliedIndex }) => appliedIndex! - index))
@@ -85,6 +85,11 @@ export function reasonOf(error: unknown): string {
   const failure = error instanceof RpcError && error.code === 'REMOTE' ? toBrokerError(error.remote) : error
   const isOtherVersion = failure instanceof BrokerError && failure.code === 'UNSUPPORTED_VERSION'
   return isOtherVersion ? 'its version cannot compare state' : messageOf(failure)
+}
+
+function withoutDigests(reply: Reply): Reply {
+  const { digests, ...rest } = reply
+  return rest
 }
 
 function comparisonOf(replies: readonly Reply[], index: number): Comparison {

@@ -84,7 +84,7 @@ export const TOPIC_COMMANDS: Commands = {
       const { name: topic } = view.topic
       const sentAt = Date.now()
       const { skipped, ...previous } = await swarm.send('runSchedule', { topic, ...SCHEDULE }, { topic })
-      if (skipped === true) checkSkippedRun(swarm, view, previous, sentAt)
+      if (skipped) checkSkippedRun(swarm, view, previous, sentAt)
     },
   }),
 }

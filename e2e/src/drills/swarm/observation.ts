@@ -174,6 +174,6 @@ function headerOf({ headers }: Pick<StoredMessage, 'headers'>, name: string): st
   return (headers as Readonly<Record<string, string>>)[name]!
 }
 
-function topicOfPartition(partition: string): string {
+export function topicOfPartition(partition: string): string {
   return partition.replace(/\.\d+$/, '')
 }

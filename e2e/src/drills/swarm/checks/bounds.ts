@@ -3,7 +3,8 @@ import type { MemoryDatabase } from '@sluice/persistence/testing'
 import { drain } from '../drain.js'
 import { Finding } from '../journal.js'
 import { currentGroups, TOPIC_NAMES } from '../ledger.js'
-import type { Swarm } from '../swarm.js'
+import { lettersOf, readDeadLetterTopics, topicOfPartition } from '../observation.js'
+import { ignoreRejection, type Swarm } from '../swarm.js'
 
 type Tables = ReturnType<MemoryDatabase['snapshot']>
 
@@ -29,6 +30,7 @@ function boundsOf(groupCount: number): Readonly<Record<string, number>> {
 
 /** Lets everything expire, and checks the size of every table. All jobs must have finished. */
 export async function checkBounds(swarm: Swarm): Promise<void> {
+  await discardUnseenFailures(swarm)
   for (const topic of swarm.topics) {
     // A work queue without a group keeps everything.
     const limit = currentGroups(topic).length > 0 ? 'retention_acked_ms' : 'retention_ms'
@@ -41,6 +43,17 @@ export async function checkBounds(swarm: Swarm): Promise<void> {
     if (jumps === JUMPS_MAX) throw finding
     if (jumps % JUMPS_BEFORE_WRITE === 0) await writeEverywhere(swarm)
   }
+}
+
+/** A job can expire, and retention can delete its message, before the test has seen it. Its failure lasts as long as its dead letter. */
+async function discardUnseenFailures(swarm: Swarm): Promise<void> {
+  for (const record of await readDeadLetterTopics(swarm))
+    if (swarm.topics.every((topic) => lettersOf(topic, [record]).length === 0)) {
+      const { partition, offset } = record
+      await swarm
+        .request('discard', { topic: topicOfPartition(partition), partition, offset })
+        .catch(ignoreRejection)
+    }
 }
 
 /** A replica forgets a ticket without a log entry, and deletes its row in the partition's next flush. */

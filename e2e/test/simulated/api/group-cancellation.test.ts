@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals'
-import { type JobListOptions, type Published, type PublishOptions, Sluice } from '@sluice/client'
+import { type JobListOptions, type Published, Sluice } from '@sluice/client'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, FEATURES } from '@sluice/metadata'
@@ -30,9 +30,9 @@ const join = (group: string, more = {}) => joinGroup(sluice, topic, { group, ...
 const replace = (group: string, from: string, type?: string) =>
   join(group, { start: { group: from }, ...(type !== undefined && { filter: { headers: { type } } }) })
 /** A value's first letter is its type. */
-const publish = (value: string, options: PublishOptions = {}) =>
+const publish = (value: string, options: object = {}) =>
   sluice.publish(topic, value, {
-    ...(options.deliverAt === undefined && { delayMs: DELAY_MS }),
+    ...(!('deliverAt' in options) && { delayMs: DELAY_MS }),
     headers: { type: value[0]! },
     ...options,
   })

@@ -88,7 +88,7 @@ export function reasonOf(error: unknown): string {
 }
 
 function withoutDigests(reply: Reply): Reply {
-  const { digests, ...rest } = reply
+  const { digests: _digests, ...rest } = reply
   return rest
 }
 

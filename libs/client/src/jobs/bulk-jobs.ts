@@ -11,7 +11,7 @@ import type {
   CancelledJobs,
   RetriedJobs,
 } from './bulk-options.js'
-import { type JobRequests, ownGroupUnsupported } from './job-requests.js'
+import type { JobRequests } from './job-requests.js'
 
 const boolean = oneOf(true, false)
 const CHECKS = {
@@ -34,14 +34,14 @@ export const checkCancelOptions = checker(
   rejectUnknownOptions,
 )
 
-export async function cancelJobs(
+export function cancelJobs(
   requests: JobRequests,
   options: BulkCancelOptions,
   limits: () => RequestOptions,
 ): Promise<CancelledJobs> {
   const { delayed, forAllGroups, signal } = options
   const fields = { ...selectionOf(options), delayed, for_all_groups: forAllGroups }
-  const counts = await runSteps<CancelledJobs>(options, {
+  return runSteps<CancelledJobs>(options, {
     start: { cancelled: 0, cancelling: 0 },
     send: (after) => requests.cancelMany({ ...fields, after }, { ...limits(), signal }),
     add(sums, reply) {
@@ -55,16 +55,6 @@ export async function cancelJobs(
       }
     },
   })
-  // An older cluster skips the shared jobs instead.
-  if (forAllGroups === false && counts.skipped !== undefined) {
-    const effect =
-      options.dryRun === true ? '' : ` The other ${counts.cancelled} selected jobs were cancelled.`
-    throw ownGroupUnsupported(
-      `It skips ${counts.skipped} delayed jobs that other consumers also receive.${effect}`,
-      { outcome: options.dryRun === true ? 'no' : 'unknown' },
-    )
-  }
-  return counts
 }
 
 export function retryJobs(

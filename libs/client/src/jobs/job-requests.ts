@@ -44,7 +44,8 @@ export class JobRequests {
       const isRejected =
         cause instanceof SluiceError && cause.message.startsWith('unknown field "for_all_groups"')
       if (!isRejected) throw cause
-      throw ownGroupUnsupported('Nothing was cancelled.', { outcome: 'no', cause })
+      const text = 'Cancelling a delayed job for one group needs Sluice 0.8.0. Upgrade the cluster.'
+      throw new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
     })
     return (await supported(sent))['job'] as JobFields
   }
@@ -125,14 +126,6 @@ export class JobRequests {
 export function jobsUnsupported(cause: unknown): SluiceError {
   const text = 'Job status, results and progress need Sluice 0.5.0 and feature level 6. Upgrade the cluster.'
   return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, outcome: 'no', cause })
-}
-
-export function ownGroupUnsupported(
-  effect: string,
-  details: { readonly outcome: 'no' | 'unknown'; readonly cause?: unknown },
-): SluiceError {
-  const text = `Cancelling a delayed job for one group needs Sluice 0.8.0 and feature level 9. ${effect} Upgrade the cluster.`
-  return new SluiceError('UNSUPPORTED_VERSION', text, { retriable: false, ...details })
 }
 
 function supported(sent: Promise<Reply>): Promise<Reply> {

@@ -8,7 +8,7 @@ import type { SimulatedCluster } from '../../simulation/simulated-cluster.js'
 import type { World } from '../../simulation/world/world.js'
 import { type OperationId, USAGES } from './features/operations.js'
 import { drawFields, type Fields, optionsIn } from './features/option-sets.js'
-import { type OptionKind, OPTIONS } from './features/options.js'
+import { type OptionKind, OPTIONS, type OptionTable } from './features/options.js'
 import { UsedPairs } from './features/pairs.js'
 import { Journal, type Subject } from './journal.js'
 import type { Group, Message, Topic } from './ledger.js'
@@ -90,10 +90,11 @@ export class Swarm {
 
   /** Draws some of the seed's enabled options. */
   options(kind: OptionKind, topic: string): Fields {
-    const candidates = Object.entries(OPTIONS[kind]).flatMap(([name, { level = 0 }]) =>
+    const table: OptionTable = OPTIONS[kind]
+    const candidates = Object.entries(table).flatMap(([name, { level = 0 }]) =>
       this.enabled.has(`${kind}.${name}`) && level <= this.featureLevel ? name : [],
     )
-    return drawFields(this.random, OPTIONS[kind], candidates, topic)
+    return drawFields(this.random, table, candidates, topic)
   }
 
   /** Sends a request without recording it. `fields` include the parameters of the path. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { REQUEST_COST } from '../../../libs/broker/dist/kafka/apis/produce-budget.js'
 import { DRAIN_MS_MAX } from '../../../libs/broker/dist/kafka/forwarding/drain-producers.js'
-import { LEADER_WAIT_MS } from '../../../libs/broker/dist/kafka/forwarding/forward-queue.js'
+import { LEADER_WAIT_MS } from '../../../libs/broker/dist/kafka/forwarding/forward-times.js'
 import { ATTEMPTS_IN_FLIGHT_MAX } from '../../../libs/broker/dist/kafka/forwarding/forwarder.js'
 import { PATTERN_LIMITS } from '../../../libs/broker/dist/kafka/groups/topic-patterns.js'
 import { IDLE_MS } from '../../../libs/broker/dist/kafka/kafka-connection.js'

@@ -3,8 +3,11 @@ import { encodeRecordBatch } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
+  ADD_PARTITIONS_TO_TXN,
   API_VERSIONS,
+  END_TXN,
   ErrorCode,
+  FIND_COORDINATOR,
   INIT_PRODUCER_ID,
   PRODUCE,
   SASL_AUTHENTICATE,
@@ -14,6 +17,7 @@ import { WireClient } from '../../../src/harness/kafka-wire-client.js'
 import type { SimulatedBroker } from '../../../src/simulation/simulated-broker.js'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { transactionalBatch } from '../../../src/workload/transactions/producer.js'
 import { ADMIN_KEY, Keys } from './keyed-clients.js'
 
 // Every connection keeps sending to one broker, as a client with outdated metadata does.
@@ -209,4 +213,47 @@ test('a stopping broker stores a batch that crosses the end of its connection', 
   leader.start()
   await cluster.simulated.untilReady([leader])
   await expectStored('crossing', ['before', 'crossed'])
+})
+
+test("only KafkaJS's version of AddPartitionsToTxn is forwarded, with the permissions of its sender", async () => {
+  const [name, transactionalId] = ['added', 'adder']
+  const { others } = await createTopic(name)
+  const bootstrap = await connect(others[0]!)
+  const { coordinator, coordinatorId, producer } = await eventually(async () => {
+    const { nodeId } = await bootstrap.send(FIND_COORDINATOR, 3, { keyType: 1, key: transactionalId })
+    const client = await connect(cluster.simulated.brokers[nodeId - 1]!)
+    const { errorCode, producerId, producerEpoch } = await client.send(INIT_PRODUCER_ID, 1, {
+      transactionalId,
+      transactionTimeoutMs: LIMIT_MS,
+    })
+    expect(errorCode).toBe(NONE)
+    return {
+      coordinator: client,
+      coordinatorId: nodeId,
+      producer: { transactionalId, producerId, producerEpoch },
+    }
+  }, LIMIT_MS)
+  const add = async (
+    version: number,
+    key = publisherKey,
+    producerEpoch = producer.producerEpoch,
+  ): Promise<number> => {
+    const client = await connect(cluster.simulated.brokers[coordinatorId % 3]!, key)
+    const topics = [{ name, partitions: [0] }]
+    const { results } = await client.send(ADD_PARTITIONS_TO_TXN, version, {
+      ...producer,
+      producerEpoch,
+      topics,
+    })
+    return results[0]!.results[0]!.errorCode
+  }
+  expect(await add(3)).toBe(ErrorCode.NOT_COORDINATOR)
+  expect(await add(1)).toBe(NONE)
+  expect(await add(1, await createKey('publish:added'))).toBe(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+  expect(await add(1, publisherKey, producer.producerEpoch + 1)).toBe(ErrorCode.INVALID_PRODUCER_EPOCH)
+  const records = transactionalBatch(producer, 0, [{ value: 'committed' }])
+  const topicData = [{ name, partitionData: [{ index: 0, records }] }]
+  await bootstrap.send(PRODUCE, 7, { transactionalId, acks: -1, topicData })
+  expect((await coordinator.send(END_TXN, 1, { ...producer, committed: true })).errorCode).toBe(NONE)
+  await expectStored(name, ['committed'])
 })

@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => cluster.destroy())
 
 /** Sends to every partition in a loop, and expects each message once and in order. */
-async function whileProducing(
+async function assertLossless(
   topic: string,
   config: ProducerConfig,
   change: (progress: () => Promise<void>) => Promise<void>,
@@ -90,7 +90,7 @@ test.each<[string, ProducerConfig]>([
   ['idempotent', { idempotent: true }],
   ['transactional', { transactionalId: 'moved' }],
 ])('%s producers lose and repeat nothing in a rolling restart', (topic, config) =>
-  whileProducing(topic, config, async (progress) => {
+  assertLossless(topic, config, async (progress) => {
     for (const id of [1, 2]) {
       await setMaintenance(id, true, topic)
       await progress()
@@ -101,7 +101,7 @@ test.each<[string, ProducerConfig]>([
 )
 
 test('brokers that stop without maintenance lose and repeat nothing', () =>
-  whileProducing('stopped', { idempotent: true }, async (progress) => {
+  assertLossless('stopped', { idempotent: true }, async (progress) => {
     for (const id of [1, 2, 3, 4]) {
       await restart(id, progress)
       await setMaintenance(id, false, 'stopped')
@@ -109,7 +109,7 @@ test('brokers that stop without maintenance lose and repeat nothing', () =>
   }))
 
 test('forwarding ends when the producer refreshes its metadata', () =>
-  whileProducing('refreshed', { metadataMaxAge: 3000 }, async (progress) => {
+  assertLossless('refreshed', { metadataMaxAge: 3000 }, async (progress) => {
     const before = await forwardedCount(1)
     await setMaintenance(1, true, 'refreshed')
     await delay(3000)
@@ -146,7 +146,7 @@ test("without KafkaJS's retries, an application that retries whole calls loses n
 })
 
 test('a removed broker forwards without replicas until it stops', () =>
-  whileProducing('removed', { idempotent: true }, async (progress) => {
+  assertLossless('removed', { idempotent: true }, async (progress) => {
     await cluster.api.must('DELETE', '/broker/4')
     await eventually(async () => {
       expect((await cluster.api.must('GET', '/brokers'))['brokers']).toHaveLength(3)

@@ -5,7 +5,7 @@ const PLATFORMATIC = 'platformatic-kafka'
 export class KafkaClient {
   /** From ApiVersions 3 or later, which KafkaJS does not send. */
   softwareName: string | undefined
-  /** The client id of the latest produce request whose batches could be forwarded. */
+  /** The client id of the latest request that could be forwarded. */
   forwardedId: string | undefined
 
   /**

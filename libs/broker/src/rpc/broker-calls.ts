@@ -69,6 +69,7 @@ const HANDLERS: Handlers = {
   STATE_INSPECT: ({ localState }, call) => reading(() => localState.inspect(call)),
 
   FORWARD_BATCHES: ({ kafkaForwarding }, call) => kafkaForwarding.forwarded.store(call),
+  FORWARD_ADD_PARTITIONS: ({ kafkaGroups }, call) => kafkaGroups.addForwarded(call),
   AWAIT_FORWARDS: ({ kafkaForwarding }, { clientId }) => kafkaForwarding.forwarder.awaitAccepted(clientId),
   HOLD_RESPONSES: ({ kafkaForwarding }, call) => kafkaForwarding.holds.hold(call),
 

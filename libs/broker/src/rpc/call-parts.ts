@@ -94,6 +94,7 @@ export interface CallParts {
     groups(raftGroupId: number, query: KafkaGroupsQuery): Promise<RpcResponse<'KAFKA_GROUPS'>>
     change(raftGroupId: number, change: KafkaGroupChange): Promise<void>
     stepTransaction(request: RpcRequest<'TRANSACTION_STEP'>): Promise<RpcResponse<'TRANSACTION_STEP'>>
+    addForwarded(call: RpcRequest<'FORWARD_ADD_PARTITIONS'>): Promise<number>
     pauseCommits(call: RpcRequest<'PAUSE_COMMITS'>): Promise<RpcResponse<'PAUSE_COMMITS'>>
     resumeCommits(call: RpcRequest<'RESUME_COMMITS'>): Promise<RpcResponse<'RESUME_COMMITS'>>
     lowestOffsets(

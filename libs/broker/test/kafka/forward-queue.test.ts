@@ -2,12 +2,8 @@ import { expect, test } from '@jest/globals'
 import { deferred } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { type BatchResult, type Moved, NOT_LEADER } from '../../src/kafka/apis/batch-store.js'
-import {
-  type Attempt,
-  ForwardQueue,
-  LEADER_WAIT_MS,
-  type QueuedBatch,
-} from '../../src/kafka/forwarding/forward-queue.js'
+import { type Attempt, ForwardQueue, type QueuedBatch } from '../../src/kafka/forwarding/forward-queue.js'
+import { LEADER_WAIT_MS } from '../../src/kafka/forwarding/forward-times.js'
 
 const stored = (baseOffset: number): BatchResult => ({ baseOffset, logStartOffset: 0, logAppendTimeMs: -1 })
 const storeAll = (batches: readonly QueuedBatch[]): Attempt =>

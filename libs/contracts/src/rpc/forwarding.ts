@@ -61,4 +61,27 @@ export const FORWARDING_RPCS = {
     request: json.object({ brokerId: json.positive, clientIds: json.array(json.string) }),
     response: emptyJson,
   }),
+  /** Adds partitions to a transaction, and returns Kafka's error code. */
+  FORWARD_ADD_PARTITIONS: brokerRpc({
+    method: 523,
+    retry: 'once',
+    request: json.object({
+      transactionalId: json.string,
+      /** In decimal. */
+      producerId: json.string,
+      epoch: json.number,
+      /** Raft group ids. */
+      partitions: json.array(json.natural),
+      topics: json.array(json.string),
+      sender: json.object({
+        tenant: json.optional(json.string),
+        scopes: json.optional(json.array(json.string)),
+        isToken: json.boolean,
+        isOperator: json.boolean,
+        mayPublishAny: json.boolean,
+        mayView: json.boolean,
+      }),
+    }),
+    response: json.number,
+  }),
 }

@@ -1,6 +1,7 @@
 import { backoffMs, type Clock, type Deferred, deferred, delay } from '@sluice/foundation'
 import type { StrictSequence } from '@sluice/partition'
 import { type BatchResult, isOutOfOrder, type Moved, NOT_LEADER, type Proposal } from '../apis/batch-store.js'
+import { LEADER_BACKOFF, LEADER_WAIT_MS } from './forward-times.js'
 
 export interface QueuedBatch {
   /** As the client sent them. */
@@ -28,9 +29,6 @@ interface Entry {
   readonly result: Deferred<BatchResult>
 }
 
-/** How long batches wait for a leader. It covers a failed transfer and an election. */
-export const LEADER_WAIT_MS = 5000
-const BACKOFF = { firstMs: 2, maxMs: 100 }
 /** One attempt has at most this size, unless its only batch is larger. */
 const ATTEMPT_BYTES_MAX = 1024 * 1024
 /** Room for what accompanies a batch, apart from its transactional id. */
@@ -77,16 +75,17 @@ export class ForwardQueue {
     batch: QueuedBatch,
     local: Promise<BatchResult | Moved>,
   ): Promise<BatchResult> {
+    let result: BatchResult | Promise<BatchResult>
     this.#localCount++
     try {
       const outcome = await local
-      // An `await` here would delay the `finally`, and with it the forwarding, forever.
-      if ('isMoved' in outcome) return this.#enqueue(place, { ...batch, proposal: outcome.proposal })
-      return isOutOfOrder(outcome) && this.isForwarding ? this.#enqueue(place, batch) : outcome
+      if ('isMoved' in outcome) result = this.#enqueue(place, { ...batch, proposal: outcome.proposal })
+      else result = isOutOfOrder(outcome) && this.isForwarding ? this.#enqueue(place, batch) : outcome
     } finally {
       this.#localCount--
       this.#advance()
     }
+    return result
   }
 
   #enqueue(place: number, batch: QueuedBatch): Promise<BatchResult> {
@@ -110,7 +109,7 @@ export class ForwardQueue {
         const outcome = await this.#attempt()
         if (outcome === 'progress') [progressAt, retries] = [clock.monotonic(), 0]
         else if (outcome === 'unavailable' || clock.monotonic() - progressAt >= LEADER_WAIT_MS) break
-        else await delay(backoffMs(retries++, BACKOFF))
+        else await delay(backoffMs(retries++, LEADER_BACKOFF))
       }
       for (const { result } of this.#waiting.splice(0)) result.resolve(NOT_LEADER)
     } catch (error) {

@@ -12,6 +12,7 @@ import type { KafkaClient } from '../kafka-client.js'
 import type { Failure } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import { type Attempt, ForwardQueue, type QueuedBatch } from './forward-queue.js'
+import { FORWARD_TIME } from './forward-times.js'
 import { type ForwardedBatches, toForwarded } from './forwarded-batches.js'
 
 type Parts = Pick<KafkaParts, 'brokerId' | 'source' | 'replicas' | 'leaders' | 'peers' | 'clock'>
@@ -26,7 +27,6 @@ interface Route {
 
 /** Further attempts back off. They share the links to other brokers, which allow 4096 requests. */
 export const ATTEMPTS_IN_FLIGHT_MAX = 1024
-const FORWARD_TIME = { timeoutMs: 15_000 }
 /** How long a new leader waits for the batches that other brokers have accepted. */
 const EARLIER_BATCHES_MS = 1000
 const UNCONFIRMED: Failure = {

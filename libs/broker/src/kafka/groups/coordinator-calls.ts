@@ -13,12 +13,13 @@ import type { GroupTable, OutcomeQuery } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { decodeTransactionStep } from '@sluice/partition'
 import { type Failure, KafkaError } from '../kafka-errors.js'
+import { addForwarded } from '../transactions/forwarded-adds.js'
 import { stepLocally } from '../transactions/local-participants.js'
 import type { Coordinator } from './coordinator.js'
 import type { GroupParts } from './group-parts.js'
 import { GroupViews, viewsUpTo } from './group-views.js'
 
-type Parts = Pick<GroupParts, 'coordinators' | 'topics' | 'replicas'>
+type Parts = Pick<GroupParts, 'coordinators' | 'topics' | 'replicas' | 'source' | 'clock'>
 
 const PAGE_BYTES = 4 * 1024 * 1024
 
@@ -85,6 +86,10 @@ export class CoordinatorCalls {
 
   stepTransaction({ step, ...names }: RpcRequest<'TRANSACTION_STEP'>): Promise<Failure | null> {
     return stepLocally(this.#parts, decodeTransactionStep(Buffer.from(step, 'base64')), names)
+  }
+
+  addForwarded(call: RpcRequest<'FORWARD_ADD_PARTITIONS'>): Promise<ErrorCode> {
+    return addForwarded(this.#parts, call)
   }
 
   pauseCommits({ raftGroupId, request }: RpcRequest<'PAUSE_COMMITS'>): Promise<RpcResponse<'PAUSE_COMMITS'>> {

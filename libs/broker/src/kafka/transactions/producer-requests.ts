@@ -16,6 +16,7 @@ import type { GroupParts } from '../groups/group-parts.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import { mapInSteps } from '../in-steps.js'
 import { failureOf, KafkaError } from '../kafka-errors.js'
+import { forwardAdd, hasCoordinatorMoved } from './forwarded-adds.js'
 import { newProducerId } from './producer-id.js'
 import { checkTransactScope, TransactionAccess } from './transaction-access.js'
 import type { Requester, TransactionCoordinator } from './transaction-coordinator.js'
@@ -91,7 +92,7 @@ class ProducerRequests {
       })
     })
     const errorCode = checked.every((codes) => codes.every((code) => code === undefined))
-      ? await this.#add(request, context, () => this.#partitionsOf(request))
+      ? await this.#addOrForward(request, context)
       : ErrorCode.OPERATION_NOT_ATTEMPTED
     return {
       results: request.topics.map(({ name, partitions }, t) => ({
@@ -140,6 +141,34 @@ class ProducerRequests {
     throw new ProtocolError(
       'An EndTxn on an old connection may belong to an earlier transaction. The producer must retry it on a new connection.',
     )
+  }
+
+  async #addOrForward(
+    request: RequestOf<typeof ADD_PARTITIONS_TO_TXN>,
+    context: RequestContext,
+  ): Promise<ErrorCode> {
+    const { client, clientId, version } = context
+    const mayForward = version === KAFKAJS_ADD_VERSION && client.needsForwarding(-1)
+    if (mayForward) client.forwardedId = clientId
+    const errorCode = await this.#add(request, context, () => this.#partitionsOf(request))
+    if (!mayForward || !hasCoordinatorMoved(errorCode)) return errorCode
+    const { transactionalId, producerId, producerEpoch: epoch } = request
+    try {
+      const { partitions, topics } = await this.#partitionsOf(request)
+      if (partitions.length === 0) return errorCode
+      const forwarded = await forwardAdd(
+        this.#parts,
+        { transactionalId, producerId, epoch, partitions, topics },
+        context,
+      )
+      if (forwarded === ErrorCode.NONE) return forwarded
+      throw new KafkaError(
+        forwarded,
+        `The coordinator of ${transactionalId} did not add the forwarded partitions.`,
+      )
+    } catch (error) {
+      return reportError(error, context, FENCED_VERSION.others)
+    }
   }
 
   async #add(

@@ -24,3 +24,28 @@ test('held leases have the released order while an index grows, empties and is c
     expect([...index.held()]).toEqual(held.flat())
   }
 })
+
+test('a dead job is due for its dead letter while a retried job of its key is waiting', () => {
+  const retried: LeaseRange = {
+    ...NO_HISTORY,
+    state: 'ready',
+    from: 0,
+    to: 1,
+    key: 7,
+    requestId: '',
+    until: 0,
+  }
+  const dead: LeaseRange = { ...retried, from: 1, to: 2, deliveries: 1, isDead: true }
+  for (const leases of [
+    [retried, dead],
+    [dead, retried],
+  ]) {
+    const index = new LeaseIndex()
+    for (const lease of leases) index.add(lease)
+    expect([...index.failed()]).toEqual([dead])
+    expect(index.nextOfKey(7)).toBe(retried)
+    index.remove(dead)
+    expect([...index.failed()]).toEqual([])
+    expect(index.isAvailable(retried)).toBe(true)
+  }
+})

@@ -13,8 +13,13 @@ const SCANNED_MAX = 8
 /** Within a key, a leased message sorts first, so that an earlier message that was redriven waits for it. */
 const keyRankOf = ({ key, state }: Lease): number => 2 * key! + (state === 'leased' ? 0 : 1)
 const byKey = (a: Lease, b: Lease): number => keyRankOf(a) - keyRankOf(b) || a.from - b.from
-/** Such a lease expires even if it is not the first of its key, as after it was reinstated. */
-const isCancelling = (lease: Lease): boolean => lease.state === 'leased' && lease.cancellation !== undefined
+/**
+ * Such a lease does not wait to be the first of its key. A cancelled one must expire, as after it was reinstated, and a dead
+ * one must get its dead letter while an earlier job that was retried is still waiting.
+ */
+const ignoresOrder = (lease: Lease): boolean =>
+  lease.state !== 'blocked' &&
+  (lease.isDead === true || (lease.state === 'leased' && lease.cancellation !== undefined))
 const attemptsOf = (lease: LeaseRange): number =>
   lease.isDead === true ? Number.MAX_SAFE_INTEGER : afterExpiry(lease).deliveries
 
@@ -307,8 +312,8 @@ export class LeaseIndex {
       const first = this.#firstOfKey(lease.key)
       this.#keyed.set(keyRankOf(lease), lease.from, lease)
       if (first !== undefined && byKey(first, lease) < 0) {
-        if (!isCancelling(lease)) return
-      } else if (first !== undefined && !isCancelling(first)) this.#unschedule(first)
+        if (!ignoresOrder(lease)) return
+      } else if (first !== undefined && !ignoresOrder(first)) this.#unschedule(first)
     }
     this.#schedule(lease)
   }
@@ -327,7 +332,7 @@ export class LeaseIndex {
     if (lease.key === undefined || isFair) return
     this.#keyed.delete(keyRankOf(lease), lease.from)
     const first = this.#firstOfKey(lease.key)
-    if (first !== undefined && byKey(lease, first) < 0 && !isCancelling(first)) this.#schedule(first)
+    if (first !== undefined && byKey(lease, first) < 0 && !ignoresOrder(first)) this.#schedule(first)
   }
 
   checkConsistency(): void {

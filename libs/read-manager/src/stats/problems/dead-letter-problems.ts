@@ -1,3 +1,4 @@
+import { DEAD_LETTER_HEADERS } from '@sluice/domain'
 import { expiredRetentionMsOf, hasRetention, type MetadataState, ownersOf } from '@sluice/metadata'
 import type { ExpiredLetters } from '../dead-letter-owners.js'
 import { namesText } from './affected-topics.js'
@@ -8,6 +9,8 @@ import type { Problem } from './problem.js'
 const RECENT_MS = 3_600_000
 /** Expiry is routine, so its dead letters are reported only once they add up. */
 const EXPIRED_MIN = { count: 1000, bytes: 64 * 1024 * 1024 }
+/** The error text is no evidence of an expiry, because a handler can fail with `expired` too. */
+const NOT_EXPIRED = JSON.stringify({ headers: { [DEAD_LETTER_HEADERS.expiredAt]: { not: { prefix: '' } } } })
 
 /** Reports a dead-letter topic that has recently received a message which is still in it. Expired jobs do not count. */
 export function deadLetterProblem(letters: {
@@ -35,7 +38,7 @@ export function deadLetterProblem(letters: {
   const remedy =
     expiredCount === 0
       ? 'Fix the cause of the error, then redrive or discard the dead letters.'
-      : 'Fix the cause of each error, then retry only the jobs that did not expire, with the filter {"headers":{"dead-letter-error":{"not":"expired"}}}.'
+      : `Fix the cause of each error, then retry only the jobs that did not expire. Consume ${topic} with the filter ${NOT_EXPIRED}, and redrive each dead letter by its offset.`
   const rest = expiredCount === 0 ? '' : `, besides ${counted(expiredCount, 'expired job', 'expired jobs')}`
   return {
     kind: 'dead_letters',

@@ -27,7 +27,7 @@ export const SHARED_OPTIONS =
 
 /** In a table row, these usually describe the data, not its delivery. */
 const COLUMNS =
-  setOf(`at when after until deadline pattern schedule interval unique keys groups jobId job_id groupId group_id
+  setOf(`at when after until deadline pattern schedule interval keys groups jobId job_id groupId group_id
   start_at startsAt starts_at startDate start_date startTime start_time endAt end_at endsAt ends_at endDate end_date endTime
   end_time dueAt due_at deliveryTime delivery_time validUntil valid_until queueName queue_name children attempt
   retryCount retry_count`)
@@ -55,6 +55,10 @@ const DEFAULTS: Readonly<Record<string, unknown>> = {
   no_ack: false,
   autoAck: false,
   auto_ack: false,
+  forAllGroups: true,
+  for_all_groups: true,
+  allGroups: true,
+  all_groups: true,
 }
 
 const DELAY = `delayMs delay delayMillis delayMilliseconds delaySec delaySecs delaySeconds delayInSeconds delayMinutes
@@ -71,12 +75,14 @@ const RUN_TIME = 'expireInSeconds expireInMinutes expireInHours'
 const INTERVAL = 'every everyMs interval intervalMs repeatEvery repeatInterval runEvery'
 const CRON = 'cron crontab cronTime cronExpression pattern repeat repeatAt schedule'
 const DEDUP = `dedupKey dedupUntil dedupGroup dedupId deduplication deduplicationId deduplicationKey MessageDeduplicationId
-  idempotencyKey jobId singletonKey singletonSeconds singletonMinutes singletonHours singletonNextSlot unique uniqueKey`
+  idempotencyKey jobId singletonKey singletonSeconds singletonMinutes singletonHours singletonNextSlot unique uniqueKey
+  uniqueOpts uniqueOptions uniqueFor uniqueUntil`
 const REPLACE = 'scheduleId jobKey jobKeyMode debounce'
 const KEY = 'key keys partitionKey orderingKey routingKey MessageGroupId'
 const GROUP = 'group groupId groupName consumerGroup'
 const TOPIC = 'topics topicName queue queueName'
-const NESTED = 'opts options jobOptions'
+const ALL_GROUPS = 'forAllGroups allGroups'
+const NESTED = 'opts options jobOptions defaultJobOptions'
 const BACKOFF = `backoffMs backoff backoffStrategy backoffType backoffDelay retryDelayMs retryDelay retryBackoff retryDelayMaxMs
   retryDelayMax retryBackoffMax retryJitter retryInterval retryIntervals`
 /** Unlike `maxDeliveries`, these do not count the first attempt. */
@@ -85,19 +91,21 @@ const RETRIES =
 /** No client of any library uses these for its own requests. */
 const JOB_ATTEMPTS = `maxDeliveries deliveriesMax attempts retryLimit maxDeliver maxDeliveryCount maxDeliveryAttempts deliveryLimit
   x-delivery-limit maxReceiveCount maxStalledCount`
-const ATTEMPTS = `${JOB_ATTEMPTS} ${RETRIES} maxAttempts maximumAttempts attemptsMax attemptLimit numAttempts tries maxTries noRetry
+const MAX_ATTEMPTS = 'maxAttempts maximumAttempts attemptsMax attemptLimit numAttempts tries maxTries'
+const ATTEMPTS = `${JOB_ATTEMPTS} ${RETRIES} ${MAX_ATTEMPTS} noRetry
   retryPolicy retryStrategy retryOptions retryConfig redrivePolicy deadLetterPolicy`
 const TIME = [DELAY, START, END, EXPIRY, RUN_TIME, INTERVAL, CRON].join(' ')
 
 const USE_MAX_DELIVERIES =
   'Attempts are a setting of the consumer group. Set "maxDeliveries" in the options of work().'
+const USE_BACKOFF =
+  'Retry delays are a setting of the consumer group. Set "backoffMs" or "retryDelayMs" in the options of work().'
+const REQUEST_RETRIES = 'The client retries its own requests until its timeoutMs has passed.'
+export const CANCEL_FOR_ONE_GROUP =
+  'To cancel a job for one group, use job(receipt, { group }).cancel({ forAllGroups: false }).'
 const GROUP_RETRIES: readonly Rule[] = [
   [USE_MAX_DELIVERIES, ATTEMPTS, 'anyValue'],
-  [
-    'Retry delays are a setting of the consumer group. Set "backoffMs" or "retryDelayMs" in the options of work().',
-    BACKOFF,
-    'anyValue',
-  ],
+  [USE_BACKOFF, BACKOFF, 'anyValue'],
 ]
 
 const MESSAGE: readonly Rule[] = [
@@ -197,12 +205,18 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
   'new Sluice()': {
     rules: [
       [USE_MAX_DELIVERIES, JOB_ATTEMPTS],
+      [`${USE_MAX_DELIVERIES} ${REQUEST_RETRIES}`, MAX_ATTEMPTS],
+      [`${USE_BACKOFF} ${REQUEST_RETRIES}`, BACKOFF],
       ['Pass its options to publish(), or for retries to work().', 'defaultJobOptions'],
     ],
     isHarmless: (name, value) => name === 'defaultJobOptions' && !hasDecidingOption(value),
   },
   'publish()': {
-    rules: [...MESSAGE, ...GROUP_RETRIES, ['Pass its options directly, such as "delayMs".', NESTED]],
+    rules: [
+      ...MESSAGE,
+      ...GROUP_RETRIES,
+      ['Pass its options directly, such as "delayMs", or for retries to work().', NESTED],
+    ],
     ignoresFalsy: true,
     isHarmless: isHarmlessInPublish,
   },
@@ -259,10 +273,21 @@ export const DECIDING_OPTIONS: Readonly<Record<string, DecidingOptions | undefin
     ignoresFalsy: true,
   },
   'cancel()': {
-    rules: [['It applies to all groups, and takes only "transaction".', `${GROUP} state filter dryRun`]],
+    rules: [
+      ['It applies to all groups, and takes only "transaction".', 'state filter dryRun'],
+      [`It applies to all groups, and takes only "transaction". ${CANCEL_FOR_ONE_GROUP}`, GROUP],
+      [`It applies to all groups. ${CANCEL_FOR_ONE_GROUP}`, ALL_GROUPS, 'anyValue'],
+    ],
     ignoresFalsy: true,
+    isHarmless: isDefault,
   },
-  'job()': { rules: [['Use "group".', `${GROUP} consumer consumerId subscription`]] },
+  'job()': {
+    rules: [
+      ['Use "group".', `${GROUP} consumer consumerId subscription`],
+      [CANCEL_FOR_ONE_GROUP, ALL_GROUPS],
+    ],
+    isHarmless: isDefault,
+  },
   'job.status()': JOB,
   'job.result()': JOB,
   'job.cancel()': {

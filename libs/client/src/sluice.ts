@@ -90,6 +90,7 @@ import {
   typedTopic,
   type TypedTopicOptions,
 } from './topic.js'
+import { checkCancelArgument } from './unknown-options.js'
 
 const TIMEOUT_MS = 60_000
 
@@ -217,6 +218,7 @@ export class Sluice {
    */
   cancel(topic: string, scheduleId: string): Promise<boolean>
   async cancel(topic: string, scheduleId: string, options?: InTransaction): Promise<unknown> {
+    checkCancelArgument('cancel()', options)
     if (joinsTransaction(options, 'cancel()'))
       return this.#outboxes.write(topic, options, (writer) => writer.cancel(scheduleId))
     const after = this.#publisher.flushScheduled(topic, scheduleId)

@@ -1,5 +1,6 @@
 import { types } from 'node:util'
 import {
+  CANCEL_FOR_ONE_GROUP,
   DECIDING_OPTIONS,
   type DecidingOptions,
   type Rule,
@@ -81,6 +82,16 @@ export function rejectUnknownOptions(options: object, names: OptionNames): void 
   for (const [name, value] of Object.entries(options))
     if (!names.known.has(name) && value !== undefined)
       throw new TypeError(`${names.method} has no option "${name}". ${adviceFor(name, names)}`)
+}
+
+/**
+ * Rejects `false` in place of `{ forAllGroups: false }`. Other values that are not objects are ignored, because released
+ * programs may pass a reason, or use the method as a callback.
+ * @throws TypeError
+ */
+export function checkCancelArgument(method: string, options: unknown): void {
+  if (options === false)
+    throw new TypeError(`The options of ${method} must be an object, not false. ${CANCEL_FOR_ONE_GROUP}`)
 }
 
 /** Emits a process warning about an option, unless one with the same `key` has been emitted before. */

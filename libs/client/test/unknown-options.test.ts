@@ -32,6 +32,7 @@ const CALLS = {
   work: (options: object) => sluice.work('t', options, () => undefined),
   cancel: (options: object) => sluice.cancel('t', 's', options as never),
   job: (options: object) => sluice.job('t.1:0:0', options).status(),
+  jobCancel: (options: object) => sluice.job('t.1:0:0').cancel(options),
   retry: (options: object) => sluice.job('t.1:0:0').retry(...([options] as unknown as [])),
   keyBacklogs: (options: object) => sluice.keyBacklogs('t', options),
   createTopic: (options: object) => sluice.createTopic('t', options),
@@ -49,7 +50,8 @@ test.each([
     'deliverAt',
   ],
   ['publish', 'ttl TTL expiration expires expireInSeconds expires_in_ms', 'expiresInMs'],
-  ['publish', 'dedup_key dedupeKey jobId singletonKey', 'dedupKey'],
+  ['publish', 'dedup_key dedupeKey jobId singletonKey unique uniqueOpts unique_for', 'dedupKey'],
+  ['message', 'unique uniqueOpts unique_for', 'dedupKey'],
   ['publish', 'repeat every cron', 'schedule'],
   ['outbox', 'runAt', 'deliverAt'],
   ['message', 'run_at deliver_at startAt', 'deliverAt'],
@@ -89,7 +91,7 @@ test.each<[keyof typeof CALLS, string]>([
   ['topic', SETTINGS],
   ['createTopic', SETTINGS],
   ['retry', SETTINGS],
-  ['client', 'attempts retryLimit maxDeliveries'],
+  ['client', 'attempts retryLimit maxDeliveries maxAttempts max_attempts backoff retryDelay'],
   ['work', `${ATTEMPTS} max_deliveries maxStalledCount`],
   ['workBatch', ATTEMPTS],
   ['subscribe', ATTEMPTS],
@@ -99,6 +101,20 @@ test.each<[keyof typeof CALLS, string]>([
       await expect(Promise.resolve({ [name]: value }).then<unknown>(CALLS[call])).rejects.toThrow(
         new RegExp(`has no option "${name}".*"(maxDeliveries|backoffMs)"`),
       )
+  expect(stub.requests).toEqual([])
+})
+
+test.each<[keyof typeof CALLS, unknown]>([
+  ['cancel', { forAllGroups: false }],
+  ['cancel', { for_all_groups: false, transaction: {} }],
+  ['cancel', { group: 'mail' }],
+  ['cancel', false],
+  ['job', { group: 'mail', forAllGroups: false }],
+  ['jobCancel', false],
+])('%s rejects %j, and says how to cancel a job for one group', async (call, options) => {
+  await expect(Promise.resolve(options as object).then<unknown>(CALLS[call])).rejects.toThrow(
+    'job(receipt, { group }).cancel({ forAllGroups: false })',
+  )
   expect(stub.requests).toEqual([])
 })
 
@@ -133,7 +149,10 @@ test.each<[keyof typeof CALLS, object]>([
   ['schedule', { id: 's', state: 'active', deliverAt: 5, nextRunAt: 5, enabled: true, immediately: false }],
   ['schedules', { timeoutMs: 5 }],
   ['work', { partitions: 3, fromBeginning: true, durable: true, groupId: 'g', group: 'g' }],
-  ['cancel', { key: 'a', delayMs: 5 }],
+  ['cancel', { key: 'a', delayMs: 5, forAllGroups: true }],
+  ['job', { forAllGroups: true }],
+  ['jobCancel', { forAllGroups: false }],
+  ['publish', { defaultJobOptions: { removeOnComplete: true } }],
   ['job', { group: 'g', concurrency: 2, colour: 'red' }],
   ['keyBacklogs', { group: 'g', concurrency: 2 }],
 ])('%s sends its request despite %j', async (call, options) => {
@@ -162,6 +181,11 @@ test.each<[keyof typeof CALLS, object]>([
   ['publish', { opts: { attempts: 1 } }],
   ['schedule', { opts: { attempts: 1 } }],
   ['client', { defaultJobOptions: { attempts: 1 } }],
+  ['client', { backoff: 5000, timeoutMs: 5000 }],
+  ['publish', { defaultJobOptions: { attempts: 1 } }],
+  ['message', { defaultJobOptions: { attempts: 1 } }],
+  ['publishAll', { defaultJobOptions: { attempts: 1 } }],
+  ['schedule', { defaultJobOptions: { attempts: 1 } }],
   ['work', { attempts: 1, maxDeliveries: 3 }],
   ['work', { noAck: true }],
 ])('%s rejects %j', async (call, options) => {

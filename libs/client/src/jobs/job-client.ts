@@ -2,7 +2,7 @@ import { DEFAULT_GROUP } from '../consume/options.js'
 import { guardMethods } from '../database/transaction-guard.js'
 import type { ClusterRequests, RequestOptions } from '../requests/cluster-requests.js'
 import { type StandardSchema, validate } from '../standard-schema.js'
-import { rejectUnknownOptions } from '../unknown-options.js'
+import { checkCancelArgument, rejectUnknownOptions } from '../unknown-options.js'
 import { abortSignal, checker, hintsFor, number, ofType, oneOf, TIMER_MS_MAX } from '../value-checks.js'
 import { cancelJobs, checkCancelOptions, checkRetryOptions, retryJobs } from './bulk-jobs.js'
 import type { BulkCancelOptions, BulkRetryOptions, CancelledJobs, RetriedJobs } from './bulk-options.js'
@@ -85,6 +85,7 @@ export class JobClient {
         return decode(await requests.status(currentId, this.#options()))
       },
       cancel: async (given?: unknown) => {
+        checkCancelArgument('job.cancel()', given)
         checkNoGroup('job.cancel()', given)
         const chosen: CancelOptions = typeof given === 'object' && given !== null ? given : {}
         checkJobCancelOptions(chosen)

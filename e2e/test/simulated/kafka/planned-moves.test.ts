@@ -1,3 +1,4 @@
+import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually, until } from '@sluice/foundation/testing'
@@ -107,6 +108,41 @@ test('brokers that stop without maintenance lose and repeat nothing', () =>
       await setMaintenance(id, false, 'stopped')
     }
   }))
+
+test('overlapping calls that are still being compressed lose nothing when a broker stops', async () => {
+  const topic = 'overlapping'
+  await cluster.api.must('POST', '/topics', { topic, partitions: PARTITIONS.length })
+  const { CompressionCodecs, CompressionTypes, Kafka, logLevel } = kafkajs
+  const gzip = CompressionCodecs[CompressionTypes.GZIP]
+  CompressionCodecs[CompressionTypes.GZIP] = () => ({
+    compress: ({ buffer }: { buffer: Buffer }) => delay(200).then(() => gzipSync(buffer)),
+  })
+  const producer = new Kafka({ brokers: cluster.kafkaBrokers, logLevel: logLevel.NOTHING }).producer()
+  await producer.connect()
+  const send = async (value: string): Promise<string> => {
+    const messages = PARTITIONS.map((partition) => ({ partition, value }))
+    await producer.send({ topic, messages, compression: CompressionTypes.GZIP })
+    return value
+  }
+  const sent = [eventually(() => send('first'), LIMIT_MS)]
+  await sent[0]
+  const sending = setInterval(() => sent.push(send(String(sent.length))), 5)
+  try {
+    await delay(500)
+    await restart((await cluster.leaderOf(`${topic}.1`)).id, () => Promise.resolve(clearInterval(sending)))
+  } finally {
+    clearInterval(sending)
+    await Promise.allSettled(sent)
+    CompressionCodecs[CompressionTypes.GZIP] = gzip
+    await producer.disconnect()
+  }
+  const confirmed = await Promise.all(sent)
+  for (const index of PARTITIONS) {
+    const stored = await new TransactionClients(cluster).committed({ topic, index })
+    expect(confirmed.filter((value) => !stored.includes(value))).toEqual([])
+    expect(stored.length - confirmed.length).toBeLessThanOrEqual(1)
+  }
+})
 
 test('forwarding ends when the producer refreshes its metadata', () =>
   assertLossless('refreshed', { metadataMaxAge: 3000 }, async (progress) => {

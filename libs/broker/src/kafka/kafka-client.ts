@@ -7,6 +7,13 @@ export class KafkaClient {
   softwareName: string | undefined
   /** The client id of the latest request that could be forwarded. */
   forwardedId: string | undefined
+  /** The number of KafkaJS's produce requests without sequence numbers that are in flight. */
+  plainCount = 0
+  /** True once two such requests have been in flight together. */
+  hasOverlappingCalls = false
+  /** True while this broker is stopping. */
+  isLeaving = false
+  #isRedirected = false
 
   /**
    * True if the client may lose a batch that is rejected because its leader has moved. Other clients, such as Java's and
@@ -14,5 +21,11 @@ export class KafkaClient {
    */
   needsForwarding(acks: number): boolean {
     return acks === 0 || this.softwareName === undefined || this.softwareName === PLATFORMATIC
+  }
+
+  /** Returns true once, when a stopping broker must make this client refresh its metadata. */
+  takeRedirect(): boolean {
+    if (!this.isLeaving || !this.hasOverlappingCalls || this.#isRedirected) return false
+    return (this.#isRedirected = true)
   }
 }

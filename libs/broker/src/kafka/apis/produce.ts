@@ -60,15 +60,21 @@ class Producing {
     const { client, clientId } = context
     const mayForward = client.needsForwarding(request.acks)
     if (mayForward) client.forwardedId = clientId
+    const isPlain = client.softwareName === undefined && request.acks !== 0 && !hasSequences(request)
+    if (isPlain && ++client.plainCount > 1) client.hasOverlappingCalls = true
     const pending = await this.#proposeAll(request, context, mayForward)
     context.startNext()
-    const results = await Promise.all(pending)
+    let results = await Promise.all(pending)
+    if (isPlain) client.plainCount--
     // KafkaJS asks a connected broker for the new leader, so it would never leave one that keeps the connection open.
     if (results.length > 0 && results.every(isNotLeader)) this.#parts.leaders.checkNotCutOff()
     if (request.acks === 0) {
       disconnectOnFailure(results)
       return undefined
     }
+    // The batches are stored, so nothing is lost if the client's retry omits them.
+    if (isPlain && results.every((result) => !('errorCode' in result)) && client.takeRedirect())
+      results = results.map(() => NOT_LEADER)
     const { holds } = this.#forwarding
     if (mayForward && !holds.isEmpty) await holds.awaitRelease(clientId)
     let place = 0
@@ -224,6 +230,11 @@ class Producing {
     if (mayForward) return forwarder.add(context, partition, batch, local)
     return local?.then((result) => ('isMoved' in result ? NOT_LEADER : result)) ?? Promise.resolve(NOT_LEADER)
   }
+}
+
+/** A producer is idempotent for all its batches or for none. */
+function hasSequences({ topicData }: Request): boolean {
+  return producerOfClientBatch(topicData[0]?.partitionData[0]?.records ?? NO_BYTES) !== undefined
 }
 
 function writerOf(

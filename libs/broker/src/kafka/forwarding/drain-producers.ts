@@ -2,9 +2,11 @@ import { type Clock, delay } from '@sluice/foundation'
 import type { KafkaConnection } from '../kafka-connection.js'
 import { HOLD_MS_MAX, type ResponseHolds } from './response-holds.js'
 
+type Producer = Pick<KafkaConnection, 'client' | 'activity' | 'end'>
+
 interface Parts {
   /** The open connections. A closed one leaves the set. */
-  readonly connections: ReadonlySet<Pick<KafkaConnection, 'client' | 'activity' | 'end'>>
+  readonly connections: ReadonlySet<Producer>
   readonly holds: Pick<ResponseHolds, 'holdElsewhere'>
   readonly clock: Clock
 }
@@ -17,29 +19,39 @@ const NEXT_REQUEST_MS = 1000
 /** Leaves time within the hold for the producers to notice. */
 const BUSY_MS_MAX = HOLD_MS_MAX - 500
 /** Includes the time to store the requests that crossed the end of their connection. */
-export const DRAIN_MS_MAX = 3000
+export const DRAIN_MS_MAX = 5000
 
 /**
  * Disconnects the producers of a stopping broker between two of their requests. KafkaJS can lose a request that fails in
  * flight, but recovers safely from a rejected connection, so the listeners must be closed already.
+ *
+ * A producer that awaits each call is paused by the other brokers. One whose calls overlap never pauses, and may have more
+ * requests queued. It is redirected instead, and stays connected until those have arrived.
  */
 export async function drainProducers({ connections, holds, clock }: Parts): Promise<void> {
   const producers = () => [...connections].filter(({ client }) => client.forwardedId !== undefined)
   if (producers().length === 0) return
-  await holds.holdElsewhere(producers().map(({ client }) => client.forwardedId!))
+  for (const { client } of producers()) client.isLeaving = true
+  const awaiting = producers().filter(({ client }) => !client.hasOverlappingCalls)
+  await holds.holdElsewhere(awaiting.map(({ client }) => client.forwardedId!))
   const heldAt = clock.monotonic()
   for (let now = heldAt; producers().length > 0 && now - heldAt < DRAIN_MS_MAX; now = clock.monotonic()) {
-    for (const connection of producers()) {
-      const { startedAt, idleSince } = connection.activity
-      const isDue =
-        idleSince === undefined
-          ? now - heldAt >= BUSY_MS_MAX
-          : (startedAt >= heldAt && now - idleSince >= QUIET_MS) ||
-            heldAt - idleSince >= NEXT_REQUEST_MS ||
-            now - heldAt >= NEXT_REQUEST_MS
-      if (isDue) connection.end()
-    }
+    for (const connection of producers()) if (mayDisconnect(connection, heldAt, now)) connection.end()
     await delay(POLL_MS)
   }
   await holds.holdElsewhere([])
+}
+
+function mayDisconnect(
+  { client, activity: { startedAt, idleSince } }: Producer,
+  heldAt: number,
+  now: number,
+): boolean {
+  if (client.hasOverlappingCalls) return idleSince !== undefined && now - idleSince >= NEXT_REQUEST_MS
+  if (idleSince === undefined) return now - heldAt >= BUSY_MS_MAX
+  return (
+    (startedAt >= heldAt && now - idleSince >= QUIET_MS) ||
+    heldAt - idleSince >= NEXT_REQUEST_MS ||
+    now - heldAt >= NEXT_REQUEST_MS
+  )
 }

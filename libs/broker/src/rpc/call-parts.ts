@@ -25,7 +25,6 @@ import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import type { DeadBacklogs } from '../delivery/dead-backlogs.js'
 import type { Subscriptions } from '../delivery/subscriptions.js'
 import type { StoredFailures } from '../dead-letters/stored-failures.js'
-import type { Forwarding } from '../kafka/forwarding/open-forwarding.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
 import type { ManagerVersions } from '../metadata/manager-versions.js'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
@@ -80,7 +79,13 @@ export interface CallParts {
   readonly repair: Pick<DamageRepair, 'suspect' | 'inspect'>
   readonly sql: SqlCalls
   readonly stats: StatsCalls
-  readonly kafkaForwarding: Pick<Forwarding, 'forwarded' | 'forwarder' | 'holds'>
+  readonly kafkaForwarding: {
+    readonly forwarded: {
+      store(call: RpcRequest<'FORWARD_BATCHES'>): Promise<RpcResponse<'FORWARD_BATCHES'>>
+    }
+    readonly forwarder: { awaitAccepted(clientId: string): Promise<void> }
+    readonly holds: { hold(call: RpcRequest<'HOLD_RESPONSES'>): void }
+  }
   readonly kafkaTransactions: {
     unfinished(call: RpcRequest<'UNFINISHED_TRANSACTIONS'>): Promise<RpcResponse<'UNFINISHED_TRANSACTIONS'>>
     abort(call: RpcRequest<'ABORT_TRANSACTION'>): Promise<RpcResponse<'ABORT_TRANSACTION'>>

@@ -444,9 +444,13 @@ export class ClusterMember {
 
   async stop(): Promise<void> {
     const { server } = this.#kafka
+    const { fitness } = this.health
+    const transfer = (): Promise<void> => handOver({ ...this.#parts, host: this.host, fitness })
     server.stopListening()
-    await handOver({ ...this.#parts, host: this.host, fitness: this.health.fitness })
-    if (this.peers.connected.length > 0) await server.drain()
+    fitness.markStopping()
+    await transfer()
+    // A peer may return a leadership before it learns of the stop.
+    if (this.peers.connected.length > 0 && (await server.drain())) await transfer()
     await this.#closers.closeAll()
   }
 

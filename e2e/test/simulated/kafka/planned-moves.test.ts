@@ -13,6 +13,8 @@ const PARTITIONS = [0, 1, 2, 3, 4, 5]
 const LIMIT_MS = 120_000
 /** CPU costs no virtual time, so only latency limits the rate of a loop. */
 const LATENCY_MS = 10
+/** A stopping broker redirects a producer once per second, which can duplicate one call each time. */
+const REDIRECTS_MAX = 5
 
 let cluster: SupervisedCluster
 beforeAll(async () => {
@@ -140,7 +142,7 @@ test('overlapping calls that are still being compressed lose nothing when a brok
   for (const index of PARTITIONS) {
     const stored = await new TransactionClients(cluster).committed({ topic, index })
     expect(confirmed.filter((value) => !stored.includes(value))).toEqual([])
-    expect(stored.length - confirmed.length).toBeLessThanOrEqual(1)
+    expect(stored.length - confirmed.length).toBeLessThanOrEqual(REDIRECTS_MAX)
   }
 })
 

@@ -15,7 +15,7 @@ export class Fitness {
   readonly #self: number
   readonly #peers: Pick<PeerVitals, 'samples'>
   readonly #logger: Logger
-  readonly #impairments = new Set<Impairment>()
+  readonly #impairments = new Set<Impairment | 'stopping'>()
 
   constructor(parts: {
     readonly self: number
@@ -27,7 +27,7 @@ export class Fitness {
     this.#logger = parts.logger
   }
 
-  get impairments(): readonly Impairment[] {
+  get impairments(): readonly (Impairment | 'stopping')[] {
     return [...this.#impairments]
   }
 
@@ -46,6 +46,11 @@ export class Fitness {
     if (this.#impairments.has(impairment)) return
     this.#impairments.add(impairment)
     this.#logger.warn({ impairment, ...evidence }, 'this broker is impaired, and gives up its leaderships')
+  }
+
+  /** Keeps the peers from returning leaderships to this broker while it drains. */
+  markStopping(): void {
+    this.#impairments.add('stopping')
   }
 
   clear(impairment: Impairment): void {

@@ -11,9 +11,8 @@ export class KafkaClient {
   plainCount = 0
   /** True once two such requests have been in flight together. */
   hasOverlappingCalls = false
-  /** True while this broker is stopping. */
-  isLeaving = false
-  #isRedirected = false
+  /** Set by a stopping broker, whose next response must make the client refresh its metadata. */
+  needsRedirect = false
 
   /**
    * True if the client may lose a batch that is rejected because its leader has moved. Other clients, such as Java's and
@@ -21,11 +20,5 @@ export class KafkaClient {
    */
   needsForwarding(acks: number): boolean {
     return acks === 0 || this.softwareName === undefined || this.softwareName === PLATFORMATIC
-  }
-
-  /** Returns true once, when a stopping broker must make this client refresh its metadata. */
-  takeRedirect(): boolean {
-    if (!this.isLeaving || !this.hasOverlappingCalls || this.#isRedirected) return false
-    return (this.#isRedirected = true)
   }
 }

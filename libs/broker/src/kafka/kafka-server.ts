@@ -92,8 +92,8 @@ export class KafkaServer {
       this.#closing.push(new Promise((resolve) => server.close(resolve)))
   }
 
-  /** Disconnects the producers whose batches could be forwarded. Call `stopListening` first. */
-  drain(): Promise<void> {
+  /** Disconnects the producers whose batches could be forwarded. Call `stopListening` first. Returns false if there are none. */
+  drain(): Promise<boolean> {
     return drainProducers({ ...this.#parts, connections: this.#connections })
   }
 

@@ -73,8 +73,10 @@ class Producing {
       return undefined
     }
     // The batches are stored, so nothing is lost if the client's retry omits them.
-    if (isPlain && results.every((result) => !('errorCode' in result)) && client.takeRedirect())
+    if (client.needsRedirect && isPlain && results.every((result) => !('errorCode' in result))) {
+      client.needsRedirect = false
       results = results.map(() => NOT_LEADER)
+    }
     const { holds } = this.#forwarding
     if (mayForward && !holds.isEmpty) await holds.awaitRelease(clientId)
     let place = 0

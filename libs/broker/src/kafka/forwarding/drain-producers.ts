@@ -16,6 +16,8 @@ const POLL_MS = 10
 const QUIET_MS = 35
 /** How long to wait for a producer's next request. One that has been idle for longer is disconnected at once. */
 const NEXT_REQUEST_MS = 1000
+/** A redirect is repeated, because the refreshed metadata may still have named this broker. */
+const REDIRECT_MS = 1000
 /** Leaves time within the hold for the producers to notice. */
 const BUSY_MS_MAX = HOLD_MS_MAX - 500
 /** Includes the time to store the requests that crossed the end of their connection. */
@@ -27,19 +29,25 @@ export const DRAIN_MS_MAX = 5000
  *
  * A producer that awaits each call is paused by the other brokers. One whose calls overlap never pauses, and may have more
  * requests queued. It is redirected instead, and stays connected until those have arrived.
+ * @returns false if there was no producer
  */
-export async function drainProducers({ connections, holds, clock }: Parts): Promise<void> {
+export async function drainProducers({ connections, holds, clock }: Parts): Promise<boolean> {
   const producers = () => [...connections].filter(({ client }) => client.forwardedId !== undefined)
-  if (producers().length === 0) return
-  for (const { client } of producers()) client.isLeaving = true
+  if (producers().length === 0) return false
   const awaiting = producers().filter(({ client }) => !client.hasOverlappingCalls)
   await holds.holdElsewhere(awaiting.map(({ client }) => client.forwardedId!))
   const heldAt = clock.monotonic()
+  let redirectAt = heldAt
   for (let now = heldAt; producers().length > 0 && now - heldAt < DRAIN_MS_MAX; now = clock.monotonic()) {
+    if (now >= redirectAt) {
+      for (const { client } of producers()) client.needsRedirect = client.hasOverlappingCalls
+      redirectAt = now + REDIRECT_MS
+    }
     for (const connection of producers()) if (mayDisconnect(connection, heldAt, now)) connection.end()
     await delay(POLL_MS)
   }
   await holds.holdElsewhere([])
+  return true
 }
 
 function mayDisconnect(

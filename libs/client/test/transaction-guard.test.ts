@@ -8,9 +8,14 @@ let statements: string[]
 /** The key function runs before any request, and fails it. */
 let requestCount: number
 
+/** The outcome of a statement in a database without the function `outbox_try`: SQLSTATE 00000 in hex. */
+const SUCCESS = '03030303030'
+/** Such a database needs one statement to write, and one to read the outcome. */
+const STATEMENTS_PER_CALL = 2
+
 const query = (statement: string) => {
   statements.push(statement)
-  return Promise.resolve({ rows: [{ result: ':{1}' }] })
+  return Promise.resolve({ rows: [{ result: `:${SUCCESS}` }] })
 }
 const transaction = { query }
 const pool = { query, totalCount: 0 }
@@ -88,7 +93,7 @@ describe.each<[string, (client: Sluice) => object, (method: string) => unknown[]
         await expect(call(...given)).rejects.toThrow(/a transaction|^transaction must/)
       expect(statements).toEqual([])
       if (joins) await call(...valid, { transaction })
-      expect([statements.length, requestCount]).toEqual([joins ? 1 : 0, 0])
+      expect([statements.length, requestCount]).toEqual([joins ? STATEMENTS_PER_CALL : 0, 0])
     },
   )
 })
@@ -105,7 +110,7 @@ test('the constructor and a single message of publishAll reject a transaction', 
 test('a value may have an ordinary field named transaction', async () => {
   for (const payment of [7, { id: 7 }, { query, toJSON: () => 7 }])
     await sluice.publish('orders', { transaction: payment }, { transaction })
-  expect(statements).toHaveLength(3)
+  expect(statements).toHaveLength(3 * STATEMENTS_PER_CALL)
 })
 
 test('invalid names for an outbox and its topics are rejected', () => {

@@ -35,7 +35,7 @@ export function expiryPartOf({ deadline, retryDelayMs }: DeliveryExpiry): string
 /** @throws BrokerError INVALID_REQUEST */
 export function parseAckId(value: unknown, field: string): DeliveredMessage {
   const parts = typeof value === 'string' ? FORM.exec(value) : null
-  if (parts === null || Number(parts[2]) >= Number.MAX_SAFE_INTEGER)
+  if (parts === null || Math.max(Number(parts[2]), Number(parts[5] ?? 0)) >= Number.MAX_SAFE_INTEGER)
     throw new BrokerError(
       'INVALID_REQUEST',
       `${field} has a malformed ack id; send the ack_id of each message unchanged`,

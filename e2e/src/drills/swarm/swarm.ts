@@ -17,7 +17,6 @@ export interface Lease {
   readonly group: Group
   readonly message: Message
   readonly ackId: string
-  readonly hasDeadline: boolean
   /** An ack is certain to complete the job only before this time. A seek sets it to 0. */
   validUntil: number
 }

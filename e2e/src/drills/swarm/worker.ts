@@ -87,7 +87,6 @@ export async function fetchJobs(swarm: Swarm, topic: Topic, group: Group, fields
       group,
       message,
       ackId: record.ack_id!,
-      hasDeadline: record.expires_in_ms !== undefined,
       validUntil: sentAt + response.lease_ms!,
     })
     swarm.pairs.add(topic.name, optionsIn('consume', fields))
@@ -139,8 +138,7 @@ async function nack(swarm: Swarm, lease: Lease, fields: Fields): Promise<void> {
   const sentAt = Date.now()
   const response = await settle(swarm, lease, 'nack', fields)
   if (response === undefined) return
-  // A job whose retry would miss its deadline is in `final` too, but fails only when its turn comes.
-  if (fields['dead_letter'] === true || (response.final !== undefined && !lease.hasDeadline))
+  if (fields['dead_letter'] === true || response.final !== undefined)
     await checkFinalNack(swarm, lease, sentAt)
 }
 

@@ -133,6 +133,8 @@ test("a nack's response names the jobs whose retry would be too late, unless the
   ])
   expect(await group.settle('nack', leased)).toMatchObject({ returned: 3, final: [leased[0]!.ack_id] })
 
+  expect(await late.status()).toMatchObject({ state: 'failed', error: 'expired' })
+
   await late.retry()
   const retried = await group.take()
   expect(retried).toMatchObject([{ message: 'late' }])
@@ -140,4 +142,68 @@ test("a nack's response names the jobs whose retry would be too late, unless the
   await expect(group.settle('ack', [leased[0]!])).rejects.toMatchObject({
     response: { ack_ids: [leased[0]!.ack_id] },
   })
+})
+
+test.each(['key', 'partition'] as const)(
+  'in %s order, a job whose retry would be too late does not block a job that is in time',
+  async (order) => {
+    const topic = await newTopic()
+    const group = await joinGroup(sluice, topic, { order, on_dead_letter: 'block' })
+    const options = { key: 'ada', expiresInMs: 5000 }
+    await sluice.publish(topic, 'old', options)
+    const leased = await group.take()
+    await sluice.publish(topic, 'fresh', options)
+    const waiting = group.send('consume', { max_messages: 1, wait_ms: 20_000 })
+    await group.settle('nack', leased, { delay_ms: 10_000 })
+    expect(await waiting).toMatchObject({ messages: [{ message: 'fresh' }] })
+  },
+)
+
+test('a retry in onError runs a job whose attempt has ended after its deadline', async () => {
+  const topic = await newTopic()
+  const stop = new AbortController()
+  await joinGroup(sluice, topic)
+  const job = sluice.job(await sluice.publish(topic, 'code', { expiresInMs: 3000 }))
+  let retried: Promise<unknown> | undefined
+  const onError = (): void => void (retried = job.retry().finally(() => stop.abort()))
+  await sluice.work(topic, { retryDelayMs: 0, onError, signal: stop.signal }, async () => {
+    if (retried !== undefined) return
+    await delay(3100)
+    throw new Error('relay denied')
+  })
+  expect(await retried).toMatchObject({ retried: true })
+  await (await joinGroup(sluice, topic)).drain()
+  expect(await job.status()).toMatchObject({ state: 'completed' })
+})
+
+test('a job whose retry would be too late keeps its last error when its group is replaced', async () => {
+  const topic = await newTopic()
+  const group = await joinGroup(sluice, topic)
+  await sluice.publish(topic, 'code', { expiresInMs: 3000 })
+  await group.settle('nack', await group.take(), { error: 'relay denied', delay_ms: 60_000 })
+  const next = await joinGroup(sluice, topic, { group: 'next', start: { group: 'workers' } })
+  expect(await next.drain()).toEqual([])
+  expect(await sluice.request('GET', `/topics/${topic}/jobs?state=failed&group=next`)).toMatchObject({
+    jobs: [{ error: 'expired', last_error: 'relay denied' }],
+  })
+})
+
+test('a retry runs an expired job whose dead letter is not stored yet', async () => {
+  const topic = await newTopic()
+  const group = await joinGroup(sluice, topic)
+  const job = sluice.job(await sluice.publish(topic, 'code', { expiresAt: new Date('2001-01-01') }))
+  expect(await group.take()).toEqual([])
+  expect(await job.retry()).toMatchObject({ retried: true })
+  expect(await group.drain()).toEqual([['code']])
+})
+
+test('a late nack does not expire a job that was retried manually after its lease had expired', async () => {
+  const topic = await newTopic()
+  const group = await joinGroup(sluice, topic, { lease_ms: 1000 })
+  const job = sluice.job(await sluice.publish(topic, 'code', { expiresInMs: 2000 }))
+  const leased = await group.take()
+  await delay(3000)
+  await job.retry()
+  expect(await group.settle('nack', leased, { delay_ms: 0 })).not.toHaveProperty('final')
+  expect(await group.drain()).toEqual([['code']])
 })

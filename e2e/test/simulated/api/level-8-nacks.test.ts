@@ -36,3 +36,11 @@ test('at feature level 8, a job with a deadline has the ack id and the outcome t
   const { state, error, lastError, stack } = await job.status()
   expect([state, error, lastError, stack]).toEqual(['failed', 'expired', undefined, undefined])
 })
+
+test('at feature level 8, a retry waits for the dead letter of an expired job, and then runs it', async () => {
+  const job = sluice.job(await sluice.publish('links', 'a', { expiresAt: new Date('2001-01-01') }))
+  const group = await joinGroup(sluice, 'links')
+  expect(await group.take()).toEqual([])
+  expect(await job.retry()).toMatchObject({ retried: true })
+  expect(await group.drain()).toEqual([['a']])
+})

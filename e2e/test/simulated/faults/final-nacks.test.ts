@@ -1,11 +1,12 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
-import { type Job, Sluice, UnrecoverableError } from '@sluice/client'
+import { type Job, type PublishOptions, Sluice, UnrecoverableError } from '@sluice/client'
 import { eventually } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { joinGroup } from '../api/group-member.js'
 
 const UNIQUE = { dedupKey: 'export', dedupUntil: 'finished' } as const
 const WAIT_MS = 60_000
+const HOUR_MS = 3_600_000
 
 let cluster: SupervisedCluster
 let sluice: Sluice
@@ -32,21 +33,21 @@ const isKeyFree = async (topic: string) =>
   (await sluice.publish(topic, 'fallback', UNIQUE)).duplicate !== true
 
 /** Leases a unique job. */
-async function start(settings: object = {}) {
+async function start(settings: object = {}, options: PublishOptions = {}) {
   const topic = `final-${++topicCount}`
   await sluice.createTopic(topic, { partitions: 1 })
   const group = await joinGroup(sluice, topic, { deliveries_max: 1, ...settings })
-  const job = sluice.job(await sluice.publish(topic, 'first', UNIQUE))
+  const job = sluice.job(await sluice.publish(topic, 'first', { ...UNIQUE, ...options }))
   const leased = await group.take()
   const nack = (fields: object = {}) => group.settle('nack', leased, { error: 'no paper', ...fields })
   return { topic, group, job, leased, nack }
 }
 
 /** Sends all requests at once, so that none gives the move time to end. */
-async function expectFailed(topic: string, job: Job): Promise<void> {
+async function expectFailed(topic: string, job: Job, error = 'no paper'): Promise<void> {
   const list = async (query: string) =>
     (await sluice.request('GET', `/topics/${topic}/jobs?${query}`))['jobs']
-  const failed = { state: 'failed', error: 'no paper', attempts: 1 }
+  const failed = { state: 'failed', error, attempts: 1 }
   expect(
     await Promise.all([
       job.status(),
@@ -73,7 +74,9 @@ async function expectFailed(topic: string, job: Job): Promise<void> {
 /** Runs `during` while the only replica of the dead-letter topic is down. */
 async function withoutDeadLetters(topic: string, during: () => Promise<void>): Promise<void> {
   await sluice.createTopic(`${topic}.dead`, { partitions: 1, replicationFactor: 1 })
-  const [id] = (await cluster.replicas()).get(`${topic}.dead.1`)!
+  const replicas = async () => (await cluster.replicas()).get(`${topic}.dead.1`)
+  await becomes(replicas, [expect.any(Number)])
+  const [id] = (await replicas())!
   const broker = cluster.processes().find((one) => one.kind === 'broker' && one.id === id)!
   await cluster.whileDown(broker, async () => {
     // The job's partition may have to elect a leader first.
@@ -82,15 +85,23 @@ async function withoutDeadLetters(topic: string, during: () => Promise<void>): P
   })
 }
 
-describe.each([
+describe.each<[string, object, object, PublishOptions?]>([
   ['its last attempt', {}, {}],
   ['a rejection', { deliveries_max: 3 }, { dead_letter: true }],
   ['a dead letter that blocks', { order: 'key', on_dead_letter: 'block' }, {}],
-])('after the nack of %s', (_, settings, fields) => {
+  [
+    'a job whose retry would be too late',
+    { deliveries_max: 3 },
+    { delay_ms: 2 * HOUR_MS },
+    { expiresInMs: HOUR_MS },
+  ],
+])('after the nack of %s', (...[, settings, fields, options]) => {
+  const error = options === undefined ? 'no paper' : 'expired'
+
   test('the job has failed, and a repeated nack succeeds', async () => {
-    const { topic, job, leased, nack } = await start(settings)
+    const { topic, job, leased, nack } = await start(settings, options)
     expect(await nack(fields)).toMatchObject({ returned: 1, final: [leased[0]!.ack_id] })
-    await expectFailed(topic, job)
+    await expectFailed(topic, job, error)
     expect(await nack(fields)).toMatchObject({ returned: 1 })
     expect(await lettersOf(topic)).toEqual(['first'])
   })
@@ -104,17 +115,17 @@ describe.each([
     ],
     ['a redrive', async (topic: string) => (await redrive(topic))['moved'] === 1],
   ])('%s runs the job again', async (_name, retry) => {
-    const { topic, group, job, nack } = await start(settings)
+    const { topic, group, job, nack } = await start(settings, options)
     await nack(fields)
     expect(await retry(topic, job)).toBe(true)
     expect(await group.drain()).toEqual([['first']])
   })
 
   test('the job has failed although the dead-letter topic is unavailable, and gets its dead letter later', async () => {
-    const { topic, job, nack } = await start({ ...settings, lease_ms: WAIT_MS })
+    const { topic, job, nack } = await start({ ...settings, lease_ms: WAIT_MS }, options)
     await withoutDeadLetters(topic, async () => {
       await nack(fields)
-      await expectFailed(topic, job)
+      await expectFailed(topic, job, error)
       await nack(fields)
     })
     await becomes(() => lettersOf(topic), ['first'])

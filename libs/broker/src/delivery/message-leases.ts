@@ -27,6 +27,7 @@ import type { ConsumerFilters } from './consumer-filters.js'
 import { confirmConsumer, confirmEmpty } from './consumer-state.js'
 import { requeueEarlier } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
+import { expireLateRetries } from './final-nacks.js'
 import type { KeyQueues } from './key-queues.js'
 import { KeyRuns } from './key-runs.js'
 import { LeasePass } from './lease-pass.js'
@@ -128,22 +129,27 @@ export class MessageLeases {
     })
   }
 
-  /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. */
-  async nackExpiring({
-    consumerId,
-    messages,
-    afterMs,
-    error,
-    stack,
-  }: NackExpiringRequest): Promise<{ readonly rejected: readonly LeasedRange[]; readonly retryAt: number }> {
-    const retryAt = this.#after(afterMs)
+  /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. Those that would be retried too late expire. */
+  async nackExpiring(
+    request: NackExpiringRequest,
+  ): Promise<{ readonly rejected: readonly LeasedRange[]; readonly late: readonly number[] }> {
+    const { consumerId, afterMs, error, stack } = request
     const keepsStack =
       stack !== '' && this.#leader.proposedLeases(consumerId).counts.bytes < STACKS_UNTIL_BYTES
-    const operation = { kind: 'nack', until: retryAt, error, ...(keepsStack && { stack }) } as const
-    const rejected = await this.#fenced({ consumerId, messages }, (admitted) =>
-      this.#update(consumerId, admitted, operation),
-    )
-    return { rejected, retryAt }
+    const operation = {
+      kind: 'nack',
+      until: this.#after(afterMs),
+      error,
+      ...(keepsStack && { stack }),
+    } as const
+    let late: readonly number[] = []
+    const rejected = await this.#fenced(request, async (messages) => {
+      const nacking = this.#update(consumerId, messages, operation)
+      const expiring = expireLateRetries(this.#leader, { ...request, messages })
+      late = (await Promise.all([nacking, expiring]))[1]
+      return nacking
+    })
+    return { rejected, late }
   }
 
   /** Extends leases, including those of cancelled jobs, whose handlers may still be running. */

@@ -17,12 +17,13 @@ import type {
   RetryJobRequest,
   ScanJobsRequest,
 } from '@sluice/contracts'
-import { BrokerError, type FilterMatcher, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { BrokerError, type FilterMatcher, hasFeature, type LeaseTerms, requireFeature } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import {
   availableOf,
   CONSUMER_LEASE_BYTES_MAX,
   isDead,
+  isFailing,
   jobStatusOf,
   type Lease,
   leaseKeyOf,
@@ -99,33 +100,39 @@ export class PartitionJobs {
     if (redrives) await checkRemovable(this.#leader.replica, consumerId, pagesAround([job]))
     await confirmAll(this.#leader)
     const message = await this.#messages.readWithOpen(offset)
-    const decided = await new OutcomeReads(this.#leader, consumerId).withStatus(job, message, (statusOf) => {
-      const leases = this.#leader.proposedLeases(consumerId)
-      const { state, isUnmoved = false } = jobStatusOf(leases, job, message, undefined)
-      if (state === 'retrying') checkHasAttempt(leases.find(offset, message!.keyHash)!, terms)
-      if (state === 'retrying')
+    const decided = await new OutcomeReads(this.#leader, consumerId).withStatus(
+      job,
+      message,
+      async (statusOf) => {
+        const leases = this.#leader.proposedLeases(consumerId)
+        const { state, isUnmoved = false } = jobStatusOf(leases, job, message, undefined)
+        const lease = state === 'unknown' ? undefined : leases.find(offset, message!.keyHash)
+        if (state !== 'cancelling' && lease !== undefined && isFailing(lease)) return this.#failEarly(job)
+        if (state === 'retrying') checkHasAttempt(lease!, terms)
+        if (state === 'retrying')
+          return this.#leader.updateConsumer({
+            kind: 'end-backoff',
+            consumerId,
+            offset,
+            ...exemptionOf(message),
+          })
+        const hasFailed =
+          state === 'failed' ||
+          (statusOf(job).state === 'failed' && !this.#leader.projection.removesOutcome(consumerId, offset))
+        const mayRedrive = redrives ? hasFailed : redrivesUnmoved && isUnmoved
+        if (!mayRedrive || message === undefined || offset < leases.logStart) return undefined
+        if (leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX)
+          throw this.#full('unfinished jobs; let its workers finish some')
+        const key = leaseKeyOf(terms, message.keyHash)
         return this.#leader.updateConsumer({
-          kind: 'end-backoff',
+          kind: 'redrive',
           consumerId,
           offset,
+          ...(key !== undefined && { key }),
           ...exemptionOf(message),
         })
-      const hasFailed =
-        state === 'failed' ||
-        (statusOf(job).state === 'failed' && !this.#leader.projection.removesOutcome(consumerId, offset))
-      const mayRedrive = redrives ? hasFailed : redrivesUnmoved && isUnmoved
-      if (!mayRedrive || message === undefined || offset < leases.logStart) return undefined
-      if (leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX)
-        throw this.#full('unfinished jobs; let its workers finish some')
-      const key = leaseKeyOf(terms, message.keyHash)
-      return this.#leader.updateConsumer({
-        kind: 'redrive',
-        consumerId,
-        offset,
-        ...(key !== undefined && { key }),
-        ...exemptionOf(message),
-      })
-    })
+      },
+    )
     if (decided === undefined) await confirmConsumer(this.#leader, consumerId)
     return { job: await this.#report(job, message), isRetried: decided !== undefined }
   }
@@ -147,6 +154,16 @@ export class PartitionJobs {
     return this.#isFiltered
       ? countFilteredJobs(this.#leader, this.#messages, request)
       : countJobs(this.#leader, request)
+  }
+
+  /**
+   * Marks a dead job as `failed` without its dead letter, so that the read manager retries it like any other failure.
+   * @throws BrokerError OVERLOADED below the feature `earlyFailures`
+   */
+  async #failEarly({ consumerId, offset }: JobRequest): Promise<undefined> {
+    if (!hasFeature(this.#leader.replica.featureLevel, 'earlyFailures')) throw aboutToFail('The job')
+    await this.#leader.updateConsumer({ kind: 'fail', consumerId, from: offset, to: offset + 1 })
+    return undefined
   }
 
   /** Only an unfinished job can be cancelled, so a skipped one is reopened in the same turn of the event loop. */
@@ -197,9 +214,12 @@ export class PartitionJobs {
 /** @throws BrokerError OVERLOADED if the lease of the job's last attempt has expired, so that there is no backoff to end */
 function checkHasAttempt(lease: Lease, { deliveriesMax = Infinity }: RetryTerms): void {
   if (lease.state === 'leased' && isDead(availableOf(lease).earlier, deliveriesMax))
-    throw new BrokerError(
-      'OVERLOADED',
-      "The lease of the job's last attempt has expired, and the job is about to fail. Retry it in a few seconds.",
-      { component: 'broker', outcome: 'no' },
-    )
+    throw aboutToFail("The lease of the job's last attempt has expired, and the job")
+}
+
+function aboutToFail(subject: string): BrokerError {
+  return new BrokerError('OVERLOADED', `${subject} is about to fail. Retry it in a few seconds.`, {
+    component: 'broker',
+    outcome: 'no',
+  })
 }

@@ -39,6 +39,7 @@ const nackExpiringRequest = struct({
   error: text,
   stack: text,
   messages: list(leasedRange),
+  deadlines: list(struct({ offset: natural, at: natural })),
 })
 export type NackExpiringRequest = Decoded<typeof nackExpiringRequest>
 
@@ -202,13 +203,16 @@ export const LEASE_RPCS = {
     request: settleRequest,
     response: extendResponse,
   }),
-  /** Like SETTLE with a nack, for jobs with a deadline. `retryAt` is when their backoff ends. Needs the feature `expiryErrors`. */
+  /**
+   * Like SETTLE with a nack, for jobs with a deadline. It expires those whose retry would begin too late, and returns their
+   * offsets in `late`. Needs the feature `expiryErrors`.
+   */
   NACK_EXPIRING: partitionRpc({
     method: 572,
     retry: 'idempotent',
     metricLabel: 'settle',
     request: nackExpiringRequest,
-    response: struct({ rejected: list(leasedRange), retryAt: natural }),
+    response: struct({ rejected: list(leasedRange), late: list(natural) }),
   }),
   /**
    * Returns once the dead jobs among the messages are `failed`, and waits up to `waitMs` for their dead letters. It lists the

@@ -26,7 +26,7 @@ const attemptsOf = (lease: LeaseRange): number =>
 /** An expired job counts as waiting, except during its move to the dead-letter topic. */
 function isUntried(lease: Lease): boolean {
   if (lease.state === 'blocked') return true
-  if (lease.hasExpired === true) return lease.state !== 'leased'
+  if (lease.hasExpired === true) return lease.state !== 'leased' && lease.hasFailed !== true
   return lease.deliveries === 0 && lease.state !== 'backing-off'
 }
 

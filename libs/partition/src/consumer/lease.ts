@@ -116,9 +116,9 @@ export function isFailed(lease: Lease): boolean {
   return lease.state === 'parked' || (lease.state !== 'blocked' && lease.hasFailed === true)
 }
 
-/** True if a job has ended its last attempt, and is not `failed` yet. */
+/** True if a job has ended its last attempt or has expired, and is not `failed` yet. */
 export function isFailing(lease: Lease): boolean {
-  return lease.state !== 'blocked' && lease.isDead === true && lease.hasExpired !== true && !isFailed(lease)
+  return lease.state !== 'blocked' && lease.isDead === true && !isFailed(lease)
 }
 
 export function countOf(lease: Lease): number {

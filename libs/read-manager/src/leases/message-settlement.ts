@@ -214,18 +214,30 @@ export class MessageSettlement {
       return { lost: messagesIn(rejected, messages), cancelled: messagesIn(cancelled, messages), final: [] }
     }
     if (settlement.kind === 'nack' && 'stack' in settlement) {
-      const nack = { ...settlement, consumerId, messages: request.messages }
-      const { rejected, retryAt } = await leaseClient.nackExpiring(partition.groupId, nack, { timeoutMs })
-      const final = messages.filter(({ expiry }) => expiry!.deadline <= retryAt)
-      return { lost: messagesIn(rejected, messages), cancelled: [], final }
+      const deadlines = messages.map(({ offset, expiry }) => ({ offset, at: expiry!.deadline }))
+      const nack = { ...settlement, consumerId, messages: request.messages, deadlines }
+      const { rejected, late } = await leaseClient.nackExpiring(partition.groupId, nack, { timeoutMs })
+      const offsets = new Set(late)
+      const final = messages.filter(({ offset }) => offsets.has(offset))
+      return this.#confirmFinal(partition, consumerId, messagesIn(rejected, messages), final)
     }
     const rejected = await leaseClient.settle(partition.groupId, request, { timeoutMs })
     if (settlement.kind !== 'reject')
       return rejected.length === 0 ? PLAIN : { ...PLAIN, lost: messagesIn(rejected, messages) }
+    return this.#confirmFinal(partition, consumerId, messagesIn(rejected, messages), messages)
+  }
+
+  /** Resolves once the jobs of a nack's `final` messages are `failed`. */
+  async #confirmFinal(
+    partition: PartitionInfo,
+    consumerId: number,
+    rejected: readonly DeliveredMessage[],
+    final: readonly DeliveredMessage[],
+  ): Promise<Settled> {
+    const dead = final.length === 0 ? [] : await this.#fail(partition, consumerId, rangesOf(final))
     // A repeated nack is rejected once the move has begun, although its job fails.
-    const failed = new Set(messagesIn(await this.#fail(partition, consumerId, request.messages), messages))
-    const lost = messagesIn(rejected, messages).filter((message) => !failed.has(message))
-    return { lost, cancelled: [], final: messages }
+    const failed = new Set(messagesIn(dead, final))
+    return { lost: rejected.filter((message) => !failed.has(message)), cancelled: [], final }
   }
 
   /** Resolves once the rejected jobs are `failed`, with those that were on their way to the dead-letter topic, or parked. */

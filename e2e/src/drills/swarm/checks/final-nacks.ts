@@ -13,11 +13,13 @@ export async function checkFinalNack(swarm: Swarm, lease: Lease, sentAt: number)
   if (!isOwed || !mayRun || Date.now() >= validUntil) return
   if (!hasFeature(swarm.featureLevel, 'earlyFailures') && Date.now() - sentAt >= DEAD_LETTER_WAIT_MS) return
   const address = { topic: group.topic, group: group.name, job_id: jobIdOf(message.position!) }
-  const { state } = (await swarm.request('getJob', address)).job
+  const { state, error } = (await swarm.request('getJob', address)).job
   // `accountForJobs` checks whether retention was allowed to delete it.
   if (state === 'unknown') return
   if (state !== 'failed')
     throw jobFinding('late-failure', group, message, `it is ${state} after its final nack`)
+  // Retention may delete an expired job, unlike other failures.
+  if (error === 'expired') return
   group.jobs.set(message.name, 'failed')
   group.letters.add(message.name)
 }

@@ -36,6 +36,7 @@ const PACKAGES = [
   'write-manager',
 ]
 const SERVICES = [`libs/{${PACKAGES.join()}}/test/**/!(${SANDBOXED.join('|')}).test.ts`]
+const isSimulated = (pattern) => pattern.startsWith('e2e/test/simulated/')
 const loadsServices = (pattern) => PACKAGES.includes(pattern.split('/')[1])
 
 /** Tests run from the sources; the processes that the end-to-end tests start run from `dist`. */
@@ -88,6 +89,8 @@ const simulated = {
 /** A file belongs to the first entry that matches it, so every test runs exactly once. An entry without a name is not run. */
 const PROJECTS = [
   ['cluster', CLUSTER],
+  ['slow', selected.filter(isSimulated), simulated],
+  [undefined, SLOW.filter(isSimulated)],
   ['simulated', ['e2e/test/simulated/**/*.test.ts'], simulated],
   [undefined, scope === 'rest' ? GATE : []],
   ['slow', selected.filter(loadsServices), services],

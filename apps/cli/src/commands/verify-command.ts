@@ -65,6 +65,7 @@ const METADATA = 'metadata'
 const LOST =
   'LOST on every replica; run "sluice backup <directory> --allow-incomplete" before --skip-lost gives them up'
 const ELECTION = { attemptsMax: 20, pollMs: 500 }
+const TRANSFER_ATTEMPTS_MAX = 5
 const STATUS_TIMEOUT_MS = 5_000
 /** Per range. It is long, because the leader waits for lagging and unresponsive replicas. */
 const VERIFY_TIMEOUT_MS = 60_000
@@ -113,7 +114,7 @@ export async function verify(
 ): Promise<{ readonly lines: readonly string[]; readonly exitCode: number }> {
   if (options.keptBroker !== undefined && (options.skipsLost !== true || options.topic === undefined))
     return { lines: ['--keep-broker needs --topic and --skip-lost.'], exitCode: VERIFY_EXIT.unchecked }
-  const before = await findLeaders(options)
+  const before = await awaitLeaders(options)
   const { lost } = before
   const losses: string[] = []
   const reopened: string[] = []
@@ -178,6 +179,17 @@ async function findLeaders({ dataDirectory, brokers, topic, fetchBroker }: Verif
       problems.push(`The broker at ${address} does not respond: ${networkReason(error)}`)
     }
   return { leaders, problems, lost }
+}
+
+/** A partition has no leader for a moment during a transfer, as after a restart. Waiting cannot help one that is damaged. */
+async function awaitLeaders(options: VerifyOptions): ReturnType<typeof findLeaders> {
+  for (let attempt = 1; ; attempt++) {
+    const found = await findLeaders(options)
+    const isHealthy = found.problems.length === 0 && found.lost.length === 0
+    const isElecting = isHealthy && [...found.leaders.values()].includes(undefined)
+    if (!isElecting || attempt === TRANSFER_ATTEMPTS_MAX) return found
+    await delay(ELECTION.pollMs)
+  }
 }
 
 function topicOf(partition: string): string {

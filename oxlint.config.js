@@ -152,6 +152,7 @@ export default {
             assertFunctionNames: [
               'expect',
               'assert.*',
+              'assertLossless',
               'expectBroken',
               'expectCommitted',
               'expectDamage',

@@ -131,7 +131,10 @@ test('overlapping calls that are still being compressed lose nothing when a brok
   const sending = setInterval(() => sent.push(send(String(sent.length))), 5)
   try {
     await delay(500)
-    await restart((await cluster.leaderOf(`${topic}.1`)).id, () => Promise.resolve(clearInterval(sending)))
+    await restart((await cluster.leaderOf(`${topic}.1`)).id, () => {
+      clearInterval(sending)
+      return Promise.resolve()
+    })
   } finally {
     clearInterval(sending)
     await Promise.allSettled(sent)

@@ -62,7 +62,7 @@ def test_a_handler_knows_that_its_retry_would_miss_the_deadline(sluice, topic, w
     workers.start(handle, retry_delay=3600, retry_backoff="fixed", retry_jitter=False)
     until(lambda: len(seen) == 2)
     assert seen == {"late": True, "in time": False}
-    until(lambda: sluice.job(late).status().error == "expired")
+    until(lambda: sluice.job(late).status().state == "retrying")
 
 
 def test_an_expired_job_keeps_its_last_error(sluice, topic, workers):

@@ -138,8 +138,8 @@ async function nack(swarm: Swarm, lease: Lease, fields: Fields): Promise<void> {
   const sentAt = Date.now()
   const response = await settle(swarm, lease, 'nack', fields)
   if (response === undefined) return
-  if (fields['dead_letter'] === true || response.final !== undefined)
-    await checkFinalNack(swarm, lease, sentAt)
+  const isRejection = fields['dead_letter'] === true
+  if (isRejection || response.final !== undefined) await checkFinalNack(swarm, lease, sentAt, !isRejection)
 }
 
 /** Returns `undefined` if the lease was no longer valid. */

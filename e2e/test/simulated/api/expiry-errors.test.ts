@@ -133,7 +133,7 @@ test("a nack's response names the jobs whose retry would be too late, unless the
   ])
   expect(await group.settle('nack', leased)).toMatchObject({ returned: 3, final: [leased[0]!.ack_id] })
 
-  expect(await late.status()).toMatchObject({ state: 'failed', error: 'expired' })
+  expect(await late.status()).toMatchObject({ state: 'retrying' })
 
   await late.retry()
   const retried = await group.take()
@@ -145,14 +145,13 @@ test("a nack's response names the jobs whose retry would be too late, unless the
 })
 
 test.each(['key', 'partition'] as const)(
-  'in %s order, a job whose retry would be too late does not block a job that is in time',
+  'in %s order, a job whose retry would be too late blocks the next job only until its deadline',
   async (order) => {
     const topic = await newTopic()
     const group = await joinGroup(sluice, topic, { order, on_dead_letter: 'block' })
-    const options = { key: 'ada', expiresInMs: 5000 }
-    await sluice.publish(topic, 'old', options)
+    await sluice.publish(topic, 'old', { key: 'ada', expiresInMs: 5000 })
     const leased = await group.take()
-    await sluice.publish(topic, 'fresh', options)
+    await sluice.publish(topic, 'fresh', { key: 'ada', expiresInMs: 6000 })
     const waiting = group.send('consume', { max_messages: 1, wait_ms: 20_000 })
     await group.settle('nack', leased, { delay_ms: 10_000 })
     expect(await waiting).toMatchObject({ messages: [{ message: 'fresh' }] })
@@ -176,16 +175,23 @@ test('a retry in onError runs a job whose attempt has ended after its deadline',
   expect(await job.status()).toMatchObject({ state: 'completed' })
 })
 
-test('a job whose retry would be too late keeps its last error when its group is replaced', async () => {
+test('one nack ends the backoff of each job at its own deadline, and none expires earlier', async () => {
   const topic = await newTopic()
   const group = await joinGroup(sluice, topic)
-  await sluice.publish(topic, 'code', { expiresInMs: 3000 })
-  await group.settle('nack', await group.take(), { error: 'relay denied', delay_ms: 60_000 })
-  const next = await joinGroup(sluice, topic, { group: 'next', start: { group: 'workers' } })
-  expect(await next.drain()).toEqual([])
-  expect(await sluice.request('GET', `/topics/${topic}/jobs?state=failed&group=next`)).toMatchObject({
-    jobs: [{ error: 'expired', last_error: 'relay denied' }],
-  })
+  const jobs = []
+  for (const expiresInMs of [1000, 4000, 8000, 3_600_000])
+    jobs.push(sluice.job(await sluice.publish(topic, 'code', { expiresInMs })))
+  const leased = await group.take()
+  await delay(2000)
+  const { final } = await group.settle('nack', leased, { error: 'relay denied', delay_ms: 60_000 })
+  expect(final).toEqual(leased.slice(0, 3).map((one) => one.ack_id))
+  for (const failedCount of [1, 2, 3]) {
+    const statuses = await Promise.all(jobs.map((job) => job.status()))
+    expect(statuses.map(({ state, lastError }) => [state, lastError])).toEqual(
+      jobs.map((_, index) => (index < failedCount ? ['failed', 'relay denied'] : ['retrying', undefined])),
+    )
+    expect(await group.send('consume', { max_messages: 1, wait_ms: 5000 })).toMatchObject({ messages: [] })
+  }
 })
 
 test('a retry runs an expired job whose dead letter is not stored yet', async () => {

@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { type Job, type PublishOptions, Sluice, UnrecoverableError } from '@sluice/client'
+import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 import { joinGroup } from '../api/group-member.js'
 
 const UNIQUE = { dedupKey: 'export', dedupUntil: 'finished' } as const
 const WAIT_MS = 60_000
-const HOUR_MS = 3_600_000
 
 let cluster: SupervisedCluster
 let sluice: Sluice
@@ -39,6 +39,7 @@ async function start(settings: object = {}, options: PublishOptions = {}) {
   const group = await joinGroup(sluice, topic, { deliveries_max: 1, ...settings })
   const job = sluice.job(await sluice.publish(topic, 'first', { ...UNIQUE, ...options }))
   const leased = await group.take()
+  if (options.expiresInMs !== undefined) await delay(options.expiresInMs)
   const nack = (fields: object = {}) => group.settle('nack', leased, { error: 'no paper', ...fields })
   return { topic, group, job, leased, nack }
 }
@@ -89,12 +90,7 @@ describe.each<[string, object, object, PublishOptions?]>([
   ['its last attempt', {}, {}],
   ['a rejection', { deliveries_max: 3 }, { dead_letter: true }],
   ['a dead letter that blocks', { order: 'key', on_dead_letter: 'block' }, {}],
-  [
-    'a job whose retry would be too late',
-    { deliveries_max: 3 },
-    { delay_ms: 2 * HOUR_MS },
-    { expiresInMs: HOUR_MS },
-  ],
+  ['an attempt that has outlasted its deadline', { deliveries_max: 3 }, {}, { expiresInMs: 3000 }],
 ])('after the nack of %s', (...[, settings, fields, options]) => {
   const error = options === undefined ? 'no paper' : 'expired'
 

@@ -1,44 +1,9 @@
-import type { FailRequest, LeasedRange, NackExpiringRequest } from '@sluice/contracts'
-import { hasFeature, timelinessOf } from '@sluice/domain'
-import { endedWithin, expiryTime } from '@sluice/foundation'
-import { type ConsumerLeases, isFailed, isFailing, type Lease, LEASE_MS_MAX } from '@sluice/partition'
+import type { FailRequest, LeasedRange } from '@sluice/contracts'
+import { hasFeature } from '@sluice/domain'
+import { endedWithin } from '@sluice/foundation'
+import { type ConsumerLeases, isFailed, isFailing, type Lease } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { confirmConsumer } from './consumer-state.js'
-
-/**
- * Expires the nacked jobs whose retry would certainly begin after their deadline. Call it right after proposing the nack,
- * without awaiting that.
- * @returns their offsets, including those that an earlier attempt of the nack has ended
- */
-export async function expireLateRetries(
-  leader: PartitionLeader,
-  { consumerId, messages, afterMs, deadlines }: NackExpiringRequest,
-): Promise<readonly number[]> {
-  const { clock } = leader.replica
-  // The backoff counts from the append time, but that can be ahead of the cluster time.
-  const now = expiryTime(clock)
-  if (now === undefined) return []
-  const retryAt = now + Math.min(afterMs, LEASE_MS_MAX)
-  const late = new Set(
-    deadlines.filter(({ at }) => timelinessOf(at, retryAt, clock) === 'late').map(({ offset }) => offset),
-  )
-  if (late.size === 0) return []
-  const leases = leader.proposedLeases(consumerId)
-  const offsets: number[] = []
-  for (const { requestId, from, to } of messages)
-    for (const lease of leases.within(from, to)) {
-      if (lease.state !== 'backing-off' || lease.requestId !== requestId || lease.isDead === true) continue
-      for (let offset = Math.max(from, lease.from); offset < Math.min(to, lease.to); offset++)
-        if (lease.ignoresDeadline === true) late.delete(offset)
-        else if (late.has(offset)) offsets.push(offset)
-    }
-  if (offsets.length > 0) {
-    offsets.sort((a, b) => a - b)
-    const jobs = { consumerId, from: offsets[0]!, to: offsets.at(-1)! + 1, offsets, keys: [] }
-    await leader.updateConsumer({ kind: 'expire', ...jobs, knownFrom: 0, at: leases.now, keepsErrors: true })
-  }
-  return [...late]
-}
 
 /**
  * Resolves once the dead jobs among `messages` are `failed`. It waits up to `waitMs` for their dead letters, and then marks the

@@ -27,9 +27,9 @@ import type { ConsumerFilters } from './consumer-filters.js'
 import { confirmConsumer, confirmEmpty } from './consumer-state.js'
 import { requeueEarlier } from './lease-cleanup.js'
 import type { FetchFences } from './fetch-fences.js'
-import { expireLateRetries } from './final-nacks.js'
 import type { KeyQueues } from './key-queues.js'
 import { KeyRuns } from './key-runs.js'
+import { expireOverdue, findLateRetries } from './late-retries.js'
 import { LeasePass } from './lease-pass.js'
 import { awaitOutcomeRoom } from './outcome-room.js'
 import { isLeasable } from './partition-filter.js'
@@ -129,25 +129,24 @@ export class MessageLeases {
     })
   }
 
-  /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. Those that would be retried too late expire. */
+  /** Nacks jobs that have a deadline, and keeps the stack for their dead letters. No backoff outlasts a deadline. */
   async nackExpiring(
     request: NackExpiringRequest,
   ): Promise<{ readonly rejected: readonly LeasedRange[]; readonly late: readonly number[] }> {
-    const { consumerId, afterMs, error, stack } = request
+    const { consumerId, error, stack } = request
     const keepsStack =
       stack !== '' && this.#leader.proposedLeases(consumerId).counts.bytes < STACKS_UNTIL_BYTES
-    const operation = {
-      kind: 'nack',
-      until: this.#after(afterMs),
-      error,
-      ...(keepsStack && { stack }),
-    } as const
+    const nack = { kind: 'nack', error, ...(keepsStack && { stack }) } as const
     let late: readonly number[] = []
     const rejected = await this.#fenced(request, async (messages) => {
-      const nacking = this.#update(consumerId, messages, operation)
-      const expiring = expireLateRetries(this.#leader, { ...request, messages })
-      late = (await Promise.all([nacking, expiring]))[1]
-      return nacking
+      const admitted = { ...request, messages }
+      const retries = findLateRetries(this.#leader, admitted)
+      late = retries.late
+      const nacking = [...retries.backoffs].map(([ms, ranges]) =>
+        this.#update(consumerId, ranges, { ...nack, until: this.#after(ms) }),
+      )
+      const expiring = expireOverdue(this.#leader, admitted, retries.overdue)
+      return (await Promise.all([Promise.all(nacking), expiring]))[0].flat()
     })
     return { rejected, late }
   }

@@ -204,8 +204,8 @@ export const LEASE_RPCS = {
     response: extendResponse,
   }),
   /**
-   * Like SETTLE with a nack, for jobs with a deadline. It expires those whose retry would begin too late, and returns their
-   * offsets in `late`. Needs the feature `expiryErrors`.
+   * Like SETTLE with a nack, for jobs with a deadline. `late` has the offsets of those whose retry would begin too late. They
+   * back off until their deadline, or expire if it has passed. Needs the feature `expiryErrors`.
    */
   NACK_EXPIRING: partitionRpc({
     method: 572,

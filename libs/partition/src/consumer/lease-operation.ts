@@ -116,7 +116,7 @@ export type LeaseOperation = { readonly consumerId: number } & (
       readonly keys: readonly number[]
       /** See `Skips`. */
       readonly knownFrom: number
-      /** The leader's time by which all their deadlines have passed, or that of their final nack. */
+      /** The leader's time by which all their deadlines have passed. */
       readonly at: number
       /** The jobs keep their errors as `lastError`, and their stacks. It needs the feature `expiryErrors`. */
       readonly keepsErrors?: true

@@ -227,7 +227,7 @@ export class MessageSettlement {
     return this.#confirmFinal(partition, consumerId, messagesIn(rejected, messages), messages)
   }
 
-  /** Resolves once the jobs of a nack's `final` messages are `failed`. */
+  /** Resolves once the jobs of a nack's `final` messages are `failed`, unless they wait for their deadline. */
   async #confirmFinal(
     partition: PartitionInfo,
     consumerId: number,

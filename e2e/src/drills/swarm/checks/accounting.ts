@@ -11,7 +11,7 @@ import {
 } from '../ledger.js'
 import { hasLetter, observe, type Status, type TopicView } from '../observation.js'
 import type { Swarm } from '../swarm.js'
-import { BACKOFF_MS_MAX, earliestExpiryOf } from './deadlines.js'
+import { earliestExpiryOf } from './deadlines.js'
 import { hasOnlyExpiredJobs, recordExpiredLetters } from './expired-jobs.js'
 
 /** A job's state and its dead letter agree within about ten seconds. */
@@ -65,15 +65,12 @@ function checkJob(view: TopicView, group: Group, message: Message): Finding | un
   // A replaced group has only the jobs that were left behind.
   if (ownerOf(view.topic, group.id, message) !== group) return undefined
   const expected = expectationOf(group, message)
-  const status = view.statuses.get(group)?.get(message)
-  const { state, error, expires_at: expiresAt = Infinity } = status ?? {}
-  // A nack expires a job whose retry would be too late.
-  const backoffMs = status?.last_error === undefined ? 0 : BACKOFF_MS_MAX
+  const { state, error, expires_at: expiresAt = Infinity } = view.statuses.get(group)?.get(message) ?? {}
   if (
     state === 'failed' &&
     error === 'expired' &&
     view.stored.has(message) &&
-    Math.max(expiresAt, earliestExpiryOf(view.topic, message)) > Date.now() + backoffMs
+    Math.max(expiresAt, earliestExpiryOf(view.topic, message)) > Date.now()
   )
     return jobFinding('job-state', group, message, 'it has expired before its deadline')
   if (isOwed(group, message) && !isPresent(view, message))

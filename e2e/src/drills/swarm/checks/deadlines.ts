@@ -1,9 +1,6 @@
 import type { Message, Topic } from '../ledger.js'
 import type { Swarm } from '../swarm.js'
 
-/** An upper bound for the retry delays that the test's options can cause. */
-export const BACKOFF_MS_MAX = 600_000
-
 /** An upper bound. A republished copy has its original's fields, but no deadline. */
 export function latestStartOf({ repeatable }: Topic, { id, fields, position, wasRetried }: Message): number {
   if (wasRetried === true || repeatable.has(id)) return Infinity

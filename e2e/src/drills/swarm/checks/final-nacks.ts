@@ -6,16 +6,26 @@ import { jobFinding } from './accounting.js'
 /** Below the level of `earlyFailures`, a nack that has waited this long for its dead letter leaves the job `active`. */
 const DEAD_LETTER_WAIT_MS = 2000
 
-/** Checks that a job is `failed` as soon as its final nack is confirmed, and records that. */
-export async function checkFinalNack(swarm: Swarm, lease: Lease, sentAt: number): Promise<void> {
+/**
+ * Checks that a job is `failed` as soon as its final nack is confirmed, and records that.
+ * @param mayHaveAttempts the nack may be final only because a retry would begin after the deadline
+ */
+export async function checkFinalNack(
+  swarm: Swarm,
+  lease: Lease,
+  sentAt: number,
+  mayHaveAttempts: boolean,
+): Promise<void> {
   const { group, message, validUntil } = lease
   const { isOwed, mayRun } = EXPECTATIONS[expectationOf(group, message)]
   if (!isOwed || !mayRun || Date.now() >= validUntil) return
   if (!hasFeature(swarm.featureLevel, 'earlyFailures') && Date.now() - sentAt >= DEAD_LETTER_WAIT_MS) return
   const address = { topic: group.topic, group: group.name, job_id: jobIdOf(message.position!) }
-  const { state, error } = (await swarm.request('getJob', address)).job
+  const { state, error, expires_at: expiresAt = 0 } = (await swarm.request('getJob', address)).job
   // `accountForJobs` checks whether retention was allowed to delete it.
   if (state === 'unknown') return
+  // Such a job backs off until its deadline, and is `waiting` from its expiry until its dead letter is stored.
+  if (mayHaveAttempts && expiresAt > sentAt && (state === 'retrying' || state === 'waiting')) return
   if (state !== 'failed')
     throw jobFinding('late-failure', group, message, `it is ${state} after its final nack`)
   // Retention may delete an expired job, unlike other failures.

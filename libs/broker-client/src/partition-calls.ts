@@ -10,8 +10,8 @@ export interface CallOptions {
   readonly timeoutMs: number
   /** Checked before each attempt, so that a retry of an abandoned fetch cannot overtake the client's next fetch. */
   readonly isWanted?: () => Promise<boolean>
-  /** Cancels a long poll. */
-  readonly signal?: AbortSignal
+  /** Cancels a long poll or a query, also in the broker. A change ignores it, so that its outcome stays known. */
+  readonly signal?: AbortSignal | undefined
 }
 
 type Call<Request, Response> = (
@@ -46,7 +46,7 @@ function callOf(leaders: PartitionLeaders, rpc: PartitionRpc): Call<unknown, unk
     const retriable = rpc.isRetriable?.(request)
     const options =
       waitMs === undefined
-        ? { timeoutMs, isWanted, retriable }
+        ? { timeoutMs, isWanted, retriable, signal: rpc.retry === 'query' ? signal : undefined }
         : { timeoutMs: waitMs + timeoutMs, tryTimeoutMs: waitMs + AWAIT_SLACK_MS, signal, retriable }
     return leaders.of(raftGroupId).call(rpc, { raftGroupId, request }, options)
   }

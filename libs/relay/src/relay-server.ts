@@ -95,7 +95,7 @@ export class RelayServer {
         credentials: options.credentials,
       }),
       handlers: {
-        request: (method, payload, _peer, connection) => this.#request(method, payload, connection),
+        request: (method, payload, _peer, { connection }) => this.#request(method, payload, connection),
         message: (method, payload, _peer, connection) => {
           if (method === RelayMethod.CALLER_LEFT)
             this.#callers.get(connection)?.get(attemptOf(payload))?.leave()

@@ -19,6 +19,12 @@ import { RpcError } from './rpc-error.js'
 export const FrameKind = { REQUEST: 1, RESPONSE: 2, ERROR: 3, MESSAGE: 4, PING: 5, PONG: 6 } as const
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind]
 
+/**
+ * The method of the one-way message with which a caller abandons the request of the same id. Versions before 0.8.0 drop
+ * it, like any unknown message.
+ */
+export const ABANDON_METHOD = 0xffff
+
 const LENGTH_BYTES = 4
 const HEADER_BYTES = 8
 const KIND_MAX = FrameKind.PONG
@@ -26,7 +32,7 @@ const KIND_MAX = FrameKind.PONG
 export interface Frame<Payload extends ByteParts = Uint8Array> {
   readonly kind: FrameKind
   readonly method: number
-  /** Matches a response to its request. It is 0 in other frames. */
+  /** Matches a response or an abandonment to its request. It is 0 in other frames. */
   readonly id: number
   /** In a received frame, it is a view of memory that is never reused, so it may be kept. */
   readonly payload: Payload

@@ -33,10 +33,16 @@ const TIMER_MS_MAX = 2 ** 31 - 1
  */
 export class PendingRequests {
   readonly #byId = new TurnoverMap<number, Pending>()
+  readonly #onAbandon: ((id: number) => void) | undefined
   #nextId = 1
   #sweeper: NodeJS.Timeout | undefined
   /** The monotonic time of the next check, or Infinity. */
   #sweepAt = Number.POSITIVE_INFINITY
+
+  /** @param onAbandon called when the caller stops waiting for a request that was sent */
+  constructor(onAbandon?: (id: number) => void) {
+    this.#onAbandon = onAbandon
+  }
 
   get size(): number {
     return this.#byId.size
@@ -76,6 +82,13 @@ export class PendingRequests {
     this.#byId.delete(id)?.reject(error)
   }
 
+  /** Rejects a request to which the peer has not responded. */
+  abandon(id: number, error: Error): void {
+    const pending = this.#byId.delete(id)
+    if (pending?.sent === true) this.#onAbandon?.(id)
+    pending?.reject(error)
+  }
+
   /** `errorOf` receives `unknown` for a request that was sent, and `no` for any other. */
   rejectAll(errorOf: (outcome: 'no' | 'unknown') => Error): void {
     const pending = [...this.#byId.values()]
@@ -90,12 +103,12 @@ export class PendingRequests {
     let earliest = Number.POSITIVE_INFINITY
     for (const [id, pending] of this.#byId) {
       if (pending.deadline <= now) {
-        this.reject(id, timeoutError(pending))
+        this.abandon(id, timeoutError(pending))
         continue
       }
       if (pending.checkAt < Math.min(now + SWEEP_MS, pending.deadline)) {
         pending.checkAt = pending.deadline
-        pending.watch?.onSlow((error) => this.reject(id, error))
+        pending.watch?.onSlow((error) => this.abandon(id, error))
       }
       earliest = Math.min(earliest, pending.checkAt)
     }

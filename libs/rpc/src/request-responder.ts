@@ -1,57 +1,76 @@
-import { type ByteParts, messageOf, sizeOfParts } from '@sluice/foundation'
+import { type ByteParts, messageOf, sizeOfParts, TurnoverMap } from '@sluice/foundation'
 import type { Connection } from './connection.js'
 import { type Frame, FrameKind, payloadBytesMax } from './frame.js'
 import type { RpcLimits } from './limits.js'
+import { type RpcCaller, type RpcConnection, WaitingCaller } from './rpc-caller.js'
 import { RpcError } from './rpc-error.js'
 
 const encoder = new TextEncoder()
 
+interface ResponderParts {
+  readonly handle: (request: Frame, caller: RpcCaller) => ByteParts | Promise<ByteParts>
+  readonly state: RpcConnection
+  readonly abandonedError: Error
+  readonly encodeError: (error: unknown) => Readonly<Record<string, unknown>>
+  readonly limits: RpcLimits
+}
+
 /** Handles the requests of one connection concurrently, up to the in-flight limit. */
 export class RequestResponder {
-  readonly #handle: (request: Frame) => ByteParts | Promise<ByteParts>
-  readonly #encodeError: (error: unknown) => Readonly<Record<string, unknown>>
-  readonly #limits: RpcLimits
+  readonly #parts: ResponderParts
+  readonly #callers = new TurnoverMap<number, WaitingCaller>()
   #inFlight = 0
 
-  constructor(parts: {
-    readonly handle: (request: Frame) => ByteParts | Promise<ByteParts>
-    readonly encodeError: (error: unknown) => Readonly<Record<string, unknown>>
-    readonly limits: RpcLimits
-  }) {
-    this.#handle = parts.handle
-    this.#encodeError = parts.encodeError
-    this.#limits = parts.limits
+  constructor(parts: ResponderParts) {
+    this.#parts = parts
   }
 
   /** Never throws: a handler's exception is sent back as an error frame. */
   respond(connection: Connection, request: Frame): void {
-    if (this.#inFlight >= this.#limits.inFlightMax) {
+    if (this.#inFlight >= this.#parts.limits.inFlightMax) {
       const message = `too many requests are in flight on this connection (${this.#inFlight})`
       this.#reject(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'no' })
       return
     }
     try {
-      const response = this.#handle(request)
+      const caller = new WaitingCaller(this.#parts.state)
+      const response = this.#parts.handle(request, caller)
       if ('length' in response) this.#respond(connection, request, response)
-      else void this.#await(connection, request, response)
+      else void this.#await(connection, request, caller, response)
     } catch (error) {
       this.#fail(connection, request, error)
     }
   }
 
-  async #await(connection: Connection, request: Frame, response: Promise<ByteParts>): Promise<void> {
+  /** Ignores a request that has already ended. */
+  abandon(id: number): void {
+    this.#callers.get(id)?.abandon(this.#parts.abandonedError)
+  }
+
+  abandonAll(): void {
+    for (const caller of this.#callers.values()) caller.abandon(this.#parts.abandonedError)
+  }
+
+  async #await(
+    connection: Connection,
+    request: Frame,
+    caller: WaitingCaller,
+    response: Promise<ByteParts>,
+  ): Promise<void> {
     this.#inFlight++
+    this.#callers.set(request.id, caller)
     try {
       this.#respond(connection, request, await response)
     } catch (error) {
       this.#fail(connection, request, error)
     } finally {
       this.#inFlight--
+      this.#callers.delete(request.id)
     }
   }
 
   #respond(connection: Connection, request: Frame, payload: ByteParts): void {
-    const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
+    const payloadMax = payloadBytesMax(this.#parts.limits.frameBytesMax)
     const sizeBytes = sizeOfParts(payload)
     if (sizeBytes <= payloadMax) this.#send(connection, request, FrameKind.RESPONSE, payload)
     // An oversized frame would close the connection, and fail all other requests on it.
@@ -72,12 +91,12 @@ export class RequestResponder {
   #fail(connection: Connection, request: Frame, error: unknown): void {
     let payload: Uint8Array
     try {
-      payload = encoder.encode(JSON.stringify(this.#encodeError(error)))
+      payload = encoder.encode(JSON.stringify(this.#parts.encodeError(error)))
     } catch {
       this.#reject(connection, request, { code: 'INTERNAL', message: messageOf(error) })
       return
     }
-    if (payload.length <= payloadBytesMax(this.#limits.frameBytesMax))
+    if (payload.length <= payloadBytesMax(this.#parts.limits.frameBytesMax))
       this.#send(connection, request, FrameKind.ERROR, payload)
     else
       this.#reject(connection, request, {

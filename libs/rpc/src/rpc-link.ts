@@ -4,7 +4,7 @@ import { connect as connectSecurely, type SecureContext } from 'node:tls'
 import { backoffMs, type ByteParts, type Random, sizeOfParts, systemClock, toError } from '@sluice/foundation'
 import { Connection } from './connection.js'
 import { CallerProof } from './caller-proof.js'
-import { type Frame, FrameKind, frameSizeBytes, payloadBytesMax } from './frame.js'
+import { ABANDON_METHOD, EMPTY, type Frame, FrameKind, frameSizeBytes, payloadBytesMax } from './frame.js'
 import {
   helloHeaders,
   peerOf,
@@ -58,7 +58,9 @@ const REJECTION_BYTES_MAX = 4096
 export class RpcLink {
   readonly #options: RpcLinkOptions
   readonly #limits: RpcLimits
-  readonly #pending = new PendingRequests()
+  readonly #pending = new PendingRequests((id) =>
+    this.#connection?.send({ kind: FrameKind.MESSAGE, method: ABANDON_METHOD, id, payload: EMPTY }),
+  )
   #connection: Connection | undefined
   /** Requests that are waiting for the current connection attempt, in submission order. */
   #unsent: Frame<ByteParts>[] = []
@@ -91,7 +93,8 @@ export class RpcLink {
 
   /**
    * Sends a request, and returns its response. If the link is not connected, the request waits for the current
-   * connection attempt, or starts one immediately. That wait counts towards `timeoutMs`.
+   * connection attempt, or starts one immediately. That wait counts towards `timeoutMs`. After a timeout or an
+   * abort, the peer is told that the request is abandoned.
    * @throws RpcError, or the signal's reason
    */
   request(
@@ -143,7 +146,7 @@ export class RpcLink {
   }
 
   async #untilAborted(id: number, response: Promise<Uint8Array>, signal: AbortSignal): Promise<Uint8Array> {
-    const onAbort = (): void => this.#pending.reject(id, toError(signal.reason))
+    const onAbort = (): void => this.#pending.abandon(id, toError(signal.reason))
     signal.addEventListener('abort', onAbort, { once: true })
     try {
       return await response

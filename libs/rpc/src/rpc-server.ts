@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 import { type ByteParts, systemClock } from '@sluice/foundation'
 import { ClusterSecrets, freshNonce, PROOF_BYTES } from './cluster-secrets.js'
 import { Connection, endWithin } from './connection.js'
-import { FrameKind } from './frame.js'
+import { ABANDON_METHOD, FrameKind } from './frame.js'
 import {
   type HelloFacts,
   helloHeaders,
@@ -20,13 +20,7 @@ import {
 import { DEFAULT_LIMITS, type RpcLimits } from './limits.js'
 import { commonVersion, mismatchText, OFFER, protocolName } from './protocol.js'
 import { RequestResponder } from './request-responder.js'
-
-/** A handler can use it to detect that the caller has disconnected. */
-export interface RpcConnection {
-  readonly isClosed: boolean
-  /** Calls `listener` once when the connection closes, or immediately if it is already closed. */
-  onClose(listener: () => void): void
-}
+import { ConnectionState, type RpcCaller, type RpcConnection } from './rpc-caller.js'
 
 export interface RpcHandlers {
   /** An exception is sent back as an error response. The handler may keep the payload. */
@@ -34,7 +28,7 @@ export interface RpcHandlers {
     method: number,
     payload: Uint8Array,
     peer: RpcPeer,
-    connection: RpcConnection,
+    caller: RpcCaller,
   ): ByteParts | Promise<ByteParts>
   /** Handles a one-way message. An exception closes the connection. */
   message(method: number, payload: Uint8Array, peer: RpcPeer, connection: RpcConnection): void
@@ -46,6 +40,8 @@ export interface RpcServerOptions {
   readonly handlers: RpcHandlers
   /** Converts an error into the plain JSON that is sent to the peer. */
   readonly encodeError: (error: unknown) => Readonly<Record<string, unknown>>
+  /** The reason with which a caller's signal aborts. */
+  readonly abandonedError?: Error
   /**
    * Returns a reason to reject a peer that passed the cluster and secret checks, with a code that the peer can branch
    * on.
@@ -238,7 +234,10 @@ export class RpcServer {
   #serve(socket: Socket, peer: RpcPeer, version: number): void {
     const state = new ConnectionState()
     const responder = new RequestResponder({
-      handle: (request) => this.#options.handlers.request(request.method, request.payload, peer, state),
+      handle: (request, caller) =>
+        this.#options.handlers.request(request.method, request.payload, peer, caller),
+      state,
+      abandonedError: this.#options.abandonedError ?? new Error('the caller has abandoned the request'),
       encodeError: this.#options.encodeError,
       limits: this.#limits,
     })
@@ -248,12 +247,14 @@ export class RpcServer {
       version,
       onFrame: (frame) => {
         if (frame.kind === FrameKind.REQUEST) responder.respond(connection, frame)
-        else if (frame.kind === FrameKind.MESSAGE)
-          this.#options.handlers.message(frame.method, frame.payload, peer, state)
+        if (frame.kind !== FrameKind.MESSAGE) return
+        if (frame.method === ABANDON_METHOD) responder.abandon(frame.id)
+        else this.#options.handlers.message(frame.method, frame.payload, peer, state)
       },
       onClose: (error) => {
         this.#connections.delete(connection)
         state.close()
+        responder.abandonAll()
         if (!this.#closed) this.#options.onError?.(error, peer)
       },
     })
@@ -277,19 +278,4 @@ function headerLines(headers: Readonly<Record<string, string>>): string {
   return Object.entries(headers)
     .map(([name, value]) => `${name}: ${value}\r\n`)
     .join('')
-}
-
-class ConnectionState implements RpcConnection {
-  readonly #listeners: (() => void)[] = []
-  isClosed = false
-
-  onClose(listener: () => void): void {
-    if (this.isClosed) listener()
-    else this.#listeners.push(listener)
-  }
-
-  close(): void {
-    this.isClosed = true
-    for (const listener of this.#listeners) listener()
-  }
 }

@@ -4,6 +4,7 @@ import { afterEach, describe, expect, test } from '@jest/globals'
 import { BUILD_VERSION, SeededRandom } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import {
+  type RpcCaller,
   type RpcError,
   type RpcHandlers,
   type RpcIdentity,
@@ -292,6 +293,58 @@ async function mute(
 function upgraded(protocol: string): string {
   return `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${protocol}\r\nx-sluice-cluster: c1\r\nx-sluice-node: broker-1\r\n\r\n`
 }
+
+describe("a caller's signal", () => {
+  async function hanging(): Promise<{
+    readonly client: RpcLink
+    readonly callers: RpcCaller[]
+    readonly messages: number[]
+  }> {
+    const callers: RpcCaller[] = []
+    const messages: number[] = []
+    const { port } = await serve({
+      request(method, payload, _peer, caller) {
+        if (method === 2) return payload
+        callers.push(caller)
+        return new Promise(() => undefined)
+      },
+      message: (method) => messages.push(method),
+    })
+    const client = link(port)
+    await client.request(2, bytes('connects'), TIME)
+    return { client, callers, messages }
+  }
+
+  const abortedOf = (callers: readonly RpcCaller[]): boolean[] => callers.map(({ signal }) => signal.aborted)
+
+  test('aborts when that request times out, even if the handler reads it only later', async () => {
+    const { client, callers, messages } = await hanging()
+    void rejectionOf(client.request(1, bytes(''), TIME))
+    await rejectionOf(client.request(1, bytes(''), { timeoutMs: 30 }))
+    await client.request(2, bytes('follows'), TIME)
+    expect(abortedOf(callers)).toEqual([false, true])
+    expect(messages).toEqual([])
+  })
+
+  test('aborts when the request is cancelled', async () => {
+    const { client, callers } = await hanging()
+    const abort = new AbortController()
+    void rejectionOf(client.request(1, bytes(''), { ...TIME, signal: abort.signal }))
+    await client.request(2, bytes('follows'), TIME)
+    expect(abortedOf(callers)).toEqual([false])
+    abort.abort()
+    await client.request(2, bytes('follows'), TIME)
+    expect(abortedOf(callers)).toEqual([true])
+  })
+
+  test('aborts when the connection closes', async () => {
+    const { client, callers } = await hanging()
+    void rejectionOf(client.request(1, bytes(''), TIME))
+    await client.request(2, bytes('follows'), TIME)
+    await client.close()
+    await eventually(() => expect(abortedOf(callers)).toEqual([true]))
+  })
+})
 
 describe('while there is no connection', () => {
   test('a request times out with the outcome no', async () => {

@@ -1,7 +1,7 @@
 import { RPC, type Rpc, type RpcName } from '@sluice/contracts'
 import { BrokerError, toOffset } from '@sluice/domain'
 import type { ByteParts } from '@sluice/foundation'
-import type { RpcConnection } from '@sluice/rpc'
+import type { RpcCaller } from '@sluice/rpc'
 import { readBackupOutcomes } from '../backup/backup-outcomes.js'
 import { BackupReads } from '../backup/backup-reads.js'
 import { withStoredTickets } from '../backup/backup-tickets.js'
@@ -88,6 +88,11 @@ const BY_METHOD = new Map(
   }),
 )
 
+/** The reason with which `caller.signal` aborts. A handler may throw it, and nothing is logged. */
+export function abandonedError(): BrokerError {
+  return new BrokerError('TIMEOUT', 'the caller has abandoned the request', { outcome: 'unknown' })
+}
+
 /** Dispatches the RPC requests that managers and other brokers send to a cluster member. */
 export class BrokerCalls {
   readonly #parts: CallParts
@@ -112,7 +117,7 @@ export class BrokerCalls {
   }
 
   /** @throws BrokerError */
-  async respond(method: number, payload: Uint8Array, connection: RpcConnection): Promise<ByteParts> {
+  async respond(method: number, payload: Uint8Array, caller: RpcCaller): Promise<ByteParts> {
     const served = BY_METHOD.get(method)
     if (served === undefined)
       throw new BrokerError(
@@ -123,7 +128,7 @@ export class BrokerCalls {
         },
       )
     const { rpc, handler } = served
-    const response = handler(this.#parts, rpc.request.decode(payload), connection)
+    const response = handler(this.#parts, rpc.request.decode(payload), caller)
     // A synchronous response may refer to live state, so it is encoded before anything else runs.
     const value: unknown = response instanceof Promise ? await response : response
     return rpc.response.encodeParts?.(value) ?? rpc.response.encode(value)

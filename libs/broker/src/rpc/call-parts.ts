@@ -13,7 +13,7 @@ import { type Clock, toError } from '@sluice/foundation'
 import type { OutcomeQuery } from '@sluice/kafka-groups'
 import type { PartitionInfo } from '@sluice/metadata'
 import { isDamage, type Stores } from '@sluice/persistence'
-import type { RpcConnection } from '@sluice/rpc'
+import type { RpcCaller } from '@sluice/rpc'
 import type { ClusterClock } from '@sluice/service'
 import type { BackupReads } from '../backup/backup-reads.js'
 import type { SalvageReads } from '../backup/salvage-reads.js'
@@ -112,7 +112,7 @@ export interface CallParts {
 export type Handler<Request, Response> = (
   parts: CallParts,
   request: Request,
-  connection: RpcConnection,
+  caller: RpcCaller,
 ) => Response | Promise<Response>
 
 /** A handler for every RPC, except those that `rpc-server.ts` serves itself. */

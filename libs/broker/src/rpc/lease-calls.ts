@@ -17,7 +17,7 @@ export const LEASE_HANDLERS = handlers({
     return compatible(call, await reading(() => leases.lease(request)))
   },
 
-  SUBSCRIBE(parts, given, connection) {
+  SUBSCRIBE(parts, given, { connection }) {
     const call = { ...withBoundedWait(given), request: bounded(given.request, 'lease') }
     return reading(() => parts.subscriptions.subscribe(call, connection))
   },
@@ -84,7 +84,7 @@ export const LEASE_HANDLERS = handlers({
     }
   },
 
-  FIND_DEAD: ({ deadBacklogs }, waitMs, connection) =>
+  FIND_DEAD: ({ deadBacklogs }, waitMs, { connection }) =>
     deadBacklogs.wait(Math.min(waitMs ?? 0, WAIT_MS_MAX), connection),
 
   async LEASE_DEAD(parts, call) {

@@ -2,7 +2,7 @@ import { errorBody, type NodeInfoResponse, type NodeJoinCall, RPC, RpcMethod } f
 import { BrokerError } from '@sluice/domain'
 import { type ByteParts, messageOf, systemClock } from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
-import { type RpcConnection, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
+import { type RpcCaller, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
 import type { Logger } from 'pino'
 import { type BrokerAddress, toBrokerAddress } from '../broker-address.js'
@@ -11,7 +11,7 @@ import type { BrokerConfig } from '../config.js'
 import type { Health } from '../health/open-health.js'
 import type { IdentityFile } from '../joining/identity-file.js'
 import { outdatedManager } from '../metadata/manager-versions.js'
-import type { BrokerCalls } from './broker-calls.js'
+import { abandonedError, type BrokerCalls } from './broker-calls.js'
 import type { CallTimes } from './call-times.js'
 import { loggedCall } from './logged-call.js'
 import { TracedCommits } from './traced-commits.js'
@@ -46,9 +46,10 @@ export function createRpcServer(parts: RpcParts): RpcServer {
   return new RpcServer({
     identity: () => endpoint.identity,
     handlers: {
-      request: (method, payload, peer, connection) => endpoint.respond(method, payload, peer, connection),
+      request: (method, payload, peer, caller) => endpoint.respond(method, payload, peer, caller),
       message: (method, payload, peer) => endpoint.receive(method, payload, peer),
     },
+    abandonedError: abandonedError(),
     admit: (peer) => endpoint.admit(peer),
     encodeError: (error) => ({ ...errorBody(endpoint.toFailure(error), 'broker') }),
     onError: (err, peer) => logger.debug({ err, peer: peer.nodeId }, 'an RPC connection failed'),
@@ -77,12 +78,7 @@ class RpcEndpoint {
     return { clusterId, nodeId, role: 'broker', credentials: this.#parts.config.credentials }
   }
 
-  async respond(
-    method: number,
-    payload: Uint8Array,
-    peer: RpcPeer,
-    connection: RpcConnection,
-  ): Promise<ByteParts> {
+  async respond(method: number, payload: Uint8Array, peer: RpcPeer, caller: RpcCaller): Promise<ByteParts> {
     const { identity, membership, time, callTimes } = this.#parts
     if (method === RpcMethod.NODE_INFO) return RPC.NODE_INFO.response.encode(membership.info)
     if (method === RpcMethod.CLOCK) return RPC.CLOCK.response.encode(time.report)
@@ -110,10 +106,8 @@ class RpcEndpoint {
     const startedMs = systemClock.monotonic()
     try {
       const response = await (this.#tracedCommits === undefined
-        ? member.calls.respond(method, payload, connection)
-        : this.#tracedCommits.during(method, payload, () =>
-            member.calls.respond(method, payload, connection),
-          ))
+        ? member.calls.respond(method, payload, caller)
+        : this.#tracedCommits.during(method, payload, () => member.calls.respond(method, payload, caller)))
       callTimes.succeeded(method, startedMs)
       return response
     } catch (error) {

@@ -6,7 +6,7 @@ import { activeTermsOf, dedupWindowMsOf, type MetadataState, type PartitionInfo 
 import type { Stores } from '@sluice/persistence'
 import { MemoryDatabase } from '@sluice/persistence/testing'
 import { type NodeId, type RaftGroupId, RaftHost, VolatileStore } from '@sluice/raft'
-import type { RpcConnection } from '@sluice/rpc'
+import type { RpcCaller } from '@sluice/rpc'
 import { pino } from 'pino'
 import { readBrokerConfig } from '../config.js'
 import { DatabaseSnapshots } from '../copying/database-snapshots.js'
@@ -105,11 +105,11 @@ export class MemoryPartitions {
       payload,
       brokerId,
     }: { readonly method: number; readonly payload: Uint8Array; readonly brokerId: number },
-    connection: RpcConnection,
+    caller: RpcCaller,
   ): Promise<Uint8Array> {
     const calls = this.#calls.get(brokerId) ?? new BrokerCalls(this.#parts)
     this.#calls.set(brokerId, calls)
-    return calls.respond(method, payload, connection).then((bytes) => Buffer.concat(partsOf(bytes)))
+    return calls.respond(method, payload, caller).then((bytes) => Buffer.concat(partsOf(bytes)))
   }
 
   async close(): Promise<void> {

@@ -3,13 +3,14 @@ import type { AddressInfo } from 'node:net'
 import { errorBody } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
-import { type RpcConnection, type RpcPeer, RpcServer } from '@sluice/rpc'
+import { type RpcCaller, type RpcPeer, RpcServer } from '@sluice/rpc'
+import { abandonedError } from '../rpc/broker-calls.js'
 
 type ScriptedHandler = (
   method: number,
   payload: Uint8Array,
   peer: RpcPeer,
-  connection: RpcConnection,
+  caller: RpcCaller,
 ) => Uint8Array | Promise<Uint8Array>
 
 /** A fake broker that accepts real RPC connections from managers and responds as a test directs. */
@@ -47,6 +48,7 @@ export class ScriptedBroker {
         request: this.#respond,
         message: () => undefined,
       },
+      abandonedError: abandonedError(),
       encodeError: (error) => ({
         ...errorBody(
           error instanceof BrokerError

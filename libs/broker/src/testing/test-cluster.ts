@@ -3,7 +3,7 @@ import { type ClusterSettings, DEFAULT_SETTINGS } from '@sluice/metadata'
 import { decodeJson, encodeJson, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { BUILD_VERSION } from '@sluice/foundation'
-import type { RpcConnection } from '@sluice/rpc'
+import type { RpcCaller } from '@sluice/rpc'
 import { ScriptedBroker } from './scripted-broker.js'
 import { MemoryMetadata } from './memory-metadata.js'
 import { type MemoryPartition, MemoryPartitions } from './memory-partitions.js'
@@ -42,8 +42,8 @@ export class TestCluster {
       const broker = new ScriptedBroker({
         nodeId: `broker-${id}`,
         clusterId: () => cluster.clusterId,
-        respond: (method, payload, _peer, connection) =>
-          cluster.#respond({ method, brokerId: id, payload }, connection),
+        respond: (method, payload, _peer, caller) =>
+          cluster.#respond({ method, brokerId: id, payload }, caller),
       })
       await broker.start()
       cluster.#brokers.set(id, broker)
@@ -96,20 +96,16 @@ export class TestCluster {
     await Promise.all([this.#partitions.close(), ...Array.from(this.#brokers.values(), (one) => one.stop())])
   }
 
-  #respond(call: BrokerCall, connection: RpcConnection): Uint8Array | Promise<Uint8Array> {
+  #respond(call: BrokerCall, caller: RpcCaller): Uint8Array | Promise<Uint8Array> {
     // Read managers sample statistics on a timer, which must not disturb a test's script or its count of calls.
     if (call.method === RpcMethod.STATS)
       throw new BrokerError('UNSUPPORTED_VERSION', 'the test cluster has no statistics', { outcome: 'no' })
     this.calls.push(call)
-    return this.script(call, () => this.#carryOut(call, connection))
+    return this.script(call, () => this.#carryOut(call, caller))
   }
 
-  #carryOut(
-    { method, payload, brokerId }: BrokerCall,
-    connection: RpcConnection,
-  ): Uint8Array | Promise<Uint8Array> {
-    const respond = (): Promise<Uint8Array> =>
-      this.#partitions.respond({ method, payload, brokerId }, connection)
+  #carryOut({ method, payload, brokerId }: BrokerCall, caller: RpcCaller): Uint8Array | Promise<Uint8Array> {
+    const respond = (): Promise<Uint8Array> => this.#partitions.respond({ method, payload, brokerId }, caller)
     switch (method) {
       case RpcMethod.META_FOLLOW:
         return this.metadata.respondToFollow(payload)

@@ -5,13 +5,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals'
 import { eventually } from '@sluice/foundation/testing'
-import {
-  CertificateReports,
-  describeCertificates,
-  EnvReader,
-  Metrics,
-  readCertificates,
-} from '@sluice/service'
+import { ProcessReports, describeCertificates, EnvReader, Metrics, readCertificates } from '@sluice/service'
 import kafkajs from 'kafkajs'
 import { pino } from 'pino'
 import { generate } from 'selfsigned'
@@ -100,8 +94,8 @@ test('the reports and the metric follow a renewal, unless its chain has expired'
 
   let elapsedMs = 0
   const clock = { now: () => Date.now(), monotonic: () => elapsedMs }
-  const manager = new CertificateReports('manager', [tls], clock)
-  const broker = new CertificateReports('broker', [], clock)
+  const manager = new ProcessReports('manager', [tls], clock)
+  const broker = new ProcessReports('broker', [], clock)
   broker.record(manager.current)
   expect(broker.current).toMatchObject([{ process: 'manager' }])
   await writeChain({ leaf: 60 })

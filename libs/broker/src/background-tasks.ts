@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { BrokerError } from '@sluice/domain'
 import { RpcError } from '@sluice/rpc'
-import { sharedInterval } from '@sluice/foundation'
+import { noteActivity, sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 
 const IDLE_MS = 2000
@@ -63,6 +63,7 @@ export class BackgroundTasks {
 
   /** Creates no promise for a synchronous run, because that costs more than most runs do. */
   #run(task: BackgroundTask): void {
+    noteActivity(task.name)
     try {
       const result = task.run(this.#stopped.signal)
       if (result !== undefined) this.#running.set(task, this.#finish(task, result))

@@ -2,7 +2,7 @@ import { noteClock } from '@sluice/broker-client'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
 import { Closers, expiryAgeMs } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
-import { CertificateReports, type Metrics, type SkewChange } from '@sluice/service'
+import { ProcessReports, type Metrics, type SkewChange } from '@sluice/service'
 import { activeTermsOf, dedupWindowMsOf } from '@sluice/metadata'
 import { backgroundWork } from './background-work.js'
 import { SalvageReads } from './backup/salvage-reads.js'
@@ -293,7 +293,7 @@ export class ClusterMember {
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
         databaseServer: () => this.upkeep.databaseWatch.server,
-        certificates: new CertificateReports(
+        processes: new ProcessReports(
           `broker ${parts.brokerId}`,
           [parts.config.credentials.tls, parts.config.kafka.certificates],
           parts.clock,

@@ -243,7 +243,7 @@ export {
   type StatsRequest,
   type StatsRevision,
 } from './rpc/stats.js'
-export type { CertificateExpiry, CertificateReport } from './rpc/certificates.js'
+export type { CertificateExpiry, ProcessReport, StallReport } from './rpc/process-reports.js'
 export { adminKeyStatement, type PeersView, type ReachResponse, type RemovalView } from './peers.js'
 export { lostMessagesAdvice, lostSchedulesAdvice, lostStateAdvice } from './rpc/damage.js'
 export { keepJobValueDigits } from './parsers/job-values.js'

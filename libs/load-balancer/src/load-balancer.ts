@@ -26,7 +26,7 @@ import { openManagers } from './open-managers.js'
 import { RequestIds } from './forwarding/request-id.js'
 import { StreamForwarder } from './forwarding/stream-forwarder.js'
 import { Undelivered } from './forwarding/undelivered.js'
-import { watchCertificates } from './watch-certificates.js'
+import { watchProcess } from './watch-process.js'
 
 export interface LoadBalancer extends Service {
   readonly port: number
@@ -113,7 +113,7 @@ export async function startLoadBalancer(
     closers.add('http server', () => app.close())
     closers.add('client connections', () => connections.close())
     secureService(app, config.certificates, logger, { asksForCertificate: false })
-    watchCertificates({ config, readManagers, metrics, clock, closers, logger })
+    watchProcess({ config, readManagers, metrics, clock, closers, logger })
     time.start()
     const accessProblem =
       config.publishedHost === ''

@@ -62,7 +62,7 @@ export function startReadManager(
 }
 
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
-  const { clock, random, logger, closers, time, metrics, cluster, access, certificates } = parts
+  const { clock, random, logger, closers, time, metrics, cluster, access, processes } = parts
   const { metadata, partitions, leaseClient, activity } = cluster
   const watch = new PartitionWatch(partitions, leaseClient)
   closers.add('partition watch', () => watch.close())
@@ -122,7 +122,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const takeovers = new GroupTakeovers({ ...shared, offsets })
   const groups = new ConsumerGroups({ ...shared, offsets, namesakes, takeovers, members })
   const { expectsFaultTolerance } = config
-  const stats = new ClusterStats({ ...shared, expectsFaultTolerance, certificates })
+  const stats = new ClusterStats({ ...shared, expectsFaultTolerance, processes })
   describeHealth(metrics, () => stats.health())
   closers.add('statistics', () => stats.close())
   const guarded = new GuardedStreams(access)
@@ -135,7 +135,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     },
     relayedRoutes: relayedConsume(consumeService, { settlement, offsets }),
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
-    onCertificates: (reports) => certificates.record(reports),
+    onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
     serve: ({ app, browsers }) => {
       const commands = new StreamCommands({ offsets, settlement, logger })

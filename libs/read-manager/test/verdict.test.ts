@@ -21,6 +21,7 @@ const HOUR_MS = 3_600_000
 const GIB = 2 ** 30
 const DISK = { user: 'database', freeBytes: 50 * GIB, totalBytes: 100 * GIB, freeBytesMin: GIB / 4 }
 const IDLE: BrokerStats = { partitions: [], kafkaGroups: [], groupLogs: [], disk: DISK, limits: [] }
+const STALLS = { id: 'a', count: 3, windowMs: 300_000, longestMs: 1400, activity: 'job search' }
 const SLOW = { latencyMs: 300, peersMs: 2 }
 const logger = pino({ level: 'silent' })
 
@@ -131,6 +132,17 @@ test.each<[string, Partial<BrokerStats>, string]>([
   ['an expiring certificate', certificate(HOUR_MS), 'warning certificate_expiry'],
   ['an expired certificate', certificate(-1), 'error certificate_expiry'],
   ['an expired CA that it does not need', certificate(-1, false), 'warning certificate_expiry'],
+  [
+    'repeated stalls, which all services of its process report',
+    {
+      certificates: ['broker 1', 'read manager'].map((process) => ({
+        process,
+        expiring: [],
+        stalls: STALLS,
+      })),
+    },
+    'warning process_stalling',
+  ],
   ['a slow disk under its database', { slowDisk: SLOW, slowDatabase: SLOW }, 'warning disk_slow'],
   ['a rolled-back log', { lostLog: 'the data was rolled back' }, 'warning broker_recovering'],
   ['a hung disk', { diskStalledMs: 6000 }, 'error disk_slow'],

@@ -1,5 +1,5 @@
 import {
-  type CertificateReport,
+  type ProcessReport,
   decodeRelayedResponse,
   encodeRelayedRequest,
   type RelayedResponse,
@@ -83,8 +83,8 @@ export class RelayLink {
     this.#link.send(RelayMethod.MANAGER_COUNT, payload)
   }
 
-  tellCertificates(reports: readonly CertificateReport[]): void {
-    this.#link.send(RelayMethod.CERTIFICATES, RPC.REPORT_CERTIFICATES.request.encode(reports))
+  tellReports(reports: readonly ProcessReport[]): void {
+    this.#link.send(RelayMethod.PROCESS_REPORTS, RPC.REPORT_PROCESSES.request.encode(reports))
   }
 
   /**

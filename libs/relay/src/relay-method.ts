@@ -10,6 +10,6 @@ export const RelayMethod = {
   MANAGER_COUNT: 4,
   /** A health check. A payload of the byte 1 also asks for the `ClusterView`. Since version 0.5.0. */
   HEALTH: 5,
-  /** One-way: the load balancer's expiring certificates, as in the RPC REPORT_CERTIFICATES. Since version 0.6.0. */
-  CERTIFICATES: 250,
+  /** One-way: the load balancer's report, as in the RPC REPORT_PROCESSES. Since version 0.6.0. */
+  PROCESS_REPORTS: 250,
 } as const

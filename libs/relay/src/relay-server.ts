@@ -1,6 +1,6 @@
 import type { Server } from 'node:http'
 import {
-  type CertificateReport,
+  type ProcessReport,
   decodeRelayedRequest,
   encodeJson,
   encodeRelayedResponse,
@@ -42,7 +42,7 @@ export interface RelayServerOptions {
   readonly undelivered: (receipt: Uint8Array) => void
   /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void
-  readonly onCertificates?: ((reports: readonly CertificateReport[]) => void) | undefined
+  readonly onProcessReports?: ((reports: readonly ProcessReport[]) => void) | undefined
   /** Without it, load balancers check this manager only over HTTP. */
   readonly health?: () => ManagerHealth
   /** Lets load balancers discover the other managers. */
@@ -100,8 +100,8 @@ export class RelayServer {
           if (method === RelayMethod.CALLER_LEFT)
             this.#callers.get(connection)?.get(attemptOf(payload))?.leave()
           if (method === RelayMethod.MANAGER_COUNT) options.onManagerCount?.(countOf(payload))
-          if (method === RelayMethod.CERTIFICATES)
-            options.onCertificates?.(RPC.REPORT_CERTIFICATES.request.decode(payload))
+          if (method === RelayMethod.PROCESS_REPORTS)
+            options.onProcessReports?.(RPC.REPORT_PROCESSES.request.decode(payload))
         },
       },
       encodeError: (error) => ({ code: 'INTERNAL', message: messageOf(error) }),

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { OPEN_PATHS, readRequestFacts } from '@sluice/contracts'
 import { BrokerError, type Component } from '@sluice/domain'
-import { randomId, systemClock } from '@sluice/foundation'
+import { noteActivity, randomId, systemClock } from '@sluice/foundation'
 import Fastify, {
   LogController,
   type FastifyInstance,
@@ -67,6 +67,10 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   }) as unknown as FastifyInstance
   closeIdleConnections(app)
   rejectWhileClosing(app, component)
+  app.addHook('preValidation', ({ method, routeOptions }, _reply, done) => {
+    noteActivity(options.metrics.requests.of(method, routeOptions.url).name)
+    done()
+  })
   app.addHttpMethod('GET', { hasBody: true, overrideExisting: true })
   parseBodies(app)
   app.setErrorHandler((error, request, reply) => {

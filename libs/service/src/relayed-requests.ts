@@ -8,7 +8,7 @@ import {
   relayedMethodOf,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { asBuffer, type ByteParts, systemClock } from '@sluice/foundation'
+import { asBuffer, type ByteParts, noteActivity, systemClock } from '@sluice/foundation'
 import { type RelayedCaller, type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { failureResponse, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
 import type { HttpServiceOptions } from './http-service.js'
@@ -80,6 +80,7 @@ export function relayedRequests(
         throw new BrokerError('ROUTE_NOT_FOUND', `there is no route ${request.path}`, { outcome: 'no' })
       const admitted = admit(request, headers)
       const authorize = admitted instanceof Promise ? await admitted : admitted
+      noteActivity(counts.name)
       const input = inputOf(request)
       const keyName = authorize(input)
       parts.tracing?.current?.describe(attributesOfInput(input, request.topic))

@@ -2,6 +2,7 @@ import { systemClock } from '@sluice/foundation'
 import { tuneV8 } from './v8-settings.js'
 import { createLogger } from './logger.js'
 import { logStartFailure, type Service, type StartService } from './service.js'
+import { watchStalls } from './stalls/stall-watch.js'
 
 const STOP_DEADLINE_MS = 10_000
 
@@ -59,6 +60,7 @@ export async function runService(component: string, start: StartService): Promis
     end(1)
   }
   tuneV8()
+  watchStalls(logger)
   void service?.failed?.then((err) => {
     logger.fatal({ err }, `cannot continue: ${err.message}`)
     end(1)

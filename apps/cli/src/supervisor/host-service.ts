@@ -1,6 +1,13 @@
 import { once } from 'node:events'
 import { deferred } from '@sluice/foundation'
-import { createLogger, logStartFailure, type Service, type StartService, tuneV8 } from '@sluice/service'
+import {
+  createLogger,
+  logStartFailure,
+  type Service,
+  type StartService,
+  tuneV8,
+  watchStalls,
+} from '@sluice/service'
 import type { Launcher } from './launcher.js'
 import type { ProcessPlan } from './process-plan.js'
 import { HOSTED_DEFAULTS, limitHeapGrowth } from './process-settings.js'
@@ -14,6 +21,9 @@ const SERVICES: Readonly<
   'read-manager': () => import('@sluice/read-manager'),
   'load-balancer': () => import('@sluice/load-balancer'),
 }
+
+/** Health attributes the stalls of the shared process to its broker, so they belong in that log. */
+let brokerLogger: ReturnType<typeof createLogger> | undefined
 
 /**
  * Runs a service in this process, with the same settings and ports as a separate process would have. It cannot be
@@ -58,7 +68,11 @@ async function run(
     limitHeapGrowth()
     tuneV8()
   }
+  if (kind === 'broker') brokerLogger = logger
+  // The load balancer starts last, so no service's start counts as a stall.
+  const unwatch = kind === 'load-balancer' ? watchStalls(brokerLogger ?? logger) : undefined
   const failure = await Promise.race([terminated, service.failed ?? terminated])
+  unwatch?.()
   if (failure === undefined) logger.info('stopping')
   else logger.fatal({ err: failure }, `cannot continue: ${failure.message}`)
   await service.stop().catch((err: unknown) => logger.error({ err }, 'stopping failed'))

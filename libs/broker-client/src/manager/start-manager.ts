@@ -3,7 +3,7 @@ import { AccessControl, admitRelayedRequest, guardHttp, opennessOf } from '@slui
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
   BrowserGuard,
-  CertificateReports,
+  ProcessReports,
   CLOCK_VOTE_MS,
   ClockSync,
   countRequests,
@@ -26,7 +26,7 @@ import type { Logger } from 'pino'
 import { ClusterClient } from '../cluster-client.js'
 import { noteClock } from '../note-clock.js'
 import type { ManagerConfig, ManagerKind } from './manager-config.js'
-import { reportCertificates } from './report-certificates.js'
+import { reportProcess } from './report-process.js'
 import { shareRates } from './share-rates.js'
 
 const NOTE_TIMEOUT_MS = 10_000
@@ -46,7 +46,7 @@ export interface ManagerParts extends ManagerDependencies {
   readonly metrics: Metrics
   readonly cluster: ClusterClient
   readonly access: AccessControl
-  readonly certificates: CertificateReports
+  readonly processes: ProcessReports
 }
 
 export interface ManagerRole {
@@ -58,7 +58,7 @@ export interface ManagerRole {
   /** Called when a relayed response with a receipt did not reach its client. */
   readonly undelivered: (receipt: Uint8Array) => void
   /** Receives the load balancers' reports. */
-  readonly onCertificates?: CertificateReports['record']
+  readonly onProcessReports?: ProcessReports['record']
   /** The time to report to load balancers. */
   readonly clusterTime?: () => number | undefined
   /** Adds routes and protocols. Closers that it registers run before the server closes. */
@@ -169,9 +169,9 @@ function createParts(
   )
   const { tls } = config.credentials
   describeCertificates(metrics, [tls])
-  const certificates = new CertificateReports(processAt(nameOf(kind), config), [tls], clock)
-  closers.add('certificate reports', reportCertificates(certificates, cluster.metadata, logger))
-  return { clock, random, logger, tracing, closers, time, metrics, cluster, access, certificates }
+  const processes = new ProcessReports(processAt(nameOf(kind), config), [tls], clock)
+  closers.add('process reports', reportProcess(processes, cluster.metadata, logger))
+  return { clock, random, logger, tracing, closers, time, metrics, cluster, access, processes }
 }
 
 async function createServer(
@@ -218,7 +218,7 @@ async function createServer(
       }),
       clusterView: () => ({ id: config.clusterId, brokers: cluster.metadata.state.brokers() }),
       countReachable: () => cluster.countReachable(),
-      onCertificates: role.onCertificates,
+      onProcessReports: role.onProcessReports,
       onManagerCount: (count) => access.limits.shareAmong(count),
     },
   )

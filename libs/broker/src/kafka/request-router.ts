@@ -1,4 +1,4 @@
-import { type Clock, delay } from '@sluice/foundation'
+import { type Clock, delay, noteActivity } from '@sluice/foundation'
 import {
   type Api,
   API_VERSIONS,
@@ -73,6 +73,7 @@ export class RequestRouter {
     const waitMs = context.access.takeTurn()
     const throttleTimeMs = waitMs === 0 ? 0 : await this.#throttle(waitMs, context)
     const { api } = handler
+    noteActivity(api.name)
     try {
       const response = (await this.#serve(handler, header, frame, context)) as object | undefined
       if (response === undefined) return []

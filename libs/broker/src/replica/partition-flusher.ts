@@ -1,5 +1,5 @@
 import type { FlushStall } from '@sluice/contracts'
-import { backoffMs, type Clock, delay, invariant } from '@sluice/foundation'
+import { backoffMs, type Clock, delay, invariant, noteActivity } from '@sluice/foundation'
 import type { PartitionDelta } from '@sluice/partition'
 import { isRowFailure, type LoadBatches, StaleDeltaError } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -253,6 +253,7 @@ export class PartitionFlusher {
   }
 
   async #write(gathered: readonly Share[]): Promise<void> {
+    noteActivity('flush')
     let shares = gathered
     const progress = new FlushProgress(this.#clock)
     this.#progress = progress

@@ -1,6 +1,6 @@
 import { RPC, type Rpc, type RpcName } from '@sluice/contracts'
 import { BrokerError, toOffset } from '@sluice/domain'
-import type { ByteParts } from '@sluice/foundation'
+import { type ByteParts, noteActivity } from '@sluice/foundation'
 import type { RpcCaller } from '@sluice/rpc'
 import { readBackupOutcomes } from '../backup/backup-outcomes.js'
 import { BackupReads } from '../backup/backup-reads.js'
@@ -75,7 +75,7 @@ const HANDLERS: Handlers = {
 
   BROKER_STATUS: ({ status }) => reading(status),
   STATS: ({ stats }, request) => stats.stats(request),
-  REPORT_CERTIFICATES: ({ stats }, reports) => stats.certificates.record(reports),
+  REPORT_PROCESSES: ({ stats }, reports) => stats.processes.record(reports),
   PARTITION_SIZES: ({ stats }) => reading(() => stats.sizes()),
   MESSAGE_TIMES: ({ stats }, messages) => reading(() => stats.messageTimes(messages)),
   SQL: ({ sql }, request) => sql.run(request),
@@ -84,7 +84,7 @@ const HANDLERS: Handlers = {
 const BY_METHOD = new Map(
   Object.entries(HANDLERS).map(([name, handler]) => {
     const rpc: Rpc = RPC[name as RpcName]
-    return [rpc.method, { rpc, handler: handler as Handler<unknown, unknown> }]
+    return [rpc.method, { name, rpc, handler: handler as Handler<unknown, unknown> }]
   }),
 )
 
@@ -127,7 +127,8 @@ export class BrokerCalls {
           outcome: 'no',
         },
       )
-    const { rpc, handler } = served
+    const { name, rpc, handler } = served
+    noteActivity(name)
     const response = handler(this.#parts, rpc.request.decode(payload), caller)
     // A synchronous response may refer to live state, so it is encoded before anything else runs.
     const value: unknown = response instanceof Promise ? await response : response

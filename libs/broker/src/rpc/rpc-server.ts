@@ -1,6 +1,6 @@
 import { errorBody, type NodeInfoResponse, type NodeJoinCall, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type ByteParts, messageOf, systemClock } from '@sluice/foundation'
+import { type ByteParts, messageOf, noteActivity, systemClock } from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
 import { type RpcCaller, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
@@ -130,6 +130,7 @@ class RpcEndpoint {
       member.peers.learn(address)
     }
     if (method !== RpcMethod.RAFT) return
+    noteActivity('Raft')
     try {
       member.host.receive(from as NodeId, payload)
     } catch (err) {

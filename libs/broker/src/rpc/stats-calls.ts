@@ -12,7 +12,7 @@ import {
 import { appendTimeAt, BrokerError, readBatchHeader } from '@sluice/domain'
 import { BUILD_VERSION, type Clock } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
-import type { CertificateReports } from '@sluice/service'
+import type { ProcessReports } from '@sluice/service'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
@@ -32,7 +32,7 @@ interface StatsParts {
   readonly databaseFailure: () => string | undefined
   readonly lostLog: () => string | undefined
   readonly databaseServer: () => string | null
-  readonly certificates: CertificateReports
+  readonly processes: ProcessReports
   readonly metadataGroup: () => BrokerStats['metadataGroup']
   readonly disk: () => BrokerStats['disk']
   readonly storage: () => Pick<BrokerStats, 'slowDisk' | 'slowDatabase' | 'diskStalledMs'>
@@ -74,8 +74,8 @@ export class StatsCalls {
     this.#full = new PacedScan(parts.clock, () => this.#scan(false))
   }
 
-  get certificates(): CertificateReports {
-    return this.#parts.certificates
+  get processes(): ProcessReports {
+    return this.#parts.processes
   }
 
   async stats({ isBrief = false, since }: StatsRequest): Promise<BrokerStats> {
@@ -109,7 +109,7 @@ export class StatsCalls {
       version: BUILD_VERSION,
       limits,
       databaseServer: this.#parts.databaseServer(),
-      certificates: this.certificates.current,
+      certificates: this.processes.current,
       ...(databaseFailure !== undefined && { databaseFailure }),
       ...(lostLog !== undefined && { lostLog }),
       ...(rejection !== undefined && { rejection }),

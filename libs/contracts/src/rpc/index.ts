@@ -1,5 +1,5 @@
 import type { Decoded } from '../calls/field.js'
-import { CERTIFICATE_RPCS } from './certificates.js'
+import { PROCESS_REPORT_RPCS } from './process-reports.js'
 import { COPY_RPCS } from './copies.js'
 import { CURSOR_RPCS } from './cursors.js'
 import { FORWARDING_RPCS } from './forwarding.js'
@@ -29,7 +29,7 @@ export const RPC = {
   ...COPY_RPCS,
   ...VERIFICATION_RPCS,
   ...STATS_RPCS,
-  ...CERTIFICATE_RPCS,
+  ...PROCESS_REPORT_RPCS,
   ...TRANSACTION_ADMIN_RPCS,
   ...FORWARDING_RPCS,
   ...NODE_RPCS,

@@ -1,6 +1,6 @@
 import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
-import { certificateReports } from './certificates.js'
+import { processReports } from './process-reports.js'
 import { storageDamage } from './damage.js'
 import { stateDifference } from './verification.js'
 import { KAFKA_GROUP, kafkaOffsets } from './groups.js'
@@ -144,7 +144,8 @@ const brokerStats = object({
   /** Equal for brokers that share a PostgreSQL server, and `null` while unknown. Absent before version 0.6.0. */
   databaseServer: optional(nullable(string)),
   /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */
-  certificates: optional(certificateReports),
+  /** Despite the name, they also include stalls. */
+  certificates: optional(processReports),
   /** How the write-ahead log was lost or rolled back. Present until the broker has recovered. */
   lostLog: optional(string),
   slowDisk: optional(slowLatency),

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { arrivalsSeen, messageOf } from '@sluice/foundation'
+import { arrivalsSeen, messageOf, noteActivity } from '@sluice/foundation'
 import type { WebSocket } from 'ws'
 import type { BodyBudget } from '../forwarding/body-budget.js'
 import type { Manager } from '../managers/manager.js'
@@ -61,6 +61,7 @@ export class ClientConnection {
 
   #received(message: Buffer, isBinary: boolean): void {
     if (!this.#socket.isOpen) return
+    noteActivity('requests of the client library')
     let frames: readonly ClientFrame[]
     try {
       if (!isBinary) throw new Error('this connection takes only binary messages')

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { API, authorizationOf, CONNECTION, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { invariant } from '@sluice/foundation'
+import { invariant, noteActivity } from '@sluice/foundation'
 import { type BrowserGuard, createHttpService, type Metrics, responseOn, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
@@ -151,6 +151,7 @@ function serveDirectly(
   invariant(framework !== undefined, 'Fastify has registered a request listener')
   app.server.removeAllListeners('request')
   app.server.on('request', (request, response) => {
+    noteActivity('HTTP requests')
     forwarder.requested(request.socket)
     const { url = '/', method, headers } = request
     const query = url.indexOf('?')

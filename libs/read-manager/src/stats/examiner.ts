@@ -7,13 +7,14 @@ import {
 import type { MessagePosition, StatsRequest } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
-import type { CertificateReports } from '@sluice/service'
+import type { ProcessReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners, type ExpiredLetters } from './dead-letter-owners.js'
 import { type GroupStats, groupStats } from './group-stats.js'
 import type { History } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
 import { certificateProblems } from './problems/certificate-problems.js'
+import { stallProblems } from './problems/stall-problems.js'
 import { deadLetterProblem, expiredLetterProblem } from './problems/dead-letter-problems.js'
 import { differingVersions, missingListeners } from './problems/deployment-problems.js'
 import { type FaultTolerance, faultToleranceOf, faultToleranceProblems } from './problems/fault-tolerance.js'
@@ -37,7 +38,13 @@ import { slowStorage } from './problems/slow-storage.js'
 import { clockProblems, lateSchedules } from './problems/time-problems.js'
 import { UncommittedGroups } from './problems/uncommitted-groups.js'
 import { gapsOf, type Health, healthOf } from './problems/verdict.js'
-import { type GroupSnapshot, type PartitionSnapshot, type Snapshot, snapshotOf } from './snapshot.js'
+import {
+  type GroupSnapshot,
+  type PartitionSnapshot,
+  reportsOf,
+  type Snapshot,
+  snapshotOf,
+} from './snapshot.js'
 import { messageCount, partitionsByTopic } from './topic-stats.js'
 
 export interface ExaminerParts {
@@ -46,7 +53,7 @@ export interface ExaminerParts {
   readonly activity: Pick<ActivityReporter, 'lastSeen'>
   readonly clock: Clock
   readonly expectsFaultTolerance: boolean
-  readonly certificates?: Pick<CertificateReports, 'current'>
+  readonly processes?: Pick<ProcessReports, 'current'>
 }
 
 interface ExaminedGroup {
@@ -136,6 +143,11 @@ export class Examiner {
     const deadLetters = deadLetterProblems(letterTopics, this.#owners, failing, timeOf, snapshot.at)
     const { state } = this.#parts.metadata
     const faultTolerance = faultToleranceOf(snapshot, state, isRefreshed)
+    // This read manager's own reports count even if it cannot connect to any broker.
+    const processes = [
+      ...reportsOf(snapshot).flatMap(({ stats }) => stats.certificates ?? []),
+      ...(this.#parts.processes?.current ?? []),
+    ]
     const problems = [
       ...withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel)),
       ...slowStorage(snapshot),
@@ -152,7 +164,8 @@ export class Examiner {
       ...scheduleKeyProblems(snapshot, state),
       ...missingListeners(snapshot, state),
       ...differingVersions(snapshot),
-      ...certificateProblems(snapshot, this.#parts.certificates?.current ?? []),
+      ...certificateProblems(snapshot, processes),
+      ...stallProblems(processes),
       ...held.problems(),
       ...heldDeletions(snapshot, timeOf),
       ...blockedShrinks(snapshot),

@@ -1,4 +1,5 @@
 import { systemClock, sharedInterval } from '@sluice/foundation'
+import { stallCount } from '../stalls/stall-watch.js'
 import { Histogram } from './histogram.js'
 import type { Metrics } from './metrics.js'
 
@@ -32,6 +33,11 @@ export function measureProcess(metrics: Metrics): () => void {
         [{ part: 'external' }, external],
       ]
     },
+  )
+  metrics.counter(
+    'sluice_event_loop_stalls_total',
+    'Turns of the event loop that took over 100 ms of CPU time',
+    stallCount,
   )
   const delays = new Histogram(DELAY_BOUNDS)
   metrics.histogram(

@@ -18,6 +18,11 @@ export class OperationRequests {
   /** Requests whose client disconnected before the response. */
   readonly abandoned = new Histogram(LATENCY_BOUNDS)
   readonly #failures = new Map<ErrorCode, number>()
+  readonly name: string
+
+  constructor(name: string) {
+    this.name = name
+  }
 
   responded(status: number, seconds: number): void {
     if (status < 400) this.success.observe(seconds)
@@ -60,7 +65,7 @@ export class RequestCounts {
   #named(name: string): OperationRequests {
     const known = this.#operations.get(name)
     if (known !== undefined) return known
-    const requests = new OperationRequests()
+    const requests = new OperationRequests(name)
     this.#operations.set(name, requests)
     return requests
   }

@@ -17,6 +17,7 @@ export const PROBLEM_KINDS = [
   'certificate_expiry',
   'disk_slow',
   'database_slow',
+  'process_stalling',
   'limit_usage',
   'broker_recovering',
   'under_replicated',

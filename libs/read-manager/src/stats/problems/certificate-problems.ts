@@ -1,5 +1,5 @@
-import type { CertificateExpiry, CertificateReport } from '@sluice/contracts'
-import { reportsOf, type Snapshot } from '../snapshot.js'
+import type { CertificateExpiry, ProcessReport } from '@sluice/contracts'
+import type { Snapshot } from '../snapshot.js'
 import { durationText } from './amount-text.js'
 import type { Problem } from './problem.js'
 
@@ -10,15 +10,11 @@ interface Use extends CertificateExpiry {
   readonly process: string
 }
 
-/**
- * Returns one problem for each expiring certificate, however many processes have it.
- * @param own what this read manager knows, even if it cannot connect to any broker
- */
+/** Returns one problem for each expiring certificate, however many processes have it. */
 export function certificateProblems(
   snapshot: Snapshot,
-  own: readonly CertificateReport[],
+  reports: readonly ProcessReport[],
 ): readonly Problem[] {
-  const reports = [...reportsOf(snapshot).flatMap(({ stats }) => stats.certificates ?? []), ...own]
   const byFingerprint = new Map<string, Use[]>()
   for (const { process, expiring } of reports)
     for (const one of expiring) {

@@ -26,6 +26,7 @@ const PLURALS: Readonly<Partial<Record<Problem['kind'], string>>> = {
   database_failing: 'databases are unreachable or unsafe',
   disk_slow: 'brokers have a slow disk',
   database_slow: 'brokers have a slow database',
+  process_stalling: 'processes stall repeatedly',
   storage_damaged: 'brokers have found damage in their databases',
   replicas_differ: 'partitions had replicas with different messages',
   certificate_expiry: 'certificates have expired or expire soon',

@@ -1,7 +1,8 @@
 import { hostname } from 'node:os'
-import type { CertificateReport } from '@sluice/contracts'
+import type { ProcessReport } from '@sluice/contracts'
 import { type Clock, sharedInterval } from '@sluice/foundation'
 import type { Certificates } from './certificates.js'
+import { repeatedStalls } from './stalls/stall-watch.js'
 
 const SEND_MS = 1000
 /** A report lapses unless it is repeated, so a renewal or a stopped process needs no message. */
@@ -9,15 +10,15 @@ const LAPSE_MS = 5000
 const PROCESSES_MAX = 1000
 
 /**
- * The expiring certificates of this process, and of those that report to it. Load balancers report to their read
+ * The expiring certificates and stalls of this process, and of those that report to it. Load balancers report to their read
  * managers, and managers to every broker, whose statistics any read manager can ask for.
  */
-export class CertificateReports {
+export class ProcessReports {
   readonly #process: string
   readonly #own: readonly Certificates[]
   readonly #clock: Clock
   /** By process, the oldest first. */
-  readonly #received = new Map<string, { readonly report: CertificateReport; readonly at: number }>()
+  readonly #received = new Map<string, { readonly report: ProcessReport; readonly at: number }>()
 
   constructor(process: string, own: readonly (Certificates | undefined)[], clock: Clock) {
     this.#process = process
@@ -26,15 +27,17 @@ export class CertificateReports {
   }
 
   /** Omits the processes that have nothing to report. */
-  get current(): readonly CertificateReport[] {
+  get current(): readonly ProcessReport[] {
     for (const [process, { at }] of this.#received)
       if (this.#clock.monotonic() - at > LAPSE_MS) this.#received.delete(process)
     const expiring = this.#own.flatMap((one) => one.expiring(this.#clock.now()))
     const others = Array.from(this.#received.values(), ({ report }) => report)
-    return expiring.length === 0 ? others : [{ process: this.#process, expiring }, ...others]
+    const stalls = repeatedStalls()
+    if (expiring.length === 0 && stalls === undefined) return others
+    return [{ process: this.#process, expiring, ...(stalls && { stalls }) }, ...others]
   }
 
-  record(reports: readonly CertificateReport[]): void {
+  record(reports: readonly ProcessReport[]): void {
     for (const report of reports) {
       this.#received.delete(report.process)
       this.#received.set(report.process, { report, at: this.#clock.monotonic() })
@@ -43,7 +46,7 @@ export class CertificateReports {
   }
 
   /** Calls `send` every second while there are reports. Returns a function that stops that. */
-  forward(send: (reports: readonly CertificateReport[]) => void): () => void {
+  forward(send: (reports: readonly ProcessReport[]) => void): () => void {
     return sharedInterval(SEND_MS, () => {
       const reports = this.current
       if (reports.length > 0) send(reports)

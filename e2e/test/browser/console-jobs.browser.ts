@@ -146,7 +146,7 @@ test('a job is found by its id or dedup key, and an action that comes too late i
   expect(await page.locator('.json-leaf').innerText()).toBe(`"text": ${JSON.stringify(TEXT)}`)
 })
 
-test('a key that may only consume can end a backoff, but cannot redrive, move a job or change a schedule', async () => {
+test('a key that may only consume can end a backoff and cancel a delayed job, but cannot redrive, move a job or change a schedule', async () => {
   const { ids } = await sampleJobs(sluice, 'scoped', TEXT)
   const page = await open('jobs', (await keyFor('consume:scoped')).key)
   await page.getByLabel('Topic').fill('scoped')
@@ -162,7 +162,9 @@ test('a key that may only consume can end a backoff, but cannot redrive, move a 
   await sluice.schedule('scoped', 'daily', { every: 86_400_000 }, 'tick')
   await openTab(page, 'Delayed')
   await page.getByText('later').waitFor()
-  expect(await page.getByRole('button').allInnerTexts()).toEqual(['Find'])
+  expect(await page.getByRole('button').allInnerTexts()).toEqual(['Find', 'Cancel all', 'Cancel job'])
+  await click(page, 'Cancel job')
+  expect(await confirm(page, 'Cancel job')).toBe('status: Cancelled the job.')
   await follow(page, 'Schedules')
   await page.getByRole('article', { name: 'daily' }).waitFor()
   expect(await page.getByRole('button').count()).toBe(0)

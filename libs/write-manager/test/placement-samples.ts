@@ -1,7 +1,7 @@
 import type { MetadataCommand } from '@sluice/metadata'
 import { HOUR_AGO, NOW, recordPublish, type Sample } from './recorded-publish.js'
 
-const LEVELS = [3, 4, 5, 6, 7, 8]
+const LEVELS = [3, 4, 5, 6, 7, 8, 9]
 
 const singles = (count: number, fields: (i: number) => object = () => ({})): object[] =>
   Array.from({ length: count }, (_, i) => ({ message: `m${i}`, ...fields(i) }))

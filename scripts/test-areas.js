@@ -36,6 +36,7 @@ export const AREAS = {
     'e2e/test/simulated/operating/abandoned-join.test.ts',
     'apps/cli/test/run-cluster.test.ts',
     'loadtest/test/bench/bench.test.ts',
+    'loadtest/test/stalls/{probe,sample}.test.ts',
   ],
   packaging: ['e2e/test/packaging/*.test.ts', 'apps/cli/test/test-broker.test.ts'],
   python: ['e2e/test/python/*.test.ts'],

@@ -407,6 +407,40 @@ program
   .action(runs(() => import('./benchmarks/kept-results.js')))
 
 program
+  .command('stalls')
+  .summary('the longest turn of every operation and background task')
+  .description(
+    "Runs every HTTP operation, Kafka API and background task on three brokers, alone and in a burst. Needs Linux. Exits with 1 if a turn of an event loop takes over 50 ms of CPU time, a request fails, a leader changes, a manager is declared down, a schedule is a second late, or another topic's publish p99 more than doubles.",
+  )
+  .option('--only <pattern>', 'run only the cases whose names match', (text) => new RegExp(text))
+  .option('--skip <pattern>', 'omit the cases whose names match', (text) => new RegExp(text))
+  .option('--list', 'print the names of the cases, and run none')
+  .option('--size <number>', 'jobs in a queue, which scales all data', parseWhole(100, 1_000_000), 5000)
+  .option('--burst <number>', 'concurrent requests in a burst, or 0 for none', parseWhole(0, 10_000), 1000)
+  .option('--cpu-seconds <number>', 'CPU time after which a burst is abandoned', parseShortSeconds, 2)
+  .option('--no-growth', 'omit the run with a tenth of the data')
+  .addOption(
+    new Option('--quick', 'short for --burst 200 --cpu-seconds 0.5 --no-growth').implies({
+      burst: 200,
+      cpuSeconds: 0.5,
+      growth: false,
+    }),
+  )
+  .option('--profile', 'print the hottest functions of the long turns')
+  .option('--checkout <folder>', 'test this built checkout or installed package instead')
+  .option('--port <number>', 'port of the cluster (default: a free one)', parseWhole(1, 65_535))
+  .option('--json <file>', 'also write the results to this JSON file')
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npm run bench -- stalls --quick
+  npm run bench -- stalls --only 'retryJobs|Kafka Fetch' --profile
+  npm run bench -- stalls --only delayed --burst 10000 --cpu-seconds 60 --no-growth`,
+  )
+  .action(runs(() => import('./benchmarks/stalls.js')))
+
+program
   .command('steady')
   .summary('throughput and memory under sustained load')
   .description(

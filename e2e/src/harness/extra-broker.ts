@@ -10,6 +10,7 @@ const START_LIMIT_MS = 60_000
 interface ClusterSite {
   readonly env: NodeJS.ProcessEnv
   readonly dataDirectory: string
+  readonly program?: string | undefined
 }
 
 /** An extra broker, started with `sluice broker`, that waits to be added to a cluster. */
@@ -36,7 +37,7 @@ export class ExtraBroker {
   }
 
   static async #startAt(cluster: ClusterSite, port: number): Promise<ExtraBroker> {
-    const supervisor = spawn(process.execPath, [CLI, 'broker', '--port', String(port)], {
+    const supervisor = spawn(process.execPath, [cluster.program ?? CLI, 'broker', '--port', String(port)], {
       env: { ...process.env, ...cluster.env },
       stdio: ['ignore', 'pipe', 'pipe'],
     })

@@ -42,6 +42,8 @@ export interface ClusterOptions extends ClusterShape {
   readonly single?: boolean
   /** For a preload module that patches individual built files, which do not exist in a bundle. */
   readonly isUnbundled?: boolean
+  /** The CLI of another build, to run instead of this one. */
+  readonly program?: string
   readonly port?: number
   readonly args?: readonly string[]
   /** The directory of an online backup to restore before the start. */
@@ -86,6 +88,10 @@ export class LocalCluster extends Cluster {
     }
   }
 
+  get program(): string | undefined {
+    return this.#options.program
+  }
+
   get supervisorPid(): number {
     return this.#supervisor?.pid ?? 0
   }
@@ -99,7 +105,7 @@ export class LocalCluster extends Cluster {
     { single = this.#options.single === true } = {},
   ): Promise<void> {
     const more = [...(single ? ['--single'] : []), ...(this.#options.args ?? [])]
-    const program = this.#options.isUnbundled === true ? COMPILED_CLI : CLI
+    const program = this.program ?? (this.#options.isUnbundled === true ? COMPILED_CLI : CLI)
     const args = [program, 'start', '--brokers', String(brokers), ...more]
     const child = spawn(process.execPath, args, {
       env: { ...process.env, ...this.env },

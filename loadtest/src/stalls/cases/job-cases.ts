@@ -1,0 +1,151 @@
+import type { Fields } from '../http-client.js'
+import type { StallCase } from '../stall-case.js'
+import { ALL, ALONE, http, LARGE } from './http-case.js'
+import {
+  active,
+  backlog,
+  type Data,
+  deadLettersOf,
+  delayed,
+  erased,
+  expired,
+  failed,
+  type Fixture,
+  GROUP,
+  headers,
+  HOUR_MS,
+  NEEDLE,
+  retrying,
+  shared,
+  STORED,
+  waiting,
+  webhooks,
+  wide,
+} from './topic-data.js'
+
+const group = GROUP
+const byId = (index: number, { ids }: Data): Fields => ({ group, job_id: ids[index % ids.length] })
+const byKey = (index: number): Fields => ({ group, key: `key-${index}` })
+const MAIL = { headers: { kind: 'mail' } }
+const HALF = { total: ({ count }: Data) => Math.ceil(count / 2) }
+const SEARCH = { total: () => 1, isScan: true }
+const each = <Value>(
+  table: Readonly<Record<string, Value>>,
+  casesOf: (name: string, value: Value) => readonly StallCase[],
+): StallCase[] => Object.entries(table).flatMap(([name, value]) => casesOf(name, value))
+const stateOf = (name: string): string => (name === 'expired' ? 'failed' : name)
+
+const reads: readonly StallCase[] = [
+  ...each(STORED, (name, data) => [
+    http(`getJob: ${name}`, data, byId, `job.state=${stateOf(name)}`),
+    http(`listJobs: ${name}`, data, { group, state: stateOf(name), limit: 1000 }, 'jobs', LARGE),
+  ]),
+  http('getJob: large value', webhooks, byId, 'job.state=waiting'),
+  http(
+    'getJob: by dedup key',
+    backlog,
+    (index) => ({ group, job_id: `key:dedup-${10 * (index % 90)}` }),
+    'job.state=waiting',
+  ),
+  http('getDelayedMessage', STORED.delayed, byId, 'message'),
+  ...each<Fixture>({ completed: STORED.completed, delayed: STORED.delayed }, (name, data) => [
+    http(
+      `watchJobs: ${name}`,
+      data,
+      (index, { ids }) => ({
+        group,
+        jobs: ids.slice(index % 50, (index % 50) + 20).map((job_id) => ({ job_id })),
+      }),
+      'changes',
+    ),
+  ]),
+  ...each<Fixture>(
+    { waiting: backlog, failed: STORED.failed, expired: STORED.expired, delayed: STORED.delayed },
+    (name, data) => [http(`countJobs: ${name}`, data, { group }, `${stateOf(name)}.count`, ALL)],
+  ),
+  http('countJobs: many partitions', wide, { group }, 'waiting.count', ALL),
+  http('listJobs: oldest of many partitions', wide, { group, order: 'oldest' }, 'jobs'),
+  http('listJobs: newest of many partitions', wide, { group, order: 'newest' }, 'jobs'),
+  http('listJobs: by finish time', STORED.completed, { group, order: 'finished' }, 'jobs'),
+  http(
+    'listJobs: text in JSON inside JSON',
+    webhooks,
+    { group, text: NEEDLE, order: 'newest' },
+    'jobs',
+    SEARCH,
+  ),
+  http('listJobs: text in a backlog', backlog, { group, text: NEEDLE }, 'jobs', SEARCH),
+  http('listJobs: key in a backlog', backlog, { group, key: NEEDLE }, 'jobs', SEARCH),
+  http('listJobs: dedup key in a backlog', backlog, { group, dedup_key: NEEDLE }, 'jobs', SEARCH),
+  http(
+    'listJobs: filter on many headers',
+    headers,
+    { group, filter: { headers: { kind: NEEDLE } } },
+    'jobs',
+    SEARCH,
+  ),
+  ...each<Fixture>({ failed: STORED.failed, delayed: STORED.delayed }, (state, data) => [
+    http(`listJobs: text in ${state} jobs`, data, { group, state, text: '"index":77,' }, 'jobs', SEARCH),
+  ]),
+]
+
+const movable = shared(delayed)
+
+const changes: readonly StallCase[] = [
+  ...each({ waiting, retrying, delayed }, (name, data) => [
+    http(`cancelJob: ${name}`, data, byId, 'job.state=cancelled'),
+  ]),
+  http('cancelJob: active', active, byId, 'job.state=cancelling'),
+  ...each({ retrying, failed, expired }, (name, data) => [http(`retryJob: ${name}`, data, byId, 'retried')]),
+  http(
+    'rescheduleJob: delayed',
+    movable,
+    (index, data) => ({ ...byId(index, data), delay_ms: 2 * HOUR_MS }),
+    'job.state=delayed',
+  ),
+  http('promoteJob: delayed', delayed, byId, 'job.job_id'),
+  http('cancelScheduled: delayed', delayed, (index) => ({ schedule_id: `id-${index}` }), 'cancelled'),
+  http(
+    'publish: replaces a delayed job',
+    movable,
+    (index) => ({ message: 'new', delay_ms: HOUR_MS, schedule_id: `id-${index}` }),
+    'job_id',
+  ),
+]
+
+const bulk: readonly StallCase[] = [
+  ...each({ waiting, retrying, delayed }, (name, data) => [
+    http(`cancelJobs: all ${name}`, data, { group, all: true, states: [name] }, 'cancelled', {
+      ...ALL,
+      ...ALONE,
+    }),
+    http(`cancelJobs: ${name} by key`, data, byKey, 'cancelled'),
+  ]),
+  http('cancelJobs: all active', active, { group, all: true, states: ['active'] }, 'cancelling', {
+    ...ALL,
+    ...ALONE,
+  }),
+  http('cancelJobs: by filter', waiting, { group, filter: MAIL }, 'cancelled', { ...HALF, ...ALONE }),
+  http('cancelJobs: dry run in a backlog', backlog, { group, all: true, dry_run: true }, 'cancelled', ALL),
+  ...each({ retrying, failed, expired }, (name, data) => [
+    http(`retryJobs: all ${name}`, data, { group, all: true }, 'retried', { ...ALL, ...ALONE }),
+    http(`retryJobs: ${name} by key`, data, byKey, 'retried'),
+  ]),
+  http('retryJobs: failed by filter', failed, { group, filter: MAIL }, 'retried', { ...HALF, ...ALONE }),
+  http('retryJobs: dry run', STORED.failed, { group, all: true, dry_run: true }, 'retried', ALL),
+  ...each({ failed, expired }, (name, data) => [
+    http(`redrive: ${name}`, deadLettersOf(data), { max_messages: 10_000 }, 'moved', ALONE),
+  ]),
+  http(
+    'redrive: to the topic',
+    deadLettersOf(failed),
+    { to: 'topic', max_messages: 10_000 },
+    'republished',
+    ALONE,
+  ),
+  http('redrive: one dead letter', deadLettersOf(failed), (offset) => ({ offset }), 'moved'),
+  http('redrive: dry run with erased messages', erased, { dry_run: true, max_messages: 10_000 }, 'moved'),
+  http('discard', deadLettersOf(failed), (offset) => ({ offset }), 'topic'),
+]
+
+export const JOB_CASES = [...reads, ...changes, ...bulk]

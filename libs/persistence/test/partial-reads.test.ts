@@ -58,6 +58,7 @@ describe('a schedule index', () => {
   test.each<[string, (state: ScheduleIndexState) => Promise<unknown>]>([
     ['a release', (state) => messages().waiting(state, ALL)],
     ['log cleaning', (state) => messages().withKeys(state, [[3, 2]])],
+    ['a move', (state) => messages().atKeys(state, [[3, 2]])],
     ['a lookup', (state) => messages().named(state, ['rb'])],
     ['a list', (state) => messages().recurring(state, { after: 'a', countMax: 5 })],
     [

@@ -111,6 +111,20 @@ export class EntryBuckets {
     return found.slice(0, countMax)
   }
 
+  /** Checks that no entry has one of these keys. It opens each bucket once. */
+  async checkAbsent(keys: readonly EntryKey[]): Promise<void> {
+    let entries: readonly IndexEntry[] = []
+    for (const key of keys.toSorted(compareKeys)) {
+      const last = entries.at(-1)
+      if (last === undefined || compareKeys(this.#keyOf(last), key) < 0) {
+        const at = this.#positionOf(key)
+        if (last === undefined || this.#positionOf(this.#keyOf(last)) !== at) entries = await this.#open(at)
+      }
+      const next = entries[binarySearch(entries, (entry) => compareKeys(this.#keyOf(entry), key) < 0)]
+      checkIndex(next === undefined || compareKeys(this.#keyOf(next), key) !== 0)
+    }
+  }
+
   /** Returns the cached entries in the buckets of these keys. */
   cachedNear(keys: readonly EntryKey[]): readonly IndexEntry[] {
     const buckets = new Set(keys.map((key) => this.#buckets[this.#positionOf(key)]!))

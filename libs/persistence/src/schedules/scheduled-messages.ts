@@ -11,6 +11,7 @@ import { type RawBuilder, sql } from 'kysely'
 import { int8Array, textArray } from '../connection/binary-array.js'
 import type { Database } from '../connection/database.js'
 import { checkCurrent, type IndexEntry } from './index-entries.js'
+import type { IndexOutline } from './index-outline.js'
 import type { IndexOutlines } from './index-outlines.js'
 import { checkIndex, isAt, type ScheduleIndexState, StaleIndexError } from './index-state.js'
 import { hasKeyIn, hasNameIn } from './schedule-indexes.js'
@@ -161,9 +162,7 @@ export class ScheduledMessages {
       const releasing = releasingOf(state)
       checkIndex(found.every(({ sequence }) => outline.has(sequence) && !releasing.has(sequence)))
       const messages = byNames(names, found)
-      // Sorted names share their reads.
-      for (const name of [...messages.keys()].sort())
-        if (messages.get(name) === undefined) checked([], await outline.byName.entries([name], [name], 1))
+      await outline.byName.checkAbsent([...messages].flatMap(([name, message]) => (message ? [] : [[name]])))
       return messages
     })
   }
@@ -173,12 +172,22 @@ export class ScheduledMessages {
     const query = sql`SELECT * FROM scheduled_messages WHERE ${hasKeyIn(state.id, keys)}`
     return this.#outlines.use(state, async (outline) => {
       const found = await this.#read(state, query, BY_DUE_TIME)
-      const expected = new Set(keys.map(([, sequence]) => sequence).filter((one) => outline.has(one)))
-      checkIndex(found.every(({ sequence }) => expected.delete(sequence)))
-      // A job id can have the sequence of a message with another due time.
-      for (const key of keys)
-        if (expected.has(key[1])) checked([], await outline.byDueTime.entries(key, key, 1))
+      await checkKeys(outline, keys, found)
       return found
+    })
+  }
+
+  /** Like `withKeys`, but for only as many of the first keys as fit into one page. The result has an element for each. */
+  atKeys(
+    state: ScheduleIndexState,
+    keys: readonly ScheduledKey[],
+  ): Promise<readonly (IndexedMessage | undefined)[]> {
+    const order = sql`array_position(${int8Array(keys.map(([, sequence]) => sequence))}::bigint[], sequence)`
+    return this.#outlines.use(state, async (outline) => {
+      const found = await this.#read(state, page(hasKeyIn(state.id, keys), order, keys.length), order)
+      const messages = byKeys(keys, found)
+      await checkKeys(outline, keys, found, messages.length)
+      return messages
     })
   }
 
@@ -242,6 +251,19 @@ function checked(
   return found
 }
 
+/** Checks that every message was asked for, and that none is missing for the first `coveredCount` keys. */
+async function checkKeys(
+  outline: IndexOutline,
+  keys: readonly ScheduledKey[],
+  found: readonly IndexedMessage[],
+  coveredCount = keys.length,
+): Promise<void> {
+  const expected = new Set(keys.map(([, sequence]) => sequence).filter((one) => outline.has(one)))
+  checkIndex(found.every(({ sequence }) => expected.delete(sequence)))
+  // A job id can have the sequence of a message with another due time.
+  await outline.byDueTime.checkAbsent(keys.slice(0, coveredCount).filter(([, one]) => expected.has(one)))
+}
+
 function isFull(found: readonly IndexedMessage[]): boolean {
   return found.reduce((sum, message) => sum + scheduledBytes(message), 0) >= PAGE_BYTES
 }
@@ -268,4 +290,17 @@ export function byNames(
   const covered = isFull(found) ? names.slice(0, names.indexOf(found.at(-1)!.name!) + 1) : names
   const byName = new Map(found.map((message) => [message.name, message]))
   return new Map(covered.map((name) => [name, byName.get(name)]))
+}
+
+/** Like `byNames`, for messages in the order in which their sequences first occur in `keys`. */
+export function byKeys(
+  keys: readonly ScheduledKey[],
+  found: readonly IndexedMessage[],
+): readonly (IndexedMessage | undefined)[] {
+  const bySequence = new Map(found.map((message) => [message.sequence, message]))
+  const end = isFull(found) ? keys.findIndex(([, one]) => one === found.at(-1)!.sequence) + 1 : keys.length
+  return keys.slice(0, end).map(([dueAt, sequence]) => {
+    const message = bySequence.get(sequence)
+    return message?.dueAt === dueAt ? message : undefined
+  })
 }

@@ -37,6 +37,7 @@ export async function changeSchedules(
   const position = { indexedTo, leaderEpoch: random.below(3) }
   const state = await indexes.apply(before, changes, position)
   await messages.withKeys(state, keys.toReversed())
+  await messages.atKeys(state, [[99, keys[0]?.[1] ?? 0], ...keys.toReversed(), ...keys])
   await messages.named(
     state,
     NAMES.filter(() => random.below(2) === 0),

@@ -34,6 +34,8 @@ export class MemoryDatabase {
   latencyMs = 0
   /** Inserts and updates fail. Reads and deletes succeed. */
   isFull = false
+  /** The number of calls so far, apart from those of `stores()`. */
+  callCount = 0
   readonly #random: Random
   /** Its length is fixed, so that the sizes of simulated messages do not depend on earlier runs. */
   readonly #serverId = String(++serverCount).padStart(10, '0')
@@ -133,6 +135,7 @@ export class MemoryDatabase {
   }
 
   async #call<T>(work: (transaction: Transaction) => T): Promise<T> {
+    this.callCount++
     const epoch = this.#epoch
     const wasDown = this.#isDown
     await this.#oneWay()

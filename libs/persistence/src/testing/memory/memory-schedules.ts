@@ -4,7 +4,7 @@ import type { IndexedMessage, ScheduleChanges } from '@sluice/partition'
 import type { Salvage } from '../../damage/database-damage.js'
 import { compareKeys } from '../../schedules/index-entries.js'
 import { type ScheduleIndexState, StaleIndexError } from '../../schedules/index-state.js'
-import { byNames, PAGE_BYTES } from '../../schedules/scheduled-messages.js'
+import { byKeys, byNames, PAGE_BYTES } from '../../schedules/scheduled-messages.js'
 import type { Stores } from '../../stores.js'
 import { checkProofs, differencesOf, reseal } from './memory-proofs.js'
 import { copyOf, type MemoryTables, type ScheduleRows } from './memory-tables.js'
@@ -137,6 +137,14 @@ export function memoryScheduledMessages(transact: Transact): Stores['scheduledMe
           .sort((a, b) => a.dueAt - b.dueAt || a.sequence - b.sequence)
           .map(copyMessage),
       ),
+
+    atKeys: (state, keys) =>
+      read(state, (index) => {
+        const found = new Map<number, IndexedMessage | undefined>()
+        for (const key of keys) found.set(key[1], found.get(key[1]) ?? find(index, key))
+        const messages = [...found.values()].filter((message) => message !== undefined)
+        return byKeys(keys, page(messages, keys.length))
+      }),
   }
 }
 

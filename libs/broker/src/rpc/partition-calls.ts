@@ -49,12 +49,16 @@ export const PARTITION_HANDLERS = handlers({
     return confirmOutcomes(leader, isStale ? await find() : found)
   },
 
-  async FIND_KEYED_JOBS(parts, { raftGroupId, request }) {
+  async FIND_KEYED_JOBS(parts, { raftGroupId, request }, caller) {
     const leader = leaderOf(parts, raftGroupId)
     if (hasDelayedKeys(leader)) await reading(() => parts.schedulers.of(leader.replica).awaitRelease(request))
     await leader.barrier()
     if (hasDelayedKeys(leader) && request.some((hash) => leader.replica.heldKeys.get(hash) !== undefined))
-      return reading(() => parts.schedulers.of(leader.replica).findHeld(() => keyedJobsOf(leader, request)))
+      return reading(() =>
+        parts.schedulers
+          .of(leader.replica)
+          .delayed.findHeld(() => keyedJobsOf(leader, request), caller.signal),
+      )
     return withHeldMessages(
       leader,
       parts.fetches.reader,

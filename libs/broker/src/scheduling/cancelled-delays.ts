@@ -107,7 +107,7 @@ export class CancelledDelays {
     this.#unlogged.clear()
   }
 
-  /** Also removes the records that are older than the longest result retention of the topic's groups. */
+  /** Also removes a page of the records that are older than the longest result retention of the topic's groups. */
   async keepUp(turn: Turn, topic: string): Promise<void> {
     if (this.#unlogged.size > 0) return this.logWithdrawn(turn)
     const { clock, metadata } = this.#parts
@@ -118,7 +118,9 @@ export class CancelledDelays {
     const keptMs = periods.length === 0 ? RESULT_RETENTION_MS_DEFAULT : Math.max(...periods)
     const before = (expiryTime(clock, keptMs) ?? 0) - keptMs
     const expired = [...this.#keys.values()].filter(([dueAt]) => CANCELLED_TO - dueAt <= before)
-    if (expired.length > 0) await turn.appendAs('cancellations', expired.map(removalOf))
+    if (expired.length === 0) return
+    await turn.appendAs('cancellations', expired.slice(0, PAGE_RECORDS_MAX).map(removalOf))
+    if (expired.length > PAGE_RECORDS_MAX) this.#expireAt = 0
   }
 
   #evictions(addedCount: number): ScheduleEntry[] {

@@ -12,12 +12,12 @@ import {
   type FilterJson,
   firstSequenceOf,
   lastOfFullPage,
-  scheduledBytes,
   type ScheduledKey,
   type ScheduleEntry,
   topicOfScheduleLog,
 } from '@sluice/domain'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
+import { findWaiting } from './delayed-jobs.js'
 import { missedMoves } from './missed-moves.js'
 import { partialCancellation } from './partial-cancellation.js'
 import type { ScheduleTurn } from './schedule-turn.js'
@@ -31,31 +31,51 @@ interface OwnCancellation {
   readonly consumerIds: readonly number[]
 }
 
-const BATCH = { callsMax: 100, bytesMax: 1024 * 1024 }
 const PAGE_MESSAGES_MAX = 1000
 /** Pages of newer messages that one call passes. Producers wait before they have added as many, so an operation ends. */
 const PASSED_PAGES_MAX = 16
 
-/** Cancels the matching delayed messages of one page of the index, with one record batch. */
+/** Cancels a key's matching delayed messages in one page of the index, with one record batch. */
 export async function cancelPage(
   turn: ScheduleTurn,
   { messages }: SchedulingParts,
   { from, key, filter, isDryRun }: CancelDelayedCall,
 ): Promise<CancelledDelayed> {
-  const countMax = key === undefined ? 1 : PAGE_MESSAGES_MAX
-  const page = await messages.waiting(turn.state, { from, until: CANCELLED_FROM - 1, countMax })
-  const matching = page
-    .filter(delayedMatcher(key, filter as FilterJson | undefined))
-    .filter(({ dueAt, sequence }) => key !== undefined || (dueAt === from[0] && sequence === from[1]))
+  const query = { from, until: CANCELLED_FROM - 1, countMax: PAGE_MESSAGES_MAX }
+  const page = await messages.waiting(turn.state, query)
   // A replacement has the same name, but may have another key or other headers.
-  const cancelled = turn.withoutReplaced(matching)
+  const cancelled = turn.withoutReplaced(page.filter(delayedMatcher(key, filter as FilterJson | undefined)))
   if (!isDryRun) await cancelAll(turn, cancelled)
-  const last = key === undefined ? undefined : lastOfFullPage(page, countMax)
+  const last = lastOfFullPage(page, PAGE_MESSAGES_MAX)
   return {
     count: cancelled.length,
-    ...(key !== undefined && { headers: cancelled.map(({ details }) => details.headers ?? {}) }),
+    headers: cancelled.map(({ details }) => details.headers ?? {}),
     ...(last && { next: [last.dueAt, last.sequence + 1] }),
   }
+}
+
+/** Commits the first calls as one batch. Each concerns only the message at its `from`. */
+export async function cancelEach(
+  turn: ScheduleTurn,
+  parts: SchedulingParts,
+  calls: readonly CancelDelayedCall[],
+): Promise<readonly CancelledDelayed[]> {
+  const wanted = calls.map(({ from }) => ({ key: from }))
+  const found = await findWaiting(turn, parts, wanted)
+  const waiting = new Set(turn.withoutReplaced(found.filter((message) => message !== undefined)))
+  const cancelled: IndexedMessage[] = []
+  const results = found.map((message, i) => {
+    const { filter, isDryRun } = calls[i]!
+    const matches = delayedMatcher(undefined, filter as FilterJson | undefined)
+    if (message === undefined || !waiting.has(message) || !matches(message)) return { count: 0 }
+    if (!isDryRun) {
+      waiting.delete(message)
+      cancelled.push(message)
+    }
+    return { count: 1 }
+  })
+  await cancelAll(turn, cancelled)
+  return results
 }
 
 /** Like `cancelPage`, for the next page that has messages from before a bulk operation began. */
@@ -98,30 +118,23 @@ export async function cancelSelected(
 export async function cancelForGroups(
   turn: ScheduleTurn,
   parts: SchedulingParts,
-  queued: readonly CancelForGroupCall[],
+  calls: readonly CancelForGroupCall[],
 ): Promise<readonly boolean[]> {
-  const calls = queued.slice(0, BATCH.callsMax)
-  const keys = new Map(calls.map(({ key }) => [key.join(), key]))
-  const found = await parts.messages.withKeys(turn.state, [...keys.values()])
-  const waiting = new Map(
-    turn
-      .withoutReplaced(found.filter(delayedMatcher(undefined)))
-      .map((job) => [scheduledKeyOf(job).join(), job]),
-  )
-  for (const key of turn.state.round?.keys ?? []) waiting.delete(key.join())
-  const cancellations: OwnCancellation[] = []
+  const wanted = calls.map(({ key }) => ({ key }))
+  const found = await findWaiting(turn, parts, wanted)
+  const waiting = new Set(turn.withoutReplaced(found.filter((job) => job !== undefined)))
+  const cancellations = new Map<IndexedMessage, OwnCancellation>()
   const results: boolean[] = []
-  let sizeBytes = 0
-  for (const call of calls) {
+  for (const [i, job] of found.entries()) {
+    const call = calls[i]!
     // A second call for one job must see the effect of the first.
-    if (!keys.delete(call.key.join()) || sizeBytes >= BATCH.bytesMax) break
-    const job = waiting.get(call.key.join())
-    results.push(job !== undefined)
-    if (job === undefined || isCancelledFor(job, call.lineages.own)) continue
-    cancellations.push({ jobs: [job], others: receiversOf(call), consumerIds: call.consumerIds })
-    sizeBytes += scheduledBytes(job)
+    if (job !== undefined && cancellations.has(job)) break
+    const isWaiting = job !== undefined && waiting.has(job)
+    results.push(isWaiting)
+    if (isWaiting && !isCancelledFor(job, call.lineages.own))
+      cancellations.set(job, { jobs: [job], others: receiversOf(call), consumerIds: call.consumerIds })
   }
-  await cancelOwn(turn, parts, cancellations)
+  await cancelOwn(turn, parts, [...cancellations.values()])
   return results
 }
 
@@ -141,13 +154,13 @@ function isCancelledFor({ details }: IndexedMessage, lineage: readonly number[] 
 }
 
 async function olderPage(
-  { state }: ScheduleTurn,
+  turn: ScheduleTurn,
   { messages }: SchedulingParts,
   { from, sequenceEnd }: CancelSelectedCall,
 ): Promise<{ readonly page: readonly IndexedMessage[]; readonly next: ScheduledKey | undefined }> {
   let next: ScheduledKey | undefined = from
   for (let count = 0; count < PASSED_PAGES_MAX && next !== undefined; count++) {
-    const all = await messages.waiting(state, {
+    const all = await messages.waiting(turn.state, {
       from: next,
       until: CANCELLED_FROM - 1,
       countMax: PAGE_MESSAGES_MAX,
@@ -155,7 +168,7 @@ async function olderPage(
     const last: IndexedMessage | undefined = lastOfFullPage(all, PAGE_MESSAGES_MAX)
     next = last && [last.dueAt, last.sequence + 1]
     const page = all.filter((message) => firstSequenceOf(message) < sequenceEnd)
-    if (page.length > 0) return { page, next }
+    if (page.length > 0 || turn.delaysRelease) return { page, next }
   }
   return { page: [], next }
 }

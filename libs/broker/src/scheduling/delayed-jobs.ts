@@ -1,52 +1,85 @@
 import type { KeyedJob, RpcRequest, RpcResponse } from '@sluice/contracts'
-import { dedupKeyHash, labelOf, scheduledName, ticketOf } from '@sluice/domain'
+import {
+  dedupKeyHash,
+  labelOf,
+  type ScheduledKey,
+  scheduledName,
+  type ScheduleEntry,
+  ticketOf,
+} from '@sluice/domain'
 import type { IndexedMessage } from '@sluice/partition'
-import { moveOf } from './moved-delay.js'
+import { type MovedKey, moveOf } from './moved-delay.js'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
-type Wanted = RpcRequest<'FIND_DELAYED'>['request'][number]
+/** A delayed job is looked up at `key`. If it is not there, `job` finds it by the names that a move can give it. */
+export interface WantedJob {
+  readonly key?: ScheduledKey | undefined
+  readonly job?: { readonly ticket: string; readonly label: string } | undefined
+}
 
-/** `isReleasing` is true if a job that was not found may be in the newest round. */
+const NAMES_MAX = 3
+
+export type MoveCall = RpcRequest<'MOVE_DELAYED'>['request']
+export type MoveResult = RpcResponse<'MOVE_DELAYED'>
+
+/**
+ * Looks up delayed jobs whose release has not begun, with at most four queries.
+ * @returns the messages of the first jobs: all of them, unless they exceed one page
+ */
 export async function findWaiting(
-  { state }: ScheduleTurn,
+  { state, leader }: ScheduleTurn,
   { messages }: SchedulingParts,
-  wanted: readonly Wanted[],
-): Promise<{ readonly jobs: RpcResponse<'FIND_DELAYED'>; readonly isReleasing: boolean }> {
+  wanted: readonly WantedJob[],
+): Promise<readonly (IndexedMessage | undefined)[]> {
   const releasing = new Set(state.round?.keys.map(([, sequence]) => sequence))
-  const byTicket = new Map<string, NonNullable<RpcResponse<'FIND_DELAYED'>[number]>>()
-  const note = (message: IndexedMessage | undefined): void => {
-    if (message === undefined || !isJob(message) || releasing.has(message.sequence)) return
-    const { dueAt, sequence, details } = message
-    const job = {
-      dueAt,
-      sequence,
-      ticket: ticketOf(message),
-      label: labelOf(message),
-      cancelledFor: details.cancelledFor,
+  const found: (IndexedMessage | undefined)[] = wanted.map(() => undefined)
+  /** Looks for each missing job in one place, and gives up the jobs that the page does not cover. */
+  const search = async <Place extends ScheduledKey | string>(
+    placeOf: (one: WantedJob) => Place | undefined,
+    read: (places: readonly Place[]) => Promise<ReadonlyMap<Place, IndexedMessage | undefined>>,
+  ): Promise<void> => {
+    const places = found.map((message, i) => (message === undefined ? placeOf(wanted[i]!) : undefined))
+    const distinct = [...new Set(places)].filter((place) => place !== undefined)
+    if (distinct.length === 0) return
+    const page = await read(distinct)
+    for (const [i, place] of places.entries()) {
+      if (place === undefined) continue
+      if (!page.has(place)) return void found.splice(i)
+      const message = page.get(place)
+      if (message && !releasing.has(message.sequence) && isWanted(message, wanted[i]!)) found[i] = message
     }
-    byTicket.set(job.ticket, job).set(details.ticket ?? job.ticket, job)
   }
-  const missing = (): readonly Wanted[] => wanted.filter(({ ticket }) => !byTicket.has(ticket))
-  const keys = wanted.flatMap(({ key }) => (key === undefined ? [] : [key]))
-  const distinctKeys = [...new Map(keys.map((key) => [key.join(), key])).values()]
-  if (keys.length > 0) for (const message of await messages.withKeys(state, distinctKeys)) note(message)
-  for (const names = [...new Set(missing().flatMap(namesOf))]; names.length > 0;) {
-    const named = await messages.named(state, names)
-    for (const message of named.values()) note(message)
-    names.splice(0, named.size)
-  }
-  const releasingNames = new Set(Object.values(state.round?.names ?? {}))
-  return {
-    jobs: wanted.map(({ ticket, label }) => {
-      const job = byTicket.get(ticket)
-      // Lists of version 0.6.0 omit the schedule id.
-      return job !== undefined && (label === job.label || label === '') ? job : null
-    }),
-    isReleasing: missing().some(
-      (one) => releasing.has(one.key?.[1] ?? -1) || namesOf(one).some((name) => releasingNames.has(name)),
-    ),
-  }
+  // A key that the database rejects would fail the other lookups too.
+  const keys = new Map(
+    wanted.map(({ key }) => [key?.join(), key?.every(Number.isSafeInteger) ? key : undefined]),
+  )
+  await search<ScheduledKey>(
+    ({ key }) => keys.get(key?.join()),
+    async (some) => new Map((await messages.atKeys(state, some)).map((message, i) => [some[i]!, message])),
+  )
+  const names = new Map<WantedJob, readonly string[]>()
+  for (const [i, one] of wanted.slice(0, found.length).entries())
+    if (found[i] === undefined)
+      names.set(
+        one,
+        namesOf(one, (hash) => leader.replica.heldKeys.get(hash) !== undefined),
+      )
+  for (let rank = 0; rank < NAMES_MAX; rank++)
+    await search<string>(
+      (one) => names.get(one)![rank],
+      (some) => messages.named(state, some),
+    )
+  return found
+}
+
+/** Returns a test for the jobs that may be in the newest round. */
+export function releasingTest({ state: { round } }: ScheduleTurn): (wanted: WantedJob) => boolean {
+  const sequences = new Set(round?.keys.map(([, sequence]) => sequence))
+  const names = new Set(Object.values(round?.names ?? {}))
+  return (wanted) =>
+    sequences.has(wanted.key?.[1] ?? -1) ||
+    (names.size > 0 && namesOf(wanted).some((name) => names.has(name)))
 }
 
 /** Adds the groups that have cancelled the jobs of held keys. A job may have moved since the index was read. */
@@ -62,33 +95,62 @@ export function withCancelledFor(turn: ScheduleTurn, jobs: readonly KeyedJob[]):
   })
 }
 
-/** A key is never used again, so a retry cannot move the job twice. The request id gives it the first attempt's result. */
+/**
+ * Commits the first moves as one batch. Several moves of one job all succeed, and only the last one is logged. A retry
+ * changes nothing, and has the result of its first attempt.
+ */
 export async function moveWaiting(
   turn: ScheduleTurn,
-  { messages }: SchedulingParts,
-  { key, dueAt, requestId }: RpcRequest<'MOVE_DELAYED'>['request'],
-): Promise<RpcResponse<'MOVE_DELAYED'>> {
-  const { leader, state } = turn
-  const page = await messages.waiting(state, { from: key, until: key[0], countMax: 1 })
-  const [message] = turn.withoutReplaced(page.filter((one) => one.sequence === key[1] && isJob(one)))
-  if (message !== undefined) {
-    const { entries, keys } = moveOf(message, dueAt, 0)
-    await turn.append(entries, new Map([[requestId, 0]]), keys)
+  parts: SchedulingParts,
+  queued: readonly MoveCall[],
+): Promise<readonly (MoveResult | Error)[]> {
+  const found = await findWaiting(turn, parts, queued)
+  const calls = queued.slice(0, found.length)
+  const waiting = new Set(turn.withoutReplaced(found.filter((message) => message !== undefined)))
+  const moves = new Map<number, { message: IndexedMessage; dueAt: number; first: number }>()
+  const requestIds = new Map<string, number>()
+  for (const [i, { dueAt, requestId }] of calls.entries()) {
+    const message = found[i]
+    const isRetry = requestIds.has(requestId) || turn.leader.projection.keyOutcome(requestId) !== undefined
+    if (message === undefined || !waiting.has(message) || isRetry) continue
+    const first = moves.get(message.sequence)?.first ?? 2 * moves.size
+    moves.set(message.sequence, { message, dueAt, first })
+    requestIds.set(requestId, first)
   }
-  const [outcome] = await leader.appends.resolveKeys([requestId])
-  return outcome!.kind === 'stored' ? { sequence: outcome!.baseOffset + 1 } : {}
+  const entries: ScheduleEntry[] = []
+  const keys: MovedKey[] = []
+  for (const { message, dueAt, first } of moves.values()) {
+    const move = moveOf(message, dueAt, first)
+    entries.push(...move.entries)
+    keys.push(...move.keys)
+  }
+  if (entries.length > 0) await turn.append(entries, requestIds, keys)
+  const offsets = await turn.resolve(calls.map(({ requestId }) => requestId))
+  return calls.map(({ requestId }) => {
+    const offset = offsets.get(requestId)
+    return typeof offset === 'number' ? { sequence: offset + 1 } : (offset ?? {})
+  })
 }
 
-function isJob({ details }: IndexedMessage): boolean {
-  return (details.recurrence ?? details.cancelled) === undefined
+function isWanted(message: IndexedMessage, { job }: WantedJob): boolean {
+  const { recurrence, cancelled, ticket } = message.details
+  if ((recurrence ?? cancelled) !== undefined) return false
+  if (job === undefined) return true
+  // Lists of version 0.6.0 omit the schedule id.
+  const hasLabel = job.label === labelOf(message) || job.label === ''
+  return hasLabel && (job.ticket === ticketOf(message) || job.ticket === ticket)
 }
 
-/** Returns the names that the job can have if it was moved. */
-function namesOf({ ticket, label }: Wanted): readonly string[] {
+/** Returns the names that a moved job can have. The likeliest comes first, because proving that one is absent costs a read. */
+function namesOf({ job }: WantedJob, isHeld: (hash: string) => boolean = () => false): readonly string[] {
+  if (job === undefined) return []
+  const { ticket, label } = job
+  // A unique job that has given up its key is also named after its ticket.
   const moved = scheduledName('moved', ticket)
   if (label === '') return [moved]
-  // A unique job that has given up its key is named after its ticket.
-  const keyed = [scheduledName('keyed', dedupKeyHash(label)), moved]
+  const hash = dedupKeyHash(label)
+  const keyed = scheduledName('keyed', hash)
   // Only a dedup key can have this character, which PostgreSQL rejects.
-  return label.includes('\0') ? keyed : [...keyed, scheduledName('delayed', label.toWellFormed())]
+  const delayed = label.includes('\0') ? [] : [scheduledName('delayed', label.toWellFormed())]
+  return isHeld(hash) ? [keyed, ...delayed, moved] : [...delayed, moved, keyed]
 }

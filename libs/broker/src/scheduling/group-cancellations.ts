@@ -66,17 +66,22 @@ export class GroupCancellations {
     return this.#bySequence.get(sequence)?.cancelledFor
   }
 
-  /** Returns a group's cancelled jobs whose release has not begun, in no order. */
-  waiting({ round }: ScheduleIndexState, lineage: readonly number[] | undefined): GroupCancellation[] {
-    if (lineage === undefined || this.#count === 0) return []
+  /** Visits a group's cancelled jobs whose release has not begun, in no order, and returns their number. */
+  forEachWaiting(
+    { round }: ScheduleIndexState,
+    lineage: readonly number[] | undefined,
+    visit?: (cancellation: GroupCancellation) => void,
+  ): number {
+    if (lineage === undefined || this.#count === 0) return 0
     const releasing = new Set(round?.keys.map(([, sequence]) => sequence))
-    const found: GroupCancellation[] = []
+    let count = 0
     for (const { dueAt, sequence, cancelledFor } of this.#bySequence.values()) {
       const at = cancelledAtFor(cancelledFor, lineage)
-      if (at !== undefined && !releasing.has(sequence))
-        found.push({ key: [dueAt, sequence], rank: [CANCELLED_TO - at, sequence], at })
+      if (at === undefined || releasing.has(sequence)) continue
+      count++
+      visit?.({ key: [dueAt, sequence], rank: [CANCELLED_TO - at, sequence], at })
     }
-    return found
+    return count
   }
 
   /** @throws BrokerError JOB_LIMIT */

@@ -9,9 +9,10 @@ import {
   scheduleRecord,
   topicOfScheduleLog,
 } from '@sluice/domain'
-import { asBuffer, toError } from '@sluice/foundation'
+import { asBuffer, Task, toError } from '@sluice/foundation'
 import { isLeaving, type PartitionInfo } from '@sluice/metadata'
 import { ScheduleChanges } from '@sluice/partition'
+import type { ScheduleIndexState } from '@sluice/persistence'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import type { SchedulingParts } from './scheduling-parts.js'
@@ -24,38 +25,47 @@ type Page = NonNullable<Response['page']>
 /** The first page also has the messages of the newest round. */
 export async function readIndexPage(
   index: ScheduleIndex,
-  { messages }: SchedulingParts,
+  parts: SchedulingParts,
   from: ScheduledKey | undefined,
 ): Promise<Response> {
+  const task = new Task('schedule index copy')
   try {
-    return await index.upToDate(async (state): Promise<Response> => {
+    if (task.isDue(PAGE_MESSAGES_MAX)) await task.yield()
+    const { entries, ...page } = await index.upToDate((state) => {
       if (state === undefined)
         throw new BrokerError('OVERLOADED', 'a replica is still replaying its schedule log; retry')
-      const { round, indexedTo, leaderEpoch } = state
-      const releasing =
-        from === undefined && round !== undefined ? await messages.withKeys(state, round.keys) : []
-      const waiting = await messages.waiting(state, {
-        from: from ?? [0, 0],
-        until: Number.MAX_SAFE_INTEGER,
-        countMax: PAGE_MESSAGES_MAX,
-      })
-      const entries: ScheduleEntry[] = round === undefined ? [] : [{ kind: 'round', round }]
-      for (const message of [...releasing, ...waiting])
-        entries.push({ kind: 'add', message, sequence: message.sequence })
-      const batches = entries.map((entry) =>
-        asBuffer(encodeRecordBatch({ records: [scheduleRecord(entry, 0)] })).toString('base64'),
-      )
-      const last = waiting.at(-1)
-      const next: ScheduledKey | undefined = last && [last.dueAt, last.sequence + 1]
-      // A busy log would never return an empty page to a later request.
-      const later =
-        next && (await messages.waiting(state, { from: next, until: Number.MAX_SAFE_INTEGER, countMax: 1 }))
-      return { page: { indexedTo, leaderEpoch, batches, next: later?.length === 1 ? next : undefined } }
+      return readEntries(state, parts, from)
     })
+    const batches = []
+    for (const entry of entries) {
+      if (task.isDue()) await task.yield()
+      batches.push(asBuffer(encodeRecordBatch({ records: [scheduleRecord(entry, 0)] })).toString('base64'))
+    }
+    return { page: { ...page, batches } }
   } catch (error) {
     if (error instanceof BrokerError && error.code === 'MESSAGES_DAMAGED') return {}
     throw error
   }
+}
+
+async function readEntries(
+  state: ScheduleIndexState,
+  { messages }: SchedulingParts,
+  from: ScheduledKey | undefined,
+): Promise<Omit<Page, 'batches'> & { readonly entries: readonly ScheduleEntry[] }> {
+  const { round, indexedTo, leaderEpoch } = state
+  const releasing =
+    from === undefined && round !== undefined ? await messages.withKeys(state, round.keys) : []
+  const until = Number.MAX_SAFE_INTEGER
+  const waiting = await messages.waiting(state, { from: from ?? [0, 0], until, countMax: PAGE_MESSAGES_MAX })
+  const entries: ScheduleEntry[] = round === undefined ? [] : [{ kind: 'round', round }]
+  for (const message of [...releasing, ...waiting])
+    entries.push({ kind: 'add', message, sequence: message.sequence })
+  const last = waiting.at(-1)
+  const next: ScheduledKey | undefined = last && [last.dueAt, last.sequence + 1]
+  // A busy log would never return an empty page to a later request.
+  const later = next && (await messages.waiting(state, { from: next, until, countMax: 1 }))
+  return { indexedTo, leaderEpoch, entries, next: later?.length === 1 ? next : undefined }
 }
 
 /**
@@ -97,11 +107,14 @@ async function storePages(
   first: Page,
   read: (from: ScheduledKey) => Promise<Response>,
 ): Promise<void> {
+  const task = new Task('schedule index copy')
   let state = await indexes.create(groupId, topicOfScheduleLog(topic)!, 0)
   for (let page: Page | undefined = first; ; page = (await read(page.next)).page) {
     const changes = new ScheduleChanges(undefined)
-    for (const record of page?.batches.flatMap((batch) => decodeRecords(Buffer.from(batch, 'base64'))) ??
-      []) {
+    for (const batch of page?.batches ?? []) {
+      // No release waits for this turn, because the index that it needs is missing.
+      if (task.isDue()) await task.yield()
+      const record = decodeRecords(Buffer.from(batch, 'base64'))[0]!
       const entry = scheduleEntryOf(record)
       if (entry.kind === 'round') changes.round = entry.round
       else if (entry.kind === 'add' && entry.sequence! < first.indexedTo) changes.apply(entry, record.offset)

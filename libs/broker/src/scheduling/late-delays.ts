@@ -11,12 +11,10 @@ import type { HeldKey, IndexedMessage } from '@sluice/partition'
 import { undecidedHolder } from '../replica/held-deadlines.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { moveOf } from './moved-delay.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 const PAGE_KEYS_MAX = 1000
-
-type RunTurn = (decide: (turn: ScheduleTurn) => Promise<boolean>) => Promise<boolean>
 
 /**
  * Frees the dedup keys of delayed unique jobs that cannot start before their deadlines. Such a job stays in the schedule

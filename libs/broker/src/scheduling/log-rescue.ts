@@ -7,6 +7,7 @@ import {
   type ScheduleEntry,
   scheduleEntryOf,
 } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import { type IndexedMessage, type OffsetSpan, isInSpans, scheduledKeyOf } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
@@ -27,6 +28,7 @@ interface Log {
 export class LogRescue {
   readonly #log: Log
   readonly #parts: SchedulingParts
+  readonly #task = new Task('schedule log rescue')
 
   constructor(log: Log, parts: SchedulingParts) {
     this.#log = log
@@ -77,8 +79,17 @@ export class LogRescue {
 
   async *#pages(to: number): AsyncIterable<ReturnType<typeof decodeRecords>> {
     const { info, logStart } = this.#log.replica
-    for await (const run of this.#parts.intactRuns({ groupId: info.groupId, from: logStart, to }))
-      yield run.flatMap(({ bytes }) => decodeRecords(bytes))
+    for await (const run of this.#parts.intactRuns({ groupId: info.groupId, from: logStart, to })) {
+      const records: ReturnType<typeof decodeRecords>[number][] = []
+      for (const { bytes } of run) {
+        if (this.#task.isDue()) await this.#task.yield()
+        for (const record of decodeRecords(bytes)) records.push(record)
+      }
+      while (records.length > 0) {
+        if (this.#task.isDue(PAGE_MESSAGES_MAX)) await this.#task.yield()
+        yield records.splice(0, PAGE_MESSAGES_MAX)
+      }
+    }
   }
 
   /** Takes a page from `logged`, and logs the removal of its messages that the index no longer has. */
@@ -121,7 +132,8 @@ export class LogRescue {
     )
   }
 
-  #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>): Promise<T> {
+  async #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>): Promise<T> {
+    if (this.#task.isDue(PAGE_MESSAGES_MAX)) await this.#task.yield()
     return ScheduleTurn.run(this.#log, this.#parts, decide)
   }
 }

@@ -1,5 +1,6 @@
 import type { CancelSelectedCall } from '@sluice/contracts'
 import { decodeRecords, scheduledBytes, scheduleEntryOf, type StoredRecord } from '@sluice/domain'
+import { nextTurn } from '@sluice/foundation'
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import type { ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
@@ -12,19 +13,25 @@ const PAGES_MAX = 16
  * `checkedTo`. Log cleaning hides none, because it copies every waiting job to the end of the log.
  */
 export async function missedMoves(
-  { leader: { replica }, state, movesEnd }: ScheduleTurn,
+  turn: ScheduleTurn,
   { reader, messages }: SchedulingParts,
   call: CancelSelectedCall,
 ): Promise<{ readonly moved: readonly IndexedMessage[]; readonly checkedTo: number }> {
+  const { state, movesEnd } = turn
+  const { replica } = turn.leader
   const found = new Map<number, IndexedMessage>()
   let offset = Math.max(call.checkedTo, replica.logStart)
-  for (let count = 0; count < PAGES_MAX && offset < movesEnd && !fillsPage([...found.values()]); count++)
+  for (let count = 0; count < PAGES_MAX && offset < movesEnd && !fillsPage([...found.values()]); count++) {
     for (const { bytes, lastOffset } of (await reader.batchesAt(replica, offset, PAGE)) ?? []) {
       if (offset >= movesEnd) break
       for (const job of decodeRecords(bytes).flatMap((record) => missedJobOf(record, call) ?? []))
         found.set(job.sequence, job)
       offset = lastOffset + 1
     }
+    if (turn.delaysRelease) break
+    // The page may have come from memory. A `Task` could wait much longer, and with it the release.
+    await nextTurn()
+  }
   for (const [, sequence] of state.round?.keys ?? []) found.delete(sequence)
   return {
     moved: found.size === 0 ? [] : await messages.withKeys(state, Array.from(found.values(), scheduledKeyOf)),

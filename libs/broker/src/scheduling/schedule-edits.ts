@@ -50,7 +50,7 @@ export async function commitEdits(
   { messages, clock }: SchedulingParts,
   edits: readonly ScheduleEdit[],
   checkRoom: RoomCheck,
-): Promise<readonly (EditResult | BrokerError)[]> {
+): Promise<readonly (EditResult | Error)[]> {
   const known = await messages.named(
     turn.state,
     edits.map(({ name }) => name),
@@ -63,12 +63,12 @@ export async function commitEdits(
     results.push(batch.apply(edit, now))
     if (batch.isFull) break
   }
-  const effective = await batch.commit()
-  return results.map((result) =>
-    result instanceof BrokerError || 'isChanged' in result
-      ? result
-      : { isChanged: effective.has(result.requestId), schedule: result.schedule },
-  )
+  const offsets = await batch.commit()
+  return results.map((result) => {
+    if (result instanceof BrokerError || 'isChanged' in result) return result
+    const offset = offsets.get(result.requestId)
+    return offset instanceof Error ? offset : { isChanged: offset !== undefined, schedule: result.schedule }
+  })
 }
 
 /** Collects the log entries of consecutive edits. Nothing may be awaited between the first edit and `commit`. */
@@ -175,17 +175,15 @@ class EditBatch {
     return { requestId }
   }
 
-  /** Returns the request ids of the edits that had an effect, now or in an earlier attempt. */
-  async commit(): Promise<ReadonlySet<string>> {
+  /** Returns an offset for each request id whose edit had an effect, now or in an earlier attempt. */
+  async commit(): ReturnType<ScheduleTurn['resolve']> {
     const { leader } = this.#turn
     this.#entries.push(...this.#turn.recordsOfCancelled(this.#cancelled))
     await (this.#entries.length > 0
       ? this.#turn.appendAs('cancellations', this.#entries, this.#effects)
       : leader.barrier())
-    const others = [...this.#requestIds].filter((id) => !this.#effects.has(id))
     // Fencing a request id keeps a delayed attempt from cancelling a later message with the same name.
-    const outcomes = others.length > 0 ? await leader.appends.resolveKeys(others) : []
-    return new Set([...this.#effects.keys(), ...others.filter((_, i) => outcomes[i]!.kind === 'stored')])
+    return this.#turn.resolve(this.#requestIds)
   }
 
   /** An edit that adds work is rejected on its own, so that the others in its batch can still be committed. */

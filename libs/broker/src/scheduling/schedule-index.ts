@@ -15,6 +15,7 @@ import { CancelledDelays } from './cancelled-delays.js'
 import { DoubtedDelays } from './doubted-delays.js'
 import { GroupCancellations } from './group-cancellations.js'
 import type { SchedulingParts } from './scheduling-parts.js'
+import { TurnLock, type TurnPriority } from './turn-lock.js'
 
 /** How much of the log one transaction indexes. It always indexes at least one batch. */
 const PAGE = { bytesMax: 512 * 1024, messagesMax: 4000 }
@@ -42,11 +43,12 @@ export class ScheduleIndex {
   #movesEnd = 0
   /** The reads that wait for the index to reach an offset. */
   readonly #stops = new Map<(state: ScheduleIndexState) => Promise<unknown>, number>()
-  #queue: Promise<unknown> = Promise.resolve()
+  readonly #lock: TurnLock
 
   constructor(replica: PartitionReplica, parts: SchedulingParts) {
     this.#replica = replica
     this.#parts = parts
+    this.#lock = new TurnLock(parts.clock)
     this.doubted = new DoubtedDelays(parts)
     this.cancelled = new CancelledDelays(parts)
     this.groupCancellations = new GroupCancellations(parts)
@@ -55,6 +57,15 @@ export class ScheduleIndex {
   /** The state of the index, or `undefined` until it has been loaded. */
   get state(): ScheduleIndexState | undefined {
     return this.#state
+  }
+
+  /** The state of the index if it has every committed entry. It is valid only until the next `await`. */
+  get currentState(): ScheduleIndexState | undefined {
+    return this.lag === 0 && this.#restoreCount === this.#replica.restoreCount ? this.#state : undefined
+  }
+
+  get releaseWaitMs(): number {
+    return this.#lock.releaseWaitMs
   }
 
   /** The number of committed entries that are not indexed yet. Before the index is loaded, it is 0. */
@@ -84,8 +95,11 @@ export class ScheduleIndex {
    * Indexes the committed entries, and then calls `use`, during which the index does not change. Calls run one at a time.
    * @param use receives `undefined` while a follower is still replaying entries that the index already has
    */
-  upToDate<T>(use: (state: ScheduleIndexState | undefined) => T | Promise<T>): Promise<T> {
-    const result = this.#queue.then(async () => {
+  upToDate<T>(
+    use: (state: ScheduleIndexState | undefined) => T | Promise<T>,
+    priority: TurnPriority = 'request',
+  ): Promise<T> {
+    return this.#lock.run(priority, async () => {
       try {
         return await use(await this.#catchUp())
       } catch (error) {
@@ -93,18 +107,14 @@ export class ScheduleIndex {
         throw error
       }
     })
-    this.#queue = result.catch(() => undefined)
-    return result
   }
 
   /** Lets `store` replace the stored index while nothing uses it. */
   replace(store: () => Promise<void>): Promise<void> {
-    const result = this.#queue.then(() => {
+    return this.#lock.run('request', () => {
       this.#state = undefined
       return store()
     })
-    this.#queue = result.catch(() => undefined)
-    return result
   }
 
   /** Calls `read` while the index has exactly the entries that are committed now. Returns `undefined` if it is past them. */

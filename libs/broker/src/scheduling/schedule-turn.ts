@@ -19,7 +19,7 @@ import {
   withFreedKeys,
   withKeylessTickets,
 } from '@sluice/domain'
-import { randomId } from '@sluice/foundation'
+import { randomId, toError } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import type { ScheduleIndexState } from '@sluice/persistence'
 import type { EssentialWrite } from '../disk-budget.js'
@@ -27,6 +27,11 @@ import type { PartitionLeader, PartitionReplica } from '../replica/partition-rep
 import type { GroupCancellations } from './group-cancellations.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import type { SchedulingParts } from './scheduling-parts.js'
+import type { TurnPriority } from './turn-lock.js'
+
+export type RunTurn = <T>(decide: (turn: ScheduleTurn) => Promise<T>) => Promise<T>
+
+const RELEASE_WAIT_MS_MAX = 100
 
 type MovedKey = Omit<DedupEntry, 'id' | 'at' | 'count'>
 
@@ -40,6 +45,8 @@ export class ScheduleTurn {
   readonly state: ScheduleIndexState
   readonly #index: ScheduleIndex
   readonly #parts: SchedulingParts
+  /** The offsets of this turn's entries by request id. */
+  readonly #committed = new Map<string, number>()
 
   private constructor(
     leader: PartitionLeader,
@@ -58,12 +65,18 @@ export class ScheduleTurn {
     { replica, index }: { readonly replica: PartitionReplica; readonly index: ScheduleIndex },
     parts: SchedulingParts,
     decide: (turn: ScheduleTurn) => Promise<T>,
+    priority?: TurnPriority,
   ): Promise<T> {
     const leader = replica.leader()
     return index.upToDate((state) => {
       if (state === undefined || !leader.isCurrent) throw replica.notLeader()
       return decide(new ScheduleTurn(leader, state, index, parts))
-    })
+    }, priority)
+  }
+
+  /** True if a decision that reads several pages should end after the current one. */
+  get delaysRelease(): boolean {
+    return this.#index.releaseWaitMs >= RELEASE_WAIT_MS_MAX
   }
 
   /**
@@ -159,9 +172,30 @@ export class ScheduleTurn {
     const keys = [
       ...Array.from(requestIds ?? [], ([id, first]) => ({ id, first })),
       ...moved.map((key) => ({ ...key, id: randomId() })),
-    ].map((key) => ({ ...key, at: now, count: 1 }))
+    ]
+      .map((key) => ({ ...key, at: now, count: 1 }))
+      .sort((a, b) => a.first - b.first)
     const batch = encodeRecordBatch({ records: withAppendTime(withDedupEntries(records, keys)) })
-    await this.leader.appends.produce(batch, 'quorum', undefined, false, write)
+    const produced = await this.leader.appends.produce(batch, 'quorum', undefined, false, write)
+    if ('baseOffset' in produced)
+      for (const [id, first] of requestIds ?? []) this.#committed.set(id, produced.baseOffset + first)
+  }
+
+  /**
+   * Returns the offset of each request's entry, or `undefined` if it has none, and then never will. Call it after `append`.
+   * An error is returned only for the requests that this turn has not committed, because its outcome may be `no`.
+   */
+  async resolve(requestIds: Iterable<string>): Promise<ReadonlyMap<string, number | Error | undefined>> {
+    const offsets = new Map<string, number | Error | undefined>(this.#committed)
+    const others = [...new Set(requestIds)].filter((id) => !offsets.has(id))
+    try {
+      const outcomes = others.length === 0 ? [] : await this.leader.appends.resolveKeys(others)
+      for (const [i, outcome] of outcomes.entries())
+        if (outcome.kind === 'stored') offsets.set(others[i]!, outcome.baseOffset)
+    } catch (error) {
+      for (const id of others) offsets.set(id, toError(error))
+    }
+    return offsets
   }
 
   #freedBy(entries: readonly ScheduleEntry[], freed: readonly string[]): FreedKeys {

@@ -3,55 +3,70 @@ import { CANCELLED_FROM, lastOfFullPage, type ScheduledKey } from '@sluice/domai
 import { type IndexedMessage, scheduledKeyOf } from '@sluice/partition'
 import { cancelledRecordOf } from './cancelled-delays.js'
 import type { GroupCancellation } from './group-cancellations.js'
-import type { ScheduleTurn } from './schedule-turn.js'
+import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 
 type WaitingQuery = Extract<ScheduledQuery, { readonly kind: 'waiting' }>
-
-/** These reads return whole messages, whatever their size. */
-const READ_AT_ONCE = 100
+type Listed = Pick<ScheduledPage, 'messages' | 'groupCancelledCount'>
+/** `next` is set if the page needs another turn, because the jobs that one group has cancelled are large. */
+type Part = Listed & { readonly next?: ScheduledKey }
 
 export async function listScheduled(
-  { state, groupCancellations }: ScheduleTurn,
-  { messages }: SchedulingParts,
+  runTurn: RunTurn,
+  parts: SchedulingParts,
   query: ScheduledQuery,
-): Promise<Pick<ScheduledPage, 'messages' | 'groupCancelledCount'>> {
+): Promise<Listed> {
+  const { next, ...page } = await runTurn((turn) => readPart(turn, parts, query))
+  if (next === undefined || query.kind !== 'waiting') return page
+  const countMax = query.countMax - page.messages.length
+  const rest = await listScheduled(runTurn, parts, { ...query, from: next, countMax })
+  return { ...rest, messages: [...page.messages, ...rest.messages] }
+}
+
+async function readPart(turn: ScheduleTurn, parts: SchedulingParts, query: ScheduledQuery): Promise<Part> {
+  const { state, groupCancellations } = turn
+  const { messages } = parts
   if (query.kind === 'named')
     return { messages: [(await messages.named(state, [query.name])).get(query.name) ?? []].flat() }
-  const own = groupCancellations.waiting(state, query.lineage)
-  const counts = own.length === 0 ? {} : { groupCancelledCount: own.length }
+  if (query.kind === 'waiting' && query.isCancelled === true) return readCancelled(turn, parts, query)
+  const counts = countFieldOf(groupCancellations.forEachWaiting(state, query.lineage))
   if (query.kind === 'recurring') return { ...counts, messages: await messages.recurring(state, query) }
-  const until = query.isCancelled === true ? Number.MAX_SAFE_INTEGER : CANCELLED_FROM - 1
-  const page = await messages.waiting(state, { ...query, until })
-  if (query.isCancelled !== true || own.length === 0) return { ...counts, messages: page }
-  return {
-    ...counts,
-    messages: await withGroupRecords(page, own, query, (keys) => messages.withKeys(state, keys)),
-  }
+  return { ...counts, messages: await messages.waiting(state, { ...query, until: CANCELLED_FROM - 1 }) }
 }
 
 /** Merges a page of the records of cancelled jobs with records for the jobs that one group has cancelled. */
-async function withGroupRecords(
-  page: readonly IndexedMessage[],
-  own: readonly GroupCancellation[],
-  { from, countMax }: WaitingQuery,
-  read: (keys: readonly ScheduledKey[]) => Promise<readonly IndexedMessage[]>,
-): Promise<readonly IndexedMessage[]> {
+async function readCancelled(
+  { state, groupCancellations }: ScheduleTurn,
+  { messages }: SchedulingParts,
+  { from, countMax, lineage }: WaitingQuery,
+): Promise<Part> {
+  const page = await messages.waiting(state, { from, countMax, until: Number.MAX_SAFE_INTEGER })
   const last = lastOfFullPage(page, countMax)
-  const wanted = own
-    .filter(({ rank }) => compare(rank, from) >= 0 && (!last || compare(rank, scheduledKeyOf(last)) < 0))
-    .sort((a, b) => compare(a.rank, b.rank))
-    .slice(0, countMax)
-  const records = [...page]
-  while (wanted.length > 0) {
-    const times = new Map(wanted.slice(0, READ_AT_ONCE).map(({ key, at }) => [key[1], at]))
-    for (const message of await read(wanted.splice(0, READ_AT_ONCE).map(({ key }) => key)))
-      records.push({
-        ...cancelledRecordOf(message, times.get(message.sequence)!),
-        sequence: message.sequence,
-      })
+  let end = last && scheduledKeyOf(last)
+  const wanted: GroupCancellation[] = []
+  const keepFirst = (): void => {
+    end = wanted.sort((a, b) => compare(a.rank, b.rank)).splice(countMax)[0]?.rank ?? end
   }
-  return records.sort((a, b) => compare(scheduledKeyOf(a), scheduledKeyOf(b))).slice(0, countMax)
+  const count = groupCancellations.forEachWaiting(state, lineage, (one) => {
+    if (compare(one.rank, from) < 0 || (end !== undefined && compare(one.rank, end) >= 0)) return
+    if (wanted.push(one) > 2 * countMax) keepFirst()
+  })
+  keepFirst()
+  const keys = wanted.map(({ key }) => key)
+  const jobs = keys.length === 0 ? [] : await messages.atKeys(state, keys)
+  const next = wanted[jobs.length]?.rank
+  const own = jobs.flatMap((job, i): IndexedMessage[] =>
+    job === undefined ? [] : [{ ...cancelledRecordOf(job, wanted[i]!.at), sequence: job.sequence }],
+  )
+  const records = [...page, ...own]
+    .filter((record) => next === undefined || compare(scheduledKeyOf(record), next) < 0)
+    .sort((a, b) => compare(scheduledKeyOf(a), scheduledKeyOf(b)))
+    .slice(0, countMax)
+  return { ...countFieldOf(count), messages: records, ...(next && records.length < countMax && { next }) }
+}
+
+function countFieldOf(count: number): Pick<Listed, 'groupCancelledCount'> {
+  return count === 0 ? {} : { groupCancelledCount: count }
 }
 
 function compare(a: ScheduledKey, b: ScheduledKey): number {

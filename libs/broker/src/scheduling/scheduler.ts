@@ -1,24 +1,10 @@
-import type {
-  CancelDelayedCall,
-  CancelForGroupCall,
-  CancelledDelayed,
-  CancelledSelection,
-  CancelScheduledCall,
-  CancelSelectedCall,
-  KeyedJob,
-  PauseScheduleCall,
-  RecordRunCall,
-  RpcRequest,
-  RpcResponse,
-  ScheduledPage,
-  ScheduledQuery,
-  ScheduleSet,
-} from '@sluice/contracts'
+import type { CancelScheduledCall, PauseScheduleCall, RecordRunCall, ScheduleSet } from '@sluice/contracts'
+import { SharedRun } from '@sluice/broker-client'
 import {
   BrokerError,
   decodeRecords,
   hasFeature,
-  requireFeature,
+  type ReleaseRound,
   scheduledBytes,
   type ScheduledMessage,
   scheduledName,
@@ -29,19 +15,18 @@ import {
 } from '@sluice/domain'
 import { delay, endedWithin, expiryTime, laterTime, systemClock } from '@sluice/foundation'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import { cancelForGroups, cancelPage, cancelSelected } from './delayed-cancellation.js'
-import { findWaiting, moveWaiting, withCancelledFor } from './delayed-jobs.js'
-import { EditBatcher } from './edit-batcher.js'
+import { DelayedRequests } from './delayed-requests.js'
 import { LateDelays } from './late-delays.js'
-import { cleanLog, needsCleaning } from './log-cleaning.js'
+import { LogCleaning } from './log-cleaning.js'
 import { beginRound, type OpenRound, sendRound } from './release-round.js'
 import { commitEdits, type EditResult, type ScheduleEdit } from './schedule-edits.js'
 import { ScheduleIndex } from './schedule-index.js'
 import { CORRECTION_MS_MIN } from './schedule-transitions.js'
 import { keyHashesOf, ScheduleTurn } from './schedule-turn.js'
-import { listScheduled } from './scheduled-list.js'
 import type { SchedulingParts } from './scheduling-parts.js'
 import { correctTicks } from './tick-correction.js'
+import { TurnBatcher } from './turn-batcher.js'
+import type { TurnPriority } from './turn-lock.js'
 
 const ROUND_MESSAGES_MAX = 1000
 /** The minimum time between the starts of two rounds that are not full, so that a steady trickle shares its commits. */
@@ -49,8 +34,6 @@ const ROUND_GAP_MS = 20
 /** A sent round is declared complete by the next one. If nothing is due within this time, an empty round does that. */
 const IDLE_MS = 1000
 const RETRY_MS = 250
-/** The pause between two pages of log cleaning, which leaves time for releases. */
-const CLEANING_GAP_MS = 200
 /** Producers wait while this many entries are not indexed, because an unindexed message cannot be released on time. */
 const INDEX_LAG_MAX = 10_000
 const INDEX_WAIT_MS = 2000
@@ -65,17 +48,18 @@ export class Scheduler {
   readonly replica: PartitionReplica
   readonly index: ScheduleIndex
   readonly lateDelays: LateDelays
+  readonly delayed: DelayedRequests
   readonly #parts: SchedulingParts
-  readonly #edits = new EditBatcher<ScheduleEdit, EditResult>(async (edits) =>
-    this.#turn((turn) => {
+  readonly #cleaning: LogCleaning
+  readonly #edits = new TurnBatcher<ScheduleEdit, EditResult>(
+    (decide) => this.#turn(decide),
+    (turn, edits) => {
       if (edits.some(({ name }) => name.startsWith(scheduledName('recurring', ''))))
         this.#countedIn = undefined
       return commitEdits(turn, this.#parts, edits, (addedCount) => this.#limitError(addedCount))
-    }),
+    },
   )
-  readonly #groupCancellations = new EditBatcher<CancelForGroupCall, boolean>(async (calls) =>
-    this.#turn((turn) => cancelForGroups(turn, this.#parts, calls)),
-  )
+  readonly #indexedState = new SharedRun(async () => this.#turn(({ state }) => Promise.resolve(state)))
   #keyUsage: readonly ScheduleUsage[] = []
   /** The leadership in which `#keyUsage` was counted, unless a schedule has been edited since. */
   #countedIn: PartitionLeader | undefined
@@ -87,7 +71,6 @@ export class Scheduler {
   #sendingSince: number | undefined
   /** The monotonic time before which no work starts. */
   #pausedUntil = 0
-  #cleanAt = 0
   /** The leadership and the time at the last look at the clock. */
   #looked: { readonly leader: PartitionLeader; readonly at: number } | undefined
   /** The last schedule whose next tick was corrected, while a correction is in progress. */
@@ -99,6 +82,8 @@ export class Scheduler {
     this.replica = replica
     this.index = new ScheduleIndex(replica, parts)
     this.lateDelays = new LateDelays(replica, parts, (decide) => this.#turn(decide))
+    this.delayed = new DelayedRequests(this, parts)
+    this.#cleaning = new LogCleaning(this, parts)
     this.#parts = parts
   }
 
@@ -173,7 +158,8 @@ export class Scheduler {
     const rows = hashes.flatMap((hash) => replica.heldKeys.get(hash) ?? [])
     if (rows.length === 0) return
     const leader = replica.leader()
-    const inFlight = new Set(await this.#turn(({ state }) => Promise.resolve(keyHashesOf(state.round))))
+    const { round } = this.index.currentState ?? (await this.#indexedState.ask())
+    const inFlight = new Set(keyHashesOf(round))
     const deadline = clock.monotonic() + RELEASE_WAIT_MS
     while (rows.some((row) => inFlight.has(row.hash) && replica.heldKeys.get(row.hash) === row)) {
       const waitMs = Math.ceil(deadline - clock.monotonic())
@@ -188,20 +174,8 @@ export class Scheduler {
   }
 
   /** Cancels a delayed message or deletes a schedule. Returns false if it was not waiting. */
-  async cancel({ name, requestId, offset }: CancelScheduledCall): Promise<boolean> {
-    return (await this.#edits.add({ kind: 'cancel', name, requestId, offset })).isChanged
-  }
-
-  /** @throws BrokerError NOT_LEADER, OVERLOADED, UNSUPPORTED_VERSION */
-  async cancelDelayed(call: CancelDelayedCall): Promise<CancelledDelayed> {
-    requireFeature(this.replica.featureLevel, 'bulkCancel', 'Cancelling delayed jobs without their dedup key')
-    await this.replica.confirmedLeader()
-    const { page, round } = await this.#turn(async (turn) => ({
-      page: await cancelPage(turn, this.#parts, call),
-      round: turn.state.round,
-    }))
-    if (call.key !== undefined && page.next === undefined) await this.#awaitSent(round)
-    return page
+  async cancel({ name, requestId, offset }: CancelScheduledCall, signal?: AbortSignal): Promise<boolean> {
+    return (await this.#edits.add({ kind: 'cancel', name, requestId, offset }, signal)).isChanged
   }
 
   /**
@@ -218,7 +192,7 @@ export class Scheduler {
         `the leader of ${replica.info.name} does not have the new feature level yet; retry with backoff`,
         { component: 'broker', outcome: 'no' },
       )
-    await this.#awaitSent(await this.#turn(({ state }) => Promise.resolve(state.round)))
+    await this.awaitSent((await this.#indexedState.ask()).round)
     await this.#turn(async (turn) => {
       const { round } = turn.state
       if (round?.hasSequences === true) return
@@ -229,100 +203,34 @@ export class Scheduler {
     return replica.nextOffset
   }
 
-  /** @throws BrokerError NOT_LEADER, OVERLOADED */
-  async cancelSelected(call: CancelSelectedCall): Promise<CancelledSelection> {
-    await this.replica.confirmedLeader()
-    const { page, round } = await this.#turn(async (turn) => ({
-      page: await cancelSelected(turn, this.#parts, call),
-      round: turn.state.round,
-    }))
-    if (page.next === undefined) await this.#awaitSent(round)
-    return page
-  }
-
-  /** Returns false if the job was not waiting. @throws BrokerError NOT_LEADER, OVERLOADED, JOB_LIMIT */
-  async cancelForGroup(call: CancelForGroupCall): Promise<boolean> {
-    await this.replica.confirmedLeader()
-    return this.#groupCancellations.add(call)
-  }
-
-  /** Looks up held keys, with the groups that have cancelled their jobs. Call `awaitRelease` first, which updates the index. */
-  async findHeld(lookUp: () => readonly KeyedJob[]): Promise<readonly KeyedJob[]> {
-    if (this.index.state !== undefined && this.index.groupCancellations.count === 0) return lookUp()
-    return this.#turn((turn) => Promise.resolve(withCancelledFor(turn, lookUp())))
-  }
-
-  setSchedule(message: ScheduledMessage): Promise<ScheduleSet> {
-    return this.#editSchedule({ kind: 'set', name: message.name!, message })
+  setSchedule(message: ScheduledMessage, signal?: AbortSignal): Promise<ScheduleSet> {
+    return this.#editSchedule({ kind: 'set', name: message.name!, message }, signal)
   }
 
   /** Pauses or resumes a schedule. @throws BrokerError SCHEDULE_NOT_FOUND */
-  pauseSchedule(call: PauseScheduleCall): Promise<ScheduleSet> {
-    return this.#editSchedule({ ...call, kind: 'pause' })
+  pauseSchedule(call: PauseScheduleCall, signal?: AbortSignal): Promise<ScheduleSet> {
+    return this.#editSchedule({ ...call, kind: 'pause' }, signal)
   }
 
   async recordRun(call: RecordRunCall): Promise<boolean> {
     return (await this.#edits.add({ ...call, kind: 'run' })).isChanged
   }
 
-  /** If a job is not found, its release or cancellation has stored its ticket. @throws BrokerError NOT_LEADER, OVERLOADED */
-  async findDelayed(wanted: RpcRequest<'FIND_DELAYED'>['request']): Promise<RpcResponse<'FIND_DELAYED'>> {
-    await this.replica.confirmedLeader()
-    const { jobs, isReleasing, round } = await this.#turn(async (turn) => {
-      await this.index.cancelled.logWithdrawn(turn)
-      return { ...(await findWaiting(turn, this.#parts, wanted)), round: turn.state.round }
-    })
-    if (isReleasing) await this.#awaitSent(round)
-    return jobs
-  }
-
-  async moveDelayed(call: RpcRequest<'MOVE_DELAYED'>['request']): Promise<RpcResponse<'MOVE_DELAYED'>> {
-    const moved = await this.#turn((turn) => moveWaiting(turn, this.#parts, call))
-    this.wake()
-    return moved
-  }
-
-  /** Returns a page of the waiting messages, which includes every change that was acknowledged before the call. */
-  async list(query: ScheduledQuery): Promise<ScheduledPage> {
-    await this.replica.confirmedLeader()
-    return this.#turn(async (turn) => ({
-      waitingCount: this.index.waitingCount,
-      cancelledCount: this.index.cancelled.count,
-      ...(await listScheduled(turn, this.#parts, query)),
-    }))
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true
-    systemClock.clearTimeout(this.#timer)
-    await this.#running
-  }
-
-  async #editSchedule(edit: ScheduleEdit): Promise<ScheduleSet> {
-    const { schedule, isChanged } = await this.#edits.add(
-      edit,
-      edit.kind === 'set' ? scheduledBytes(edit.message) : 0,
-    )
-    return { dueAt: schedule!.dueAt, isChanged, state: scheduleStateOf(schedule!, this.#parts.clock.now()) }
-  }
-
-  /** Bypasses the queue of edits, because the next round waits for it. */
-  async #recordRuns(runs: readonly RecordRunCall[]): Promise<void> {
-    const edits = runs.map((run) => ({ ...run, kind: 'run' }) as const)
-    while (edits.length > 0) {
-      const results = await this.#turn((turn) => commitEdits(turn, this.#parts, edits, () => undefined))
-      edits.splice(0, results.length)
-    }
-  }
-
-  /** The messages of a round can no longer be cancelled here, and are not in the topic until it has been sent. */
-  async #awaitSent(round: OpenRound['round'] | undefined): Promise<void> {
+  /**
+   * Waits until the messages of an indexed round are in the topic. Until then, they can be neither found nor cancelled. It
+   * needs no turn, because a round that is sent or followed by another stays complete.
+   * @throws BrokerError NOT_LEADER, OVERLOADED
+   */
+  async awaitSent(round: ReleaseRound | undefined): Promise<void> {
+    if (round === undefined) return
     const { clock } = this.#parts
     const deadline = clock.monotonic() + RELEASE_WAIT_MS
-    const sequence = round?.keys[0]?.[1]
-    const isOpen = ({ state }: ScheduleTurn): Promise<boolean> =>
-      Promise.resolve(this.#isUnsent(state.round) && state.round!.keys[0]![1] === sequence)
-    while (await this.#turn(isOpen)) {
+    for (;;) {
+      // An index that is being rebuilt has an earlier round, and the same messages can be repeated in a later one.
+      const indexed = this.index.state?.round
+      const newest = indexed !== undefined && indexed.position > round.position ? indexed : round
+      if (!this.#isUnsent(newest) || newest.keys[0]![1] !== round.keys[0]?.[1]) return
+      if (!this.replica.isLeading) throw this.replica.notLeader()
       if (clock.monotonic() >= deadline)
         throw new BrokerError(
           'OVERLOADED',
@@ -330,6 +238,31 @@ export class Scheduler {
           { component: 'broker' },
         )
       await delay(ROUND_GAP_MS)
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    systemClock.clearTimeout(this.#timer)
+    await this.#running
+    await this.#cleaning.close()
+  }
+
+  async #editSchedule(edit: ScheduleEdit, signal: AbortSignal | undefined): Promise<ScheduleSet> {
+    const sizeBytes = edit.kind === 'set' ? scheduledBytes(edit.message) : 0
+    const { schedule, isChanged } = await this.#edits.add(edit, signal, sizeBytes)
+    return { dueAt: schedule!.dueAt, isChanged, state: scheduleStateOf(schedule!, this.#parts.clock.now()) }
+  }
+
+  /** Bypasses the queue of edits, because the next round waits for it. */
+  async #recordRuns(runs: readonly RecordRunCall[]): Promise<void> {
+    const edits = runs.map((run) => ({ ...run, kind: 'run' }) as const)
+    while (edits.length > 0) {
+      const results = await this.#turn(
+        (turn) => commitEdits(turn, this.#parts, edits, () => undefined),
+        'release',
+      )
+      edits.splice(0, results.length)
     }
   }
 
@@ -343,7 +276,7 @@ export class Scheduler {
     if (this.#correctedTo !== undefined || index.doubted.needsCorrection) return 0
     if (index.cancelled.needsUpkeep) return 0
     if (this.#isUnsent(index.state.round) || this.#shouldComplete(now)) return 0
-    return Math.min(index.earliestDueAt, this.#needsCleaning() ? this.#cleanAt : Infinity) - now
+    return Math.min(index.earliestDueAt, this.#cleaning.dueAt) - now
   }
 
   /** Starts to correct the schedules if the clock has been set back, in this leadership or before it. */
@@ -354,7 +287,7 @@ export class Scheduler {
     this.#looked = { leader, at: now }
     if (latest - now < CORRECTION_MS_MIN) return
     this.#correctedTo = ''
-    this.#cleanAt = 0
+    this.#cleaning.resetTime()
   }
 
   async #work(): Promise<void> {
@@ -383,12 +316,30 @@ export class Scheduler {
     }
   }
 
-  /** Sends at most one round, and cleans at most one page of the log. Returns true if more messages are probably due. */
+  /** Sends at most one round, and then does a step of the log's upkeep. Returns true if more messages are probably due. */
   async #lead(): Promise<boolean> {
     const { cancelled } = this.index
-    if (cancelled.needsUpkeep)
-      await this.#turn((turn) => cancelled.keepUp(turn, topicOfScheduleLog(this.replica.info.topic)!))
-    const open = await this.#turn((turn) => this.#nextRound(turn))
+    const { clock } = this.#parts
+    let isFull: boolean
+    try {
+      isFull = await this.#release()
+    } finally {
+      if (cancelled.needsUpkeep)
+        await this.#turn(
+          (turn) => cancelled.keepUp(turn, topicOfScheduleLog(this.replica.info.topic)!),
+          'release',
+        )
+    }
+    const now = expiryTime(clock)
+    if (now !== undefined && this.#cleaning.dueAt <= now)
+      await this.#turn(async (turn) => {
+        if (!this.#isUnsent(turn.state.round)) await this.#cleaning.step(turn, now)
+      }, 'release')
+    return isFull
+  }
+
+  async #release(): Promise<boolean> {
+    const open = await this.#turn((turn) => this.#nextRound(turn), 'release')
     if (open?.endsSchedule === true) this.#countedIn = undefined
     if (open === undefined || open.messages.length === 0) return false
     this.#sendingSince = open.messages[0]!.dueAt
@@ -396,7 +347,7 @@ export class Scheduler {
       await this.#recordRuns(await sendRound(this.#parts, this.replica.info, open))
     } catch (error) {
       if (!(error instanceof BrokerError) || error.code !== 'SOURCE_BEHIND') throw error
-      await this.#turn((turn) => this.#repeatRound(turn, open))
+      await this.#turn((turn) => this.#repeatRound(turn, open), 'release')
       throw error
     }
     this.#sentToken = open.round.token
@@ -426,10 +377,6 @@ export class Scheduler {
       await this.index.doubted.correct(turn, now)
       return undefined
     }
-    if (now >= this.#cleanAt && this.#needsCleaning()) {
-      this.#cleanAt = Math.max(await cleanLog(turn, this.#parts), clock.now() + CLEANING_GAP_MS)
-      return undefined
-    }
     const due = this.index.earliestDueAt <= now ? await this.index.first(state, now, ROUND_MESSAGES_MAX) : []
     return due.length > 0 || this.#shouldComplete(now) ? beginRound(turn, due, now) : undefined
   }
@@ -455,13 +402,6 @@ export class Scheduler {
     return (round?.keys.length ?? 0) > 0 && this.index.earliestDueAt > now + IDLE_MS
   }
 
-  #needsCleaning(): boolean {
-    return needsCleaning(
-      this.replica.nextOffset - this.replica.logStart,
-      this.index.waitingCount + this.index.cancelled.count,
-    )
-  }
-
   #limitError(addedCount: number): BrokerError | undefined {
     const { waitingMax } = this.#parts
     if (this.index.waitingCount + addedCount < waitingMax) return undefined
@@ -472,7 +412,7 @@ export class Scheduler {
     )
   }
 
-  #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>): Promise<T> {
-    return ScheduleTurn.run(this, this.#parts, decide)
+  #turn<T>(decide: (turn: ScheduleTurn) => Promise<T>, priority?: TurnPriority): Promise<T> {
+    return ScheduleTurn.run(this, this.#parts, decide, priority)
   }
 }

@@ -2,7 +2,9 @@ import { randomBytes } from 'node:crypto'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import {
   BrokerError,
+  CANCELLED_FROM,
   dedupKeyHash,
+  delayedTicket,
   encodeRecordBatch,
   encodeSourceBatch,
   type Recurrence,
@@ -14,7 +16,7 @@ import {
   withAppendTime,
   withArrivalTime,
 } from '@sluice/domain'
-import { SeededRandom, systemClock } from '@sluice/foundation'
+import { deferred, nextTurn, randomId, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { createTestDatabase, MemoryDatabase, type TestDatabase } from '@sluice/persistence/testing'
 import { pino } from 'pino'
@@ -115,7 +117,7 @@ const add = (...messages: ScheduledMessage[]) =>
 const textOf = ({ value }: { value: Uint8Array | null }) => Buffer.from(value!).toString()
 const released = () => [1, 2].flatMap((number) => cluster.partition('A', number).records().map(textOf))
 const waiting = async () =>
-  (await scheduler.list({ kind: 'waiting', from: [0, 0], countMax: 1000 })).messages.map(textOf)
+  (await scheduler.delayed.list({ kind: 'waiting', from: [0, 0], countMax: 1000 })).messages.map(textOf)
 const cancel = (name: string, requestId = randomBytes(16).toString('hex')) =>
   scheduler.cancel({ name, requestId })
 
@@ -137,10 +139,10 @@ test('a message without a name is cancelled only at a feature level at which eve
   await add(messageOf('a', now + HOUR_MS))
   const call = { from: [now + HOUR_MS, 0], isDryRun: false } as const
   const level = jest.spyOn(log.replica, 'featureLevel', 'get').mockReturnValue(6)
-  await expect(scheduler.cancelDelayed(call)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  await expect(scheduler.delayed.cancel(call)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
   expect(log.replica.nextOffset).toBe(1)
   level.mockRestore()
-  expect(await scheduler.cancelDelayed(call)).toEqual({ count: 1 })
+  expect(await scheduler.delayed.cancel(call)).toEqual({ count: 1 })
   await failOver({ losesIndex: true })
   expect(await waiting()).toEqual([])
 })
@@ -344,7 +346,7 @@ test('a leader with a wrong clock releases nothing', async () => {
 test('a schedule resumes after a clock that was 30 days ahead is corrected, and a small step back repeats no tick', async () => {
   const recurrence = { cron: '@hourly', timeZone: 'UTC', missed: 'one' } as const
   const nextDueAt = async () =>
-    (await scheduler.list({ kind: 'recurring', after: '', countMax: 1 })).messages[0]!.dueAt
+    (await scheduler.delayed.list({ kind: 'recurring', after: '', countMax: 1 })).messages[0]!.dueAt
   const tickAt = async (time: number, count: number) => {
     now = time
     await until(() => expect(released()).toHaveLength(count))
@@ -396,7 +398,7 @@ describe('concurrent edits', () => {
       )
     expect(await setAll()).toEqual([...Array<boolean>(1000).fill(true), 'SCHEDULE_LIMIT'])
     expect(await setAll()).toEqual([...Array<boolean>(1000).fill(false), 'SCHEDULE_LIMIT'])
-    expect(produce).toHaveBeenCalledTimes(3)
+    expect(produce).toHaveBeenCalledTimes(2)
   })
 
   test('of one name apply in order, and a retried cancellation only once', async () => {
@@ -432,6 +434,204 @@ describe('concurrent edits', () => {
     await expect(set('rx')).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
     await Promise.all(accepted)
   })
+})
+
+describe('concurrent requests about delayed jobs', () => {
+  /** Adds jobs to the empty log, and returns the request with which each one is found. */
+  async function addJobs(count: number, text = '') {
+    const dueAt = now + HOUR_MS
+    const jobs = Array.from({ length: count }, (_, n) => ({
+      key: [dueAt, n] as const,
+      ticket: delayedTicket(n, dueAt),
+      label: n % 2 === 0 ? '' : `id${n}`,
+    }))
+    const messages = jobs.map(({ label }) =>
+      messageOf(text, dueAt, label === '' ? undefined : scheduledName('delayed', label)),
+    )
+    while (messages.length > 0) await add(...messages.splice(0, text === '' ? count : 1))
+    await until(() => expect(scheduler.index.earliestDueAt).toBe(dueAt))
+    return jobs
+  }
+  type Job = Awaited<ReturnType<typeof addJobs>>[number]
+  const move = ({ key, ...job }: Job, dueAt: number, requestId = randomId(), signal?: AbortSignal) =>
+    scheduler.delayed.move({ key, job, dueAt, requestId }, signal)
+  const dueAtOf = async (job: Job) => (await scheduler.delayed.find([job]))[0]?.dueAt
+  const cancelJob = ({ key }: Pick<Job, 'key'>) => scheduler.delayed.cancel({ from: key, isDryRun: false })
+  const firstOf = (from: readonly [number, number]) => ({ kind: 'waiting', from, countMax: 1 }) as const
+  /** Returns a function that counts the queries and commits since its last call. */
+  function countWork() {
+    const reads = (['atKeys', 'withKeys', 'named', 'waiting'] as const).map((name) =>
+      jest.spyOn(parts.messages, name),
+    )
+    const produce = jest.spyOn(log.replica.leader().appends, 'produce')
+    return () => {
+      const queries = reads.reduce((sum, { mock }) => sum + mock.calls.length, 0)
+      const commits = produce.mock.calls.length
+      for (const spy of [...reads, produce]) spy.mockClear()
+      return { queries, commits }
+    }
+  }
+  /** Takes the turn, and returns a function that ends it. */
+  function holdTurn() {
+    const end = deferred<void>()
+    void scheduler.index.upToDate(() => end.promise)
+    return () => end.resolve()
+  }
+
+  test('share their queries and commits', async () => {
+    const jobs = await addJobs(1000)
+    const work = countWork()
+    expect(new Set(await Promise.all(jobs.map(dueAtOf)))).toEqual(new Set([now + HOUR_MS]))
+    expect(work()).toEqual({ queries: 5, commits: 0 })
+    const pages = await Promise.all(jobs.map(({ key }) => scheduler.delayed.list(firstOf(key))))
+    expect(pages.map(({ messages }) => messages[0]!.sequence)).toEqual(jobs.map(({ key }) => key[1]))
+    expect(work()).toEqual({ queries: 5, commits: 0 })
+    const dueAts = jobs.map((_, n) => now + 2 * HOUR_MS + n)
+    const moved = await Promise.all(jobs.map((job, n) => move(job, dueAts[n]!)))
+    expect(work()).toEqual({ queries: 2, commits: 2 })
+    expect(await Promise.all(jobs.map(dueAtOf))).toEqual(dueAts)
+    expect(work()).toEqual({ queries: 10, commits: 0 })
+    const cancelled = await Promise.all(
+      moved.map(({ sequence }, n) => cancelJob({ key: [dueAts[n]!, sequence!] })),
+    )
+    expect(work()).toEqual({ queries: 2, commits: 2 })
+    expect([cancelled, await waiting()]).toEqual([jobs.map(() => ({ count: 1 })), []])
+  })
+
+  test('all move one job, and a retry does not move it back', async () => {
+    const [job] = await addJobs(1)
+    const ids = Array.from({ length: 600 }, () => randomId())
+    const moved = await Promise.all(ids.map((id, n) => move(job!, now + HOUR_MS + n, id)))
+    expect(moved).toEqual(ids.map((_, n) => ({ sequence: n < 500 ? 2 : 4 })))
+    await failOver({ losesIndex: true })
+    expect(await move(job!, now + HOUR_MS + 7, ids[7])).toEqual({ sequence: 2 })
+    expect([await dueAtOf(job!), await waiting()]).toEqual([now + HOUR_MS + 599, ['']])
+  })
+
+  test('cancel a job once, and then move it no more', async () => {
+    const [job] = await addJobs(1)
+    expect(await Promise.all([cancelJob(job!), cancelJob(job!)])).toEqual([{ count: 1 }, { count: 0 }])
+    expect([await move(job!, now), await dueAtOf(job!)]).toEqual([{}, undefined])
+  })
+
+  test('report a committed move although another in its batch fails', async () => {
+    const [job] = await addJobs(1)
+    const full = new BrokerError('OVERLOADED', 'the log is full', { outcome: 'no' })
+    jest.spyOn(log.replica.leader().appends, 'resolveKeys').mockRejectedValue(full)
+    const missing = { key: [1.5, 0], ticket: 'none', label: '' } as const
+    expect(await Promise.allSettled([move(job!, now + 5), move(missing, now + 5)])).toMatchObject([
+      { value: { sequence: 2 } },
+      { reason: full },
+    ])
+  })
+
+  test('read large jobs a page at a time, and find all of them', async () => {
+    const jobs = (await addJobs(5, 'x'.repeat(600_000))).toReversed()
+    const work = countWork()
+    await Promise.all(jobs.map((job) => move(job, now + 5)))
+    expect(work()).toEqual({ queries: 3, commits: 3 })
+    expect(await Promise.all(jobs.map(dueAtOf))).toEqual(jobs.map(() => now + 5))
+    const { key, ...job } = jobs[0]!
+    const { messages } = await scheduler.delayed.list({ ...firstOf(key), lookup: { job, omitsValue: true } })
+    expect(messages.map(({ dueAt, value }) => [dueAt, value.length])).toEqual([[now + 5, 0]])
+  })
+
+  test('list the large jobs that one group has cancelled, over several turns', async () => {
+    for (const at of [2, 5, 1, 4, 3])
+      await add(messageOf('x'.repeat(600_000), now + HOUR_MS, undefined, { cancelledFor: { 7: at } }))
+    const query = { ...firstOf([CANCELLED_FROM, 0]), countMax: 4, isCancelled: true, lineage: [7] }
+    const { messages, groupCancelledCount } = await scheduler.delayed.list(query)
+    expect([messages.map(({ details }) => details.cancelled!.at), groupCancelledCount]).toEqual([
+      [5, 4, 3, 2],
+      5,
+    ])
+  })
+
+  test('wait for a release that began to wait after them', async () => {
+    const jobs = await addJobs(10)
+    const endTurn = holdTurn()
+    const moves = Promise.all(jobs.map((job) => move(job, now + 2 * HOUR_MS)))
+    await nextTurn()
+    now += HOUR_MS
+    scheduler.wake()
+    endTurn()
+    expect(await moves).toEqual(jobs.map(() => ({})))
+    await until(() => expect(released()).toHaveLength(10))
+  })
+
+  test('find no job before its release is in the topic, and wait for that without a turn', async () => {
+    const jobs = await addJobs(10)
+    const [sending, sent] = [deferred<void>(), deferred<void>()]
+    onSend = (send) => {
+      sending.resolve()
+      return sent.promise.then(send)
+    }
+    now += HOUR_MS
+    scheduler.wake()
+    await sending.promise
+    const turns = jest.spyOn(scheduler.index, 'upToDate')
+    const lookups = Promise.all(jobs.map(async (job) => [await dueAtOf(job), released().length]))
+    await eventually(() => expect(turns).toHaveBeenCalled())
+    await turns.mock.results[0]!.value
+    await nextTurn()
+    const turnCount = turns.mock.calls.length
+    sent.resolve()
+    expect([await lookups, turnCount]).toEqual([jobs.map(() => [undefined, 10]), 1])
+  })
+
+  test('are dropped if their caller leaves while they wait for the turn', async () => {
+    const [first, second] = await addJobs(2)
+    const endTurn = holdTurn()
+    const caller = new AbortController()
+    const moves = Promise.allSettled([
+      move(first!, now + 5, randomId(), caller.signal),
+      move(second!, now + 5),
+    ])
+    await nextTurn()
+    caller.abort()
+    endTurn()
+    expect(await moves).toMatchObject([{ status: 'rejected' }, { status: 'fulfilled' }])
+    expect([await dueAtOf(first!), await dueAtOf(second!)]).toEqual([now + HOUR_MS, now + 5])
+  })
+
+  test('are rejected while the queue of their kind is full', async () => {
+    const [job] = await addJobs(1)
+    const accepted = Array.from({ length: 10_000 }, () => cancelJob(job!))
+    await expect(cancelJob(job!)).rejects.toMatchObject({
+      code: 'OVERLOADED',
+      outcome: 'no',
+      retriable: true,
+    })
+    await Promise.all([...accepted, dueAtOf(job!)])
+  })
+})
+
+test('a release does not wait for log cleaning, which keeps the messages of an unsent round', async () => {
+  await add(messageOf('later', now + 2 * HOUR_MS))
+  await add(...Array.from({ length: 20 }, (_, n) => messageOf(String(n), now)))
+  await until(() => expect(released()).toHaveLength(20))
+  const [reading, read] = [deferred<void>(), deferred<void>()]
+  const batchesAt = parts.reader.batchesAt.bind(parts.reader)
+  jest.spyOn(parts.reader, 'batchesAt').mockImplementation(async (replica, offset, bounds) => {
+    if (offset === 0) {
+      reading.resolve()
+      await read.promise
+    }
+    return batchesAt(replica, offset, bounds)
+  })
+  log.aheadMs = HOUR_MS
+  now += HOUR_MS
+  scheduler.wake()
+  await reading.promise
+  let sendCount = 0
+  onSend = () => Promise.reject(new BrokerError('NO_QUORUM', `send ${++sendCount} has failed`))
+  now += HOUR_MS
+  await until(() => expect(sendCount).toBe(1))
+  read.resolve()
+  await until(() => expect(sendCount).toBeGreaterThan(2))
+  expect(log.replica.logStart).toBe(0)
+  onSend = (send) => send()
+  await until(() => expect([released().at(-1), log.replica.logStart > 0]).toEqual(['later', true]))
 })
 
 test('one message that waits for a year keeps no other entry alive', async () => {
@@ -525,7 +725,7 @@ describe('a schedule', () => {
         state: 'active',
       })
       await until(async () => {
-        const { messages } = await scheduler.list({ kind: 'recurring', after: '', countMax: 9 })
+        const { messages } = await scheduler.delayed.list({ kind: 'recurring', after: '', countMax: 9 })
         expect([messages.map(({ dueAt }) => dueAt), plannedHours(start)]).toEqual([
           [start + 3 * HOUR_MS],
           hours,
@@ -549,10 +749,9 @@ test('a resent round counts each tick once, and records no run for a tick that w
       messageOf(name, dueAt, name, { partition: 1, recurrence, dedupGroup, progress: {} }),
     )
   const progress = async () =>
-    (await scheduler.list({ kind: 'recurring', after: '', countMax: 9 })).messages.map(({ details }) => [
-      details.progress?.tickCount,
-      details.progress?.lastRun?.offset,
-    ])
+    (await scheduler.delayed.list({ kind: 'recurring', after: '', countMax: 9 })).messages.map(
+      ({ details }) => [details.progress?.tickCount, details.progress?.lastRun?.offset],
+    )
   await set('ra', now, 'workers')
   await until(async () => expect(await progress()).toEqual([[1, 0]]))
   await scheduler.close()

@@ -52,6 +52,9 @@ const recordRunCall = json.object({
 })
 export type RecordRunCall = json.Of<typeof recordRunCall>
 
+/** Finds a job that has been moved from the key in the same request. Brokers before 0.8.0 ignore it. */
+const movedJob = json.optional(json.object({ ticket: json.string, label: json.string }))
+
 /** Selects all messages by due time, the recurring ones by id, or the one with a name. */
 const query = json.union(
   json.object({
@@ -62,6 +65,8 @@ const query = json.union(
     isCancelled: json.optional(json.boolean),
     /** A group's consumer ids. The records then include the jobs that are cancelled for that group alone. */
     lineage: json.optional(json.array(json.natural)),
+    /** Selects only the job at `from`. Brokers before 0.8.0 ignore it, and return the first message from there on. */
+    lookup: json.optional(json.object({ job: movedJob, omitsValue: json.boolean })),
   }),
   json.object({
     kind: json.oneOf('recurring'),
@@ -199,6 +204,7 @@ export const SCHEDULE_RPCS = {
       key: json.pair(json.number, json.number),
       dueAt: json.number,
       requestId: json.string,
+      job: movedJob,
     }),
     response: json.object({ sequence: json.optional(json.number) }),
   }),

@@ -11,6 +11,7 @@ import {
 } from '@sluice/partition'
 import { DEDUP_KEYS_PER_BROKER_MAX, TICKETS_PER_BROKER_MAX } from '../../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../../replica/key-holds.js'
+import { TURN_QUEUE } from '../../scheduling/turn-batcher.js'
 import type { Limit } from '../limit.js'
 import { sum } from './sum.js'
 
@@ -45,6 +46,12 @@ export const PUBLISHING: readonly Limit[] = [
       kind: 'partition',
       read: (replica, broker) => broker.scheduledCount(replica),
     },
+  },
+  {
+    what: "Queued lookups of a topic's delayed jobs, and likewise moves, cancellations, lists and edits",
+    max: TURN_QUEUE.countMax,
+    removedBy: 'Serving the request, or its timeout',
+    atLimit: 'Further requests of that kind fail with `OVERLOADED`.',
   },
   {
     what: 'Dedup keys per partition',

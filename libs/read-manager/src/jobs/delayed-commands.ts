@@ -10,6 +10,7 @@ import {
 } from '@sluice/contracts'
 import { BrokerError, hasFeature, labelOf, requireFeature, ticketOf } from '@sluice/domain'
 import { type Clock, randomId } from '@sluice/foundation'
+import type { Caller } from '../consume/caller.js'
 import {
   applyCancellations,
   applyFilter,
@@ -36,17 +37,17 @@ const REASONS = {
 
 /** @throws BrokerError JOB_NOT_DELAYED */
 export function readDelayedMessage(parts: Parts, request: JobIdRequest): Promise<Message> {
-  return withWaiting(parts, request, (message) => Promise.resolve(message))
+  return withWaiting(parts, request, (message) => Promise.resolve(message), { needsValue: true })
 }
 
 /** An overdue job keeps its due time. @throws BrokerError JOB_NOT_DELAYED */
-export function promoteJob(parts: Parts, request: JobIdRequest): Promise<JobView> {
+export function promoteJob(parts: Parts, request: JobIdRequest, caller: Caller): Promise<JobView> {
   const now = earliestTime(parts.clock)
-  return move(parts, request, ({ dueAt }) => Math.min(dueAt, now))
+  return move(parts, request, caller, ({ dueAt }) => Math.min(dueAt, now))
 }
 
 /** @throws BrokerError JOB_NOT_DELAYED, INVALID_REQUEST */
-export function rescheduleJob(parts: Parts, request: RescheduleJobRequest): Promise<JobView> {
+export function rescheduleJob(parts: Parts, request: RescheduleJobRequest, caller: Caller): Promise<JobView> {
   const { clock } = parts
   if (clock.jump !== undefined && (request.delay.delayMs ?? 0) > 0)
     throw new BrokerError('OVERLOADED', 'a clock jump is in doubt; retry later, or pass deliver_at', {
@@ -54,7 +55,7 @@ export function rescheduleJob(parts: Parts, request: RescheduleJobRequest): Prom
     })
   checkDueTime(request.delay, clock.now(), '')
   const dueAt = dueTimeOf(request.delay, earliestTime(clock))
-  return move(parts, request, () => dueAt)
+  return move(parts, request, caller, () => dueAt)
 }
 
 /** Returns a time that has passed whether or not a jump is right. */
@@ -66,6 +67,7 @@ function earliestTime(clock: Clock): number {
 async function move(
   parts: Parts,
   request: JobIdRequest,
+  caller: Caller,
   dueAtOf: (message: Message) => number,
 ): Promise<JobView> {
   const { metadata, partitions, jobKeys } = parts
@@ -78,15 +80,16 @@ async function move(
       key: [message.dueAt, message.sequence],
       dueAt: dueAtOf(message),
       requestId: randomId(),
+      job: { ticket: ticketOf(message), label: labelOf(message) },
     } as const
-    const { sequence } = await partitions.moveDelayed(log.groupId, call, parts)
+    const options = { timeoutMs: parts.timeoutMs, isWanted: () => Promise.resolve(!caller.gone) }
+    const { sequence } = await partitions.moveDelayed(log.groupId, call, options)
     if (sequence === undefined) return undefined
     const view = unstoredJobView(request, {
       kind: 'delayed',
       deliverAt: call.dueAt,
       offset: sequence,
-      ticket: ticketOf(message),
-      label: labelOf(message),
+      ...call.job,
     })
     return { ...view, ...deadlineFieldOf({ ...message, dueAt: call.dueAt }) }
   })
@@ -97,6 +100,7 @@ async function withWaiting<T>(
   parts: Parts,
   request: JobIdRequest,
   use: (message: Message) => Promise<T | undefined>,
+  options?: { readonly needsValue: boolean },
 ): Promise<T> {
   const { jobDirectory } = parts
   const { topic } = request
@@ -115,7 +119,7 @@ async function withWaiting<T>(
       )
     // A dedup key can pass to another job.
     if (id.kind === 'key') id = { ...id, ticket: job.ticket }
-    const message = await delayedMessage(parts, topic, job)
+    const message = await delayedMessage(parts, topic, job, options)
     const result = message && (await use(message))
     if (result !== undefined) return result
   }

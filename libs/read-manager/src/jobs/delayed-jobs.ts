@@ -201,16 +201,25 @@ export function applyCancellations(owners: readonly JobOwner[], job: LocatedJob)
     : { ...job, kind: 'cancelled' }
 }
 
-/** Returns `undefined` if the message has become due, or was cancelled, moved or replaced. */
+/**
+ * Returns `undefined` if the message has become due, or was cancelled or replaced. After a move, it may be found at its
+ * new position. Its value may be empty, unless `needsValue` is set.
+ */
 export async function delayedMessage(
   parts: DelayedJobsParts,
   topic: string,
-  { deliverAt, offset }: Pick<DelayedJob, 'deliverAt' | 'offset'>,
+  { deliverAt, offset, ticket, label }: Pick<DelayedJob, 'deliverAt' | 'offset'> & Partial<DelayedJob>,
+  { needsValue = false } = {},
 ): Promise<ScheduledPage['messages'][number] | undefined> {
   const log = await parts.jobKeys.scheduleLog(topic)
-  const query = { kind: 'waiting', from: [deliverAt, offset], countMax: 1 } as const
+  const job = ticket === undefined || label === undefined ? undefined : { ticket, label }
+  const lookup = { job, omitsValue: !needsValue }
+  const query = { kind: 'waiting', from: [deliverAt, offset], countMax: 1, lookup } as const
   const page = log && (await parts.partitions.listScheduled(log.groupId, query, parts))
-  return page?.messages.find(({ sequence, dueAt }) => sequence === offset && dueAt === deliverAt)
+  return page?.messages.find(
+    (message) =>
+      (message.sequence === offset && message.dueAt === deliverAt) || ticketOf(message) === job?.ticket,
+  )
 }
 
 /** Adds the message's key and deadline to the status of a delayed job, and the id that it had before any move. */

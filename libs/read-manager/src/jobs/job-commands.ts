@@ -21,6 +21,7 @@ import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
 import { missingMessageText } from './missing-message.js'
 import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './other-groups.js'
+import { SharedLookups } from './shared-lookups.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
   readonly partitions: FailedJobParts['partitions'] &
@@ -46,6 +47,11 @@ export function denialOf(check: () => void): BrokerError | undefined {
 /** Cancels and retries jobs. A command needs the scopes of any other route that has the same effect. */
 export class JobCommands {
   readonly #parts: JobCommandsParts
+  /** Finding the readers asks every group coordinator, so concurrent cancellations of one group share it. */
+  readonly #readers = new SharedLookups(Infinity, async (_scope, all: readonly (readonly JobOwner[])[]) => {
+    const readers = await remainingReaders(this.#parts, all[0]!)
+    return all.map(() => readers)
+  })
 
   constructor(parts: JobCommandsParts) {
     this.#parts = parts
@@ -101,11 +107,9 @@ export class JobCommands {
       },
     )
     const mayPublish = denialOf(() => checkScope('publish', topic)) === undefined
-    const { others, lineages } = audienceOf(
-      owners,
-      mayPublish ? await remainingReaders(this.#parts, owners) : [ANY_READER],
-    )
     const consumerIds = owners.map(({ consumer }) => consumer.id)
+    const readers = mayPublish ? await this.#readers.find(consumerIds.join(), owners) : [ANY_READER]
+    const { others, lineages } = audienceOf(owners, readers)
     return jobDirectory.cancelDelayed(topic, key, job, { others, lineages, consumerIds })
   }
 

@@ -2,10 +2,15 @@ import { setMaxListeners } from 'node:events'
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobReport, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
+import { SharedLookups } from './shared-lookups.js'
 
 export interface PolledJob {
   readonly raftGroupId: GroupId
   readonly job: JobStatusRequest['jobs'][number]
+}
+
+interface Lookup extends PolledJob {
+  readonly consumerId: number
 }
 
 type Change = Promise<JobReport | undefined>
@@ -14,6 +19,7 @@ const POLL_MS = 5000
 /** Job requests leave most of a broker connection's capacity to consume requests and acks. */
 const POLLS_MAX = 1000
 const CALLS_MAX = 1500
+const LOOKUPS_AT_ONCE = 100
 
 /**
  * Asks partition leaders for changed jobs. A client request ends at its first change, while its long polls at the other
@@ -24,6 +30,9 @@ export class JobPolls {
   readonly #timeoutMs: number
   readonly #polled = new Map<string, Change>()
   readonly #closing = new AbortController()
+  readonly #lookups = new SharedLookups(LOOKUPS_AT_ONCE, (_scope, jobs: readonly Lookup[]) =>
+    this.#lookUp(jobs),
+  )
   #callCount = 0
 
   constructor(partitions: Pick<PartitionClient, 'jobStatus'>, timeoutMs: number) {
@@ -42,6 +51,9 @@ export class JobPolls {
     jobs: readonly PolledJob[],
     { waits }: { readonly waits: boolean },
   ): readonly Change[] {
+    const [lone] = jobs
+    if (!waits && jobs.length === 1 && lone!.job.version === undefined)
+      return [this.#status({ ...lone!, consumerId })]
     const changes = waits ? this.#polled : new Map<string, Change>()
     const shares = new Map<GroupId, Map<string, PolledJob['job']>>()
     const keys = jobs.map(({ raftGroupId, job }) => {
@@ -69,6 +81,30 @@ export class JobPolls {
 
   close(): void {
     this.#closing.abort()
+  }
+
+  /** Concurrent requests for the status of one job each share an RPC, and its reads from the database. */
+  async #status(lookup: Lookup): Change {
+    const shared = await this.#lookups.find(`${lookup.raftGroupId}/${lookup.consumerId}`, lookup)
+    return shared ?? (await this.#lookUp([lookup]))[0]
+  }
+
+  /** Omits jobs if the response is full, or if one of several is damaged. */
+  async #lookUp(lookups: readonly Lookup[]): Promise<readonly (JobReport | undefined)[]> {
+    const { raftGroupId, consumerId } = lookups[0]!
+    try {
+      const reports = await this.#call(raftGroupId, {
+        consumerId,
+        jobs: lookups.map(({ job }) => job),
+        waitMs: 0,
+      })
+      return lookups.map((_, index) => reports.get(index))
+    } catch (error) {
+      const isDamage =
+        error instanceof BrokerError && ['MESSAGES_DAMAGED', 'STATE_DAMAGED'].includes(error.code)
+      if (isDamage && lookups.length > 1) return []
+      throw error
+    }
   }
 
   async #call(raftGroupId: GroupId, request: JobStatusRequest): Promise<ReadonlyMap<number, JobReport>> {

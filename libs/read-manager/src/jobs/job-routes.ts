@@ -53,13 +53,13 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   serve(app, API.getDelayedMessage, async (request) =>
     scheduledContentOf(await readDelayedMessage(parts, request)),
   )
-  serve(app, API.promoteJob, async (request, http) => {
+  serve(app, API.promoteJob, async (request, http, reply) => {
     scopeCheckOf(http)('publish', request.topic)
-    return { job: await promoteJob(parts, request) }
+    return { job: await promoteJob(parts, request, callerOf(reply)) }
   })
-  serve(app, API.rescheduleJob, async (request, http) => {
+  serve(app, API.rescheduleJob, async (request, http, reply) => {
     scopeCheckOf(http)('publish', request.topic)
-    return { job: await rescheduleJob(parts, request) }
+    return { job: await rescheduleJob(parts, request, callerOf(reply)) }
   })
   serve(app, API.retryJob, (request, http) => commands.retry(request, scopeCheckOf(http)))
 }

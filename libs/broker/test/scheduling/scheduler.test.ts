@@ -473,9 +473,9 @@ describe('concurrent requests about delayed jobs', () => {
   }
   /** Takes the turn, and returns a function that ends it. */
   function holdTurn() {
-    const end = deferred<void>()
+    const end = deferred<undefined>()
     void scheduler.index.upToDate(() => end.promise)
-    return () => end.resolve()
+    return () => end.resolve(undefined)
   }
 
   test('share their queries and commits', async () => {
@@ -561,9 +561,9 @@ describe('concurrent requests about delayed jobs', () => {
 
   test('find no job before its release is in the topic, and wait for that without a turn', async () => {
     const jobs = await addJobs(10)
-    const [sending, sent] = [deferred<void>(), deferred<void>()]
+    const [sending, sent] = [deferred<undefined>(), deferred<undefined>()]
     onSend = (send) => {
-      sending.resolve()
+      sending.resolve(undefined)
       return sent.promise.then(send)
     }
     now += HOUR_MS
@@ -575,7 +575,7 @@ describe('concurrent requests about delayed jobs', () => {
     await turns.mock.results[0]!.value
     await nextTurn()
     const turnCount = turns.mock.calls.length
-    sent.resolve()
+    sent.resolve(undefined)
     expect([await lookups, turnCount]).toEqual([jobs.map(() => [undefined, 10]), 1])
   })
 
@@ -610,11 +610,11 @@ test('a release does not wait for log cleaning, which keeps the messages of an u
   await add(messageOf('later', now + 2 * HOUR_MS))
   await add(...Array.from({ length: 20 }, (_, n) => messageOf(String(n), now)))
   await until(() => expect(released()).toHaveLength(20))
-  const [reading, read] = [deferred<void>(), deferred<void>()]
+  const [reading, read] = [deferred<undefined>(), deferred<undefined>()]
   const batchesAt = parts.reader.batchesAt.bind(parts.reader)
   jest.spyOn(parts.reader, 'batchesAt').mockImplementation(async (replica, offset, bounds) => {
     if (offset === 0) {
-      reading.resolve()
+      reading.resolve(undefined)
       await read.promise
     }
     return batchesAt(replica, offset, bounds)
@@ -627,7 +627,7 @@ test('a release does not wait for log cleaning, which keeps the messages of an u
   onSend = () => Promise.reject(new BrokerError('NO_QUORUM', `send ${++sendCount} has failed`))
   now += HOUR_MS
   await until(() => expect(sendCount).toBe(1))
-  read.resolve()
+  read.resolve(undefined)
   await until(() => expect(sendCount).toBeGreaterThan(2))
   expect(log.replica.logStart).toBe(0)
   onSend = (send) => send()

@@ -36,6 +36,15 @@ describe('tasks', () => {
     expect(stepsInTurnMax).toBeLessThanOrEqual(2 * SLICE.stepsMax)
   })
 
+  test('a map keeps the order of its items, and spreads them over slices', async () => {
+    const items = Array.from({ length: 3 * SLICE.stepsMax }, (_, i) => i)
+    const mapping = new Task('list').map(items, (item) => (item % 2 === 0 ? -item : Promise.resolve(-item)))
+    let turnCount = 0
+    await duringTurns(mapping, () => turnCount++)
+    expect(await mapping).toEqual(items.map((item) => -item))
+    expect(turnCount).toBeGreaterThanOrEqual(2)
+  })
+
   test('a slice ends after its time, however few steps it had', async () => {
     await nextTurn()
     const task = new Task('search')

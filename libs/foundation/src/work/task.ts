@@ -87,6 +87,19 @@ export class Task {
     return Math.min(((this.#clock.monotonic() - this.#workStartMs) * (100 - percent)) / percent, pauseMsMax)
   }
 
+  /** Maps the items in sequence, as one step each. */
+  async map<Item, Result>(
+    items: Iterable<Item>,
+    map: (item: Item) => Result | Promise<Result>,
+  ): Promise<Result[]> {
+    const results: Result[] = []
+    for (const item of items) {
+      if (this.isDue()) await this.yield()
+      results.push(await map(item))
+    }
+    return results
+  }
+
   /** Runs synchronous work to its end. The generator yields wherever it may be interrupted, with the size of its next step. */
   async run<Result>(steps: Iterator<number | undefined, Result>): Promise<Result> {
     try {

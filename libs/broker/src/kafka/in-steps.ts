@@ -2,7 +2,7 @@ import { nextTurn } from '@sluice/foundation'
 
 const ITEMS_PER_STEP = 500
 
-/** Maps a request's items in sequence, and yields to the event loop regularly. */
+/** Like `Task.map`, for the requests that producing and fetching wait for, which must not queue behind tasks. */
 export async function mapInSteps<Item, Result>(
   items: Iterable<Item>,
   map: (item: Item) => Result | Promise<Result>,

@@ -2,7 +2,8 @@ import { nextTurn } from '@sluice/foundation'
 
 /**
  * Limits the work that concurrent callers start in one turn of the event loop. Hundreds of busy clients would otherwise
- * delay Raft's heartbeats until the broker loses its leaderships.
+ * delay Raft's heartbeats until the broker loses its leaderships. It serves the requests that producing and fetching
+ * wait for. Work that can wait is a `Task`.
  */
 export class TurnBudget {
   readonly #costMax: number

@@ -1,11 +1,11 @@
 import type { AccessControl } from '@sluice/access'
 import { parseScope, transactPatternOf } from '@sluice/contracts'
+import { Task } from '@sluice/foundation'
 import { DESCRIBE_ACLS, ErrorCode, type RequestOf } from '@sluice/kafka-protocol'
 import type { AccessKey } from '@sluice/metadata'
 import { handle, type Handler } from '../handler.js'
 import { attempt, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
-import { TurnBudget } from '../turn-budget.js'
 
 type Filter = RequestOf<typeof DESCRIBE_ACLS>
 
@@ -34,12 +34,10 @@ const ALL_TRANSACTIONAL_IDS: Resource = { ...ALL_TOPICS, resourceType: 5 }
 const CLUSTER: Resource = { resourceType: 4, resourceName: 'kafka-cluster', patternType: PATTERN.literal }
 
 const ACLS_MAX = 20_000
-const SCOPES_PER_TURN = 2000
 
 /** Returns the handler that shows the scopes of access keys as ACLs. */
 export function aclHandler({ source, topics, clock }: KafkaParts, control: AccessControl): Handler {
-  const budget = new TurnBudget(SCOPES_PER_TURN)
-  return handle(DESCRIBE_ACLS, (filter, { access }) =>
+  return handle(DESCRIBE_ACLS, (filter, { access, tenant }) =>
     attempt(async () => {
       if (!access.mayView)
         throw new KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, 'This request needs the scope view.')
@@ -47,7 +45,7 @@ export function aclHandler({ source, topics, clock }: KafkaParts, control: Acces
         throw new KafkaError(ErrorCode.SECURITY_DISABLED, 'This cluster has no access control.')
       await topics.refresh()
       const keys = source.state.accessKeys().filter(({ expiresAt = Infinity }) => expiresAt > clock.now())
-      return { resources: await aclsOf(keys, filter, budget) }
+      return { resources: await aclsOf(keys, filter, new Task('Kafka ACLs', { owner: tenant })) }
     }),
   )
 }
@@ -55,7 +53,7 @@ export function aclHandler({ source, topics, clock }: KafkaParts, control: Acces
 async function aclsOf(
   keys: readonly AccessKey[],
   filter: Filter,
-  budget: TurnBudget,
+  task: Task,
 ): Promise<readonly ResourceAcls[]> {
   if ((filter.hostFilter ?? '*') !== '*' || ![ANY, ALLOW].includes(filter.permissionType)) return []
   const resources = new Map<string, ResourceAcls>()
@@ -64,7 +62,7 @@ async function aclsOf(
     // MirrorMaker copies ACLs to other clusters, where a key's name could belong to another user.
     const principal = `User:${id}`
     if ((filter.principalFilter ?? principal) !== principal) continue
-    await budget.spend(scopes.length)
+    if (task.isDue(scopes.length)) await task.yield()
     for (const { operation, ...resource } of scopes
       .flatMap(permissionsOf)
       .filter((one) => matches(one, filter))) {

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import {
   ALTER_CONFIGS,
   DESCRIBE_CONFIGS,
@@ -10,7 +11,6 @@ import { handle, type Handler, type RequestContext } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
 import { attempt, type Failure, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
-import { TurnBudget } from '../turn-budget.js'
 import { brokerConfigsOf } from './broker-configs.js'
 import { TOPIC_CONFIGS } from './config-table.js'
 import { itemsOf } from './config-types.js'
@@ -48,7 +48,7 @@ const BROKER = 4
 /** The most resources in one request. A response to DescribeConfigs is much larger than its request. */
 const RESOURCES_MAX = 10_000
 const ENTRIES_MAX = 2 * TOPIC_CONFIGS.size
-const RESOURCES_PER_TURN = 200
+const CONFIG_WORK = 'Kafka configs'
 const CONCURRENT_CHANGES_MAX = 32
 const Operation = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const
 const TOO_MANY: Failure = {
@@ -59,8 +59,8 @@ const TOO_MANY: Failure = {
 export function configHandlers(parts: KafkaParts): readonly Handler[] {
   const configs = new Configs(parts)
   return [
-    handle(DESCRIBE_CONFIGS, async (request, { access }) => ({
-      results: await configs.describe(request, access),
+    handle(DESCRIBE_CONFIGS, async (request, context) => ({
+      results: await configs.describe(request, context),
     })),
     handle(ALTER_CONFIGS, async (request, context) => ({
       responses: await configs.alter(
@@ -86,7 +86,6 @@ export function configHandlers(parts: KafkaParts): readonly Handler[] {
 /** A response has one result for each resource, however often the request names it. */
 class Configs {
   readonly #parts: KafkaParts
-  readonly #turns = new TurnBudget(RESOURCES_PER_TURN)
   /** Topics share their default entries, and so do their forms with a synonym. */
   readonly #withSynonym = new WeakMap<ConfigEntry, ConfigEntry>()
 
@@ -96,14 +95,15 @@ class Configs {
 
   async describe(
     { resources, includeSynonyms }: DescribeRequest,
-    access: KafkaAccess,
+    { access, tenant }: RequestContext,
   ): Promise<readonly Result[]> {
     const groups = byResource(resources)
     if (groups.length > RESOURCES_MAX) return groups.map((group) => resultOf(group, TOO_MANY))
     const unavailable = await this.#refresh()
+    const task = new Task(CONFIG_WORK, { owner: tenant })
     const results: Result[] = []
     for (const group of groups) {
-      await this.#turns.spend(1)
+      if (task.isDue(TOPIC_CONFIGS.size)) await task.yield()
       const result = await attempt(() => {
         const entries = selected(this.#entriesOf(group[0]!, access, unavailable), group)
         return { configs: includeSynonyms ? entries.map((entry) => this.#addSynonym(entry)) : entries }
@@ -115,7 +115,7 @@ class Configs {
 
   async alter<Entry>(
     { resources, validateOnly }: AlterRequest<Entry>,
-    { access, signal }: RequestContext,
+    { access, signal, tenant }: RequestContext,
     edits: Edits<Entry>,
   ): Promise<readonly Result[]> {
     const { topics, clock } = this.#parts
@@ -145,10 +145,11 @@ class Configs {
         })
       return undefined
     }
+    const task = new Task(CONFIG_WORK, { owner: tenant })
     const results: Result[] = []
     while (results.length < groups.length && !signal.aborted) {
       const step = groups.slice(results.length, results.length + CONCURRENT_CHANGES_MAX)
-      await this.#turns.spend(step.length)
+      if (task.isDue(step.length * TOPIC_CONFIGS.size)) await task.yield()
       const failures = await Promise.all(step.map((group) => attempt(() => alterOne(group))))
       // The remaining changes would each wait for the same timeout.
       unavailable ??= failures.find((failure) => failure?.errorCode === ErrorCode.REQUEST_TIMED_OUT)

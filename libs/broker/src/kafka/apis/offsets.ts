@@ -1,10 +1,9 @@
-import { nextTurn } from '@sluice/foundation'
+import { Task } from '@sluice/foundation'
 import { DELETE_RECORDS, ErrorCode, LIST_OFFSETS, OFFSET_FOR_LEADER_EPOCH } from '@sluice/kafka-protocol'
 import type { TimedOffset } from '@sluice/persistence'
 import { readableEnd } from '../../delivery/partition-reader.js'
 import type { PartitionLeader, PartitionReplica } from '../../replica/partition-replica.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
-import { mapInSteps } from '../in-steps.js'
 import type { Verb } from '../kafka-access.js'
 import { attempt, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
@@ -18,6 +17,8 @@ const LATEST = -1
 const EARLIEST = -2
 const MAX_TIMESTAMP = -3
 const AT_ONCE = 64
+/** What one partition counts towards a slice. Most of the work of confirming its leader happens outside the task. */
+const BARRIER_STEPS = 32
 /** A request starts no more work after this time, so that it has a response before the client's timeout of 30 seconds. */
 const WORK_MS = 20_000
 
@@ -103,26 +104,27 @@ export function offsetHandlers(kafka: KafkaParts): readonly Handler[] {
 async function atLeaders<Wanted extends Indexed, Result extends object>(
   { topics, clock, errors }: Parts,
   request: readonly TopicOf<Wanted>[],
-  { access, signal }: RequestContext,
+  { access, signal, tenant }: RequestContext,
   { verb, run, rejectsRepeats = false }: Operation<Wanted, Result>,
 ): Promise<readonly TopicOf<Indexed & (Result | { readonly errorCode: ErrorCode })>[]> {
   const deadline = clock.monotonic() + WORK_MS
   const mustStop = (): boolean => signal.aborted || clock.monotonic() > deadline
   const lookUp = topicLookup(topics, access, verb)
-  const tasks: (() => Promise<void>)[] = []
-  const results = await mapInSteps(merged(request, rejectsRepeats), async ([name, entries]) => {
+  const task = new Task('Kafka offsets', { owner: tenant })
+  const steps: (() => Promise<void>)[] = []
+  const results = await task.map(merged(request, rejectsRepeats), async ([name, entries]) => {
     const topic = await lookUp(name)
     const partitions = Array.from(entries, ([partitionIndex, wanted]) => {
       if (typeof topic === 'number') return { partitionIndex, errorCode: topic }
       if (wanted === 'repeated') return { partitionIndex, errorCode: ErrorCode.INVALID_REQUEST }
       if (topic.partitions[partitionIndex] === undefined)
         return { partitionIndex, errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION }
-      // The client retries a partition whose task has not run.
+      // The client retries a partition whose step has not run.
       const result: Indexed & { errorCode: ErrorCode } = {
         partitionIndex,
         errorCode: ErrorCode.LEADER_NOT_AVAILABLE,
       }
-      tasks.push(async () => {
+      steps.push(async () => {
         try {
           const leader = topics.leaderOf(topic, partitionIndex)
           await leader.barrier()
@@ -135,8 +137,12 @@ async function atLeaders<Wanted extends Indexed, Result extends object>(
     })
     return { name, partitions }
   })
-  while (tasks.length > 0 && !mustStop())
-    await Promise.all([nextTurn(), ...tasks.splice(0, AT_ONCE).map((task) => task())])
+  for (let at = 0; at < steps.length; at += AT_ONCE) {
+    const some = steps.slice(at, at + AT_ONCE)
+    if (task.isDue(some.length * BARRIER_STEPS)) await task.yield()
+    if (mustStop()) break
+    await Promise.all(some.map((step) => step()))
+  }
   return results
 }
 

@@ -1,11 +1,10 @@
+import { Task } from '@sluice/foundation'
 import { DESCRIBE_PRODUCERS, ErrorCode, type RequestOf } from '@sluice/kafka-protocol'
 import type { TopicInfo } from '@sluice/metadata'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { handle, type Handler } from '../handler.js'
-import { mapInSteps } from '../in-steps.js'
 import { attempt, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
-import { TurnBudget } from '../turn-budget.js'
 import { topicLookup } from './topic-lookup.js'
 
 interface ActiveProducer {
@@ -18,13 +17,11 @@ interface ActiveProducer {
 
 /** Once a response has this many producers, its other partitions fail. */
 const PRODUCERS_MAX = 100_000
-/** How many partitions and producers all requests together visit in one turn of the event loop. */
-const ITEMS_PER_TURN = 2000
 
 /** Leadership is not confirmed, because a tool that looks for hanging transactions would wake every idle Raft group. */
 export function producersHandler({ topics }: KafkaParts): Handler {
-  const budget = new TurnBudget(ITEMS_PER_TURN)
-  return handle(DESCRIBE_PRODUCERS, async (request, { access }) => {
+  return handle(DESCRIBE_PRODUCERS, async (request, { access, tenant }) => {
+    const task = new Task('Kafka producers', { owner: tenant })
     const find = topicLookup(topics, access, access.mayView ? 'describe' : 'consume')
     let producerCount = 0
     const describe = async (
@@ -36,13 +33,13 @@ export function producersHandler({ topics }: KafkaParts): Handler {
         throw new KafkaError(ErrorCode.MESSAGE_TOO_LARGE, 'The response is full. Ask for fewer partitions.')
       const activeProducers = producersOf(replica)
       producerCount += activeProducers.length
-      await budget.spend(1 + activeProducers.length)
+      if (task.isDue(activeProducers.length)) await task.yield()
       return { activeProducers }
     }
     return {
-      topics: await mapInSteps(distinctPartitions(request), async ([name, indexes]) => {
+      topics: await task.map(distinctPartitions(request), async ([name, indexes]) => {
         const topic = await find(name)
-        const partitions = await mapInSteps(indexes, async (partitionIndex) => ({
+        const partitions = await task.map(indexes, async (partitionIndex) => ({
           partitionIndex,
           ...(typeof topic === 'number'
             ? { errorCode: topic }

@@ -1,5 +1,5 @@
 import { readBatchHeader, recordPositions } from '@sluice/domain'
-import { nextTurn } from '@sluice/foundation'
+import { Task } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { SearchStep, TimedOffset, TimestampSearch } from '@sluice/persistence'
@@ -20,7 +20,7 @@ const PAGE = { bytesMax: 512 * 1024, messagesMax: Infinity, readsUncommitted: tr
 /** Up to this many cached messages are searched faster in memory than in the database. */
 const CACHED_OFFSETS_MAX = 5000
 /** A query lists the erased offsets of its range. */
-const ERASED_PER_STEP_MAX = 10_000
+const ERASED_PER_QUERY_MAX = 10_000
 const REMEMBERED_MAX = 4
 
 /**
@@ -95,7 +95,8 @@ export class TimeSearch {
   }
 
   #step(replica: PartitionReplica, search: Search, mustStop: () => boolean): Promise<SearchStep> {
-    const step = this.#lastStep.then(() => {
+    const step = this.#lastStep.then(async () => {
+      await new Task('Kafka time search').yield()
       if (mustStop())
         throw new KafkaError(
           ErrorCode.LEADER_NOT_AVAILABLE,
@@ -103,7 +104,7 @@ export class TimeSearch {
         )
       return this.#run(replica, { ...search, from: Math.max(search.from, replica.logStart) })
     })
-    this.#lastStep = step.catch(() => undefined).then(() => nextTurn())
+    this.#lastStep = step.catch(() => undefined)
     return step
   }
 
@@ -115,7 +116,7 @@ export class TimeSearch {
     if (isCached || from >= flushedOffset) return this.#searchPage(replica, search)
     const leader = replica.leader()
     const erased = erasedOf(info)
-    const spanMax = erased.count(from, to) > ERASED_PER_STEP_MAX ? ERASED_PER_STEP_MAX : Infinity
+    const spanMax = erased.count(from, to) > ERASED_PER_QUERY_MAX ? ERASED_PER_QUERY_MAX : Infinity
     const end = Math.min(to, flushedOffset, from + spanMax)
     const stored = { ...search, to: end, erased: erased.within(from, end) }
     const step = await this.#parts.stores.batches.searchTimestamps(info.groupId, stored)

@@ -1,9 +1,10 @@
+import { Task } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
-import { mapInSteps } from '../in-steps.js'
-import type { KafkaAccess } from '../kafka-access.js'
+import type { RequestContext } from '../handler.js'
 import { attempt, type Failure } from '../kafka-errors.js'
 import type { KafkaTopics } from '../kafka-topics.js'
 
+export const TOPIC_CHANGES = 'Kafka topic changes'
 /** Kafka has the same limit. */
 const NEW_PARTITIONS_MAX = 10_000
 const TOO_MANY: Failure = {
@@ -24,18 +25,19 @@ interface Changes<Item, Result> {
 /** Creates or grows one topic after the other. As in Kafka, a topic that a request names twice is rejected. */
 export async function growTopics<Item extends { readonly name: string }, Result extends object>(
   topics: KafkaTopics,
-  access: KafkaAccess,
+  { access, tenant }: RequestContext,
   { items, growthOf, change }: Changes<Item, Result>,
 ): Promise<readonly ((Result | Failure) & { readonly name: string })[]> {
   const run = await startChanges(topics)
+  const task = new Task(TOPIC_CHANGES, { owner: tenant })
   const isRepeated = new Map<string, boolean>()
   let growth = 0
-  await mapInSteps(items, (item) => {
+  await task.map(items, (item) => {
     const isKnown = isRepeated.has(item.name)
     isRepeated.set(item.name, isKnown)
     if (!isKnown && access.allows('admin', item.name)) growth += Math.max(growthOf(item), 0)
   })
-  return mapInSteps(items, async (item) => {
+  return task.map(items, async (item) => {
     const { name } = item
     if (isRepeated.get(name) === true) return { name, ...REPEATED }
     return { name, ...(growth > NEW_PARTITIONS_MAX ? TOO_MANY : await run(() => change(item))) }

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import {
   CREATE_PARTITIONS,
   CREATE_TOPICS,
@@ -8,12 +9,11 @@ import {
 } from '@sluice/kafka-protocol'
 import type { TopicInfo } from '@sluice/metadata'
 import { handle, type Handler } from '../handler.js'
-import { mapInSteps } from '../in-steps.js'
 import type { KafkaAccess } from '../kafka-access.js'
 import { type Failure, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import { checkTopicName, FIXED_PARTITIONS } from '../kafka-topics.js'
-import { growTopics, startChanges } from './topic-changes.js'
+import { growTopics, startChanges, TOPIC_CHANGES } from './topic-changes.js'
 import { changeOf, configsOf, limitsOf } from './topic-configs.js'
 
 type NewTopic = RequestOf<typeof CREATE_TOPICS>['topics'][number]
@@ -39,14 +39,14 @@ const UNKNOWN_NAME: Failure = {
 export function topicHandlers(parts: KafkaParts): readonly Handler[] {
   const { topicPartitionsMax } = parts.config
   return [
-    handle(CREATE_TOPICS, async ({ topics, validateOnly }, { access }) => {
-      const results = await growTopics(parts.topics, access, {
+    handle(CREATE_TOPICS, async ({ topics, validateOnly }, context) => {
+      const results = await growTopics(parts.topics, context, {
         items: topics,
         growthOf: (topic) =>
           parts.topics.named(topic.name) === undefined
             ? Math.min(partitionCountOf(parts, topic), topicPartitionsMax)
             : 0,
-        change: (topic) => createTopic(parts, topic, { access, validateOnly }),
+        change: (topic) => createTopic(parts, topic, { access: context.access, validateOnly }),
       })
       const created = results.flatMap((result) =>
         'errorCode' in result ? [] : (parts.topics.named(result.name)?.partitions ?? []),
@@ -54,20 +54,20 @@ export function topicHandlers(parts: KafkaParts): readonly Handler[] {
       await parts.leaders.awaitElections(created)
       return { topics: results }
     }),
-    handle(CREATE_PARTITIONS, async ({ topics, validateOnly }, { access }) => ({
-      results: await growTopics(parts.topics, access, {
+    handle(CREATE_PARTITIONS, async ({ topics, validateOnly }, context) => ({
+      results: await growTopics(parts.topics, context, {
         items: topics,
         growthOf: ({ name, count }) =>
           Math.min(count, topicPartitionsMax) - (parts.topics.named(name)?.partitions.length ?? Infinity),
         change: (growth) =>
-          administer(parts, growth.name, access, (topic) =>
-            addPartitions(parts, topic, growth, { access, validateOnly }),
+          administer(parts, growth.name, context.access, (topic) =>
+            addPartitions(parts, topic, growth, { access: context.access, validateOnly }),
           ),
       }),
     })),
-    handle(DELETE_TOPICS, async ({ topics, topicNames }, { access }) => {
+    handle(DELETE_TOPICS, async ({ topics, topicNames }, { access, tenant }) => {
       const run = await startChanges(parts.topics)
-      const responses = await mapInSteps(
+      const responses = await new Task(TOPIC_CHANGES, { owner: tenant }).map(
         [...topics, ...topicNames.map((name) => ({ name, topicId: undefined }))],
         async ({ name, topicId }) => {
           const found = name ?? parts.topics.withId(topicId ?? '')?.name

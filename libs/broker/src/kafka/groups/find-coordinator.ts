@@ -1,7 +1,7 @@
 import { hasFeature } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import { ErrorCode, FIND_COORDINATOR } from '@sluice/kafka-protocol'
 import { handle, type Handler } from '../handler.js'
-import { mapInSteps } from '../in-steps.js'
 import { failureOf, KafkaError } from '../kafka-errors.js'
 import { groupErrorOf } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'
@@ -19,21 +19,26 @@ interface Found {
 
 /** FindCoordinator needs no scope, because its response says nothing about the group or transactional id. */
 export function findCoordinator(parts: GroupParts): Handler {
-  return handle(FIND_COORDINATOR, async ({ key, keyType, coordinatorKeys }, { version, listener }) => {
-    const keys = version < BATCHED_VERSION ? [key] : coordinatorKeys
-    const found = await locate(parts, { keys, keyType, listener }).catch((error: unknown) =>
-      keys.map(() => notFound(groupErrorOf(error), failureOf(error).errorMessage)),
-    )
-    if (found.some(({ nodeId }) => nodeId === -1)) parts.leaders.checkNotCutOff()
-    return version < BATCHED_VERSION
-      ? found[0]
-      : { coordinators: keys.map((key, i) => ({ key, ...found[i] })) }
-  })
+  return handle(
+    FIND_COORDINATOR,
+    async ({ key, keyType, coordinatorKeys }, { version, listener, tenant }) => {
+      const task = new Task('Kafka coordinator lookup', { owner: tenant })
+      const keys = version < BATCHED_VERSION ? [key] : coordinatorKeys
+      const found = await locate(parts, { keys, keyType, listener }, task).catch((error: unknown) =>
+        keys.map(() => notFound(groupErrorOf(error), failureOf(error).errorMessage)),
+      )
+      if (found.some(({ nodeId }) => nodeId === -1)) parts.leaders.checkNotCutOff()
+      return version < BATCHED_VERSION
+        ? found[0]
+        : { coordinators: keys.map((key, i) => ({ key, ...found[i] })) }
+    },
+  )
 }
 
 async function locate(
   { brokerId, coordinators, leaders, source, createLog }: GroupParts,
   { keys, keyType, listener }: { keys: readonly string[]; keyType: number; listener: string },
+  task: Task,
 ): Promise<Found[]> {
   const found = (nodeId: number): Found => {
     const isRunning = leaders.isReachable(nodeId) || leaders.isSilent(nodeId)
@@ -48,11 +53,11 @@ async function locate(
   if (keyType !== KeyType.GROUP && keyType !== KeyType.TRANSACTION)
     throw new KafkaError(ErrorCode.INVALID_REQUEST, `The coordinator type ${keyType} is not supported.`)
   await createLog()
-  const partitions = await mapInSteps(keys, (key) => coordinators.partitionOf(key)!)
+  const partitions = await task.map(keys, (key) => coordinators.partitionOf(key)!)
   const distinct = [...new Set(partitions)]
   await leaders.awaitElections(distinct)
   const leaderships = await leaders.of(distinct)
-  return mapInSteps(partitions, ({ groupId: raftGroupId }) => found(leaderships.get(raftGroupId)!.leader))
+  return task.map(partitions, ({ groupId: raftGroupId }) => found(leaderships.get(raftGroupId)!.leader))
 }
 
 function notFound(errorCode: number, errorMessage: string): Found {

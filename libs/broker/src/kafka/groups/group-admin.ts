@@ -50,19 +50,22 @@ const SLUICE_GROUP: GroupDescription = {
 }
 
 export function groupAdminHandlers(groupParts: GroupParts): Handler[] {
-  const parts = { ...groupParts, batch: new GroupBatch(groupParts.coordinators) }
+  const partsOf = (tenant: string): Parts => ({
+    ...groupParts,
+    batch: new GroupBatch(groupParts.coordinators, tenant),
+  })
   return [
-    handle(DESCRIBE_GROUPS, async (request, { access }) => ({
-      groups: await describe(parts, access, request),
+    handle(DESCRIBE_GROUPS, async (request, { access, tenant }) => ({
+      groups: await describe(partsOf(tenant), access, request),
     })),
-    handle(CONSUMER_GROUP_DESCRIBE, async (request, { access }) => ({
-      groups: await describeConsumers(parts, access, request),
+    handle(CONSUMER_GROUP_DESCRIBE, async (request, { access, tenant }) => ({
+      groups: await describeConsumers(partsOf(tenant), access, request),
     })),
-    handle(LIST_GROUPS, (request, { access }) =>
-      attemptGroup(async () => ({ groups: await list(parts, access, request) })),
+    handle(LIST_GROUPS, (request, { access, tenant }) =>
+      attemptGroup(async () => ({ groups: await list(partsOf(tenant), access, request) })),
     ),
-    handle(DELETE_GROUPS, async ({ groupsNames }, { access }) => ({
-      results: await remove(parts, access, groupsNames),
+    handle(DELETE_GROUPS, async ({ groupsNames }, { access, tenant }) => ({
+      results: await remove(partsOf(tenant), access, groupsNames),
     })),
   ]
 }

@@ -1,5 +1,5 @@
+import { Task } from '@sluice/foundation'
 import type { GroupTable } from '@sluice/kafka-groups'
-import { TurnBudget } from '../turn-budget.js'
 import type { Coordinator } from './coordinator.js'
 import type { Coordinators } from './coordinators.js'
 import { groupErrorOf } from './group-errors.js'
@@ -7,17 +7,13 @@ import { groupErrorOf } from './group-errors.js'
 type Visitor<Result> = (table: GroupTable, group: string) => Result
 type GroupResult<Result> = (Result | { readonly errorCode: number }) & { readonly groupId: string }
 
-/** How much group state all requests together visit in one turn of the event loop. */
-const TURN_BYTES = 2 * 1024 * 1024
-/** What a group counts towards `TURN_BYTES` besides its size. */
-const VISIT_BYTES = 1024
-
-/** Runs requests that cover many groups in steps, with one wait for the log per coordinator. */
+/** Runs a request that covers many groups as a task, with one wait for the log per coordinator. */
 export class GroupBatch {
   readonly #coordinators: Coordinators
-  readonly #budget = new TurnBudget(TURN_BYTES)
+  readonly #task: Task
 
-  constructor(coordinators: Coordinators) {
+  constructor(coordinators: Coordinators, tenant: string) {
+    this.#task = new Task('Kafka groups', { owner: tenant })
     this.#coordinators = coordinators
   }
 
@@ -30,6 +26,7 @@ export class GroupBatch {
     const distinct = [...new Set(names)]
     const byLog = new Map<number | undefined, string[]>()
     for (const name of distinct) {
+      if (this.#task.isDue()) await this.#task.yield()
       const raftGroupId = this.#coordinators.partitionOf(name)?.groupId
       if (!byLog.has(raftGroupId)) byLog.set(raftGroupId, [])
       byLog.get(raftGroupId)!.push(name)
@@ -56,7 +53,7 @@ export class GroupBatch {
   /** Call it inside the coordinator's `read` or `change`. @throws KafkaError NOT_COORDINATOR */
   async visit(coordinator: Coordinator, groups: Iterable<string>, visitor: Visitor<unknown>): Promise<void> {
     for (const group of groups) {
-      await this.#budget.spend(VISIT_BYTES + coordinator.table.shares.sizeBytesOf(group))
+      if (this.#task.isDue(1 + coordinator.table.shares.sizeBytesOf(group) / 1024)) await this.#task.yield()
       visitor(coordinator.table, group)
     }
   }

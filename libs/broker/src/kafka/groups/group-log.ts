@@ -1,5 +1,5 @@
 import { decodeRecords, encodeRecordBatch, type RecordData, withAppendTime } from '@sluice/domain'
-import { asBuffer } from '@sluice/foundation'
+import { asBuffer, Task } from '@sluice/foundation'
 import {
   type GroupRecord,
   isTransactionRecord,
@@ -141,7 +141,9 @@ export async function readGroupLog(
   let sizeBytes = 0
   const groups = new StoredGroups()
   const transactions = new StoredTransactions(parts.source.state.clusterId)
+  const task = new Task('loading of Kafka groups', { owner: replica.info.groupId })
   for (let offset = replica.logStart; offset < replica.nextOffset;) {
+    if (task.isDue(Math.min(replica.nextOffset - offset, PAGE.messagesMax))) await task.yield()
     const batches = await parts.reader.batchesAt(replica, offset, PAGE)
     if (batches === undefined || !isWanted()) throw replica.notLeader()
     for (const { bytes, lastOffset } of batches) {

@@ -1,4 +1,4 @@
-import { nextTurn } from '@sluice/foundation'
+import { Task } from '@sluice/foundation'
 import { type CommittedOffset, isCommitted, type MemberClaim, NO_OFFSET } from '@sluice/kafka-groups'
 import { ErrorCode, OFFSET_FETCH, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
 import { handle, type Handler } from '../handler.js'
@@ -21,6 +21,7 @@ interface Query {
 
 /** The state that the groups of one request share. */
 interface Shared {
+  readonly task: Task
   readonly access: KafkaAccess
   /** The error for a partition with a pending offset, or NONE to return its committed offset. */
   readonly unstableCode: ErrorCode
@@ -37,7 +38,7 @@ interface Found {
 
 const REQUIRE_STABLE_VERSION = 7
 const BATCHED_VERSION = 8
-const GROUPS_PER_TURN = 200
+const GROUPS_AT_ONCE = 200
 /** Once a request has read this much group state, its other groups get an error that clients retry. */
 const READ_BYTES_MAX = 16 * 1024 * 1024
 /** What each group counts towards `READ_BYTES_MAX` besides its state. */
@@ -46,16 +47,17 @@ const GROUP_BYTES = 1024
 const POSITION_BYTES = 2048
 
 export function offsetFetch(parts: GroupParts): Handler {
-  return handle(OFFSET_FETCH, async (request, { access, version }) => {
+  return handle(OFFSET_FETCH, async (request, { access, version, tenant }) => {
     const unstableCode = unstableCodeOf(request.requireStable, version, parts.memberConnections.has(access))
-    const shared = { access, unstableCode, spentBytes: 0 }
+    const task = new Task('Kafka offset fetch', { owner: tenant })
+    const shared = { task, access, unstableCode, spentBytes: 0 }
     if (version < BATCHED_VERSION)
       return fetchGroup(parts, shared, toQueries([{ ...request, memberId: null, memberEpoch: -1 }])[0]!)
     const queries = toQueries(request.groups)
     const groups = []
-    for (let at = 0; at < queries.length && shared.spentBytes < READ_BYTES_MAX; at += GROUPS_PER_TURN) {
-      if (at > 0) await nextTurn()
-      const some = queries.slice(at, at + GROUPS_PER_TURN)
+    for (let at = 0; at < queries.length && shared.spentBytes < READ_BYTES_MAX; at += GROUPS_AT_ONCE) {
+      const some = queries.slice(at, at + GROUPS_AT_ONCE)
+      if (task.isDue(some.length)) await task.yield()
       groups.push(...(await Promise.all(some.map((query) => fetchGroup(parts, shared, query)))))
       shared.spentBytes += some.length * GROUP_BYTES
     }
@@ -136,7 +138,7 @@ async function readOffsets(
   { groupId, selection, claim }: Query,
 ): Promise<Found> {
   const { coordinators, sluiceGroups, topics } = parts
-  const { access } = shared
+  const { access, task } = shared
   const coordinator = await coordinators.of(groupId)
   checkRead(access, coordinator.table, groupId)
   // With old metadata, a new topic would seem to have no offsets, or those of a deleted topic with its name.
@@ -157,7 +159,9 @@ async function readOffsets(
     for (const topic of new Set(subscribed.map(({ topic }) => topic))) await topics.use(topic)
     await coordinator.change((table) => table.offsets.seed(groupId, subscribed))
   }
-  return coordinator.read((table) => {
+  return coordinator.read(async () => {
+    if (task.isDue(coordinator.table.stored.sizeBytesOf(groupId) / 1024)) await task.yield()
+    const { table } = coordinator
     checkRead(access, table, groupId)
     const errorCode = claim === undefined ? ErrorCode.NONE : table.checkFetch(groupId, claim)
     if (errorCode !== ErrorCode.NONE) throw new KafkaError(errorCode, 'The member has been fenced.')

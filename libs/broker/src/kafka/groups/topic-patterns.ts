@@ -1,9 +1,8 @@
-import { messageOf } from '@sluice/foundation'
+import { messageOf, Task } from '@sluice/foundation'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import type { TopicInfo } from '@sluice/metadata'
 import { RE2JS } from 're2js'
 import { KafkaError } from '../kafka-errors.js'
-import { TurnBudget } from '../turn-budget.js'
 
 export const PATTERN_LIMITS = {
   lengthMax: 1024,
@@ -15,7 +14,8 @@ export const PATTERN_LIMITS = {
 
 /** Compiling expands counted repetitions, so their size must be bounded beforehand. */
 const EXPANDED_LENGTH_MAX = 10_000
-const WORK_PER_TURN = 100_000
+/** This much work takes as long as one step of a task. */
+const STEP_WORK = 25
 const ENTRY_BYTES = 2 * PATTERN_LIMITS.lengthMax
 const REFERENCE_BYTES = 8
 
@@ -35,7 +35,6 @@ interface Matches {
 /** Resolves subscriptions by regular expression in linear time, and tests each topic once per cached pattern. */
 export class TopicPatterns {
   readonly #topics: Topics
-  readonly #budget = new TurnBudget(WORK_PER_TURN)
   /** By pattern, the least recently used first. */
   readonly #cache = new Map<string, Matches>()
   /** Each tenant's last search. A running pattern can take 8 MiB, so a tenant runs one at a time. */
@@ -55,7 +54,13 @@ export class TopicPatterns {
     if (cached !== undefined) return cached
     const run = async (): Promise<readonly string[]> => {
       signal.throwIfAborted()
-      return this.#current(pattern) ?? this.#remember(pattern, await this.#search(pattern))
+      return (
+        this.#current(pattern) ??
+        this.#remember(
+          pattern,
+          await this.#search(pattern, new Task('Kafka topic patterns', { owner: tenant })),
+        )
+      )
     }
     const search = (this.#searches.get(tenant) ?? Promise.resolve()).then(run, run)
     this.#searches.set(tenant, search)
@@ -71,8 +76,8 @@ export class TopicPatterns {
     return known?.version === this.#topics.version() ? this.#remember(pattern, known) : undefined
   }
 
-  async #search(pattern: string): Promise<Matches> {
-    await this.#budget.spend(WORK_PER_TURN)
+  async #search(pattern: string, task: Task): Promise<Matches> {
+    await task.yield()
     const known = this.#cache.get(pattern)
     const version = this.#topics.version()
     const matched = new Set(known?.names)
@@ -86,17 +91,17 @@ export class TopicPatterns {
       else if (id > (known?.highestId ?? 0)) untested.push(name)
     }
     const added =
-      known === undefined || untested.length > 0 ? await this.#filter(compile(pattern), untested) : []
+      known === undefined || untested.length > 0 ? await this.#filter(compile(pattern), untested, task) : []
     return { version, highestId, names: [...names, ...added].sort() }
   }
 
-  async #filter(expression: RE2JS, names: readonly string[]): Promise<string[]> {
+  async #filter(expression: RE2JS, names: readonly string[], task: Task): Promise<string[]> {
     const workOf = (name: string): number => name.length * expression.programSize()
     if (names.reduce((sum, name) => sum + workOf(name), 0) > PATTERN_LIMITS.workMax)
       throw invalid('is too complex for the number of topics. Simplify it.')
     const matched: string[] = []
     for (const name of names) {
-      await this.#budget.spend(workOf(name))
+      if (task.isDue(workOf(name) / STEP_WORK)) await task.yield()
       if (expression.matches(name)) matched.push(name)
     }
     return matched

@@ -1,9 +1,9 @@
 import type { RpcRequest, RpcResponse } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import type { TransactionDescription } from '@sluice/kafka-groups'
 import { keyIdOf } from '../../principal-id.js'
 import type { GroupParts } from '../groups/group-parts.js'
-import { mapInSteps } from '../in-steps.js'
 import { failureOf, KafkaError } from '../kafka-errors.js'
 
 type Parts = Pick<GroupParts, 'coordinators' | 'source' | 'logger'>
@@ -45,12 +45,15 @@ export class OperatorCalls {
     )
     const transactions: Unfinished[] = []
     let sizeBytes = 0
-    await mapInSteps(matching.sort((a, b) => b.ageMs - a.ageMs).slice(0, limit), (description) => {
-      if (sizeBytes >= LIST_BYTES_MAX) return
-      const view = this.#viewOf(description)
-      sizeBytes += Buffer.byteLength(JSON.stringify(view))
-      transactions.push(view)
-    })
+    await new Task('list of unfinished transactions').map(
+      matching.sort((a, b) => b.ageMs - a.ageMs).slice(0, limit),
+      (description) => {
+        if (sizeBytes >= LIST_BYTES_MAX) return
+        const view = this.#viewOf(description)
+        sizeBytes += Buffer.byteLength(JSON.stringify(view))
+        transactions.push(view)
+      },
+    )
     return { transactions, hasMore: transactions.length < matching.length }
   }
 

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import type { TransactionDescription } from '@sluice/kafka-groups'
 import {
   DESCRIBE_TRANSACTIONS,
@@ -12,10 +13,9 @@ import type { GroupParts } from '../groups/group-parts.js'
 import { handle, type Handler } from '../handler.js'
 import type { KafkaAccess } from '../kafka-access.js'
 import { KafkaError } from '../kafka-errors.js'
-import { TurnBudget } from '../turn-budget.js'
 import { mayTransact, TransactionAccess } from './transaction-access.js'
 
-type Parts = GroupParts & { readonly budget: TurnBudget }
+type Parts = GroupParts & { readonly task: Task }
 type Described = NonNullable<ResponseOf<typeof DESCRIBE_TRANSACTIONS>['transactionStates']>[number]
 type Listed = NonNullable<ResponseOf<typeof LIST_TRANSACTIONS>['transactionStates']>[number]
 
@@ -30,19 +30,22 @@ const STATES: ReadonlySet<string> = new Set([
   'PrepareEpochFence',
   'Dead',
 ])
-/** How many ids, topics and partitions all requests together visit in one turn of the event loop. */
-const ITEMS_PER_TURN = 2000
 const DESCRIBED_PARTITIONS_MAX = 100_000
 const LIST_BYTES_MAX = 32 * 1024 * 1024
 /** What a listed id counts towards `LIST_BYTES_MAX` besides its name. */
 const LISTED_BYTES = 64
 
 export function transactionAdminHandlers(groupParts: GroupParts): Handler[] {
-  const parts = { ...groupParts, budget: new TurnBudget(ITEMS_PER_TURN) }
+  const partsOf = (tenant: string): Parts => ({
+    ...groupParts,
+    task: new Task('Kafka transactions', { owner: tenant }),
+  })
   return [
-    handle(LIST_TRANSACTIONS, (request, { access }) => attemptGroup(() => list(parts, access, request))),
-    handle(DESCRIBE_TRANSACTIONS, async ({ transactionalIds }, { access }) => ({
-      transactionStates: await describe(parts, access, [...new Set(transactionalIds)]),
+    handle(LIST_TRANSACTIONS, (request, { access, tenant }) =>
+      attemptGroup(() => list(partsOf(tenant), access, request)),
+    ),
+    handle(DESCRIBE_TRANSACTIONS, async ({ transactionalIds }, { access, tenant }) => ({
+      transactionStates: await describe(partsOf(tenant), access, [...new Set(transactionalIds)]),
     })),
   ]
 }
@@ -90,7 +93,7 @@ async function describe(parts: Parts, access: KafkaAccess, ids: readonly string[
   }
   const byLog = new Map<number | undefined, string[]>()
   for (const id of ids) {
-    await parts.budget.spend(1)
+    if (parts.task.isDue()) await parts.task.yield()
     // The response must not reveal whether an id outside the key's scopes exists.
     if (!access.mayView && !mayTransact(access, id, parts.source.state.settings)) {
       results.set(id, denied)
@@ -117,7 +120,7 @@ type Visitor = (transactionalId: string, found: TransactionDescription | undefin
 
 /** Visits ids of one coordinator in steps. What the visitor has seen is committed once this resolves. */
 async function visit(
-  { coordinators, budget }: Parts,
+  { coordinators, task }: Parts,
   raftGroupId: number | undefined,
   ids: readonly string[] | 'all',
   visitor: Visitor,
@@ -126,7 +129,8 @@ async function visit(
   await transactions.read(async (table) => {
     for (const id of ids === 'all' ? table.ids() : ids) {
       const found = table.describe(id)
-      await budget.spend(found === undefined ? 1 : 1 + found.topics.length + found.partitions.length)
+      if (task.isDue(found === undefined ? 1 : 1 + found.topics.length + found.partitions.length))
+        await task.yield()
       visitor(id, found)
     }
   })

@@ -18,6 +18,16 @@ test('a key counts until its window ends, and then for its next message', () => 
   expect(keys.find(hashOf(1), 1000)).toMatchObject({ baseOffset: 9 })
 })
 
+test('an expiry stops at its limit, and the next one continues', () => {
+  const keys = new DedupKeys()
+  for (let n = 0; n < 10; n++) add(keys, n, { appendedAt: n })
+  const steps = [1, 2].map(() => [keys.expire(7, undefined, 4), keys.size])
+  expect(steps).toEqual([
+    [false, 6],
+    [true, 2],
+  ])
+})
+
 test('a flush writes only what changed, and the deltas rebuild the keys', () => {
   const keys = new DedupKeys()
   for (let n = 0; n < 20; n++) add(keys, n, { appendedAt: n })

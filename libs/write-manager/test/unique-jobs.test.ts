@@ -1,7 +1,9 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
-import { deadlineHeaders, dedupKeyHash, encodeSourceBatch } from '@sluice/domain'
-import { eventually } from '@sluice/foundation/testing'
+import { deadlineHeaders, dedupKeyHash, encodeSourceBatch, toConsumerId, toTopicName } from '@sluice/domain'
+import { randomId } from '@sluice/foundation'
+import { eventually, runAtOnce } from '@sluice/foundation/testing'
+import { newLeaseTerms } from '@sluice/metadata'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 const KEYS_MAX = 200_000
@@ -31,7 +33,7 @@ async function passDays(count: number): Promise<void> {
   for (let day = 0; day < count; day++) {
     partition().aheadMs += DAY_MS
     partition().replica.growOlder()
-    partition().replica.expireKeys()
+    runAtOnce(partition().replica.expireKeys())
     // It commits after whatever the sweep has proposed.
     await partition().replica.leader().appends.removeSource('none')
   }
@@ -48,6 +50,35 @@ test('a unique key outlasts the window, is free once retention deletes its job, 
   expect(partition().replica.heldKeys.size).toBe(1)
   await passDays(1)
   expect(partition().replica.heldKeys.size).toBe(0)
+})
+
+test('a sweep keeps a key whose job is reopened after the sweep has found it free', async () => {
+  const [topic, consumerId] = [toTopicName('A'), toConsumerId(1)]
+  const { metadata } = manager.cluster
+  metadata.propose({
+    kind: 'register-consumer',
+    at: 0,
+    topic,
+    start: 'earliest',
+    ack: 'each',
+    autoOffsetReset: 'earliest',
+    leases: newLeaseTerms(topic, {}),
+  })
+  metadata.propose({ kind: 'name-consumer', at: 0, topic, id: consumerId, groupName: 'workers' })
+  await produce({ ...UNIQUE, dedup_group: 'workers' })
+  const leader = partition().replica.leader()
+  const seek = (offset: number) =>
+    leader.updateConsumer({ kind: 'set', consumerId, requestId: randomId(), offset, forwardOnly: false })
+  await seek(1)
+  await passDays(1)
+  partition().aheadMs += DAY_MS
+  const sweep = leader.holds.sweep()
+  // The first step checks the key, and the second one removes it.
+  expect([sweep.next().done, sweep.next().done]).toEqual([false, false])
+  await seek(0)
+  runAtOnce(sweep)
+  await leader.appends.removeSource('none')
+  expect(await produce(UNIQUE)).toMatchObject({ offset: 0, duplicate: true })
 })
 
 test('the publisher and the broker are warned of a missing group that a key waits for', async () => {

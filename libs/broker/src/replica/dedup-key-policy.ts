@@ -59,24 +59,28 @@ export class DedupKeyPolicy {
     return total
   }
 
-  removeExpired({ info, dedupKeys, heldKeys, consumers }: KeyHolder, now: number): void {
+  /** Returns false if it has removed `countMax` dedup keys, and more are due. */
+  removeExpired(
+    { info, dedupKeys, heldKeys, consumers }: KeyHolder,
+    now: number,
+    countMax = Infinity,
+  ): boolean {
     let from = Infinity
     for (const id of dedupKeys.size === 0 ? [] : this.metadata.consumersOf(info.topic)) {
       const { ack, groupName } = this.metadata.consumer(id)!
       if (ack === 'each' && groupName !== undefined) from = Math.min(from, consumers.unread(id).from)
     }
     const hasRoom = from < Infinity && this.total('dedupKeys') <= FINDABLE_MAX.broker
-    dedupKeys.expire(this.expiredAt(info, now) - CLOCK_SKEW_MS, {
-      from,
-      sizeMax: hasRoom ? FINDABLE_MAX.partition : 0,
-    })
+    const kept = { from, sizeMax: hasRoom ? FINDABLE_MAX.partition : 0 }
+    if (!dedupKeys.expire(this.expiredAt(info, now) - CLOCK_SKEW_MS, kept, countMax)) return false
     const { tickets } = heldKeys
-    if (tickets.size === 0) return
+    if (tickets.size === 0) return true
     heldKeys.expireTickets(dedupKeys.firstOffset, { now, expiredAt: this.expiredAt(info, now) })
     let ticketCount = 0
     for (const replica of this.#parts.replicas()) ticketCount += replica.heldKeys.tickets.size
     if (ticketCount > TICKETS_PER_BROKER_MAX)
       tickets.shrinkTo(Math.ceil((tickets.size * TICKETS_PER_BROKER_MAX) / ticketCount))
+    return true
   }
 
   /**

@@ -1,4 +1,5 @@
 import { BrokerError, hasFeature, type KeyHold, type KeyOutcome, UNNAMED_GROUP } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import {
   awaitedGroups,
   consumerIdOfGroup,
@@ -176,8 +177,8 @@ export class KeyHolds {
       if (row.group === group && row.consumerId === undefined) return void this.#log({ group, consumerId })
   }
 
-  /** Removes the keys that have been free for the deduplication window. */
-  sweep(): void {
+  /** Removes the keys that have been free for the deduplication window, in the steps of a task. */
+  *sweep(): Generator<number, void> {
     const { heldKeys, info, appliedIndex } = this.#replica
     const state = `${appliedIndex}/${this.#metadata.topicsVersion}`
     if (state === this.#idleIn) return
@@ -188,11 +189,14 @@ export class KeyHolds {
     const awaited = new Set<string>()
     const expired: HeldKey[] = []
     let freeCount = 0
+    let hasUnread = false
     this.#unread.clear()
     for (const row of heldKeys.all()) {
+      yield 1
       if (row.group !== undefined && row.consumerId === undefined) unbound.add(row.group)
       if (this.#mustKeep(row)) {
         if (row.group !== undefined && row.consumerId === undefined) awaited.add(row.group)
+        hasUnread ||= this.#unread.has(row)
         this.#freeSince.delete(row)
         continue
       }
@@ -203,10 +207,14 @@ export class KeyHolds {
     }
     this.#warnOfMissing(awaited)
     const created = [...unbound].filter((group) => this.#idOf(group) !== undefined)
-    this.#idleIn = freeCount + created.length + this.#unread.size === 0 ? state : undefined
+    this.#idleIn = freeCount + created.length === 0 && !hasUnread ? state : undefined
     for (const group of created) this.bind(group)
     if (expired.length === 0 && freeCount > 0 && this.#usage(0) > 0.5) void this.#evict()
-    while (expired.length > 0) void this.#remove(expired.splice(0, REMOVED_AT_ONCE))
+    while (expired.length > 0) {
+      const rows = expired.splice(0, REMOVED_AT_ONCE)
+      yield rows.length
+      void this.#remove(rows)
+    }
   }
 
   /** Frees the dedup keys of lost messages, so that they can be published again. @throws BrokerError */
@@ -236,14 +244,20 @@ export class KeyHolds {
     if (clock.monotonic() < this.#evictAt) return
     this.#evictAt = Infinity
     const free: HeldKey[] = []
-    for (const row of this.#replica.heldKeys.all())
+    const task = new Task('eviction of held keys', { owner: this.#replica.info.groupId })
+    for (const row of this.#replica.heldKeys.all()) {
+      if (task.isDue()) await task.yield()
       if (!this.#mustKeep(row) && free.push(row) === REMOVED_AT_ONCE) break
-    if (free.length > 0) await this.#remove(free)
+    }
+    await this.#remove(free)
     this.#evictAt = free.length === REMOVED_AT_ONCE ? 0 : clock.monotonic() + EVICTION_GAP_MS
   }
 
-  #remove(rows: readonly HeldKey[]): Promise<void> {
-    return this.#log(removalOf(rows))
+  /** Checks the keys again, because a seek or a redrive may have reopened their jobs since they were found free. */
+  async #remove(rows: readonly HeldKey[]): Promise<void> {
+    const { heldKeys } = this.#replica
+    const free = rows.filter((row) => heldKeys.get(row.hash) === row && !this.#mustKeep(row))
+    if (free.length > 0) await this.#log(removalOf(free))
   }
 
   /** If the change is not committed, a later sweep repeats it. */

@@ -37,6 +37,8 @@ import { PartitionPages } from './page-cache.js'
 import { Leader } from './partition-leader.js'
 import type { ReplicaLimits } from './replica-limits.js'
 
+const EXPIRED_AT_ONCE = 10_000
+
 /** Implemented and documented by `PartitionFlusher`. */
 export interface ReplicaOwner {
   dirty(replica: PartitionReplica, bytes: number, deferrableBytes: number): void
@@ -311,9 +313,14 @@ export class PartitionReplica implements StateMachine {
   }
 
   /** Expires dedup keys, held keys and recent tickets. */
-  expireKeys(): void {
-    this.#limits.dedupKeyPolicy.removeExpired(this, this.#limits.clock.now())
-    if (this.heldKeys.size > 0) this.#leader?.holds.sweep()
+  *expireKeys(): Generator<number, void> {
+    const { dedupKeyPolicy, clock } = this.#limits
+    while (!dedupKeyPolicy.removeExpired(this, clock.now(), EXPIRED_AT_ONCE)) yield EXPIRED_AT_ONCE
+    const leader = this.#leader
+    for (const size of leader === undefined || this.heldKeys.size === 0 ? [] : leader.holds.sweep()) {
+      yield size
+      if (this.#leader !== leader) return
+    }
   }
 
   /** True while this replica is a leader that has applied all entries of earlier terms. */

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -11,7 +12,8 @@ export async function expireKeys(
   if (![...replicas.values()].some(hasKeys)) return
   // Stale metadata may have a shorter deduplication window, or lack a group.
   await source.refresh()
-  for (const replica of replicas.values()) replica.expireKeys()
+  const task = new Task('expiry of dedup keys')
+  for (const replica of replicas.values()) await task.run(replica.expireKeys())
 }
 
 function hasKeys({ dedupKeys, heldKeys }: PartitionReplica): boolean {

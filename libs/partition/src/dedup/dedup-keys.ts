@@ -107,14 +107,21 @@ export class DedupKeys {
     }
   }
 
-  /** @param kept expired keys from this offset on remain, while the partition has at most `sizeMax` keys */
-  expire(expiredAt: number, kept = { from: Infinity, sizeMax: 0 }): void {
+  /**
+   * @param kept expired keys from this offset on remain, while the partition has at most `sizeMax` keys
+   * @returns false if it has removed `countMax` keys, and more are due
+   */
+  expire(expiredAt: number, kept = { from: Infinity, sizeMax: 0 }, countMax = Infinity): boolean {
     const ring = this.#ring
     while (this.#expiredCount < this.size && ring.field(this.#expiredCount, APPENDED_AT) <= expiredAt)
       this.#expiredCount++
-    while (this.#expiredCount > 0 && (this.size > kept.sizeMax || ring.field(0, OFFSET) < kept.from))
+    let count = 0
+    while (this.#expiredCount > 0 && (this.size > kept.sizeMax || ring.field(0, OFFSET) < kept.from)) {
+      if (count++ === countMax) return false
       this.#removeOldest()
+    }
     this.#ring.shrink()
+    return true
   }
 
   removeIn(spans: readonly OffsetSpan[]): void {

@@ -150,6 +150,7 @@ export {
   isSparse,
   readBatchHeader,
   recordCountOf,
+  recordSteps,
   type RecordData,
   type RecordHeader,
   splitBatches,

@@ -34,6 +34,7 @@ export const MAGIC = 2
 
 /** The bytes that the `batch length` field does not count: the base offset and the field itself. */
 export const LENGTH_OVERHEAD_BYTES = 12
+const STEP_RECORDS = 64
 
 export interface RecordHeader {
   readonly key: string
@@ -250,6 +251,26 @@ export function decodeRecordsAt(
     if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
   }
   return records
+}
+
+/**
+ * Visits the records of a verified batch in the steps of a task, and yields the size of each step before it.
+ * @throws BrokerError CORRUPT_BATCH
+ */
+export function* recordSteps(
+  bytes: Uint8Array,
+  visit: (record: StoredRecord) => void,
+): Generator<number, void> {
+  const header = readBatchHeader(bytes)
+  const reader = new ByteReader(bytes, BATCH_HEADER_BYTES, bytes.length)
+  for (let i = 0, next = 0; i < header.recordCount; i++) {
+    if (i % STEP_RECORDS === 0) yield Math.min(STEP_RECORDS, header.recordCount - i)
+    const end = boundedLength(reader.varint()) + reader.position
+    const record = decodeRecord(reader, header, next)
+    if (reader.position !== end) throw corrupt(`record ${i} does not match its length field`)
+    next = record.offset - header.baseOffset + 1
+    visit(record)
+  }
 }
 
 export function isIntact(bytes: Uint8Array): boolean {

@@ -1,12 +1,12 @@
 import {
   appendTimeOf,
-  decodeRecords,
   encodeSparseBatch,
   logAppendTimeOf,
   logEpochOf,
   readBatchHeader,
   readDedupEntries,
   type RecordData,
+  recordSteps,
   stampBatch,
   type StoredRecord,
   toOffset,
@@ -121,13 +121,14 @@ export class BatchCompactor {
   }
 
   /**
+   * Adds a batch in the steps of a task.
    * @param only if given, the messages at all other offsets are removed
    * @returns the replacement for the earlier batches, if this one does not fit in with them and it saves enough space
    */
-  add(
+  *add(
     bytes: Uint8Array,
     { isAborted = false, only }: { isAborted?: boolean; only?: Pick<ReadonlySet<number>, 'has'> } = {},
-  ): Uint8Array | undefined {
+  ): Generator<number, Uint8Array | undefined> {
     const header = readBatchHeader(bytes)
     const { baseOffset, lastOffsetDelta } = header
     const to = baseOffset + lastOffsetDelta + 1
@@ -140,11 +141,11 @@ export class BatchCompactor {
     const logAppendTime = logAppendTimeOf(bytes)
     let isRequired = isAborted
     let hasTombstone = false
-    for (const record of isAborted ? [] : decodeRecords(bytes)) {
+    const keepUnlessRemoved = (record: StoredRecord): void => {
       const { key, value, offset } = record
       if (only?.has(offset) === false) {
         isRequired = true
-        continue
+        return
       }
       const tombstone = key !== null && value === null ? { offset, arrivedAt } : undefined
       const deletedAt = key === null ? undefined : this.#tombstones?.newest.offsetOf(key)
@@ -152,13 +153,13 @@ export class BatchCompactor {
       if (isDeleted) this.#clearedFrom = Math.min(this.#clearedFrom ?? deletedAt, deletedAt)
       if (isDeleted || (tombstone !== undefined && this.#tombstones?.isExpired(tombstone) === true)) {
         isRequired = true
-        continue
+        return
       }
       // A superseded tombstone counts too, because its batch may not be worth replacing.
       this.#firstKept ??= tombstone
       if (this.#isOutdated(record)) {
         isRequired ||= this.#isExhaustive
-        continue
+        return
       }
       hasTombstone ||= tombstone !== undefined
       const copy = copyOf(withoutBatchHeaders(record))
@@ -167,6 +168,7 @@ export class BatchCompactor {
       earliest = Math.min(earliest, record.timestamp)
       latest = Math.max(latest, record.timestamp)
     }
+    if (!isAborted) yield* recordSteps(bytes, keepUnlessRemoved)
     let made: Uint8Array | undefined
     const before = this.#group
     if (before !== undefined) {

@@ -12,6 +12,7 @@ import {
   sliceBatch,
   stampAppendTime,
 } from '@sluice/domain'
+import { runAtOnce } from '@sluice/foundation/testing'
 import { arrivalOf, BatchCompactor, NewestOfKeys } from '@sluice/partition'
 import fc from 'fast-check'
 
@@ -72,7 +73,7 @@ class Log {
     const compactor = new BatchCompactor(newest)
     const made = this.batches
       .filter((bytes) => endOf(bytes) <= end)
-      .map((bytes) => compactor.add(bytes))
+      .map((bytes) => runAtOnce(compactor.add(bytes)))
       .concat(compactor.finish())
       .filter((batch) => batch !== undefined)
     for (const batch of made.slice(0, madeMax)) this.#replace(batch)
@@ -124,7 +125,7 @@ test('a null value replaces the older messages of its key and stays null, even i
   const newest = new NewestOfKeys(1)
   newest.add(key, 1)
   const compactor = new BatchCompactor(newest)
-  compactor.add(encodeRecordBatch({ records }))
+  runAtOnce(compactor.add(encodeRecordBatch({ records })))
   const kept = decodeRecords(compactor.finish()!)
   expect(kept.length).toBe(unkeyed.length + 1)
   expect(kept[0]).toMatchObject({ offset: 1, timestamp: -1, value: null })
@@ -135,7 +136,7 @@ test('a deleted value in a batch that cannot be encoded again is reported, so th
   newest.add(Buffer.from('a'), 9)
   const compactor = new BatchCompactor(newest, { newest, isExpired: () => false, stepMs: 1 })
   const messages = [0, 1, 2 ** 51].map((timestamp, i) => ({ key: 'abc'.charAt(i), value: '1', timestamp }))
-  compactor.add(batchAt(4, messages))
+  runAtOnce(compactor.add(batchAt(4, messages)))
   expect(compactor.finish()).toBeUndefined()
   expect(compactor.report.blockedFrom).toBe(4)
 })
@@ -214,7 +215,7 @@ describe('a whole round', () => {
     const timestamps = [0, 2 ** 51, -(2 ** 51), 5]
     const compactor = new BatchCompactor(new NewestOfKeys(10))
     const made = timestamps.map((timestamp, i) =>
-      compactor.add(batchAt(i, [{ key: 'a', value: String(i), timestamp }])),
+      runAtOnce(compactor.add(batchAt(i, [{ key: 'a', value: String(i), timestamp }]))),
     )
     expect([...made, compactor.finish()]).toEqual(timestamps.map(() => undefined).concat(undefined))
     const far = batchAt(0, [
@@ -225,7 +226,7 @@ describe('a whole round', () => {
     const newest = new NewestOfKeys(10)
     newest.add(Buffer.from('a'), 7)
     const alone = new BatchCompactor(newest)
-    expect([alone.add(far), alone.finish()]).toEqual([undefined, undefined])
+    expect([runAtOnce(alone.add(far)), alone.finish()]).toEqual([undefined, undefined])
   })
 })
 

@@ -1,6 +1,6 @@
 import type { BrokerStats } from '@sluice/contracts'
 import { BrokerError, hasFeature } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, Task } from '@sluice/foundation'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import type { MetadataSource } from '../metadata/metadata-source.js'
@@ -14,6 +14,8 @@ import { SparseDeletion } from './sparse-deletion.js'
 import { StoredMarks } from './stored-marks.js'
 
 type KafkaOffsets = ReadonlyMap<number, Readers['kafka']>
+
+const ACKED_RETENTION = 'retention of finished messages'
 
 interface AckedRetentionParts {
   readonly letters: DeadLetterIndex
@@ -88,7 +90,9 @@ export class AckedRetention {
     const grouped = new Set(
       movable.length === 0 ? [] : Array.from(this.#parts.source.state.groupConsumers(), ({ topic }) => topic),
     )
+    const task = new Task(ACKED_RETENTION, { signal })
     for (const queue of movable) {
+      if (task.isDue()) await task.yield()
       const { topic, groupId } = queue.replica.info
       if (grouped.has(topic) || kafka.has(groupId)) this.#sample(queue, kafka)
       else queue.progress.restart()
@@ -161,11 +165,12 @@ export class AckedRetention {
   async #delete(queues: readonly Queue[], sampled: KafkaOffsets, signal: AbortSignal): Promise<void> {
     const { source } = this.#parts
     await source.refresh()
-    for (const queue of queues) this.#sample(queue, sampled)
+    const task = new Task(ACKED_RETENTION, { signal })
+    await task.map(queues, (queue) => this.#sample(queue, sampled))
     const indexed = await this.#indexDeadLetters(queues, signal)
     const kafka = await this.#kafkaOffsets(queues)
     await source.refresh()
-    const kept = await Promise.all(queues.map((queue) => this.#trim(queue, kafka, indexed)))
+    const kept = await Promise.all(queues.map((queue) => this.#trim(queue, kafka, indexed, task)))
     for (const [i, queue] of queues.entries())
       if (kept[i] !== undefined) await this.#deleteAround(queue, kept[i], kafka, signal).catch(asBrokerError)
   }
@@ -187,7 +192,8 @@ export class AckedRetention {
    * Checks the consumers and proposes the deletion in one turn, so that a concurrent seek or redrive wins.
    * @returns what is left for `#deleteAround`
    */
-  async #trim(queue: Queue, kafka: KafkaOffsets, indexed: Indexed): Promise<Kept | undefined> {
+  async #trim(queue: Queue, kafka: KafkaOffsets, indexed: Indexed, task: Task): Promise<Kept | undefined> {
+    if (task.isDue()) await task.yield()
     const { replica, leader, progress } = queue
     const { info, logStart } = replica
     if (!leader.isCurrent) return undefined

@@ -1,4 +1,4 @@
-import { ChangeGate, type Clock, delay, Pace } from '@sluice/foundation'
+import { ChangeGate, type Clock, delay, Task } from '@sluice/foundation'
 import type { Slices } from '@sluice/persistence'
 import type { Metrics } from '@sluice/service'
 
@@ -25,15 +25,18 @@ export class BackgroundCompression {
   /** Returns once no slice is due. It queries the database only after a flush, or when a slice becomes due. */
   async compress(signal: AbortSignal): Promise<void> {
     const { slices, cpuPercent, storedVersion, clock, pause = delay } = this.#parts
-    if (slices === undefined) return
+    if (slices === undefined || cpuPercent === 0) return
+    // The share counts the time of the work, without its waits for the reclamation of space.
+    const workClock = { monotonic: () => this.#workMs }
     const now = clock.now()
     await this.#gate.run(`${storedVersion()} ${now >= this.#dueAt ? now : ''}`, async () => {
       for (;;) {
+        const task = new Task({ name: 'compression', percent: cpuPercent }, { clock: workClock })
         const { hasMore, dueAt, pendingBytes, workMs } = await slices.compress()
         this.#dueAt = dueAt
         this.#pendingBytes = pendingBytes
         this.#workMs += workMs
-        if (workMs > 0) await pause(Math.ceil(new Pace({ percent: cpuPercent }).pauseMsAfter(workMs)), signal)
+        if (workMs > 0) await pause(Math.ceil(task.pauseMs), signal)
         if (!hasMore) return true
       }
     })

@@ -8,11 +8,10 @@ import {
   toJoinable,
   type TopicSettings,
 } from '@sluice/domain'
-import { type Clock, delay, nextTurn } from '@sluice/foundation'
+import { type Clock, Task, type WorkKind } from '@sluice/foundation'
 import { BatchJoiner } from '@sluice/partition'
 import type { BatchArrival, Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
-import { PACES } from '../paces.js'
 import { GroupSweep } from '../replica/group-sweep.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { canRewrite, rewrite } from './batch-rewrites.js'
@@ -36,7 +35,8 @@ const PAGE_BATCHES_MAX = 128
 const TURN_BATCHES = 8192
 /** A run starts no further turn after this time, because compaction waits for it. */
 const RUN_MS = 10_000
-const BLOCKING_MS_MAX = 2
+/** Compaction waits for joining, so the pause is bounded. */
+const JOINING: WorkKind = { name: 'batch joining', percent: 25, pauseMsMax: 10_000 }
 
 /** The next scan of a partition is due once the cutoff is after `cutoff`, and its stable end after `end`. */
 interface Wait {
@@ -66,12 +66,12 @@ export class BatchJoining {
     const deadline = clock.monotonic() + RUN_MS
     this.#queue = new Set([...this.#sweep.nextRound()].filter((replica) => this.#isDue(replica, cutoff)))
     for (const replica of this.#queue) {
-      const startedMs = clock.monotonic()
-      if (startedMs > deadline) return
+      if (clock.monotonic() > deadline) return
       if (!canRewrite(replica)) continue
       this.#queue.delete(replica)
+      const task = new Task(JOINING, { clock, signal })
       try {
-        const wait = await rewrite(replica, () => this.#takeTurn(replica, cutoff, signal))
+        const wait = await rewrite(replica, () => this.#takeTurn(replica, cutoff, task))
         if (wait !== undefined) this.#waits.set(replica, wait)
         else if (this.#mayJoin(replica)) this.#queue.add(replica)
       } catch (err) {
@@ -81,7 +81,7 @@ export class BatchJoining {
         logger.warn({ err, partition: replica.info.name }, 'could not join small batches')
         this.#waits.set(replica, { cutoff, end: 0 })
       }
-      await delay(PACES.joining.pauseMsAfter(clock.monotonic() - startedMs), signal)
+      await task.pause()
     }
   }
 
@@ -99,7 +99,7 @@ export class BatchJoining {
   }
 
   /** Joins some of the batches that arrived before `cutoff`. Returns `undefined` if there may be more. */
-  async #takeTurn(replica: PartitionReplica, cutoff: number, signal: AbortSignal): Promise<Wait | undefined> {
+  async #takeTurn(replica: PartitionReplica, cutoff: number, task: Task): Promise<Wait | undefined> {
     const { stores, clock, logger } = this.#parts
     const { groupId } = replica.info
     const leader = replica.leader()
@@ -115,7 +115,7 @@ export class BatchJoining {
     }
     let to = from
     let wait: Wait | undefined
-    for await (const batch of this.#batches(groupId, { from, end }, signal)) {
+    for await (const batch of this.#batches(groupId, { from, end }, task)) {
       const joinable =
         batch.bytes === null || isAbortedBatch(replica, batch.bytes) ? undefined : toJoinable(batch.bytes)
       const at = Math.max(batch.arrivedAt, joinable?.parts[0]?.appendedAt ?? 0)
@@ -141,13 +141,12 @@ export class BatchJoining {
   async *#batches(
     groupId: number,
     { from, end }: { readonly from: number; readonly end: number },
-    signal: AbortSignal,
+    task: Task,
   ): AsyncGenerator<BatchArrival> {
-    const { stores, clock } = this.#parts
+    const { stores } = this.#parts
     let next = from
     // The first batch is often too new.
     for (let read = 0, count = 1; read < TURN_BATCHES; count = PAGE_BATCHES_MAX) {
-      signal.throwIfAborted()
       const page = await stores.batches.readArrivals(groupId, {
         from: next,
         to: end,
@@ -156,13 +155,9 @@ export class BatchJoining {
       })
       if (page.length === 0) return
       read += page.length
-      let resumedMs = -Infinity
       for (const batch of page) {
         if (batch.baseOffset > next) return
-        if (clock.monotonic() - resumedMs > BLOCKING_MS_MAX) {
-          await nextTurn()
-          resumedMs = clock.monotonic()
-        }
+        if (task.isDue()) await task.yield()
         next = batch.lastOffset + 1
         yield batch
       }

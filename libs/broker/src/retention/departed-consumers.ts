@@ -1,4 +1,5 @@
 import { BrokerError } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
@@ -31,13 +32,17 @@ export class DepartedConsumers {
   }
 
   async forget(replicas: readonly PartitionReplica[], signal: AbortSignal): Promise<void> {
+    const task = new Task('cleanup of deregistered consumers')
     for (const replica of replicas) {
       if (signal.aborted) return
       if (!replica.isLeading) {
         this.#scans.delete(replica)
         continue
       }
-      const departed = this.#departedFrom(replica)
+      const scan = this.#scanOf(replica)
+      if (scan.remaining === undefined) continue
+      if (task.isDue(replica.consumers.count)) await task.yield()
+      const departed = this.#departedIn(scan)
       try {
         await Promise.all(
           departed.map((consumerId) => replica.leader().updateConsumer({ kind: 'forget', consumerId })),
@@ -49,10 +54,9 @@ export class DepartedConsumers {
     }
   }
 
-  #departedFrom(replica: PartitionReplica): readonly number[] {
+  #departedIn(scan: Scan): readonly number[] {
     const metadata = this.#parts.metadata()
     const departed: number[] = []
-    const scan = this.#scanOf(replica)
     for (
       let count = 0;
       scan.remaining && count < CHECKED_AT_ONCE && departed.length < DELETIONS_MAX;

@@ -1,5 +1,5 @@
-import { BrokerError, decodeRecords, type Origin, originOf, readBatchHeader } from '@sluice/domain'
-import { type Clock, expiryTime } from '@sluice/foundation'
+import { BrokerError, type Origin, originOf, readBatchHeader, recordSteps } from '@sluice/domain'
+import { type Clock, expiryTime, Task } from '@sluice/foundation'
 import { ERASED_RUNS_MAX, erasedOf, expiredRetentionMsOf, type MetadataState } from '@sluice/metadata'
 import { arrivalOf, BatchCompactor } from '@sluice/partition'
 import type { DeadLetterIndex } from '../dead-letters/dead-letter-index.js'
@@ -32,6 +32,11 @@ interface Pass {
   next: number
   /** When the batch at `next` arrived, if it was too young. */
   arrivedAt: number
+}
+
+interface ExpiredLetter {
+  readonly offset: number
+  readonly origin: Origin
 }
 
 interface DueBatch extends StoredBatch {
@@ -122,33 +127,30 @@ export class ExpiredRetention {
     await this.#parts.source.refresh()
     // The previous batch is read again, so that successive rounds do not leave an empty batch each.
     const from = Math.max(pass.next - 1, replica.logStart)
+    const task = new Task('retention of expired jobs', { signal })
     let pageCount = 0
     for await (const page of stablePages(replica, this.#parts.readBatches, from)) {
-      signal.throwIfAborted()
       const young = page.find(({ bytes, end }) => end > pass.next && arrivalOf(bytes) > arrivedBy)
-      const due = this.#withExpired(young === undefined ? page : page.slice(0, page.indexOf(young)), pass)
-      if (!(await this.#delete(leader, due))) return
+      const old = young === undefined ? page : page.slice(0, page.indexOf(young))
+      const letters = await task.run(expiredLettersOf(old, pass.next))
+      const due = old.map((batch, i) => ({ ...batch, expired: this.#dueOffsets(letters[i]!, pass) }))
+      if (!(await this.#delete(leader, due, task))) return
       pass.next = due.at(-1)?.end ?? pass.next
       pass.arrivedAt = young === undefined ? 0 : arrivalOf(young.bytes)
       if (young !== undefined || ++pageCount === PAGES_MAX) return
     }
   }
 
-  #withExpired(batches: readonly StoredBatch[], { periodMs, next }: Pass): readonly DueBatch[] {
+  /** The removal must be proposed in the same turn, because a period can be raised. */
+  #dueOffsets(letters: readonly ExpiredLetter[], { periodMs }: Pass): readonly number[] {
     const { state } = this.#parts.source
-    const isDue = (origin: Origin | undefined): boolean =>
-      origin?.hasExpired === true && (expiredRetentionMsOf(state, origin) ?? Infinity) <= periodMs
-    return batches.map((batch) => {
-      const records = batch.isAborted || batch.end <= next ? [] : decodeRecords(batch.bytes)
-      return {
-        ...batch,
-        expired: records.filter((one) => isDue(originOf(one, false))).map(({ offset }) => offset),
-      }
-    })
+    return letters
+      .filter(({ origin }) => (expiredRetentionMsOf(state, origin) ?? Infinity) <= periodMs)
+      .map(({ offset }) => offset)
   }
 
   /** Returns false if some of the dead letters, or their bytes, must stay for now. */
-  async #delete(leader: PartitionLeader, batches: readonly DueBatch[]): Promise<boolean> {
+  async #delete(leader: PartitionLeader, batches: readonly DueBatch[], task: Task): Promise<boolean> {
     const { replica } = leader
     const partition = this.#parts.source.state.partitionByGroup(replica.info.groupId)
     if (partition === undefined) return false
@@ -159,7 +161,8 @@ export class ExpiredRetention {
     const isFull = offsets.length > 0 && erased.with(offsets).runs.length > RUNS_MAX
     if (isFull && offsets[0] !== erased.firstKept(replica.logStart)) return false
     await removeLetters(this.#parts, partition.groupId, replica.logStart, offsets)
-    for (const replacement of replacementsOf(batches.filter(({ end }) => end > replica.logStart))) {
+    const retained = batches.filter(({ end }) => end > replica.logStart)
+    for (const replacement of await task.run(replacementsOf(retained))) {
       if (replica.shortageFor('reclamation') !== undefined) return false
       await leader.compact(replacement)
     }
@@ -167,13 +170,36 @@ export class ExpiredRetention {
   }
 }
 
+/** Returns the dead letters of expired jobs in each batch that ends after `from`. */
+function* expiredLettersOf(
+  batches: readonly StoredBatch[],
+  from: number,
+): Generator<number, readonly ExpiredLetter[][]> {
+  const lists: ExpiredLetter[][] = []
+  for (const { bytes, end, isAborted } of batches) {
+    const letters: ExpiredLetter[] = []
+    lists.push(letters)
+    if (isAborted || end <= from) continue
+    yield* recordSteps(bytes, (record) => {
+      const origin = originOf(record, false)
+      if (origin?.hasExpired === true) letters.push({ offset: record.offset, origin })
+    })
+  }
+  return lists
+}
+
 /** Leaves the batches of other dead letters as they are. */
-function replacementsOf(batches: readonly DueBatch[]): readonly Uint8Array[] {
+function* replacementsOf(batches: readonly DueBatch[]): Generator<number, readonly Uint8Array[]> {
   const compactor = new BatchCompactor(NO_KEYS)
-  const made = batches.map(({ bytes, expired }) => {
-    if (expired.length === 0 && readBatchHeader(bytes).recordCount > 0) return compactor.finish()
+  const made: (Uint8Array | undefined)[] = []
+  for (const { bytes, expired } of batches) {
     const gone = new Set(expired)
-    return compactor.add(bytes, { only: { has: (offset) => !gone.has(offset) } })
-  })
+    const stays = gone.size === 0 && readBatchHeader(bytes).recordCount > 0
+    made.push(
+      stays
+        ? compactor.finish()
+        : yield* compactor.add(bytes, { only: { has: (offset) => !gone.has(offset) } }),
+    )
+  }
   return [...made, compactor.finish()].filter((batch) => batch !== undefined)
 }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { BrokerError, type TopicSettings } from '@sluice/domain'
-import { type Clock, expiryTime } from '@sluice/foundation'
+import { type Clock, expiryTime, Task } from '@sluice/foundation'
 import { hasRetention } from '@sluice/metadata'
 import { ArrivalMarks } from '@sluice/partition'
 import type { RetentionLimits } from '@sluice/persistence'
@@ -41,7 +41,9 @@ export class Retention {
   async enforce(signal: AbortSignal): Promise<void> {
     let refreshed: Promise<void> | undefined
     const refresh = (): Promise<void> => (refreshed ??= this.#parts.refresh())
+    const task = new Task('retention')
     for (const replica of [...this.#parts.replicas()]) {
+      if (task.isDue()) await task.yield()
       if (signal.aborted) return
       const settings = this.#parts.settingsOf(replica.info.topic)
       const marks = this.#markEnd(replica, settings)

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import { BatchCompactor } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { canRewrite, type ReadBatches, rewrite, stablePages } from './batch-rewrites.js'
@@ -46,14 +47,14 @@ export class SparseDeletion {
       await this.#leader.compact(made)
       return true
     }
+    const task = new Task('deletion of finished messages', { signal })
     let isDone = false
     let pageCount = 0
     for await (const page of stablePages(replica, this.#readBatches, to)) {
-      signal.throwIfAborted()
       for (const { bytes, end, isAborted } of page) {
         isDone = end >= limit
         if (end > limit) break
-        if (!(await put(compactor.add(bytes, { isAborted, only: this.#kept })))) return
+        if (!(await put(await task.run(compactor.add(bytes, { isAborted, only: this.#kept }))))) return
         to = end
       }
       if (isDone || ++pageCount === PAGES_MAX) break

@@ -1,16 +1,16 @@
 import {
   BrokerError,
-  decodeRecords,
   hasFeature,
   NO_IDEMPOTENCY_KEY,
   readDedupEntries,
+  recordSteps,
+  type StoredRecord,
   type TopicSettings,
 } from '@sluice/domain'
-import { type Clock, delay, expiryTime } from '@sluice/foundation'
+import { type Clock, expiryTime, Task, type WorkKind } from '@sluice/foundation'
 import { tombstoneRetentionMsOf, type TopicRules } from '@sluice/metadata'
 import { arrivalOf, BatchCompactor, NewestOfKeys } from '@sluice/partition'
 import type { Logger } from 'pino'
-import { PACES } from '../paces.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { canRewrite, type ReadBatches, rewrite, stablePages, type StoredBatch } from './batch-rewrites.js'
 import { stableEndOf } from './stable-batches.js'
@@ -36,6 +36,7 @@ const AGE_MIN_MS = 10 * 60_000
 const KEYS_MAX = 250_000
 /** Maximum number of those keys that have a tombstone, which are tracked a second time. */
 const TOMBSTONE_KEYS_MAX = 100_000
+const COMPACTION: WorkKind = { name: 'compaction', percent: 10 }
 
 /** How far a leader has scanned a partition's keys. */
 interface KeyScan {
@@ -122,7 +123,7 @@ export class TopicCompaction {
     const now = expiryTime(clock, retentionMs)
     if (now === undefined) return
     const hasExpired = expiry?.isDue(now, retentionMs) === true
-    const startedMs = clock.monotonic()
+    const task = new Task(COMPACTION, { clock })
     if (before !== undefined && !this.#isDue(before, replica, hasExpired)) return
     const newest = new NewestOfKeys(KEYS_MAX)
     const tombstones = new NewestOfKeys(TOMBSTONE_KEYS_MAX)
@@ -144,10 +145,8 @@ export class TopicCompaction {
     expiry?.recordRound(compactor.report, to, clock.now(), retentionMs)
     if (count > 0) logger.info({ partition: replica.info.name, to, batches: count }, 'compacted a partition')
     // A round reads the whole partition, so the pause lets enough new messages accumulate to justify the next one.
-    const endedMs = clock.monotonic()
-    const pauseMs =
-      newest.isFull || tombstones.isFull ? 0 : PACES.compaction.pauseMsAfter(endedMs - startedMs)
-    this.#progress.set(replica, { ...scanned, ...basis, to, pausedUntil: endedMs + pauseMs })
+    const pauseMs = newest.isFull || tombstones.isFull ? 0 : task.pauseMs
+    this.#progress.set(replica, { ...scanned, ...basis, to, pausedUntil: clock.monotonic() + pauseMs })
   }
 
   #isDue({ pausedUntil, dueAt, end }: Progress, replica: PartitionReplica, hasExpired: boolean): boolean {
@@ -164,17 +163,18 @@ export class TopicCompaction {
     signal: AbortSignal,
   ): Promise<KeyScan> {
     const end = stableEndOf(replica)
+    const addKey = ({ key, value, offset }: StoredRecord): void => {
+      if (key === null) return
+      newest.add(key, offset)
+      if (value === null) tombstones.add(key, offset)
+    }
     let to = from
-    for await (const batch of this.#batches(replica, from, signal)) {
+    for await (const [batch, task] of this.#batches(replica, from, signal)) {
       const lagMs = lagOf(batch.bytes, replica.rules)
       const dueAt = arrivalOf(batch.bytes) + lagMs
       const now = expiryTime(this.#parts.clock, lagMs) ?? -Infinity
       if (newest.isFull || tombstones.isFull || dueAt > now) return { to, dueAt, end }
-      for (const { key, value, offset } of batch.isAborted ? [] : decodeRecords(batch.bytes)) {
-        if (key === null) continue
-        newest.add(key, offset)
-        if (value === null) tombstones.add(key, offset)
-      }
+      if (!batch.isAborted) await task.run(recordSteps(batch.bytes, addKey))
       to = batch.end
     }
     return { to, dueAt: 0, end }
@@ -192,40 +192,52 @@ export class TopicCompaction {
     const { compactor } = round
     let count = 0
     let to = replica.logStart
-    const put = async (made: Uint8Array | undefined): Promise<void> => {
-      if (made === undefined) return
+    const put = async (made: Uint8Array | undefined): Promise<boolean> => {
+      if (!this.#isPermitted(replica, round)) return false
+      if (made === undefined) return true
       await round.leader.compact(made)
       count++
+      return true
     }
-    for await (const { bytes, end, isAborted } of this.#batches(replica, replica.logStart, signal)) {
-      // A round can take minutes, and must not remove what a changed setting protects.
-      const settings = this.#parts.settingsOf(replica.info.topic)
-      if (tombstoneRetentionMsOf(settings) > round.retentionMs) return undefined
-      if (settings.retentionByKey !== true || !isSame(round.lags, replica.rules)) return undefined
+    for await (const [{ bytes, end, isAborted }, task] of this.#batches(replica, replica.logStart, signal)) {
       if (end > round.to || end >= stableEndOf(replica)) {
-        await put(compactor.finish())
+        if (!(await put(compactor.finish()))) return undefined
         // A gap must be followed by a message. The last one is not superseded, and cannot expire because it is after `to`.
         if (end <= round.to && round.includesLastBatch && !isAborted) {
-          compactor.add(bytes)
-          await put(compactor.finish())
+          await task.run(compactor.add(bytes))
+          if (!(await put(compactor.finish()))) return undefined
         }
         return { count, to }
       }
       if (replica.shortageFor('compaction') !== undefined) return undefined
-      await put(compactor.add(bytes, { isAborted }))
+      if (!(await put(await task.run(compactor.add(bytes, { isAborted }))))) return undefined
       to = end
     }
     return undefined
   }
 
-  async *#batches(replica: PartitionReplica, from: number, signal: AbortSignal): AsyncGenerator<StoredBatch> {
+  /** A round can take minutes, and must not remove what a changed setting protects. */
+  #isPermitted(replica: PartitionReplica, { retentionMs, lags }: Round): boolean {
+    const settings = this.#parts.settingsOf(replica.info.topic)
+    return (
+      tombstoneRetentionMsOf(settings) <= retentionMs &&
+      settings.retentionByKey === true &&
+      isSame(lags, replica.rules)
+    )
+  }
+
+  /** Each page is a task of its own, so that the share does not count the wait for the page. */
+  async *#batches(
+    replica: PartitionReplica,
+    from: number,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly [StoredBatch, Task]> {
     const { clock, readBatches } = this.#parts
     signal.throwIfAborted()
     for await (const page of stablePages(replica, readBatches, from)) {
-      const startedMs = clock.monotonic()
-      yield* page
-      await delay(PACES.compaction.pauseMsAfter(clock.monotonic() - startedMs), signal)
-      signal.throwIfAborted()
+      const task = new Task(COMPACTION, { clock, signal })
+      for (const batch of page) yield [batch, task]
+      await task.pause()
     }
   }
 }

@@ -103,6 +103,24 @@ const fetch = async (fields?: Partial<FetchRequest>): Promise<string[]> =>
 
 const manyUpdates = Array.from({ length: 40 }, (_, i) => `${'abcd'.charAt(i % 4)}${i}`)
 
+test.each([
+  [true, 2],
+  [false, 20_001],
+])(
+  'a large batch is compacted in slices; if compaction is still enabled (%s), %i messages remain',
+  async (retentionByKey, count) => {
+    const record = { timestamp: one.clock.now(), key: Buffer.from('a'), value: Buffer.from('a'), headers: [] }
+    const records = withAppendTime(Array.from({ length: 20_000 }, () => record))
+    await one.replica.leader().appends.produce(encodeRecordBatch({ records }))
+    await produce('b')
+    // The refresh is followed by the rewrite, whose reads take no turn of the event loop.
+    begin(() => Promise.resolve(void setImmediate(() => (settings = { retentionByKey }))))
+    await compact()
+    const stored = await one.stores.batches.read(one.replica.info.groupId, 0, 10_000_000)
+    expect(stored.flatMap((batch) => decodeRecords(batch))).toHaveLength(count)
+  },
+)
+
 describe('a partition that keeps the newest message of each key', () => {
   test('keeps those, keyless and recent messages at their offsets, also after a restart', async () => {
     await one.usePostgres()

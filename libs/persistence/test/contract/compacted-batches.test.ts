@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals'
 import { decodeRecords, readBatchHeader } from '@sluice/domain'
+import { runAtOnce } from '@sluice/foundation/testing'
 import { type AppliedBatch, BatchCompactor, NewestOfKeys } from '@sluice/partition'
 import { BatchSlices, isComparable, retentionStart, StaleDeltaError, type Stores } from '@sluice/persistence'
 import { sql } from 'kysely'
@@ -49,7 +50,7 @@ async function compacted(from: number, to: number): Promise<AppliedBatch> {
   const compactor = new BatchCompactor(newest)
   for (const bytes of await stored())
     if (readBatchHeader(bytes).baseOffset >= from && readBatchHeader(bytes).baseOffset < to)
-      expect(compactor.add(bytes)).toBeUndefined()
+      expect(runAtOnce(compactor.add(bytes))).toBeUndefined()
   const bytes = compactor.finish()!
   const { maxTimestamp } = readBatchHeader(bytes)
   return {

@@ -2,6 +2,7 @@ import { Readable } from 'node:stream'
 import { expect } from '@jest/globals'
 import { decodeRecords, toJoinable, readBatchHeader, timeOfBatchBytes } from '@sluice/domain'
 import type { Random } from '@sluice/foundation'
+import { runAtOnce } from '@sluice/foundation/testing'
 import {
   BatchCompactor,
   BatchJoiner,
@@ -90,7 +91,10 @@ export class RandomPartition {
     for (const { key, offset } of batches.flatMap(({ bytes }) => decodeRecords(bytes)))
       if (key !== null) newest.add(key, offset)
     const compactor = new BatchCompactor(newest)
-    this.#replace([...batches.slice(0, -1).map(({ bytes }) => compactor.add(bytes)), compactor.finish()])
+    this.#replace([
+      ...batches.slice(0, -1).map(({ bytes }) => runAtOnce(compactor.add(bytes))),
+      compactor.finish(),
+    ])
   }
 
   async #join(): Promise<void> {

@@ -6,7 +6,7 @@ import {
   type RelayedRequest,
   relayedMethodOf,
 } from '@sluice/contracts'
-import { randomId } from '@sluice/foundation'
+import { randomId, Task } from '@sluice/foundation'
 import type { Authorize } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type AccessControl, isForTopic } from './access-control.js'
@@ -25,6 +25,14 @@ export function callerOf({ raw }: Pick<FastifyRequest, 'raw'>): Caller | undefin
  */
 export function askerOf(request: Pick<FastifyRequest, 'headers' | 'raw'>): string {
   return askerNamed(callerOf(request)?.name, readRequestFacts(request.headers).requestId ?? randomId())
+}
+
+/**
+ * Returns a task for a request that can wait, such as a list. Routes take turns, and so do access keys. A `yield` right
+ * before the response is built also charges its encoding to the slice.
+ */
+export function taskOf(request: Pick<FastifyRequest, 'method' | 'routeOptions' | 'raw'>): Task {
+  return new Task(`${request.method} ${request.routeOptions.url ?? ''}`, { owner: callerOf(request)?.name })
 }
 
 /** Like `askerOf`, for a request that did not arrive over HTTP. */

@@ -21,7 +21,7 @@ import {
   type TopicName,
   hasFeature,
 } from '@sluice/domain'
-import { type Clock, delay, randomId } from '@sluice/foundation'
+import { type Clock, delay, randomId, Task } from '@sluice/foundation'
 import {
   checkNotReplaced,
   type ConsumerInfo,
@@ -286,6 +286,8 @@ export class ConsumerOffsets {
   /** Like `lag`, without recording the consumer as active. */
   async lagOf({ id, topic, ack, leases }: ConsumerInfo): Promise<readonly PartitionPosition[]> {
     const partitions = await this.#directory.freshPartitions(topic)
+    const task = new Task('consumer lag', { owner: topic })
+    if (task.isDue(partitions.length)) await task.yield()
     return Promise.all(
       partitions.map(async ({ groupId, name }) => {
         const [{ cursor, end, unread }, { filtered, ...counts }] = await Promise.all([

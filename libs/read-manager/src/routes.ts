@@ -1,4 +1,4 @@
-import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams } from '@sluice/access'
+import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams, taskOf } from '@sluice/access'
 import {
   API,
   creationCursor,
@@ -69,18 +69,19 @@ export function addRoutes(app: FastifyInstance, parts: RouteParts): void {
 }
 
 function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts): void {
-  serve(app, API.getOverview, async () => {
-    const overview = await stats.overview()
+  serve(app, API.getOverview, async (_request, http) => {
+    const overview = await stats.overview(taskOf(http))
     return { ...overview, message: `${overview.problem_count} problems` }
   })
 
-  serve(app, API.listTopicStats, async () => {
+  serve(app, API.listTopicStats, async (_request, http) => {
     const topics = await stats.topics()
+    await taskOf(http).yield()
     return { topics, message: `${topics.length} topics` }
   })
 
-  serve(app, API.listGroupStats, async (request) => {
-    const found = await stats.groups(request, kafkaGroups)
+  serve(app, API.listGroupStats, async (request, http) => {
+    const found = await stats.groups(request, kafkaGroups, taskOf(http))
     return { ...found, message: `${found.groups.length} groups` }
   })
 }
@@ -190,13 +191,16 @@ function addStreamRoute(app: FastifyInstance, { streams, guarded }: RouteParts):
 }
 
 function addGroupRoutes(app: FastifyInstance, { groups, kafkaGroups }: RouteParts): void {
-  serve(app, API.listGroups, async ({ kafkaAfter, ...page }) => {
+  serve(app, API.listGroups, async ({ kafkaAfter, ...page }, http) => {
+    const task = taskOf(http)
     const isKafkaPage = kafkaAfter !== undefined
     const all = isKafkaPage && page.after === undefined ? [] : await groups.all()
+    await task.yield()
     const { rows: consumers, ...next } = pageOf(all, page, ({ createdAt, id }) =>
       creationCursor(createdAt, id),
     )
     const kafka = isKafkaPage || page.after === undefined ? await kafkaGroups.list(kafkaAfter) : {}
+    await task.yield()
     return {
       groups: consumers.map((consumer) => ({
         group: consumer.groupName!,
@@ -320,13 +324,13 @@ function membersView(
 function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RouteParts): void {
   serve(app, API.listKeys, ({ topic, group, countMax }) => keyBacklogs.largest(topic, group, countMax))
 
-  serve(app, API.listPartitions, async ({ topic }) => ({
+  serve(app, API.listPartitions, async ({ topic }, http) => ({
     topic,
-    partitions: await browser.places(topic),
+    partitions: await browser.places(topic, taskOf(http)),
   }))
 
-  serve(app, API.browseMessages, async (request) => {
-    const { messages, partitions } = await browser.browse(request)
+  serve(app, API.browseMessages, async (request, http) => {
+    const { messages, partitions } = await browser.browse(request, taskOf(http))
     return Buffer.concat([
       Buffer.from('{"status":"success","messages":['),
       messages,

@@ -1,4 +1,4 @@
-import { type AccessControl, askerOf } from '@sluice/access'
+import { type AccessControl, askerOf, taskOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import {
   API,
@@ -116,7 +116,8 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     }
   })
 
-  serve(app, API.listTopics, (page) => {
+  serve(app, API.listTopics, async (page, http) => {
+    await taskOf(http).yield()
     const topics = cluster.metadata.state.topics().filter(({ name }) => !isInternalTopic(name))
     const { rows, ...next } = pageOf(topics, page, ({ createdAt, name }) => creationCursor(createdAt, name))
     const details = rows.map(topicView)

@@ -16,6 +16,8 @@ export interface Found extends ScannedRange {
   readonly records: readonly StoredRecord[]
 }
 
+type Merged = ReturnType<typeof mergeRecords>
+
 /** A browse response ends with the message that makes it this large. */
 export const RESPONSE_BYTES = 8 * 1024 * 1024
 
@@ -34,13 +36,33 @@ export class BrowsePage {
   /** @param index the partition's position in the response */
   add(index: number, found: Found): void {
     this.#found[index] = found
-    if (found.records.length > 0) this.#trim(sizeOfRecord)
+    if (found.records.length === 0) return
+    const candidates = this.#candidates()
+    let sizeBytes = 0
+    const end = candidates.findIndex(({ record }) => (sizeBytes += sizeOfRecord(record)) >= RESPONSE_BYTES)
+    this.#keep(end === -1 ? candidates : candidates.slice(0, end + 1))
   }
 
-  /** Returns the messages as comma-separated JSON objects, and the scanned offset range of each partition. */
-  finish(): { readonly messages: Uint8Array; readonly partitions: readonly ScannedRange[] } {
+  /** Returns the messages as comma-separated JSON objects, and the scanned offset range of each partition. Runs as a task. */
+  *finish(): Generator<
+    number,
+    { readonly messages: Uint8Array; readonly partitions: readonly ScannedRange[] }
+  > {
+    const kept: Merged[number][] = []
+    let sizeBytes = 0
+    for (const candidate of this.#candidates()) {
+      if (sizeBytes >= RESPONSE_BYTES) break
+      yield sizeOfRecord(candidate.record) / 1024
+      sizeBytes += sizeAsJson(candidate.record)
+      kept.push(candidate)
+    }
+    this.#keep(kept)
     const json = new MessageJson()
-    for (const { partition, record } of this.#trim(sizeAsJson)) json.add(partition, record)
+    json.expect(sizeBytes)
+    for (const { partition, record } of this.#isForward ? kept : kept.toReversed()) {
+      yield sizeOfRecord(record) / 1024
+      json.add(partition, record)
+    }
     return {
       messages: json.bytes,
       partitions: this.#found.map(({ partition, start, from, to, end }) => ({
@@ -53,20 +75,19 @@ export class BrowsePage {
     }
   }
 
-  /** Drops the messages that do not fit, and returns the others in timestamp order. */
-  #trim(sizeOf: (record: StoredRecord) => number): ReturnType<typeof mergeRecords> {
-    const isForward = this.#isForward
-    const merged = mergeRecords(this.#found, this.#messagesMax, isForward ? 'first' : 'last')
+  /** Returns the messages in timestamp order, in the direction of the request. */
+  #candidates(): Merged {
+    const merged = mergeRecords(this.#found, this.#messagesMax, this.#isForward ? 'first' : 'last')
+    return this.#isForward ? merged : merged.toReversed()
+  }
+
+  /** Drops all messages except these first candidates. */
+  #keep(kept: Merged): void {
     const counts = new Map<string, number>()
-    let [count, sizeBytes] = [0, 0]
-    for (const { partition, record } of isForward ? merged : merged.toReversed()) {
-      if (sizeBytes >= RESPONSE_BYTES) break
-      sizeBytes += sizeOf(record)
-      count++
-      counts.set(partition, (counts.get(partition) ?? 0) + 1)
-    }
-    this.#found = this.#found.map((found) => limitedTo(found, counts.get(found.partition) ?? 0, isForward))
-    return isForward ? merged.slice(0, count) : merged.slice(merged.length - count)
+    for (const { partition } of kept) counts.set(partition, (counts.get(partition) ?? 0) + 1)
+    this.#found = this.#found.map((found) =>
+      limitedTo(found, counts.get(found.partition) ?? 0, this.#isForward),
+    )
   }
 }
 

@@ -1,7 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { BrowsePlace, BrowseRequest, ResponseOf } from '@sluice/contracts'
 import { BrokerError, type StoredRecord, type TopicName } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import type { Clock, Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsOf, sizeOfRecord } from '../consume/fetched-records.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -15,6 +15,7 @@ interface BrowserParts {
 }
 
 interface Search extends BrowseRequest {
+  readonly task: Task
   readonly deadline: number
   readonly bytesMax: number
   /** The last read of each lane. The reads of one lane run one at a time. */
@@ -39,8 +40,10 @@ export class TopicBrowser {
   }
 
   /** @throws BrokerError TOPIC_NOT_FOUND */
-  async places(topic: TopicName): Promise<readonly PartitionPlace[]> {
-    return Promise.all((await this.#all(topic)).map((partition) => this.#placeOf(partition)))
+  async places(topic: TopicName, task: Task): Promise<readonly PartitionPlace[]> {
+    const partitions = await this.#all(topic)
+    if (task.isDue(partitions.length)) await task.yield()
+    return Promise.all(partitions.map((partition) => this.#placeOf(partition)))
   }
 
   /**
@@ -49,25 +52,30 @@ export class TopicBrowser {
    */
   async browse(
     request: BrowseRequest,
+    task: Task,
   ): Promise<{ readonly messages: Uint8Array; readonly partitions: readonly ScannedRange[] }> {
     const { topic, place, places, messagesMax } = request
     const partitions = places === undefined ? await this.#all(topic) : await this.#named(topic, places.keys())
+    if (task.isDue(partitions.length)) await task.yield()
     const search = {
       ...request,
+      task,
       deadline: this.#parts.clock.monotonic() + SEARCH_MS,
       bytesMax: Math.ceil(RESPONSE_BYTES / partitions.length),
       lanes: Array.from({ length: READS_AT_ONCE }, (): Promise<unknown> => Promise.resolve()),
     }
     const page = new BrowsePage(messagesMax, place.kind === 'offset' || place.kind === 'time')
     await Promise.all(
-      partitions.map(async (partition, index) =>
-        page.add(
-          index,
-          await this.#search(partition, { ...search, place: places?.get(partition.number) ?? place }),
-        ),
-      ),
+      partitions.map(async (partition, index) => {
+        const found = await this.#search(partition, {
+          ...search,
+          place: places?.get(partition.number) ?? place,
+        })
+        if (task.isDue(found.records.length)) await task.yield()
+        page.add(index, found)
+      }),
     )
-    return page.finish()
+    return task.run(page.finish())
   }
 
   async #all(topic: TopicName): Promise<readonly PartitionInfo[]> {
@@ -99,7 +107,7 @@ export class TopicBrowser {
   }
 
   async #search(partition: PartitionInfo, search: Search): Promise<Found> {
-    const { place, key, contains, messagesMax, deadline, bytesMax, lanes } = search
+    const { place, key, contains, messagesMax, deadline, bytesMax, lanes, task } = search
     const { groupId, name } = partition
     const { logStart: start, end } = await this.#parts.partitions.offsets(groupId, 0, this.#parts)
     const at = Math.max(await this.#positionOf(groupId, place, end), start)
@@ -123,8 +131,8 @@ export class TopicBrowser {
         ? [to, Math.min(to + stepMessages, end)]
         : [Math.max(from - stepMessages, start), from]
       const reading = lanes.shift()!.then(async () => {
-        const all = await this.#read(groupId, first, last, isForward)
-        return { ...all, records: all.records.filter((record) => isMatch(record, search)).map(detached) }
+        const all = await this.#read(groupId, [first, last], isForward, task)
+        return { ...all, records: await task.run(matchesOf(all.records, search)) }
       })
       lanes.push(reading)
       const read = await reading
@@ -152,9 +160,9 @@ export class TopicBrowser {
    */
   async #read(
     raftGroupId: PartitionInfo['groupId'],
-    first: number,
-    last: number,
+    [first, last]: readonly [number, number],
     isForward: boolean,
+    task: Task,
   ): Promise<{ readonly from: number; readonly to: number; readonly records: readonly StoredRecord[] }> {
     for (let from = first; ; from = Math.ceil((from + last) / 2)) {
       const response = await this.#parts.partitions.read(
@@ -163,6 +171,7 @@ export class TopicBrowser {
         this.#parts,
       )
       if (!isForward && response.to < last && from < last - 1) continue
+      if (task.isDue(last - from)) await task.yield()
       // The broker counts messages, so after a gap its response extends past `last`.
       const records = recordsOf(response).filter(({ offset }) => isForward || offset < last)
       return { from, to: Math.max(response.to, from + 1), records }
@@ -184,6 +193,18 @@ export class TopicBrowser {
         return place.offset
     }
   }
+}
+
+function* matchesOf(
+  records: readonly StoredRecord[],
+  request: BrowseRequest,
+): Generator<number, readonly StoredRecord[]> {
+  const matches: StoredRecord[] = []
+  for (const record of records) {
+    yield sizeOfRecord(record) / 1024
+    if (isMatch(record, request)) matches.push(detached(record))
+  }
+  return matches
 }
 
 function isMatch(record: StoredRecord, { key, contains }: BrowseRequest): boolean {

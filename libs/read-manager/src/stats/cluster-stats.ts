@@ -1,9 +1,9 @@
 import { SharedRun } from '@sluice/broker-client'
 import type { ResponseOf } from '@sluice/contracts'
-import { systemClock } from '@sluice/foundation'
+import { systemClock, Task } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import type { KafkaGroups } from '../kafka-groups.js'
-import { Examiner, type ExaminerParts } from './examiner.js'
+import { Examiner, type ExaminerParts, STATISTICS } from './examiner.js'
 import type { GroupStats } from './group-stats.js'
 import { History, SAMPLE_MS } from './history.js'
 import { type GroupStatsRequest, omittedKafkaGroups, withOmittedKafkaGroups } from './omitted-kafka-groups.js'
@@ -54,8 +54,10 @@ export class ClusterStats {
   async groups(
     request: GroupStatsRequest,
     kafkaGroups: KafkaGroups,
+    task: Task,
   ): Promise<Omit<ResponseOf<'listGroupStats'>, 'status' | 'message'>> {
     const { snapshot, groups, deadLetters } = await this.#full.examined.ask()
+    await task.yield()
     const rows = groups
       .filter(({ stats }) => request.group === undefined || stats.group === request.group)
       .map(({ stats, problem, cause }) => {
@@ -81,8 +83,9 @@ export class ClusterStats {
     return (await this.#brief.examined.ask()).health
   }
 
-  async overview(): Promise<Omit<ResponseOf<'getOverview'>, 'status' | 'message'>> {
+  async overview(task: Task): Promise<Omit<ResponseOf<'getOverview'>, 'status' | 'message'>> {
     const { snapshot, health, faultTolerance } = await this.#brief.examined.ask()
+    await task.yield()
     const partitions = [...snapshot.partitions.values()]
     const unhealthy = ['leaderless', 'under-replicated'].flatMap((state) =>
       partitions.filter(({ health }) => health === state),
@@ -115,7 +118,10 @@ export class ClusterStats {
       .setTimeout(() => {
         void this.#brief.snapshot
           .ask()
-          .then((snapshot) => this.#history.record(snapshot))
+          .then(async (snapshot) => {
+            await new Task(STATISTICS).yield()
+            this.#history.record(snapshot)
+          })
           .catch((err: unknown) => this.#parts.logger.warn({ err }, 'could not sample the statistics'))
           .finally(() => this.#sampleAfter(untilNextSample(this.#parts.clock.now())))
       }, delayMs)
@@ -125,7 +131,9 @@ export class ClusterStats {
   async #measureTopics(): Promise<readonly TopicStats[]> {
     const { snapshot } = await this.#full.freshSnapshot()
     const trends = this.#history.trends(snapshot)
-    return topicStats(snapshot, trends, await this.#full.brokers.sizes(snapshot))
+    const sizes = await this.#full.brokers.sizes(snapshot)
+    await new Task(STATISTICS).yield()
+    return topicStats(snapshot, trends, sizes)
   }
 
   #countGroups(snapshot: Snapshot): number {

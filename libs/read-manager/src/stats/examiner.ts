@@ -6,7 +6,7 @@ import {
 } from '@sluice/broker-client'
 import type { MessagePosition, StatsRequest } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
-import { type Clock, endedWithin } from '@sluice/foundation'
+import { type Clock, endedWithin, Task } from '@sluice/foundation'
 import type { ProcessReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners, type ExpiredLetters } from './dead-letter-owners.js'
@@ -75,6 +75,7 @@ interface Examined {
 
 type TimeOf = (message: MessagePosition) => number | undefined
 
+export const STATISTICS = 'cluster statistics'
 /** Statistics are needed most when the metadata has no leader, so they wait only this long for a fresh copy. */
 const REFRESH_MS = 1000
 /** The age of a backlog costs a database read, so the verdict looks it up only for recently active groups. */
@@ -112,6 +113,8 @@ export class Examiner {
 
   async #examine(): Promise<Examined> {
     const { snapshot: taken, isRefreshed } = await this.freshSnapshot()
+    const task = new Task(STATISTICS)
+    await task.yield()
     const snapshot = { ...taken, groups: this.#byActivity(taken) }
     const letterTopics = deadLetterTopics(snapshot)
     const letterPartitions = [...letterTopics.values()].flat()
@@ -136,7 +139,11 @@ export class Examiner {
       this.brokers.clocks(snapshot, this.#parts.clock),
     ])
     const held = new HeldPartitions(snapshot)
-    const groups = this.#examineGroups(snapshot, letterTopics, { uncommitted, held }, timeOf)
+    const groups = await task.map(
+      snapshot.groups,
+      this.#groupExaminer(snapshot, letterTopics, { uncommitted, held }, timeOf),
+    )
+    await task.yield()
     const failing = groups.flatMap(({ stats }) =>
       (stats.dead_letters ?? 0) > (stats.expired_letters ?? 0) ? [stats] : [],
     )
@@ -189,15 +196,15 @@ export class Examiner {
     return { snapshot, groups, deadLetters, faultTolerance, health: healthOf(problems, unchecked) }
   }
 
-  #examineGroups(
+  #groupExaminer(
     snapshot: Snapshot,
     letterTopics: ReadonlyMap<string, readonly PartitionSnapshot[]>,
     { uncommitted, held }: { readonly uncommitted: UncommittedGroups; readonly held: HeldPartitions },
     timeOf: TimeOf,
-  ): readonly ExaminedGroup[] {
+  ): (group: GroupSnapshot) => ExaminedGroup {
     const { at: now } = snapshot
     const trends = this.#history.trends(snapshot)
-    return snapshot.groups.map((group) => {
+    return (group) => {
       const { key, consumer } = group
       const times = oldestMessages(group).map(timeOf)
       const letters = consumer?.leases && (letterTopics.get(consumer.leases.deadLetterTopic) ?? [])
@@ -223,7 +230,7 @@ export class Examiner {
         cause,
         isUndecided: (cause ?? problem) === undefined && mayBeStalled(stats, lastMinute),
       }
-    })
+    }
   }
 
   /** Puts the most recently active groups first, so that abandoned ones neither delay nor hide their problems. */

@@ -1,4 +1,4 @@
-import { askerOf } from '@sluice/access'
+import { askerOf, taskOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import { API } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
@@ -26,8 +26,9 @@ export function addBrokerRoutes(app: FastifyInstance, parts: BrokerRouteParts): 
     return { broker_id: brokerId, message: `Broker ID ${brokerId} created successfully` }
   })
 
-  serve(app, API.listBrokers, async () => {
+  serve(app, API.listBrokers, async (_request, http) => {
     const statuses = await brokerStatuses(cluster.metadata)
+    await taskOf(http).yield()
     const views = brokerViews(cluster.metadata.state, { statuses, now: clock.now() })
     return { brokers: views, message: `${views.length} brokers` }
   })

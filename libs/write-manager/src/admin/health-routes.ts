@@ -1,4 +1,4 @@
-import { askerOf } from '@sluice/access'
+import { askerOf, taskOf } from '@sluice/access'
 import { API, type ResponseOf } from '@sluice/contracts'
 import type { ClusterClient } from '@sluice/broker-client'
 import { toRetryFields, toSettingFields } from '@sluice/domain'
@@ -25,10 +25,11 @@ export function addHealthRoutes(
     readonly topicPartitionsMax: number
   },
 ): void {
-  serve(app, API.listHealthChecks, async (query) => {
+  serve(app, API.listHealthChecks, async (query, http) => {
     const { state } = cluster.metadata
     const { rows, next } = await healthPage(state, query, clock.now())
     const checks = await withFlushStalls(rows, () => brokerStatuses(cluster.metadata))
+    await taskOf(http).yield()
     const warnings = topicWarnings(state, query)
     return {
       health_checks: checks,
@@ -49,7 +50,8 @@ export function addHealthRoutes(
     }
   })
 
-  serve(app, API.listAuditEvents, (query) => {
+  serve(app, API.listAuditEvents, async (query, http) => {
+    await taskOf(http).yield()
     const { rows, next } = auditPage(cluster.metadata.state, query)
     return { audit_events: rows, next_after: next, message: `${rows.length} events` }
   })

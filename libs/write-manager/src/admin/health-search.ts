@@ -1,10 +1,10 @@
 import type { HealthQuery } from '@sluice/contracts'
-import { nextTurn } from '@sluice/foundation'
+import { Task } from '@sluice/foundation'
 import type { ActorType, HealthCheck, MetadataState } from '@sluice/metadata'
 
 const TYPES = ['broker', 'producer', 'consumer'] as const
-/** How many rows are checked before other requests get a turn of the event loop. */
-const ROWS_PER_TURN = 20_000
+/** More live clients take too long to sort in one step. */
+const SORTED_MAX = 20_000
 
 export interface HealthSearch extends Omit<HealthQuery, 'limit'> {
   readonly includesGroups: boolean
@@ -18,12 +18,12 @@ export async function searchHealth(
   visit: (check: HealthCheck) => boolean,
 ): Promise<void> {
   const { after } = search
-  let count = 0
+  const task = new Task('health search', { owner: search.topic })
   for (const type of TYPES.slice(after === undefined ? 0 : TYPES.indexOf(after.type))) {
     if (type !== (search.type ?? type)) continue
     const afterId = type === after?.type ? after.id : 0
     for (const id of candidates(state, type, search)) {
-      if (++count % ROWS_PER_TURN === 0) await nextTurn()
+      if (task.isDue()) await task.yield()
       const check = id > afterId ? state.healthCheck(type, id) : undefined
       if (check !== undefined && matches(state, check, search) && !visit(check)) return
     }
@@ -47,6 +47,6 @@ function candidates(
   const clients = state.clients(type)
   const alive = state.aliveIds(type)
   if (topic !== undefined) return clients.of(topic)
-  if (status === 'alive' && alive.size <= ROWS_PER_TURN) return Float64Array.from(alive).sort()
+  if (status === 'alive' && alive.size <= SORTED_MAX) return Float64Array.from(alive).sort()
   return status === 'dead' && alive.size === clients.size ? [] : clients.ids()
 }

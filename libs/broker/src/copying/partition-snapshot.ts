@@ -1,5 +1,5 @@
 import { BrokerError, readBatchHeader, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
-import { BUILD_VERSION, nextTurn } from '@sluice/foundation'
+import { BUILD_VERSION, Task } from '@sluice/foundation'
 import { jsonPieces, LargeJsonParser } from '@sluice/metadata'
 import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
@@ -23,6 +23,7 @@ const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const READ_BYTES = 256 * 1024
 /** A snapshot's record batches are read in chunks of about this many bytes. */
 const GATHER_BYTES = 1024 * 1024
+const SNAPSHOT_WORK = 'partition snapshot'
 
 interface SnapshotRow {
   readonly term: number
@@ -173,10 +174,11 @@ async function readHead(reader: SourceReader, meta: SnapshotMeta | undefined): P
   const version = head.readUInt8(0)
   if (version !== WHOLE && version !== HEAD_ONLY) throw unsupported(version)
   const parser = new LargeJsonParser()
+  const task = new Task(SNAPSHOT_WORK)
   try {
     for (let left = head.readUInt32LE(1); left > 0; left -= READ_BYTES) {
       parser.write(await reader.take(Math.min(left, READ_BYTES), 0))
-      if (left > READ_BYTES) await nextTurn()
+      if (left > READ_BYTES && task.isDue(READ_BYTES / 1024)) await task.yield()
     }
     return { state: toState(parser.end(), meta), isWhole: version === WHOLE }
   } catch (error) {
@@ -240,11 +242,12 @@ function encodeBatchHead(row: SnapshotRow): Buffer {
   return head
 }
 
-/** Yields to the event loop between pieces, so that a large state does not cost the broker its leaderships. */
+/** A state that fits into one piece is encoded at once. */
 async function encodeHead(version: number, state: PartitionSnapshot): Promise<Buffer> {
   const parts = [Buffer.alloc(HEAD_BYTES)]
+  const task = new Task(SNAPSHOT_WORK)
   for (const piece of jsonPieces(fieldsOf(state))) {
-    if (parts.length > 1) await nextTurn()
+    if (parts.length > 1 && task.isDue(piece.length / 1024)) await task.yield()
     parts.push(Buffer.from(piece))
   }
   const bytes = Buffer.concat(parts)

@@ -1,11 +1,10 @@
 import { callRpc, RPC, type RpcResponse } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, Task, type WorkKind } from '@sluice/foundation'
 import type { MetadataState, PartitionInfo } from '@sluice/metadata'
 import type { Stores } from '@sluice/persistence'
 import type { RpcLink } from '@sluice/rpc'
 import type { Logger } from 'pino'
-import { PACES } from '../paces.js'
 import type { Log } from '../repair/accepted-state.js'
 import type { DamageRepair } from '../repair/damage-repair.js'
 import {
@@ -20,6 +19,7 @@ import { stateDamaged, type StateRepair } from '../repair/state-repair.js'
 import { type PartCopies, provenPositionOf } from './part-copies.js'
 
 const REPORT_TIMEOUT_MS = 30_000
+const COMBINING: WorkKind = { name: 'repair of shared losses', percent: 20, pauseMsMax: 30_000 }
 
 interface Parts {
   readonly brokerId: number
@@ -156,7 +156,7 @@ export class SharedLosses {
 
   async #runRound(partitions: readonly PartitionInfo[], replicas: Replicas): Promise<void> {
     const { clock, logger } = this.#parts
-    const startedMs = clock.monotonic()
+    const task = new Task(COMBINING, { clock })
     for (const info of partitions) {
       const reports = await this.#survey(info)
       const lacking =
@@ -168,7 +168,7 @@ export class SharedLosses {
       if (reports === undefined || lacking === undefined) this.#attempts.delete(info.groupId)
       else this.#attempts.set(info.groupId, { lacking, reports })
     }
-    this.#dueMs = clock.monotonic() + PACES.combining.pauseMsAfter(clock.monotonic() - startedMs)
+    this.#dueMs = clock.monotonic() + task.pauseMs
   }
 
   /** Returns the tables that no replica can supply, or `undefined` after a repair. */

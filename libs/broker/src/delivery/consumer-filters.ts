@@ -1,10 +1,9 @@
 import { BrokerError } from '@sluice/domain'
-import { delay, systemClock } from '@sluice/foundation'
+import { Task, type WorkKind } from '@sluice/foundation'
 import { activeTermsOf } from '@sluice/metadata'
 import type { Labels, Metrics } from '@sluice/service'
-import { PACES } from '../paces.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import type { SkippedAhead } from './filtered-backlog.js'
+import type { FilteredBacklog, SkippedAhead } from './filtered-backlog.js'
 import { matchHeldKeys } from './held-messages.js'
 import { PartitionFilter } from './partition-filter.js'
 import type { PartitionReader } from './partition-reader.js'
@@ -12,8 +11,7 @@ import type { FenceMetadata } from './takeover-fence.js'
 
 /** How many cursors of a broker pass a backlog at once. That reads from the database, which consumers need too. */
 const CATCHING_UP_MAX = 4
-/** After this much work, a round pauses, so that any number of filters leave CPU time for clients. */
-const BLOCKING_MS_MAX = 5
+const FILTERS: WorkKind = { name: 'filters', percent: 25, pauseMsMax: 1000 }
 
 interface Asker {
   readonly consumerId: number
@@ -87,24 +85,24 @@ export class ConsumerFilters {
     }
     for (const id of this.#skippedCounts.keys())
       if (this.#metadata.state.consumer(id) === undefined) this.#skippedCounts.delete(id)
-    let resumedMs = systemClock.monotonic()
+    const task = new Task(FILTERS, { signal })
     for (const leader of leaders)
       for (const id of this.#metadata.state.filteredConsumersOf(leader.replica.info.topic)) {
+        if (task.isDue()) await task.pause()
         if (!leader.isCurrent) break
         this.#advance(leader, id)
-        const workMs = systemClock.monotonic() - resumedMs
-        if (workMs < BLOCKING_MS_MAX) continue
-        await delay(PACES.filters.pauseMsAfter(workMs), signal)
-        resumedMs = systemClock.monotonic()
       }
   }
 
   /** For statistics, which must not wait for storage. A later call benefits from what this one starts to load. */
-  skippedAhead(replica: PartitionReplica, consumerId: number): SkippedAhead | undefined {
-    const backlog = replica.isLeading ? this.of(replica.leader(), consumerId)?.backlog : undefined
-    const missing = backlog?.step()
+  scanAhead(replica: PartitionReplica, consumerId: number): void {
+    const missing = this.#backlogOf(replica, consumerId)?.step()
     if (missing !== undefined) this.#startReading(replica.leader(), () => this.#reader.load(replica, missing))
-    return backlog?.skipped()
+  }
+
+  /** Covers the messages that have been scanned. */
+  skippedAhead(replica: PartitionReplica, consumerId: number): SkippedAhead | undefined {
+    return this.#backlogOf(replica, consumerId)?.skipped()
   }
 
   describe(metrics: Metrics): void {
@@ -119,11 +117,13 @@ export class ConsumerFilters {
     )
   }
 
+  #backlogOf(replica: PartitionReplica, consumerId: number): FilteredBacklog | undefined {
+    return replica.isLeading ? this.of(replica.leader(), consumerId)?.backlog : undefined
+  }
+
   #matchHeldKeys(leader: PartitionLeader, signal: AbortSignal): void {
     if (leader.replica.heldKeys.size === 0 || !leader.holds.hasUnread) return
-    this.#startReading(leader, () =>
-      matchHeldKeys(leader, this.#reader, leader.holds.takeUnread(), () => !signal.aborted),
-    )
+    this.#startReading(leader, () => matchHeldKeys(leader, this.#reader, signal))
   }
 
   /** The callers repeat a read that has failed or found no room. */

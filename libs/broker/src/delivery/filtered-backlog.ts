@@ -1,4 +1,4 @@
-import { endedWithin, nextTurn } from '@sluice/foundation'
+import { endedWithin, Task } from '@sluice/foundation'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { FilteredReader } from './filtered-reader.js'
@@ -70,10 +70,12 @@ export class FilteredBacklog {
   }
 
   async #scan(): Promise<void> {
+    const task = new Task('scan of a filtered backlog', { owner: this.#replica.info.topic })
     for (let steps = 0; steps < SCAN.stepsMax; steps++) {
+      if (task.isDue(COUNTED_MATCHES_MAX)) await task.yield()
       const missing = this.step()
       if (!this.#mayContinue) return
-      await (missing === undefined ? nextTurn() : this.#reader.load(this.#replica, missing))
+      if (missing !== undefined) await this.#reader.load(this.#replica, missing)
     }
   }
 

@@ -1,4 +1,4 @@
-import { endedWithin, nextTurn } from '@sluice/foundation'
+import { endedWithin, nextTurn, Task } from '@sluice/foundation'
 import type { HeldKey } from '@sluice/partition'
 import { UnreadHolder } from '../replica/held-matches.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -10,21 +10,17 @@ const ROWS_PER_TURN = 256
 /** How often, and for how long, a request waits for messages. Its retry finds those that have been read. */
 const REQUEST = { readsMax: 3, readMs: 500 } as const
 
-/** Compares the messages of held keys with the filters of the topic's groups, and notes their deadlines. */
+/** Compares the unread messages of held keys with the filters of the topic's groups, and notes their deadlines. */
 export async function matchHeldKeys(
   leader: PartitionLeader,
   reader: PartitionReader,
-  rows: readonly HeldKey[],
-  isWanted: () => boolean,
+  signal: AbortSignal,
 ): Promise<void> {
-  const { matches, deadlines } = leader.holds
-  for (const [i, row] of rows.toSorted((a, b) => a.offset - b.offset).entries()) {
-    if ((i + 1) % ROWS_PER_TURN === 0) await nextTurn()
-    if (!leader.isCurrent || !isWanted()) return
-    if (matches.of(row) !== undefined) continue
-    const batch = await reader.storedBatchesAt(leader.replica, row.offset, ONE, ([first]) => first!.bytes)
-    matches.record(row, batch)
-    deadlines.record(row, batch && deadlineIn(batch, row.offset))
+  const task = new Task('matching of held keys', { owner: leader.replica.info.groupId, signal })
+  for (const row of byOffset(leader.holds.takeUnread())) {
+    if (task.isDue()) await task.yield()
+    if (!leader.isCurrent) return
+    await match(leader, reader, row)
   }
 }
 
@@ -50,7 +46,37 @@ export async function withHeldMessages<Result>(
       .flatMap((hash) => leader.replica.heldKeys.get(hash) ?? [])
       .filter((row) => row === missed || leader.holds.stateOf(row) === 'unread')
     let isWaiting = true
-    await endedWithin([matchHeldKeys(leader, reader, rows, () => isWaiting)], REQUEST.readMs)
+    await endedWithin([matchForRequest(leader, reader, rows, () => isWaiting)], REQUEST.readMs)
     isWaiting = false
   }
+}
+
+/** A publish waits for this, so it does not run as a task. */
+async function matchForRequest(
+  leader: PartitionLeader,
+  reader: PartitionReader,
+  rows: readonly HeldKey[],
+  isWanted: () => boolean,
+): Promise<void> {
+  for (const [i, row] of byOffset(rows).entries()) {
+    if ((i + 1) % ROWS_PER_TURN === 0) await nextTurn()
+    if (!leader.isCurrent || !isWanted()) return
+    await match(leader, reader, row)
+  }
+}
+
+async function match(
+  { holds, replica }: PartitionLeader,
+  reader: PartitionReader,
+  row: HeldKey,
+): Promise<void> {
+  const { matches, deadlines } = holds
+  if (matches.of(row) !== undefined) return
+  const batch = await reader.storedBatchesAt(replica, row.offset, ONE, ([first]) => first!.bytes)
+  matches.record(row, batch)
+  deadlines.record(row, batch && deadlineIn(batch, row.offset))
+}
+
+function byOffset(rows: readonly HeldKey[]): readonly HeldKey[] {
+  return rows.toSorted((a, b) => a.offset - b.offset)
 }

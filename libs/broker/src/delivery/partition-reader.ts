@@ -8,7 +8,7 @@ import {
   readBatchHeader,
   sliceBatch,
 } from '@sluice/domain'
-import { invariant, nextTurn } from '@sluice/foundation'
+import { invariant, Task } from '@sluice/foundation'
 import type { LeaderProjection, StoredBatch } from '@sluice/partition'
 import { WalRangeError } from '@sluice/raft'
 import { type VisibleBatch, withoutAborted } from './aborted-messages.js'
@@ -249,12 +249,13 @@ export class PartitionReader {
   }
 
   async #searchTail(replica: PartitionReplica): Promise<void> {
+    const task = new Task('search for aborted messages', { owner: replica.info.groupId })
     for (
       let tail = abortedTailOf(replica);
       !tail.isComplete && replica.isLeading;
       tail = abortedTailOf(replica)
     ) {
-      await nextTurn()
+      await task.yield()
       if (replica.recent.read(tail.from - 1, 1, 1) === undefined) await this.load(replica, tail.from - 1)
     }
   }

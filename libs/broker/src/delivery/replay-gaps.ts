@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import type { ConsumerLeases, OffsetRange } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { addGap, type Gap, gapsIn } from './gaps.js'
@@ -50,9 +51,11 @@ async function search(
 ): Promise<readonly Gap[]> {
   if (!(await reader.mayHaveGaps(replica))) return []
   const gaps: Gap[] = []
+  const task = new Task('search for gaps of a seek', { owner: replica.info.topic })
   let bytes = 0
   let at = from
   while (at < end && bytes < REPLAY_SEARCH_BYTES_MAX && gaps.length <= REPLAY_GAPS_MAX) {
+    if (task.isDue(PAGE.bytesMax / 1024)) await task.yield()
     const range = await reader.read(replica, at, { ...PAGE, end })
     at = range?.to ?? Math.max(at, replica.logStart)
     if (range === undefined) continue

@@ -1,4 +1,4 @@
-import { invariant, nextTurn } from '@sluice/foundation'
+import { invariant, Task } from '@sluice/foundation'
 import {
   fromStoredTopic,
   jsonPieces,
@@ -10,6 +10,7 @@ import {
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 
 const READ_BYTES = 512 * 1024
+const SNAPSHOT_WORK = 'metadata snapshot'
 
 export interface MetadataCopy {
   readonly index: number
@@ -22,9 +23,10 @@ export interface MetadataCopy {
 /** Encodes the metadata as the JSON of a Raft snapshot, which is held in memory. */
 export async function openMetadataSnapshot(meta: SnapshotMeta, state: LazySnapshot): Promise<SnapshotSource> {
   const pieces: { readonly start: number; readonly bytes: Uint8Array }[] = []
+  const task = new Task(SNAPSHOT_WORK)
   let sizeBytes = 0
   for (const piece of jsonPieces(state)) {
-    if (sizeBytes > 0) await nextTurn()
+    if (sizeBytes > 0 && task.isDue(piece.length / 1024)) await task.yield()
     const bytes = Buffer.from(piece)
     pieces.push({ start: sizeBytes, bytes })
     sizeBytes += bytes.length
@@ -47,9 +49,11 @@ export async function openMetadataSnapshot(meta: SnapshotMeta, state: LazySnapsh
 export async function readMetadataSnapshot(source: SnapshotSource): Promise<MetadataState> {
   try {
     const parser = new SnapshotParser()
+    const task = new Task(SNAPSHOT_WORK)
     for (let offset = 0; offset < source.sizeBytes;) {
       const bytes = await source.read(offset, READ_BYTES)
       invariant(bytes.length > 0, 'a snapshot is as long as its declared size')
+      if (offset > 0 && task.isDue(bytes.length / 1024)) await task.yield()
       parser.write(bytes)
       offset += bytes.length
     }

@@ -28,7 +28,7 @@ export interface Survey {
 interface SurveysParts {
   readonly replicas: () => Iterable<PartitionReplica>
   readonly state: () => MetadataState
-  readonly filters: Pick<ConsumerFilters, 'skippedAhead'>
+  readonly filters: Pick<ConsumerFilters, 'scanAhead' | 'skippedAhead'>
   readonly clock: Clock
 }
 
@@ -51,6 +51,7 @@ function* scan({ replicas, state, filters }: SurveysParts): Generator<undefined,
   for (const replica of [...replicas()]) {
     addReplica(survey, replica)
     for (const id of replica.group.isLeader ? (consumers.get(replica.info.topic) ?? []) : []) {
+      filters.scanAhead(replica, id)
       addLag(survey.consumers, id, replica, filters.skippedAhead(replica, id)?.count)
       yield
     }

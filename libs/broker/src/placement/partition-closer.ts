@@ -1,13 +1,13 @@
 import type { BrokerStats } from '@sluice/contracts'
 import { hasDeadLetterName } from '@sluice/domain'
-import { type Clock, messageOf } from '@sluice/foundation'
+import { type Clock, messageOf, Task, type WorkKind } from '@sluice/foundation'
 import { isClosing, type MetadataCommand, type MetadataState, type PartitionInfo } from '@sluice/metadata'
 import type { Logger } from 'pino'
 import { confirmAll } from '../delivery/consumer-state.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
-/** The pause between two checks of a partition, for every thousand consumers of its topic. */
-const PAUSE_MS_PER_THOUSAND = 50
+/** The share applies to the checks of each partition, which visit every consumer of its topic. */
+const CLOSING: WorkKind = { name: 'closing partitions', percent: 1, pauseMsMax: 10_000 }
 
 interface CloserParts {
   readonly state: () => MetadataState
@@ -44,7 +44,7 @@ export class PartitionCloser {
   readonly #readSince = new Map<number, number>()
   readonly #checks = new WeakMap<
     PartitionReplica,
-    { readonly at: number; readonly dead: ClosingReaders['dead'] }
+    { readonly dueMs: number; readonly dead: ClosingReaders['dead'] }
   >()
   #blocks: NonNullable<BrokerStats['shrinkBlocks']> = []
 
@@ -82,13 +82,14 @@ export class PartitionCloser {
     await led.leader().closePermanently()
     const { groupId } = led.info
     const { propose, clock, graceMs } = this.#parts
-    const nowMs = clock.monotonic()
+    if (clock.monotonic() < (this.#checks.get(led)?.dueMs ?? -Infinity)) return
+    const task = new Task(CLOSING, { clock })
+    if (task.isDue(this.#parts.state().consumersOf(led.info.topic).size)) await task.yield()
     const isExpired = led.logStart === led.nextOffset
     const state = this.#parts.state()
-    const pauseMs = Math.floor(state.consumersOf(led.info.topic).size / 1000) * PAUSE_MS_PER_THOUSAND
-    if (nowMs - (this.#checks.get(led)?.at ?? -Infinity) < pauseMs) return
     const readers = closingReaders(state, led)
-    this.#checks.set(led, { at: nowMs, dead: isExpired ? undefined : readers.dead })
+    const nowMs = clock.monotonic()
+    this.#checks.set(led, { dueMs: nowMs + task.pauseMs, dead: isExpired ? undefined : readers.dead })
     if (!isExpired && (!readers.haveRead || mustBeEmpty(state, led.info.topic))) {
       this.#readSince.delete(groupId)
       return

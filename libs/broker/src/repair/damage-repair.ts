@@ -1,9 +1,8 @@
 import { BrokerError } from '@sluice/domain'
-import { type Clock, messageOf } from '@sluice/foundation'
+import { type Clock, messageOf, Task, type WorkKind } from '@sluice/foundation'
 import type { OffsetSpan } from '@sluice/partition'
 import { type BatchRange, isDamage, type LocalStates, type Salvage, type Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
-import { PACES } from '../paces.js'
 import { DamageFindings, type Finding } from './damage-findings.js'
 import type { OtherReplicas } from './other-replicas.js'
 import { QuarantineReads } from './quarantine-reads.js'
@@ -18,6 +17,8 @@ const LOST_RETRY_MS = 10_000
 const LAGGING_MS_MAX = 10_000
 /** A round starts no further repair after this time, because partitions wait for it to be opened. */
 const ROUND_MS = 3000
+/** The share limits the retries of a failed salvage, because flushes wait while it runs. */
+const SALVAGE: WorkKind = { name: 'salvage', percent: 20 }
 
 /** A range that was not read successfully, or not repaired. */
 interface Suspect {
@@ -203,8 +204,8 @@ export class DamageRepair {
 
   async #salvage(): Promise<void> {
     const { stores, others, groupIds, clock } = this.#parts
-    const startedMs = clock.monotonic()
-    this.#salvageDueMs = startedMs + RETRY_MS
+    const task = new Task(SALVAGE, { clock })
+    this.#salvageDueMs = clock.monotonic() + RETRY_MS
     if (stores.damage.isReported()) {
       this.#mayHaveGaps = true
       const isReplaceable = async (groupId: number): Promise<boolean> => {
@@ -224,13 +225,13 @@ export class DamageRepair {
       for (const groupId of new Set(before)) if (!this.isIrreplaceable(groupId)) this.#retryLoad(groupId)
     }
     if (this.#mayHaveGaps) {
-      for (const gap of await stores.damage.gaps({ groupIds }))
+      for (const gap of await stores.damage.gaps({ groupIds })) {
+        if (this.#suspects.size >= SUSPECTS_MAX) break
         if (!this.#suspectsOf(gap.groupId).some(({ range }) => overlap(range, gap))) this.#add(gap)
+      }
       this.#mayHaveGaps = false
     }
-    const now = clock.monotonic()
-    this.#salvageDueMs =
-      this.#unsalvaged.length > 0 ? now + RETRY_MS + PACES.salvage.pauseMsAfter(now - startedMs) : 0
+    this.#salvageDueMs = this.#unsalvaged.length > 0 ? clock.monotonic() + RETRY_MS + task.pauseMs : 0
   }
 
   #salvaged(result: Salvage): void {

@@ -1,11 +1,11 @@
-import type { Clock } from '@sluice/foundation'
+import { type Clock, Task, type WorkKind } from '@sluice/foundation'
 import type { BatchRange, Stores } from '@sluice/persistence'
-import { PACES } from '../paces.js'
 
 /** The pause between two reads is this share of the time since the salvage, within the limits. */
 const BACKOFF = { share: 0.25, msMin: 1000, msMax: 300_000 } as const
 /** For this long, offsets with an I/O error do not count as lost, and no table with unread rows is dropped. */
 const DOUBT_MS = 60_000
+const QUARANTINE_READ: WorkKind = { name: 'quarantine read', percent: 20 }
 
 interface Parts {
   readonly stores: Pick<Stores, 'damage'>
@@ -53,15 +53,14 @@ export class QuarantineReads {
   async readIfDue(): Promise<boolean> {
     if (!this.isDue) return false
     const { stores, clock } = this.#parts
-    const startedMs = clock.monotonic()
-    const ageMs = startedMs - this.#sinceMs
+    const task = new Task(QUARANTINE_READ, { clock })
+    const ageMs = clock.monotonic() - this.#sinceMs
     const pauseMs = Math.min(Math.max(ageMs * BACKOFF.share, BACKOFF.msMin), BACKOFF.msMax)
     const isSettled = ageMs >= DOUBT_MS
     const { recovered, failing, hasTables } = await stores.damage
       .reread(this.#parts, { dropsInvalid: isSettled })
       .finally(() => {
-        const now = clock.monotonic()
-        this.#dueMs = now + pauseMs + PACES.salvage.pauseMsAfter(now - startedMs)
+        this.#dueMs = clock.monotonic() + pauseMs + task.pauseMs
       })
     this.#doubtful = isSettled ? [] : failing
     if (hasTables) this.#onRead(recovered)

@@ -1,12 +1,10 @@
-import { type Clock, nextTurn } from '@sluice/foundation'
-import { PACES } from '../paces.js'
+import { type Clock, Task, type WorkKind } from '@sluice/foundation'
 
-/** A scan yields to the event loop after running for this many milliseconds. */
-const SLICE_MS = 2
+const PARTITION_SCAN: WorkKind = { name: 'partition scan', percent: 2 }
 
 /**
- * Runs a scan of all partitions on demand. This is slow with thousands of partitions and consumers, so the scan yields
- * to the event loop regularly and its result is cached.
+ * Runs a scan of all partitions on demand. This is slow with thousands of partitions and consumers, so the scan runs
+ * in slices and its result is cached.
  */
 export class PacedScan<Result> {
   readonly #clock: Clock
@@ -30,22 +28,11 @@ export class PacedScan<Result> {
   }
 
   async #run(): Promise<Result> {
-    const clock = this.#clock
-    let workedMs = 0
-    let sliceStartedMs = clock.monotonic()
+    const task = new Task(PARTITION_SCAN, { clock: this.#clock })
     try {
-      for (const steps = this.#scan(); ;) {
-        const step = steps.next()
-        if (step.done === true) return step.value
-        const sliceMs = clock.monotonic() - sliceStartedMs
-        if (sliceMs < SLICE_MS) continue
-        workedMs += sliceMs
-        await nextTurn()
-        sliceStartedMs = clock.monotonic()
-      }
+      return await task.run(this.#scan())
     } finally {
-      const now = clock.monotonic()
-      this.#expiresAt = now + PACES.partitionScan.pauseMsAfter(workedMs + now - sliceStartedMs)
+      this.#expiresAt = this.#clock.monotonic() + task.pauseMs
     }
   }
 }

@@ -173,8 +173,14 @@ export class StatsCalls {
     const holds: TransactionHold[] = []
     const lags = new Map<number, number>()
     for (const replica of led) {
-      if (!replica.isLeading) continue
       const { groupId, topic } = replica.info
+      for (const id of byTopic.get(topic) ?? []) {
+        if (state.consumer(id)?.leases?.filter === undefined) continue
+        fetches.filters.scanAhead(replica, id)
+        yield
+      }
+      // The positions and the end offset must be read in one step, because rates are derived from their difference.
+      if (!replica.isLeading) continue
       void fetches.reader.findAbortedTail(replica)
       const abortedFrom = abortedTailOf(replica).from
       const positions = (byTopic.get(topic) ?? []).map((id) => this.#position(replica, id))

@@ -78,7 +78,10 @@ async function digestPartition(
   if (schedules === undefined || group.isRestoring || group.isClosed || replica.restoreCount !== restoreCount)
     return {}
   return {
-    digests: await digestsOf({ ...resident, storedTickets, schedules: hashEach(schedules.messages) }),
+    digests: await digestsOf(
+      { ...resident, storedTickets, schedules: hashEach(schedules.messages) },
+      replica.info.groupId,
+    ),
     nextSchedules: schedules.next,
   }
 }

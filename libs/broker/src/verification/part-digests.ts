@@ -1,11 +1,9 @@
-import { hashEach, nextTurn } from '@sluice/foundation'
+import { hashEach, Task } from '@sluice/foundation'
 import type { LazySnapshot } from '@sluice/metadata'
 import type { PartName } from '@sluice/partition'
 
 /** Raise it whenever the same state would get other digests. Brokers with different formats are not compared. */
 export const DIGEST_FORMAT = 1
-
-const ROWS_PER_TURN = 1000
 
 const LABELS: Readonly<Record<string, string>> = {
   cursors: 'cursors and leases',
@@ -26,14 +24,14 @@ export function labelOf(part: string): string {
 }
 
 /** Returns the count and the sum of each part's hashes, so their order does not matter. */
-export async function digestsOf(parts: PartHashes): Promise<Record<string, string>> {
+export async function digestsOf(parts: PartHashes, groupId?: number): Promise<Record<string, string>> {
   const digests: Record<string, string> = {}
-  let visitedCount = 0
+  const task = new Task('state digest', { owner: groupId })
   for (const [name, hashes] of Object.entries(parts)) {
     let count = 0
     let sum = 0
     for (const hash of hashes) {
-      if (++visitedCount % ROWS_PER_TURN === 0) await nextTurn()
+      if (task.isDue()) await task.yield()
       if (hash === undefined) continue
       sum = (sum + hash) >>> 0
       count++

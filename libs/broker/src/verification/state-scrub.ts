@@ -1,10 +1,10 @@
-import type { Clock, Random } from '@sluice/foundation'
-import { PACES } from '../paces.js'
+import { type Clock, type Random, Task, type WorkKind } from '@sluice/foundation'
 import type { StateCheck } from './state-check.js'
 import type { StatePage } from './state-comparison.js'
 
 /** The limits of the comparisons that one run adds to its turn. */
 const URGENT = { countMax: 100, msMax: 2000 }
+const STATE_SCRUB: WorkKind = { name: 'comparison of state', percent: 5, pauseMsMax: 900_000 }
 
 interface StateScrubParts {
   readonly check: StateCheck
@@ -38,6 +38,7 @@ export class StateScrub {
     const { check, ledGroups, wasLoaded, clock } = this.#parts
     this.#forgetDeparted()
     const firstMs = clock.monotonic()
+    const urgentTask = new Task(STATE_SCRUB, { clock })
     const due = firstMs < this.#loadedDueMs ? [] : ledGroups()
     const loaded = due.filter((groupId) => !this.#compared.has(groupId) && wasLoaded(groupId))
     const urgent = this.#rotated([...check.findings.unrepaired, ...loaded.map((groupId) => ({ groupId }))])
@@ -50,11 +51,11 @@ export class StateScrub {
     }
     const startedMs = clock.monotonic()
     // While a peer is down or has an older version, these comparisons repeat.
-    if (loaded.length > 0) this.#loadedDueMs = startedMs + PACES.stateScrub.pauseMsAfter(startedMs - firstMs)
+    if (loaded.length > 0) this.#loadedDueMs = startedMs + urgentTask.pauseMs
     if (signal.aborted || startedMs < this.#turnDueMs) return
+    const task = new Task(STATE_SCRUB, { clock })
     await this.#takeTurn()
-    const now = clock.monotonic()
-    this.#turnDueMs = now + PACES.stateScrub.pauseMsAfter(now - startedMs)
+    this.#turnDueMs = clock.monotonic() + task.pauseMs
   }
 
   async #takeTurn(): Promise<void> {

@@ -31,7 +31,8 @@ test('a comparison that a peer cannot join is repeated only at the pace of the s
   expect(count).toBe(2)
   await scrub.run(signal)
   expect(count).toBe(2)
-  nowMs += PACES.stateScrub.pauseMsAfter(COMPARISON_MS)
+  // The scrub takes 5% of the time.
+  nowMs += 19 * COMPARISON_MS
   await scrub.run(signal)
   expect(count).toBe(4)
 })

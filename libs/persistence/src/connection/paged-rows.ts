@@ -1,4 +1,4 @@
-import { nextTurn } from '@sluice/foundation'
+import { Task } from '@sluice/foundation'
 import { type RawBuilder, sql, type Transaction } from 'kysely'
 import type { Tables } from './tables.js'
 
@@ -13,6 +13,7 @@ export async function forEachRow<Row>(
   await sql`DECLARE paged_rows NO SCROLL CURSOR FOR ${query}`.execute(transaction)
   const fetchPage = async (): Promise<readonly Row[]> =>
     (await sql<Row>`FETCH ${sql.lit(PAGE_ROWS)} FROM paged_rows`.execute(transaction)).rows
+  const task = new Task('loading of partition state')
   let rows = await fetchPage()
   const visitPage = (page: readonly Row[]): void => {
     for (const row of page) visit(row)
@@ -20,7 +21,7 @@ export async function forEachRow<Row>(
   while (rows.length === PAGE_ROWS) {
     const page = rows
     // The request is sent first, so that the server reads and hashes the next page meanwhile.
-    const [next] = await Promise.all([fetchPage(), nextTurn().then(() => visitPage(page))])
+    const [next] = await Promise.all([fetchPage(), task.yield().then(() => visitPage(page))])
     rows = next
   }
   visitPage(rows)

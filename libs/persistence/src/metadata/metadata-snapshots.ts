@@ -1,6 +1,6 @@
 import { constants } from 'node:buffer'
 import { hasFeature } from '@sluice/domain'
-import { escapeNonAscii, nextTurn } from '@sluice/foundation'
+import { escapeNonAscii, Task } from '@sluice/foundation'
 import {
   jsonPieces,
   type LazySnapshot,
@@ -25,6 +25,7 @@ export interface StoredMetadata {
 
 const CHUNKS_PER_QUERY = 8
 const PARSED_BYTES = 256 * 1024
+const SNAPSHOT_WORK = 'metadata snapshot'
 
 interface Inspection {
   /** The position of an intact snapshot. Intact chunks are enough for it. */
@@ -126,22 +127,27 @@ export async function writeSnapshot(
 
 async function parseText(text: string): Promise<MetadataState> {
   const parser = new SnapshotParser()
+  const task = new Task(SNAPSHOT_WORK)
   const bytes = Buffer.from(text)
   for (let at = 0; at < bytes.length; at += PARSED_BYTES) {
+    if (task.isDue(PARSED_BYTES / 1024)) await task.yield()
     parser.write(bytes.subarray(at, at + PARSED_BYTES))
-    await nextTurn()
   }
   return parser.end()
 }
 
 async function loadChunks(db: Database, count: number): Promise<MetadataState> {
   const parser = new SnapshotParser()
+  const task = new Task(SNAPSHOT_WORK)
   for (let from = 0; from < count; from += CHUNKS_PER_QUERY) {
     // The inspection has not checked the index.
     const { rows } = await sql<{ bytes: Buffer }>`
       SELECT bytes FROM metadata_snapshot_chunks WHERE number + 0 BETWEEN ${from} AND ${from + CHUNKS_PER_QUERY - 1}
       ORDER BY number + 0`.execute(db)
-    for (const { bytes } of rows) parser.write(unpackChunk(bytes))
+    for (const { bytes } of rows) {
+      if (task.isDue(bytes.length / 1024)) await task.yield()
+      parser.write(unpackChunk(bytes))
+    }
   }
   return parser.end()
 }
@@ -149,13 +155,14 @@ async function loadChunks(db: Database, count: number): Promise<MetadataState> {
 /** Encodes a snapshot as versions before 0.5.0 read it. Returns `null` if it is too large for them in any case. */
 async function asOneText(snapshot: object): Promise<Buffer | null> {
   const parts: Buffer[] = []
+  const task = new Task(SNAPSHOT_WORK)
   let length = 0
   for (const piece of jsonPieces(snapshot)) {
     const part = Buffer.from(escapeNonAscii(piece), 'latin1')
     length += part.length
     if (length > constants.MAX_STRING_LENGTH) return null
     parts.push(part)
-    await nextTurn()
+    if (task.isDue(part.length / 1024)) await task.yield()
   }
   return Buffer.concat(parts)
 }

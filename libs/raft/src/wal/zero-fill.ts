@@ -1,4 +1,4 @@
-import { type Clock, delay, Pace } from '@sluice/foundation'
+import { type Clock, delay, Task, type WorkKind } from '@sluice/foundation'
 import { type WalFile, writeWhole } from './files.js'
 
 const CHUNK_BYTES = 1024 * 1024
@@ -6,7 +6,8 @@ const CHUNK_BYTES = 1024 * 1024
 const WRITE_BYTES = 256 * 1024
 /** A new log's files are filled without a pause. */
 const UNTHROTTLED_BYTES = 2 * CHUNK_BYTES
-const PACE = new Pace({ percent: 3, pauseMsMax: 500 })
+/** Only the share applies. An append may wait for the file, so filling never waits for a slice. */
+const ZERO_FILL: WorkKind = { name: 'zero fill', percent: 3, pauseMsMax: 500 }
 
 export interface ZeroFillOptions {
   readonly clock: Clock
@@ -28,18 +29,18 @@ export async function fillWithZeros(
   { clock, isUnwanted, throttle }: ZeroFillOptions,
 ): Promise<boolean> {
   const zeros = new Uint8Array(Math.min(WRITE_BYTES, sizeBytes))
-  let chunkMs = 0
+  let pauseMs = 0
   for (let start = 0; start < sizeBytes; start += CHUNK_BYTES) {
     if (throttle !== undefined && start >= UNTHROTTLED_BYTES)
-      await delay(PACE.pauseMsAfter(chunkMs), throttle).catch(() => undefined)
-    const startedMs = clock.monotonic()
+      await delay(pauseMs, throttle).catch(() => undefined)
+    const task = new Task(ZERO_FILL, { clock })
     const end = Math.min(start + CHUNK_BYTES, sizeBytes)
     for (let at = start; at < end; at += zeros.length) {
       if (isUnwanted()) return false
       await writeWhole(file, zeros.subarray(0, end - at), at)
     }
     await file.sync()
-    chunkMs = clock.monotonic() - startedMs
+    pauseMs = task.pauseMs
   }
   return !isUnwanted()
 }

@@ -85,7 +85,9 @@ export class JobMessages {
     const keyHash = keysOf(bytes).keys[offset - baseOffset]
     const expiresAt = deadlineAt(bytes, offset, this.#replica.clock)
     if (keyHash === undefined) return { timestamp, keyHash, expiresAt, key: undefined }
-    return { timestamp, keyHash, expiresAt, key: this.#keyAt(offset)!.toString('utf8', 0, KEY_BYTES_MAX) }
+    // `#keyAt` would index the whole batch for each request.
+    const key = asBuffer(this.recordAt(offset).key!).toString('utf8', 0, KEY_BYTES_MAX)
+    return { timestamp, keyHash, expiresAt, key }
   }
 
   /** Like `read`, but also finds a message of an open transaction, whose job waits. Its key stays hidden until the commit. */

@@ -15,7 +15,7 @@ import {
   type TopicName,
   withFirstDelay,
 } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, Task } from '@sluice/foundation'
 import {
   changedSettings,
   commandsBeforeDeletion,
@@ -227,6 +227,8 @@ export class ConsumerGroups {
   /** Returns one consumer for each group and topic. */
   async all(): Promise<readonly ConsumerInfo[]> {
     await this.#metadata.refresh()
+    const task = new Task('list of groups')
+    if (task.isDue()) await task.yield()
     return [...this.#metadata.state.groupConsumers()]
   }
 

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import { TestCluster } from '@sluice/broker/testing'
+import { newLeaseTerms } from '@sluice/contracts'
 import { deadlineHeaders, dedupKeyHash, encodeSourceBatch, toConsumerId, toTopicName } from '@sluice/domain'
 import { randomId } from '@sluice/foundation'
 import { eventually, runAtOnce } from '@sluice/foundation/testing'
-import { newLeaseTerms } from '@sluice/metadata'
 import { type Running, runWriteManager } from './running-write-manager.js'
 
 const KEYS_MAX = 200_000

@@ -1,4 +1,4 @@
-import { BUILD_VERSION } from '@sluice/foundation'
+import { BUILD_VERSION, Task } from '@sluice/foundation'
 import type { Logger } from 'pino'
 import { type Gauge, Registry } from 'prom-client'
 import { nodeMetrics } from './node-metrics.js'
@@ -24,6 +24,7 @@ export class Metrics {
   /** Not the global registry, so that several services can run in one process. */
   readonly #registry = new Registry()
   readonly #logger: Logger
+  #scrape: Promise<string> | undefined
 
   constructor({ component, logger }: { readonly component: string; readonly logger: Logger }) {
     this.#logger = logger
@@ -63,8 +64,20 @@ export class Metrics {
     return this.#registry.contentType
   }
 
-  /** Returns all metrics in the Prometheus text format. */
-  text(): Promise<string> {
+  /** Returns all metrics in the Prometheus text format. Concurrent scrapes share the work. */
+  async text(): Promise<string> {
+    const task = new Task('metrics scrape')
+    this.#scrape ??= task
+      .yield()
+      .then(() => this.#render())
+      .finally(() => (this.#scrape = undefined))
+    const text = await this.#scrape
+    // Each response is sent in a step of its own.
+    await task.yield()
+    return text
+  }
+
+  #render(): Promise<string> {
     // Registered here, so that a process that is never scraped pays nothing. Registering again has no effect.
     for (const metric of nodeMetrics()) this.#registry.registerMetric(metric)
     return this.#registry.metrics()

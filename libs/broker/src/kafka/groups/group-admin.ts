@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import type { GroupDescription, GroupTable } from '@sluice/kafka-groups'
 import {
   CONSUMER_GROUP_DESCRIBE,
@@ -22,7 +23,7 @@ import { GroupBatch } from './group-batch.js'
 import { attemptGroup } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'
 
-type Parts = GroupParts & { readonly batch: GroupBatch }
+type Parts = GroupParts & { readonly batch: GroupBatch; readonly task: Task }
 
 interface Listed {
   readonly groupId: string
@@ -50,10 +51,10 @@ const SLUICE_GROUP: GroupDescription = {
 }
 
 export function groupAdminHandlers(groupParts: GroupParts): Handler[] {
-  const partsOf = (tenant: string): Parts => ({
-    ...groupParts,
-    batch: new GroupBatch(groupParts.coordinators, tenant),
-  })
+  const partsOf = (tenant: string): Parts => {
+    const task = new Task('Kafka groups', { owner: tenant })
+    return { ...groupParts, task, batch: new GroupBatch(groupParts.coordinators, task) }
+  }
   return [
     handle(DESCRIBE_GROUPS, async (request, { access, tenant }) => ({
       groups: await describe(partsOf(tenant), access, request),
@@ -71,11 +72,12 @@ export function groupAdminHandlers(groupParts: GroupParts): Handler[] {
 }
 
 /** Describes groups until the response is full. The others get an error that clients retry. */
-function describe(
-  { batch, sluiceGroups, topics }: Parts,
+async function describe(
+  { batch, sluiceGroups, topics, task }: Parts,
   access: KafkaAccess,
   { groups, includeAuthorizedOperations }: RequestOf<typeof DESCRIBE_GROUPS>,
 ): Promise<Described[]> {
+  if (task.isDue()) await task.yield()
   const own = sluiceGroups.readable(access)
   if (groups.some((group) => own.has(group))) sluiceGroups.noteTool(access)
   let sizeBytes = 0
@@ -156,7 +158,8 @@ async function list(
   access: KafkaAccess,
   { statesFilter, typesFilter }: RequestOf<typeof LIST_GROUPS>,
 ): Promise<Listed[]> {
-  const { coordinators, sluiceGroups, leaders, createLog, batch } = parts
+  const { coordinators, sluiceGroups, leaders, createLog, batch, task } = parts
+  if (task.isDue()) await task.yield()
   const own = [...sluiceGroups.readable(access).keys()]
   if (own.length > 0 && coordinators.partitions.length === 0) {
     await createLog()
@@ -187,11 +190,12 @@ async function list(
   return listed
 }
 
-function remove(
-  { batch, sluiceGroups }: Parts,
+async function remove(
+  { batch, sluiceGroups, task }: Parts,
   access: KafkaAccess,
   groups: readonly string[],
 ): Promise<ResponseOf<typeof DELETE_GROUPS>['results']> {
+  if (task.isDue()) await task.yield()
   const own = sluiceGroups.readable(access)
   return batch.run('change', groups, (table, group) => {
     if (!mayDelete(access, table, group)) return { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED }

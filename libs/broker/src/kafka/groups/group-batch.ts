@@ -1,4 +1,4 @@
-import { Task } from '@sluice/foundation'
+import type { Task } from '@sluice/foundation'
 import type { GroupTable } from '@sluice/kafka-groups'
 import type { Coordinator } from './coordinator.js'
 import type { Coordinators } from './coordinators.js'
@@ -12,8 +12,8 @@ export class GroupBatch {
   readonly #coordinators: Coordinators
   readonly #task: Task
 
-  constructor(coordinators: Coordinators, tenant: string) {
-    this.#task = new Task('Kafka groups', { owner: tenant })
+  constructor(coordinators: Coordinators, task: Task) {
+    this.#task = task
     this.#coordinators = coordinators
   }
 

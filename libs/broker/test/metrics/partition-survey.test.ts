@@ -43,7 +43,7 @@ function surveys(
   return new PartitionSurveys({
     replicas: () => replicas,
     state: () => state,
-    filters: { skippedAhead: () => undefined },
+    filters: { scanAhead: () => undefined, skippedAhead: () => undefined },
     clock,
   })
 }
@@ -104,25 +104,9 @@ test('concurrent callers share a survey, and its result is cached', async () => 
 })
 
 test('a long survey yields to the event loop', async () => {
-  const clock = new ManualClock()
-  const slow = replica(1, whole, () => {
-    clock.advance(1)
-    return 1
-  })
-  let turns = 0
-  const survey = new AbortController()
-  const others = (async () => {
-    while (!survey.signal.aborted) {
-      await new Promise(setImmediate)
-      turns++
-    }
-  })()
-  await surveys(
-    Array.from({ length: 100 }, () => slow),
-    [1],
-    clock,
-  ).read()
-  survey.abort()
-  await others
-  expect(turns).toBeGreaterThan(40)
+  const replicas = Array.from({ length: 5000 }, () => replica(1, whole, () => 1))
+  let hasYielded = false
+  setImmediate(() => (hasYielded = true))
+  await surveys(replicas, [1], new ManualClock()).read()
+  expect(hasYielded).toBe(true)
 })

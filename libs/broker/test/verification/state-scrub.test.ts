@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals'
 import { SeededRandom, systemClock } from '@sluice/foundation'
-import { PACES } from '../../src/paces.js'
 import type { StateCheck } from '../../src/verification/state-check.js'
 import { StateScrub } from '../../src/verification/state-scrub.js'
 

@@ -190,10 +190,17 @@ export class MessageJson {
         bytes[end++] = byte
         continue
       }
-      this.#length = end
-      this.#reserve(ESCAPE_BYTES_MAX + value.length - at)
-      bytes = this.#bytes
-      for (const escaped of ESCAPES[byte]!) bytes[end++] = escaped
+      const neededBytes = ESCAPE_BYTES_MAX + value.length - at
+      if (end + neededBytes > bytes.length) {
+        this.#length = end
+        this.#reserve(neededBytes)
+        bytes = this.#bytes
+      }
+      const escape = ESCAPES[byte]!
+      // JSON inside JSON consists largely of quotes and backslashes, whose sequences have two bytes.
+      bytes[end++] = escape[0]!
+      bytes[end++] = escape[1]!
+      for (let i = 2; i < escape.length; i++) bytes[end++] = escape[i]!
     }
     this.#length = end
   }

@@ -12,7 +12,7 @@ export class HttpClient {
   readonly #authorization: string
 
   constructor(url: string, key: string) {
-    this.#pool = new Pool(url, { connect: { timeout: 60_000 } })
+    this.#pool = new Pool(url, { connect: { timeout: 60_000 }, keepAliveTimeout: 60_000 })
     this.#authorization = `Bearer ${key}`
   }
 

@@ -87,7 +87,7 @@ async function runAll(
   cpuMsMax: number,
   durationMsMax: number,
 ): Promise<Outcomes> {
-  const meter = cluster.cpuMeter()
+  const meter = cluster.meter()
   const startedMs = performance.now()
   const failures: Record<string, { count: number; example: string }> = {}
   const tally = { itemCount: 0, openCount: requests.length }
@@ -105,7 +105,7 @@ async function runAll(
   )
   const hasTime = (durationMs = performance.now() - startedMs): boolean =>
     durationMs < durationMsMax &&
-    meter().reduce((sum, { cpuMs }) => sum + cpuMs, 0) < cpuMsMax + cluster.usualCpuMs(durationMs)
+    meter().reduce((sum, { ms }) => sum + ms, 0) < cpuMsMax + cluster.usualCpuMs(durationMs)
   while (tally.openCount > 0 && hasTime()) await endedWithin([ended], CHECK_MS)
   const { itemCount, openCount } = tally
   const outcomes = {

@@ -22,3 +22,9 @@ export function probeSocket(directory: string, pid: number): string {
 export function mainThreadCpuMs(pid: number): number {
   return Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'latin1')) / 1e6
 }
+
+/** The time that a process's main thread has run or waited for a core. */
+export function mainThreadRunnableMs(pid: number): number {
+  const [runNs, waitNs] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ')
+  return (Number(runNs) + Number(waitNs)) / 1e6
+}

@@ -16,6 +16,7 @@ import { HttpClient } from './http-client.js'
 import { KafkaClient } from './kafka-client.js'
 import {
   mainThreadCpuMs,
+  mainThreadRunnableMs,
   PROBE_DIRECTORY,
   PROBE_PROFILES,
   type ProbeReport,
@@ -63,10 +64,10 @@ const SETTINGS = {
 }
 const WARM_UP_PUBLISHES = 1000
 const PREFERRED_LEADERS_MS_MAX = 5000
-const SETTLE_MS_MAX = 15_000
+const SETTLE_MS_MAX = 20_000
 const SETTLE_STEP_MS = 250
-/** A main thread that uses less than this share of a core has no backlog. */
-const QUIET_SHARE = 0.12
+/** A main thread that is runnable for less than this share of the time has no backlog. */
+const QUIET_SHARE = 0.6
 
 /** Three brokers with their managers and access control, with the probe in every process. */
 export class ProbedCluster {
@@ -153,10 +154,11 @@ export class ProbedCluster {
     usual.publishesMs.push(...seen.publishesMs)
   }
 
-  /** Returns a function that gives the CPU time that each main thread has used since this call. */
-  cpuMeter(): () => readonly { readonly process: ClusterProcess; readonly cpuMs: number }[] {
-    const from = this.#services().map((process) => ({ process, cpuMs: cpuMsOf(process) }))
-    return () => from.map(({ process, cpuMs }) => ({ process, cpuMs: Math.max(0, cpuMsOf(process) - cpuMs) }))
+  /** Returns a function that gives the CPU time, or another time, of each main thread since this call. */
+  meter(read = mainThreadCpuMs): () => readonly { readonly process: ClusterProcess; readonly ms: number }[] {
+    const msOf = ({ pid }: ClusterProcess): number => (existsSync(`/proc/${pid}`) ? read(pid) : 0)
+    const from = this.#services().map((process) => ({ process, ms: msOf(process) }))
+    return () => from.map(({ process, ms }) => ({ process, ms: Math.max(0, msOf(process) - ms) }))
   }
 
   async observe(): Promise<Observation> {
@@ -199,9 +201,9 @@ export class ProbedCluster {
   async settle(): Promise<readonly ClusterProcess[]> {
     const deadline = performance.now() + SETTLE_MS_MAX
     for (;;) {
-      const meter = this.cpuMeter()
+      const meter = this.meter(mainThreadRunnableMs)
       await delay(SETTLE_STEP_MS)
-      const busy = meter().filter(({ cpuMs }) => cpuMs > QUIET_SHARE * SETTLE_STEP_MS)
+      const busy = meter().filter(({ ms }) => ms > QUIET_SHARE * SETTLE_STEP_MS)
       if (busy.length === 0 || performance.now() > deadline) return busy.map(({ process }) => process)
     }
   }
@@ -268,10 +270,6 @@ export class ProbedCluster {
 
 export function cpuMsIn({ processes }: Observation): number {
   return processes.reduce((sum, { cpuMs }) => sum + cpuMs, 0)
-}
-
-function cpuMsOf({ pid }: ClusterProcess): number {
-  return existsSync(`/proc/${pid}`) ? mainThreadCpuMs(pid) : 0
 }
 
 /** Jest runs this module from its source, but other threads and processes need built files. */

@@ -61,7 +61,7 @@ const reads: readonly StallCase[] = [
   ]),
   ...each<Fixture>(
     { waiting: backlog, failed: STORED.failed, expired: STORED.expired, delayed: STORED.delayed },
-    (name, data) => [http(`countJobs: ${name}`, data, { group }, `${stateOf(name)}.count`, ALL)],
+    (name, data) => [http(`countJobs: ${name}`, data, { group }, `${stateOf(name)}.count`, { isScan: true })],
   ),
   http('countJobs: many partitions', wide, { group }, 'waiting.count', ALL),
   http('listJobs: oldest of many partitions', wide, { group, order: 'oldest' }, 'jobs'),

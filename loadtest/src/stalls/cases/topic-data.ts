@@ -1,5 +1,5 @@
 import type { ResponseOf } from '@sluice/contracts'
-import { persistently, verified } from '../failure.js'
+import { Failure, persistently, verified } from '../failure.js'
 import type { Fields } from '../http-client.js'
 import type { Site } from '../site.js'
 
@@ -124,15 +124,19 @@ export async function offsetSum(site: Site, topic: string, field: 'start' | 'end
   return partitions.reduce((sum, partition) => sum + (partition[field] ?? 0), 0)
 }
 
-export async function deadLettered(site: Site, data: Data): Promise<Data> {
+/** Waits for a dead letter of each job, and takes a step before each check. */
+export async function deadLettered(site: Site, data: Data, step?: () => Promise<unknown>): Promise<Data> {
+  const topic = `${data.topic}.dead`
   await persistently(async () => {
-    const { topics } = await site.http.send('listTopics', { limit: 10_000 })
-    verified(Number(topics.includes(`${data.topic}.dead`)))
+    await step?.()
+    const count = await offsetSum(site, topic, 'end').catch((error: unknown) => {
+      if (error instanceof Failure && error.code === 'TOPIC_NOT_FOUND') return 0
+      throw error
+    })
+    verified(count, data.count)
   })
-  await persistently(async () => verified(await offsetSum(site, `${data.topic}.dead`, 'end'), data.count))
-  await persistently(async () =>
-    verified((await site.http.send('countJobs', { topic: data.topic })).failed.count, data.count),
-  )
+  // A job has failed only once its partition has confirmed the dead letter.
+  await persistently(async () => verified(Number((await site.http.send('lag', data.member)).lag === 0)))
   return data
 }
 
@@ -168,12 +172,8 @@ export const failed: Fixture = async (site) => {
   return deadLettered(site, data)
 }
 
-export async function expire(site: Site, data: Data): Promise<Data> {
-  await persistently(async () => {
-    await site.http.send('consumeByBody', { ...data.member, max_messages: 1 })
-    verified((await site.http.send('countJobs', { topic: data.topic })).failed.count, data.count)
-  })
-  return deadLettered(site, data)
+export function expire(site: Site, data: Data): Promise<Data> {
+  return deadLettered(site, data, () => site.http.send('consumeByBody', { ...data.member, max_messages: 1 }))
 }
 
 export const overdue = (site: Site, group: Fields = {}): Promise<Data> =>

@@ -73,6 +73,7 @@ export class Site {
     const data =
       this.#shared.get(create) ?? create(this).finally(() => this.#temporaryTopics.splice(earlierCount))
     this.#shared.set(create, data)
+    data.catch(() => this.#shared.delete(create))
     return data as Promise<Data>
   }
 

@@ -230,8 +230,9 @@ export const BACKGROUND_CASES: readonly StallCase[] = [
     ['removal of aborted messages'],
     openTransactions,
     async (site, { topic, count, brokers, identities }) => {
+      const coordinators = await brokers()
       await site.seed(count, (index) =>
-        site.kafka.send(brokers[index]!, END_TXN, { ...identities[index], committed: false }),
+        site.kafka.send(coordinators[index]!, END_TXN, { ...identities[index], committed: false }),
       )
       await site.http.send('publish', { topic, message: 'last' })
       const state = { partition_id: await partitionIdOf(site, topic) }

@@ -67,8 +67,9 @@ function kafka<Request extends object>(
         ...data.identities[index],
         ...requestOf(data, index, site),
       }))
+      const brokers = await data.brokers()
       const run = async (index: number): Promise<number> => {
-        const broker = data.brokers[index % data.brokers.length]!
+        const broker = brokers[index % brokers.length]!
         return verified(countOf(await site.kafka.send(broker, api, requests[index]!), evidence))
       }
       return { run }

@@ -18,8 +18,8 @@ import type { Site } from '../site.js'
 import { type Data, empty, type Fixture, range, shared, webhooks, wide } from './topic-data.js'
 
 export interface KafkaData extends Data {
-  /** The broker for each request. A request about partitions names those that this broker leads. */
-  readonly brokers: readonly string[]
+  /** Looks up the broker for each request. A request about partitions names those that this broker leads. */
+  readonly brokers: () => Promise<readonly string[]>
   readonly partitions: readonly number[]
   /** For each request, the fields that identify its group member or its transactional producer. */
   readonly identities: readonly Identity[]
@@ -48,7 +48,7 @@ export const atLeader =
     const data = await fixture(site, requestCount)
     const leaders = await site.kafka.leadersOf(data.topic)
     const partitions = leaders.flatMap((leader, index) => (leader === leaders[0] ? [index] : []))
-    return { ...data, brokers: [leaders[0]!], partitions, identities: [] }
+    return { ...data, brokers: () => Promise.resolve([leaders[0]!]), partitions, identities: [] }
   }
 
 /** Unused names of groups or transactions, with their coordinators. */
@@ -61,7 +61,7 @@ function atCoordinators(kind: 'group' | 'transaction', fixture: Fixture): KafkaF
       ...data,
       count: ids.length,
       ids,
-      brokers: await site.kafka.coordinatorsOf(kind, ids),
+      brokers: () => site.kafka.coordinatorsOf(kind, ids),
       partitions: range((await site.kafka.leadersOf(data.topic)).length, (index) => index),
       identities: ids.map((id) => ({ groupId: id, transactionalId: id })),
     }
@@ -76,10 +76,16 @@ function advanced(
 ): KafkaFixture {
   return async (site, requestCount) => {
     const data = await fixture(site, requestCount)
-    const identities = await site.seed(Math.min(data.count, countMax), async (index) => ({
-      ...data.identities[index]!,
-      ...(await step(site, data.brokers[index]!, data.identities[index]!, data)),
-    }))
+    let brokers = await data.brokers()
+    const identities = await site.seed(Math.min(data.count, countMax), async (index) => {
+      const identity = data.identities[index]!
+      try {
+        return { ...identity, ...(await step(site, brokers[index]!, identity, data)) }
+      } catch (error) {
+        brokers = await data.brokers()
+        throw error
+      }
+    })
     return { ...data, count: identities.length, identities }
   }
 }
@@ -196,5 +202,5 @@ export const transactionsWithGroups: KafkaFixture = async (site, requestCount) =
     await kafka.send(broker, ADD_OFFSETS_TO_TXN, identity)
     return {}
   })(site, requestCount)
-  return { ...data, brokers: await site.kafka.coordinatorsOf('group', data.ids) }
+  return { ...data, brokers: () => site.kafka.coordinatorsOf('group', data.ids) }
 }

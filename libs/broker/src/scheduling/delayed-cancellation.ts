@@ -31,9 +31,9 @@ interface OwnCancellation {
   readonly consumerIds: readonly number[]
 }
 
-const PAGE_MESSAGES_MAX = 1000
+const PAGE_MESSAGES_MAX = 500
 /** Pages of newer messages that one call passes. Producers wait before they have added as many, so an operation ends. */
-const PASSED_PAGES_MAX = 16
+const PASSED_PAGES_MAX = 32
 
 /** Cancels a key's matching delayed messages in one page of the index, with one record batch. */
 export async function cancelPage(

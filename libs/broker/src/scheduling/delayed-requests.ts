@@ -10,7 +10,8 @@ import type {
   ScheduledPage,
   ScheduledQuery,
 } from '@sluice/contracts'
-import { labelOf, type ReleaseRound, requireFeature, ticketOf } from '@sluice/domain'
+import { labelOf, type ReleaseRound, requireFeature, scheduledBytes, ticketOf } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { cancelEach, cancelForGroups, cancelPage, cancelSelected } from './delayed-cancellation.js'
@@ -165,7 +166,14 @@ export class DelayedRequests {
     const { from, lookup } = query
     const { message } = await this.#lookups.add({ key: from, job: lookup?.job }, signal)
     if (message === undefined) return lookup && []
-    return [lookup?.omitsValue === true ? { ...message, value: NO_VALUE } : message]
+    const listed = lookup?.omitsValue === true ? { ...message, value: NO_VALUE } : message
+    const kilobytes = Math.floor(scheduledBytes(listed) / 1024)
+    if (kilobytes > 0) {
+      // A whole batch can ask for one large message, and each response encodes it.
+      const task = new Task('read of a delayed job', { owner: this.#log.replica.info.name, signal })
+      if (task.isDue(kilobytes)) await task.yield()
+    }
+    return [listed]
   }
 
   async #cancelPage<Page extends Pick<CancelledDelayed, 'next'>>(

@@ -18,7 +18,7 @@ import type { SchedulingParts } from './scheduling-parts.js'
 import { TurnLock, type TurnPriority } from './turn-lock.js'
 
 /** How much of the log one transaction indexes. It always indexes at least one batch. */
-const PAGE = { bytesMax: 512 * 1024, messagesMax: 4000 }
+const PAGE = { bytesMax: 512 * 1024, messagesMax: 2000 }
 const FIRST_KEY: ScheduledKey = [0, 0]
 const NO_KEY: ScheduledKey = [Number.MAX_SAFE_INTEGER, 0]
 

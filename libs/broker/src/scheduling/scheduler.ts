@@ -192,7 +192,9 @@ export class Scheduler {
         `the leader of ${replica.info.name} does not have the new feature level yet; retry with backoff`,
         { component: 'broker', outcome: 'no' },
       )
-    await this.awaitSent((await this.#indexedState.ask()).round)
+    const { round: indexed } = await this.#indexedState.ask()
+    await this.awaitSent(indexed)
+    if (indexed?.hasSequences === true) return replica.nextOffset
     await this.#turn(async (turn) => {
       const { round } = turn.state
       if (round?.hasSequences === true) return

@@ -1,11 +1,9 @@
-import { BrokerError } from '@sluice/domain'
 import { type Deferred, deferred, toError } from '@sluice/foundation'
 import type { RunTurn, ScheduleTurn } from './schedule-turn.js'
+import { queueFull, TURN_QUEUE } from './turn-lock.js'
 
 /** A batch always has at least one request. */
 const BATCH = { countMax: 500, bytesMax: 512 * 1024 }
-/** The bounds of one kind of request, such as lookups or moves. */
-export const TURN_QUEUE = { countMax: 10_000, bytesMax: 64 * 1024 * 1024 } as const
 
 /** Serves requests, and returns their results. It may stop early, but serves at least the first request. */
 type Serve<Request, Result> = (
@@ -45,13 +43,7 @@ export class TurnBatcher<Request, Result> {
    */
   add(request: Request, signal?: AbortSignal, sizeBytes = 0): Promise<Result> {
     if (this.#queue.size >= TURN_QUEUE.countMax || this.#queuedBytes >= TURN_QUEUE.bytesMax)
-      return Promise.reject(
-        new BrokerError(
-          'OVERLOADED',
-          "too many requests are queued for the topic's delayed messages and schedules; retry with backoff",
-          { component: 'broker', outcome: 'no' },
-        ),
-      )
+      return Promise.reject(queueFull())
     const result = deferred<Result>()
     this.#queue.add({ request, sizeBytes, signal, result })
     this.#queuedBytes += sizeBytes

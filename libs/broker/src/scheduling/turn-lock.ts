@@ -1,11 +1,15 @@
+import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
+
+/** The bounds of one kind of request, such as lookups or moves. */
+export const TURN_QUEUE = { countMax: 10_000, bytesMax: 64 * 1024 * 1024 } as const
 
 /** The release of due messages goes before every request. */
 export type TurnPriority = 'release' | 'request'
 
 /**
  * Runs the users of a schedule index one at a time. Requests cannot starve, because a release holds no turn while it sends
- * its round. They queue in a `TurnBatcher`, so only a few wait here.
+ * its round. Most queue in a `TurnBatcher`, so only a few wait here.
  */
 export class TurnLock {
   readonly #clock: Pick<Clock, 'monotonic'>
@@ -25,7 +29,9 @@ export class TurnLock {
     return first === undefined ? 0 : this.#clock.monotonic() - first.sinceMs
   }
 
+  /** @throws BrokerError OVERLOADED */
   async run<T>(priority: TurnPriority, use: () => Promise<T>): Promise<T> {
+    if (this.#waiting[priority].length >= TURN_QUEUE.countMax) throw queueFull()
     await new Promise<void>((start) => {
       this.#waiting[priority].push({ sinceMs: this.#clock.monotonic(), start })
       if (!this.#isHeld) this.#startNext()
@@ -42,4 +48,12 @@ export class TurnLock {
     this.#isHeld = next !== undefined
     next?.start()
   }
+}
+
+export function queueFull(): BrokerError {
+  return new BrokerError(
+    'OVERLOADED',
+    "too many requests are queued for the topic's delayed messages and schedules; retry with backoff",
+    { component: 'broker', outcome: 'no' },
+  )
 }

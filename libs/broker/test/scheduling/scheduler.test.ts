@@ -536,6 +536,18 @@ describe('concurrent requests about delayed jobs', () => {
     expect(messages.map(({ dueAt, value }) => [dueAt, value.length])).toEqual([[now + 5, 0]])
   })
 
+  test('for one large job are served over many turns of the event loop', async () => {
+    const [job] = await addJobs(1, 'x'.repeat(600_000))
+    let servedCount = 0
+    const reads = Array.from({ length: 100 }, () =>
+      scheduler.delayed.list(firstOf(job!.key)).then(() => servedCount++),
+    )
+    await Promise.race(reads)
+    await Promise.resolve()
+    expect(servedCount).toBeLessThan(10)
+    await Promise.all(reads)
+  })
+
   test('list the large jobs that one group has cancelled, over several turns', async () => {
     for (const at of [2, 5, 1, 4, 3])
       await add(messageOf('x'.repeat(600_000), now + HOUR_MS, undefined, { cancelledFor: { 7: at } }))
@@ -592,6 +604,15 @@ describe('concurrent requests about delayed jobs', () => {
     endTurn()
     expect(await moves).toMatchObject([{ status: 'rejected' }, { status: 'fulfilled' }])
     expect([await dueAtOf(first!), await dueAtOf(second!)]).toEqual([now + HOUR_MS, now + 5])
+  })
+
+  test('leave the turn to releases while its queue is full', async () => {
+    const endTurn = holdTurn()
+    const accepted = Array.from({ length: 10_000 }, () => scheduler.index.upToDate(() => undefined))
+    await expect(waiting()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'no' })
+    accepted.push(scheduler.index.upToDate(() => undefined, 'release'))
+    endTurn()
+    await Promise.all(accepted)
   })
 
   test('are rejected while the queue of their kind is full', async () => {

@@ -11,7 +11,7 @@ import {
 } from '@sluice/partition'
 import { DEDUP_KEYS_PER_BROKER_MAX, TICKETS_PER_BROKER_MAX } from '../../replica/dedup-key-policy.js'
 import { HELD_KEYS_PER_BROKER_MAX } from '../../replica/key-holds.js'
-import { TURN_QUEUE } from '../../scheduling/turn-batcher.js'
+import { TURN_QUEUE } from '../../scheduling/turn-lock.js'
 import type { Limit } from '../limit.js'
 import { sum } from './sum.js'
 

@@ -1,5 +1,7 @@
-import { expect, test } from '@jest/globals'
+import { expect, jest, test } from '@jest/globals'
+import { SeededRandom } from '@sluice/foundation'
 import { TextMatcher } from '../src/text-matcher.js'
+import { previewOf } from '../src/value-preview.js'
 
 test.each([
   ['Müller', '"Müller"', true],
@@ -16,4 +18,55 @@ test.each([
   ['ab', '"a\\nb"', false],
 ])('a search for %j in %s returns %s', (text, value, isFound) => {
   expect(new TextMatcher(text).matches(Buffer.from(value))).toBe(isFound)
+})
+
+/** The value as it is, and after each round of `JSON.parse`, which is how version 0.7.0 searched. */
+function decodingsOf(value: Buffer): readonly string[] {
+  const decode = (text: string): string =>
+    text.replace(/(?:\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt]))+/g, (run) => JSON.parse(`"${run}"`) as string)
+  return [value.toString(), decode(value.toString()), decode(decode(value.toString()))]
+}
+
+const PIECES = [
+  ...String.raw`\ \ \ \\ \u u " / b f n r t x 0 00 5c 005C 0075 00fc d83d DE00 \ud83d \ude00 \u005c ü 😀 尀 Ŝ`.split(
+    ' ',
+  ),
+  '\n',
+]
+  .map((piece) => Buffer.from(piece))
+  .concat([Buffer.of(0xc3), Buffer.of(0x80), Buffer.of(0xf0, 0x9f), Buffer.of(0)])
+
+test.each([1, 2, 3])('seed %i: a search finds exactly what JSON.parse reveals', (seed) => {
+  const random = new SeededRandom(seed)
+  const randomValue = (): Buffer =>
+    Buffer.concat(Array.from({ length: 1 + random.below(12) }, () => PIECES[random.below(PIECES.length)]!))
+  const wrong = []
+  const counts = { found: 0, absent: 0 }
+  for (let round = 0; round < 10_000; round++) {
+    const value = randomValue()
+    const source = decodingsOf(random.below(2) === 0 ? value : randomValue())[random.below(3)]!
+    const start = random.below(source.length)
+    const text = source.slice(start, start + 1 + random.below(6))
+    const isEscaped = value.includes('\\') && decodingsOf(value).some((one, i) => i > 0 && one.includes(text))
+    const isFound = value.includes(text) || isEscaped
+    counts[isFound ? 'found' : 'absent']++
+    if (new TextMatcher(text).matches(value) !== isFound) wrong.push({ text, value: value.toString('hex') })
+  }
+  expect(wrong).toEqual([])
+  expect(Math.min(counts.found, counts.absent)).toBeGreaterThan(2000)
+})
+
+test('a search parses no JSON, and leaves the value unchanged', () => {
+  const text = JSON.stringify(JSON.stringify(JSON.stringify([{ state: 'paid' }])))
+  const value = Buffer.from(text)
+  const parse = jest.spyOn(JSON, 'parse')
+  const isFound = new TextMatcher('"state":"paid"').matches(value)
+  const parseCount = parse.mock.calls.length
+  parse.mockRestore()
+  expect([isFound, parseCount, value.toString()]).toEqual([true, 0, text])
+})
+
+test.each([252, 253, 255, 256])('a preview has no part of a character that starts at byte %i', (start) => {
+  const before = 'a'.repeat(start)
+  expect(previewOf(Buffer.from(`${before}😀😀`))).toBe(start === 252 ? `${before}😀` : before)
 })

@@ -5,7 +5,7 @@ import {
   type RecordPositions,
   type StoredRecord,
 } from '@sluice/domain'
-import { asBuffer } from '@sluice/foundation'
+import { asBuffer, binarySearch } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
 import type { JobMessage } from '@sluice/partition'
 import { isAborted } from '../replica/aborted-batches.js'
@@ -131,7 +131,8 @@ export class JobMessages {
   #keyAt(offset: number): Buffer | undefined {
     const { bytes, baseOffset } = this.#batch!
     const { keyStarts, keyLengths, offsetDeltas } = (this.#positions ??= recordPositions(bytes))
-    const place = offsetDeltas?.indexOf(offset - baseOffset) ?? offset - baseOffset
+    const delta = offset - baseOffset
+    const place = offsetDeltas === undefined ? delta : binarySearch(offsetDeltas, (other) => other < delta)
     const length = keyLengths[place]!
     return length < 0 ? undefined : asBuffer(bytes).subarray(keyStarts[place], keyStarts[place]! + length)
   }

@@ -222,7 +222,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       name: 'retention of job outcomes',
       everyMs: 1000,
       isIdle,
-      run: sweeping((some) => upkeep.outcomeRetention.enforce(some)),
+      run: sweeping((some, signal) => upkeep.outcomeRetention.enforce(some, signal)),
     },
     { name: 'expiry of dedup keys', everyMs: KEY_EXPIRY_ROUND_MS, run: upkeep.expireKeys },
     { name: 'retention of tickets', everyMs: TICKET_RETENTION_ROUND_MS, run: upkeep.expireTickets },

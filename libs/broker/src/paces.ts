@@ -11,10 +11,6 @@ export const PACES = {
   /** Retrying to combine the state of replicas that are all damaged. */
   combining: new Pace({ percent: 20, pauseMsMax: 30_000 }),
   compaction: new Pace({ percent: 10 }),
-  /** Expiring the tickets of one partition, which first hashes them all. */
-  ticketExpiry: new Pace({ percent: 10, pauseMsMax: 10_000 }),
-  /** Reading all stored failures of one partition. */
-  failureCheck: new Pace({ percent: 10, pauseMsMax: 60_000 }),
   /** Scanning all partitions for metrics and statistics. */
   partitionScan: new Pace({ percent: 2 }),
   /** Checking and comparing the state of one Raft group. */

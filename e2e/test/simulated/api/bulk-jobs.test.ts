@@ -249,13 +249,63 @@ test('a job that fails again is retried once, even if every request is sent twic
   })
   let after: unknown
   do {
-    await step('retry', { filter: NEWS, after })
+    const first = await step('retry', { filter: NEWS, after })
     await reaches({ failed: 150 })
-    after = (await step('retry', { filter: NEWS, after }))['next']
+    const second = await step('retry', { filter: NEWS, after })
+    expect(second['retried']).toBe(first['retried'])
+    after = second['next']
   } while (after !== undefined)
   await reaches({ failed: 150 })
   expect(runCount).toBe(290)
   expect(await sluice.retryJobs(topic, { all: true })).toEqual({ retried: 150, skipped: 0 })
+})
+
+/** Returns the cursor that describes the jobs, which have expired. */
+async function describeFailed(count: number): Promise<unknown> {
+  const messages = Array.from({ length: count }, () => ({ value: 'old', partition: 1, expiresInMs: 1 }))
+  await sluice.publishAll(topic, messages)
+  await delay(10)
+  const { consumer_id } = await register('workers')
+  await sluice.request('POST', '/consumer/consume', { topic, consumer_id, max_messages: 1, wait_ms: 1000 })
+  await reaches({ failed: count })
+  await delay(5000)
+  return (await step('retry', { all: true }))['next']
+}
+
+test('concurrent retries count each job once', async () => {
+  const after = await describeFailed(300)
+  const { jobs } = await sluice.request('GET', `/topics/${topic}/jobs?state=failed&limit=1`)
+  expect(await sluice.job((jobs as { job_id: string }[])[0]!.job_id).retry()).toMatchObject({ retried: true })
+  const [own, other] = await Promise.all([
+    step('retry', { all: true, after }),
+    sluice.retryJobs(topic, { all: true }),
+  ])
+  expect((own['retried'] as number) + other.retried).toBe(299)
+  expect(await drain()).toHaveLength(300)
+})
+
+test('a request that is resent after a failover counts the jobs of its first attempt', async () => {
+  const after = await describeFailed(300)
+  expect(await step('retry', { all: true, after })).toMatchObject({ retried: 300 })
+  const leader = await cluster.leaderOf(`${topic}.1`)
+  cluster.kill(leader)
+  expect(await sluice.retryJobs(topic, { all: true, cursor: after as string })).toEqual({
+    retried: 300,
+    skipped: 0,
+  })
+  expect(await drain()).toHaveLength(300)
+})
+
+test('a resent request counts the backoffs that its first attempt has ended', async () => {
+  await add(3, { partition: 1 })
+  const member = { topic, consumer_id: (await register('patient'))['consumer_id'] }
+  const { messages } = await sluice.request('POST', '/consumer/consume', { ...member, max_messages: 3 })
+  const ack_ids = (messages as { ack_id: string }[]).map(({ ack_id }) => ack_id)
+  await sluice.request('POST', '/consumer/nack', { ...member, ack_ids, delay_ms: 60_000 })
+  const selection = { group: 'patient', all: true }
+  const after = (await step('retry', selection))['next']
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(await step('retry', { ...selection, after })).toMatchObject({ retried: 3 })
 })
 
 test('the CLI counts first, needs a confirmation, and fails if it has skipped jobs', async () => {

@@ -141,6 +141,44 @@ test('the dead letter of a lost message is not taken for that of another job at 
   expect([await group.drain(), (await failedIn('reused')).length]).toEqual([['lost'], 1])
 })
 
+test.each(['bulk', 'single'])(
+  '%s retries share the commits that remove their dead letters',
+  async (topic) => {
+    await publish(topic, ['kept'], {})
+    const group = await join(topic)
+    const keptId = await group.fail()
+    const texts = Array.from({ length: 200 }, (_, i) => String(i))
+    await sluice.publishAll(
+      topic,
+      texts.map((value) => ({ value, key: 'retried' })),
+    )
+    const jobs = (await group.send('consume', { max_messages: 200, wait_ms: 5000 }))['messages'] as Message[]
+    await group.send('nack', { ack_ids: jobs.map(({ ack_id }) => ack_id) })
+    await becomes(async () => (await sluice.countJobs(topic)).failed.count, 201)
+    await brokers.metadata.refresh()
+    const { version } = brokers.metadata.state
+    const retried =
+      topic === 'bulk'
+        ? (await sluice.retryJobs(topic, { key: 'retried', states: ['failed'] })).retried
+        : (await Promise.all(jobs.map(({ job_id }) => sluice.job(job_id).retry()))).filter(
+            (job) => job.retried,
+          ).length
+    await brokers.metadata.refresh()
+    expect(brokers.metadata.state.version - version).toBeLessThan(40)
+    expect([retried, await failedIn(topic), await textsOf(`${topic}.dead`)]).toEqual([
+      200,
+      [keptId],
+      ['kept'],
+    ])
+    const again: string[] = []
+    await becomes(async () => {
+      const { messages = [] } = await group.send('consume', { max_messages: 1000 })
+      again.push(...(messages as Message[]).map(({ message }) => message))
+      return again
+    }, texts)
+  },
+)
+
 test('a group that takes over lists and retries the failed jobs, whose messages outlast the old group', async () => {
   await publish('heir', ['a', 'b', 'c'], { retention_acked_ms: 1000 })
   const old = await join('heir')

@@ -1,14 +1,16 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import {
   BrokerError,
-  decodeRecords,
   isMovedBatch,
+  offsetsIn,
   originOf,
   partitionName,
+  readBatchHeader,
+  recordAt,
   type StoredRecord,
   type TopicSettings,
 } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { binarySearch, type Clock, Task } from '@sluice/foundation'
 import {
   type ErasedOffsets,
   erasedOf,
@@ -16,6 +18,7 @@ import {
   type PartitionInfo,
   type TopicInfo,
 } from '@sluice/metadata'
+import { lettersAt } from './letter-spans.js'
 
 /** A stored dead letter, which a redrive would return to its consumer. */
 export interface IndexedLetter {
@@ -30,9 +33,11 @@ export interface IndexedLetter {
   readonly hasExpired: boolean
 }
 
+type Steps = Generator<number | undefined, undefined>
+
 interface Scan {
   /** The dead letters in offset order, by the name of their original's partition. A list only grows, or is replaced. */
-  readonly letters: Map<string, IndexedLetter[]>
+  letters: Map<string, IndexedLetter[]>
   /** The scan covers the offsets [from, to). */
   from: number
   to: number
@@ -64,6 +69,9 @@ const SCAN_MS = 10 * 60_000
 /** Maximum number of reads from one partition in one update. */
 const READS_MAX = 64
 const READ = { messagesMax: 10_000, bytesMax: 1024 * 1024 }
+/** Dead letters that are at most this far apart share a read. */
+const READ_GAP_MAX = 16
+const RETAINED_AT_ONCE = 256
 const TIME = { timeoutMs: 2000 }
 
 /**
@@ -126,24 +134,35 @@ export class DeadLetterIndex {
     }
   }
 
-  /** Returns the dead letters of a partition's jobs, unless they were erased or no consumer could receive them. */
-  lettersOf(views: readonly LetterView[], source: PartitionInfo): readonly IndexedLetter[] {
-    return views.flatMap(({ partition, letters }) =>
-      this.#redrivable(partition, letters.get(source.name) ?? []),
-    )
+  /** Yields the dead letters of a partition's jobs, unless they were erased or no consumer could receive them. */
+  *lettersOf(views: readonly LetterView[], source: PartitionInfo): Generator<IndexedLetter, undefined> {
+    for (const { partition, letters } of views)
+      yield* this.#redrivable(partition, letters.get(source.name) ?? [])
   }
 
-  /** Returns what earlier updates have found for one job. */
-  knownLetters(source: PartitionInfo, offset: number): readonly IndexedLetter[] {
-    return this.topicsOf(source)
-      .flatMap(({ partitions }) => partitions)
-      .flatMap((partition) => {
-        const all = this.#scans.get(partition.groupId)?.letters.get(source.name) ?? []
-        return this.#redrivable(
-          partition,
-          all.filter(({ originalOffset }) => originalOffset === offset),
-        )
-      })
+  /**
+   * Returns the dead letters of some jobs.
+   * @param offsets the jobs' offsets, which ascend
+   * @param views the default is what earlier updates have found
+   */
+  async lettersAt(
+    source: PartitionInfo,
+    offsets: readonly number[],
+    task: Task,
+    views?: readonly LetterView[],
+  ): Promise<readonly IndexedLetter[]> {
+    const lists =
+      views ??
+      this.topicsOf(source)
+        .flatMap(({ partitions }) => partitions)
+        .map((partition) => ({ partition, letters: this.#scans.get(partition.groupId)?.letters }))
+    const found: IndexedLetter[] = []
+    for (const { partition, letters } of lists) {
+      const all = letters?.get(source.name)
+      if (all !== undefined)
+        found.push(...this.#redrivable(partition, await task.run(lettersAt(all, offsets))))
+    }
+    return found
   }
 
   /** Consumers are deleted with their topic, so none belongs to an earlier topic of the same name. */
@@ -152,12 +171,41 @@ export class DeadLetterIndex {
     return (state.consumer(consumerId) ?? state.successorOf(topic, consumerId)) !== undefined
   }
 
-  /** Returns `undefined` if the dead letter is gone. @throws BrokerError */
-  async read({ partition, offset }: IndexedLetter): Promise<StoredRecord | undefined> {
-    const request = { offset, messagesMax: 1, bytesMax: 1 }
-    const { batches, logStart } = await this.#parts.client.read(partition.groupId, request, TIME)
-    if (offset < logStart) return undefined
-    return batches.flatMap((batch) => decodeRecords(batch)).find((record) => record.offset === offset)
+  /** Omits the dead letters that are gone. @throws BrokerError */
+  async read(
+    letters: readonly IndexedLetter[],
+    task: Task,
+  ): Promise<ReadonlyMap<IndexedLetter, StoredRecord>> {
+    const records = new Map<IndexedLetter, StoredRecord>()
+    for (const { groupId, own } of byPartition(letters))
+      for (let place = 0; place < own.length;) {
+        const { offset } = own[place]!
+        let end = place + 1
+        while (end < own.length && own[end]!.offset - own[end - 1]!.offset <= READ_GAP_MAX) end++
+        const request = { offset, messagesMax: own[end - 1]!.offset + 1 - offset, bytesMax: READ.bytesMax }
+        const { batches, to, logStart } = await this.#parts.client.read(groupId, request, TIME)
+        for (; place < end && own[place]!.offset < Math.max(to, offset + 1); place++) {
+          if (task.isDue()) await task.yield()
+          const letter = own[place]!
+          const record = letter.offset < logStart ? undefined : recordIn(batches, letter.offset)
+          if (record !== undefined) records.set(letter, record)
+        }
+      }
+    return records
+  }
+
+  /** Like `read`, without the records. The caller's metadata must be fresh, because it lists the erased dead letters. */
+  async stored(letters: readonly IndexedLetter[], task: Task): Promise<readonly IndexedLetter[]> {
+    const { client, source } = this.#parts
+    const stored: IndexedLetter[] = []
+    for (const { groupId, topic, own } of byPartition(letters))
+      if (isSparse(source.state.topic(topic)?.settings ?? {}))
+        stored.push(...(await this.read(own, task)).keys())
+      else {
+        const { logStart } = await client.position(groupId, 0, TIME)
+        stored.push(...own.filter(({ offset }) => offset >= logStart))
+      }
+    return stored
   }
 
   /**
@@ -192,7 +240,7 @@ export class DeadLetterIndex {
   }
 
   async #update(
-    { partitions, settings }: TopicInfo,
+    { name, partitions, settings }: TopicInfo,
     signal: AbortSignal | undefined,
     mayOmitExpired: boolean,
   ): Promise<readonly LetterView[]> {
@@ -202,6 +250,7 @@ export class DeadLetterIndex {
     // One of the two is in the scanned ranges, because every start is read before any end.
     const starts = await offsets()
     const ends = partitions.length === 1 ? starts : await offsets()
+    const task = new Task('dead-letter index', { owner: name, signal })
     const views: LetterView[] = []
     for (const [i, partition] of partitions.entries()) {
       const [{ logStart }, { end }] = [starts[i]!, ends[i]!]
@@ -219,26 +268,33 @@ export class DeadLetterIndex {
       }
       this.#scans.set(partition.groupId, scan)
       if (!isSparse(settings)) scan.expiresAtMs = expiresAtMs
-      dropGone(scan, logStart, erasedOf(partition))
-      if (isTooLarge) omitExpired(scan)
-      await this.#extend(scan, partition, end, signal)
+      await task.run(dropGone(scan, logStart, erasedOf(partition)))
+      if (isTooLarge) await task.run(omitExpired(scan))
+      await this.#extend(scan, partition, end, task)
       views.push({ partition, scan, from: scan.from, to: scan.to, letters: new Map(scan.letters) })
     }
     return views
   }
 
-  #redrivable({ groupId }: PartitionInfo, letters: readonly IndexedLetter[]): readonly IndexedLetter[] {
+  *#redrivable(
+    { groupId }: PartitionInfo,
+    letters: readonly IndexedLetter[],
+  ): Generator<IndexedLetter, undefined> {
     const current = this.#parts.source.state.partitionByGroup(groupId)
-    if (current === undefined || letters.length === 0) return []
+    if (current === undefined) return
     const erased = erasedOf(current)
-    return letters.filter((letter) => !erased.has(letter.offset) && this.#hasOwner(letter))
+    const isOwned = new Map<number, boolean>()
+    for (const letter of letters) {
+      if (!isOwned.has(letter.consumerId)) isOwned.set(letter.consumerId, this.#hasOwner(letter))
+      if (isOwned.get(letter.consumerId)! && !erased.has(letter.offset)) yield letter
+    }
   }
 
-  async #extend(scan: Scan, partition: PartitionInfo, end: number, signal?: AbortSignal): Promise<void> {
+  async #extend(scan: Scan, partition: PartitionInfo, end: number, task: Task): Promise<void> {
     const { groupId, name } = partition
     const { lettersMax = INDEXED_LETTERS_MAX } = this.#parts
     for (let reads = 0; scan.to < end; reads++) {
-      signal?.throwIfAborted()
+      if (task.isDue()) await task.yield()
       if (scan.omitsExpired === true && letterCount(scan) >= lettersMax) throw tooLarge(partition, lettersMax)
       if (reads === READS_MAX) throw new BrokerError('OVERLOADED', `${name} has not been read to its end yet`)
       const { batches, to, logStart } = await this.#parts.client.read(
@@ -250,7 +306,7 @@ export class DeadLetterIndex {
         throw new BrokerError('OFFSET_OUT_OF_RANGE', `messages of ${name} were deleted while it was read`)
       if (to === scan.to)
         throw new BrokerError('TIMEOUT', `an open transaction hides the newest messages of ${name}`)
-      for (const batch of batches) addLetters(scan, partition, batch, to)
+      for (const batch of batches) await task.run(addLetters(scan, partition, batch, to))
       scan.to = to
     }
   }
@@ -261,11 +317,31 @@ export function isSparse({ retentionByKey, retentionAckedMs }: TopicSettings): b
   return retentionByKey === true || retentionAckedMs !== undefined
 }
 
-function addLetters(scan: Scan, partition: PartitionInfo, batch: Uint8Array, to: number): void {
+function recordIn(batches: readonly Uint8Array[], offset: number): StoredRecord | undefined {
+  const batch = batches[binarySearch(batches, (one) => readBatchHeader(one).baseOffset <= offset) - 1]
+  return batch && offsetsIn(batch, offset, offset + 1).length > 0 ? recordAt(batch, offset) : undefined
+}
+
+/** Groups dead letters by the partition that stores them, in offset order. */
+function byPartition(
+  letters: readonly IndexedLetter[],
+): Iterable<Pick<PartitionInfo, 'groupId' | 'topic'> & { readonly own: readonly IndexedLetter[] }> {
+  const groups = new Map<number, Pick<PartitionInfo, 'groupId' | 'topic'> & { own: IndexedLetter[] }>()
+  for (const letter of letters.toSorted((a, b) => a.offset - b.offset)) {
+    const { groupId, topic } = letter.partition
+    if (!groups.has(groupId)) groups.set(groupId, { groupId, topic, own: [] })
+    groups.get(groupId)!.own.push(letter)
+  }
+  return groups.values()
+}
+
+/** Like the next functions, it leaves the scan valid after each step, because its task can be aborted there. */
+function* addLetters(scan: Scan, partition: PartitionInfo, batch: Uint8Array, to: number): Steps {
   const isMoved = isMovedBatch(batch)
-  for (const record of decodeRecords(batch)) {
-    const { offset } = record
-    const origin = offset >= scan.to && offset < to ? originOf(record, isMoved) : undefined
+  for (const offset of offsetsIn(batch, scan.to, to)) {
+    yield
+    const origin = originOf(recordAt(batch, offset), isMoved)
+    scan.to = offset + 1
     if (origin === undefined || (scan.omitsExpired === true && origin.hasExpired === true)) continue
     const source = partitionName(origin.topic, origin.number)
     const letters = scan.letters.get(source) ?? []
@@ -275,25 +351,30 @@ function addLetters(scan: Scan, partition: PartitionInfo, batch: Uint8Array, to:
   }
 }
 
-function dropGone(scan: Scan, logStart: number, erased: ErasedOffsets): void {
+function* dropGone(scan: Scan, logStart: number, erased: ErasedOffsets): Steps {
   if (logStart <= scan.from && erased.count(scan.from) === scan.erasedCount) return
+  yield* retain(scan, ({ offset }) => offset >= logStart && !erased.has(offset))
   scan.from = Math.max(scan.from, logStart)
   scan.to = Math.max(scan.to, logStart)
   scan.erasedCount = erased.count(scan.from)
-  retain(scan, ({ offset }) => offset >= logStart && !erased.has(offset))
 }
 
-function omitExpired(scan: Scan): void {
-  if (scan.omitsExpired !== true) retain(scan, ({ hasExpired }) => !hasExpired)
+function* omitExpired(scan: Scan): Steps {
+  if (scan.omitsExpired !== true) yield* retain(scan, ({ hasExpired }) => !hasExpired)
   scan.omitsExpired = true
 }
 
-function retain(scan: Scan, isKept: (letter: IndexedLetter) => boolean): void {
+function* retain(scan: Scan, isKept: (letter: IndexedLetter) => boolean): Steps {
+  const kept = new Map<string, IndexedLetter[]>()
   for (const [source, letters] of scan.letters) {
-    const left = letters.filter(isKept)
-    if (left.length === 0) scan.letters.delete(source)
-    else if (left.length < letters.length) scan.letters.set(source, left)
+    const left: IndexedLetter[] = []
+    for (let start = 0; start < letters.length; start += RETAINED_AT_ONCE) {
+      yield RETAINED_AT_ONCE
+      left.push(...letters.slice(start, start + RETAINED_AT_ONCE).filter(isKept))
+    }
+    if (left.length > 0) kept.set(source, left.length < letters.length ? left : letters)
   }
+  scan.letters = kept
 }
 
 function letterCount({ letters }: Scan): number {

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { DeadLetterIndex, LetterView } from './dead-letter-index.js'
 
@@ -12,5 +13,11 @@ export async function failedOffsets(
   const views: LetterView[] = []
   letters.prune()
   for (const topic of letters.topicsOf(partition)) views.push(...(await letters.update(topic)))
-  return letters.lettersOf(views, partition).map(({ originalOffset }) => originalOffset)
+  const task = new Task('dead-letter index', { owner: partition.topic })
+  const offsets: number[] = []
+  for (const { originalOffset } of letters.lettersOf(views, partition)) {
+    if (task.isDue()) await task.yield()
+    offsets.push(originalOffset)
+  }
+  return offsets
 }

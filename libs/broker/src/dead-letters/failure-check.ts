@@ -8,6 +8,7 @@ import {
   type OutcomeSequence,
   type StoredRecord,
 } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
 import { type ConsumerInfo, isOrReplaces } from '@sluice/metadata'
 import type { LeaseRange } from '@sluice/partition'
 import { confirmConsumer } from '../delivery/consumer-state.js'
@@ -26,7 +27,7 @@ const JUDGED_MAX = 2000
 export interface CheckResult {
   readonly stale: readonly IndexedLetter[]
   /** The offsets of the jobs that have a dead letter, and may be unfinished. */
-  readonly open: readonly number[]
+  readonly open: ReadonlySet<number>
   /** The lowest sequence number of a failure that has a dead letter, or infinity. */
   readonly liveFrom: OutcomeSequence
   /** False if the check must be repeated. */
@@ -54,7 +55,7 @@ export class FailureCheck {
   }
 
   /** @param all the dead letters of the partition @throws BrokerError; any error of the database */
-  async run(all: readonly IndexedLetter[], signal: AbortSignal): Promise<CheckResult> {
+  async run(all: Iterable<IndexedLetter>, task: Task): Promise<CheckResult> {
     const { source, reader } = this.#parts
     const { id, topic, leases } = this.consumer
     // After a split, each successor sees all dead letters, and its filter hides the jobs of the others.
@@ -67,47 +68,69 @@ export class FailureCheck {
       )
     }
     const stale: IndexedLetter[] = []
-    const newest = new Map<number, IndexedLetter>()
-    const own = all.filter((letter) => isOrReplaces(this.consumer, letter.consumerId))
-    for (const letter of own)
-      if (letter.attemptAt >= (newest.get(letter.originalOffset)?.attemptAt ?? 0))
-        newest.set(letter.originalOffset, letter)
+    const { own, newest, unmatched } = await this.#sort(all, task)
     // A deposed leader would take the dead letters of later failures for stale.
     await confirmConsumer(this.#leader, id)
     const verdicts = new LetterVerdicts(this.#leader, reader, id, leases!)
-    const unmatched = new Map(newest)
-    const isUnblocked = await this.#unblock(verdicts, unmatched)
-    const liveFrom = await this.#dropFailures(unmatched, signal)
+    const isUnblocked = await this.#unblock(verdicts, unmatched, task)
+    const liveFrom = await this.#dropFailures(unmatched, task)
     let isComplete = !isUnblocked
     let judgedCount = 0
     const staleJobs = new Set<number>()
-    const open: number[] = []
+    const open = new Set<number>()
     for (const letter of unmatched.values()) {
+      if (task.isDue()) await task.yield()
       if (!isOwned(letter)) continue
-      signal.throwIfAborted()
-      const outcome = judgedCount < JUDGED_MAX ? await this.#judge(verdicts, letter) : 'open'
-      if (outcome === 'open') open.push(letter.originalOffset)
+      const outcome = judgedCount < JUDGED_MAX ? await this.#judge(verdicts, letter, task) : 'open'
+      if (outcome === 'open') open.add(letter.originalOffset)
       if (outcome === 'stale') staleJobs.add(letter.originalOffset)
       if (outcome === 'repeat') isComplete = false
       if (outcome === 'stale' || outcome === 'repeat') judgedCount++
     }
-    for (const letter of own.filter(isOwned)) {
+    for (const letter of own) {
+      if (task.isDue()) await task.yield()
       const last = newest.get(letter.originalOffset)!
       if (!staleJobs.has(letter.originalOffset) && letter.attemptAt === last.attemptAt) continue
-      signal.throwIfAborted()
-      if (letter === last || (await this.#recordOf(verdicts, letter)) !== undefined) stale.push(letter)
+      if (!isOwned(letter)) continue
+      if (letter === last || (await this.#recordOf(verdicts, letter, task)) !== undefined) stale.push(letter)
     }
     await confirmConsumer(this.#leader, id)
     return { stale, open, liveFrom, isComplete: isComplete && judgedCount < JUDGED_MAX }
   }
 
+  /** Finds the consumer's dead letters. Both maps have the newest one of each job, by the job's offset. */
+  async #sort(
+    all: Iterable<IndexedLetter>,
+    task: Task,
+  ): Promise<
+    { readonly own: readonly IndexedLetter[] } & Record<'newest' | 'unmatched', Map<number, IndexedLetter>>
+  > {
+    const own: IndexedLetter[] = []
+    const [newest, unmatched] = [new Map<number, IndexedLetter>(), new Map<number, IndexedLetter>()]
+    for (const letter of all) {
+      if (task.isDue()) await task.yield()
+      if (!isOrReplaces(this.consumer, letter.consumerId)) continue
+      own.push(letter)
+      if (letter.attemptAt < (newest.get(letter.originalOffset)?.attemptAt ?? 0)) continue
+      newest.set(letter.originalOffset, letter)
+      unmatched.set(letter.originalOffset, letter)
+    }
+    return { own, newest, unmatched }
+  }
+
   /** Finishes the parked jobs that have no dead letter, and takes the others out of `unmatched`. Returns false if all have one. */
-  async #unblock(verdicts: LetterVerdicts, unmatched: Map<number, IndexedLetter>): Promise<boolean> {
+  async #unblock(
+    verdicts: LetterVerdicts,
+    unmatched: Map<number, IndexedLetter>,
+    task: Task,
+  ): Promise<boolean> {
     const letters = []
-    for (const { from, to, deliveredAt } of this.#parked)
+    for (const { from, to, deliveredAt } of this.#parked) {
+      if (task.isDue(to - from)) await task.yield()
       for (let offset = from; offset < to; offset++)
         if (!unmatched.delete(offset) && letters.length < PAGE_COUNT)
           letters.push({ offset, attemptAt: deliveredAt.at(-1) ?? 0 })
+    }
     if (letters.length === 0) return false
     await verdicts.resolve({ action: 'unblock', letters })
     await verdicts.resolve({ action: 'drop', letters })
@@ -115,12 +138,12 @@ export class FailureCheck {
   }
 
   /** Drops the failures that have no dead letter, and takes the others out of `unmatched`. Returns `liveFrom`. */
-  async #dropFailures(unmatched: Map<number, IndexedLetter>, signal: AbortSignal): Promise<OutcomeSequence> {
+  async #dropFailures(unmatched: Map<number, IndexedLetter>, task: Task): Promise<OutcomeSequence> {
     const [leader, consumerId] = [this.#leader, this.consumer.id]
     const outcomes = new OutcomeReads(leader, consumerId)
     let liveFrom = OUTCOME_SEQUENCES_END
     for (let from = 0; from < Infinity;) {
-      signal.throwIfAborted()
+      if (task.isDue(PAGE_COUNT)) await task.yield()
       await outcomes.withLogged({ from, states: ['failed'], countMax: PAGE_COUNT }, (page, leases) => {
         const gone: number[] = []
         for (const { offset, sequence } of page.outcomes) {
@@ -146,10 +169,15 @@ export class FailureCheck {
   }
 
   /** Reads a dead letter, unless another message has its original's offset, as after a forced recovery or a restore. */
-  async #recordOf(verdicts: LetterVerdicts, letter: IndexedLetter): Promise<StoredRecord | undefined> {
+  async #recordOf(
+    verdicts: LetterVerdicts,
+    letter: IndexedLetter,
+    task: Task,
+  ): Promise<StoredRecord | undefined> {
     const job = { offset: letter.originalOffset, attemptAt: 0 }
     const timestamp = await verdicts.judge(job, (verdict) => verdict.timestamp)
-    const record = timestamp === undefined ? undefined : await this.#parts.letters.read(letter)
+    const record =
+      timestamp === undefined ? undefined : (await this.#parts.letters.read([letter], task)).get(letter)
     if (record === undefined || Math.max(record.timestamp, 0) === timestamp) return record
     // Such a topic replaces the original's timestamp.
     const { hasLogAppendTime } = replicaRulesOf(this.#parts.source.state, letter.partition.topic)
@@ -180,6 +208,7 @@ export class FailureCheck {
   async #judge(
     verdicts: LetterVerdicts,
     letter: IndexedLetter,
+    task: Task,
   ): Promise<'open' | 'stale' | 'repeat' | 'unchanged'> {
     const [leader, consumerId] = [this.#leader, this.consumer.id]
     const { originalOffset: offset, attemptAt: startedAt } = letter
@@ -189,7 +218,7 @@ export class FailureCheck {
     if (offset >= leases.cursor && !leases.isCancelled(offset)) return 'open'
     const first = await verdicts.judge(job, (verdict) => verdict)
     if (first.kind === 'open' || first.lease !== undefined) return 'open'
-    const record = first.kind === 'failed' ? undefined : await this.#recordOf(verdicts, letter)
+    const record = first.kind === 'failed' ? undefined : await this.#recordOf(verdicts, letter, task)
     if (record === undefined) return 'unchanged'
     if (first.kind === 'stale' || (await this.#isStaleInPredecessor(letter))) return 'stale'
     await verdicts.judge(job, async ({ kind, timestamp }) => {

@@ -1,5 +1,6 @@
 import type { ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
 import { FilterMatcher, type LeaseTerms, requireFeature } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import {
   CONSUMER_LEASE_BYTES_MAX,
   isFailure,
@@ -17,6 +18,7 @@ import type { PartitionReader } from '../delivery/partition-reader.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkRemovable, pagesAround } from '../replica/removable-outcomes.js'
 import { OutcomeReads } from '../jobs/outcome-reads.js'
+import { tallyRetry } from '../jobs/retry-tallies.js'
 
 type Letter = ResolveFailuresRequest['letters'][number]
 type Terms = Pick<LeaseTerms, 'order' | 'keyRateLimit' | 'deliveriesMax' | 'filter'>
@@ -55,6 +57,11 @@ export class LetterVerdicts {
     this.#terms = terms
     this.#messages = new JobMessages(leader.replica, reader, terms.filter && new FilterMatcher(terms.filter))
     this.#outcomes = new OutcomeReads(leader, consumerId)
+  }
+
+  /** Announces the ascending offsets of the next calls of `judge`, so that they share reads from the database. */
+  expect(offsets: readonly number[]): void {
+    this.#outcomes.expect(offsets)
   }
 
   /** Calls `use` in the same turn of the event loop in which the verdict holds for the proposed state. */
@@ -111,28 +118,33 @@ export class LetterVerdicts {
 
   /** @param check is called in the same turn of the event loop as each proposal, and throws to prevent it */
   async resolve(
-    { action, letters, reportsReplays }: Omit<ResolveFailuresRequest, 'consumerId'>,
+    { action, letters, reportsReplays, tallyId }: Omit<ResolveFailuresRequest, 'consumerId'>,
     check?: () => void,
   ): Promise<readonly ResolvedFailure[]> {
-    if (action !== 'check') await checkRemovable(this.#leader.replica, this.#consumerId, pagesAround(letters))
+    const { replica } = this.#leader
+    const task = new Task('resolution of dead letters', { owner: replica.info.topic })
+    const ascending = letters.toSorted((a, b) => a.offset - b.offset)
+    if (action !== 'check') await checkRemovable(replica, this.#consumerId, pagesAround(ascending))
     await confirmConsumer(this.#leader, this.#consumerId)
     const proposals: Promise<unknown>[] = []
-    const propose = (decided: Promise<unknown>): void => {
-      // A failure is reported below.
-      decided.catch(() => undefined)
-      proposals.push(decided)
+    const outcomes = new Map<Letter, ResolvedFailure>()
+    this.expect(ascending.map(({ offset }) => offset))
+    for (const letter of ascending) {
+      if (task.isDue()) await task.yield()
+      const propose = (decided: Promise<unknown>): void => {
+        // A failure is reported below.
+        decided.catch(() => undefined)
+        proposals.push(tallyRetry(this.#leader, { tallyId, offset: letter.offset }, decided))
+      }
+      const outcome = await this.judge(letter, (verdict) => {
+        check?.()
+        if (reportsReplays === true && this.#awaitsReplay(letter, verdict)) return 'replayed'
+        return this.#resolve(action, letter, verdict, propose)
+      })
+      outcomes.set(letter, outcome)
     }
-    const outcomes: ResolvedFailure[] = []
-    for (const letter of letters)
-      outcomes.push(
-        await this.judge(letter, (verdict) => {
-          check?.()
-          if (reportsReplays === true && this.#awaitsReplay(letter, verdict)) return 'replayed'
-          return this.#resolve(action, letter, verdict, propose)
-        }),
-      )
     await Promise.all([...proposals, confirmConsumer(this.#leader, this.#consumerId)])
-    return outcomes
+    return letters.map((letter) => outcomes.get(letter)!)
   }
 
   /** Returns true if a job waits, but not with the fresh lease that a redrive would have given it. */

@@ -9,7 +9,7 @@ import type { PartitionLeader } from '../replica/partition-replica.js'
 export class OpenFailures {
   readonly #leader: PartitionLeader
   /** For all consumers together, so that it also covers one that is taking over. */
-  #offsets: ReadonlySet<number> = new Set()
+  #offsets: readonly ReadonlySet<number>[] = []
   /** Any job before this offset may be one, until a check has run since the election or the last seek. */
   #uncheckedTo: number
   #seekCount = 0
@@ -29,11 +29,11 @@ export class OpenFailures {
   }
 
   get isEmpty(): boolean {
-    return this.#offsets.size === 0 && this.#uncheckedTo === 0
+    return this.#offsets.length === 0 && this.#uncheckedTo === 0
   }
 
   has(offset: number): boolean {
-    return this.#offsets.has(offset)
+    return this.#offsets.some((offsets) => offsets.has(offset))
   }
 
   isUnchecked(offset: number): boolean {
@@ -48,13 +48,13 @@ export class OpenFailures {
   }
 
   /** Returns the function that records what the check has found, by consumer id. */
-  beginCheck(consumerIds: readonly number[]): (found: ReadonlyMap<number, readonly number[]>) => void {
+  beginCheck(consumerIds: readonly number[]): (found: ReadonlyMap<number, ReadonlySet<number>>) => void {
     const { consumers, appendTime } = this.#leader.replica
     const seekCount = this.#seekCount
     const progress = consumerIds.map((id) => [id, progressOf(consumers.leases(id))] as const)
     return (found) => {
-      this.#offsets = new Set([...found.values()].flat())
-      this.#progress = new Map(progress.filter(([id]) => found.get(id)!.length > 0))
+      this.#offsets = [...found.values()].filter(({ size }) => size > 0)
+      this.#progress = new Map(progress.filter(([id]) => found.get(id)!.size > 0))
       this.#checkedAt = appendTime
       if (seekCount === this.#seekCount) this.#uncheckedTo = 0
     }

@@ -1,4 +1,9 @@
-import type { FoundLetter, JobRequest, ResolvedFailure, ResolveFailuresRequest } from '@sluice/contracts'
+import type {
+  FindLettersRequest,
+  FoundLetter,
+  ResolvedFailure,
+  ResolveFailuresRequest,
+} from '@sluice/contracts'
 import {
   BrokerError,
   FIRST_OUTCOME_SEQUENCE,
@@ -7,15 +12,14 @@ import {
   OUTCOME_SEQUENCES_END,
   type OutcomeSequence,
 } from '@sluice/domain'
-import { endedWithin } from '@sluice/foundation'
+import { endedWithin, Task, type WorkKind } from '@sluice/foundation'
 import { activeTermsOf, type ConsumerInfo, isReplaced } from '@sluice/metadata'
 import type { ConsumerLeases } from '@sluice/partition'
 import { LetterVerdicts } from './letter-verdicts.js'
-import { PACES } from '../paces.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { isSparse, type LetterView } from './dead-letter-index.js'
 import { FailureCheck } from './failure-check.js'
-import { type FailureLettersParts, findLetter } from './failure-letters.js'
+import { type FailureLettersParts, findLetters } from './failure-letters.js'
 import { OpenFailures } from './open-failures.js'
 import { removeStale, type StaleLetterParts } from './stale-letters.js'
 
@@ -26,6 +30,8 @@ type StoredFailuresParts = FailureLettersParts &
     readonly checkMs: number
   }
 
+/** A check reads all stored failures of one partition. */
+const FAILURE_CHECK: WorkKind = { name: 'check of failures', percent: 10, pauseMsMax: 60_000 }
 /** How long a seek or a takeover waits for a check, which a slow or unavailable dead-letter topic delays. */
 const CHECK_WAIT_MS = 2000
 /** One check removes the stale dead letters, and the next confirms that. */
@@ -72,8 +78,12 @@ export class StoredFailures {
   }
 
   /** @throws BrokerError */
-  letterOf(leader: PartitionLeader, job: JobRequest, terms: LeaseTerms): Promise<FoundLetter | undefined> {
-    return findLetter(this.#parts, leader, job, terms)
+  lettersOf(
+    leader: PartitionLeader,
+    request: FindLettersRequest,
+    terms: LeaseTerms,
+  ): Promise<readonly (FoundLetter | null)[]> {
+    return findLetters(this.#parts, leader, request, terms)
   }
 
   /** @throws BrokerError OVERLOADED for a redrive to a group that another is taking over, and may have copied already */
@@ -196,41 +206,46 @@ export class StoredFailures {
   async #check(signal: AbortSignal): Promise<void> {
     if (signal.aborted) return
     const { letters, source, clock, checkMs } = this.#parts
+    const round = new Task(FAILURE_CHECK.name)
     if (clock.monotonic() >= this.#sweepAtMs) {
       this.#sweepAtMs = clock.monotonic() + checkMs
-      await this.#sweep()
+      await this.#sweep(round)
     }
     for (const leader of this.#pending) if (!leader.isCurrent) this.#pending.delete(leader)
     const due = [...this.#pending].filter((leader) => this.#termOf(leader).pausedUntilMs <= clock.monotonic())
     if (due.length === 0) return
-    const prepared = due.map((leader) => this.#prepare(leader))
+    const prepared = []
+    for (const leader of due) {
+      if (round.isDue()) await round.yield()
+      prepared.push(this.#prepare(leader))
+    }
     await source.refresh()
     const updates = new Map<string, Promise<readonly LetterView[]>>()
     for (const [i, leader] of due.entries()) {
-      const startedMs = clock.monotonic()
+      const task = new Task(FAILURE_CHECK, { owner: leader.replica.info.groupId, signal, clock })
       try {
         const views: LetterView[] = []
         for (const topic of letters.topicsOf(leader.replica.info)) {
           if (!updates.has(topic.name)) updates.set(topic.name, letters.update(topic, signal))
           views.push(...(await updates.get(topic.name)!))
         }
-        await prepared[i]!(views, signal)
+        await prepared[i]!(views, task)
       } catch (error) {
         // The partition stays pending.
         if (!(error instanceof BrokerError)) throw error
       } finally {
-        const pauseMs = PACES.failureCheck.pauseMsAfter(clock.monotonic() - startedMs)
-        this.#terms.get(leader)!.pausedUntilMs = clock.monotonic() + pauseMs
+        this.#terms.get(leader)!.pausedUntilMs = clock.monotonic() + task.pauseMs
       }
     }
   }
 
   /** Finds the partitions whose dead letters or failures have changed. */
-  async #sweep(): Promise<void> {
+  async #sweep(task: Task): Promise<void> {
     const { letters, replicas } = this.#parts
     letters.prune()
     const hasChanged = letters.changeDetector()
     for (const replica of [...replicas.values()]) {
+      if (task.isDue()) await task.yield()
       if (!replica.isLeading || !hasFeature(replica.featureLevel, 'storedFailures')) continue
       const [leader, consumers] = [replica.leader(), this.#consumersOf(replica)]
       if (consumers.length === 0 || this.#pending.has(leader)) continue
@@ -249,7 +264,7 @@ export class StoredFailures {
   }
 
   /** Samples a partition's failures, and returns the function that checks them against the dead letters. */
-  #prepare(leader: PartitionLeader): (views: readonly LetterView[], signal: AbortSignal) => Promise<void> {
+  #prepare(leader: PartitionLeader): (views: readonly LetterView[], task: Task) => Promise<void> {
     const { replica } = leader
     const term = this.#termOf(leader)
     const { reopenCount } = term
@@ -259,13 +274,13 @@ export class StoredFailures {
       failures: failuresOf(replica.consumers.leases(consumer.id)),
     }))
     const recordOpen = term.open.beginCheck(checks.map(({ check }) => check.consumer.id))
-    return async (views, signal) => {
-      const open = new Map<number, readonly number[]>()
-      const letters = this.#parts.letters.lettersOf(views, replica.info)
+    return async (views, task) => {
+      const open = new Map<number, ReadonlySet<number>>()
       const checked: Checked = { views, reopenCount, owners, consumers: new Map(), hasStale: false }
       let isComplete = true
       for (const { check, failures } of checks) {
-        const { stale, liveFrom, ...result } = await check.run(letters, signal)
+        const letters = this.#parts.letters.lettersOf(views, replica.info)
+        const { stale, liveFrom, ...result } = await check.run(letters, task)
         for (const view of views) await removeStale(this.#parts, view, stale)
         checked.consumers.set(check.consumer.id, { liveFrom, failures, hasStale: stale.length > 0 })
         open.set(check.consumer.id, result.open)

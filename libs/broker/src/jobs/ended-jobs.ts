@@ -1,7 +1,7 @@
 import type { FilterMatcher } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
 import type { ConsumerLeases, JobStatus } from '@sluice/partition'
 import type { JobMessages } from '../delivery/job-messages.js'
-import { readEndOf } from './job-report.js'
 import type { OutcomeReads } from './outcome-reads.js'
 
 /** The work of one call. */
@@ -20,6 +20,7 @@ interface EndedJobs {
 interface Reads {
   readonly messages: JobMessages
   readonly outcomes: OutcomeReads
+  readonly task: Task
   /** Selects the failures. Every cancellation is returned, because a later group can have a wider filter. */
   readonly matcher: FilterMatcher | undefined
 }
@@ -29,7 +30,7 @@ interface Reads {
  * @param leases is used only before the first `await`
  */
 export async function endedJobs(
-  { messages, outcomes, matcher }: Reads,
+  { messages, outcomes, task, matcher }: Reads,
   leases: ConsumerLeases,
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<EndedJobs> {
@@ -47,12 +48,12 @@ export async function endedJobs(
   const loadCount = (): number => messages.loadCount + outcomes.loadCount
   const loadsMax = loadCount() + READ.loadsMax
   const jobs: EndedJob[] = []
+  outcomes.expect(offsets)
   for (const [place, offset] of offsets.entries()) {
+    if (task.isDue()) await task.yield()
     if (place === READ.countMax || loadCount() >= loadsMax) return { jobs, to: offset }
-    const status = await outcomes.withStatus(
-      { offset, to: readEndOf(offsets, place) },
-      await messages.read(offset),
-      (statusOf) => statusOf({}),
+    const status = await outcomes.withStatus({ offset }, await messages.read(offset), (statusOf) =>
+      statusOf({}),
     )
     // A cancellation outlasts a message that compaction has removed.
     if (cancelled.has(offset)) jobs.push({ ...status, state: 'cancelled', offset })

@@ -1,6 +1,6 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { compareRanks, type FinishRank } from '@sluice/domain'
-import { nextTurn } from '@sluice/foundation'
+import type { Task } from '@sluice/foundation'
 import { type ConsumerLeases, type FinalState, isFailed } from '@sluice/partition'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { OutcomeReads } from './outcome-reads.js'
@@ -55,7 +55,7 @@ export class FinishRanking {
   }
 
   /** Calls must not overlap. */
-  async page({ consumerId, before, limit, workDivisor }: RankJobsRequest): Promise<RankedJobs> {
+  async page({ consumerId, before, limit, workDivisor }: RankJobsRequest, task: Task): Promise<RankedJobs> {
     this.#before = before
     this.#add([])
     const workMax = this.work + 1 / workDivisor
@@ -70,9 +70,9 @@ export class FinishRanking {
       range.from =
         range.state === 'leases'
           ? this.#readLeases(consumerId, range.from, countMax)
-          : await this.#readOutcomes(outcomes, { ...range, states: [range.state], countMax })
+          : await this.#readOutcomes(outcomes, { ...range, states: [range.state], countMax }, task)
       if (range.from >= range.to) this.#unread.shift()
-      await nextTurn()
+      if (task.isDue()) await task.yield()
     }
     const ranks = this.#ranks.slice(0, limit).filter((rank) => this.#isSettled(rank))
     if (ranks.length === limit) return { ranks, next: ranks.at(-1) }
@@ -86,9 +86,14 @@ export class FinishRanking {
   }
 
   /** Like the next method, it returns the offset at which to continue. */
-  async #readOutcomes(reads: OutcomeReads, query: Parameters<OutcomeReads['page']>[0]): Promise<number> {
+  async #readOutcomes(
+    reads: OutcomeReads,
+    query: Parameters<OutcomeReads['page']>[0],
+    task: Task,
+  ): Promise<number> {
     const { loadCount } = reads
     const { outcomes, next } = await reads.page(query)
+    if (task.isDue(outcomes.length)) await task.yield()
     this.work += (outcomes.length + 1) / WORK.examinedMax + (reads.loadCount - loadCount) / WORK.loadsMax
     this.#add(outcomes.map(({ at, offset }) => [at, offset]))
     return next

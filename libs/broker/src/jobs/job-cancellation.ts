@@ -1,5 +1,6 @@
 import type { CancelledJobs, CancelRangeRequest } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
 import {
   type ConsumerLeases,
   type JobMessage,
@@ -52,19 +53,21 @@ export async function cancelRange(
   leader: PartitionLeader,
   messages: JobMessages,
   { from, to, isDryRun, ...selection }: CancelRangeRequest,
+  task: Task,
 ): Promise<CancelledJobs> {
   const { consumerId } = selection
   requireFeature(leader.replica.featureLevel, 'bulkCancel', 'Cancelling the jobs of a key')
   await confirmAll(leader)
   if (!isDryRun) await awaitOutcomeRoom(leader, consumerId, 'acknowledge')
   const end = Math.min(to, leader.replica.nextOffset)
-  const scan = new JobScan(leader, messages, { ...selection, workDivisor: SLICE.workDivisor })
+  const scan = new JobScan(leader, messages, { ...selection, workDivisor: SLICE.workDivisor }, task)
   const jobs: FoundJob[] = []
   const next = await scan.forEach(
     from,
     end,
     (job) => (isDryRun || jobs.length < SLICE.jobsMax) && jobs.push(job) > 0,
   )
+  if (task.isDue(jobs.length)) await task.yield()
   const states =
     isDryRun || jobs.length === 0
       ? jobs.map(({ status }) => (isListed(status.state, ['active']) ? 'cancelling' : 'cancelled'))

@@ -1,7 +1,8 @@
 import type { CountJobsRequest, JobCount, JobCounts } from '@sluice/contracts'
+import type { Task } from '@sluice/foundation'
 import { erasedOf } from '@sluice/metadata'
 import type { FinalState } from '@sluice/partition'
-import { confirmedLeases } from '../delivery/consumer-state.js'
+import { confirmConsumer } from '../delivery/consumer-state.js'
 import { COUNTED_MATCHES_MAX } from '../delivery/filtered-backlog.js'
 import type { JobMessages } from '../delivery/job-messages.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
@@ -10,14 +11,17 @@ import { JobScan } from './job-scan.js'
 import { OutcomeReads } from './outcome-reads.js'
 
 /** Counting the stored outcomes of a state ends at either limit. */
-const COUNTED = { outcomesMax: 1000, pagesMax: 4 } as const
+const COUNTED = { outcomesMax: 1000, pagesMax: 5 } as const
 
 /** Counts a consumer's jobs from its cursor and leases, and from a bounded number of stored outcomes. */
 export async function countJobs(
   leader: PartitionLeader,
   { consumerId, isSparse }: CountJobsRequest,
+  task: Task,
 ): Promise<JobCounts> {
-  const leases = await confirmedLeases(leader, consumerId)
+  await confirmConsumer(leader, consumerId)
+  if (task.isDue()) await task.yield()
+  const leases = leader.replica.consumers.leases(consumerId)
   const { nextOffset, stableOffset, committed, info } = leader.replica
   const hasGaps = (from: number, to: number): boolean =>
     from < to &&
@@ -39,9 +43,9 @@ export async function countJobs(
 
   const outcomes = new OutcomeReads(leader, consumerId)
   const keptTo = outcomeLog?.summary.keptTo ?? 0
-  const completed = await storedOffsets(outcomes, 'completed', keptTo > cursor ? keptTo : ackedFrom)
-  const failed = await storedOffsets(outcomes, 'failed', Infinity)
-  const cancelled = await storedOffsets(outcomes, 'cancelled', cancelledFrom)
+  const completed = await storedOffsets(outcomes, task, 'completed', keptTo > cursor ? keptTo : ackedFrom)
+  const failed = await storedOffsets(outcomes, task, 'failed', Infinity)
+  const cancelled = await storedOffsets(outcomes, task, 'cancelled', cancelledFrom)
   const countAcked = ({ offsets }: Stored): number =>
     offsets.filter((one) => ackedFrom <= one && one < cursor).length
   const others =
@@ -79,12 +83,13 @@ export async function countFilteredJobs(
   leader: PartitionLeader,
   messages: JobMessages,
   request: CountJobsRequest,
+  task: Task,
 ): Promise<JobCounts> {
-  const counts = await countJobs(leader, request)
+  const counts = await countJobs(leader, request, task)
   const { nextOffset, stableOffset } = leader.replica
   const scan = async (state: 'waiting' | 'completed', end: number): Promise<JobCount> => {
     let count = 0
-    const jobs = new JobScan(leader, messages, { consumerId: request.consumerId, states: [state] })
+    const jobs = new JobScan(leader, messages, { consumerId: request.consumerId, states: [state] }, task)
     const next = await jobs.forEach(0, stableOffset, () => ++count <= COUNTED_MATCHES_MAX)
     return { count, accuracy: next >= end ? 'exact' : 'at_least' }
   }
@@ -107,7 +112,12 @@ function countOf({ offsets, isComplete }: Stored, inferredCount: number): JobCou
   return { count: offsets.length + inferredCount, accuracy: isComplete ? 'exact' : 'at_least' }
 }
 
-async function storedOffsets(outcomes: OutcomeReads, state: FinalState, to: number): Promise<Stored> {
+async function storedOffsets(
+  outcomes: OutcomeReads,
+  task: Task,
+  state: FinalState,
+  to: number,
+): Promise<Stored> {
   const offsets: number[] = []
   let from = 0
   for (
@@ -115,6 +125,7 @@ async function storedOffsets(outcomes: OutcomeReads, state: FinalState, to: numb
     from < to && pages < COUNTED.pagesMax && offsets.length < COUNTED.outcomesMax;
     pages++
   ) {
+    if (task.isDue()) await task.yield()
     const page = await outcomes.page({
       from,
       to,

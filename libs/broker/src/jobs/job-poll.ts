@@ -1,14 +1,16 @@
 import type { ChangedJob, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Clock, systemClock } from '@sluice/foundation'
+import { type Clock, systemClock, type Task } from '@sluice/foundation'
 import { type ConsumerLeases, jobStatusOf } from '@sluice/partition'
 import { confirmAll } from '../delivery/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import type { JobMessages } from '../delivery/job-messages.js'
 import { OutcomeReads } from './outcome-reads.js'
-import { reportOf, readEndOf, RESPONSE_LIMITS, sizeOf, versionOf } from './job-report.js'
+import { reportOf, RESPONSE_LIMITS, sizeOf, versionOf } from './job-report.js'
 
 const JOBS_MAX = 10_000
+/** A client that awaits a result must not wait for the scheduler. */
+const UNSLICED_JOBS_MAX = 64
 const UNFINISHED = new Set(['waiting', 'active', 'retrying', 'cancelling'])
 /** No consumer has this id, so its cursor is at the start of the partition. */
 const NO_CONSUMER = -1
@@ -19,6 +21,7 @@ export class JobPoll {
   readonly #messages: JobMessages
   readonly #outcomes: OutcomeReads
   readonly #request: JobStatusRequest
+  readonly #task: Task
   readonly #consumerId: number
   /** The positions in the request, by offset. */
   readonly #indexes = new Map<number, number[]>()
@@ -28,12 +31,13 @@ export class JobPoll {
   #expiresAt = Infinity
   #wake: (() => void) | undefined
 
-  constructor(leader: PartitionLeader, messages: JobMessages, request: JobStatusRequest) {
+  constructor(leader: PartitionLeader, messages: JobMessages, request: JobStatusRequest, task: Task) {
     if (request.jobs.length > JOBS_MAX)
       throw new BrokerError('INVALID_REQUEST', `a status request can name at most ${JOBS_MAX} jobs`)
     this.#leader = leader
     this.#messages = messages
     this.#request = request
+    this.#task = task
     this.#consumerId = request.consumerId ?? NO_CONSUMER
     this.#outcomes = new OutcomeReads(leader, this.#consumerId)
     for (const [index, { offset }] of request.jobs.entries()) {
@@ -78,20 +82,18 @@ export class JobPoll {
     const loadsMax = loadCount() + RESPONSE_LIMITS.loadsMax
     const offsets = [...this.#unchecked].sort((a, b) => a - b)
     let bytes = 0
+    this.#outcomes.expect(offsets)
     for (const [place, offset] of offsets.entries()) {
+      if (place >= UNSLICED_JOBS_MAX && this.#task.isDue()) await this.#task.yield()
       this.#unchecked.delete(offset)
       if (this.#isUnchanged(offset)) continue
       const message = await this.#messages.readWithOpen(offset)
       const isRejected = message === undefined && this.#messages.isRejected(offset)
       const indexes = this.#indexes.get(offset)!
-      const statuses = await this.#outcomes.withStatus(
-        { offset, to: readEndOf(offsets, place) },
-        message,
-        (statusOf) => {
-          this.#leasesFor(offset)
-          return indexes.map((index) => statusOf(this.#request.jobs[index]!))
-        },
-      )
+      const statuses = await this.#outcomes.withStatus({ offset }, message, (statusOf) => {
+        this.#leasesFor(offset)
+        return indexes.map((index) => statusOf(this.#request.jobs[index]!))
+      })
       for (const [i, index] of indexes.entries()) {
         if (versionOf(statuses[i]!) === this.#request.jobs[index]!.version) continue
         const job = { ...reportOf(offset, statuses[i]!, message), ...(isRejected && { isRejected }) }

@@ -35,14 +35,3 @@ export function sizeOf(report: JobReport): number {
     200,
   )
 }
-
-/** Offsets that are at most this far apart share a read of outcomes, up to a number of them. */
-const SHARED_READ = { gapMax: 8, countMax: 256 } as const
-
-/** Returns the end of the read for the job at `place` in a list of ascending offsets. */
-export function readEndOf(offsets: readonly number[], place: number): number {
-  const end = Math.min(place + SHARED_READ.countMax, offsets.length)
-  let last = place
-  while (last + 1 < end && offsets[last + 1]! - offsets[last]! <= SHARED_READ.gapMax) last++
-  return offsets[last]! + 1
-}

@@ -9,13 +9,13 @@ import {
   SearchMatcher,
   wasDelayedBefore,
 } from '@sluice/domain'
-import { nextTurn } from '@sluice/foundation'
+import type { Task } from '@sluice/foundation'
 import { FINAL_STATES, type JobStatus, jobStatusOf } from '@sluice/partition'
 import { timestampIn } from '../delivery/batch-timestamps.js'
 import type { JobMessages, KeyedMessage } from '../delivery/job-messages.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { candidatesOf, isListed } from './job-candidates.js'
-import { readEndOf, reportOf, RESPONSE_LIMITS, sizeOf } from './job-report.js'
+import { reportOf, RESPONSE_LIMITS, sizeOf } from './job-report.js'
 import { OutcomeReads } from './outcome-reads.js'
 
 const LISTED_MAX = 1000
@@ -24,8 +24,6 @@ export const EXAMINED_MAX = 50_000
 /** It also ends after searching messages of this total size. */
 const SEARCHED_BYTES_MAX = 4 * 1024 * 1024
 const CANDIDATES_AT_ONCE = 2048
-/** A list yields to the event loop after this share of its work, because the scans of its partitions may share a broker. */
-const TURN = { share: 1 / 32, workMin: 1 / 2000 } as const
 
 type Filter = Omit<ScanJobsRequest, 'from' | 'limit' | 'isReversed'>
 
@@ -41,6 +39,7 @@ export class JobScan {
   readonly #messages: JobMessages
   readonly #outcomes: OutcomeReads
   readonly #filter: Filter
+  readonly #task: Task
   readonly #key: Buffer | undefined
   readonly #search: SearchMatcher | undefined
   readonly #workMax: number
@@ -49,14 +48,13 @@ export class JobScan {
   readonly #needsMatch: boolean
   #examinedCount = 0
   #searchedBytes = 0
-  #workPerTurn: number = TURN.share
-  #workAtYield = 0
 
-  constructor(leader: PartitionLeader, messages: JobMessages, filter: Filter) {
+  constructor(leader: PartitionLeader, messages: JobMessages, filter: Filter, task: Task) {
     this.#leader = leader
     this.#messages = messages
     this.#outcomes = new OutcomeReads(leader, filter.consumerId)
     this.#filter = filter
+    this.#task = task
     this.#key = filter.key === undefined ? undefined : Buffer.from(filter.key)
     this.#search = searchesContent(filter) ? new SearchMatcher(filter) : undefined
     this.#workMax = 1 / (filter.workDivisor ?? 1)
@@ -65,7 +63,6 @@ export class JobScan {
   }
 
   async page({ from, limit, isReversed }: ScanJobsRequest): Promise<JobPage> {
-    this.#workPerTurn = Math.max(this.#workMax * TURN.share, TURN.workMin)
     const end = this.#leader.replica.nextOffset
     const countMax = Math.min(limit, LISTED_MAX)
     const { jobs, next } = await (isReversed === true
@@ -85,22 +82,25 @@ export class JobScan {
   async forEach(from: number, to: number, visit: (job: FoundJob) => boolean): Promise<number> {
     const workMax = this.#work + this.#workMax
     const countMax = Math.ceil(CANDIDATES_AT_ONCE * Math.max(this.#workMax, 1 / 4))
+    const task = this.#task
     let position = from
     while (position < to && this.#work < workMax) {
+      if (task.isDue()) await task.yield()
       const query = { ...this.#filter, from: position, to, countMax }
       const { offsets, next, visitedCount } = await candidatesOf(this.#leader, this.#outcomes, query)
       this.#examinedCount += visitedCount
-      for (const [place, offset] of offsets.entries()) {
+      this.#outcomes.expect(offsets)
+      for (const offset of offsets) {
         if (offset > from && this.#work >= workMax) return offset
-        if (this.#work - this.#workAtYield >= this.#workPerTurn) {
-          this.#workAtYield = this.#work
-          await nextTurn()
-        }
         this.#examinedCount++
         const loading = this.#messages.seek(offset)
         if (loading !== undefined) await loading
+        if (task.isDue(this.#stepsPerMessage)) {
+          await task.yield()
+          await this.#messages.seek(offset)
+        }
         if (!this.#matches(offset) || (this.#needsMatch && this.#messages.isFilteredOut(offset))) continue
-        const job = await this.#jobAt(offset, offsets, place)
+        const job = await this.#jobAt(offset)
         if (!this.#matchesWithError(job)) continue
         if (this.#filter.isUnranked === true && rankTimeOf(job.status) !== undefined) continue
         if (isListed(job.status.state, this.#filter.states) && !visit(job)) return offset
@@ -118,6 +118,13 @@ export class JobScan {
       this.#searchedBytes / SEARCHED_BYTES_MAX +
       loadCount / RESPONSE_LIMITS.loadsMax
     )
+  }
+
+  /** A search also counts the average kilobytes of the current batch's messages. */
+  get #stepsPerMessage(): number {
+    const { batch } = this.#messages
+    if (this.#search === undefined || batch === undefined) return 1
+    return Math.ceil(batch.bytes.length / (batch.lastOffset + 1 - batch.baseOffset) / 1024)
   }
 
   #matches(offset: number): boolean {
@@ -152,13 +159,11 @@ export class JobScan {
     return batch && timestampIn(batch.bytes, offset - batch.baseOffset)
   }
 
-  async #jobAt(offset: number, offsets: readonly number[], place: number): Promise<FoundJob> {
+  async #jobAt(offset: number): Promise<FoundJob> {
     const message = await this.#messages.read(offset)
     const leases = this.#leader.replica.consumers.leases(this.#filter.consumerId)
     const status = this.#needsOutcomes
-      ? await this.#outcomes.withStatus({ offset, to: readEndOf(offsets, place) }, message, (statusOf) =>
-          statusOf({}),
-        )
+      ? await this.#outcomes.withStatus({ offset }, message, (statusOf) => statusOf({}))
       : jobStatusOf(leases, { offset }, message, undefined)
     return { offset, message, status }
   }

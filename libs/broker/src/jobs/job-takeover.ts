@@ -1,5 +1,6 @@
 import type { TakeoverProgress, TakeoverRequest } from '@sluice/contracts'
 import { BrokerError, type FilterMatcher, requireFeature } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import {
   CONSUMER_LEASE_BYTES_MAX,
   type ConsumerLeases,
@@ -18,7 +19,7 @@ import { type EndedJob, endedJobs } from './ended-jobs.js'
 import { OutcomeReads } from './outcome-reads.js'
 
 /** The work of one request: the range of offsets, the separate runs of jobs in it, and the reads from storage. */
-const STEP = { spanMax: 32_768, operationsMax: 4096, loadsMax: 32 } as const
+const STEP = { spanMax: 32_768, operationsMax: 1024, loadsMax: 32 } as const
 /** Another order can need more room for the same jobs. */
 const COPIED_BYTES_MAX = 2 * CONSUMER_LEASE_BYTES_MAX
 
@@ -43,6 +44,7 @@ export class JobTakeover {
   readonly #request: TakeoverRequest
   /** The new consumer's filter. */
   readonly #matcher: FilterMatcher | undefined
+  readonly #task: Task
   readonly #proposed: Promise<unknown>[] = []
 
   /** @throws BrokerError UNSUPPORTED_VERSION */
@@ -58,6 +60,7 @@ export class JobTakeover {
     this.#reader = reader
     this.#request = request
     this.#matcher = matcher
+    this.#task = new Task('group takeover', { owner: leader.replica.info.topic })
   }
 
   /** @throws BrokerError GROUP_MISMATCH, JOB_LIMIT, OVERLOADED */
@@ -67,6 +70,7 @@ export class JobTakeover {
     await dropAbandoned(this.#leader, predecessorId)
     await awaitOutcomeRoom(this.#leader, consumerId, 'acknowledge')
     await confirmAll(this.#leader)
+    if (this.#task.isDue()) await this.#task.yield()
     // The keys of uncommitted messages could not be read.
     const old = this.#leader.replica.consumers.leases(predecessorId)
     // The old group stores its own dead letters, so a job that is due for one counts as running.
@@ -127,6 +131,7 @@ export class JobTakeover {
       {
         messages: new JobMessages(this.#leader.replica, this.#reader),
         outcomes: new OutcomeReads(this.#leader, predecessorId),
+        task: this.#task,
         matcher: this.#matcher,
       },
       old,
@@ -138,6 +143,7 @@ export class JobTakeover {
       return ended.to === Infinity
     }
     const { runs, end = ended.to } = await this.#runsOf(unfinished.offsets.filter((one) => one < ended.to))
+    if (this.#task.isDue(runs.length + ended.jobs.length)) await this.#task.yield()
     const jobs = ended.jobs.filter(({ offset }) => this.#own.cursor <= offset && offset < end)
     // A job can only be cancelled before the cursor has passed it, and its failure only be restored afterwards.
     for (const job of jobs) if (job.state === 'cancelled') this.#cancel(job)
@@ -156,6 +162,7 @@ export class JobTakeover {
     for (const offset of offsets) {
       if (runs.length === STEP.operationsMax || this.#messages.loadCount >= STEP.loadsMax)
         return { runs, end: offset }
+      if (this.#task.isDue()) await this.#task.yield()
       if (this.#matcher !== undefined) {
         await this.#messages.seek(offset)
         if (this.#messages.isRejected(offset)) continue

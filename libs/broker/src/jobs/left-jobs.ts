@@ -1,5 +1,6 @@
 import type { LeftJobs, LeftJobsRequest } from '@sluice/contracts'
 import { type FilterJson, FilterMatcher } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
 import { jobStatusOf } from '@sluice/partition'
 import { confirmAll } from '../delivery/consumer-state.js'
 import type { JobMessages } from '../delivery/job-messages.js'
@@ -11,6 +12,7 @@ export async function countLeftJobs(
   leader: PartitionLeader,
   messages: JobMessages,
   { consumerId, from, to = Infinity, shares }: LeftJobsRequest,
+  task: Task,
 ): Promise<LeftJobs> {
   await confirmAll(leader)
   const { replica } = leader
@@ -30,7 +32,7 @@ export async function countLeftJobs(
   })
   const counts = { waiting: 0, failed: 0 }
   const end = Math.min(to, replica.nextOffset)
-  const scan = new JobScan(leader, messages, { consumerId, states: ['waiting', 'retrying', 'failed'] })
+  const scan = new JobScan(leader, messages, { consumerId, states: ['waiting', 'retrying', 'failed'] }, task)
   const next = await scan.forEach(from, end, (job) => {
     if (job.message !== undefined && !tests.some((has) => has(job)))
       counts[job.status.state === 'failed' ? 'failed' : 'waiting']++

@@ -4,7 +4,7 @@ import { JobMessages } from '../delivery/job-messages.js'
 import type { PartitionReader } from '../delivery/partition-reader.js'
 import { skippedSpans } from '../repair/range-repair.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
-import { readEndOf, reportOf, RESPONSE_LIMITS } from './job-report.js'
+import { reportOf, RESPONSE_LIMITS } from './job-report.js'
 import { OutcomeReads } from './outcome-reads.js'
 
 const ORIGINALS_MAX = 1000
@@ -75,10 +75,10 @@ async function fromOutcomes(
     const offsets = deleted.filter((offset) => !found.has(offset))
     if (offsets.length === 0) break
     const outcomes = new OutcomeReads(leader, consumerId)
-    for (const [place, offset] of offsets.entries()) {
+    outcomes.expect(offsets)
+    for (const offset of offsets) {
       if (outcomes.loadCount > loadsLeft) return found
-      const job = { offset, to: readEndOf(offsets, place) }
-      const { timestamp } = await outcomes.withStatus(job, undefined, (statusOf) => statusOf({}))
+      const { timestamp } = await outcomes.withStatus({ offset }, undefined, (statusOf) => statusOf({}))
       if (timestamp !== undefined) found.set(offset, timestamp)
     }
     loadsLeft -= outcomes.loadCount

@@ -1,6 +1,6 @@
 import type { OutcomePlace } from '@sluice/contracts'
 import { FIRST_OUTCOME_SEQUENCE } from '@sluice/domain'
-import { delay, messageOf, type Random } from '@sluice/foundation'
+import { delay, messageOf, type Random, Task } from '@sluice/foundation'
 import { FINAL_STATES } from '@sluice/partition'
 import { isDamage, isRestoring, OFFSETS_END } from '@sluice/persistence'
 import type { OutcomeCalls, OutcomesDigest, WindowedRange } from '../copying/outcome-calls.js'
@@ -79,6 +79,8 @@ export class OutcomeCheck {
     const from = consumerId === place.consumerId ? place.offset : 0
     const { keptFrom, next } = table!.outcomeLog!.summary
     const whole = { groupId, consumerId, from, to: OFFSETS_END, window: { keptFrom, next } }
+    const task = new Task('comparison of job outcomes', { owner: groupId })
+    if (task.isDue()) await task.yield()
     const own = await calls.read(whole).catch((error: unknown) => {
       if (!isDamage(error)) throw error
       return { broker: this.#parts.brokerId, reason: messageOf(error) }

@@ -1,4 +1,5 @@
 import { BrokerError, type OutcomeSequence } from '@sluice/domain'
+import { binarySearch } from '@sluice/foundation'
 import {
   type ConsumerLeases,
   FINAL_STATES,
@@ -17,8 +18,16 @@ import type { PartitionLeader } from '../replica/partition-replica.js'
 
 /** Per read from the database, and per page. */
 const READ_BYTES_MAX = 1024 * 1024
+/** A page reads this much for each outcome that it needs, until a read has shown that they are larger. */
+const OUTCOME_BYTES = 80
+const READ_BYTES_MIN = 16 * 1024
 /** A read is repeated if a flush overtakes it. */
 const ATTEMPTS_MAX = 4
+/**
+ * Up to `countMax` expected offsets share a read, if they are at most `gapMin` apart. An ordinary ack has no outcome, so
+ * the gap grows until a read returns more than `gapMin` outcomes per expected offset.
+ */
+const SHARED_READ = { countMax: 256, gapMin: 8, gapGrowth: 4 } as const
 
 interface OutcomeQuery {
   readonly from: number
@@ -40,8 +49,11 @@ interface Loaded {
   readonly to: number
   readonly states: readonly FinalState[]
   readonly next: OutcomeSequence
-  readonly outcomes: ReadonlyMap<number, LoggedOutcome>
+  /** In offset order. */
+  readonly outcomes: readonly LoggedOutcome[]
 }
+
+type Range = Pick<Loaded, 'from' | 'to' | 'states'>
 
 /**
  * Reads one consumer's committed outcomes for one request on a partition's leader. The changes in memory override the
@@ -53,19 +65,27 @@ export class OutcomeReads {
   readonly #leader: PartitionLeader
   readonly #consumerId: number
   #loaded: Loaded | undefined
+  #expected: readonly number[] = []
+  #gapMax: number = SHARED_READ.gapMin
+  #hasReadTooMuch = false
+  #outcomeBytes = OUTCOME_BYTES
 
   constructor(leader: PartitionLeader, consumerId: number) {
     this.#leader = leader
     this.#consumerId = consumerId
   }
 
+  /** Announces the ascending offsets of the next calls of `withStatus`, so that they share reads from the database. */
+  expect(offsets: readonly number[]): void {
+    this.#expected = offsets
+  }
+
   /**
    * Calls `use` with a job's committed status, in the same turn of the event loop in which that is current.
-   * @param to a read from the database also covers the offsets up to here, for the next calls
    * @throws BrokerError NOT_LEADER, STORAGE_FAILED; any error of the database
    */
   async withStatus<Result>(
-    job: { readonly offset: number; readonly to?: number },
+    { offset }: { readonly offset: number },
     message: JobMessage | undefined,
     use: (
       statusOf: (asked: { readonly timestamp?: number | undefined }) => JobStatus,
@@ -73,7 +93,6 @@ export class OutcomeReads {
       outcome: JobOutcome | undefined,
     ) => Result,
   ): Promise<Result> {
-    const { offset, to = offset + 1 } = job
     for (let attempt = 0; ; attempt++) {
       const leases = this.#leases()
       const outcome = this.#outcomeOf(leases, offset, message)
@@ -83,7 +102,7 @@ export class OutcomeReads {
           leases,
           outcome,
         )
-      await this.#load({ from: offset, to, states: FINAL_STATES }, attempt)
+      await this.#loadExpected(offset, attempt)
     }
   }
 
@@ -111,13 +130,13 @@ export class OutcomeReads {
       const isInMemory = !log.mayHave(from, to, states, this.#firstInMemory(leases))
       const loaded = isInMemory ? undefined : this.#loadedAt(leases, from, states)
       if (!isInMemory && loaded === undefined) {
-        await this.#load({ from, to, states }, attempt)
+        await this.#loadPage({ from, to, states }, query.countMax ?? Infinity, attempt)
         continue
       }
       const recent = this.#recent()
       const isLive = (one: LoggedOutcome): boolean => one.offset >= from && isInWindow(one, log.summary)
       const newer = firstOf(recent?.within(from, to) ?? [], query, Math.min(loaded?.to ?? to, to))
-      const older = [...(loaded?.outcomes.values() ?? [])].filter((one) => recent?.hides(one) !== true)
+      const older = firstLive(loaded, query, (one) => isLive(one) && recent?.hides(one) !== true)
       const all = [...older, ...newer.outcomes].filter(isLive).sort((a, b) => a.offset - b.offset)
       return use(firstOf(all, query, newer.next), leases)
     }
@@ -143,8 +162,8 @@ export class OutcomeReads {
     if (!log.mayHave(offset, offset + 1, FINAL_STATES, this.#firstInMemory(leases))) return undefined
     const loaded = this.#loadedAt(leases, offset, FINAL_STATES)
     if (loaded === undefined) return 'unread'
-    const stored = loaded.outcomes.get(offset)
-    return stored !== undefined && isInWindow(stored, log.summary) && recent?.hides(stored) !== true
+    const stored = loaded.outcomes[binarySearch(loaded.outcomes, (one) => one.offset <= offset) - 1]
+    return stored?.offset === offset && isInWindow(stored, log.summary) && recent?.hides(stored) !== true
       ? stored
       : undefined
   }
@@ -156,7 +175,29 @@ export class OutcomeReads {
     return isCurrent && states.every((state) => loaded.states.includes(state)) ? loaded : undefined
   }
 
-  async #load(range: Pick<Loaded, 'from' | 'to' | 'states'>, attempt: number): Promise<void> {
+  async #loadPage(range: Range, countMax: number, attempt: number): Promise<void> {
+    const bytesMax = Math.min(Math.max(countMax * this.#outcomeBytes, READ_BYTES_MIN), READ_BYTES_MAX)
+    await this.#load(range, attempt, bytesMax)
+    const { to = Infinity, outcomes = [] } = this.#loaded ?? {}
+    if (to < range.to && outcomes.length < countMax)
+      this.#outcomeBytes = Math.ceil((2 * bytesMax) / (outcomes.length + 1))
+  }
+
+  async #loadExpected(from: number, attempt: number): Promise<void> {
+    const first = binarySearch(this.#expected, (offset) => offset <= from)
+    let [last, count] = [from, 1]
+    for (const offset of this.#expected.slice(first, first + SHARED_READ.countMax - 1)) {
+      if (offset - last > this.#gapMax) break
+      last = offset
+      count++
+    }
+    await this.#load({ from, to: last + 1, states: FINAL_STATES }, attempt)
+    const { to = Infinity, outcomes = [] } = this.#loaded ?? {}
+    this.#hasReadTooMuch ||= to <= last || outcomes.length > count * SHARED_READ.gapMin
+    this.#gapMax = this.#hasReadTooMuch ? SHARED_READ.gapMin : this.#gapMax * SHARED_READ.gapGrowth
+  }
+
+  async #load(range: Range, attempt: number, bytesMax = READ_BYTES_MAX): Promise<void> {
     const { info, outcomeMemory } = this.#leader.replica
     if (attempt === ATTEMPTS_MAX)
       throw new BrokerError(
@@ -167,12 +208,12 @@ export class OutcomeReads {
         },
       )
     this.loadCount++
-    const query = { ...range, groupId: info.groupId, consumerId: this.#consumerId, bytesMax: READ_BYTES_MAX }
+    const query = { ...range, groupId: info.groupId, consumerId: this.#consumerId, bytesMax }
     const { appliedIndex, position, outcomes, to } = await outcomeMemory.store.read(query)
     this.#loaded =
       position === undefined || isRestoring(appliedIndex)
         ? undefined
-        : { ...range, to, next: position.next, outcomes: new Map(outcomes.map((one) => [one.offset, one])) }
+        : { ...range, to, next: position.next, outcomes }
   }
 
   /** Memory has all changes from this sequence number on. */
@@ -188,6 +229,20 @@ export class OutcomeReads {
     this.#leader.checkCurrent()
     return this.#leader.replica.consumers.leases(this.#consumerId)
   }
+}
+
+/** Returns one outcome more than a page has, which tells where the next one starts. */
+function firstLive(
+  loaded: Loaded | undefined,
+  { from, states = FINAL_STATES, countMax = Infinity }: OutcomeQuery,
+  isLive: (outcome: LoggedOutcome) => boolean,
+): readonly LoggedOutcome[] {
+  const { outcomes = [] } = loaded ?? {}
+  const found: LoggedOutcome[] = []
+  const first = binarySearch(outcomes, ({ offset }) => offset < from)
+  for (let i = first; i < outcomes.length && found.length <= countMax; i++)
+    if (states.includes(finalStateOf(outcomes[i]!)) && isLive(outcomes[i]!)) found.push(outcomes[i]!)
+  return found
 }
 
 /** Outcomes that a page may pass over, because they have another state. */

@@ -1,5 +1,6 @@
 import type { BrokerStats } from '@sluice/contracts'
 import { BrokerError, type OutcomeSequence } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import { bytesOf, FINAL_STATES, type LeaseOperation, type Segment } from '@sluice/partition'
 import type { Logger } from 'pino'
 import { evictResident, RESIDENT_OUTCOME_BYTES_MAX } from '../delivery/compat/resident-eviction.js'
@@ -62,7 +63,7 @@ export class OutcomeRetention {
   }
 
   /** @param changed the replicas that may have received their first outcome */
-  enforce(changed: Iterable<PartitionReplica>): void {
+  async enforce(changed: Iterable<PartitionReplica>, signal?: AbortSignal): Promise<void> {
     for (const replica of changed) if (replica.committed.jobConsumers.size > 0) this.#holders.add(replica)
     for (const replica of this.#holders)
       if (replica.committed.jobConsumers.size === 0 || !this.#parts.isOpen(replica))
@@ -72,8 +73,10 @@ export class OutcomeRetention {
     if (this.#holders.size === 0) return
     this.#releaseRecent()
     const shares = this.#shares()
+    const task = new Task('retention of job outcomes', { signal })
     for (const replica of this.#holders)
       try {
+        if (task.isDue(replica.committed.jobConsumers.size)) await task.yield()
         if (replica.isLeading) this.#enforceIn(replica.leader(), shares)
       } catch (error) {
         // A leader change or an overloaded partition must not delay the other partitions.

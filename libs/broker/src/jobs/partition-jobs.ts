@@ -18,7 +18,7 @@ import type {
   ScanJobsRequest,
 } from '@sluice/contracts'
 import { BrokerError, type FilterMatcher, hasFeature, type LeaseTerms, requireFeature } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, Task } from '@sluice/foundation'
 import {
   availableOf,
   CONSUMER_LEASE_BYTES_MAX,
@@ -44,8 +44,14 @@ import { reportOf } from './job-report.js'
 import { JobScan } from './job-scan.js'
 import { countLeftJobs } from './left-jobs.js'
 import { rankJobs } from './rank-jobs.js'
+import { tallyRetry } from './retry-tallies.js'
 
 type RetryTerms = Pick<LeaseTerms, 'order' | 'keyRateLimit'> & Partial<Pick<LeaseTerms, 'deliveriesMax'>>
+
+interface Caller {
+  /** Aborts when the request has been abandoned. */
+  readonly signal: AbortSignal
+}
 
 /** Serves one request about jobs on a partition's leader. */
 export class PartitionJobs {
@@ -53,22 +59,25 @@ export class PartitionJobs {
   readonly #messages: JobMessages
   readonly #isFiltered: boolean
   readonly #clock: Clock
+  readonly #caller: Caller | undefined
 
   /** @throws BrokerError UNSUPPORTED_VERSION */
   constructor(
     leader: PartitionLeader,
     parts: { readonly reader: PartitionReader; readonly clock: Clock },
     matcher?: FilterMatcher,
+    caller?: Caller,
   ) {
     requireFeature(leader.replica.featureLevel, 'jobs', 'The status of a job')
     this.#leader = leader
     this.#messages = new JobMessages(leader.replica, parts.reader, matcher)
     this.#isFiltered = matcher !== undefined
     this.#clock = parts.clock
+    this.#caller = caller
   }
 
   status(request: JobStatusRequest): Promise<readonly ChangedJob[]> {
-    return new JobPoll(this.#leader, this.#messages, request).run(this.#clock)
+    return new JobPoll(this.#leader, this.#messages, request, this.#task('job status')).run(this.#clock)
   }
 
   /** @throws BrokerError JOB_LIMIT, OVERLOADED */
@@ -91,7 +100,7 @@ export class PartitionJobs {
   }
 
   cancelRange(request: CancelRangeRequest): Promise<CancelledJobs> {
-    return cancelRange(this.#leader, this.#messages, request)
+    return cancelRange(this.#leader, this.#messages, request, this.#task('bulk cancellation'))
   }
 
   /** @throws BrokerError JOB_LIMIT, OVERLOADED */
@@ -100,6 +109,8 @@ export class PartitionJobs {
     if (redrives) await checkRemovable(this.#leader.replica, consumerId, pagesAround([job]))
     await confirmAll(this.#leader)
     const message = await this.#messages.readWithOpen(offset)
+    const reopen = (operation: LeaseOperation): Promise<unknown> =>
+      tallyRetry(this.#leader, job, this.#leader.updateConsumer(operation))
     const decided = await new OutcomeReads(this.#leader, consumerId).withStatus(
       job,
       message,
@@ -110,12 +121,7 @@ export class PartitionJobs {
         if (state !== 'cancelling' && lease !== undefined && isFailing(lease)) return this.#failEarly(job)
         if (state === 'retrying') checkHasAttempt(lease!, terms)
         if (state === 'retrying')
-          return this.#leader.updateConsumer({
-            kind: 'end-backoff',
-            consumerId,
-            offset,
-            ...exemptionOf(message),
-          })
+          return reopen({ kind: 'end-backoff', consumerId, offset, ...exemptionOf(message) })
         const hasFailed =
           state === 'failed' ||
           (statusOf(job).state === 'failed' && !this.#leader.projection.removesOutcome(consumerId, offset))
@@ -124,7 +130,7 @@ export class PartitionJobs {
         if (leases.counts.bytes >= CONSUMER_LEASE_BYTES_MAX)
           throw this.#full('unfinished jobs; let its workers finish some')
         const key = leaseKeyOf(terms, message.keyHash)
-        return this.#leader.updateConsumer({
+        return reopen({
           kind: 'redrive',
           consumerId,
           offset,
@@ -139,21 +145,31 @@ export class PartitionJobs {
 
   async list(request: ScanJobsRequest): Promise<JobPage> {
     await confirmAll(this.#leader)
-    return new JobScan(this.#leader, this.#messages, request).page(request)
+    return new JobScan(this.#leader, this.#messages, request, this.#query('job list')).page(request)
   }
 
   rank(request: RankJobsRequest): Promise<RankedJobs> {
-    return rankJobs(this.#leader, request)
+    return rankJobs(this.#leader, request, this.#query('job ranking'))
   }
 
   countLeft(request: LeftJobsRequest): Promise<LeftJobs> {
-    return countLeftJobs(this.#leader, this.#messages, request)
+    return countLeftJobs(this.#leader, this.#messages, request, this.#query('job count'))
   }
 
   count(request: CountJobsRequest): Promise<JobCounts> {
+    const task = this.#query('job count')
     return this.#isFiltered
-      ? countFilteredJobs(this.#leader, this.#messages, request)
-      : countJobs(this.#leader, request)
+      ? countFilteredJobs(this.#leader, this.#messages, request, task)
+      : countJobs(this.#leader, request, task)
+  }
+
+  #task(name: string, signal?: AbortSignal): Task {
+    return new Task(name, { owner: this.#leader.replica.info.topic, signal })
+  }
+
+  /** Returns a task that ends when its request is abandoned. */
+  #query(name: string): Task {
+    return this.#task(name, this.#caller?.signal)
   }
 
   /**

@@ -1,6 +1,6 @@
 import type { RankedJobs, RankJobsRequest } from '@sluice/contracts'
 import { BrokerError, compareRanks } from '@sluice/domain'
-import { systemClock } from '@sluice/foundation'
+import { systemClock, type Task } from '@sluice/foundation'
 import { confirmAll } from '../delivery/consumer-state.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { FinishRanking } from './finish-ranking.js'
@@ -20,14 +20,19 @@ const byLeader = new WeakMap<PartitionLeader, Rankings>()
  * Returns the next ranks of a list, and keeps its ranking if one request could not repeat the work.
  * @throws BrokerError OVERLOADED if the list cannot advance until others have ended
  */
-export async function rankJobs(leader: PartitionLeader, request: RankJobsRequest): Promise<RankedJobs> {
+export async function rankJobs(
+  leader: PartitionLeader,
+  request: RankJobsRequest,
+  task: Task,
+): Promise<RankedJobs> {
   await confirmAll(leader)
+  if (task.isDue()) await task.yield()
   const rankings = byLeader.get(leader) ?? (new Map() as Rankings)
   byLeader.set(leader, rankings)
   const key = [request.listId, request.consumerId, ...request.states].join()
   const kept = take(rankings, key)
   const ranking = kept?.canContinueAt(request.before) === true ? kept : new FinishRanking(leader, request)
-  const page = await ranking.page(request)
+  const page = await ranking.page(request, task)
   if (ranking.work < 1 / request.workDivisor) return page
   take(rankings, key)
   const expiry = systemClock.setTimeout(() => rankings.delete(key), KEPT.idleMs).unref()

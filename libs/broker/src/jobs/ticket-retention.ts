@@ -1,15 +1,16 @@
 import { RESULT_RETENTION_MS_DEFAULT, ticketSpan, topicOfScheduleLog } from '@sluice/domain'
-import { type Clock, delay, expiryTime } from '@sluice/foundation'
+import { type Clock, expiryTime, Task, type WorkKind } from '@sluice/foundation'
 import { isPartlyReplaced } from '@sluice/metadata'
 import { FINAL_STATES, STORED_TICKETS_PER_PARTITION_MAX } from '@sluice/partition'
 import { isDamage, type Stores } from '@sluice/persistence'
 import type { MetadataSource } from '../metadata/metadata-source.js'
-import { PACES } from '../paces.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 
 export const TICKET_RETENTION_ROUND_MS = 300_000
 /** A schedule log cannot tell when a released job finishes, so its tickets allow for this much time in a backlog. */
 const BACKLOG_MS = 7 * 86_400_000
+/** Expiring the tickets of a partition first hashes them all. */
+const TICKET_RETENTION: WorkKind = { name: 'retention of tickets', percent: 10, pauseMsMax: 10_000 }
 /** Shorter pauses are added up, because each is followed by a refresh of the metadata. */
 const PAUSE_MS_MIN = 1000
 
@@ -31,16 +32,15 @@ export async function expireTickets(
   const holders = await tickets.holders()
   // Stale metadata may lack a group, or have a shorter retention.
   if (holders.length > 0) await source.refresh()
-  let pauseMs = 0
+  const task = new Task(TICKET_RETENTION, { signal, clock })
   for (const groupId of holders) {
-    if (pauseMs >= PAUSE_MS_MIN) {
-      await delay(pauseMs, signal)
+    if (signal.aborted) return
+    if (task.pauseMs >= PAUSE_MS_MIN) {
+      await task.pause()
       await source.refresh()
-      pauseMs = 0
-    }
+    } else if (task.isDue()) await task.yield()
     const { state } = source
     const replica = replicas.get(groupId)
-    if (signal.aborted) return
     if (replica === undefined) continue
     const scheduledTopic = topicOfScheduleLog(replica.info.topic)
     const groups = [...state.consumersOf(scheduledTopic ?? replica.info.topic)]
@@ -72,13 +72,11 @@ export async function expireTickets(
         return false
       })
     const countMax = STORED_TICKETS_PER_PARTITION_MAX
-    const startedMs = clock.monotonic()
     await tickets
       .expire(groupId, { now, unfinishedFrom, before, countMax, hasOutcome }, signal)
       .catch((error: unknown) => {
         // The damage is reported, and must not stop the expiry in other partitions.
         if (!isDamage(error)) throw error
       })
-    pauseMs += PACES.ticketExpiry.pauseMsAfter(clock.monotonic() - startedMs)
   }
 }

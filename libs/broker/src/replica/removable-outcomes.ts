@@ -22,12 +22,15 @@ export function checkRemovable(
   return stored.length === 0 ? undefined : readRanges(replica, consumerId, stored)
 }
 
-/** Returns one range for each page with any of these jobs. */
+/** Returns the pages with any of these jobs. Consecutive pages share a range. */
 export function pagesAround(jobs: readonly { readonly offset: number }[]): readonly OffsetRange[] {
-  return Array.from(new Set(jobs.map(({ offset }) => pageStartOf(offset))), (from) => [
-    from,
-    from + PAGE_OFFSETS,
-  ])
+  const ranges: [number, number][] = []
+  for (const from of new Set(jobs.map(({ offset }) => pageStartOf(offset)))) {
+    const last = ranges.at(-1)
+    if (last?.[1] === from) last[1] += PAGE_OFFSETS
+    else ranges.push([from, from + PAGE_OFFSETS])
+  }
+  return ranges
 }
 
 async function readRanges(

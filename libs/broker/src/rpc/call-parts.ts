@@ -46,7 +46,7 @@ export interface CallParts {
   readonly fetches: ConsumerFetches
   readonly failures: Pick<
     StoredFailures,
-    'letterOf' | 'resolve' | 'outcomeRule' | 'aroundSeek' | 'prepareTakeover'
+    'lettersOf' | 'resolve' | 'outcomeRule' | 'aroundSeek' | 'prepareTakeover'
   >
   readonly subscriptions: Subscriptions
   readonly deadBacklogs: DeadBacklogs

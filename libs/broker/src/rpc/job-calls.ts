@@ -1,7 +1,10 @@
+import type { FindLettersRequest, FoundLetter } from '@sluice/contracts'
+import type { RpcCaller } from '@sluice/rpc'
 import { confirmAll } from '../delivery/consumer-state.js'
 import { JobTakeover } from '../jobs/job-takeover.js'
 import { findOriginals } from '../jobs/original-jobs.js'
 import { PartitionJobs } from '../jobs/partition-jobs.js'
+import { readTally } from '../jobs/retry-tallies.js'
 import { type CallParts, handlers, leaderOf, reading, readingState } from './call-parts.js'
 import { leaseParts, termsOf, withBoundedWait } from './lease-calls.js'
 
@@ -35,13 +38,14 @@ export const JOB_HANDLERS = handlers({
     withJobs(parts, call, (jobs) =>
       jobs.retry(call.request, termsOf(parts, call.raftGroupId, call.request.consumerId)),
     ),
-  LIST_JOBS: (parts, call) =>
-    withJobs(parts, call, (jobs) => jobs.list({ ...call.request, states: [call.request.state] })),
-  SCAN_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.list(call.request)),
-  SEARCH_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.list(call.request)),
-  RANK_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.rank(call.request)),
-  COUNT_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.count(call.request)),
-  COUNT_LEFT_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.countLeft(call.request)),
+  LIST_JOBS: (parts, call, caller) =>
+    withJobs(parts, call, (jobs) => jobs.list({ ...call.request, states: [call.request.state] }), caller),
+  SCAN_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),
+  SEARCH_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.list(call.request), caller),
+  RANK_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.rank(call.request), caller),
+  COUNT_JOBS: (parts, call, caller) => withJobs(parts, call, (jobs) => jobs.count(call.request), caller),
+  COUNT_LEFT_JOBS: (parts, call, caller) =>
+    withJobs(parts, call, (jobs) => jobs.countLeft(call.request), caller),
   CANCEL_KEY_JOBS: (parts, call) => withJobs(parts, call, (jobs) => jobs.cancelKey(call.request)),
   CANCEL_JOB_RANGE: (parts, call) => withJobs(parts, call, (jobs) => jobs.cancelRange(call.request)),
   async JOBS_END(parts, { raftGroupId }) {
@@ -54,13 +58,26 @@ export const JOB_HANDLERS = handlers({
     const leader = leaderOf(parts, raftGroupId)
     return readingState(parts, leader.replica, () => parts.failures.resolve(leader, request, terms))
   },
-  async FIND_LETTER(parts, { raftGroupId, request }) {
-    const terms = termsOf(parts, raftGroupId, request.consumerId)
-    return {
-      letter: await reading(() => parts.failures.letterOf(leaderOf(parts, raftGroupId), request, terms)),
-    }
+  async FIND_LETTER(parts, { raftGroupId, request: { consumerId, offset } }) {
+    const [letter] = await lettersOf(parts, raftGroupId, {
+      consumerId,
+      offsets: [offset],
+      includesErrors: true,
+    })
+    return { letter: letter ?? undefined }
   },
+  FIND_LETTERS: (parts, { raftGroupId, request }) => lettersOf(parts, raftGroupId, request),
+  RETRY_TALLY: (parts, { raftGroupId, request }) => readTally(leaderOf(parts, raftGroupId), request),
 })
+
+function lettersOf(
+  parts: CallParts,
+  raftGroupId: number,
+  request: FindLettersRequest,
+): Promise<readonly (FoundLetter | null)[]> {
+  const terms = termsOf(parts, raftGroupId, request.consumerId)
+  return reading(() => parts.failures.lettersOf(leaderOf(parts, raftGroupId), request, terms))
+}
 
 async function withJobs<Result>(
   parts: CallParts,
@@ -75,6 +92,7 @@ async function withJobs<Result>(
     }
   },
   use: (jobs: PartitionJobs) => Promise<Result>,
+  caller?: RpcCaller,
 ): Promise<Result> {
   const { filters } = parts.fetches
   const leader = leaderOf(parts, raftGroupId)
@@ -84,6 +102,6 @@ async function withJobs<Result>(
   if (refreshing !== undefined) await refreshing
   const matcher = asker && filters.required(leader, asker)?.matcher
   return readingState(parts, leader.replica, () =>
-    use(new PartitionJobs(leader, leaseParts(parts), ignoresFilter === true ? undefined : matcher)),
+    use(new PartitionJobs(leader, leaseParts(parts), ignoresFilter === true ? undefined : matcher, caller)),
   )
 }

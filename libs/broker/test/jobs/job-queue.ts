@@ -132,7 +132,7 @@ export class JobQueue {
 
   async enforce(retention: OutcomeRetention): Promise<void> {
     const { replica } = this.#partition
-    retention.enforce([replica])
+    await retention.enforce([replica])
     await replica.leader().appliedTo(replica.leader().projection.newestIndex)
   }
 

@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { JobCounts, ScanJobsRequest } from '@sluice/contracts'
 import { encodeRecordBatch } from '@sluice/domain'
-import { SeededRandom } from '@sluice/foundation'
+import { nextTurn, SeededRandom, Task } from '@sluice/foundation'
 import { JobMessages } from '../../src/delivery/job-messages.js'
-import { EXAMINED_MAX } from '../../src/jobs/job-scan.js'
+import { EXAMINED_MAX, JobScan } from '../../src/jobs/job-scan.js'
+import { OutcomeReads } from '../../src/jobs/outcome-reads.js'
 import { LIMITS, SingleReplica } from '../single-replica.js'
 import { ACK, JobQueue } from './job-queue.js'
 
@@ -118,6 +119,58 @@ test('failures that are too many to count are not counted as completed', async (
     failed: { count: 1000, accuracy: 'at_least' },
     completed: { count: 3, accuracy: 'at_least' },
   })
+})
+
+test('jobs with only ordinary acks between them share reads of outcomes', async () => {
+  const queue = new JobQueue(partition)
+  const offsets = Array.from({ length: 60 }, (_, i) => 50 * i)
+  await queue.publish('-'.repeat(3000))
+  const held = await queue.lease(3000)
+  const isWanted = ({ from }: { from: number }): boolean => from % 50 === 0
+  const jobs = held.flatMap((range) =>
+    Array.from({ length: range.to - range.from }, (_, i) => ({
+      ...range,
+      from: range.from + i,
+      to: range.from + i + 1,
+    })),
+  )
+  await queue.complete(jobs.filter(isWanted), '1')
+  await queue.settle(
+    ACK,
+    jobs.filter((job) => !isWanted(job)),
+  )
+  await queue.store()
+  const reads = new OutcomeReads(partition.replica.leader(), queue.consumerId)
+  reads.expect(offsets)
+  for (const offset of offsets)
+    expect(await reads.withStatus({ offset }, undefined, (statusOf) => statusOf({}).result)).toBe('1')
+  expect(reads.loadCount).toBe(3)
+})
+
+test('concurrent searches share one slice per turn, and an abandoned one ends', async () => {
+  const record = { timestamp: 1, key: null, value: Buffer.alloc(1000, 'a'), headers: [] }
+  const leader = partition.replica.leader()
+  await leader.appends.produce(encodeRecordBatch({ records: Array.from({ length: 500 }, () => record) }))
+  let visitedCount = 0
+  const search = (signal?: AbortSignal): Promise<number> => {
+    const messages = new JobMessages(partition.replica, partition.fetches.reader)
+    const filter = { consumerId: 1, states: ['waiting'], text: 'a' } as const
+    return new JobScan(leader, messages, filter, new Task('search', { signal })).forEach(
+      0,
+      500,
+      () => ++visitedCount > 0,
+    )
+  }
+  const abandoned = new AbortController()
+  const searches = Promise.allSettled([
+    ...Array.from({ length: 40 }, () => search()),
+    search(abandoned.signal),
+  ])
+  abandoned.abort()
+  await nextTurn()
+  expect(visitedCount).toBeLessThan(10_000)
+  expect((await searches).filter(({ status }) => status === 'rejected')).toHaveLength(1)
+  expect(visitedCount).toBe(20_000)
 })
 
 test('a failed job whose message is deleted has no key, and is found only on request', async () => {

@@ -364,7 +364,7 @@ test('an expired job keeps no message, even if there are too many to index', asy
   await expect(letters.update(state.topic('failed')!)).rejects.toThrow('has more than 5 messages')
   await dead.replica.leader().trim(5)
   const found = letters.lettersOf(await letters.update(state.topic('failed')!), jobs.info)
-  expect(found.map(({ originalOffset }) => originalOffset)).toEqual([5, 6, 7])
+  expect(Array.from(found, ({ originalOffset }) => originalOffset)).toEqual([5, 6, 7])
 })
 
 test('too many failures to index keep every message', async () => {

@@ -54,7 +54,7 @@ export interface CancelledJobs {
 
 /** The result of `retryJobs()`. */
 export interface RetriedJobs {
-  /** Number of retried jobs, without those of a request whose response was lost. */
+  /** Number of retried jobs. */
   readonly retried: number
   /** Number of failed jobs of any key whose message was deleted, which need a redrive. */
   readonly skipped: number

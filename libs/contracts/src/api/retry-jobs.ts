@@ -34,7 +34,9 @@ export const retryJobs = defineOperation({
     (values): RetryJobsRequest => toBulkRequest(values, STATES),
   ),
   response: BareSuccess({
-    retried: Count('Number of jobs that this request has retried.'),
+    retried: Count(
+      'Number of jobs that this request has retried, including any earlier attempt with the same `after`.',
+    ),
     skipped: Count(
       'Number of failed jobs whose message was deleted, so that their key is not known and they cannot be retried. Redrive their dead letters. Also counts the jobs that a replacement with a narrower filter has left behind.',
     ),

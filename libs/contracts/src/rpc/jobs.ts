@@ -26,6 +26,8 @@ const retryJobRequest = json.object({
   redrives: json.optional(json.boolean),
   /** Like `redrives`, but only for a job that `isUnmoved`. */
   redrivesUnmoved: json.optional(json.boolean),
+  /** Counts the retry for RETRY_TALLY. */
+  tallyId: json.optional(json.natural),
 })
 export type RetryJobRequest = json.Of<typeof retryJobRequest>
 
@@ -199,6 +201,8 @@ const resolveFailuresRequest = json.object({
   letters: json.array(
     json.object({ offset: json.natural, attemptAt: json.natural, timestamp: json.optional(json.natural) }),
   ),
+  /** With `redrive`, counts the redelivered jobs for RETRY_TALLY. */
+  tallyId: json.optional(json.natural),
 })
 export type ResolveFailuresRequest = json.Of<typeof resolveFailuresRequest>
 
@@ -217,6 +221,18 @@ const foundLetter = json.object({
   stack: json.optional(json.string),
 })
 export type FoundLetter = json.Of<typeof foundLetter>
+
+const findLettersRequest = json.object({
+  consumerId: json.natural,
+  offsets: json.array(json.natural),
+  /** Also reads the dead letters, for their `error` and `stack`. */
+  includesErrors: json.boolean,
+})
+export type FindLettersRequest = json.Of<typeof findLettersRequest>
+
+/** `count` covers only the leader's `term`. */
+const retryTally = json.object({ count: json.natural, term: json.natural })
+export type RetryTally = json.Of<typeof retryTally>
 
 const takeoverRequest = json.object({
   consumerId: json.natural,
@@ -296,6 +312,15 @@ export const JOB_RPCS = {
     request: jobRequest,
     response: json.object({ letter: json.optional(foundLetter) }),
   }),
+  /** `FIND_LETTER` for many jobs. Since version 0.8.0, like RETRY_TALLY. */
+  FIND_LETTERS: partitionRpc({
+    method: 600,
+    retry: 'query',
+    request: findLettersRequest,
+    response: json.array(json.nullable(foundLetter)),
+  }),
+  /** Counts the jobs that were retried with a `tallyId`. */
+  RETRY_TALLY: partitionRpc({ method: 601, retry: 'query', request: json.natural, response: retryTally }),
   LIST_JOBS: partitionRpc({ method: 194, retry: 'query', request: listJobsRequest, response: jobPage }),
   /** `LIST_JOBS` with more options, which an older broker would ignore. */
   SCAN_JOBS: partitionRpc({ method: 350, retry: 'query', request: scanJobsRequest, response: jobPage }),

@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import {
   decodeOutcomes,
   encodeOutcomes,
@@ -7,6 +8,7 @@ import {
   type LoggedOutcome,
   type OutcomeSummary,
   type OutcomeWindow,
+  PAGE_OFFSETS,
   pageStartOf,
 } from '@sluice/partition'
 import { sql } from 'kysely'
@@ -21,6 +23,8 @@ import { RANGE_CHECK } from './outcome-proofs.js'
 export const OFFSETS_END = Number.MAX_SAFE_INTEGER
 /** Per read. It exceeds the number of rows that one page can have. */
 const READ_ROWS_MAX = 500
+/** The status of a few jobs does not wait for the scheduler. */
+const UNSLICED_ROWS_MAX = 12
 
 /** A consumer's offsets [from, to) in one partition. */
 export interface OutcomeRange {
@@ -127,8 +131,7 @@ export class OutcomeStore {
     const position = head?.position ?? undefined
     const { window = position } = query
     const end = Math.min(to, ...rows.map((row) => (row.outcomes === null ? (row.first_offset ?? to) : to)))
-    const outcomes = rows
-      .flatMap((row) => decodeOutcomes(row.outcomes ?? ''))
+    const outcomes = (await decodeRows(groupId, rows))
       .filter(
         (one) => from <= one.offset && one.offset < end && window !== undefined && isInWindow(one, window),
       )
@@ -155,6 +158,16 @@ export class OutcomeStore {
       await reseal(transaction, ['copied_outcomes'], groupId === undefined ? undefined : [groupId])
     })
   }
+}
+
+async function decodeRows(groupId: number, rows: readonly Row[]): Promise<readonly LoggedOutcome[]> {
+  const task = new Task('reading of job outcomes', { owner: groupId })
+  const outcomes: LoggedOutcome[] = []
+  for (const [place, text] of rows.flatMap((row) => row.outcomes ?? []).entries()) {
+    if (place >= UNSLICED_ROWS_MAX && task.isDue(PAGE_OFFSETS)) await task.yield()
+    outcomes.push(...decodeOutcomes(text))
+  }
+  return outcomes
 }
 
 /** The first step of a restore of outcomes. */

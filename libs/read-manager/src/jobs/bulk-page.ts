@@ -1,6 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { BulkJobsRequest, JobIdRequest, JobPage, JobReport, ScanJobsRequest } from '@sluice/contracts'
 import type { BulkWalk, BulkWalkParts } from './bulk-walk.js'
+import type { FailedJobs } from './failed-jobs.js'
 import { inheritedPage } from './inherited-page.js'
 import type { CheckScope, JobCommands } from './job-commands.js'
 import type { JobDirectory } from './job-directory.js'
@@ -10,6 +11,7 @@ import { scanJobs } from './partition-scan.js'
 export interface BulkParts extends BulkWalkParts {
   readonly jobDirectory: JobDirectory
   readonly commands: Pick<JobCommands, 'cancel' | 'retry'>
+  readonly failedJobs: FailedJobs
   readonly partitions: PartitionClient
 }
 
@@ -23,33 +25,43 @@ export interface BulkRun<Request extends BulkJobsRequest = BulkJobsRequest> {
 }
 
 /** Their commands run concurrently, so that they share log entries. */
-const JOBS_AT_ONCE = 128
+export const JOBS_AT_ONCE = 128
 
 /** Lists the next selected jobs of the walk's range, before the offset `to`. */
 export async function bulkPage(
   { parts, request: { key, filter }, owners, walk }: BulkRun,
-  selection: Pick<ScanJobsRequest, 'states' | 'includesDeleted'>,
+  selection: Pick<ScanJobsRequest, 'states' | 'includesDeleted'> & { readonly limit?: number },
   to = walk.range!.to,
 ): Promise<{ readonly jobs: JobPage['jobs']; readonly next: number }> {
   const { from, delayedBefore } = walk.range!
   const { groupId } = walk.partition
-  const query = { ...selection, key, filter, from, delayedBefore, limit: JOBS_AT_ONCE }
+  const query = { limit: JOBS_AT_ONCE, ...selection, key, filter, from, delayedBefore }
   const { jobs, next = to } = await (owners.length === 1
     ? scanJobs(parts, groupId, { ...query, consumerId: owners[0]!.consumer.id })
     : inheritedPage(parts, groupId, owners, query))
   return { jobs: jobs.filter(({ offset }) => offset < to), next: Math.min(next, to) }
 }
 
-/** Runs a command for each job of a page. It fails only when all have settled. */
+/** Runs a command for each job of a page. */
 export async function commandEach<Result>(
   { request: { topic, group }, walk }: BulkRun,
   jobs: readonly JobReport[],
-  command: (request: JobIdRequest) => Promise<Result>,
+  command: (request: JobIdRequest, job: JobReport) => Promise<Result>,
 ): Promise<Result[]> {
   const partition = walk.partition.number
-  const results = jobs.map(({ offset, timestamp }) =>
-    command({ topic, group, id: { kind: 'stored', partition, offset, timestamp: timestamp! } }),
-  )
+  const run = (job: JobReport): Promise<Result> =>
+    command(
+      { topic, group, id: { kind: 'stored', partition, offset: job.offset, timestamp: job.timestamp! } },
+      job,
+    )
+  const results: Result[] = []
+  for (const left = [...jobs]; left.length > 0;)
+    results.push(...(await allEnded(left.splice(0, JOBS_AT_ONCE).map(run))))
+  return results
+}
+
+/** Like `Promise.all`, but it fails only when all have settled. */
+export async function allEnded<Result>(results: readonly Promise<Result>[]): Promise<Result[]> {
   await Promise.allSettled(results)
   return Promise.all(results)
 }

@@ -8,7 +8,7 @@ import {
   type JobRange,
 } from '@sluice/contracts'
 import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
-import { type Clock, delay, hashValue } from '@sluice/foundation'
+import { type Clock, hashValue, Task, type WorkKind } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import type { JobKeys } from './job-keys.js'
@@ -24,8 +24,8 @@ export interface BulkWalkParts {
 
 /** A request starts no further step after either limit. */
 const REQUEST = { stepsMax: 32, msMax: 1000 } as const
-/** The pause after a step is a multiple of its duration, so that the operation slows down in a busy cluster. */
-const PAUSE = { factor: 4, msMax: 100 } as const
+/** The share includes the waits for brokers, so that an operation slows down in a busy cluster. */
+const BULK_OPERATION: WorkKind = { name: 'bulk operation', percent: 20, pauseMsMax: 100 }
 const ENDS_AT_ONCE = 64
 
 /** The position of a bulk operation during one request. It visits the delayed jobs, and then ranges of offsets. */
@@ -41,7 +41,7 @@ export class BulkWalk {
   readonly #selection: number
   readonly #deadline: number
   #stepCount = 0
-  #stepStartedAt = 0
+  #task: Task | undefined
 
   private constructor(parts: BulkWalkParts, request: BulkJobsRequest, partitions: readonly PartitionInfo[]) {
     const { after, isKeyOnly, ...selection } = request
@@ -99,12 +99,10 @@ export class BulkWalk {
   /** Waits until the next step may start. Returns false if the request must end, but always allows one step. */
   async pace(): Promise<boolean> {
     const { clock } = this.#parts
-    if (this.#stepCount++ > 0) {
-      await delay(Math.ceil(Math.min((clock.monotonic() - this.#stepStartedAt) * PAUSE.factor, PAUSE.msMax)))
-      if (this.#stepCount > REQUEST.stepsMax || clock.monotonic() >= this.#deadline) return false
-    }
-    this.#stepStartedAt = clock.monotonic()
-    return true
+    this.#task ??= new Task(BULK_OPERATION, { owner: this.#request.topic, clock })
+    if (this.#stepCount++ === 0) return true
+    await this.#task.pause()
+    return this.#stepCount <= REQUEST.stepsMax && clock.monotonic() < this.#deadline
   }
 
   /** Moves to an offset of the current range, or else to the next range. */

@@ -1,9 +1,17 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import { type FoundLetter, type JobView, parseJobId, type JobGroup } from '@sluice/contracts'
+import {
+  type FoundLetter,
+  type JobView,
+  parseJobId,
+  type JobGroup,
+  type ResolvedFailure,
+} from '@sluice/contracts'
 import { BrokerError, hasFeature } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
+import { CallBatches } from './call-batches.js'
+import { findEachLetter } from './compat/each-letter.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
 import { findOwners } from './job-owners.js'
 import { missingMessageText } from './missing-message.js'
@@ -11,7 +19,7 @@ import { missingMessageText } from './missing-message.js'
 export interface FailedJobParts extends RedriveParts {
   readonly jobDirectory: JobDirectory
   readonly partitions: RedriveParts['partitions'] &
-    Pick<PartitionClient, 'findLetter' | 'jobStatus' | 'countLeftJobs'>
+    Pick<PartitionClient, 'findLetter' | 'findLetters' | 'jobStatus' | 'countLeftJobs'>
 }
 
 /** @throws BrokerError FORBIDDEN */
@@ -20,83 +28,150 @@ type CheckScope = (verb: 'consume' | 'admin', topic: string) => void
 /** The group that runs a job again, and the one that has its failure, which can be a predecessor. */
 export type RetryGroups = Readonly<Record<'consumer' | 'failedIn', ConsumerInfo>>
 
+/** What a bulk retry knows about a job. */
+export interface RetryScope {
+  /** See RETRY_TALLY. */
+  readonly tallyId?: number | undefined
+  /** A failure with a later attempt has followed a retry since the job was listed. */
+  readonly attemptAtMax?: number | undefined
+}
+
+interface Failure extends StoredJob {
+  readonly consumerId: number
+}
+
+type Letter = FoundLetter & { readonly partition: PartitionInfo }
+
 /** How long an unavailable dead-letter topic delays a status. */
 const STACK_MS = 2000
+/** An error and its stack take several kilobytes. */
+const AT_ONCE = { retried: 500, described: 100 } as const
 
-/**
- * Adds what its dead letter records to the status of a failed job, unless the caller may not read that, or it is unavailable.
- * @returns `undefined` if the job is no longer failed
- */
-export async function withDeadLetter(
-  parts: FailedJobParts,
-  group: JobGroup,
-  view: JobView,
-  checkScope: CheckScope,
-): Promise<JobView | undefined> {
-  const { metadata, jobDirectory } = parts
-  if (view.state !== 'failed' || !hasFeature(metadata.state.settings.featureLevel, 'storedFailures'))
-    return view
-  try {
-    const job = await jobDirectory.locate(group.topic, parseJobId(view.job_id, group.topic))
-    if (job.kind !== 'stored') return view
-    const [owner] = await findOwners(parts, await jobDirectory.owners(group), job.partition.groupId, [
-      job.position,
-    ])
-    const letter = await letterOf({ ...parts, timeoutMs: STACK_MS }, owner!.consumer, job)
-    if (letter === undefined) return undefined
-    checkScope('consume', letter.partition.topic)
-    const { error, stack } = letter
-    return { ...view, ...(error !== undefined && { error }), ...(stack !== undefined && { stack }) }
-  } catch (error) {
-    if (error instanceof BrokerError) return view
-    throw error
+/** Finds and retries failed jobs through their dead letters. Concurrent calls share each step. */
+export class FailedJobs {
+  readonly #parts: FailedJobParts
+  readonly #descriptions = new CallBatches<Failure, Letter | undefined>(
+    'job status',
+    AT_ONCE.described,
+    (failures) => lettersOf({ ...this.#parts, timeoutMs: STACK_MS }, failures, { includesErrors: true }),
+  )
+  readonly #searches = new CallBatches<Failure, Letter | undefined>(
+    'job retry',
+    AT_ONCE.retried,
+    (failures) => lettersOf(this.#parts, failures, { includesErrors: false }),
+  )
+  readonly #redrives = new CallBatches<Failure & RetryScope & Pick<Letter, 'attemptAt'>, ResolvedFailure>(
+    'job retry',
+    AT_ONCE.retried,
+    (failures) => {
+      const [{ partition, consumerId, tallyId }] = failures
+      const letters = failures.map(({ position: { offset }, attemptAt }) => ({ offset, attemptAt }))
+      const request = { consumerId, action: 'redrive', letters, tallyId } as const
+      return this.#parts.leaseClient.resolveFailures(partition.groupId, request, this.#parts)
+    },
+  )
+  readonly #removals = new CallBatches<Letter, undefined>('job retry', AT_ONCE.retried, async (letters) => {
+    await DeadLetterLog.removeStale(
+      this.#parts,
+      letters[0].partition,
+      letters.map(({ offset }) => offset),
+    )
+    return []
+  })
+
+  constructor(parts: FailedJobParts) {
+    this.#parts = parts
+  }
+
+  /** False below the feature `storedFailures`, where only a scan finds a job's dead letter. */
+  get areIndexed(): boolean {
+    return hasFeature(this.#parts.metadata.state.settings.featureLevel, 'storedFailures')
+  }
+
+  /**
+   * Adds what its dead letter records to the status of a failed job, unless the caller may not read that, or it is unavailable.
+   * @returns `undefined` if the job is no longer failed
+   */
+  async withDeadLetter(group: JobGroup, view: JobView, checkScope: CheckScope): Promise<JobView | undefined> {
+    const { jobDirectory } = this.#parts
+    if (view.state !== 'failed' || !this.areIndexed) return view
+    try {
+      const job = await jobDirectory.locate(group.topic, parseJobId(view.job_id, group.topic))
+      if (job.kind !== 'stored') return view
+      const owners = await jobDirectory.owners(group)
+      const [owner] = await findOwners(this.#parts, owners, job.partition.groupId, [job.position])
+      const failure = { ...job, consumerId: owner!.consumer.id }
+      const letter = await this.#descriptions.call(keyOf(failure), failure)
+      if (letter === undefined) return undefined
+      checkScope('consume', letter.partition.topic)
+      const { error, stack } = letter
+      return { ...view, ...(error !== undefined && { error }), ...(stack !== undefined && { stack }) }
+    } catch (error) {
+      if (error instanceof BrokerError) return view
+      throw error
+    }
+  }
+
+  /**
+   * Redelivers a failed job, and then removes its dead letter. Returns false if the job is no longer failed.
+   * @throws BrokerError FORBIDDEN, OFFSET_OUT_OF_RANGE, JOB_LIMIT
+   */
+  async retry(
+    { consumer, failedIn }: RetryGroups,
+    job: StoredJob,
+    checkScope: CheckScope,
+    { tallyId, attemptAtMax = Infinity }: RetryScope,
+  ): Promise<boolean> {
+    const failure = { ...job, consumerId: failedIn.id }
+    const letter = await this.#searches.call(keyOf(failure), failure)
+    if (letter === undefined || letter.attemptAt > attemptAtMax) return false
+    const { partition, attemptAt } = letter
+    checkScope('admin', partition.topic)
+    const redrive = { ...job, consumerId: consumer.id, attemptAt, tallyId }
+    const outcome = await this.#redrives.call(`${keyOf(redrive)}/${tallyId ?? ''}`, redrive)
+    if (outcome === 'deleted')
+      throw new BrokerError(
+        'OFFSET_OUT_OF_RANGE',
+        `The job cannot be retried, because ${missingMessageText(consumer, partition.topic)}`,
+        { field: 'job_id' },
+      )
+    if (outcome === 'full')
+      throw new BrokerError(
+        'JOB_LIMIT',
+        `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
+        { outcome: 'no' },
+      )
+    await this.#removals.call(String(partition.groupId), letter)
+    return outcome === 'done'
   }
 }
 
-/**
- * Redelivers a failed job, and then removes its dead letter. Returns false if the job is no longer failed.
- * @throws BrokerError FORBIDDEN, OFFSET_OUT_OF_RANGE, JOB_LIMIT
- */
-export async function retryFailed(
-  parts: FailedJobParts,
-  { consumer, failedIn }: RetryGroups,
-  job: StoredJob,
-  checkScope: CheckScope,
-): Promise<boolean> {
-  const letter = await letterOf(parts, failedIn, job)
-  if (letter === undefined) return false
-  const { partition, offset, attemptAt } = letter
-  checkScope('admin', partition.topic)
-  const [outcome] = await parts.leaseClient.resolveFailures(
-    job.partition.groupId,
-    { consumerId: consumer.id, action: 'redrive', letters: [{ offset: job.position.offset, attemptAt }] },
-    parts,
-  )
-  if (outcome === 'deleted')
-    throw new BrokerError(
-      'OFFSET_OUT_OF_RANGE',
-      `The job cannot be retried, because ${missingMessageText(consumer, partition.topic)}`,
-      { field: 'job_id' },
-    )
-  if (outcome === 'full')
-    throw new BrokerError(
-      'JOB_LIMIT',
-      `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
-      { outcome: 'no' },
-    )
-  await DeadLetterLog.removeStale(parts, partition, offset)
-  return outcome === 'done'
+function keyOf({ partition, consumerId }: Failure): string {
+  return `${partition.groupId}/${consumerId}`
 }
 
-async function letterOf(
+/** @param failures one consumer's, in one partition */
+async function lettersOf(
   parts: FailedJobParts,
-  { id }: ConsumerInfo,
-  { partition, position }: StoredJob,
-): Promise<(FoundLetter & { readonly partition: PartitionInfo }) | undefined> {
+  failures: readonly [Failure, ...Failure[]],
+  { includesErrors }: { readonly includesErrors: boolean },
+): Promise<readonly (Letter | undefined)[]> {
   const { partitions, metadata } = parts
-  const { letter } = await partitions.findLetter(partition.groupId, { consumerId: id, ...position }, parts)
-  if (letter === undefined) return undefined
-  if (metadata.state.partitionByGroup(letter.raftGroupId) === undefined) await metadata.refresh()
-  const stored = metadata.state.partitionByGroup(letter.raftGroupId)
-  return stored && { ...letter, partition: stored }
+  const [{ partition, consumerId }] = failures
+  const request = { consumerId, offsets: failures.map(({ position }) => position.offset), includesErrors }
+  const letters = await partitions.findLetters(partition.groupId, request, parts).catch((error: unknown) => {
+    if (error instanceof BrokerError && error.code === 'UNSUPPORTED_VERSION')
+      return findEachLetter(parts, partition.groupId, request)
+    throw error
+  })
+  if (
+    letters.some(
+      (letter) => letter !== null && metadata.state.partitionByGroup(letter.raftGroupId) === undefined,
+    )
+  )
+    await metadata.refresh()
+  return letters.map((letter) => {
+    const stored = letter === null ? undefined : metadata.state.partitionByGroup(letter.raftGroupId)
+    return stored && { ...letter!, partition: stored }
+  })
 }

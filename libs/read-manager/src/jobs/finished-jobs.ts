@@ -7,7 +7,7 @@ import {
   type RankJobsRequest,
 } from '@sluice/contracts'
 import { compareRanks, type FinishRank, rankTimeOf, searchesContent } from '@sluice/domain'
-import { systemRandom } from '@sluice/foundation'
+import { systemRandom, type Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { CancelledDelays, RankedViews } from './cancelled-delays.js'
 import { type JobViewPage, storedJobView } from './job-view.js'
@@ -41,6 +41,7 @@ export async function listByFinishTime(
   request: JobListRequest,
   sources: readonly RankSource[],
   read: ReadPage,
+  task: Task,
   cancelled?: Pick<CancelledDelays, 'rank'>,
 ): Promise<JobViewPage> {
   const { after, countMax } = request
@@ -53,15 +54,17 @@ export async function listByFinishTime(
     cursor,
     isSearch ? SCANS_MAX * READ_AT_ONCE : countMax + 1,
     unstored,
+    task,
   )
   const jobs: JobView[] = []
   let passed = 0
   let size = isSearch ? READ_AT_ONCE : countMax
   for (let round = 1; round <= SCANS_MAX && passed < candidates.length && jobs.length < countMax; round++) {
+    if (task.isDue(size)) await task.yield()
     // A leader reads in offset order and may stop early, but it always reads one job.
     if (round === SCANS_MAX && passed === 0) size = 1
     const batch = candidates.filter(({ view }) => view === undefined).slice(0, size)
-    await readReports(request, batch, read)
+    await readReports(request, batch, read, task)
     const readCount = batch.filter(({ view }) => view !== undefined).length
     if (readCount < batch.length) size = Math.ceil(readCount / 2)
     for (; candidates[passed]?.view !== undefined && jobs.length < countMax; passed++) {
@@ -79,6 +82,7 @@ async function rank(
   cursor: FinishCursor,
   wanted: number,
   unstored: RankedViews | undefined,
+  task: Task,
 ): Promise<{ readonly candidates: readonly Candidate[]; readonly end: Place | undefined }> {
   const limit = Math.min(wanted, Math.ceil(RANKS_MAX / sources.length))
   const query = { listId: cursor.listId, limit, workDivisor: Math.ceil(sources.length / SCANS_MAX) }
@@ -87,6 +91,7 @@ async function rank(
       const partition: number = source.partition.number
       const before: FinishRank = [cursor.rank[0], cursor.rank[1] + Number(partition < cursor.partition)]
       const { ranks, next } = await source.rank({ ...query, before })
+      if (task.isDue(ranks.length)) await task.yield()
       return {
         found: ranks.map((one): Candidate => ({ rank: one, partition, source: source.partition })),
         ends: next === undefined ? [] : [{ rank: next, partition }],
@@ -99,27 +104,39 @@ async function rank(
       ends: unstored.end === undefined ? [] : [{ rank: unstored.end, partition: 0 }],
     })
   const [end] = pages.flatMap(({ ends }) => ends).sort(comparePlaces)
-  const candidates = pages
-    .flatMap(({ found }) => found)
-    .filter((place) => end === undefined || comparePlaces(place, end) <= 0)
-    .sort(comparePlaces)
-    // A takeover copies outcomes.
-    .filter((place, i, all) => i === 0 || comparePlaces(all[i - 1]!, place) < 0)
+  const lists = pages.map(({ found }) =>
+    found.filter((place) => end === undefined || comparePlaces(place, end) <= 0),
+  )
+  const candidates = await task.run(merge(lists))
   return { candidates, end: end !== undefined && comparePlaces(end, cursor) < 0 ? cursor : end }
+}
+
+/** Merges the lists in pairs, so that no step sorts more than two. It drops duplicates, because a takeover copies outcomes. */
+function* merge(lists: Candidate[][]): Generator<number, readonly Candidate[]> {
+  do {
+    const pair = lists.splice(0, 2).flat()
+    yield pair.length
+    lists.push(
+      pair.sort(comparePlaces).filter((place, i) => i === 0 || comparePlaces(pair[i - 1]!, place) < 0),
+    )
+  } while (lists.length > 1)
+  return lists[0]!
 }
 
 async function readReports(
   request: JobListRequest,
   batch: readonly Candidate[],
   read: ReadPage,
+  task: Task,
 ): Promise<void> {
-  const partitions = [...new Set(batch.map(({ source }) => source!))]
+  const partitions = new Map(batch.map(({ source }) => [source!, [] as Candidate[]]))
+  for (const candidate of batch) partitions.get(candidate.source!)!.push(candidate)
   await Promise.all(
-    partitions.map(async (partition) => {
-      const own = batch.filter(({ source }) => source === partition)
+    Array.from(partitions, async ([partition, own]) => {
       const offsets = [...new Set(own.map((one) => one.rank[1]))].sort((a, b) => a - b)
-      const range = { offsets, from: offsets[0]!, limit: offsets.length, workDivisor: partitions.length }
+      const range = { offsets, from: offsets[0]!, limit: offsets.length, workDivisor: partitions.size }
       const { jobs, next = Infinity } = await read(partition, range)
+      if (task.isDue(jobs.length)) await task.yield()
       const reports = new Map(jobs.map((job) => [job.offset, job]))
       for (const candidate of own) {
         const [time, offset] = candidate.rank

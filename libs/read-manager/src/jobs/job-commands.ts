@@ -10,13 +10,14 @@ import type {
 import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
+import { CallBatches } from './call-batches.js'
 import { applyCancellations, applyFilter, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
-import { type FailedJobParts, retryFailed, type RetryGroups } from './failed-jobs.js'
+import type { FailedJobParts, FailedJobs, RetryGroups, RetryScope } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import { findDeadLetters } from './job-dead-letters.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
 import type { DelayedJob } from './job-keys.js'
-import { findOwners, type JobOwner } from './job-owners.js'
+import { type JobOwner, ownerAmong, statusLookups } from './job-owners.js'
 import { storedJobView, unstoredJobView } from './job-view.js'
 import { leftBehindReason } from './left-behind.js'
 import { missingMessageText } from './missing-message.js'
@@ -24,12 +25,15 @@ import { ANY_READER, audienceOf, otherGroupsField, remainingReaders } from './ot
 import { SharedLookups } from './shared-lookups.js'
 
 interface JobCommandsParts extends FailedJobParts, DelayedJobsParts {
+  readonly failedJobs: FailedJobs
   readonly partitions: FailedJobParts['partitions'] &
     Pick<
       PartitionClient,
       'cancelJob' | 'retryJob' | 'jobStatus' | 'countLeftJobs' | 'listScheduled' | 'kafkaReaders'
     >
 }
+
+const STATUSES_AT_ONCE = 500
 
 /** @throws BrokerError FORBIDDEN */
 export type CheckScope = (verb: 'publish' | 'consume' | 'admin', topic: string) => void
@@ -52,6 +56,17 @@ export class JobCommands {
     const readers = await remainingReaders(this.#parts, all[0]!)
     return all.map(() => readers)
   })
+  readonly #statuses = new CallBatches<readonly [ConsumerInfo, StoredJob], JobReport>(
+    'job status',
+    STATUSES_AT_ONCE,
+    (jobs) => {
+      const [[consumer, { partition }]] = jobs
+      const positions = jobs.map(([, { position }]) => position)
+      return Promise.all(
+        statusLookups(this.#parts, partition.groupId, positions).map((statusIn) => statusIn(consumer)),
+      )
+    },
+  )
 
   constructor(parts: JobCommandsParts) {
     this.#parts = parts
@@ -140,13 +155,18 @@ export class JobCommands {
   async retry(
     request: JobIdRequest,
     checkScope: CheckScope,
+    scope: RetryScope = {},
   ): Promise<{ readonly retried: boolean; readonly job: JobView }> {
     const owners = await this.#parts.jobDirectory.owners(request)
     const job = applyCancellations(owners, await this.#locate(owners, request))
     if (job.kind !== 'stored') return { retried: false, job: unstoredJobView(request, job) }
     const owner = await this.#ownerOf(owners, job)
     const { consumer } = owner
-    let outcome = await this.#retry(consumer, job, { redrives: false })
+    const { tallyId } = scope
+    // Unlike the request that ends a backoff, a status is batched.
+    let outcome = { isRetried: false, job: await this.#statusIn(consumer, job) }
+    if (outcome.job.state !== 'failed')
+      outcome = await this.#retry(consumer, job, { redrives: false, tallyId })
     if (owner.isReplaced && ['failed', 'retrying'].includes(outcome.job.state))
       throw new BrokerError('GROUP_MISMATCH', `The job ${leftBehindReason(consumer)}`, {
         field: 'job_id',
@@ -159,17 +179,26 @@ export class JobCommands {
       checkScope('publish', request.topic)
       if (outcome.job.isUnmoved === true) {
         checkScope('admin', consumer.leases!.deadLetterTopic)
-        outcome = await this.#retry(consumer, job, { redrivesUnmoved: true })
+        outcome = await this.#retry(consumer, job, { redrivesUnmoved: true, tallyId })
       }
       if (!outcome.isRetried)
-        outcome = await this.#redrive({ consumer, failedIn: status.predecessor ?? consumer }, job, checkScope)
+        outcome = await this.#redrive(
+          { consumer, failedIn: status.predecessor ?? consumer },
+          job,
+          checkScope,
+          scope,
+        )
       report = (await this.#orInherited(outcome.job, owner, job)).report
     }
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
   }
 
-  async #ownerOf(owners: readonly JobOwner[], { partition, position }: StoredJob): Promise<JobOwner> {
-    return (await findOwners(this.#parts, owners, partition.groupId, [position]))[0]!
+  #ownerOf(owners: readonly JobOwner[], job: StoredJob): Promise<JobOwner> {
+    return ownerAmong(this.#parts, owners, job.partition.groupId, (consumer) => this.#statusIn(consumer, job))
+  }
+
+  #statusIn(consumer: ConsumerInfo, job: StoredJob): Promise<JobReport> {
+    return this.#statuses.call(`${job.partition.groupId}/${consumer.id}`, [consumer, job])
   }
 
   async #locate(owners: readonly JobOwner[], { topic, id }: JobIdRequest): Promise<LocatedJob> {
@@ -179,26 +208,25 @@ export class JobCommands {
   #orInherited(
     report: JobReport,
     { predecessors }: JobOwner,
-    { partition, position }: StoredJob,
+    job: StoredJob,
   ): ReturnType<typeof inheritedStatus> {
-    const { partitions } = this.#parts
-    return inheritedStatus(report, predecessors, async ({ id }) => {
-      const request = { consumerId: id, jobs: [position], waitMs: 0 }
-      return (await partitions.jobStatus(partition.groupId, request, this.#parts))[0]?.job
-    })
+    return inheritedStatus(report, predecessors, (predecessor) => this.#statusIn(predecessor, job))
   }
 
-  async #redrive(groups: RetryGroups, job: StoredJob, checkScope: CheckScope): Promise<RetriedJob> {
+  async #redrive(
+    groups: RetryGroups,
+    job: StoredJob,
+    checkScope: CheckScope,
+    scope: RetryScope,
+  ): Promise<RetriedJob> {
     const { consumer } = groups
-    const { metadata, partitions } = this.#parts
-    if (!hasFeature(metadata.state.settings.featureLevel, 'storedFailures')) {
+    const { failedJobs } = this.#parts
+    if (!failedJobs.areIndexed) {
       checkScope('admin', consumer.leases!.deadLetterTopic)
       return this.#redriveAfterScan(consumer, job)
     }
-    const isRetried = await retryFailed(this.#parts, groups, job, checkScope)
-    const request = { consumerId: consumer.id, jobs: [job.position], waitMs: 0 }
-    const [status] = await partitions.jobStatus(job.partition.groupId, request, this.#parts)
-    return { isRetried, job: status!.job }
+    const isRetried = await failedJobs.retry(groups, job, checkScope, scope)
+    return { isRetried, job: await this.#statusIn(consumer, job) }
   }
 
   /** The dead letter is removed last, so that a failure cannot lose the message. */
@@ -228,7 +256,7 @@ export class JobCommands {
   #retry(
     { id }: ConsumerInfo,
     { partition, position }: StoredJob,
-    scope: Pick<RetryJobRequest, 'redrives' | 'redrivesUnmoved'>,
+    scope: Pick<RetryJobRequest, 'redrives' | 'redrivesUnmoved' | 'tallyId'>,
   ): Promise<RetriedJob> {
     return this.#parts.partitions.retryJob(
       partition.groupId,

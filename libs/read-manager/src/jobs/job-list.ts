@@ -8,6 +8,7 @@ import {
   type ScanJobsRequest,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { CancelledDelays, FIRST_CANCELLED } from './cancelled-delays.js'
@@ -86,6 +87,7 @@ async function storedSections(
   const finalStates = FINAL_STATES.filter(isWanted)
   const states = order === 'finished' ? finalStates : STORED_STATES.filter(isWanted)
   const search = { consumerId: consumer.id, states, key, filter, dedupKey, text }
+  const task = new Task('job list', { owner: topic })
   const read: ReadPage = ({ groupId }, range) =>
     owners.length === 1 && predecessors.length === 0
       ? readPage(parts, groupId, { ...search, ...range })
@@ -94,7 +96,7 @@ async function storedSections(
     return [
       {
         start: { kind: order, partition: 1, offset: 0 },
-        list: (rest) => byPartition(rest, partitions, read),
+        list: (rest) => byPartition(rest, partitions, read, task),
       },
     ]
   if (partitions.length > MERGED_PARTITIONS_MAX)
@@ -103,7 +105,7 @@ async function storedSections(
       `a topic with more than ${MERGED_PARTITIONS_MAX} partitions needs "order": "partition"`,
       { field: 'order' },
     )
-  if (order !== 'finished') return [mergedSection(order, partitions, read)]
+  if (order !== 'finished') return [mergedSection(order, partitions, read, task)]
   const consumerIds = new Set(
     owners.flatMap((one) => [one.consumer, ...one.predecessors]).map(({ id }) => id),
   )
@@ -116,9 +118,12 @@ async function storedSections(
   )
   const cancelled = isWanted('cancelled') ? new CancelledDelays(parts, owners) : undefined
   return [
-    { list: (rest) => listByFinishTime(rest, sources, read, cancelled) },
-    mergedSection('newest', partitions, (partition, range) =>
-      read(partition, { ...range, isUnranked: true }),
+    { list: (rest) => listByFinishTime(rest, sources, read, task, cancelled) },
+    mergedSection(
+      'newest',
+      partitions,
+      (partition, range) => read(partition, { ...range, isUnranked: true }),
+      task,
     ),
   ]
 }
@@ -127,10 +132,11 @@ function mergedSection(
   order: 'oldest' | 'newest',
   partitions: readonly PartitionInfo[],
   read: ReadPage,
+  task: Task,
 ): Section {
   return {
     start: { kind: order, offsets: [MERGE_STARTS[order]] },
-    list: (rest) => listByPublishTime({ ...rest, order }, partitions, read),
+    list: (rest) => listByPublishTime({ ...rest, order }, partitions, read, task),
   }
 }
 
@@ -156,6 +162,7 @@ async function byPartition(
   request: JobListRequest,
   partitions: readonly PartitionInfo[],
   read: ReadPage,
+  task: Task,
 ): Promise<JobViewPage> {
   const jobs: JobView[] = []
   let work = 0
@@ -163,6 +170,7 @@ async function byPartition(
     jobs.length < request.countMax && callCount < CALLS_MAX && work < SCANS_MAX
   const rest = await walkPartitions(partitions, request.after, hasRoom, async (partition, from) => {
     const page = await read(partition, { from, limit: request.countMax - jobs.length })
+    if (task.isDue(page.jobs.length)) await task.yield()
     for (const report of page.jobs) jobs.push(storedJobView(request, partition, report))
     work += Math.max(page.work ?? 0, Number(page.next !== undefined))
     return page.next

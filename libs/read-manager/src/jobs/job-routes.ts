@@ -11,7 +11,7 @@ import { cancelJobs } from './bulk-cancellation.js'
 import { retryJobs } from './bulk-retry.js'
 import { promoteJob, readDelayedMessage, rescheduleJob } from './delayed-commands.js'
 import { withDelayedKey } from './delayed-jobs.js'
-import { withDeadLetter } from './failed-jobs.js'
+import { FailedJobs } from './failed-jobs.js'
 import { type CheckScope, JobCommands } from './job-commands.js'
 import { countJobs } from './job-counts.js'
 import { JobDirectory } from './job-directory.js'
@@ -33,15 +33,16 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   const jobDirectory = new JobDirectory(metadata, jobKeys)
   const parts = { metadata, partitions, leaseClient, jobDirectory, jobKeys, ...shared }
   const statuses = new JobStatuses(parts)
-  const commands = new JobCommands(parts)
-  const bulkParts = { ...parts, commands }
+  const failedJobs = new FailedJobs(parts)
+  const commands = new JobCommands({ ...parts, failedJobs })
+  const bulkParts = { ...parts, commands, failedJobs }
   serve(app, API.listJobs, (request) => listJobs(parts, request))
   serve(app, API.countJobs, (request) => countJobs(parts, request))
   serve(app, API.cancelJobs, (request, http) => cancelJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.retryJobs, (request, http) => retryJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.getJob, async (request, http, reply) => {
     const job = await withDelayedKey(parts, await statuses.status(request, callerOf(reply)))
-    const detailed = await withDeadLetter(parts, request, job, scopeCheckOf(http))
+    const detailed = await failedJobs.withDeadLetter(request, job, scopeCheckOf(http))
     return { job: detailed ?? (await statuses.status({ ...request, waitMs: 0 }, callerOf(reply))) }
   })
   serve(app, API.watchJobs, async (request, _http, reply) => ({

@@ -1,4 +1,5 @@
 import { formatJobCursor, type JobListRequest, type JobReport, type JobView } from '@sluice/contracts'
+import type { Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type JobViewPage, storedJobView } from './job-view.js'
 import { type ReadPage, SCANS_MAX } from './partition-scan.js'
@@ -19,6 +20,7 @@ export async function listByPublishTime(
   request: JobListRequest & { readonly order: 'oldest' | 'newest' },
   partitions: readonly PartitionInfo[],
   read: ReadPage,
+  task: Task,
 ): Promise<JobViewPage> {
   const { order, after, countMax } = request
   const isNewest = order === 'newest'
@@ -53,6 +55,7 @@ export async function listByPublishTime(
   const rankOf = (source: Source): number => (isNewest ? -1 : 1) * timeOf(source)!
   const jobs: JobView[] = []
   for (let refillCount = 0; jobs.length < countMax;) {
+    if (task.isDue(Math.ceil(open.length / 16))) await task.yield()
     const filled = open.filter((source) => timeOf(source) !== undefined)
     if (filled.length === 0) break
     const first = filled.reduce((best, source) => (rankOf(source) < rankOf(best) ? source : best))

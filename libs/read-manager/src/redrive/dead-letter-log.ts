@@ -12,7 +12,7 @@ import {
   requireFeature,
   type StoredRecord,
 } from '@sluice/domain'
-import { delay } from '@sluice/foundation'
+import { delay, Task } from '@sluice/foundation'
 import {
   ERASED_MESSAGES_MAX,
   ERASED_RUNS_MAX,
@@ -83,14 +83,19 @@ export class DeadLetterLog {
       response.batches.filter(isMovedBatch).map((batch) => readBatchHeader(batch).baseOffset),
     )
     const isStamped = response.batches.some((batch) => logAppendTimeOf(batch) !== undefined)
-    const letters = recordsOf(response)
-      .filter((record) => record.offset < this.to && !this.#erased.has(record.offset))
-      .map((record) => ({
+    const task = new Task('reading of dead letters', { owner: partition.topic })
+    if (task.isDue()) await task.yield()
+    const letters: Letter[] = []
+    for (const record of recordsOf(response)) {
+      if (task.isDue()) await task.yield()
+      if (record.offset >= this.to || this.#erased.has(record.offset)) continue
+      letters.push({
         partition,
         record,
         origin: originOf(record, moved.has(record.offset)),
         originalTimestamp: isStamped ? undefined : Math.max(record.timestamp, 0),
-      }))
+      })
+    }
     return { letters, next: Math.min(Math.max(response.to, offset + 1), this.to) }
   }
 
@@ -161,11 +166,18 @@ export class DeadLetterLog {
     this.#erased = erased
   }
 
-  /** Removes a dead letter whose job has been reopened. If that fails, the job's leader removes it later. */
-  static async removeStale(parts: RedriveParts, partition: PartitionInfo, offset: number): Promise<void> {
+  /** Removes dead letters whose jobs have been reopened. If that fails, the jobs' leaders remove them later. */
+  static async removeStale(
+    parts: RedriveParts,
+    partition: PartitionInfo,
+    offsets: readonly number[],
+  ): Promise<void> {
     try {
-      const { remove } = await (await DeadLetterLog.open(parts, partition)).find(offset)
-      await remove()
+      const log = await DeadLetterLog.open(
+        parts,
+        parts.metadata.state.partitionByGroup(partition.groupId) ?? partition,
+      )
+      await log.remove(offsets.filter((offset) => log.from <= offset && offset < log.to))
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error
     }

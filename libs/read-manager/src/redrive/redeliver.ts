@@ -91,7 +91,8 @@ export async function resolveOriginals(
   const requests = new Map<string, Original[]>()
   for (const original of originals) {
     const key = `${original.raftGroupId}/${original.consumerId}`
-    requests.set(key, [...(requests.get(key) ?? []), original])
+    if (!requests.has(key)) requests.set(key, [])
+    requests.get(key)!.push(original)
   }
   const outcomes = new Map<Original, ResolvedFailure>()
   for (const batch of requests.values()) {

@@ -1,6 +1,6 @@
 import type { RedriveRequest } from '@sluice/contracts'
 import { BrokerError, DEAD_LETTER_HEADERS, headerTextOf } from '@sluice/domain'
-import { delay } from '@sluice/foundation'
+import { delay, Task } from '@sluice/foundation'
 import { consumerIdOfGroup, isOrReplaces } from '@sluice/metadata'
 import { GroupNotFound } from '../group-not-found.js'
 import type { DeadLetterLog, Letter } from './dead-letter-log.js'
@@ -34,12 +34,14 @@ export class RedriveRun {
   readonly #request: RedriveRequest
   readonly #router: RedriveRouter
   readonly #deadline: number
+  readonly #task: Task
 
   constructor(parts: RedriveParts, request: RedriveRequest, router: RedriveRouter) {
     this.#parts = parts
     this.#request = request
     this.#router = router
     this.#deadline = parts.clock.monotonic() + REQUEST_MS
+    this.#task = new Task('redrive', { owner: request.topic })
   }
 
   /** @throws BrokerError with the reason when it cannot be redriven */
@@ -196,8 +198,10 @@ export class RedriveRun {
     for (let offset = log.from; offset < log.to && this.#mayContinue;) {
       const { letters, next } = await log.read(offset, size())
       const routes: Route[] = []
-      for (const letter of letters)
+      for (const letter of letters) {
+        if (this.#task.isDue()) await this.#task.yield()
         if (this.#isSelected(letter)) routes.push(await this.#router.routeOf(letter))
+      }
       yield { routes, next }
       offset = next
     }

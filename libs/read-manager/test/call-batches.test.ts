@@ -1,0 +1,29 @@
+import { expect, test } from '@jest/globals'
+import { BrokerError } from '@sluice/domain'
+import { CallBatches } from '../src/jobs/call-batches.js'
+
+test('calls with one key share batches of a limited size, and each gets its own result', async () => {
+  const served: (readonly number[])[] = []
+  const batches = new CallBatches<number, number>('test', 2, (items) => {
+    served.push(items)
+    return Promise.resolve(items.map((item) => -item))
+  })
+  const results = [1, 2, 3, 4, 5].map((item) => batches.call(item === 2 ? 'b' : 'a', item))
+  expect(await Promise.all(results)).toEqual([-1, -2, -3, -4, -5])
+  expect(served.toSorted((a, b) => a[0]! - b[0]!)).toEqual([[1, 3], [2], [4, 5]])
+})
+
+test.each([
+  ['NO_QUORUM', 'rejected'],
+  ['INVALID_REQUEST', 'fulfilled'],
+] as const)(
+  'after %s, the calls that were waiting are %s, and a later one is served',
+  async (code, waiting) => {
+    const batches = new CallBatches<number, number>('test', 1, (items) =>
+      items[0] === 1 ? Promise.reject(new BrokerError(code, 'failed')) : Promise.resolve(items),
+    )
+    const results = await Promise.allSettled([batches.call('a', 1), batches.call('a', 2)])
+    expect(results.map(({ status }) => status)).toEqual(['rejected', waiting])
+    expect(await batches.call('a', 3)).toBe(3)
+  },
+)

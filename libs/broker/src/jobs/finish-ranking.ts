@@ -60,7 +60,7 @@ export class FinishRanking {
     this.#add([])
     const workMax = this.work + 1 / workDivisor
     const countMax = Math.ceil(WORK.examinedMax / Math.max(workDivisor, 16))
-    const outcomes = new OutcomeReads(this.#leader, consumerId)
+    const outcomes = new OutcomeReads(this.#leader, consumerId, task)
     while (
       this.#unread.length > 0 &&
       this.work < workMax &&

@@ -41,7 +41,7 @@ export async function countJobs(
   const hasUncounted = inferredFrom(leases, 'completed') < ackedFrom
   const cancelledAcked = outcomeLog && outcomeLog.cancelled.countFrom(ackedFrom) - cancelledAheadCount
 
-  const outcomes = new OutcomeReads(leader, consumerId)
+  const outcomes = new OutcomeReads(leader, consumerId, task)
   const keptTo = outcomeLog?.summary.keptTo ?? 0
   const completed = await storedOffsets(outcomes, task, 'completed', keptTo > cursor ? keptTo : ackedFrom)
   const failed = await storedOffsets(outcomes, task, 'failed', Infinity)

@@ -52,7 +52,7 @@ export class JobScan {
   constructor(leader: PartitionLeader, messages: JobMessages, filter: Filter, task: Task) {
     this.#leader = leader
     this.#messages = messages
-    this.#outcomes = new OutcomeReads(leader, filter.consumerId)
+    this.#outcomes = new OutcomeReads(leader, filter.consumerId, task)
     this.#filter = filter
     this.#task = task
     this.#key = filter.key === undefined ? undefined : Buffer.from(filter.key)

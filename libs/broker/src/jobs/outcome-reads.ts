@@ -1,5 +1,5 @@
 import { BrokerError, type OutcomeSequence } from '@sluice/domain'
-import { binarySearch } from '@sluice/foundation'
+import { binarySearch, type Task } from '@sluice/foundation'
 import {
   type ConsumerLeases,
   FINAL_STATES,
@@ -15,6 +15,7 @@ import {
 } from '@sluice/partition'
 import { isRestoring } from '@sluice/persistence'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+import { sharedRead } from './shared-reads.js'
 
 /** Per read from the database, and per page. */
 const READ_BYTES_MAX = 1024 * 1024
@@ -64,13 +65,16 @@ export class OutcomeReads {
   loadCount = 0
   readonly #leader: PartitionLeader
   readonly #consumerId: number
+  readonly #task: Task | undefined
   #loaded: Loaded | undefined
   #expected: readonly number[] = []
   #gapMax: number = SHARED_READ.gapMin
   #hasReadTooMuch = false
   #outcomeBytes = OUTCOME_BYTES
 
-  constructor(leader: PartitionLeader, consumerId: number) {
+  /** @param task makes the reads wait for those of the partition's other tasks, or share them */
+  constructor(leader: PartitionLeader, consumerId: number, task?: Task) {
+    this.#task = task
     this.#leader = leader
     this.#consumerId = consumerId
   }
@@ -209,7 +213,9 @@ export class OutcomeReads {
       )
     this.loadCount++
     const query = { ...range, groupId: info.groupId, consumerId: this.#consumerId, bytesMax }
-    const { appliedIndex, position, outcomes, to } = await outcomeMemory.store.read(query)
+    const { appliedIndex, position, outcomes, to } = await (this.#task === undefined
+      ? outcomeMemory.store.read(query)
+      : sharedRead(this.#leader, query, this.#task))
     this.#loaded =
       position === undefined || isRestoring(appliedIndex)
         ? undefined

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { JobCounts, ScanJobsRequest } from '@sluice/contracts'
 import { encodeRecordBatch } from '@sluice/domain'
 import { nextTurn, SeededRandom, Task } from '@sluice/foundation'
@@ -145,6 +145,18 @@ test('jobs with only ordinary acks between them share reads of outcomes', async 
   for (const offset of offsets)
     expect(await reads.withStatus({ offset }, undefined, (statusOf) => statusOf({}).result)).toBe('1')
   expect(reads.loadCount).toBe(3)
+})
+
+test('concurrent counts share one read of the stored outcomes', async () => {
+  const queue = new JobQueue(partition)
+  await queue.publish('---')
+  await queue.complete(await queue.lease(3), '1')
+  await partition.replica.leader().trim(3)
+  await queue.store()
+  const read = jest.spyOn(partition.replica.outcomeMemory.store, 'read')
+  const all = await Promise.all(Array.from({ length: 50 }, counts))
+  expect(new Set(all.map(({ completed }) => completed.count))).toEqual(new Set([3]))
+  expect(read.mock.calls.length).toBeLessThan(25)
 })
 
 test('concurrent searches share one slice per turn, and an abandoned one ends', async () => {

@@ -73,6 +73,10 @@ export class Task {
     signal?.throwIfAborted()
   }
 
+  throwIfAborted(): void {
+    this.#options.signal?.throwIfAborted()
+  }
+
   /** Waits until the task is within its share of the time. This can take long, so hold no lock or transaction. */
   async pause(): Promise<void> {
     const { pauseMs } = this

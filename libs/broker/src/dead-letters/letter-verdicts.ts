@@ -75,7 +75,8 @@ export class LetterVerdicts {
       const job = { message, timestamp: (outcome ?? message)?.timestamp, attemptAt: 0 }
       const failedAt = (startedAt: number, lease?: LeaseRange): Result =>
         use({
-          ...job,
+          message,
+          timestamp: job.timestamp,
           kind: attemptAt > 0 && attemptAt < startedAt ? 'stale' : 'failed',
           attemptAt: startedAt,
           lease,

@@ -171,14 +171,34 @@ export class JobScan {
   async #first(from: number, to: number, countMax: number): Promise<{ jobs: JobReport[]; next: number }> {
     const jobs: JobReport[] = []
     let bytes = 0
-    const next = await this.forEach(from, to, ({ offset, message, status }) => {
+    const next = await this.forEach(from, to, (job) => {
       if (jobs.length === countMax || bytes >= RESPONSE_LIMITS.bytesMax) return false
-      const summary = message && summaryOf(this.#messages.recordAt(offset))
-      jobs.push({ ...reportOf(offset, status, message), ...summary })
+      jobs.push(this.#reportOf(job))
       bytes += sizeOf(jobs.at(-1)!)
       return true
     })
     return { jobs, next }
+  }
+
+  #reportOf({ offset, message, status }: FoundJob): JobReport {
+    const record = message && this.#messages.recordAt(offset)
+    if (this.#filter.isBrief !== true)
+      return { ...reportOf(offset, status, message), ...(record && summaryOf(record)) }
+    const { state, attempts, timestamp, retryAt, startedAt, finishedAt, isUnmoved } = status
+    const [key, sizeBytes] = [message?.key, record?.value?.length]
+    return {
+      offset,
+      state,
+      attempts,
+      timestamp,
+      retryAt,
+      startedAt,
+      finishedAt,
+      isUnmoved,
+      key,
+      sizeBytes,
+      version: '',
+    }
   }
 
   /**

@@ -28,7 +28,7 @@ const ATTEMPTS_MAX = 4
  * Up to `countMax` expected offsets share a read, if they are at most `gapMin` apart. An ordinary ack has no outcome, so
  * the gap grows until a read returns more than `gapMin` outcomes per expected offset.
  */
-const SHARED_READ = { countMax: 256, gapMin: 8, gapGrowth: 4 } as const
+const SHARED_READ = { countMax: 512, gapMin: 8, gapGrowth: 4 } as const
 
 interface OutcomeQuery {
   readonly from: number

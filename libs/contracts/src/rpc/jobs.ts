@@ -124,6 +124,8 @@ const scanJobsRequest = json.object({
   includesDeleted: json.optional(json.boolean),
   /** Returns only the jobs that entered the schedule log before this offset. It needs the feature `bulkSelection`. */
   delayedBefore: json.optional(json.natural),
+  /** Lets the leader omit all strings but `key`, and leave `version` empty. */
+  isBrief: json.optional(json.boolean),
   /** Lists the jobs before `from`, the last one first. */
   isReversed: json.optional(json.boolean),
   from: json.natural,

@@ -35,7 +35,7 @@ export async function bulkPage(
 ): Promise<{ readonly jobs: JobPage['jobs']; readonly next: number }> {
   const { from, delayedBefore } = walk.range!
   const { groupId } = walk.partition
-  const query = { limit: JOBS_AT_ONCE, ...selection, key, filter, from, delayedBefore }
+  const query = { limit: JOBS_AT_ONCE, isBrief: true, ...selection, key, filter, from, delayedBefore }
   const { jobs, next = to } = await (owners.length === 1
     ? scanJobs(parts, groupId, { ...query, consumerId: owners[0]!.consumer.id })
     : inheritedPage(parts, groupId, owners, query))

@@ -140,6 +140,19 @@ test('a job that is retried before its dead letter is stored runs once, and keep
   expect([await stateOf(job), await group.drain()]).toEqual(['completed', []])
 })
 
+test('a bulk retry includes a job whose dead letter is stored between two of its requests', async () => {
+  const { topic, group, nack } = await start({ lease_ms: WAIT_MS })
+  let cursor: string | undefined
+  await withoutDeadLetters(topic, async () => {
+    await nack()
+    cursor = (await sluice.request('POST', `/topics/${topic}/retry-jobs`, { all: true }))['next'] as string
+  })
+  await becomes(() => lettersOf(topic), ['first'])
+  await delay(1000)
+  expect(await sluice.retryJobs(topic, { all: true, cursor })).toMatchObject({ retried: 1 })
+  expect(await group.drain()).toEqual([['first']])
+})
+
 test('a failure without a dead letter survives a power loss', async () => {
   const { topic, job, nack } = await start({ lease_ms: WAIT_MS })
   await withoutDeadLetters(topic, async () => expect(await nack()).toMatchObject({ returned: 1 }))

@@ -42,7 +42,8 @@ export async function retryJobs(
       walk.page = await describePage(run, jobs, next)
       break
     }
-    const unchanged = jobs.filter((job) => attemptTimeOf(job) <= (page?.attemptAt ?? Infinity))
+    // The finish time would not do, because a failed job gets it only when its dead letter is stored.
+    const unchanged = jobs.filter(({ startedAt = 0 }) => startedAt <= (page?.attemptAt ?? Infinity))
     const counts = await retryListed(run, unchanged)
     walk.advance(next)
     sums.skipped += counts.deleted + counts.leftBehind

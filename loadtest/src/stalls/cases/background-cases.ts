@@ -147,10 +147,11 @@ const PERIODIC = [
   'load-balancer/open-requests',
   'read-manager/web-socket-client',
   'rpc/connection',
-  'service/certificate-reports',
   'service/certificates',
   'service/http-service',
   'service/process-metrics',
+  'service/process-reports',
+  'service/stall-watch',
   'write-manager/batch-accumulators',
 ]
 

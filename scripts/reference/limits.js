@@ -4,6 +4,7 @@ import { LIMITS } from '../../libs/broker/dist/limits/catalogue.js'
 import { maximumOf } from '../../libs/broker/dist/limits/limit.js'
 import { DEFAULT_SETTINGS } from '../../libs/metadata/dist/index.js'
 import { KAFKA_BUDGETS } from './limits/kafka-budgets.js'
+import { QUEUED_REQUESTS } from './limits/queued-requests.js'
 
 const DEFAULTS = {
   config: readBrokerConfig({ BROKER_DATA_DIR: '.', BROKER_DATABASE_URL: 'postgres://localhost/sluice' }),
@@ -45,7 +46,9 @@ export default async function generate() {
       ...(heading in NOTES ? ['', NOTES[heading]] : []),
     ].join('\n'),
   )
-  return { 'docs/reference/limits.md': [INTRODUCTION, ...sections, ...KAFKA_BUDGETS].join('\n\n') }
+  return {
+    'docs/reference/limits.md': [INTRODUCTION, ...sections, QUEUED_REQUESTS, ...KAFKA_BUDGETS].join('\n\n'),
+  }
 }
 
 function row(limit) {

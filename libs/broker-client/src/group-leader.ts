@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, delay, messageOf, type Random, systemClock } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
 import { retryDelayMs } from './retry-delay.js'
-import { type BrokerAddress, isSameAddress } from './broker-address.js'
+import { addressText, type BrokerAddress, isSameAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { type CallFailure, judgeFailure } from './call-failure.js'
 import { LeaderRoute } from './leader-route.js'
@@ -43,6 +43,7 @@ interface LeaderCall extends LeaderOptions {
   readonly payload: Uint8Array
   readonly retriable: boolean
   readonly isQuery: boolean
+  readonly canWait: boolean
 }
 
 export interface GroupMembers {
@@ -69,6 +70,8 @@ export class GroupLeader {
   readonly #clock: Clock
   readonly #random: Random
   readonly #route = new LeaderRoute()
+  /** The probes in flight by address. All slow requests share them, so that probing does not add to an overload. */
+  #probes: Map<string, Promise<unknown>> | undefined
 
   constructor(
     group: GroupMembers,
@@ -107,6 +110,7 @@ export class GroupLeader {
       isWanted,
       retriable,
       isQuery,
+      canWait: rpc.isCommonPath !== true,
     }
     return rpc.response.decode(await this.#send(call))
   }
@@ -177,12 +181,15 @@ export class GroupLeader {
    * a new leader. Until then the attempt keeps waiting, because a slow leader is still the leader.
    */
   #try(member: BrokerAddress, call: LeaderCall, remainingMs: number): Promise<Uint8Array> {
-    const tryTimeoutMs = call.tryTimeoutMs ?? (call.retriable ? TRY_TIMEOUT_MS : remainingMs)
     // A request with its own attempt timeout is a long poll, so its silence is expected.
     const isWatched = this.#group.probe !== undefined && call.retriable && call.tryTimeoutMs === undefined
+    // A retry would lose its place in the broker's queue, and the work that is already done.
+    const isOnlyTry = !call.retriable || (isWatched && call.canWait)
+    const tryTimeoutMs = call.tryTimeoutMs ?? (isOnlyTry ? remainingMs : TRY_TIMEOUT_MS)
     const response: Promise<Uint8Array> = this.#links.to(member).request(call.method, call.payload, {
       timeoutMs: Math.min(remainingMs, tryTimeoutMs),
       signal: call.signal,
+      canWait: call.canWait,
       watch: isWatched
         ? { afterMs: SILENT_MS, onSlow: (fail) => this.#watchForSuccessor(member, response, fail) }
         : undefined,
@@ -217,7 +224,16 @@ export class GroupLeader {
     const { probe } = this.#group
     if (other === undefined || probe === undefined || this.#links.closed) return undefined
     try {
-      await this.#links.to(other).request(probe.method, probe.encode(), { timeoutMs: SILENT_MS })
+      const probes = (this.#probes ??= new Map<string, Promise<unknown>>())
+      const key = addressText(other)
+      const probing =
+        probes.get(key) ??
+        this.#links
+          .to(other)
+          .request(probe.method, probe.encode(), { timeoutMs: SILENT_MS })
+          .finally(() => probes.delete(key))
+      probes.set(key, probing)
+      await probing
       return other.id
     } catch (error) {
       const { leaderId } = judgeFailure(error)

@@ -45,7 +45,7 @@ function callOf(leaders: PartitionLeaders, rpc: PartitionRpc): Call<unknown, unk
     const waitMs = rpc.waitMs?.(request)
     const retriable = rpc.isRetriable?.(request)
     const options =
-      waitMs === undefined
+      waitMs === undefined || (waitMs === 0 && rpc.isCommonPath !== true)
         ? { timeoutMs, isWanted, retriable, signal: rpc.retry === 'query' ? signal : undefined }
         : { timeoutMs: waitMs + timeoutMs, tryTimeoutMs: waitMs + AWAIT_SLACK_MS, signal, retriable }
     return leaders.of(raftGroupId).call(rpc, { raftGroupId, request }, options)

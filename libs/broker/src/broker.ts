@@ -4,9 +4,11 @@ import type { OpenStores } from '@sluice/persistence'
 import { freeReserveOfFullDisk } from '@sluice/raft'
 import type { RpcServer } from '@sluice/rpc'
 import {
+  ADMISSION_LIMITS,
   ClockSync,
   describeClock,
   Metrics,
+  openAdmission,
   type Service,
   type SkewChange,
   type Tracing,
@@ -129,7 +131,17 @@ export class Broker implements Service {
       signal: this.#stopping.signal,
     })
     this.#membership = membership
-    const rpc: RpcServer = createRpcServer({ config, identity, membership, time, callTimes, tracing, logger })
+    const admission = openAdmission('broker', ADMISSION_LIMITS.broker, metrics)
+    const rpc: RpcServer = createRpcServer({
+      config,
+      identity,
+      membership,
+      time,
+      callTimes,
+      admission,
+      tracing,
+      logger,
+    })
     this.#port = await listen({ ...shared, membership, storage, rpc })
     await membership.start()
   }

@@ -10,7 +10,7 @@ import {
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { BrokerError, filterOf, type GroupSettingsChange } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
-import { serve } from '@sluice/service'
+import { abandonmentOf, serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { checkScope } from './check-scope.js'
 import { consumeResponse } from './consume-response.js'
@@ -322,15 +322,17 @@ function membersView(
 }
 
 function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RouteParts): void {
-  serve(app, API.listKeys, ({ topic, group, countMax }) => keyBacklogs.largest(topic, group, countMax))
+  serve(app, API.listKeys, ({ topic, group, countMax }, _http, reply) =>
+    keyBacklogs.largest(topic, group, countMax, abandonmentOf(reply.raw)),
+  )
 
-  serve(app, API.listPartitions, async ({ topic }, http) => ({
+  serve(app, API.listPartitions, async ({ topic }, http, reply) => ({
     topic,
-    partitions: await browser.places(topic, taskOf(http)),
+    partitions: await browser.until(abandonmentOf(reply.raw)).places(topic, taskOf(http)),
   }))
 
-  serve(app, API.browseMessages, async (request, http) => {
-    const { messages, partitions } = await browser.browse(request, taskOf(http))
+  serve(app, API.browseMessages, async (request, http, reply) => {
+    const { messages, partitions } = await browser.until(abandonmentOf(reply.raw)).browse(request, taskOf(http))
     return Buffer.concat([
       Buffer.from('{"status":"success","messages":['),
       messages,

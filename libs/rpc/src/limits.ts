@@ -1,6 +1,7 @@
 export interface RpcLimits {
   /** Receiving a larger frame closes the connection. */
   readonly frameBytesMax: number
+  /** A request that can wait is rejected at half of this, which leaves the rest to the common path. */
   readonly inFlightMax: number
   /** Maximum bytes waiting to be sent. Beyond it, requests are rejected and one-way messages are dropped. */
   readonly writeBufferBytesMax: number
@@ -13,7 +14,7 @@ export interface RpcLimits {
 
 export const DEFAULT_LIMITS: RpcLimits = {
   frameBytesMax: 16 * 1024 * 1024,
-  inFlightMax: 4096,
+  inFlightMax: 8192,
   writeBufferBytesMax: 64 * 1024 * 1024,
   connectTimeoutMs: 2000,
   pingMs: 1000,

@@ -42,6 +42,8 @@ interface RequestOptions {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
   readonly watch?: SlowWatch | undefined
+  /** See `RpcLimits.inFlightMax`. */
+  readonly canWait?: boolean | undefined
 }
 
 type LinkFailure = 'CONNECT_FAILED' | 'REFUSED' | 'UNTRUSTED' | 'UNSUPPORTED_VERSION' | 'CONNECTION_LOST'
@@ -100,9 +102,9 @@ export class RpcLink {
   request(
     method: number,
     payload: ByteParts,
-    { timeoutMs, signal, watch }: RequestOptions,
+    { timeoutMs, signal, watch, canWait }: RequestOptions,
   ): Promise<Uint8Array> {
-    const rejection = this.#rejection(sizeOfParts(payload), signal)
+    const rejection = this.#rejection(sizeOfParts(payload), signal, canWait)
     if (rejection !== undefined) return Promise.reject(rejection)
     const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined, watch })
     try {
@@ -155,7 +157,7 @@ export class RpcLink {
     }
   }
 
-  #rejection(sizeBytes: number, signal: AbortSignal | undefined): Error | undefined {
+  #rejection(sizeBytes: number, signal: AbortSignal | undefined, canWait = false): Error | undefined {
     if (this.#closed) return closedError('no')
     if (signal?.aborted) return toError(signal.reason)
     const payloadMax = payloadBytesMax(this.#limits.frameBytesMax)
@@ -169,7 +171,7 @@ export class RpcLink {
         },
       )
     const count = Math.max(this.#pending.size, this.#unsent.length)
-    if (count >= this.#limits.inFlightMax)
+    if ((canWait ? 2 * count : count) >= this.#limits.inFlightMax)
       return new RpcError('OVERLOADED', `too many requests are in flight (${count})`, { outcome: 'no' })
     return undefined
   }

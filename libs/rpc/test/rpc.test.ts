@@ -234,6 +234,19 @@ describe('failures', () => {
     await closed
   })
 
+  test('requests that can wait leave half of the requests in flight to the others', async () => {
+    const { port } = await serve({
+      request: (method, payload) => (method === 1 ? new Promise(() => undefined) : payload),
+    })
+    const client = link(port, { limits: { inFlightMax: 2 } })
+    void rejectionOf(client.request(1, bytes(''), { ...TIME, canWait: true }))
+    await expect(client.request(2, bytes(''), { ...TIME, canWait: true })).rejects.toMatchObject({
+      code: 'OVERLOADED',
+      outcome: 'no',
+    })
+    expect(text(await client.request(2, bytes('ack'), TIME))).toBe('ack')
+  })
+
   test('a full write buffer rejects requests and drops one-way messages', async () => {
     const { port } = await serve({})
     const client = link(port, { limits: { writeBufferBytesMax: 1000 } })

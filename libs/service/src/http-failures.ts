@@ -5,6 +5,7 @@ import { BrokerError, type Component } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
+import { DroppedRequest } from './open-admission.js'
 
 export interface FailureParts {
   /** The default source in error responses. */
@@ -89,7 +90,8 @@ export function toFailure(
   { logger, bodyLimitBytes }: FailureParts,
 ): BrokerError {
   if (error instanceof BrokerError) {
-    if (PROBLEMS[error.code].status >= 500) logger.warn({ err: error, ...ids }, 'a request failed')
+    if (PROBLEMS[error.code].status >= 500 && !(error instanceof DroppedRequest))
+      logger.warn({ err: error, ...ids }, 'a request failed')
     return error
   }
   const { code, statusCode } = error as FrameworkError

@@ -14,6 +14,7 @@ import { fail, failConnection, type LoggedIds, loggedIds, toFailure } from './ht
 import { parseJsonBody } from './json-body.js'
 import type { Metrics } from './metrics/metrics.js'
 import { serveMetrics } from './metrics/serve-metrics.js'
+import { DroppedRequest } from './open-admission.js'
 import type { Tracing } from './tracing/tracing.js'
 
 export interface HttpServiceOptions {
@@ -27,6 +28,12 @@ export interface HttpServiceOptions {
   /** Returns true, or the reason why this process is not ready. @throws BrokerError SHUTTING_DOWN during shutdown */
   readonly ready: (request: FastifyRequest) => true | string | Promise<true | string>
 }
+
+/**
+ * Holds a burst of new connections while the process is busy. The kernel ignores those beyond the backlog, which Node
+ * limits to 511 by default, so the process would seem to be down.
+ */
+export const LISTEN_BACKLOG = 4096
 
 const REQUEST_TIMEOUT_MS = 300_000
 
@@ -76,7 +83,9 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   app.setErrorHandler((error, request, reply) => {
     const bodyLimitBytes = request.routeOptions.bodyLimit
     const failure = toFailure(error, idsOf(request), { component, logger, bodyLimitBytes })
-    options.metrics.requests.of(request.method, request.routeOptions.url).failedWith(failure.code)
+    const isAbandoned = failure instanceof DroppedRequest && reply.raw.destroyed
+    if (!isAbandoned)
+      options.metrics.requests.of(request.method, request.routeOptions.url).failedWith(failure.code)
     return fail(failure, request, reply, component)
   })
   rejectUnknownRoutes(app, component)

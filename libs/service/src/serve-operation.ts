@@ -1,6 +1,7 @@
-import { type Operation, type ResponseBody, withClientSpelling } from '@sluice/contracts'
-import { exactJson } from '@sluice/foundation'
+import { type Operation, OPERATIONS, type ResponseBody, withClientSpelling } from '@sluice/contracts'
+import { type Admission, exactJson } from '@sluice/foundation'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { abandonmentOf } from './open-admission.js'
 
 /**
  * The documented response without `status`, or one that is already encoded as JSON. A stream's handler writes the
@@ -8,22 +9,65 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
  */
 type Result<Body> = Body extends string ? undefined : Omit<Body, 'status'> | Uint8Array
 
+interface OperationLimits {
+  readonly admission: Admission
+  /** Names the access key of an authenticated request. */
+  readonly ownerOf: (http: FastifyRequest) => string
+}
+
+/** The fields of a parsed request that say what it waits for. */
+interface Target {
+  readonly topic?: string
+  readonly id?: { readonly partition?: number }
+  readonly waitMs?: number
+}
+
+const limitsByApp = new WeakMap<FastifyInstance, OperationLimits>()
+
+/** Makes the operations that are served from now on pass admission, unless they are on the common path. */
+export function limitOperations(app: FastifyInstance, limits: OperationLimits): void {
+  limitsByApp.set(app, limits)
+}
+
 /** Registers the HTTP route of an API operation. */
 export function serve<Request, Response extends Operation['response']>(
   app: FastifyInstance,
-  { method, route, request, hasRawJson }: Operation<Request, Response>,
+  operation: Operation<Request, Response>,
   handle: (
     request: Request,
     http: FastifyRequest,
     reply: FastifyReply,
   ) => NoInfer<Result<ResponseBody<Response>> | Promise<Result<ResponseBody<Response>>>>,
 ): void {
+  const { method, route, request, hasRawJson, isCommonPath, isLongPoll } = operation
+  const limits = isCommonPath === true ? undefined : limitsByApp.get(app)
+  const name = OPERATIONS.find((one) => one.method === method && one.route === route)?.id ?? route
+  const handleInTurn = (
+    parsed: Request,
+    http: FastifyRequest,
+    reply: FastifyReply,
+  ): ReturnType<typeof handle> => {
+    if (limits === undefined) return handle(parsed, http, reply)
+    const { topic = '', id, waitMs = 0 } = (parsed ?? {}) as Target
+    const applicant = {
+      owner: limits.ownerOf(http),
+      operation: name,
+      resource: typeof parsed === 'string' ? parsed : `${topic}/${id?.partition ?? ''}`,
+      caller: {
+        get signal() {
+          return abandonmentOf(reply.raw)
+        },
+      },
+      isParked: () => isLongPoll === true && waitMs > 0,
+    }
+    return limits.admission.run(applicant, () => handle(parsed, http, reply))
+  }
   app.route({
     method,
     url: route,
     handler: async (http, reply) => {
       try {
-        const result: object | undefined = await handle(request.parse(http), http, reply)
+        const result: object | undefined = await handleInTurn(request.parse(http), http, reply)
         if (result === undefined) return undefined
         const isEncoded = ArrayBuffer.isView(result)
         if (!isEncoded && hasRawJson !== true) return { status: 'success', ...result }

@@ -1,7 +1,8 @@
 import type { AddressInfo } from 'node:net'
-import { AccessControl, admitRelayedRequest, guardHttp, opennessOf } from '@sluice/access'
+import { AccessControl, admitRelayedRequest, callerOf, guardHttp, opennessOf } from '@sluice/access'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
+  ADMISSION_LIMITS,
   BrowserGuard,
   ProcessReports,
   CLOCK_VOTE_MS,
@@ -12,8 +13,11 @@ import {
   describeCertificates,
   describeClock,
   type HttpServiceOptions,
+  LISTEN_BACKLOG,
+  limitOperations,
   Metrics,
   openAddressProblem,
+  openAdmission,
   type Openness,
   processAt,
   reasonToEnd,
@@ -121,7 +125,7 @@ export async function startManager(
         process: `${kind.component}/${config.id}`,
       }),
     )
-    await app.listen({ host: config.host, port: config.port })
+    await app.listen({ host: config.host, port: config.port, backlog: LISTEN_BACKLOG })
     const { port } = app.server.address() as AddressInfo
     logger.info({ host: config.host, port }, `${nameOf(kind)} is listening`)
     const failed = reasonToEnd(accessProblem, askCluster, logger)
@@ -200,6 +204,10 @@ async function createServer(
   })
   browsers.attach(app)
   guardHttp(app, access)
+  limitOperations(app, {
+    admission: openAdmission(kind.component, ADMISSION_LIMITS.manager, metrics),
+    ownerOf: (http) => callerOf(http)?.name ?? '',
+  })
   // Closing waits for every request in flight, so the role's components are idle when they close.
   closers.add('HTTP server', () => app.close())
   secureService(app, config.credentials.tls, logger)

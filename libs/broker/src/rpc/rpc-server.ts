@@ -1,6 +1,6 @@
 import { errorBody, type NodeInfoResponse, type NodeJoinCall, RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type ByteParts, messageOf, noteActivity, systemClock } from '@sluice/foundation'
+import { type Admission, type ByteParts, messageOf, noteActivity, systemClock } from '@sluice/foundation'
 import { type NodeId, RaftDecodeError, type RaftHost } from '@sluice/raft'
 import { type RpcCaller, type RpcIdentity, type RpcPeer, RpcServer } from '@sluice/rpc'
 import { type ClockSync, strangerLog, type Tracing } from '@sluice/service'
@@ -12,6 +12,7 @@ import type { Health } from '../health/open-health.js'
 import type { IdentityFile } from '../joining/identity-file.js'
 import { outdatedManager } from '../metadata/manager-versions.js'
 import { abandonedError, type BrokerCalls } from './broker-calls.js'
+import { applicantOf } from './call-admission.js'
 import type { CallTimes } from './call-times.js'
 import { loggedCall } from './logged-call.js'
 import { TracedCommits } from './traced-commits.js'
@@ -35,6 +36,7 @@ interface RpcParts {
   }
   readonly time: Pick<ClockSync, 'report'>
   readonly callTimes: CallTimes
+  readonly admission: Admission
   readonly tracing: Tracing | undefined
   readonly logger: Logger
 }
@@ -58,8 +60,8 @@ export function createRpcServer(parts: RpcParts): RpcServer {
 }
 
 /**
- * Handles the RPC methods that work before the broker has joined a cluster, and authorises, times and traces all other
- * RPC requests.
+ * Handles the RPC methods that work before the broker has joined a cluster, and authorises, admits, times and traces
+ * all other RPC requests.
  */
 class RpcEndpoint {
   readonly #parts: RpcParts
@@ -79,7 +81,7 @@ class RpcEndpoint {
   }
 
   async respond(method: number, payload: Uint8Array, peer: RpcPeer, caller: RpcCaller): Promise<ByteParts> {
-    const { identity, membership, time, callTimes } = this.#parts
+    const { identity, membership, time, callTimes, admission } = this.#parts
     if (method === RpcMethod.NODE_INFO) return RPC.NODE_INFO.response.encode(membership.info)
     if (method === RpcMethod.CLOCK) return RPC.CLOCK.response.encode(time.report)
     if (method === RpcMethod.NODE_JOIN) {
@@ -105,15 +107,22 @@ class RpcEndpoint {
     }
     const startedMs = systemClock.monotonic()
     try {
-      const response = await (this.#tracedCommits === undefined
-        ? member.calls.respond(method, payload, caller)
-        : this.#tracedCommits.during(method, payload, () => member.calls.respond(method, payload, caller)))
+      const applicant = applicantOf(method, payload, peer, caller)
+      const response = await (applicant === undefined
+        ? this.#call(member, method, payload, caller)
+        : admission.run(applicant, () => this.#call(member, method, payload, caller)))
       callTimes.succeeded(method, startedMs)
       return response
     } catch (error) {
       callTimes.failed(method, startedMs)
       throw this.toFailure(error, loggedCall(method, payload))
     }
+  }
+
+  #call({ calls }: Member, method: number, payload: Uint8Array, caller: RpcCaller): Promise<ByteParts> {
+    return this.#tracedCommits === undefined
+      ? calls.respond(method, payload, caller)
+      : this.#tracedCommits.during(method, payload, () => calls.respond(method, payload, caller))
   }
 
   /** Handles the one-way messages of other brokers, and drops unknown ones. */

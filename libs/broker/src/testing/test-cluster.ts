@@ -12,6 +12,7 @@ interface BrokerCall {
   readonly method: number
   readonly brokerId: number
   readonly payload: Uint8Array
+  readonly caller: RpcCaller
 }
 
 /** Intercepts an RPC request. It can inject a failure before or after `next` has executed the request. */
@@ -43,7 +44,7 @@ export class TestCluster {
         nodeId: `broker-${id}`,
         clusterId: () => cluster.clusterId,
         respond: (method, payload, _peer, caller) =>
-          cluster.#respond({ method, brokerId: id, payload }, caller),
+          cluster.#respond({ method, brokerId: id, payload, caller }),
       })
       await broker.start()
       cluster.#brokers.set(id, broker)
@@ -96,15 +97,15 @@ export class TestCluster {
     await Promise.all([this.#partitions.close(), ...Array.from(this.#brokers.values(), (one) => one.stop())])
   }
 
-  #respond(call: BrokerCall, caller: RpcCaller): Uint8Array | Promise<Uint8Array> {
+  #respond(call: BrokerCall): Uint8Array | Promise<Uint8Array> {
     // Read managers sample statistics on a timer, which must not disturb a test's script or its count of calls.
     if (call.method === RpcMethod.STATS)
       throw new BrokerError('UNSUPPORTED_VERSION', 'the test cluster has no statistics', { outcome: 'no' })
     this.calls.push(call)
-    return this.script(call, () => this.#carryOut(call, caller))
+    return this.script(call, () => this.#carryOut(call))
   }
 
-  #carryOut({ method, payload, brokerId }: BrokerCall, caller: RpcCaller): Uint8Array | Promise<Uint8Array> {
+  #carryOut({ method, payload, brokerId, caller }: BrokerCall): Uint8Array | Promise<Uint8Array> {
     const respond = (): Promise<Uint8Array> => this.#partitions.respond({ method, payload, brokerId }, caller)
     switch (method) {
       case RpcMethod.META_FOLLOW:

@@ -41,6 +41,7 @@ export const acknowledge = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'idempotent',
+  isCommonPath: true,
   tag: 'Consumers',
   summary: 'Acknowledge messages',
   description:

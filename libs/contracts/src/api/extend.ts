@@ -29,6 +29,7 @@ export const extend = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'idempotent',
+  isCommonPath: true,
   tag: 'Consumers',
   summary: 'Extend leases',
   description:

@@ -11,6 +11,7 @@ export const leave = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'idempotent',
+  isCommonPath: true,
   tag: 'Consumer groups',
   summary: 'Leave a consumer group',
   description:

@@ -28,6 +28,7 @@ export const nack = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'idempotent',
+  isCommonPath: true,
   tag: 'Consumers',
   summary: 'Nack messages',
   description:

@@ -17,6 +17,7 @@ export const produce = defineOperation({
   servedBy: 'write-manager',
   scopes: ['publish:{topic}'],
   retry: 'deduplicated-publish',
+  isCommonPath: true,
   transport: 'relay',
   tag: 'Producers',
   summary: 'Publish messages as a registered producer',

@@ -19,6 +19,7 @@ export const publish = defineOperation({
   servedBy: 'write-manager',
   scopes: ['publish:{topic}'],
   retry: 'deduplicated-publish',
+  isCommonPath: true,
   transport: 'relay',
   tag: 'Producers',
   summary: 'Publish messages',

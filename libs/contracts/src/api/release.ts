@@ -16,6 +16,7 @@ export const release = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'idempotent',
+  isCommonPath: true,
   tag: 'Consumers',
   summary: 'Release messages',
   description:

@@ -26,6 +26,7 @@ export const stream = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'idempotent',
+  isCommonPath: true,
   transport: 'stream',
   tag: 'Consumers',
   summary: 'Stream messages',

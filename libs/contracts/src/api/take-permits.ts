@@ -21,6 +21,7 @@ export const takePermits = defineOperation({
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'none',
+  isCommonPath: true,
   tag: 'Consumer groups',
   summary: 'Take permits from a shared rate limit',
   description:

@@ -11,6 +11,11 @@ interface Rules<Request> {
    * `once` change no second time. A change that may have taken effect fails with TIMEOUT, and never with NO_QUORUM.
    */
   readonly retry: 'query' | 'idempotent' | 'once'
+  /**
+   * Marks publishing, delivery, Raft, heartbeats and health checks. Every other request passes the broker's admission,
+   * which can queue or reject it.
+   */
+  readonly isCommonPath?: true
   /** Exempts some requests from retries. */
   isRetriable?(request: Request): boolean
   /** Marks a long poll, and returns how long the broker may delay its response. */
@@ -26,7 +31,7 @@ interface Definition<Request, Response> extends Rules<NoInfer<Request>> {
 
 export interface Rpc<Request = unknown, Response = unknown> extends Pick<
   Rules<Request>,
-  'method' | 'retry' | 'metricLabel'
+  'method' | 'retry' | 'isCommonPath' | 'metricLabel'
 > {
   readonly request: Codec<Request>
   readonly response: Codec<Response>

@@ -20,6 +20,8 @@ interface Definition<Request, Response extends TSchema> {
    * `stream` keeps the response open until the client disconnects.
    */
   readonly transport?: 'relay' | 'stream'
+  /** Marks publishing and consuming. Every other request passes admission, which can queue or reject it. */
+  readonly isCommonPath?: true
   /** The request can wait for messages (`wait_ms`), so a late response is not a fault. */
   readonly isLongPoll?: true
   /** The response can contain a `RawJson`, whose text must not be parsed. */

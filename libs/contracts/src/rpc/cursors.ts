@@ -114,6 +114,7 @@ export const CURSOR_RPCS = {
   FETCH: partitionRpc({
     method: 2,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'fetch',
     request: fetchRequest,
     response: fetchResponse,
@@ -122,6 +123,7 @@ export const CURSOR_RPCS = {
   READ: partitionRpc({
     method: 16,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'read',
     request: readRequest,
     response: fetchResponse,
@@ -130,6 +132,7 @@ export const CURSOR_RPCS = {
   OFFSETS: partitionRpc({
     method: 3,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'offsets',
     request: u32,
     response: offsets,
@@ -156,6 +159,7 @@ export const CURSOR_RPCS = {
   REQUEUE: partitionRpc({
     method: 6,
     retry: 'idempotent',
+    isCommonPath: true,
     metricLabel: 'release',
     request: requeueRequest,
     response: emptyJson,
@@ -164,6 +168,7 @@ export const CURSOR_RPCS = {
   AWAIT: partitionRpc({
     method: 5,
     retry: 'query',
+    isCommonPath: true,
     request: struct({ offset: natural, waitMs: u32 }),
     response: natural,
     waitMs: ({ waitMs }) => waitMs,
@@ -175,6 +180,7 @@ export const CURSOR_RPCS = {
   IS_EMPTY: partitionRpc({
     method: 19,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'is_empty',
     request: isEmptyRequest,
     response: isEmptyResponse,

@@ -44,6 +44,7 @@ export const FORWARDING_RPCS = {
   FORWARD_BATCHES: brokerRpc({
     method: 520,
     retry: 'once',
+    isCommonPath: true,
     request: struct({ raftGroupId: u32, client: text, batches: list(forwardedBatch) }),
     response: json.array(json.union(moved, failed, stored)),
   }),
@@ -51,6 +52,7 @@ export const FORWARDING_RPCS = {
   AWAIT_FORWARDS: brokerRpc({
     method: 521,
     retry: 'query',
+    isCommonPath: true,
     request: json.object({ clientId: json.string }),
     response: emptyJson,
   }),
@@ -58,6 +60,7 @@ export const FORWARDING_RPCS = {
   HOLD_RESPONSES: brokerRpc({
     method: 522,
     retry: 'idempotent',
+    isCommonPath: true,
     request: json.object({ brokerId: json.positive, clientIds: json.array(json.string) }),
     response: emptyJson,
   }),
@@ -65,6 +68,7 @@ export const FORWARDING_RPCS = {
   FORWARD_ADD_PARTITIONS: brokerRpc({
     method: 523,
     retry: 'once',
+    isCommonPath: true,
     request: json.object({
       transactionalId: json.string,
       /** In decimal. */

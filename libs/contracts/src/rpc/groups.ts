@@ -83,6 +83,7 @@ export const GROUP_RPCS = {
   MEMBER: partitionRpc({
     method: 17,
     retry: 'query',
+    isCommonPath: true,
     request: struct({
       consumerId: u32,
       /** The session timeout. With 0, the member leaves. */
@@ -99,6 +100,7 @@ export const GROUP_RPCS = {
   TAKE_PERMITS: partitionRpc({
     method: 56,
     retry: 'query',
+    isCommonPath: true,
     request: json.object({ consumerId: json.number, count: json.number, perSecond: json.number }),
     response: permits,
     // Taking permits twice only delays deliveries, but returning them twice would exceed the limit.
@@ -122,6 +124,7 @@ export const GROUP_RPCS = {
   TRANSACTION_STEP: brokerRpc({
     method: 216,
     retry: 'idempotent',
+    isCommonPath: true,
     request: json.object({
       /** The partition log entry, in base64. */
       step: json.nonEmpty,
@@ -134,6 +137,7 @@ export const GROUP_RPCS = {
   TRANSACTION_OUTCOMES: partitionRpc({
     method: 218,
     retry: 'query',
+    isCommonPath: true,
     request: json.array(
       json.object({
         transactionalId: json.string,

@@ -175,6 +175,7 @@ export const LEASE_RPCS = {
   LEASE: partitionRpc({
     method: 9,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'lease',
     request: leaseRequest,
     response: leaseResponse,
@@ -183,14 +184,22 @@ export const LEASE_RPCS = {
   SUBSCRIBE: brokerRpc({
     method: 45,
     retry: 'once',
+    isCommonPath: true,
     request: subscribeCall,
     response: gathered(subscribeResponse),
   }),
-  UNSUBSCRIBE: brokerRpc({ method: 46, retry: 'idempotent', request: subscriptionId, response: noBytes }),
+  UNSUBSCRIBE: brokerRpc({
+    method: 46,
+    retry: 'idempotent',
+    isCommonPath: true,
+    request: subscriptionId,
+    response: noBytes,
+  }),
   /** Returns the messages that it rejected, because they are unacknowledged but no longer leased to their request. */
   SETTLE: partitionRpc({
     method: 13,
     retry: 'idempotent',
+    isCommonPath: true,
     metricLabel: 'settle',
     request: settleRequest,
     response: list(leasedRange),
@@ -199,6 +208,7 @@ export const LEASE_RPCS = {
   EXTEND: partitionRpc({
     method: 320,
     retry: 'idempotent',
+    isCommonPath: true,
     metricLabel: 'extend',
     request: settleRequest,
     response: extendResponse,
@@ -210,6 +220,7 @@ export const LEASE_RPCS = {
   NACK_EXPIRING: partitionRpc({
     method: 572,
     retry: 'idempotent',
+    isCommonPath: true,
     metricLabel: 'settle',
     request: nackExpiringRequest,
     response: struct({ rejected: list(leasedRange), late: list(natural) }),
@@ -221,6 +232,7 @@ export const LEASE_RPCS = {
   FAIL: partitionRpc({
     method: 570,
     retry: 'idempotent',
+    isCommonPath: true,
     request: failRequest,
     response: list(leasedRange),
     waitMs: ({ waitMs }) => waitMs,
@@ -231,6 +243,7 @@ export const LEASE_RPCS = {
   HELD: partitionRpc({
     method: 35,
     retry: 'query',
+    isCommonPath: true,
     request: heldRequest,
     response: list(heldRange),
     waitMs: ({ waitMs }) => waitMs,
@@ -239,6 +252,7 @@ export const LEASE_RPCS = {
   AWAIT_LEASE: partitionRpc({
     method: 14,
     retry: 'query',
+    isCommonPath: true,
     request: awaitLeaseCall,
     response: wideBool,
     waitMs: ({ waitMs }) => waitMs,
@@ -252,6 +266,7 @@ export const LEASE_RPCS = {
   ARRIVALS: partitionRpc({
     method: 32,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'arrivals',
     request: arrivalsRequest,
     response: arrivalsResponse,
@@ -263,6 +278,7 @@ export const LEASE_RPCS = {
   LEASE_CHOSEN: partitionRpc({
     method: 33,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'lease_chosen',
     request: leaseChosenRequest,
     response: leaseResponse,
@@ -284,11 +300,18 @@ export const LEASE_RPCS = {
   FIND_DEAD: brokerRpc({
     method: 42,
     retry: 'query',
+    isCommonPath: true,
     request: trailing(u32),
     response: json.array(deadBacklog),
   }),
   /** Leases only messages that have exhausted their attempts. Since version 0.4.0. */
-  LEASE_DEAD: partitionRpc({ method: 41, retry: 'query', request: leaseRequest, response: leaseResponse }),
+  LEASE_DEAD: partitionRpc({
+    method: 41,
+    retry: 'query',
+    isCommonPath: true,
+    request: leaseRequest,
+    response: leaseResponse,
+  }),
   /** Goes to the partition that the dead letters came from, and returns one outcome per offset. Needs feature level 5. */
   RESOLVE_DEAD: partitionRpc({
     method: 43,

@@ -71,6 +71,7 @@ export const METADATA_RPCS = {
   META_FOLLOW: brokerRpc({
     method: 11,
     retry: 'query',
+    isCommonPath: true,
     request: json.object({
       from: json.natural,
       waitMs: json.nonNegative,
@@ -96,6 +97,7 @@ export const METADATA_RPCS = {
   META_VERSION: brokerRpc({
     method: 12,
     retry: 'query',
+    isCommonPath: true,
     request: noBytes,
     response: json.object({ version: json.natural, time: json.optional(responseTime) }),
   }),
@@ -107,13 +109,26 @@ export const METADATA_RPCS = {
     request: emptyJson,
     response: json.object({ ...SNAPSHOT_META, state: json.opaque }),
   }),
-  ACTIVITY: brokerRpc({ method: 22, retry: 'idempotent', request: activityReport, response: emptyJson }),
+  ACTIVITY: brokerRpc({
+    method: 22,
+    retry: 'idempotent',
+    isCommonPath: true,
+    request: activityReport,
+    response: emptyJson,
+  }),
   /** Returns the manager's share of each key's rate, from 0 to 1. */
   RATE_SHARES: brokerRpc({
     method: 59,
     retry: 'query',
+    isCommonPath: true,
     request: rateSharesCall,
     response: json.array(json.figure),
   }),
-  SHARED_PERMITS: brokerRpc({ method: 213, retry: 'query', request: sharedPermitsCall, response: permits }),
+  SHARED_PERMITS: brokerRpc({
+    method: 213,
+    retry: 'query',
+    isCommonPath: true,
+    request: sharedPermitsCall,
+    response: permits,
+  }),
 }

@@ -74,19 +74,38 @@ const clockReport: Codec<ClockReport> = {
 }
 
 export const NODE_RPCS = {
-  NODE_INFO: brokerRpc({ method: 20, retry: 'query', request: noBytes, response: nodeInfo }),
+  NODE_INFO: brokerRpc({
+    method: 20,
+    retry: 'query',
+    isCommonPath: true,
+    request: noBytes,
+    response: nodeInfo,
+  }),
   /** Assigns a cluster and an id to a waiting broker. */
-  NODE_JOIN: brokerRpc({ method: 21, retry: 'idempotent', request: joinCall, response: emptyJson }),
-  CLOCK: brokerRpc({ method: 31, retry: 'query', request: noBytes, response: clockReport }),
+  NODE_JOIN: brokerRpc({
+    method: 21,
+    retry: 'idempotent',
+    isCommonPath: true,
+    request: joinCall,
+    response: emptyJson,
+  }),
+  CLOCK: brokerRpc({
+    method: 31,
+    retry: 'query',
+    isCommonPath: true,
+    request: noBytes,
+    response: clockReport,
+  }),
   /** Since version 0.6.0. */
-  VITALS: brokerRpc({ method: 221, retry: 'query', request: noBytes, response: vitals }),
+  VITALS: brokerRpc({ method: 221, retry: 'query', isCommonPath: true, request: noBytes, response: vitals }),
   /** A one-way message with the sender's address, which opens each connection between brokers. Since version 0.5.0. */
   PEER_ADDRESS: brokerRpc({
     method: 215,
     retry: 'once',
+    isCommonPath: true,
     request: json.object({ host: json.nonEmpty, port: json.positive }),
     response: noBytes,
   }),
   /** A one-way message between brokers, which `@sluice/raft` encodes. */
-  RAFT: brokerRpc({ method: 30, retry: 'once', request: rest, response: noBytes }),
+  RAFT: brokerRpc({ method: 30, retry: 'once', isCommonPath: true, request: rest, response: noBytes }),
 }

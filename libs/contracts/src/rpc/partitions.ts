@@ -126,6 +126,7 @@ export const PARTITION_RPCS = {
   PRODUCE: partitionRpc({
     method: 1,
     retry: 'idempotent',
+    isCommonPath: true,
     metricLabel: 'produce',
     request: rest,
     response: produceResponse,
@@ -134,16 +135,24 @@ export const PARTITION_RPCS = {
   PRODUCE_TO_LEADER: partitionRpc({
     method: 34,
     retry: 'idempotent',
+    isCommonPath: true,
     metricLabel: 'produce_to_leader',
     request: rest,
     response: produceResponse,
   }),
   /** Tells a leader that the next batch has messages of traced requests. */
-  TRACED_BATCH: brokerRpc({ method: 40, retry: 'once', request: tracedBatch, response: emptyJson }),
+  TRACED_BATCH: brokerRpc({
+    method: 40,
+    retry: 'once',
+    isCommonPath: true,
+    request: tracedBatch,
+    response: emptyJson,
+  }),
   /** Returns the outcome of each idempotency key, and fences those that were not stored, so that they never will be. */
   RESOLVE_KEYS: partitionRpc({
     method: 7,
     retry: 'query',
+    isCommonPath: true,
     metricLabel: 'resolve_keys',
     request: list(hexId),
     response: list(keyOutcome),
@@ -152,6 +161,7 @@ export const PARTITION_RPCS = {
   FIND_DEDUP_KEYS: partitionRpc({
     method: 50,
     retry: 'query',
+    isCommonPath: true,
     request: packedIds,
     response: list(keyLookup),
   }),
@@ -159,6 +169,7 @@ export const PARTITION_RPCS = {
   FIND_IDEMPOTENCY_KEYS: partitionRpc({
     method: 190,
     retry: 'query',
+    isCommonPath: true,
     request: list(hexId),
     response: list(keyLookup),
   }),
@@ -180,6 +191,7 @@ export const PARTITION_RPCS = {
   ADVANCE_SOURCE: partitionRpc({
     method: 206,
     retry: 'idempotent',
+    isCommonPath: true,
     request: sourcePosition,
     response: json.object({ baseOffset: json.number, duplicate: json.boolean }),
   }),
@@ -187,6 +199,7 @@ export const PARTITION_RPCS = {
   ADD_TICKETS: partitionRpc({
     method: 207,
     retry: 'idempotent',
+    isCommonPath: true,
     request: json.array(
       json.object({ hash: json.string, ticketOf: json.string, offset: json.number, at: json.number }),
     ),
@@ -197,6 +210,7 @@ export const PARTITION_RPCS = {
   SOURCES: partitionRpc({
     method: 54,
     retry: 'query',
+    isCommonPath: true,
     request: emptyJson,
     response: json.array(sourcePosition),
   }),
@@ -205,6 +219,7 @@ export const PARTITION_RPCS = {
   LEADERS: brokerRpc({
     method: 57,
     retry: 'query',
+    isCommonPath: true,
     request: json.array(json.number),
     response: json.array(json.object({ leader: json.number, term: json.number })),
   }),

@@ -11,6 +11,7 @@ export const PEER_RPCS = {
   CONNECTED_PEERS: brokerRpc({
     method: 253,
     retry: 'query',
+    isCommonPath: true,
     request: noBytes,
     response: json.object({ peers: json.array(address) }),
   }),

@@ -52,6 +52,7 @@ export const TRANSACTION_ADMIN_RPCS = {
   RESUME_COMMITS: partitionRpc({
     method: 391,
     retry: 'query',
+    isCommonPath: true,
     request: json.object({ id: json.string }),
     response: json.object({ token: json.optional(json.string) }),
   }),

@@ -19,6 +19,7 @@ export const VERIFICATION_RPCS = {
   STATE_DIGEST: brokerRpc({
     method: 420,
     retry: 'query',
+    isCommonPath: true,
     request: json.object({
       groupId: json.natural,
       /** The version of the hashed form. A broker with another one rejects the request. */

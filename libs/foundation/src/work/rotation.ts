@@ -4,6 +4,22 @@ export interface Queue<Item> {
   shift(): Item | undefined
 }
 
+export class Fifo<Item> implements Queue<Item> {
+  readonly #items: Item[] = []
+
+  get size(): number {
+    return this.#items.length
+  }
+
+  push(item: Item): void {
+    this.#items.push(item)
+  }
+
+  shift(): Item | undefined {
+    return this.#items.shift()
+  }
+}
+
 /** A queue in which keys take turns. Each key has a queue of its own while it has items. */
 export class Rotation<Item> implements Queue<Item> {
   readonly #keyOf: (item: Item) => unknown

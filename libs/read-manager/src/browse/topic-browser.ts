@@ -12,6 +12,7 @@ interface BrowserParts {
   readonly partitions: Pick<PartitionClient, 'read' | 'offsets' | 'position' | 'timeOffset' | 'likelyLeader'>
   readonly clock: Clock
   readonly timeoutMs: number
+  readonly signal?: AbortSignal
 }
 
 interface Search extends BrowseRequest {
@@ -37,6 +38,11 @@ export class TopicBrowser {
 
   constructor(parts: BrowserParts) {
     this.#parts = parts
+  }
+
+  /** Returns a browser whose reads end when the signal aborts. */
+  until(signal: AbortSignal): TopicBrowser {
+    return new TopicBrowser({ ...this.#parts, signal })
   }
 
   /** @throws BrokerError TOPIC_NOT_FOUND */

@@ -1,8 +1,8 @@
 import { callerOf as keyHolderOf } from '@sluice/access'
 import type { ManagerParts } from '@sluice/broker-client'
 import { API, scheduledContentOf } from '@sluice/contracts'
-import { serve } from '@sluice/service'
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { abandonmentOf, serve } from '@sluice/service'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { checkScope } from '../check-scope.js'
 import type { LongPoll } from '../consume/long-poll.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -36,8 +36,13 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   const failedJobs = new FailedJobs(parts)
   const commands = new JobCommands({ ...parts, failedJobs })
   const bulkParts = { ...parts, commands, failedJobs }
-  serve(app, API.listJobs, (request) => listJobs(parts, request))
-  serve(app, API.countJobs, (request) => countJobs(parts, request))
+  // The parts are also the options of each request to a broker.
+  const partsFor = ({ raw }: FastifyReply): typeof parts & { readonly signal: AbortSignal } => ({
+    ...parts,
+    signal: abandonmentOf(raw),
+  })
+  serve(app, API.listJobs, (request, _http, reply) => listJobs(partsFor(reply), request))
+  serve(app, API.countJobs, (request, _http, reply) => countJobs(partsFor(reply), request))
   serve(app, API.cancelJobs, (request, http) => cancelJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.retryJobs, (request, http) => retryJobs(bulkParts, request, scopeCheckOf(http)))
   serve(app, API.getJob, async (request, http, reply) => {

@@ -31,14 +31,14 @@ export class KeyBacklogs {
   }
 
   /** @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND; INVALID_REQUEST if the group's order ignores keys */
-  async largest(topic: TopicName, group: string, countMax: number): Promise<Backlogs> {
+  async largest(topic: TopicName, group: string, countMax: number, signal: AbortSignal): Promise<Backlogs> {
     const { directory, partitions, clock, timeoutMs } = this.#parts
     const deadline = clock.monotonic() + timeoutMs
     await directory.topic(topic)
     const all = await directory.freshPartitions(topic)
     const request = { consumerId: this.#consumerIdOf(topic, group), countMax }
     const reports = await Promise.all(
-      all.map(({ groupId }) => partitions.keyBacklogs(groupId, request, { timeoutMs })),
+      all.map(({ groupId }) => partitions.keyBacklogs(groupId, request, { timeoutMs, signal })),
     )
     const largest = reports
       .flatMap((report, i) => report.keys.map((counts) => ({ ...counts, partition: all[i]! })))
@@ -47,6 +47,7 @@ export class KeyBacklogs {
     const keys = []
     let length = 0
     for (const { partition, offset, waiting, active } of largest) {
+      signal.throwIfAborted()
       const field = await this.#keyAt(partition, offset, Math.max(deadline - clock.monotonic(), 1))
       if (field === undefined) continue
       keys.push({ ...field, partition: partition.name, waiting, active })

@@ -26,7 +26,7 @@ interface PushParts {
  */
 const SUBSCRIPTION_MS = 5000
 /**
- * Each subscription occupies one of the 4096 requests that may be in flight to a broker. Further requests share long
+ * Each subscription occupies one of the 8192 requests that may be in flight to a broker. Further requests share long
  * polls instead.
  */
 const SUBSCRIPTIONS_MAX = 2000

@@ -3,7 +3,7 @@ import type { ClusterClient } from '@sluice/broker-client'
 import { API, type Omission, type ResponseOf, RPC } from '@sluice/contracts'
 import { BrokerError, GROUP_LOG, type GroupId, hasFeature } from '@sluice/domain'
 import { asBuffer } from '@sluice/foundation'
-import { serve } from '@sluice/service'
+import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance } from 'fastify'
 
 const TIME = { timeoutMs: 10_000 }
@@ -53,13 +53,12 @@ export function addBackupRoutes(
     return { snapshot: head.snapshot, last: head.isLast, data, access_control: access.isOn }
   })
 
-  serve(app, API.getBackupBatches, async ({ groupId, salvages, offset }) => {
+  serve(app, API.getBackupBatches, async ({ groupId, salvages, offset }, _http, { raw }) => {
     await checkExists(groupId)
-    const { head, bytes } = await partitions[salvages ? 'salvageBatches' : 'backupBatches'](
-      groupId,
-      offset,
-      TIME,
-    )
+    const { head, bytes } = await partitions[salvages ? 'salvageBatches' : 'backupBatches'](groupId, offset, {
+      ...TIME,
+      signal: abandonmentOf(raw),
+    })
     const { start, end, term, compactedIndex, committedTo, removedEnd } = head
     return {
       start,
@@ -73,13 +72,12 @@ export function addBackupRoutes(
     }
   })
 
-  serve(app, API.getBackupOutcomes, async ({ groupId, salvages, call }) => {
+  serve(app, API.getBackupOutcomes, async ({ groupId, salvages, call }, _http, { raw }) => {
     await checkExists(groupId)
-    const { head, bytes } = await partitions[salvages ? 'salvageOutcomes' : 'backupOutcomes'](
-      groupId,
-      call,
-      TIME,
-    )
+    const { head, bytes } = await partitions[salvages ? 'salvageOutcomes' : 'backupOutcomes'](groupId, call, {
+      ...TIME,
+      signal: abandonmentOf(raw),
+    })
     const next = head.next && { next: { consumer: head.next.consumerId, offset: head.next.offset } }
     return {
       ...next,
@@ -88,9 +86,12 @@ export function addBackupRoutes(
     }
   })
 
-  serve(app, API.getBackupState, async ({ groupId, salvages, call }) => {
+  serve(app, API.getBackupState, async ({ groupId, salvages, call }, _http, { raw }) => {
     await checkExists(groupId)
-    const { head, bytes } = await partitions[salvages ? 'salvageState' : 'backupState'](groupId, call, TIME)
+    const { head, bytes } = await partitions[salvages ? 'salvageState' : 'backupState'](groupId, call, {
+      ...TIME,
+      signal: abandonmentOf(raw),
+    })
     const { start, end, snapshot, sizeBytes, droppedEnd = 0, removedEnd, hasOutcomes, hasTransactions } = head
     return {
       start,

@@ -26,7 +26,7 @@ import {
 } from '@sluice/domain'
 import { type Clock, laterTime } from '@sluice/foundation'
 import { messageBytesMaxOf, type PartitionInfo } from '@sluice/metadata'
-import { serve } from '@sluice/service'
+import { abandonmentOf, serve } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { awaitClockVote } from '../produce/delays/delay-start.js'
 import { checkLevel } from '../produce/feature-check.js'
@@ -148,12 +148,12 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
     }
   })
 
-  serve(app, API.listScheduled, async ({ topic, scheduleId, after = [0, -1], countMax }) => {
+  serve(app, API.listScheduled, async ({ topic, scheduleId, after = [0, -1], countMax }, _http, reply) => {
     const query: ScheduledQuery =
       scheduleId === undefined
         ? { kind: 'waiting', from: [after[0], after[1] + 1], countMax }
         : { kind: 'named', name: scheduledName('delayed', scheduleId) }
-    const { waitingCount, messages } = await list(parts, topic, query)
+    const { waitingCount, messages } = await list(parts, topic, query, abandonmentOf(reply.raw))
     const last = scheduleId === undefined ? lastOfFullPage(messages, countMax) : undefined
     return {
       count: waitingCount,
@@ -162,8 +162,13 @@ function addListRoutes(app: FastifyInstance, parts: ScheduleRouteParts): void {
     }
   })
 
-  serve(app, API.listSchedules, async ({ topic, after = '', countMax }) => {
-    const { messages } = await list(parts, topic, { kind: 'recurring', after, countMax })
+  serve(app, API.listSchedules, async ({ topic, after = '', countMax }, _http, reply) => {
+    const { messages } = await list(
+      parts,
+      topic,
+      { kind: 'recurring', after, countMax },
+      abandonmentOf(reply.raw),
+    )
     const last = lastOfFullPage(messages, countMax)
     return {
       schedules: await viewsOf(parts, topic, messages),
@@ -217,11 +222,16 @@ async function cancel(
   return log !== undefined && parts.cluster.partitions.cancelScheduled(log.groupId, { name, requestId }, TIME)
 }
 
-async function list(parts: ScheduleRouteParts, topic: string, query: ScheduledQuery): Promise<ScheduledPage> {
+async function list(
+  parts: ScheduleRouteParts,
+  topic: string,
+  query: ScheduledQuery,
+  signal?: AbortSignal,
+): Promise<ScheduledPage> {
   const log = await logOf(parts, topic)
   return log === undefined
     ? { waitingCount: 0, messages: [] }
-    : parts.cluster.partitions.listScheduled(log.groupId, query, TIME)
+    : parts.cluster.partitions.listScheduled(log.groupId, query, { ...TIME, signal })
 }
 
 /** Returns a topic's schedule log, or `undefined` if nothing was ever scheduled. @throws BrokerError TOPIC_NOT_FOUND */

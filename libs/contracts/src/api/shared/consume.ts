@@ -76,6 +76,7 @@ export const consumeOperation = {
   servedBy: 'read-manager',
   scopes: ['consume:{topic}'],
   retry: 'deduplicated-consume',
+  isCommonPath: true,
   transport: 'relay',
   isLongPoll: true,
   tag: 'Consumers',

@@ -1,5 +1,6 @@
 import { WAIT_MS_MAX } from '@sluice/contracts'
 import {
+  ADMISSION_LIMITS,
   type PublicAccess,
   type Certificates,
   checkLogLevel,
@@ -105,7 +106,8 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
     // One byte of a message can take up to six bytes in JSON (\u0000).
     bodyBytesMax: bytes('SLUICE_BODY_BYTES_MAX', KIB, Math.max(16 * MIB, messageBytesMax * 6 + 64 * KIB)),
     bodiesBytesMax: bytes('LOAD_BALANCER_BODIES_BYTES_MAX', MIB, 256 * MIB),
-    idleTimeoutMs: Math.max(requestTimeoutMs, waitTimeoutMs) + MARGIN_MS,
+    idleTimeoutMs:
+      Math.max(requestTimeoutMs, waitTimeoutMs) + ADMISSION_LIMITS.loadBalancer.waitMsMax + MARGIN_MS,
     requestIdRepeats:
       reader.choice('LOAD_BALANCER_REQUEST_ID_REPEATS', ['false', 'true'], 'false') === 'true',
     gzip: reader.choice('LOAD_BALANCER_GZIP', ['false', 'true'], 'false') === 'true',

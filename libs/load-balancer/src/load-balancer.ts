@@ -1,11 +1,14 @@
 import type { AddressInfo } from 'node:net'
 import { type Clock, Closers, delay } from '@sluice/foundation'
 import {
+  ADMISSION_LIMITS,
   BrowserGuard,
   ClockSync,
   describeClock,
+  LISTEN_BACKLOG,
   Metrics,
   openAddressProblem,
+  openAdmission,
   reasonToEnd,
   secureService,
   type Service,
@@ -91,9 +94,11 @@ export async function startLoadBalancer(
       hosts: [config.publishedHost === '' ? config.host : config.publishedHost],
       isProtected: () => access.requiresKey,
     })
+    const admission = openAdmission('load-balancer', ADMISSION_LIMITS.loadBalancer, metrics)
     const app = buildHttp({
       logger,
       metrics,
+      admission,
       forwarder,
       streams,
       connections,
@@ -119,7 +124,7 @@ export async function startLoadBalancer(
       config.publishedHost === ''
         ? await openAddressProblem('LOAD_BALANCER_HOST', config.host, config.access)
         : await openAddressProblem('LOAD_BALANCER_PUBLISHED_HOST', config.publishedHost, config.access)
-    await app.listen({ host: config.host, port: config.port })
+    await app.listen({ host: config.host, port: config.port, backlog: LISTEN_BACKLOG })
     const { port } = app.server.address() as AddressInfo
     logger.info({ host: config.host, port }, 'listening')
     const ending = new AbortController()
@@ -131,7 +136,8 @@ export async function startLoadBalancer(
       forwarder.beginStop()
       streams.close()
       const limit = clock.monotonic() + config.drainMs
-      while (forwarder.openCount > 0 && clock.monotonic() < limit) await delay(drainPollMs)
+      while (forwarder.openCount + admission.queuedCount > 0 && clock.monotonic() < limit)
+        await delay(drainPollMs)
       forwarder.close()
       await closers.closeAll()
     }

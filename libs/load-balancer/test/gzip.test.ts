@@ -91,7 +91,7 @@ describe('a client that disconnects while its response is compressed', () => {
     const manager = {
       address: { label: '' },
       awaited: () => undefined,
-      settled: () => undefined,
+      noteResponse: () => undefined,
       relay: () => ({ call: () => Promise.resolve(reply) }),
     }
     const forwarder = new Forwarder(

@@ -7,15 +7,27 @@ import { eventually } from '@sluice/foundation/testing'
 import { RelayServer } from '@sluice/relay'
 import type { ManagerAddress } from '../src/managers/address.js'
 import { Manager } from '../src/managers/manager.js'
+import { classify, type UpstreamFailure } from '../src/managers/upstream-failure.js'
 
 let closers: Closers
-let served: { isReady: boolean; hasAccessControl: boolean; isHung: boolean; relayed: number; http: number }
+let served: {
+  isReady: boolean
+  hasAccessControl: boolean
+  isHung: boolean
+  ignoresHttp?: boolean
+  relayed: number
+  http: number
+}
+
+/** The responses that a hung manager has not sent. */
+let held: (() => void)[]
 
 afterEach(() => closers.closeAll())
 
 async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<Manager> {
   closers = new Closers()
   served = { isReady: true, hasAccessControl: false, isHung: false, relayed: 0, http: 0 }
+  held = []
   const relay = new RelayServer({
     nodeId: 'manager-1',
     handle: () => Promise.reject(new Error('unexpected request')),
@@ -27,7 +39,7 @@ async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<
   })
   const http = createServer((_request, response) => {
     served.http++
-    response.writeHead(served.isReady ? 200 : 503).end()
+    if (served.ignoresHttp !== true) response.writeHead(served.isReady ? 200 : 503).end()
   })
   relay.attach(http)
   await once(http.listen(0, '127.0.0.1'), 'listening')
@@ -35,7 +47,9 @@ async function watch({ isOld = false, healthTimeoutMs = 10_000 } = {}): Promise<
   closers.add('relay', () => relay.close())
   const proxy = createTcpServer((client) => {
     const server = connect((http.address() as AddressInfo).port, '127.0.0.1')
-    client.pipe(server).on('data', (chunk) => served.isHung || client.write(chunk))
+    client
+      .pipe(server)
+      .on('data', (chunk) => (served.isHung ? held.push(() => client.write(chunk)) : client.write(chunk)))
     client.on('error', () => undefined).on('close', () => server.destroy())
     server.on('error', () => undefined).on('close', () => client.destroy())
   })
@@ -72,4 +86,38 @@ test('a manager that hangs is marked down', async () => {
   const manager = await watch({ healthTimeoutMs: 100 })
   served.isHung = true
   await eventually(() => expect(manager.reason).toContain('timeout'))
+})
+
+test('a manager whose health checks time out stays up while it sends other responses', async () => {
+  const manager = await watch({ healthTimeoutMs: 20 })
+  const responding = setInterval(() => manager.noteResponse(), 1)
+  closers.add('responses', () => clearInterval(responding))
+  const { relayed } = served
+  served.isHung = true
+  await eventually(() => expect(served.relayed).toBeGreaterThan(relayed + 3))
+  expect(manager.up).toBe(true)
+  clearInterval(responding)
+  await eventually(() => expect(manager.reason).toContain('timeout'))
+})
+
+test('a manager whose HTTP checks hang stays up if its relay connection responds, even late', async () => {
+  const manager = await watch({ healthTimeoutMs: 500 })
+  const { http } = served
+  served.isHung = served.ignoresHttp = true
+  await eventually(() => expect(served.http).toBeGreaterThan(http))
+  const { relayed } = served
+  served.isHung = false
+  for (const send of held) send()
+  await eventually(() => expect(served.relayed).toBeGreaterThan(relayed + 1))
+  expect(manager.up).toBe(true)
+})
+
+test('a connect timeout does not mark a manager down that has just responded, but a refused connection does', async () => {
+  const manager = await watch()
+  const failureOf = (code: string): UpstreamFailure =>
+    classify(Object.assign(new Error(code), { code }), '', { sent: false, responded: false })
+  manager.suspect(failureOf('UND_ERR_CONNECT_TIMEOUT'))
+  expect(manager.up).toBe(true)
+  manager.suspect(failureOf('ECONNREFUSED'))
+  expect(manager.up).toBe(false)
 })

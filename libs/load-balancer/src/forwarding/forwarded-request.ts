@@ -15,6 +15,7 @@ export interface ForwardedRequestOptions {
   /** The manager to try first. Default: the next one in round-robin order. */
   readonly first: Manager | undefined
   readonly request: UpstreamRequest
+  readonly isCommonPath: boolean
   /** True if a retry is safe: managers deduplicate the request by its ID, or the request changes nothing. */
   readonly retriable: boolean
   /**
@@ -67,6 +68,10 @@ export class ForwardedRequest implements AttemptListener, Waiting {
     return this.#options.deadlineMs
   }
 
+  get isCommonPath(): boolean {
+    return this.#options.isCommonPath
+  }
+
   get isInDoubt(): boolean {
     return this.#everSent
   }
@@ -78,6 +83,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
 
   responded(response: Reply): void {
     this.#settle()
+    this.#tried[this.#tried.length - 1]!.noteResponse()
     const isUnderstood = this.#options.request.http !== undefined || response.isBinary === true
     this.#finish(isUnderstood ? response : undefined, undefined)
   }
@@ -88,7 +94,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
     this.#failures.push(failure)
     const manager = this.#tried[this.#tried.length - 1]!
     if (failure.kind === 'refused' || failure.kind === 'lost' || failure.kind === 'empty')
-      manager.suspect(failure.reason)
+      manager.suspect(failure)
     const again = failure.kind === 'refused' || (this.#options.retriable && failure.kind !== 'unsendable')
     this.#everSent ||= failure.kind !== 'refused' && failure.kind !== 'unsendable'
     if (again) this.#try()
@@ -196,7 +202,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
       String(attempt),
       ...(this.#everSent && !given.includes(ManagerHeader.RETRY) ? [ManagerHeader.RETRY, '1'] : []),
     ]
-    manager.dispatch(request, headers, sent)
+    manager.dispatch(request, headers, sent, this.#options)
     return sent
   }
 

@@ -33,7 +33,7 @@ export interface ForwarderLimits {
   readonly requestTimeoutMs: number
   /** The timeout of a long poll. */
   readonly waitTimeoutMs: number
-  /** In flight. Further requests are rejected with OVERLOADED. */
+  /** In flight. Further requests are rejected with OVERLOADED. The common path counts only its own requests. */
   readonly requestsMax: number
   /** Responses are buffered, so that a partial response is never forwarded. */
   readonly responseBytesMax: number
@@ -52,6 +52,7 @@ export class Forwarder {
   readonly #tracing: Tracing | undefined
   #lastNumber = 0
   #stopping = false
+  #isClosed = false
 
   constructor(
     limits: ForwarderLimits,
@@ -102,18 +103,20 @@ export class Forwarder {
 
   /** Fails all in-flight requests with SHUTTING_DOWN. */
   close(): void {
+    this.#isClosed = true
     this.#open.stopAll()
     this.#open.close()
   }
 
   /**
+   * @param onEnd called once the manager has no more work for the request, and possibly again
    * @throws BrokerError OVERLOADED if too many requests are in flight; INVALID_REQUEST if the idempotency key is
    * invalid
    */
-  forward(rule: RouteRule, group: ManagerGroup, exchange: Exchange): void {
-    const { request, response, body } = exchange
+  forward(rule: RouteRule, group: ManagerGroup, exchange: Exchange, onEnd?: () => void): void {
+    const { request, response } = exchange
     const { socket } = request
-    const waits = rule.waits && asksToWait(request.url ?? '/', body)
+    const waits = asksToWait(rule, exchange)
     const counts = waits ? this.#requests.waiting : this.#requests.of(rule.method, rule.path)
     const startedMs = this.#clock.monotonic()
     const identity = this.#identities.of(rule, exchange)
@@ -125,6 +128,7 @@ export class Forwarder {
       { rule, group, first: undefined, waits, startedMs },
       upstreamRequest(rule, exchange, identity, step?.context),
       (response, error) => {
+        onEnd?.()
         if (response !== undefined) {
           // The request counts as in flight while its response is compressed, so that a shutdown waits for it.
           this.#encode(response, request, (encoded) => {
@@ -142,6 +146,7 @@ export class Forwarder {
     response.on('close', () => {
       this.#open.delete(forwarded)
       forwarded.cancel()
+      onEnd?.()
       const seconds = (this.#clock.monotonic() - startedMs) / 1000
       const isSent = response.writableFinished
       if (isSent) counts.responded(response.statusCode, seconds)
@@ -165,7 +170,9 @@ export class Forwarder {
     done: RequestDone,
   ): ForwardedRequest {
     const { requestsMax, waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
-    if (this.#open.count >= requestsMax) {
+    // A request may have been queued since before the stop.
+    if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
+    if ((rule.isCommonPath ? this.#open.commonCount : this.#open.count) >= requestsMax) {
       const message = `${requestsMax} requests are already in flight at this load balancer; retry later`
       throw new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
     }
@@ -175,6 +182,7 @@ export class Forwarder {
         group,
         first,
         request,
+        isCommonPath: rule.isCommonPath,
         retriable: rule.failsOver,
         warnsOfUnknownOutcome: rule.warnsOfUnknownOutcome,
         deadlineMs: startedMs + timeoutMs,
@@ -219,6 +227,6 @@ export class Forwarder {
 const NO_RECEIPT = new Uint8Array(0)
 const JOINED_BYTES_MAX = 2048
 
-function asksToWait(path: string, body: Buffer | null): boolean {
-  return path.includes('wait_ms') || (body?.includes('wait_ms') ?? false)
+export function asksToWait({ waits }: RouteRule, { request, body }: Exchange): boolean {
+  return waits && (request.url?.includes('wait_ms') === true || body?.includes('wait_ms') === true)
 }

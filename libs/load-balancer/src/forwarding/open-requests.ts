@@ -8,7 +8,8 @@ const HORIZON_MS = 500
 /** Checks the deadlines of all requests in flight every `HORIZON_MS`, and sets a timer for the earliest one in between. */
 export class OpenRequests {
   readonly #clock: Clock
-  readonly #requests = new TurnoverList<ForwardedRequest>()
+  readonly #common = new TurnoverList<ForwardedRequest>()
+  readonly #waitable = new TurnoverList<ForwardedRequest>()
   #timer: NodeJS.Timeout | undefined
   #sweepAtMs = Infinity
   #stopSweeps: (() => void) | undefined
@@ -18,12 +19,16 @@ export class OpenRequests {
   }
 
   get count(): number {
-    return this.#requests.size
+    return this.#common.size + this.#waitable.size
+  }
+
+  get commonCount(): number {
+    return this.#common.size
   }
 
   /** @param now the monotonic time */
   add(request: ForwardedRequest, now: number): void {
-    request.release = this.#requests.add(request)
+    request.release = (request.isCommonPath ? this.#common : this.#waitable).add(request)
     this.#stopSweeps ??= sharedInterval(HORIZON_MS, () => this.#sweep())
     this.#sweepBy(request.deadlineMs, now)
   }
@@ -33,12 +38,16 @@ export class OpenRequests {
   }
 
   stopAll(): void {
-    for (const request of [...this.#requests]) request.stop()
+    for (const request of this.#all()) request.stop()
   }
 
   close(): void {
     this.#stopSweeps?.()
     systemClock.clearTimeout(this.#timer)
+  }
+
+  #all(): readonly ForwardedRequest[] {
+    return [...this.#common, ...this.#waitable]
   }
 
   #sweepBy(deadlineMs: number, now: number): void {
@@ -53,7 +62,7 @@ export class OpenRequests {
   #sweep(): void {
     this.#sweepAtMs = Infinity
     const now = this.#clock.monotonic()
-    for (const request of [...this.#requests]) if (request.deadlineMs <= now) request.expire()
-    for (const { deadlineMs } of this.#requests) this.#sweepBy(deadlineMs, now)
+    for (const request of this.#all()) if (request.deadlineMs <= now) request.expire()
+    for (const { deadlineMs } of this.#all()) this.#sweepBy(deadlineMs, now)
   }
 }

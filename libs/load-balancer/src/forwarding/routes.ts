@@ -1,6 +1,7 @@
-import { type HttpMethod, type Operation, OPERATIONS, RETRY_RULES, type RetryRule } from '@sluice/contracts'
+import { type HttpMethod, OPERATIONS, RETRY_RULES, type RetryRule } from '@sluice/contracts'
 
 export interface RouteRule extends Omit<RetryRule, 'description'> {
+  readonly name: string
   readonly method: HttpMethod
   /** The route in Fastify syntax, such as `/topics/:topic`. */
   readonly path: string
@@ -10,21 +11,26 @@ export interface RouteRule extends Omit<RetryRule, 'description'> {
   /** Forwarded over a relay connection, if the manager supports one. */
   readonly relayed: boolean
   readonly isStream: boolean
+  /** False if requests pass admission. */
+  readonly isCommonPath: boolean
   /** True if a request can long-poll for messages (`wait_ms`), so that a slow response is not a failure. */
   readonly waits: boolean
   /** The manager needs the client's address. */
   readonly isRegistration: boolean
 }
 
-function ruleOf({ method, path, route, servedBy, retry, transport, isLongPoll }: Operation): RouteRule {
+function ruleOf(operation: (typeof OPERATIONS)[number]): RouteRule {
+  const { id, method, path, route, servedBy, retry, transport, isLongPoll, isCommonPath } = operation
   return {
     ...RETRY_RULES[retry],
+    name: id,
     method,
     path: route,
     apiPath: path,
     managers: servedBy === 'write-manager' ? 'write' : 'read',
     relayed: transport === 'relay',
     isStream: transport === 'stream',
+    isCommonPath: isCommonPath === true,
     waits: isLongPoll === true,
     isRegistration: retry === 'registration',
   }

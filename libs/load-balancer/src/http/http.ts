@@ -2,8 +2,15 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { API, authorizationOf, CONNECTION, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { invariant, noteActivity } from '@sluice/foundation'
-import { type BrowserGuard, createHttpService, type Metrics, responseOn, serve } from '@sluice/service'
+import { type Admission, invariant, noteActivity } from '@sluice/foundation'
+import {
+  type BrowserGuard,
+  createHttpService,
+  limitOperations,
+  type Metrics,
+  responseOn,
+  serve,
+} from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import type { BodyBudget } from '../forwarding/body-budget.js'
@@ -11,7 +18,8 @@ import { BodyReader } from './body-reader.js'
 import type { ClientAccess } from '../managers/client-access.js'
 import type { ClientConnections } from '../connection/client-connections.js'
 import { askToReconnect, stopsEventSource } from '../forwarding/event-source.js'
-import { respondWithFailure, type Exchange } from '../forwarding/exchange.js'
+import { type Exchange, hasLeft, respondWithFailure } from '../forwarding/exchange.js'
+import { forwardInTurn } from '../forwarding/forward-in-turn.js'
 import type { Forwarder } from '../forwarding/forwarder.js'
 import type { ManagerGroup } from '../managers/manager-group.js'
 import { servePages } from '../pages.js'
@@ -24,6 +32,7 @@ import { serveWithoutUpgrade } from '../managers/upgrade.js'
 export interface HttpParts {
   readonly logger: Logger
   readonly metrics: Metrics
+  readonly admission: Admission
   readonly forwarder: Forwarder
   readonly streams: StreamForwarder
   readonly connections: ClientConnections
@@ -63,6 +72,10 @@ export function buildHttp(parts: HttpParts): FastifyInstance {
   app.get('/metrics/targets', ({ headers }) => scrapeTargets(headers, parts))
   servePages(app)
   app.get('/', async ({ headers }) => describe(parts, await parts.access.mayView(authorizationOf(headers))))
+  limitOperations(app, {
+    admission: parts.admission,
+    ownerOf: ({ headers }) => authorizationOf(headers) ?? '',
+  })
   serve(app, API.time, async (_request, { headers }) => {
     const authorization = authorizationOf(headers)
     await parts.access.checkView(authorization)
@@ -112,6 +125,19 @@ function addRoutes(
 function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
+  const reject = (rule: RouteRule, incoming: Omit<Exchange, 'body'>, error: unknown): void => {
+    if (!(error instanceof BrokerError))
+      logger.error({ err: error, requestId: incoming.id }, 'a request failed with an internal error')
+    const failure =
+      error instanceof BrokerError
+        ? error
+        : new BrokerError('INTERNAL', 'internal error; the log of this component has the details')
+    const counts = metrics.requests.of(incoming.request.method ?? '', rule.path)
+    counts.responded(PROBLEMS[failure.code].status, 0)
+    counts.failedWith(failure.code)
+    // Close the connection if the client's upload has stalled.
+    respondWithFailure(incoming, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
+  }
   return (rule, incoming) =>
     bodies.read(incoming.request, incoming.response, (rejection, body) => {
       try {
@@ -120,19 +146,13 @@ function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exc
         const { request, response, id, topic } = incoming
         const exchange = { request, response, id, topic, body }
         if (rule.isStream) streams.forward(group, exchange)
-        else forwarder.forward(rule, group, exchange)
+        else if (rule.isCommonPath) forwarder.forward(rule, group, exchange)
+        else
+          forwardInTurn(parts, rule, group, exchange).catch(
+            (error: unknown) => hasLeft(exchange) || reject(rule, incoming, error),
+          )
       } catch (error) {
-        if (!(error instanceof BrokerError))
-          logger.error({ err: error, requestId: incoming.id }, 'a request failed with an internal error')
-        const failure =
-          error instanceof BrokerError
-            ? error
-            : new BrokerError('INTERNAL', 'internal error; the log of this component has the details')
-        const counts = metrics.requests.of(incoming.request.method ?? '', rule.path)
-        counts.responded(PROBLEMS[failure.code].status, 0)
-        counts.failedWith(failure.code)
-        // Close the connection if the client's upload has stalled.
-        respondWithFailure(incoming, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
+        reject(rule, incoming, error)
       }
     })
 }

@@ -1,12 +1,22 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { delay, messageOf, sharedInterval, systemClock, systemRandom, TurnoverList } from '@sluice/foundation'
+import {
+  arrivalsSeen,
+  delay,
+  endedWithin,
+  messageOf,
+  sharedInterval,
+  systemClock,
+  systemRandom,
+  TurnoverList,
+} from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { HttpAttempt } from './attempt.js'
 import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
+import type { UpstreamFailure } from './upstream-failure.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
 
@@ -37,7 +47,7 @@ export interface RelayableRequest {
 }
 
 export interface ManagerLimits {
-  /** Per manager. Further requests wait for a free connection until they time out. */
+  /** Per manager, for the common path and again for all other requests. Further requests wait for a free connection until they time out. */
   readonly connectionsMax: number
   readonly connectTimeoutMs: number
   readonly healthIntervalMs: number
@@ -67,8 +77,8 @@ export type ManagerChange = { readonly up: true } | { readonly up: false; readon
 const READY = { method: 'GET', path: '/health/ready' } as const
 
 /**
- * A manager is marked down after this many consecutive health check timeouts. A single timeout may be a stall of the
- * local machine.
+ * A manager is marked down after this many health check timeouts without any response in between. A single timeout may
+ * be a stall of the local machine.
  */
 const slowChecksMax = 2
 /** Pause before a health check that was requested during the previous one. */
@@ -92,7 +102,9 @@ export class Manager {
   readonly #origin: string
   readonly #limits: ManagerLimits
   readonly #tls: ClusterTls
-  readonly #pool: Pool
+  readonly #commonPool: Pool
+  /** Separate, so that an ack never waits for a connection behind lists or long polls for jobs. */
+  readonly #waitablePool: Pool
   /** For the load balancer's own requests, such as health checks. */
   readonly #ownRequests: Pool
   /** Each stream occupies a connection until it ends. */
@@ -112,6 +124,8 @@ export class Manager {
   #up = false
   #reason = 'not checked yet'
   #slowChecks = 0
+  /** The monotonic time of the manager's latest response to anything. */
+  #respondedMs = -Infinity
   #hasAccessControl: boolean | undefined
   #reachableCount: number | undefined
   #isBypassed = false
@@ -144,7 +158,7 @@ export class Manager {
     const secure = secureConnector(this.#tls, limits.connectTimeoutMs + HANDSHAKE_MS)
     this.#origin = secure === undefined ? address.origin : address.origin.replace(/^http:/, 'https:')
     this.#ownRequests = new Pool(this.#origin, { ...secureConnector(this.#tls, limits.connectTimeoutMs) })
-    this.#pool = new Pool(this.#origin, {
+    const forwarding = {
       connections: limits.connectionsMax,
       pipelining: 1,
       connectTimeout: limits.connectTimeoutMs,
@@ -153,7 +167,9 @@ export class Manager {
       // `ForwardedRequest` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
       headersTimeout: 0,
       bodyTimeout: 0,
-    })
+    }
+    this.#commonPool = new Pool(this.#origin, forwarding)
+    this.#waitablePool = new Pool(this.#origin, forwarding)
     this.#streams = new Pool(this.#origin, {
       connectTimeout: limits.connectTimeoutMs,
       ...secure,
@@ -220,8 +236,14 @@ export class Manager {
     return this.#waiting.add(waiting)
   }
 
-  dispatch({ method, path, body }: HttpRequest, headers: string[], attempt: HttpAttempt): void {
-    this.#pool.dispatch({ method, path, body, headers, reset: false }, attempt)
+  dispatch(
+    { method, path, body }: HttpRequest,
+    headers: string[],
+    attempt: HttpAttempt,
+    { isCommonPath }: { readonly isCommonPath: boolean },
+  ): void {
+    const pool = isCommonPath ? this.#commonPool : this.#waitablePool
+    pool.dispatch({ method, path, body, headers, reset: false }, attempt)
   }
 
   /** Returns `undefined` if the link is not connected. Managers of version 0.2.0 do not accept one. */
@@ -230,8 +252,16 @@ export class Manager {
     return link.connected ? link : undefined
   }
 
-  /** Marks the manager down, and triggers an immediate health check. */
-  suspect(reason: string): void {
+  /** Any response shows that the manager is alive, even if its health checks wait behind other requests. */
+  noteResponse(): void {
+    this.#slowChecks = 0
+    this.#respondedMs = systemClock.monotonic()
+  }
+
+  /** Marks the manager down, and triggers an immediate health check, unless it is only too busy to accept a connection. */
+  suspect({ reason, mayBeCongestion }: Pick<UpstreamFailure, 'reason' | 'mayBeCongestion'>): void {
+    const silentMs = systemClock.monotonic() - this.#respondedMs
+    if (mayBeCongestion === true && silentMs < this.#limits.connectTimeoutMs) return
     this.#set({ up: false, reason })
     this.checkIfDown()
   }
@@ -313,7 +343,8 @@ export class Manager {
       this.#bulk.close(),
       this.#single.close(),
       this.#ownRequests.destroy(),
-      this.#pool.destroy(),
+      this.#commonPool.destroy(),
+      this.#waitablePool.destroy(),
       this.#streams.destroy(),
     ])
   }
@@ -331,10 +362,12 @@ export class Manager {
 
   /** The relay connection is much cheaper, but only confirms that the manager is still up. HTTP decides every change. */
   async #checkListed(): Promise<void> {
-    if (!this.#up || this.#slowChecks > 0 || !this.#single.connected) return this.#checkOverHttp()
+    if (!this.#up || !this.#single.connected) return this.#checkOverHttp()
     this.#single.tellManagerCount(this.#managerCount())
-    const withCluster = this.#onCluster !== undefined
-    const health = await this.#single.health(this.#limits.healthTimeoutMs, { withCluster })
+    const asking = this.#askHealth({ withCluster: this.#onCluster !== undefined })
+    // A new HTTP connection can wait behind hundreds of others, so the relay connection may show first that it is alive.
+    if (this.#slowChecks > 0) return this.#checkOverHttp()
+    const health = await asking
     if (this.#closing.signal.aborted) return
     if (health === 'timeout') this.#slowChecks++
     else if (health !== 'unknown' && health.isReady) this.#reported(health)
@@ -343,18 +376,27 @@ export class Manager {
 
   /** Never uses HTTP, which would accept any server that has taken over the address of a lost machine. */
   async #checkDiscovered(): Promise<void> {
-    const health = await this.#single.health(this.#limits.healthTimeoutMs, { withCluster: true })
+    const health = await this.#askHealth({ withCluster: true })
     if (this.#closing.signal.aborted) return
-    if (health === 'timeout') {
-      this.#timedOut()
-      return
-    }
+    if (health === 'timeout') return this.#timedOut()
     this.#slowChecks = 0
     if (health === 'unknown') this.#set({ up: false, reason: 'cannot be reached or authenticated' })
     else if (health.cluster === undefined || health.cluster.id !== this.#clusterId)
       this.#set({ up: false, reason: 'belongs to another cluster' })
     else if (health.isReady) this.#reported(health)
     else this.#set({ up: false, reason: 'is not ready' })
+  }
+
+  /** A response that comes too late for this check still counts as a sign of life during the next one. */
+  async #askHealth(options: { readonly withCluster: boolean }): ReturnType<RelayLink['health']> {
+    const { healthTimeoutMs, healthIntervalMs } = this.#limits
+    const timeoutMs = slowChecksMax * (healthTimeoutMs + healthIntervalMs)
+    const asked = this.#single.health(timeoutMs, options).then((health) => {
+      if (typeof health === 'object') this.noteResponse()
+      return health
+    })
+    await endedWithin([asked], healthTimeoutMs)
+    return Promise.race([asked, this.#single.connected ? 'timeout' : 'unknown'] as const)
   }
 
   #reported({ hasAccessControl, reachableCount, cluster, time }: ManagerHealth): void {
@@ -365,7 +407,10 @@ export class Manager {
     this.#onReport?.(time)
   }
 
-  #timedOut(): void {
+  async #timedOut(): Promise<void> {
+    // After a stall of this process, timers fire before the responses that have arrived are read.
+    await arrivalsSeen()
+    if (this.#closing.signal.aborted) return
     if (++this.#slowChecks < slowChecksMax && this.#up) return
     const reason = `did not respond to its health check within ${this.#limits.healthTimeoutMs} ms (timeout)`
     this.#set({ up: false, reason })
@@ -388,7 +433,7 @@ export class Manager {
         signal: check.signal,
       })
       await body.dump({ limit: 65_536 })
-      this.#slowChecks = 0
+      this.noteResponse()
       if (statusCode === 200) {
         this.#hasAccessControl = headers[ManagerHeader.ACCESS_CONTROL] === 'on'
         this.#set({ up: true })
@@ -397,7 +442,7 @@ export class Manager {
     } catch (error) {
       if (this.#closing.signal.aborted) return
       if (check.signal.aborted) {
-        this.#timedOut()
+        await this.#timedOut()
         return
       }
       this.#slowChecks = slowChecksMax

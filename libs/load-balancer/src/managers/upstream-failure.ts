@@ -27,6 +27,8 @@ export interface UpstreamFailure {
   readonly address: string
   /** Completes the sentence "write-manager at host:port …". */
   readonly reason: string
+  /** True if a burst of connections can cause the failure, although the manager is alive. */
+  readonly mayBeCongestion?: boolean
 }
 
 /** The outcome is `no` only if the manager certainly did not process the request. */
@@ -39,6 +41,14 @@ export const FAILURES = {
   'time-out': { code: 'TIMEOUT', outcome: 'unknown' },
   unsendable: { code: 'INVALID_REQUEST', outcome: 'no' },
 } as const satisfies Record<UpstreamFailureKind, { code: ErrorCode; outcome: 'no' | 'unknown' }>
+
+/** The manager's listen backlog is full, or this process has no free file descriptor or port. */
+const CONGESTION_CODES: ReadonlySet<unknown> = new Set([
+  'UND_ERR_CONNECT_TIMEOUT',
+  'EMFILE',
+  'ENFILE',
+  'EADDRNOTAVAIL',
+])
 
 export interface AttemptProgress {
   /** True if the request may have reached the manager. */
@@ -57,7 +67,13 @@ export function classify(error: unknown, address: string, progress: AttemptProgr
     }
   }
   if (!progress.sent) {
-    return { kind: 'refused', address, reason: `cannot be reached (connection error: ${message})` }
+    const mayBeCongestion = CONGESTION_CODES.has((error as { readonly code?: unknown }).code)
+    return {
+      kind: 'refused',
+      address,
+      reason: `cannot be reached (connection error: ${message})`,
+      mayBeCongestion,
+    }
   }
   if (error instanceof errors.HTTPParserError || error instanceof errors.HeadersOverflowError) {
     return { kind: 'broken', address, reason: `sent a response that is not valid HTTP (${message})` }

@@ -7,7 +7,7 @@ import {
   type PartitionOffsets,
   type TopicDescription,
 } from './requests/cluster-info.js'
-import { ClusterRequests } from './requests/cluster-requests.js'
+import { ClusterRequests, DEFAULT_TIMEOUT_MS, type RequestOptions } from './requests/cluster-requests.js'
 import { createTopic } from './requests/create-topic.js'
 import { segmentOf } from './requests/path-segment.js'
 import type { Message } from './consume/message.js'
@@ -92,8 +92,6 @@ import {
 } from './topic.js'
 import { checkCancelArgument } from './unknown-options.js'
 
-const TIMEOUT_MS = 60_000
-
 /**
  * The Sluice client. It publishes and consumes messages.
  *
@@ -143,7 +141,7 @@ export class Sluice {
    */
   constructor(addresses: string | URL | readonly (string | URL)[], options: SluiceOptions = {}) {
     const checked = checkSluiceOptions(options)
-    const { key, timeoutMs = TIMEOUT_MS } = checked
+    const { key, timeoutMs = DEFAULT_TIMEOUT_MS } = checked
     this.#timeoutMs = timeoutMs
     const fixedKey = typeof key === 'function' ? undefined : key
     this.#requests = new ClusterRequests(parseAddresses(addresses, fixedKey), checked)
@@ -438,7 +436,10 @@ export class Sluice {
    */
   async createTopic(name: string, options: TopicOptions | TopicChange = {}): Promise<boolean> {
     const body = { topic_name: name, ...topicFieldsOf(options, 'createTopic()') }
-    return createTopic(this.#requests, body, this.#requests.startup.forSetup(this.#deadline()))
+    return createTopic(this.#requests, body, {
+      ...this.#requests.startup.forSetup(this.#deadline()),
+      isPaced: true,
+    })
   }
 
   /**
@@ -449,7 +450,7 @@ export class Sluice {
   async alterTopic(name: string, change: TopicChange): Promise<void> {
     const fields = topicFieldsOf(change, 'alterTopic()')
     const path = `topics/${segmentOf(name, 'topic')}`
-    await this.#requests.send('PATCH', path, fields, { deadline: this.#deadline() })
+    await this.#requests.send('PATCH', path, fields, this.#paced())
   }
 
   /**
@@ -457,7 +458,7 @@ export class Sluice {
    * @throws SluiceError TOPIC_NOT_FOUND
    */
   describeTopic(name: string): Promise<TopicDescription> {
-    return describeTopic(this.#requests, name, { deadline: this.#deadline() })
+    return describeTopic(this.#requests, name, this.#paced())
   }
 
   /**
@@ -465,12 +466,12 @@ export class Sluice {
    * @throws SluiceError TOPIC_NOT_FOUND, or NO_QUORUM if a partition still has no leader after `timeoutMs`
    */
   listOffsets(topic: string): Promise<readonly PartitionOffsets[]> {
-    return listOffsets(this.#requests, topic, { deadline: this.#deadline() })
+    return listOffsets(this.#requests, topic, this.#paced())
   }
 
   /** Returns the brokers of the cluster, including those that are down. */
   listBrokers(): Promise<readonly BrokerDescription[]> {
-    return listBrokers(this.#requests, { deadline: this.#deadline() })
+    return listBrokers(this.#requests, this.#paced())
   }
 
   /**
@@ -478,7 +479,7 @@ export class Sluice {
    * @returns the producer's id, for the `producers` option of the constructor
    */
   createProducer(topic: string): Promise<number> {
-    return registerProducer(this.#requests, topic, { deadline: this.#deadline() })
+    return registerProducer(this.#requests, topic, this.#paced())
   }
 
   /**
@@ -492,7 +493,7 @@ export class Sluice {
     path: string,
     body?: object,
   ): Promise<Readonly<Record<string, unknown>>> {
-    return this.#requests.request(method, path, body, { deadline: this.#deadline() })
+    return this.#requests.request(method, path, body, this.#paced())
   }
 
   /**
@@ -528,6 +529,10 @@ export class Sluice {
   #openConsumers(): OpenConsumers {
     if (this.#consumers.isClosing) throw clientClosed()
     return this.#consumers
+  }
+
+  #paced(): RequestOptions {
+    return { deadline: this.#deadline(), isPaced: true }
   }
 
   #deadline(): number {

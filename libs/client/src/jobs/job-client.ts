@@ -149,7 +149,7 @@ export class JobClient {
   }
 
   #options(): RequestOptions {
-    return { deadline: performance.now() + this.#timeoutMs }
+    return { deadline: performance.now() + this.#timeoutMs, isPaced: true }
   }
 }
 

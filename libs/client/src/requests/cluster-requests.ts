@@ -9,6 +9,7 @@ import { findReady } from './find-ready.js'
 import { KeyCache, type KeyFunction } from './key-cache.js'
 import { SilentConnectionError } from './probe.js'
 import { type Attempt, jsonBody, type Reply, type RequestBody } from './request.js'
+import { RequestPacer } from './request-pacer.js'
 import { inDoubt } from './response.js'
 import { type StartupOptions, StartupWait } from './startup-wait.js'
 import type { ClusterAddress } from './cluster-address.js'
@@ -19,6 +20,8 @@ export interface RequestOptions {
   /** How long the cluster may wait for messages before it responds (long polling), in milliseconds. */
   readonly waitMs?: number
   readonly signal?: AbortSignal | undefined
+  /** Lets the request wait while many others of its kind are in flight. Publishing and consuming never do. */
+  readonly isPaced?: boolean
   /** Pass one to be able to retry a POST request later. Default: a new key. */
   readonly idempotencyKey?: string
   /** True if a request with the same `idempotencyKey` has been sent before. */
@@ -27,9 +30,14 @@ export interface RequestOptions {
   readonly onFailure?: (error: SluiceError) => void
 }
 
+type Request = Omit<Attempt, 'isRetry' | 'timeoutMs' | 'signal'>
+
 /** Exceeds the load balancer's default timeout of 15 s, so that the client receives the load balancer's error first. */
 const RESPONSE_TIMEOUT_MS = 30_000
 const CONNECT_MS = 5000
+export const DEFAULT_TIMEOUT_MS = 60_000
+/** Each request in flight occupies a connection, and many systems allow a process only 1024 open files. */
+const PACED = { laneMax: 64, sharedMax: 128, totalMax: 512 }
 /** Error codes after which the client fails over to the next address. */
 const FAILOVER_CODES = new Set([
   'UNREACHABLE',
@@ -50,6 +58,7 @@ export class ClusterRequests {
   readonly #endpoints: readonly Endpoint[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
   readonly #keys: KeyCache | undefined
+  readonly #pacer: RequestPacer
   #current = 0
   #wasReached = false
 
@@ -77,6 +86,7 @@ export class ClusterRequests {
   ) {
     this.startup = new StartupWait({ timeoutMs, startupTimeoutMs, onRetry })
     this.#onRetry = onRetry
+    this.#pacer = new RequestPacer(PACED, timeoutMs ?? DEFAULT_TIMEOUT_MS)
     this.#keys = typeof key === 'function' ? new KeyCache(key) : undefined
     const ca = caFile === undefined ? {} : { ca: readCaFile(caFile) }
     const connect = { timeout: CONNECT_MS, ...ca, proxy: parseProxy(proxy) }
@@ -102,7 +112,7 @@ export class ClusterRequests {
   /** Like `post`, for a body that contains message values. */
   postBody(path: string, body: RequestBody, options: RequestOptions): Promise<Reply> {
     const { idempotencyKey = newKey() } = options
-    return this.#repeat({ method: 'POST', path, body, idempotencyKey }, options)
+    return this.#send({ method: 'POST', path, body, idempotencyKey }, options)
   }
 
   /** Like `post`, for the PUT, PATCH and DELETE requests that are safe to retry. */
@@ -112,7 +122,7 @@ export class ClusterRequests {
     fields: object | undefined,
     options: RequestOptions,
   ): Promise<Reply> {
-    return this.#repeat({ method, path, body: fields && jsonBody(fields), idempotencyKey: newKey() }, options)
+    return this.#send({ method, path, body: fields && jsonBody(fields), idempotencyKey: newKey() }, options)
   }
 
   /**
@@ -131,7 +141,7 @@ export class ClusterRequests {
       body: body && jsonBody(body),
       idempotencyKey: undefined,
     }
-    return this.#repeat(request, options, method === 'GET')
+    return this.#send(request, options, method === 'GET')
   }
 
   /** Returns whether any address passes its readiness check. Later requests go to that address. */
@@ -150,12 +160,21 @@ export class ClusterRequests {
     for (const endpoint of this.#endpoints) endpoint.close()
   }
 
-  async #repeat(
-    { method, path, body, idempotencyKey }: Omit<Attempt, 'isRetry' | 'timeoutMs' | 'signal'>,
-    { deadline, waitMs = 0, signal, onFailure, isRetry: wasSent = false }: RequestOptions,
-    mayRepeat = true,
-  ): Promise<Reply> {
+  #send(request: Request, options: RequestOptions, mayRepeat = true): Promise<Reply> {
     const startedAt = performance.now()
+    if (options.isPaced !== true) return this.#repeat(request, options, mayRepeat, startedAt)
+    return this.#pacer.run(
+      { lane: laneOf(request), deadline: options.deadline, signal: options.signal },
+      (deadline) => this.#repeat(request, { ...options, deadline }, mayRepeat, startedAt),
+    )
+  }
+
+  async #repeat(
+    { method, path, body, idempotencyKey }: Request,
+    { deadline, waitMs = 0, signal, onFailure, isRetry: wasSent = false }: RequestOptions,
+    mayRepeat: boolean,
+    startedAt: number,
+  ): Promise<Reply> {
     let isInDoubt = false
     let unusableCount = 0
     let detour: number | undefined
@@ -202,6 +221,11 @@ export class ClusterRequests {
       }
     }
   }
+}
+
+/** Names the operation and its topic. Of a job's id, only the part before the first colon counts, such as its partition. */
+function laneOf({ method, path }: Request): string {
+  return `${method} ${path.replace(/\?.*|(?::|%3A)[^/?]*/g, '')}`
 }
 
 /**

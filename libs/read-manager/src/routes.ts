@@ -332,7 +332,9 @@ function addBrowseRoutes(app: FastifyInstance, { browser, keyBacklogs }: RoutePa
   }))
 
   serve(app, API.browseMessages, async (request, http, reply) => {
-    const { messages, partitions } = await browser.until(abandonmentOf(reply.raw)).browse(request, taskOf(http))
+    const { messages, partitions } = await browser
+      .until(abandonmentOf(reply.raw))
+      .browse(request, taskOf(http))
     return Buffer.concat([
       Buffer.from('{"status":"success","messages":['),
       messages,

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { BrokerError } from '@sluice/domain'
-import { CallBatches } from '../src/jobs/call-batches.js'
+import { nextTurn } from '@sluice/foundation'
+import { CallBatches, RESPONSE_STEPS } from '../src/jobs/call-batches.js'
 
 test('calls with one key share batches of a limited size, and each gets its own result', async () => {
   const served: (readonly number[])[] = []
@@ -11,6 +12,21 @@ test('calls with one key share batches of a limited size, and each gets its own 
   const results = [1, 2, 3, 4, 5].map((item) => batches.call(item === 2 ? 'b' : 'a', item))
   expect(await Promise.all(results)).toEqual([-1, -2, -3, -4, -5])
   expect(served.toSorted((a, b) => a[0]! - b[0]!)).toEqual([[1, 3], [2], [4, 5]])
+})
+
+test('the results of a large batch are spread over several turns', async () => {
+  const batches = new CallBatches<number, number>(
+    'test',
+    500,
+    (items) => Promise.resolve(items),
+    RESPONSE_STEPS,
+  )
+  let count = 0
+  const calls = Array.from({ length: 500 }, (_, item) => batches.call('a', item).then(() => count++))
+  await calls[0]
+  await nextTurn()
+  expect(count).toBeLessThan(200)
+  await Promise.all(calls)
 })
 
 test.each([

@@ -9,17 +9,22 @@ interface Call<Item, Result> {
 /** Serves the items of one key, and returns a result for each. */
 type Serve<Item, Result> = (items: readonly [Item, ...Item[]]) => Promise<readonly Result[]>
 
+/** The steps of a call whose caller then sends an HTTP response. That runs later, so the task cannot measure it. */
+export const RESPONSE_STEPS = 64
+
 /** Batches the calls with one key that start in one turn of the event loop, or while the previous batch is in flight. */
 export class CallBatches<Item, Result> {
   readonly #name: string
   readonly #countMax: number
   readonly #serve: Serve<Item, Result>
+  readonly #stepsPerCall: number
   readonly #queues = new Map<string, Call<Item, Result>[]>()
 
-  constructor(name: string, countMax: number, serve: Serve<Item, Result>) {
+  constructor(name: string, countMax: number, serve: Serve<Item, Result>, stepsPerCall = 1) {
     this.#name = name
     this.#countMax = countMax
     this.#serve = serve
+    this.#stepsPerCall = stepsPerCall
   }
 
   call(key: string, item: Item): Promise<Result> {
@@ -38,8 +43,10 @@ export class CallBatches<Item, Result> {
       const batch = queue.splice(0, this.#countMax)
       try {
         const results = await this.#serve(batch.map(({ item }) => item) as [Item, ...Item[]])
-        if (task.isDue(batch.length)) await task.yield()
-        for (const [i, { result }] of batch.entries()) result.resolve(results[i]!)
+        for (const [i, { result }] of batch.entries()) {
+          if (task.isDue(this.#stepsPerCall)) await task.yield()
+          result.resolve(results[i]!)
+        }
       } catch (error) {
         // During an outage, each batch would otherwise wait for its own timeout in turn.
         const waiting = error instanceof BrokerError && error.retriable ? queue.splice(0) : []

@@ -10,7 +10,7 @@ import { BrokerError, hasFeature } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
-import { CallBatches } from './call-batches.js'
+import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
 import { findEachLetter } from './compat/each-letter.js'
 import type { JobDirectory, StoredJob } from './job-directory.js'
 import { findOwners } from './job-owners.js'
@@ -54,6 +54,7 @@ export class FailedJobs {
     'job status',
     AT_ONCE.described,
     (failures) => lettersOf({ ...this.#parts, timeoutMs: STACK_MS }, failures, { includesErrors: true }),
+    RESPONSE_STEPS,
   )
   readonly #searches = new CallBatches<Failure, Letter | undefined>(
     'job retry',

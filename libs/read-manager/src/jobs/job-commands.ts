@@ -10,7 +10,7 @@ import type {
 import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
-import { CallBatches } from './call-batches.js'
+import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
 import { applyCancellations, applyFilter, type DelayedJobsParts, delayedMessage } from './delayed-jobs.js'
 import type { FailedJobParts, FailedJobs, RetryGroups, RetryScope } from './failed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
@@ -66,6 +66,7 @@ export class JobCommands {
         statusLookups(this.#parts, partition.groupId, positions).map((statusIn) => statusIn(consumer)),
       )
     },
+    RESPONSE_STEPS,
   )
 
   constructor(parts: JobCommandsParts) {

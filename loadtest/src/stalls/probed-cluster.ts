@@ -68,6 +68,7 @@ const SETTLE_MS_MAX = 20_000
 const SETTLE_STEP_MS = 250
 /** A main thread that is runnable for less than this share of the time has no backlog. */
 const QUIET_SHARE = 0.6
+const STUCK_SHARE = 0.2
 
 /** Three brokers with their managers and access control, with the probe in every process. */
 export class ProbedCluster {
@@ -200,12 +201,14 @@ export class ProbedCluster {
   /** Waits for the end of abandoned work, and returns the processes that are still busy at the timeout. */
   async settle(): Promise<readonly ClusterProcess[]> {
     const deadline = performance.now() + SETTLE_MS_MAX
-    for (;;) {
+    const cpuMeter = this.meter()
+    while (performance.now() < deadline) {
       const meter = this.meter(mainThreadRunnableMs)
       await delay(SETTLE_STEP_MS)
-      const busy = meter().filter(({ ms }) => ms > QUIET_SHARE * SETTLE_STEP_MS)
-      if (busy.length === 0 || performance.now() > deadline) return busy.map(({ process }) => process)
+      if (meter().every(({ ms }) => ms < QUIET_SHARE * SETTLE_STEP_MS)) return []
     }
+    // On a busy machine, even a process without a backlog is often runnable.
+    return cpuMeter().flatMap(({ process, ms }) => (ms > STUCK_SHARE * SETTLE_MS_MAX ? [process] : []))
   }
 
   /** Kills processes, and waits until the cluster is ready and its leaders have stopped changing. */

@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals'
 import type { BrokerStats, KafkaGroupStats, PositionStats } from '@sluice/contracts'
+import { runAtOnce } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, MetadataState } from '@sluice/metadata'
 import { type GroupFacts, type GroupStats, groupStats } from '../src/stats/group-stats.js'
 import { History, SAMPLE_MS } from '../src/stats/history.js'
@@ -62,7 +63,7 @@ describe('brokers and partitions', () => {
     const history = new History()
     const taken = snapshot([leading({ missing: [3] })])
     expect(outOfSyncProblems(taken, history.outOfSync, [])).toEqual([])
-    history.record(taken)
+    runAtOnce(history.record(taken))
     const problems = outOfSyncProblems(taken, history.outOfSync, [])
     expect(problems).toMatchObject([{ kind: 'broker_out_of_sync', severity: 'error', broker_id: 3 }])
     expect(outOfSyncProblems(taken, history.outOfSync, problems)).toEqual([])
@@ -76,7 +77,7 @@ describe('brokers and partitions', () => {
 
   test('the numbers of a topic without a leader are unknown, not 0', () => {
     const taken = snapshot(['down'])
-    expect(topicStats(taken, new History().trends(taken), new Map())).toMatchObject([
+    expect(topicStats(taken, runAtOnce(new History().trends(taken)), new Map())).toMatchObject([
       {
         topic: 'jobs',
         leaderless: 1,
@@ -174,7 +175,8 @@ test('dead letters are a problem for an hour, or until they are removed', () => 
 describe('the history', () => {
   function recorded(steps: readonly (readonly BrokerReport[])[]): History {
     const history = new History()
-    for (const [i, reports] of steps.entries()) history.record(snapshot(reports, NOW + i * SAMPLE_MS))
+    for (const [i, reports] of steps.entries())
+      runAtOnce(history.record(snapshot(reports, NOW + i * SAMPLE_MS)))
     return history
   }
 
@@ -204,7 +206,9 @@ describe('the history', () => {
     const history = recorded(Array.from({ length: 500 }, (_, i) => [leading({ end: 10 * i }, { lag: i })]))
     expect(history.samples).toHaveLength(360)
     expect(history.samples.at(-1)!.lag).toBe(499)
-    const trends = history.trends(snapshot([leading({ end: 5000 }, { lag: 500 })], NOW + 500 * SAMPLE_MS))
+    const trends = runAtOnce(
+      history.trends(snapshot([leading({ end: 5000 }, { lag: 500 })], NOW + 500 * SAMPLE_MS)),
+    )
     expect(trends.publishRate('jobs')).toBe(1)
     expect(trends.lastMinute('1')).toEqual({ consumed: 63, lags: [494, 495, 496, 497, 498, 499, 500] })
   })
@@ -212,15 +216,15 @@ describe('the history', () => {
   test('forgets a deleted topic and its groups within a minute', () => {
     const history = recorded([[leading()], [leading({ end: 100 }, { lag: 50 })]])
     const deleted = (i: number) => snapshotOf(new MetadataState(), new Map(), NOW + i * SAMPLE_MS)
-    for (let i = 2; i < 8; i++) history.record(deleted(i))
-    const trends = history.trends(deleted(8))
+    for (let i = 2; i < 8; i++) runAtOnce(history.record(deleted(i)))
+    const trends = runAtOnce(history.trends(deleted(8)))
     expect(trends.publishRate('jobs')).toBe(0)
     expect(trends.lastMinute('1')).toEqual({ consumed: 0, lags: [0, 0, 0, 0, 0, 0, 0] })
   })
 
   test('stays in order when the clock is set back', () => {
     const history = recorded([[leading()], [leading()], [leading()]])
-    for (const at of [NOW - 5000, NOW + 5000]) history.record(snapshot([leading()], at))
+    for (const at of [NOW - 5000, NOW + 5000]) runAtOnce(history.record(snapshot([leading()], at)))
     expect(history.samples.map(({ at }) => at)).toEqual([NOW + 5000])
   })
 })

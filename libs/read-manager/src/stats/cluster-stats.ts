@@ -118,10 +118,7 @@ export class ClusterStats {
       .setTimeout(() => {
         void this.#brief.snapshot
           .ask()
-          .then(async (snapshot) => {
-            await new Task(STATISTICS).yield()
-            this.#history.record(snapshot)
-          })
+          .then((snapshot) => new Task(STATISTICS).run(this.#history.record(snapshot)))
           .catch((err: unknown) => this.#parts.logger.warn({ err }, 'could not sample the statistics'))
           .finally(() => this.#sampleAfter(untilNextSample(this.#parts.clock.now())))
       }, delayMs)
@@ -130,9 +127,10 @@ export class ClusterStats {
 
   async #measureTopics(): Promise<readonly TopicStats[]> {
     const { snapshot } = await this.#full.freshSnapshot()
-    const trends = this.#history.trends(snapshot)
+    const task = new Task(STATISTICS)
+    const trends = await task.run(this.#history.trends(snapshot))
     const sizes = await this.#full.brokers.sizes(snapshot)
-    await new Task(STATISTICS).yield()
+    await task.yield()
     return topicStats(snapshot, trends, sizes)
   }
 

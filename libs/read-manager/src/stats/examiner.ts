@@ -11,7 +11,7 @@ import type { ProcessReports } from '@sluice/service'
 import { BrokerQueries } from './broker-queries.js'
 import { DeadLetterOwners, type ExpiredLetters } from './dead-letter-owners.js'
 import { type GroupStats, groupStats } from './group-stats.js'
-import type { History } from './history.js'
+import type { History, Trends } from './history.js'
 import { brokerProblems } from './problems/broker-problems.js'
 import { certificateProblems } from './problems/certificate-problems.js'
 import { stallProblems } from './problems/stall-problems.js'
@@ -139,9 +139,10 @@ export class Examiner {
       this.brokers.clocks(snapshot, this.#parts.clock),
     ])
     const held = new HeldPartitions(snapshot)
+    const trends = await task.run(this.#history.trends(snapshot))
     const groups = await task.map(
       snapshot.groups,
-      this.#groupExaminer(snapshot, letterTopics, { uncommitted, held }, timeOf),
+      this.#groupExaminer(snapshot, letterTopics, { uncommitted, held, trends }, timeOf),
     )
     await task.yield()
     const failing = groups.flatMap(({ stats }) =>
@@ -199,11 +200,14 @@ export class Examiner {
   #groupExaminer(
     snapshot: Snapshot,
     letterTopics: ReadonlyMap<string, readonly PartitionSnapshot[]>,
-    { uncommitted, held }: { readonly uncommitted: UncommittedGroups; readonly held: HeldPartitions },
+    {
+      uncommitted,
+      held,
+      trends,
+    }: { readonly uncommitted: UncommittedGroups; readonly held: HeldPartitions; readonly trends: Trends },
     timeOf: TimeOf,
   ): (group: GroupSnapshot) => ExaminedGroup {
     const { at: now } = snapshot
-    const trends = this.#history.trends(snapshot)
     return (group) => {
       const { key, consumer } = group
       const times = oldestMessages(group).map(timeOf)

@@ -85,11 +85,11 @@ export class History {
   }
 
   /** Adds a sample. The first snapshot only sets the baseline. */
-  record(snapshot: Snapshot): void {
+  *record(snapshot: Snapshot): Generator<number, void> {
     const { at } = snapshot
     this.#outOfSync = [...outOfSyncBrokers(snapshot).keys()]
     const before = this.#counters
-    const { counters, interval } = compare(before, snapshot)
+    const { counters, interval } = yield* compare(before, snapshot)
     this.#counters = counters
     const sinceMs = interval.ms
     // The interval is also empty if the clock was set back.
@@ -106,9 +106,12 @@ export class History {
     )
   }
 
-  trends(snapshot: Snapshot): Trends {
+  *trends(snapshot: Snapshot): Generator<number, Trends> {
     if (this.#counters === undefined) return new Trends([])
-    return new Trends([...this.#intervals, compare(this.#counters, snapshot).interval])
+    // A sample may be recorded during the comparison.
+    const intervals = this.#intervals
+    const { interval } = yield* compare(this.#counters, snapshot)
+    return new Trends([...intervals, interval])
   }
 }
 
@@ -116,10 +119,10 @@ export class History {
  * Compares each partition separately, and keeps the counters of one that has no leader. Totals per broker would jump
  * whenever a leadership moves.
  */
-function compare(
+function* compare(
   before: Counters | undefined,
   { at, partitions, groups }: Snapshot,
-): { readonly counters: Counters; readonly interval: Interval } {
+): Generator<number, { readonly counters: Counters; readonly interval: Interval }> {
   const ends = new Map<number, number>()
   const published = new Map<string, number>()
   /** The end offset of each partition at the start of the interval. */
@@ -160,7 +163,10 @@ function compare(
       )
     }
   }
-  groups.forEach(compareGroup)
+  for (const group of groups) {
+    yield group.positions.size
+    compareGroup(group)
+  }
   const ms = Math.max(at - (before?.at ?? at), 0)
   return { counters: { at, ends, positions }, interval: { ms, published, consumed, lags } }
 }

@@ -9,6 +9,7 @@ import type {
   RpcResponse,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import type { GroupTable, OutcomeQuery } from '@sluice/kafka-groups'
 import { ErrorCode } from '@sluice/kafka-protocol'
 import { decodeTransactionStep } from '@sluice/partition'
@@ -42,15 +43,17 @@ export class CoordinatorCalls {
   ): Promise<KafkaGroupPage | readonly KafkaGroupSummary[]> {
     const views = this.#views
     return this.#with(raftGroupId, (coordinator) =>
-      coordinator.read((table) => {
+      coordinator.read(async (table) => {
         if (group !== undefined)
           return table.describe(group) === undefined ? [] : [views.detail(table, group)]
         if (page === undefined) return table.names().map((name) => views.summary(table, name))
         const names = table.names().filter((name) => name > page.after)
-        const groups = viewsUpTo(PAGE_BYTES, names.sort(), (name) =>
-          page.withOffsets ? views.stats(table, name) : views.summary(table, name),
+        const { views: groups, leftCount } = await new Task('list of Kafka groups').run(
+          viewsUpTo(PAGE_BYTES, table, names.sort(), (name) =>
+            page.withOffsets ? views.stats(table, name) : views.summary(table, name),
+          ),
         )
-        return { groups, hasMore: groups.length < names.length }
+        return { groups, hasMore: leftCount > 0 }
       }),
     )
   }

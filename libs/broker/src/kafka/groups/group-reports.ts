@@ -6,6 +6,7 @@ import {
   type LimitUsage,
 } from '@sluice/contracts'
 import type { GroupId } from '@sluice/domain'
+import { Task } from '@sluice/foundation'
 import { GROUP_LIMITS, type GroupTable } from '@sluice/kafka-groups'
 import type { GroupParts } from './group-parts.js'
 import { GroupViews, viewsUpTo } from './group-views.js'
@@ -105,9 +106,11 @@ export class GroupReports {
     const results = await Promise.allSettled(
       logs.map(async ({ groupId: raftGroupId }) => {
         const coordinator = await coordinators.ofPartition(raftGroupId)
-        const select = (table: GroupTable): Selection => ({
+        const select = async (table: GroupTable): Promise<Selection> => ({
           raftGroupId,
-          ...this.#select(table, IN_USE_BYTES_MAX / logs.length),
+          ...(await new Task('report of Kafka groups').run(
+            this.#select(table, IN_USE_BYTES_MAX / logs.length),
+          )),
         })
         return confirmsLeader ? coordinator.read(select) : select(coordinator.table)
       }),
@@ -115,16 +118,14 @@ export class GroupReports {
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
   }
 
-  #select(table: GroupTable, inUseBytesMax: number): Omit<Selection, 'raftGroupId'> {
+  *#select(table: GroupTable, inUseBytesMax: number): Generator<number, Omit<Selection, 'raftGroupId'>> {
     const names = table.recent(UNUSED_MAX)
+    const unlistedCount = table.groupCount - names.inUse.length - names.unused.length
     const statsOf = (group: string): KafkaGroupStats => this.#views.stats(table, group)
-    const inUse = viewsUpTo(inUseBytesMax, names.inUse, statsOf)
-    const unused = viewsUpTo(UNUSED_BYTES_MAX, names.unused, statsOf)
-    const omitted = {
-      live: names.inUse.length - inUse.length,
-      idle: table.groupCount - names.inUse.length - unused.length,
-    }
-    return { inUse, unused, omitted }
+    const inUse = yield* viewsUpTo(inUseBytesMax, table, names.inUse, statsOf)
+    const unused = yield* viewsUpTo(UNUSED_BYTES_MAX, table, names.unused, statsOf)
+    const omitted = { live: inUse.leftCount, idle: unlistedCount + unused.leftCount }
+    return { inUse: inUse.views, unused: unused.views, omitted }
   }
 
   /** Returns the partitions' offset ranges by Raft group id. A local replica that follows a leader is current enough. */

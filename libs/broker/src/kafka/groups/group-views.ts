@@ -93,19 +93,25 @@ export class GroupViews {
   }
 }
 
-/** Returns the views of the first groups, up to and including the one with which their JSON reaches `bytesMax`. */
-export function viewsUpTo<View>(
+/**
+ * Returns the views of the first groups, up to and including the one with which their JSON reaches `bytesMax`. It runs as a
+ * task, and skips the groups that are deleted meanwhile.
+ */
+export function* viewsUpTo<View>(
   bytesMax: number,
+  table: GroupTable,
   groups: readonly string[],
   viewOf: (group: string) => View,
-): View[] {
+): Generator<number, { readonly views: View[]; readonly leftCount: number }> {
   const views: View[] = []
   let sizeBytes = 0
-  for (const group of groups) {
-    if (sizeBytes >= bytesMax) break
+  for (const [i, group] of groups.entries()) {
+    if (sizeBytes >= bytesMax) return { views, leftCount: groups.length - i }
+    yield 1
+    if (table.describe(group) === undefined) continue
     const view = viewOf(group)
     sizeBytes += Buffer.byteLength(JSON.stringify(view))
     views.push(view)
   }
-  return views
+  return { views, leftCount: 0 }
 }

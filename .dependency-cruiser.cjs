@@ -48,7 +48,6 @@ const floors = {
       'broker-peers',
       'cluster-limits',
       'disk-budget',
-      'paces',
       'flush-progress',
       'member-parts',
       'principal-id',

@@ -29,7 +29,6 @@ export { type ProcessStat, type ProcessState, processStat, processState } from '
 export { checkPrivateKey, parseCertificates } from './pem.js'
 export { completeYarnFileHandles } from './plug-and-play.js'
 export { onAbort } from './on-abort.js'
-export { Pace } from './pace.js'
 export { median, quantile } from './quantile.js'
 export {
   type Random,

@@ -112,7 +112,7 @@ test('a manager whose HTTP checks hang stays up if its relay connection responds
   expect(manager.up).toBe(true)
 })
 
-test('a connect timeout does not mark a manager down that has just responded, but a refused connection does', async () => {
+test('a connect timeout does not mark a manager down that has just responded, but a closed port does', async () => {
   const manager = await watch()
   const failureOf = (code: string): UpstreamFailure =>
     classify(Object.assign(new Error(code), { code }), '', { sent: false, responded: false })

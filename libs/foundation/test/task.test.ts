@@ -55,9 +55,13 @@ describe('tasks', () => {
 
   test('short tasks share a slice, so that they do not each wait for a turn', async () => {
     let turnCount = 0
-    const tasks = Array.from({ length: 2000 }, () => new Task('lookup').yield())
+    const resumedIn = new Set<number>()
+    const tasks = Array.from({ length: 2000 }, async () => {
+      await new Task('lookup').yield()
+      resumedIn.add(turnCount)
+    })
     await duringTurns(Promise.all(tasks), () => turnCount++)
-    expect(turnCount).toBeLessThan(1000)
+    expect(resumedIn.size).toBeLessThan(1000)
   })
 
   test('names take turns, however many owners one of them has', async () => {

@@ -13,7 +13,9 @@ let latenciesMs: number[] = []
 setInterval(() => {
   const request = { startedMs: performance.now() }
   inFlight.add(request)
-  const record = (ms: number): void => void (inFlight.delete(request) && latenciesMs.push(ms))
+  const record = (ms: number): void => {
+    if (inFlight.delete(request)) latenciesMs.push(ms)
+  }
   client.send('publish', { topic, message: 'bystander' }).then(
     () => record(performance.now() - request.startedMs),
     () => record(Infinity),

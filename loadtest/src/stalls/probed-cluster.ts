@@ -110,7 +110,7 @@ export class ProbedCluster {
     await inParallel(WARM_UP_PUBLISHES, 4, () => persistently(publish))
     const workerData = { url: `http://127.0.0.1:${local.port}`, key, topic: BYSTANDER_TOPIC }
     const bystander = new Worker(builtUrl('bystander-thread.js'), { workerData })
-    closers.add('the bystander', async () => void (await bystander.terminate()))
+    closers.add('the bystander', () => bystander.terminate().then(() => undefined))
     cluster.#bystander = bystander
     return cluster
   }

@@ -27,7 +27,7 @@ export async function watchSchedule(cluster: ProbedCluster, topic: string): Prom
     const topics = [{ topic, partitions: [{ fetchOffset, partitionMaxBytes: 2 ** 23 }] }]
     const { responses } = await kafka.send(leader!, FETCH, { maxWaitMs: 1000, minBytes: 1, topics })
     const { records, highWatermark } = responses[0]!.partitions[0]!
-    const bytes = Buffer.concat(records ?? [])
+    const bytes = Buffer.concat(records)
     if (bytes.length === 0) return
     fetchOffset = highWatermark
     if (bytes.includes(TICK)) noteGap()

@@ -63,10 +63,9 @@ function kafka<Request extends object>(
     ...limits,
     async prepare(site, requestCount) {
       const data = await fixture(site, requestCount)
-      const requests = range(requestCount, (index) => ({
-        ...data.identities[index],
-        ...requestOf(data, index, site),
-      }))
+      const requests = range(requestCount, (index) =>
+        Object.assign({}, data.identities[index], requestOf(data, index, site)),
+      )
       const brokers = await data.brokers()
       const run = async (index: number): Promise<number> => {
         const broker = brokers[index % brokers.length]!

@@ -30,6 +30,7 @@ export {
 } from './joined-batch.js'
 export { limitsTimestamps, timestampFaultOf } from './timestamp-bounds.js'
 export { CLOCK_AHEAD_MAX_MS, PLAUSIBLE_TIME_MIN_MS, timeOfBatch, timeOfBatchBytes } from './batch-time.js'
+export { afterChange, withOutcome } from './error-outcome.js'
 export { BrokerError, type Component, ERROR_CODES, type ErrorCode, isErrorCode } from './errors.js'
 export {
   type BrokerId,

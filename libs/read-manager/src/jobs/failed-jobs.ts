@@ -6,7 +6,7 @@ import {
   type JobGroup,
   type ResolvedFailure,
 } from '@sluice/contracts'
-import { BrokerError, hasFeature } from '@sluice/domain'
+import { afterChange, BrokerError, hasFeature } from '@sluice/domain'
 import type { ConsumerInfo, PartitionInfo } from '@sluice/metadata'
 import { DeadLetterLog } from '../redrive/dead-letter-log.js'
 import type { RedriveParts } from '../redrive/redrive-parts.js'
@@ -142,7 +142,7 @@ export class FailedJobs {
         `in ${job.partition.name}, the group has reached its limit of unfinished jobs; let its workers finish some`,
         { outcome: 'no' },
       )
-    await this.#removals.call(String(partition.groupId), letter)
+    await afterChange(this.#removals.call(String(partition.groupId), letter))
     return outcome === 'done'
   }
 }

@@ -7,7 +7,7 @@ import type {
   RetriedJob,
   RetryJobRequest,
 } from '@sluice/contracts'
-import { BrokerError, hasFeature, requireFeature } from '@sluice/domain'
+import { afterChange, BrokerError, hasFeature, requireFeature } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallBatches, RESPONSE_STEPS } from './call-batches.js'
@@ -101,7 +101,9 @@ export class JobCommands {
     // Another successor may have a wider filter, or be replaced by a group that has one.
     if (report.state === 'cancelled' || report.state === 'cancelling')
       for (const { consumer } of owners.filter((one) => one !== owner && !one.isReplaced))
-        await (owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job))
+        await afterChange<unknown>(
+          owner.isReplaced ? this.#cancelLeftBehind(consumer, job) : this.#cancelIn(consumer, job),
+        )
     return storedJobView(request, partition, (await this.#orInherited(report, owner, job)).report)
   }
 
@@ -145,8 +147,8 @@ export class JobCommands {
       partitions.cancelJob(partition.groupId, { consumerId, ...position }, this.#parts)
     let report = await cancelIn(consumer)
     if (report.state === 'cancelled')
-      for (const successor of await jobDirectory.successors(consumer)) {
-        const later = await cancelIn(successor)
+      for (const successor of await afterChange(jobDirectory.successors(consumer))) {
+        const later = await afterChange(cancelIn(successor))
         if (later.state !== 'unknown' && later.isRejected !== true) report = later
       }
     return report
@@ -189,7 +191,7 @@ export class JobCommands {
           checkScope,
           scope,
         )
-      report = (await this.#orInherited(outcome.job, owner, job)).report
+      report = (await afterChange(this.#orInherited(outcome.job, owner, job))).report
     }
     return { retried: outcome.isRetried, job: storedJobView(request, job.partition, report) }
   }
@@ -227,7 +229,8 @@ export class JobCommands {
       return this.#redriveAfterScan(consumer, job)
     }
     const isRetried = await failedJobs.retry(groups, job, checkScope, scope)
-    return { isRetried, job: await this.#statusIn(consumer, job) }
+    const status = this.#statusIn(consumer, job)
+    return { isRetried, job: await (isRetried ? afterChange(status) : status) }
   }
 
   /** The dead letter is removed last, so that a failure cannot lose the message. */

@@ -7,6 +7,7 @@ import {
   type ProducerId,
   timestampFaultOf,
   type TopicName,
+  withOutcome,
 } from '@sluice/domain'
 import { type Clock, laterTime } from '@sluice/foundation'
 import {
@@ -18,7 +19,6 @@ import {
 } from '@sluice/metadata'
 import { awaitClockVote } from './delays/delay-start.js'
 import type { ScheduleLogs } from './delays/schedule-logs.js'
-import { withOutcome } from './error-outcome.js'
 import { checkLevel, DELAY_FEATURES, missingFeatures, REQUEST_FEATURES } from './feature-check.js'
 import type { PublishContext } from './part.js'
 import { hasDedupKey, isPlacedById, type RequestIdentity } from './request-identity.js'

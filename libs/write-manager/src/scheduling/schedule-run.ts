@@ -9,10 +9,10 @@ import {
   type ScheduledMessage,
   withAppendTime,
   withDedupEntries,
+  withOutcome,
 } from '@sluice/domain'
 import { invariant } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { withOutcome } from '../produce/error-outcome.js'
 import { indexOfId } from '../produce/partition-hash.js'
 
 interface RunRequest extends ScheduledIdRequest {

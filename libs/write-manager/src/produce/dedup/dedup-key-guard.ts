@@ -1,7 +1,6 @@
 import type { MessageInput } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, withOutcome } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import { withOutcome } from '../error-outcome.js'
 import {
   asDuplicate,
   type PartWrite,

@@ -1,8 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
-import type { GroupId, KeyLookup, KeyOutcome } from '@sluice/domain'
+import { type GroupId, type KeyLookup, type KeyOutcome, withOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { withOutcome } from '../error-outcome.js'
 import { type PlacedPart, storedEarlier, type StoredPart } from '../part.js'
 
 export interface Lookups {

@@ -7,15 +7,15 @@ import {
   hasFeature,
   labelOf,
   type ScheduledKey,
-  type ScheduledMessage,
   scheduledKeyOfTicket,
+  type ScheduledMessage,
   scheduleEntryOf,
   scheduleLogOf,
   ticketOf,
   userIdOfName,
+  withOutcome,
 } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
-import { withOutcome } from '../error-outcome.js'
 import type { Published } from '../published.js'
 import type { Lookups } from './key-lookup.js'
 

@@ -1,7 +1,6 @@
 import type { JobReport, ProduceRequest } from '@sluice/contracts'
-import { BrokerError, type GroupId, hasFeature } from '@sluice/domain'
+import { BrokerError, type GroupId, hasFeature, withOutcome } from '@sluice/domain'
 import type { MetadataState } from '@sluice/metadata'
-import { withOutcome } from '../error-outcome.js'
 import type { Published } from '../published.js'
 import type { Lookups } from './key-lookup.js'
 

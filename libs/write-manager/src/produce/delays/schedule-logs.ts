@@ -1,8 +1,7 @@
 import type { MetadataFollower } from '@sluice/broker-client'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, withOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
-import { withOutcome } from '../error-outcome.js'
 
 /** Finds a topic's schedule log, and creates it on first use. */
 export class ScheduleLogs {

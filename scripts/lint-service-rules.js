@@ -51,7 +51,7 @@ const RESTRICTIONS = [
         'wal/lock',
         'wal/open-or-replace',
       ],
-      service: ['certificates', 'cluster-credentials', 'env-reader'],
+      service: ['certificates', 'cluster-credentials', 'env-reader', 'stalls/thread-cpu'],
     },
   },
   {

@@ -165,7 +165,7 @@ test('concurrent searches share one slice per turn, and an abandoned one ends', 
   await leader.appends.produce(encodeRecordBatch({ records: Array.from({ length: 500 }, () => record) }))
   let visitedCount = 0
   const search = (signal?: AbortSignal): Promise<number> => {
-    const messages = new JobMessages(partition.replica, partition.fetches.reader)
+    const messages = new JobMessages(partition.replica, partition.reader)
     const filter = { consumerId: 1, states: ['waiting'], text: 'a' } as const
     return new JobScan(leader, messages, filter, new Task('search', { signal })).forEach(
       0,
@@ -206,9 +206,11 @@ test('a page examines a bounded number of 1,000,000 waiting jobs, also for a key
   // oxlint-disable-next-line typescript/unbound-method -- it is called with its instance
   const { seek } = JobMessages.prototype
   let readCount = 0
-  // A mock would keep every call.
+  let previous = -1
+  // A mock would keep every call. A job is sought again after a yield, which is no further read.
   JobMessages.prototype.seek = function (offset) {
-    readCount++
+    if (offset !== previous) readCount++
+    previous = offset
     return seek.call(this, offset)
   }
   const measure = async (more: Partial<ScanJobsRequest>) => {
@@ -220,7 +222,7 @@ test('a page examines a bounded number of 1,000,000 waiting jobs, also for a key
     for (const isReversed of [false, true]) {
       const all = await measure({ isReversed })
       expect(all.offsets).toEqual(isReversed ? [999_999, 999_998, 999_997] : [0, 1, 2])
-      expect(all.readCount).toBeLessThan(10)
+      expect(all.readCount).toBeLessThan(6)
       const none = await measure({ isReversed, key: 'b' })
       expect(none).toMatchObject({ offsets: [], hasNext: true })
       expect(none.readCount).toBeLessThanOrEqual(2 * EXAMINED_MAX + 10)

@@ -114,7 +114,9 @@ test.each([
     await one.replica.leader().appends.produce(encodeRecordBatch({ records }))
     await produce('b')
     // The refresh is followed by the rewrite, whose reads take no turn of the event loop.
-    begin(() => Promise.resolve(void setImmediate(() => (settings = { retentionByKey }))))
+    begin(() =>
+      Promise.resolve(void setImmediate(() => (settings = retentionByKey ? { retentionByKey } : {}))),
+    )
     await compact()
     const stored = await one.stores.batches.read(one.replica.info.groupId, 0, 10_000_000)
     expect(stored.flatMap((batch) => decodeRecords(batch))).toHaveLength(count)

@@ -1,4 +1,3 @@
-import timers from 'node:timers/promises'
 import { nextTurn, systemClock } from '../clock.js'
 import { processLocal } from '../process-local.js'
 import { noteActivity } from './activity.js'
@@ -11,7 +10,7 @@ const BUSY_TURN_MS = 0.1
 /** While other work arrives, a slice is followed by a gap of this multiple of its length, which that work can use. */
 const GAP = { factor: 2, msMax: 50 } as const
 
-export interface Waiter {
+interface Waiter {
   readonly name: string
   readonly owner: unknown
   /** Increases with the task's start. */
@@ -72,7 +71,7 @@ class WorkScheduler {
     if (this.#state === 'idle') return
     const otherMs = systemClock.monotonic() - this.#lastStepMs
     const gapMs = Math.min(GAP.factor * (this.#lastStepMs - this.#sliceStartMs), GAP.msMax) - otherMs
-    if (otherMs > BUSY_TURN_MS && gapMs >= 1) void timers.setTimeout(gapMs).then(this.#runSlice)
+    if (otherMs > BUSY_TURN_MS && gapMs >= 1) systemClock.setTimeout(this.#runSlice, gapMs)
     else this.#runSlice()
   }
 

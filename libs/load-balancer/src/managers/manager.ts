@@ -396,7 +396,7 @@ export class Manager {
       return health
     })
     await endedWithin([asked], healthTimeoutMs)
-    return Promise.race([asked, this.#single.connected ? 'timeout' : 'unknown'] as const)
+    return Promise.race([asked, Promise.resolve(this.#single.connected ? 'timeout' : 'unknown')] as const)
   }
 
   #reported({ hasAccessControl, reachableCount, cluster, time }: ManagerHealth): void {

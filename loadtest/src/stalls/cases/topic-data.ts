@@ -158,7 +158,7 @@ export const retrying: Fixture = async (site) => {
 export const resultsOf = (ackIds: readonly string[]): Fields =>
   Object.fromEntries(ackIds.map((id) => [id, { body: JSON.stringify({ id, sent: true }) }]))
 
-export async function complete(site: Site, data: Data): Promise<Data> {
+async function complete(site: Site, data: Data): Promise<Data> {
   return consumed(site, data, (ack_ids) =>
     site.http.send('acknowledge', { ...data.member, ack_ids, results: resultsOf(ack_ids) }),
   )

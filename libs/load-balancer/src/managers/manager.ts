@@ -396,7 +396,8 @@ export class Manager {
       return health
     })
     await endedWithin([asked], healthTimeoutMs)
-    return Promise.race([asked, Promise.resolve(this.#single.connected ? 'timeout' : 'unknown')] as const)
+    const silence = this.#single.connected ? 'timeout' : 'unknown'
+    return Promise.race([asked, Promise.resolve<typeof silence>(silence)])
   }
 
   #reported({ hasAccessControl, reachableCount, cluster, time }: ManagerHealth): void {

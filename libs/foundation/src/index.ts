@@ -29,6 +29,8 @@ export { type ProcessStat, type ProcessState, processStat, processState } from '
 export { checkPrivateKey, parseCertificates } from './pem.js'
 export { completeYarnFileHandles } from './plug-and-play.js'
 export { onAbort } from './on-abort.js'
+// Released in 0.7.0. The services use it only through `Task`.
+export { Pace } from './pace.js'
 export { median, quantile } from './quantile.js'
 export {
   type Random,

@@ -1,6 +1,6 @@
 import { type Clock, systemClock } from '../clock.js'
 import { delay } from '../delay.js'
-import { invariant } from '../invariant.js'
+import { Pace } from '../pace.js'
 import { noteActivity } from './activity.js'
 import { workScheduler } from './work-scheduler.js'
 
@@ -37,6 +37,7 @@ let taskCount = 0
  */
 export class Task {
   readonly #kind: WorkKind
+  readonly #pace: Pace
   readonly #options: TaskOptions
   readonly #clock: Pick<Clock, 'monotonic'>
   readonly #sequence = taskCount++
@@ -45,8 +46,8 @@ export class Task {
 
   constructor(kind: WorkKind | string, options: TaskOptions = {}) {
     this.#kind = typeof kind === 'string' ? { name: kind } : kind
-    const { percent = 100 } = this.#kind
-    invariant(percent > 0 && percent <= 100, 'a share of the time is above 0% and at most 100%')
+    const { percent = 100, pauseMsMax = Infinity } = this.#kind
+    this.#pace = new Pace({ percent, pauseMsMax })
     this.#options = options
     this.#clock = options.clock ?? systemClock
     this.#workStartMs = this.#clock.monotonic()
@@ -87,8 +88,7 @@ export class Task {
 
   /** How long `pause` would wait now. A periodic task postpones its next run by this instead. */
   get pauseMs(): number {
-    const { percent = 100, pauseMsMax = Infinity } = this.#kind
-    return Math.min(((this.#clock.monotonic() - this.#workStartMs) * (100 - percent)) / percent, pauseMsMax)
+    return this.#pace.pauseMsAfter(this.#clock.monotonic() - this.#workStartMs)
   }
 
   /** Maps the items in sequence, as one step each. */

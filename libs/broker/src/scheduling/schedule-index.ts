@@ -117,10 +117,16 @@ export class ScheduleIndex {
     })
   }
 
-  /** Calls `read` while the index has exactly the entries that are committed now. Returns `undefined` if it is past them. */
+  /**
+   * Calls `read` while the index has exactly the entries that are committed now. Returns `undefined` if it is past them, or
+   * if the log is trimmed first. An index that is rebuilt from there lacks the messages whose copies come later.
+   */
   async atCurrentEnd<T>(read: (state: ScheduleIndexState) => Promise<T>): Promise<T | undefined> {
     let result: Promise<T> | undefined
-    const stop = (state: ScheduleIndexState): Promise<T> => (result = read(state))
+    const { logStart } = this.#replica
+    const stop = async (state: ScheduleIndexState): Promise<void> => {
+      if (this.#replica.logStart === logStart) await (result = read(state))
+    }
     this.#stops.set(stop, this.#replica.nextOffset)
     return this.upToDate(() => result).finally(() => this.#stops.delete(stop))
   }

@@ -807,3 +807,19 @@ test('deleting a topic deletes its schedule log, and then its index', async () =
   cluster.metadata.propose({ kind: 'delete-topic', at: now, topic: 'A' })
   expect([cluster.metadata.state.topics(), await indexCount()]).toEqual([[], 0])
 })
+
+test('a comparison does not read an index that was rebuilt from a later start of the log', async () => {
+  await add(messageOf('a', now + HOUR_MS))
+  await add(messageOf('b', now + HOUR_MS))
+  const index = new ScheduleIndex(log.replica, parts)
+  const unlock = deferred<undefined>()
+  const locked = index.replace(() => unlock.promise)
+  const count = () => index.atCurrentEnd(({ messageCount }) => Promise.resolve(messageCount))
+  const counting = count()
+  const copy = { kind: 'add', message: messageOf('a', now + HOUR_MS), sequence: 0 } as const
+  await log.produce(encodeRecordBatch({ records: withAppendTime([scheduleRecord(copy, now)]) }))
+  await (await log.leader()).trim(1)
+  unlock.resolve(undefined)
+  await locked
+  expect([await counting, await count()]).toEqual([undefined, 2])
+})

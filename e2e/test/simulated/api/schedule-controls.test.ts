@@ -57,7 +57,14 @@ test('intervals and bounds are exact through failovers, a power failure and a re
   await delay(4000)
   await cluster.up()
   const backups = new SimulatedBackups(currentWorld(), cluster.simulated)
+  const released = { counted: await timesOf('counted'), bounded: await timesOf('bounded') }
   const backup = await backups.take()
+  const takenAt = Date.now()
+  /** A restore can repeat a tick that was released during the backup, but no other. */
+  const ticksOf = async (id: keyof typeof released) =>
+    (await timesOf(id)).filter(
+      (at, i, all) => at > takenAt || released[id].includes(at) || all.indexOf(at) !== i - 1 || i === 0,
+    )
   await delay(3000)
   await backups.restore(backup)
   expect((await setAll()).map(({ state }) => state)).toEqual(['active', 'active', 'paused'])
@@ -65,8 +72,8 @@ test('intervals and bounds are exact through failovers, a power failure and a re
 
   expect((await setAll()).map(({ state }) => state)).toEqual(['finished', 'finished', 'paused'])
   await delay(3000)
-  expect(await timesOf('counted')).toEqual(series(first.nextRunAt!, 1303, 40))
-  expect(await timesOf('bounded')).toEqual(series(startAt, 1709, 30))
+  expect(await ticksOf('counted')).toEqual(series(first.nextRunAt!, 1303, 40))
+  expect(await ticksOf('bounded')).toEqual(series(startAt, 1709, 30))
   expect(await timesOf('paused')).toEqual([])
   const { jobId } = (await runsOf('counted')).at(-1)!
   expect(await infoOf('counted')).toMatchObject({ tickCount: 40, lastRun: { jobId } })

@@ -191,6 +191,8 @@ test('without a majority nothing is overwritten, until the third replica returns
   const [damaged, , absent] = cluster.simulated.brokers
   await restartWith(damaged!, leases)
   await absent!.stop()
+  // `verify` does not wait for an election while a broker is down.
+  await retrying.status()
   for (let run = 0; run < 2; run++)
     expect((await verify()).output).toContain(
       'cursors and leases DIFFERENT, without a majority, on brokers 1, 2; not compared: broker 3',

@@ -7,7 +7,7 @@ const DRIVERS = 'drivers|inbox|outbox|outbox-errors|outbox-relay|pgbouncer'
 export const AREAS = {
   api: [
     `e2e/test/api/!(${DRIVERS}|real-input).test.ts`,
-    'e2e/test/simulated/api/{bulk-jobs,group-cancellation,group-replacement,group-takeover}.test.ts',
+    'e2e/test/simulated/api/{bulk-jobs,group-cancellation,group-replacement,group-takeover,late-unique-jobs}.test.ts',
     'apps/cli/test/client-{connection,library,scheduling,tokens}.test.ts',
     'libs/access/test/token-keys.test.ts',
     'libs/broker/test/*/{fair-order,job-model}.test.ts',
@@ -30,7 +30,7 @@ export const AREAS = {
     'libs/broker/test/*/{aborted-ranges-limit,damaged-pages,database-crash,incomplete-state,large-partition-state,partition,partition-catch-up}.test.ts',
     'libs/persistence/test/row-proofs.test.ts',
   ],
-  kafka: ['e2e/test/kafka/*.test.ts', 'e2e/test/simulated/kafka/transaction-failover.test.ts'],
+  kafka: ['e2e/test/kafka/*.test.ts', 'e2e/test/simulated/kafka/{groups,transaction-failover}.test.ts'],
   operating: [
     'e2e/test/operating/*.test.ts',
     'e2e/test/simulated/operating/abandoned-join.test.ts',

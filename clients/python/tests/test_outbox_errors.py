@@ -2,6 +2,7 @@
 
 import asyncio
 import pickle
+import time
 from contextlib import suppress
 
 import django.db
@@ -12,7 +13,7 @@ import pytest
 from sluice import OutgoingMessage, Sluice, SluiceError
 
 from databases import ASYNC, DATABASE_URL, LIBRARIES, awaited
-from running import on_loop, until
+from running import LIMIT, on_loop, until
 
 #: The SQL that causes each fault and that ends it, the message, and the error.
 FAULTS = {
@@ -133,6 +134,23 @@ async def test_the_other_work_commits_after_repeated_cancellations(library, publ
         await asyncio.to_thread(until, lambda: database.execute(waiting).fetchall())
         while blocked.cancel():
             await asyncio.sleep(0)
+        assert blocked.cancelled()
+    assert committed() == ["kept"]
+
+
+@pytest.mark.parametrize("library", ["async-psycopg", "async-pipeline"])
+@pytest.mark.parametrize("turns", range(2, 12))
+@on_loop
+async def test_a_cancellation_ends_a_blocked_publish_at_any_step(library, turns, publish, committed):
+    async with ASYNC[library]() as (transaction, _):
+        await publish(transaction, "kept")
+        blocked = asyncio.create_task(publish(transaction, "blocked"))
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        # The server proceeds while the event loop is held.
+        time.sleep(0.02)
+        blocked.cancel()
+        await asyncio.wait([blocked], timeout=LIMIT)
         assert blocked.cancelled()
     assert committed() == ["kept"]
 

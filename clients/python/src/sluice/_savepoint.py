@@ -33,6 +33,9 @@ _NO_TRANSACTION = "25P01"
 _ALREADY_ABORTED = "25P02"
 _SCHEMA_MISSING = ("3F000", "42P01", "42883")
 
+#: Seconds.
+_CANCEL_INTERVAL = 0.2
+
 _INVALID_PREFIX = "sluice.publish: "
 _LOST = "A failed write to the outbox could not be undone. The whole transaction is rolled back."
 
@@ -102,7 +105,7 @@ def _recover(connection: Any) -> None:
 
 
 async def _recover_async(connection: Any, query: asyncio.Task[None]) -> None:
-    await asyncio.gather(query, return_exceptions=True)
+    await _await_end(connection, query)
     with suppress(Exception):
         await connections.execute_async(connection, _PROBE)
         return
@@ -115,6 +118,19 @@ async def _recover_async(connection: Any, query: asyncio.Task[None]) -> None:
                 await connections.execute_async(connection, _FAIL_COMMIT)
                 return
         await connection.close()
+
+
+async def _await_end(connection: Any, query: asyncio.Task[None]) -> None:
+    """
+    Repeats the cancel request until a cancelled query has ended.
+
+    psycopg loses a cancellation that coincides with a socket event before Python 3.12. PostgreSQL ignores one
+    that arrives between two statements of a pipeline.
+    """
+    ended = asyncio.gather(query, return_exceptions=True)
+    while not (await asyncio.wait([ended], timeout=_CANCEL_INTERVAL))[0]:
+        with suppress(Exception):
+            await asyncio.to_thread(connection.cancel)
 
 
 def _ignores_closing(connection: object) -> bool:

@@ -91,6 +91,13 @@ export class Programs {
   /** Runs a file in the client's `tests` folder, and returns pytest's summary. */
   async pytest(file: string, env: NodeJS.ProcessEnv): Promise<string> {
     const options = ['--quiet', '--exitfirst', '--tb=short', '-p', 'no:cacheprovider']
+    // A test that hangs prints the stack of each thread, and ends the run.
+    options.push(
+      '-o',
+      `faulthandler_timeout=${(2 * LIMIT_MS) / 1000}`,
+      '-o',
+      'faulthandler_exit_on_timeout=true',
+    )
     const output = await this.run([PYTHON, '-m', 'pytest', ...options, `tests/${file}`], { env })
     return output.trimEnd().split('\n').at(-1)!
   }

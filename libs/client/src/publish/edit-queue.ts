@@ -63,9 +63,9 @@ export class EditQueue {
     previous: Promise<void> | undefined,
     send: (deadline: number) => Promise<Result>,
   ): Promise<Result> {
-    const deadline = performance.now() + this.#timeoutMs
+    const startedAt = performance.now()
     await previous
     await after
-    return this.#pacer.run({ lane, deadline }, send)
+    return this.#pacer.run({ lane, startedAt, deadline: startedAt + this.#timeoutMs }, send)
   }
 }

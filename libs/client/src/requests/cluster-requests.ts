@@ -164,7 +164,7 @@ export class ClusterRequests {
     const startedAt = performance.now()
     if (options.isPaced !== true) return this.#repeat(request, options, mayRepeat, startedAt)
     return this.#pacer.run(
-      { lane: laneOf(request), deadline: options.deadline, signal: options.signal },
+      { lane: laneOf(request), startedAt, deadline: options.deadline, signal: options.signal },
       (deadline) => this.#repeat(request, { ...options, deadline }, mayRepeat, startedAt),
     )
   }

@@ -12,6 +12,8 @@ export interface PacerLimits {
 export interface PacedRequest {
   /** Requests that hang together, such as those to one partition, share a lane. They are sent in order. */
   readonly lane: string
+  /** The monotonic time of the call. An earlier outage says nothing about this request. */
+  readonly startedAt: number
   /** The monotonic time after which the request is no longer retried, unless others succeed while it is queued. */
   readonly deadline: number
   readonly signal?: AbortSignal | undefined
@@ -19,8 +21,8 @@ export interface PacedRequest {
 
 /** What the latest requests of a lane, or of all lanes, say about the cluster. */
 interface Progress {
-  /** The error of the last request, if it was retried until its deadline. */
-  outage?: SluiceError | undefined
+  /** The error of the last request, if it was retried until its deadline, and the monotonic time of its end. */
+  outage?: { readonly error: SluiceError; readonly at: number } | undefined
   /** The monotonic time at which the cluster last served a request. */
   servedAt: number
 }
@@ -76,12 +78,14 @@ export class RequestPacer {
     try {
       const { outage, servedAt } = lane.outage === undefined ? this.#progress : lane
       const deadline = Math.max(request.deadline, servedAt + this.#timeoutMs)
-      if (outage !== undefined && performance.now() > deadline) throw notSent(outage.code, outage.message)
+      if (outage !== undefined && outage.at > request.startedAt && performance.now() > deadline)
+        throw notSent(outage.error.code, outage.error.message)
       const result = await send(deadline)
       this.#noteServed(lane)
       return result
     } catch (error) {
-      if (error instanceof SluiceError && error.retriable) lane.outage = this.#progress.outage = error
+      if (error instanceof SluiceError && error.retriable)
+        lane.outage = this.#progress.outage = { error, at: performance.now() }
       else if (error instanceof SluiceError && 'code' in error.response) this.#noteServed(lane)
       throw error
     } finally {

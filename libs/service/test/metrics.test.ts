@@ -73,8 +73,10 @@ test('requests are counted by operation, outcome and error code, whatever their 
   await app.inject('/nothing/here')
   await app.inject('/health/live')
   const { payload } = await app.inject('/metrics')
-  const counted = payload.split('\n').filter((line) => /_(count|failures_total)\{.* [1-9]/.test(line))
-  expect(counted.filter((line) => !line.includes('event_loop'))).toEqual([
+  const counted = payload
+    .split('\n')
+    .filter((line) => /^sluice_request_\w*(count|total)\{.* [1-9]/.test(line))
+  expect(counted).toEqual([
     'sluice_request_duration_seconds_count{operation="getTopic",outcome="success",component="broker"} 3',
     'sluice_request_duration_seconds_count{operation="createTopic",outcome="failed",component="broker"} 1',
     'sluice_request_duration_seconds_count{operation="other",outcome="refused",component="broker"} 1',

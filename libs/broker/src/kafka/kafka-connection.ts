@@ -8,6 +8,7 @@ import {
   ProtocolError,
   readRequestHeader,
   type RequestHeader,
+  SASL_HANDSHAKE,
 } from '@sluice/kafka-protocol'
 import { BrokerError } from '@sluice/domain'
 import type { Logger } from 'pino'
@@ -230,8 +231,9 @@ export class KafkaConnection implements MemoryHolder, Sender {
 
   #respond(exchange: Exchange, header: RequestHeader, frame: Uint8Array): Promise<readonly Uint8Array[]> {
     const { listener, access, router } = this.#parts
-    // KafkaJS begins with this request, and tries its next bootstrap server only after a reset.
-    if (header.apiKey === API_VERSIONS.key && this.#parts.isCutOff()) {
+    // KafkaJS connects with one of these requests, and tries another broker only after a reset.
+    const isConnecting = header.apiKey === API_VERSIONS.key || header.apiKey === SASL_HANDSHAKE.key
+    if (isConnecting && this.#parts.isCutOff()) {
       this.#parts.reset()
       return Promise.reject(new BrokerError('NOT_READY', 'this broker is cut off from most other brokers'))
     }

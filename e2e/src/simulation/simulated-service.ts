@@ -1,10 +1,14 @@
-import { createLogger, logStartFailure, type Service, type ServiceContext } from '@sluice/service'
+import {
+  createLogger,
+  logStartFailure,
+  type Service,
+  type ServiceContext,
+  startStopDeadline,
+} from '@sluice/service'
 import { HOST } from './network/simulated-network.js'
 import type { ProcessExit, SimulatedProcess } from './world/simulated-process.js'
 import type { World } from './world/world.js'
 
-/** As in `runService`. */
-const STOP_DEADLINE_MS = 10_000
 const READY_TIMEOUT_MS = 2000
 /** The monotonic clock of a process once Node has loaded its modules. */
 const STARTED_AT_MS = 300
@@ -83,7 +87,9 @@ export class SimulatedService {
     let started: Promise<Service | undefined> | undefined
     process.after(0, () => void (started = this.#run(process, starting.signal)))
     this.#stop = async (): Promise<void> => {
-      process.after(STOP_DEADLINE_MS, () => process.exit({ code: 1, error: new Error('shutdown timed out') }))
+      startStopDeadline(this.#service, () =>
+        process.exit({ code: 1, error: new Error('shutdown timed out') }),
+      )
       starting.abort(new Error('stopped by SIGTERM'))
       await (await started)?.stop()
       process.exit({ code: 0 })

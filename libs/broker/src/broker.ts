@@ -84,6 +84,10 @@ export class Broker implements Service {
     if (!this.#stopping.signal.aborted) this.#membership?.member?.checkConsistency()
   }
 
+  get isDraining(): boolean {
+    return this.#membership?.member?.isDraining === true
+  }
+
   stop(): Promise<void> {
     this.#stopping.abort(new Error('the broker is stopping'))
     return this.#closers.closeAll()

@@ -442,6 +442,10 @@ export class ClusterMember {
     this.#kafka.groups.checkConsistency()
   }
 
+  get isDraining(): boolean {
+    return this.#kafka.server.isDraining
+  }
+
   async stop(): Promise<void> {
     const { server } = this.#kafka
     const { fitness } = this.health

@@ -1,10 +1,8 @@
-import { systemClock } from '@sluice/foundation'
 import { tuneV8 } from './v8-settings.js'
 import { createLogger } from './logger.js'
 import { logStartFailure, type Service, type StartService } from './service.js'
 import { watchStalls } from './stalls/stall-watch.js'
-
-const STOP_DEADLINE_MS = 10_000
+import { startStopDeadline, STOP_DEADLINE_MS } from './stop-deadline.js'
 
 /**
  * Runs a service as a process. It stops the service on SIGTERM or SIGINT, or when the parent process exits, and then
@@ -25,11 +23,10 @@ export async function runService(component: string, start: StartService): Promis
     state.stopping = true
     logger.info({ why }, 'stopping')
     starting.abort(new Error(`stopped by ${why}`))
-    const deadline = systemClock.setTimeout(() => {
+    startStopDeadline(service, () => {
       logger.error({ deadlineMs: STOP_DEADLINE_MS }, 'shutdown timed out')
       end(1)
-    }, STOP_DEADLINE_MS)
-    deadline.unref()
+    })
     if (service === undefined) return
     service.stop().then(
       () => end(0),

@@ -5,6 +5,8 @@ import { ConfigError } from './env-reader.js'
 export interface Service {
   /** Rejects new requests, finishes those in flight, and closes all resources. It may be called more than once. */
   stop(): Promise<void>
+  /** True while `stop` serves requests that would otherwise be lost. The service bounds that time itself. */
+  readonly isDraining?: boolean
   /** Resolves with the error when the service has failed and must be stopped. */
   readonly failed?: Promise<Error>
 }

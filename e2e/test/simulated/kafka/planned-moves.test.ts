@@ -149,6 +149,30 @@ test('overlapping calls that are still being compressed lose nothing when a brok
   }
 })
 
+test('a stopping broker serves a backlog that takes half a minute to arrive', async () => {
+  const topic = 'backlog'
+  await cluster.api.must('POST', '/topics', { topic, partitions: PARTITIONS.length })
+  const kafka = new kafkajs.Kafka({ brokers: cluster.kafkaBrokers, logLevel: kafkajs.logLevel.NOTHING })
+  const producer = kafka.producer({ maxInFlightRequests: 2 })
+  await producer.connect()
+  const send = (value: string) =>
+    producer.send({ topic, messages: PARTITIONS.map((partition) => ({ partition, value })) })
+  await eventually(() => send('first'), LIMIT_MS)
+  const { id } = await cluster.leaderOf(`${topic}.1`)
+  const { network, current } = currentWorld()
+  const slowLink = network.impair(current.name, cluster.simulated.brokers[id - 1]!.name, { delayMs: 300 })
+  const values = Array.from({ length: 100 }, (_, number) => String(number))
+  const sent = Promise.all(values.map(send))
+  await delay(1000)
+  await restart(id, () => sent.then(slowLink))
+  await producer.disconnect()
+  for (const index of PARTITIONS)
+    expect(await new TransactionClients(cluster).committed({ topic, index })).toEqual(
+      expect.arrayContaining(values),
+    )
+  await setMaintenance(id, false, topic)
+})
+
 test('forwarding ends when the producer refreshes its metadata', () =>
   assertLossless('refreshed', { metadataMaxAge: 3000 }, async (progress) => {
     const before = await forwardedCount(1)

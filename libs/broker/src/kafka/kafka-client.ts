@@ -7,6 +7,8 @@ export class KafkaClient {
   softwareName: string | undefined
   /** The client id of the latest request that could be forwarded. */
   forwardedId: string | undefined
+  /** The monotonic time at which a leader last stored a batch that this broker had forwarded. */
+  forwardedAt = -Infinity
   /** The number of KafkaJS's produce requests without sequence numbers that are in flight. */
   plainCount = 0
   /** True once two such requests have been in flight together. */

@@ -50,6 +50,7 @@ export class KafkaServer {
   readonly #logins = new PendingLogins()
   #stopWatching: (() => void) | undefined
   #loggedObstacle: string | undefined
+  #isDraining = false
   #reportedAtMs = -Infinity
 
   constructor(parts: Parts) {
@@ -94,7 +95,14 @@ export class KafkaServer {
 
   /** Disconnects the producers whose batches could be forwarded. Call `stopListening` first. Returns false if there are none. */
   drain(): Promise<boolean> {
-    return drainProducers({ ...this.#parts, connections: this.#connections })
+    this.#isDraining = true
+    return drainProducers({ ...this.#parts, connections: this.#connections }).finally(
+      () => (this.#isDraining = false),
+    )
+  }
+
+  get isDraining(): boolean {
+    return this.#isDraining
   }
 
   async close(): Promise<void> {

@@ -1,4 +1,4 @@
-import { type Clock, delay } from '@sluice/foundation'
+import { type Clock, delay, type Logger } from '@sluice/foundation'
 import type { KafkaConnection } from '../kafka-connection.js'
 import { HOLD_MS_MAX, type ResponseHolds } from './response-holds.js'
 
@@ -9,9 +9,11 @@ interface Parts {
   readonly connections: ReadonlySet<Producer>
   readonly holds: Pick<ResponseHolds, 'holdElsewhere'>
   readonly clock: Clock
+  readonly logger: Pick<Logger, 'error'>
 }
 
 const POLL_MS = 10
+const LOGGED_IDS_MAX = 20
 /** How long a producer must be silent after a response, to show that it waits for another broker. */
 const QUIET_MS = 35
 /** How long to wait for a producer's next request. One that has been idle for longer is disconnected at once. */
@@ -20,8 +22,10 @@ const NEXT_REQUEST_MS = 1000
 const REDIRECT_MS = 1000
 /** Leaves time within the hold for the producers to notice. */
 const BUSY_MS_MAX = HOLD_MS_MAX - 500
-/** Includes the time to store the requests that crossed the end of their connection. */
-export const DRAIN_MS_MAX = 5000
+/** The drain ends when no batch has been forwarded for this long. It includes the requests that crossed the end of their connection. */
+const STALLED_MS = 5000
+/** Ends the drain of a producer that ignores redirects. Compose and Helm allow a broker five minutes to stop. */
+const DRAIN_MS_MAX = 240_000
 
 /**
  * Disconnects the producers of a stopping broker between two of their requests. KafkaJS can lose a request that fails in
@@ -31,20 +35,33 @@ export const DRAIN_MS_MAX = 5000
  * requests queued. It is redirected instead, and stays connected until those have arrived.
  * @returns false if there was no producer
  */
-export async function drainProducers({ connections, holds, clock }: Parts): Promise<boolean> {
+export async function drainProducers({ connections, holds, clock, logger }: Parts): Promise<boolean> {
   const producers = () => [...connections].filter(({ client }) => client.forwardedId !== undefined)
   if (producers().length === 0) return false
   const awaiting = producers().filter(({ client }) => !client.hasOverlappingCalls)
   await holds.holdElsewhere(awaiting.map(({ client }) => client.forwardedId!))
   const heldAt = clock.monotonic()
   let redirectAt = heldAt
-  for (let now = heldAt; producers().length > 0 && now - heldAt < DRAIN_MS_MAX; now = clock.monotonic()) {
+  const isProgressing = (now: number): boolean =>
+    producers().some(
+      ({ client }) =>
+        now - Math.max(heldAt, client.hasOverlappingCalls ? client.forwardedAt : heldAt) < STALLED_MS,
+    )
+  for (let now = heldAt; isProgressing(now) && now - heldAt < DRAIN_MS_MAX; now = clock.monotonic()) {
     if (now >= redirectAt) {
       for (const { client } of producers()) client.needsRedirect = client.hasOverlappingCalls
       redirectAt = now + REDIRECT_MS
     }
     for (const connection of producers()) if (mayDisconnect(connection, heldAt, now)) connection.end()
     await delay(POLL_MS)
+  }
+  const busy = producers().filter(({ client }) => client.plainCount > 0)
+  if (busy.length > 0) {
+    const clientIds = [...new Set(busy.map(({ client }) => client.forwardedId))].slice(0, LOGGED_IDS_MAX)
+    logger.error(
+      { clientIds },
+      'stopping before these KafkaJS producers have sent their backlog; they can lose messages as in a crash',
+    )
   }
   await holds.holdElsewhere([])
   return true

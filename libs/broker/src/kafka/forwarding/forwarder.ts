@@ -114,12 +114,12 @@ export class Forwarder {
   }
 
   #open(queues: Route['queues'], context: RequestContext, partition: PartitionInfo): ForwardQueue {
-    const { access, clientHost, clientId } = context
+    const { access, client, clientHost, clientId } = context
     const raftGroupId = partition.groupId
     const queue: ForwardQueue = new ForwardQueue({
       clock: this.#parts.clock,
       send: (batches) =>
-        this.#attempt({
+        this.#attempt(client, {
           raftGroupId,
           client: `${access.name}/${clientHost}`,
           batches: batches.map(toForwarded),
@@ -134,7 +134,7 @@ export class Forwarder {
     return queue
   }
 
-  async #attempt(call: RpcRequest<'FORWARD_BATCHES'>): Promise<Attempt> {
+  async #attempt(client: KafkaClient, call: RpcRequest<'FORWARD_BATCHES'>): Promise<Attempt> {
     const { source, leaders } = this.#parts
     const partition = source.state.partitionByGroup(call.raftGroupId)
     if (partition === undefined || this.#isClosed || leaders.isCutOff) return 'unavailable'
@@ -147,6 +147,7 @@ export class Forwarder {
       const isLeader = outcomes !== 'unavailable' && outcomes.some((outcome) => 'baseOffset' in outcome)
       if (isLeader) this.#leaders.set(partition, leader)
       else this.#leaders.delete(partition)
+      if (isLeader && leader !== this.#parts.brokerId) client.forwardedAt = this.#parts.clock.monotonic()
       return outcomes
     } finally {
       this.#attemptCount--

@@ -97,7 +97,7 @@ export function postgresStores(
 function batchStore(db: Database, reader: BatchReader, onRepaired: OnRepaired): BatchStore {
   const hidden = new HiddenBatches(db, onRepaired)
   return {
-    read: (groupId, fromOffset, bytesMax) => reader.read(groupId, fromOffset, bytesMax),
+    read: (...page) => reader.read(...page),
     extent: (groupId) =>
       db
         .selectFrom('partition_state')

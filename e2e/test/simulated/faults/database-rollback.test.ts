@@ -1,14 +1,16 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
+import { TransactionClients } from '../kafka/transaction-clients.js'
 
 const LIMIT_MS = 30_000
 
 let cluster: SupervisedCluster
 
 beforeAll(async () => {
-  cluster = await SupervisedCluster.start()
+  cluster = await SupervisedCluster.start({ env: { BROKER_ABORTED_RETENTION_MS: '5000' } })
 })
 
 afterAll(() => cluster.destroy())
@@ -30,4 +32,23 @@ test('a running broker deletes the messages of a deleted topic again after its d
 
   await until(() => !isStored('deleted'), LIMIT_MS)
   expect(isStored('kept')).toBe(true)
+})
+
+test('a leader serves no aborted message that the rollback of its database has brought back', async () => {
+  const clients = new TransactionClients(cluster)
+  const [partition] = await clients.createTopic('payments')
+  const producer = await clients.producer('payer')
+  for (const outcome of ['abort', 'commit'] as const) {
+    await producer.send(partition, [{ key: Buffer.from(outcome), value: outcome }])
+    await producer.end(outcome)
+  }
+  const { database } = cluster.simulated.brokers[(await cluster.leaderOf('payments.1')).id - 1]!
+  await delay(3000)
+  const backup = database.snapshot()
+  // The aborted batch is replaced, and the partition forgets its range.
+  await delay(20_000)
+
+  database.restore(backup)
+  expect(await clients.committed(partition)).toEqual(['commit'])
+  clients.close()
 })

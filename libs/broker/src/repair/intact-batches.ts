@@ -29,11 +29,17 @@ export async function readIntact(
     groupId,
     offset,
     bytesMax,
-  }: { readonly groupId: number; readonly offset: number; readonly bytesMax: number },
+    flushedIndex,
+  }: {
+    readonly groupId: number
+    readonly offset: number
+    readonly bytesMax: number
+    readonly flushedIndex?: number | undefined
+  },
 ): Promise<{ readonly batches: readonly Uint8Array[]; readonly end: number }> {
   const page = await orFirstOnly(
-    () => store.read(groupId, offset, bytesMax),
-    () => store.read(groupId, offset, 0),
+    () => store.read(groupId, offset, bytesMax, flushedIndex),
+    () => store.read(groupId, offset, 0, flushedIndex),
   )
   let end = offset
   let count = 0

@@ -66,7 +66,7 @@ export function repairingReads(parts: RepairingReadsParts): RepairingReads {
 }
 
 /**
- * Reads from another replica while this broker's copy is damaged.
+ * Reads from another replica while this broker's copy is damaged, or its database has been restored from a backup.
  * @throws BrokerError MESSAGES_DAMAGED if no replica has the offset, and STORAGE_FAILED while that is not certain
  */
 async function read(
@@ -75,7 +75,10 @@ async function read(
 ): Promise<readonly Uint8Array[]> {
   const { groupId, offset } = page
   try {
-    const { batches } = await readIntact(stores.batches, page)
+    const { batches } = await readIntact(stores.batches, {
+      ...page,
+      flushedIndex: replicas.get(groupId)?.flushedIndex,
+    })
     if (batches.length > 0) return batches
   } catch (error) {
     if (!isDamage(error)) throw error

@@ -35,12 +35,19 @@ export class BatchReader {
   /**
    * Returns consecutive batches from the one that contains `fromOffset`, or from the first retained one. Beyond the
    * first batch, it stays within `bytesMax`, `BATCHES_MAX` and one slice. The batches share one buffer.
+   * @param flushedIndex a database that was restored to an earlier log index returns nothing. It may have batches that
+   * were replaced since, such as aborted ones that the replica no longer recognises.
    */
-  async read(groupId: number, fromOffset: number, bytesMax: number): Promise<readonly Uint8Array[]> {
-    checkReadArguments(groupId, fromOffset, bytesMax)
+  async read(
+    groupId: number,
+    fromOffset: number,
+    bytesMax: number,
+    flushedIndex = 0,
+  ): Promise<readonly Uint8Array[]> {
+    checkReadArguments(groupId, fromOffset, bytesMax, flushedIndex)
     const range = await rangeAt(this.#db, groupId, fromOffset)
     if (range === undefined) return []
-    const statement = pageStatement({ groupId, offset: fromOffset, bytesMax }, range)
+    const statement = pageStatement({ groupId, offset: fromOffset, bytesMax, flushedIndex }, range)
     const expectedBytes = Math.min(bytesMax + FRAMING_BYTES, EXPECTED_BYTES_MAX)
     const output = await copyOutput(this.#pool, statement, expectedBytes).catch((error: unknown) => {
       this.#onFailure?.(error)
@@ -54,11 +61,11 @@ export class BatchReader {
       .where('group_id', '=', groupId)
       .executeTakeFirst()
     if (state !== undefined && state.log_start > fromOffset)
-      return this.read(groupId, state.log_start, bytesMax)
+      return this.read(groupId, state.log_start, bytesMax, flushedIndex)
     // The batches may have moved to another slice between the queries.
     const now = await rangeAt(this.#db, groupId, fromOffset)
     const isThere = now?.slice === range.slice && now.firstOffset === range.firstOffset
-    return isThere ? [] : this.read(groupId, fromOffset, bytesMax)
+    return isThere ? [] : this.read(groupId, fromOffset, bytesMax, flushedIndex)
   }
 
   close(): Promise<void> {
@@ -77,7 +84,8 @@ function pageStatement(
     groupId,
     offset,
     bytesMax,
-  }: { readonly groupId: number; readonly offset: number; readonly bytesMax: number },
+    flushedIndex,
+  }: Readonly<Record<'groupId' | 'offset' | 'bytesMax' | 'flushedIndex', number>>,
   { slice, firstOffset, end }: SliceRange,
 ): string {
   // See `rechecked`.
@@ -102,7 +110,7 @@ function pageStatement(
           ORDER BY base_offset LIMIT 1
         ), ${end})
         AND (SELECT slice FROM batch_ranges WHERE group_id = ${groupId} AND first_offset = ${firstOffset}) = ${slice}
-        AND (SELECT log_start FROM partition_state WHERE group_id = ${groupId}) <= ${offset}
+        AND (SELECT log_start FROM partition_state WHERE group_id = ${groupId} AND applied_index >= ${flushedIndex}) <= ${offset}
       -- An older copy of a page can bring back a replaced batch.
       ORDER BY base_offset, raft_index DESC
     ) TO STDOUT (FORMAT binary)`

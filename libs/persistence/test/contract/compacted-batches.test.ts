@@ -105,6 +105,12 @@ onBoth(() => {
     expect(await stored()).toEqual(before)
   })
 
+  test('a database that lacks a confirmed flush returns no batches, because that flush may have replaced them', async () => {
+    await write(2)
+    expect(await stores.batches.read(GROUP, 0, 1, index)).toHaveLength(1)
+    expect(await stores.batches.read(GROUP, 0, 1, index + 1)).toEqual([])
+  })
+
   test('retention by size and by count measures the compacted messages', async () => {
     await write(100)
     await flush({ compacted: [await compacted(0, 90)] })

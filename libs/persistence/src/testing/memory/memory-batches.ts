@@ -10,10 +10,12 @@ import type { Transact } from './transaction.js'
 
 export function memoryBatches(transact: Transact): Stores['batches'] {
   return {
-    read: (groupId, fromOffset, bytesMax) =>
+    read: (groupId, fromOffset, bytesMax, flushedIndex = 0) =>
       transact(({ tables }) => {
-        checkReadArguments(groupId, fromOffset, bytesMax)
-        const from = Math.max(fromOffset, tables.partitions.get(groupId)?.state.log_start ?? 0)
+        checkReadArguments(groupId, fromOffset, bytesMax, flushedIndex)
+        const state = tables.partitions.get(groupId)?.state
+        if ((state?.applied_index ?? 0) < flushedIndex) return []
+        const from = Math.max(fromOffset, state?.log_start ?? 0)
         const page = overlapping(batchesOf(tables, groupId), {
           from,
           bytesMax,

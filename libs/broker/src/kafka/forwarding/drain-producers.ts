@@ -1,4 +1,5 @@
-import { type Clock, delay, type Logger } from '@sluice/foundation'
+import { type Clock, delay } from '@sluice/foundation'
+import type { Logger } from 'pino'
 import type { KafkaConnection } from '../kafka-connection.js'
 import { HOLD_MS_MAX, type ResponseHolds } from './response-holds.js'
 

@@ -8,7 +8,7 @@ import {
   relayedMethodOf,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { asBuffer, type ByteParts, noteActivity, systemClock } from '@sluice/foundation'
+import { asBuffer, type ByteParts, noteActivity, systemClock, TurnBudget } from '@sluice/foundation'
 import { type RelayedCaller, type RelayHandler, RelayServer, type RelayServerOptions } from '@sluice/relay'
 import { failureResponse, type FailureParts, loggedIds, notJson, toFailure } from './http-failures.js'
 import type { HttpServiceOptions } from './http-service.js'
@@ -40,6 +40,8 @@ export type RelayedRoute = (
   keyName: string | undefined,
 ) => Promise<RelayedSuccess>
 
+/** A large body is parsed in one turn of the event loop, and validated in another. */
+const BODY_BYTES = { perTurn: 256 * 1024, free: 16 * 1024 } as const
 const NO_RECEIPT = new Uint8Array(0)
 
 /** Throws unless the client may send a request with these fields. Under access control, returns the name of its key. */
@@ -70,6 +72,7 @@ export function relayedRequests(
   parts: FailureParts & { readonly metrics: Metrics; readonly tracing?: Tracing | undefined },
   admit: Admit,
 ): RelayHandler {
+  const bodies = new TurnBudget(BODY_BYTES.perTurn, BODY_BYTES.free)
   const respond: RelayHandler = async (request, caller) => {
     const startedMs = systemClock.monotonic()
     const headers: string[] = []
@@ -80,8 +83,13 @@ export function relayedRequests(
         throw new BrokerError('ROUTE_NOT_FOUND', `there is no route ${request.path}`, { outcome: 'no' })
       const admitted = admit(request, headers)
       const authorize = admitted instanceof Promise ? await admitted : admitted
+      const parsing = bodies.spend(request.body.length)
+      if (parsing !== undefined) await parsing
       noteActivity(counts.name)
       const input = inputOf(request)
+      const validating = bodies.spend(request.body.length)
+      if (validating !== undefined) await validating
+      noteActivity(counts.name)
       const keyName = authorize(input)
       parts.tracing?.current?.describe(attributesOfInput(input, request.topic))
       const { body, receipt = NO_RECEIPT, isLeased } = await route(input, request, caller, keyName)

@@ -1,4 +1,4 @@
-import { type Clock, delay, noteActivity } from '@sluice/foundation'
+import { type Clock, delay, noteActivity, TurnBudget } from '@sluice/foundation'
 import {
   type Api,
   API_VERSIONS,
@@ -17,7 +17,6 @@ import { advertisedVersionMax } from './compat/advertised-versions.js'
 import type { Handler, RequestContext } from './handler.js'
 import { LARGE_REQUEST_LIMITS, LargeRequests } from './large-requests.js'
 import type { SaslSession } from './sasl-session.js'
-import { TurnBudget } from './turn-budget.js'
 
 /** The APIs that a client may use before it is authenticated. */
 const PUBLIC: readonly Api[] = [API_VERSIONS, SASL_HANDSHAKE, SASL_AUTHENTICATE]

@@ -44,8 +44,11 @@ export function aclHandler({ source, topics, clock }: KafkaParts, control: Acces
       if (!control.isOn)
         throw new KafkaError(ErrorCode.SECURITY_DISABLED, 'This cluster has no access control.')
       await topics.refresh()
-      const keys = source.state.accessKeys().filter(({ expiresAt = Infinity }) => expiresAt > clock.now())
-      return { resources: await aclsOf(keys, filter, new Task('Kafka ACLs', { owner: tenant })) }
+      const task = new Task('Kafka ACLs', { owner: tenant })
+      if (task.isDue()) await task.yield()
+      const now = clock.now()
+      const keys = source.state.accessKeys().filter(({ expiresAt = Infinity }) => expiresAt > now)
+      return { resources: await aclsOf(keys, filter, task) }
     }),
   )
 }

@@ -8,14 +8,13 @@ import {
   RECORDS_BYTES_MAX,
   toStoredBatch,
 } from '@sluice/domain'
-import { freeBuffer } from '@sluice/foundation'
+import { freeBuffer, TurnBudget } from '@sluice/foundation'
 import { decompress, DecompressedTooLarge, ErrorCode } from '@sluice/kafka-protocol'
 import { messageBytesMaxOf, type TopicInfo, topicRulesOf } from '@sluice/metadata'
 import type { TransactionalWriter } from '@sluice/partition'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { type Failure, failureOf, KafkaError } from '../kafka-errors.js'
 import type { KafkaParts } from '../kafka-parts.js'
-import { TurnBudget } from '../turn-budget.js'
 import { DecompressionQueue } from './decompression-queue.js'
 import type { ProduceBudget } from './produce-budget.js'
 import { isRetry } from './retry-check.js'
@@ -51,6 +50,9 @@ const BATCH_PREFIX_BYTES = 12
 const SMALL_BYTES = MIB + 64 * 1024
 const HELD_BYTES_MAX = 8 * MIB
 const COST_PER_TURN = 4 * MIB
+/** A batch is counted before it is read, so its cost assumes many small records or headers. */
+const SENT_BYTE_COST = 4
+const UNCOUNTED_BYTES_MAX = 16 * 1024
 const CODEC_MAX = 4
 
 /** Decompresses and validates the batches of Kafka producers, with bounded memory for all connections together. */
@@ -75,6 +77,7 @@ export class BatchIntake {
     sender: Sender,
     writer: TransactionalWriter,
   ): Promise<Converted | Failure> {
+    if (batch.length > UNCOUNTED_BYTES_MAX) await this.#turns.spend(batch.length * SENT_BYTE_COST)
     const { config, clock, source } = this.#parts
     const { settings } = topic
     const { featureLevel } = source.state.settings

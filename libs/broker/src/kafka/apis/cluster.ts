@@ -1,4 +1,5 @@
 import { BrokerError, isTopicName } from '@sluice/domain'
+import { TurnBudget } from '@sluice/foundation'
 import {
   DESCRIBE_CLUSTER,
   ErrorCode,
@@ -14,7 +15,6 @@ import { attempt, KafkaError } from '../kafka-errors.js'
 import type { Leadership } from '../kafka-leaders.js'
 import type { KafkaParts } from '../kafka-parts.js'
 import { FIXED_PARTITIONS } from '../kafka-topics.js'
-import { TurnBudget } from '../turn-budget.js'
 
 type Request = RequestOf<typeof METADATA>
 type Wanted = NonNullable<Request['topics']>[number]
@@ -32,7 +32,7 @@ interface Node {
 const OPERATIONS = { consume: [3], publish: [4], admin: [5, 6, 7, 11], describe: [8, 10] } as const
 /** The most that one Metadata request creates. The client asks again for the other topics. */
 const CREATED_MAX = { topics: 100, partitions: 1000 }
-const PARTITIONS_PER_TURN = 10_000
+const PARTITIONS_PER_TURN = 2500
 
 export function clusterHandlers(parts: KafkaParts): readonly Handler[] {
   const budget = new TurnBudget(PARTITIONS_PER_TURN)

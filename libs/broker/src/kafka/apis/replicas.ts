@@ -1,3 +1,4 @@
+import { Task } from '@sluice/foundation'
 import { DESCRIBE_LOG_DIRS, ErrorCode, LIST_PARTITION_REASSIGNMENTS } from '@sluice/kafka-protocol'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type DiskDirectories, fullestDisk } from '../../health/disk-space.js'
@@ -16,7 +17,7 @@ const REUSE_FACTOR = 10
 export function replicaHandlers(parts: KafkaParts, directories: DiskDirectories): readonly Handler[] {
   const measure = sharedSizes(parts)
   return [
-    handle(DESCRIBE_LOG_DIRS, async (request, { access }) => {
+    handle(DESCRIBE_LOG_DIRS, async (request, { access, tenant }) => {
       if (!access.mayView) return DENIED
       const wanted = request.topics?.map(({ topic, partitions }) => ({
         name: topic,
@@ -24,6 +25,7 @@ export function replicaHandlers(parts: KafkaParts, directories: DiskDirectories)
       }))
       const result = await attempt(async () => {
         const [sizes, { totalBytes, freeBytes }] = await Promise.all([measure(), fullestDisk(directories)])
+        await new Task('Kafka log directories', { owner: tenant }).yield()
         const topics = describePartitions(
           parts,
           wanted ?? null,

@@ -1,4 +1,5 @@
 import { FEATURE_LEVELS, hasFeature } from '@sluice/domain'
+import { TurnBudget } from '@sluice/foundation'
 import {
   ASSIGNORS,
   type ConsumerHeartbeat,
@@ -11,7 +12,6 @@ import {
 import { CONSUMER_GROUP_HEARTBEAT, ErrorCode, type RequestOf } from '@sluice/kafka-protocol'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import { failureOf, KafkaError } from '../kafka-errors.js'
-import { TurnBudget } from '../turn-budget.js'
 import { checkName, checkUse } from './group-access.js'
 import { groupErrorOf } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'

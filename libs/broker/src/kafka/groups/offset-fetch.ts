@@ -143,6 +143,7 @@ async function readOffsets(
   checkRead(access, coordinator.table, groupId)
   // With old metadata, a new topic would seem to have no offsets, or those of a deleted topic with its name.
   await (shared.refreshing ??= topics.refresh())
+  if (selection === null && task.isDue()) await task.yield()
   if (shared.spentBytes >= READ_BYTES_MAX)
     throw new KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, 'The response is full.')
   const names =

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { TurnBudget } from '../../src/kafka/turn-budget.js'
+import { TurnBudget } from '../src/work/turn-budget.js'
 
 test('callers beyond the budget proceed in order in later turns, even one that costs more than a whole budget', async () => {
   const budget = new TurnBudget(10)
@@ -17,4 +17,12 @@ test('callers beyond the budget proceed in order in later turns, even one that c
   )
   clearImmediate(counter)
   expect(turns).toEqual([[0, 1, 2], [3], [4, 5], [6]])
+})
+
+test('small work never waits for the budget, but keeps its place behind a waiting caller', async () => {
+  const budget = new TurnBudget(10, 2)
+  expect([budget.spend(50), budget.spend(1)]).toEqual([undefined, undefined])
+  const order: number[] = []
+  await Promise.all([50, 1].map((cost) => budget.spend(cost)!.then(() => order.push(cost))))
+  expect(order).toEqual([50, 1])
 })

@@ -1,5 +1,5 @@
 import { type Operation, OPERATIONS, type ResponseBody, withClientSpelling } from '@sluice/contracts'
-import { type Admission, exactJson } from '@sluice/foundation'
+import { type Admission, exactJson, Task } from '@sluice/foundation'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { abandonmentOf } from './open-admission.js'
 
@@ -42,12 +42,27 @@ export function serve<Request, Response extends Operation['response']>(
   const { method, route, request, hasRawJson, isCommonPath, isLongPoll } = operation
   const limits = isCommonPath === true ? undefined : limitsByApp.get(app)
   const name = OPERATIONS.find((one) => one.method === method && one.route === route)?.id ?? route
-  const handleInTurn = (
+  const payloadOf = (result: object, reply: FastifyReply): object => {
+    const isEncoded = ArrayBuffer.isView(result)
+    if (!isEncoded && hasRawJson !== true) return { status: 'success', ...result }
+    void reply.type('application/json; charset=utf-8')
+    return isEncoded ? result : Buffer.from(exactJson({ status: 'success', ...result }))
+  }
+  const respond = async (
     parsed: Request,
     http: FastifyRequest,
     reply: FastifyReply,
-  ): ReturnType<typeof handle> => {
-    if (limits === undefined) return handle(parsed, http, reply)
+    owner?: string,
+  ): Promise<void> => {
+    const result: object | undefined = await handle(parsed, http, reply)
+    if (result === undefined) return
+    // Requests that have awaited the same event would otherwise all be serialised in one turn.
+    const task = owner === undefined ? undefined : new Task(name, { owner })
+    if (task?.isDue() === true) await task.yield()
+    void reply.send(payloadOf(result, reply))
+  }
+  const respondInTurn = (parsed: Request, http: FastifyRequest, reply: FastifyReply): Promise<void> => {
+    if (limits === undefined) return respond(parsed, http, reply)
     const { topic = '', id, waitMs = 0 } = (parsed ?? {}) as Target
     const applicant = {
       owner: limits.ownerOf(http),
@@ -60,19 +75,15 @@ export function serve<Request, Response extends Operation['response']>(
       },
       isParked: () => isLongPoll === true && waitMs > 0,
     }
-    return limits.admission.run(applicant, () => handle(parsed, http, reply))
+    return limits.admission.run(applicant, () => respond(parsed, http, reply, applicant.owner))
   }
   app.route({
     method,
     url: route,
     handler: async (http, reply) => {
       try {
-        const result: object | undefined = await handleInTurn(request.parse(http), http, reply)
-        if (result === undefined) return undefined
-        const isEncoded = ArrayBuffer.isView(result)
-        if (!isEncoded && hasRawJson !== true) return { status: 'success', ...result }
-        void reply.type('application/json; charset=utf-8')
-        return isEncoded ? result : Buffer.from(exactJson({ status: 'success', ...result }))
+        await respondInTurn(request.parse(http), http, reply)
+        return await reply
       } catch (error) {
         throw withClientSpelling(error, http.body)
       }

@@ -1,4 +1,4 @@
-import { askerOf, callerOf, permissionsOf } from '@sluice/access'
+import { askerOf, callerOf, permissionsOf, taskOf } from '@sluice/access'
 import { API, creationCursor, pageOf, type ResponseOf } from '@sluice/contracts'
 import type { AccessKey } from '@sluice/metadata'
 import { serve } from '@sluice/service'
@@ -14,8 +14,9 @@ export function addKeyRoutes(app: FastifyInstance, keys: KeyAdministration, part
     return { ...keyView(stored), key, message }
   })
 
-  serve(app, API.listAccessKeys, async (page) => {
+  serve(app, API.listAccessKeys, async (page, http) => {
     const all = await keys.all()
+    await taskOf(http).yield()
     const { rows, ...next } = pageOf(all, page, ({ createdAt, id }) => creationCursor(createdAt, id))
     return { access_keys: rows.map(keyView), ...next, message: `${all.length} access keys` }
   })

@@ -1,4 +1,4 @@
-import type { AccessControl } from '@sluice/access'
+import { type AccessControl, taskOf } from '@sluice/access'
 import type { ClusterClient } from '@sluice/broker-client'
 import { API, type Omission, type ResponseOf, RPC } from '@sluice/contracts'
 import { BrokerError, GROUP_LOG, type GroupId, hasFeature } from '@sluice/domain'
@@ -39,8 +39,9 @@ export function addBackupRoutes(
 
   serve(app, API.resumeCommits, (pause) => atCoordinators((id) => partitions.resumeCommits(id, pause, TIME)))
 
-  serve(app, API.getBackupMetadata, async () => {
+  serve(app, API.getBackupMetadata, async (_request, http) => {
     await metadata.refresh()
+    await taskOf(http).yield()
     return { metadata: metadata.state.toJSON(), access_control: access.isOn }
   })
 

@@ -1,5 +1,6 @@
 /** The section of the limits reference about the admission of requests. */
 import { ADMISSION_LIMITS } from '../../../libs/service/dist/open-admission.js'
+import { WAITING_MAX } from '../../../libs/write-manager/dist/produce/placement-queue.js'
 
 const count = (value) => value.toLocaleString('en-US')
 const row = (what, valueOf, beyond) =>
@@ -10,6 +11,9 @@ export const QUEUED_REQUESTS = `## Queued requests
 Publishing, consuming, acks, lease extensions and health checks never wait in these queues. Every other request belongs to a _lane_: its
 operation, access key and topic, or in a broker its operation and partition. Access keys take turns, and so do their lanes. A long poll does not count
 as running. A request leaves the queue when its client disconnects. \`sluice_queued_requests\` and \`sluice_dropped_requests_total\` show the use.
+
+A write manager prepares a large publish in slices, and the later publishes to its topic wait for it. Beyond ${count(WAITING_MAX)} waiting messages, a
+publish that would wait fails with \`OVERLOADED\`, and has no effect.
 
 | what | load balancer | manager | broker | beyond the limit |
 | --- | --- | --- | --- | --- |

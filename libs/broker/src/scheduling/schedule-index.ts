@@ -8,6 +8,7 @@ import {
   sourcePositionOf,
   topicOfScheduleLog,
 } from '@sluice/domain'
+import { nextTurn } from '@sluice/foundation'
 import { type IndexedMessage, ScheduleChanges, scheduledKeyOf } from '@sluice/partition'
 import { type ScheduleIndexState, StaleIndexError } from '@sluice/persistence'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -19,6 +20,7 @@ import { TurnLock, type TurnPriority } from './turn-lock.js'
 
 /** How much of the log one transaction indexes. It always indexes at least one batch. */
 const PAGE = { bytesMax: 512 * 1024, messagesMax: 2000 }
+const RECORDS_PER_TURN = 1000
 const FIRST_KEY: ScheduledKey = [0, 0]
 const NO_KEY: ScheduledKey = [Number.MAX_SAFE_INTEGER, 0]
 
@@ -185,7 +187,9 @@ export class ScheduleIndex {
     for (const { bytes } of batches!) {
       const records = decodeRecords(bytes)
       const isFromSource = sourcePositionOf(bytes) !== undefined
-      for (const record of records) {
+      for (const [i, record] of records.entries()) {
+        // Releases wait for this lock, so a large batch is not indexed as a task.
+        if (records.length > PAGE.messagesMax && i % RECORDS_PER_TURN === 0) await nextTurn()
         const entry = scheduleEntryOf(record)
         if (entry.kind === 'cancel' && isFromSource) changes.withdraw(entry.name)
         else changes.apply(entry, record.offset)

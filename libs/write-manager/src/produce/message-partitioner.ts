@@ -1,5 +1,6 @@
 import { dueTimeOf, type MessageInput } from '@sluice/contracts'
 import { BrokerError, DEDUP_ENTRY_BYTES, dedupKeyHash, type KeyHold, type RecordData } from '@sluice/domain'
+import { runAtOnce } from '@sluice/foundation'
 import type { PartitionInfo, TopicInfo } from '@sluice/metadata'
 import { delayStartOf } from './delays/delay-start.js'
 import { delayedRecordOf } from './delays/scheduled-record.js'
@@ -12,6 +13,7 @@ import {
   type PartitionLoad,
   pinnedPartition,
 } from './partition-chooser.js'
+import type { Placement } from './placement-queue.js'
 import {
   hasOwnEntry,
   isPlacedById,
@@ -48,6 +50,11 @@ const RUN_CONTENT_BYTES_MAX = 256 * 1024
  */
 const GROWN_MS = 60_000
 
+/** The cost of a placement step, relative to that of a small message. */
+const OWN_KEY_COST = 4
+const HEADER_COST = 0.25
+const BYTES_PER_COST = 256
+
 /**
  * Divides a request into parts, and gives each a partition and an idempotency key. A retry must form the same parts,
  * even at a write manager of another version. `test/placements.txt` pins them.
@@ -65,11 +72,15 @@ export class MessagePartitioner {
 
   /** Returns the parts, in request order for each partition. */
   place(context: PublishContext): readonly PlacedPart[] {
+    return runAtOnce(this.placeInSteps(context))
+  }
+
+  *placeInSteps(context: PublishContext): Placement {
     const { request, identity } = context
     const isSingle = request.messages.length === 1
     if (isPlacedById(request, identity))
-      return isSingle ? [this.placeOne(context, 0)] : this.placeInRuns(context)
-    return isSingle ? [this.#placeOneRoundRobin(context)] : this.#placeRoundRobin(context)
+      return isSingle ? [this.placeOne(context, 0)] : yield* this.placeInRuns(context)
+    return isSingle ? [this.#placeOneRoundRobin(context)] : yield* this.#placeRoundRobin(context)
   }
 
   /** Gives one message an idempotency key of its own. */
@@ -101,7 +112,7 @@ export class MessagePartitioner {
    * request, never on the topic's current number of partitions.
    * @param omitted the indexes of messages that are already stored
    */
-  placeInRuns(context: PublishContext, omitted?: ReadonlySet<number>): readonly PlacedPart[] {
+  *placeInRuns(context: PublishContext, omitted?: ReadonlySet<number>): Placement {
     const { request, topic, now } = context
     const { requestId } = context.identity
     // Unpinned messages join the run of pinned ones, so their partition must not change when the topic grows.
@@ -115,6 +126,7 @@ export class MessagePartitioner {
       if (hasOwnEntry(message)) {
         const part = this.placeOne(context, index)
         parts.push(part)
+        yield OWN_KEY_COST + part.sizeBytes / BYTES_PER_COST
         // Later messages of its partition must follow it, so every run that may go there ends.
         if (!isPinned(message) || message.delay !== undefined) runs.clear()
         else for (const partition of [part.partition, undefined]) runs.delete(partition)
@@ -131,12 +143,18 @@ export class MessagePartitioner {
       }
       addRecord(run, record, index, sizeOfRecord(record))
       run.contentBytes += contentBytes
+      yield costOf(record)
     }
     const keyOf = (run: OpenPart): string =>
       request.hasUniqueKey === true
         ? uniqueIdempotencyKey(requestId, run.indexes)
         : sharedIdempotencyKey(requestId, request.messages, run)
-    return parts.map((part) => ('identity' in part ? part : closePart(part, keyOf(part), now)))
+    const placed: PlacedPart[] = []
+    for (const part of parts) {
+      placed.push('identity' in part ? part : closePart(part, keyOf(part), now))
+      if (!('identity' in part) && request.hasUniqueKey !== true) yield part.contentBytes / BYTES_PER_COST
+    }
+    return placed
   }
 
   #placeOneRoundRobin(context: PublishContext): PlacedPart {
@@ -158,7 +176,7 @@ export class MessagePartitioner {
   }
 
   /** Only the load balancer can retry this request. */
-  #placeRoundRobin(context: PublishContext): readonly PlacedPart[] {
+  *#placeRoundRobin(context: PublishContext): Placement {
     const { request, topic, now } = context
     const { requestId, isRetry } = context.identity
     const parts: OpenPart[] = []
@@ -177,6 +195,7 @@ export class MessagePartitioner {
         parts.push(part)
       }
       addRecord(part, record, index, sizeBytes)
+      yield costOf(record)
     }
     if (isRetry && parts.length > 1) checkUnchanged(topic, now)
     return parts.map((part) => closePart(part, partIdempotencyKey(requestId, part.indexes), now))
@@ -200,6 +219,10 @@ function earlierPartitions(
   return identity.isRetry && partition !== scheduleLog
     ? topic.partitions.filter((one) => one !== partition)
     : []
+}
+
+function costOf({ headers }: RecordData): number {
+  return 1 + headers.length * HEADER_COST
 }
 
 function openPart({ partition, earlier }: Destination): OpenPart {

@@ -13,6 +13,7 @@ import { withOriginalTimestamps } from './dedup/original-timestamps.js'
 import { MessagePartitioner, type PartLimits } from './message-partitioner.js'
 import type { PartWrite, PlacedPart, PublishContext, StoredPart } from './part.js'
 import { PartitionChooser } from './partition-chooser.js'
+import { PlacementQueue } from './placement-queue.js'
 import { type PublishResult, respond } from './publish-result.js'
 import { withJobId } from './published.js'
 import type { RequestIdentity } from './request-identity.js'
@@ -34,6 +35,7 @@ export class ProduceService {
   readonly chooser = new PartitionChooser()
   readonly missingGroups: MissingGroups
   readonly #order = new RequestOrder()
+  readonly #placements = new PlacementQueue()
   readonly #validator: RequestValidator
   readonly #partitioner: MessagePartitioner
   readonly #services: ProduceServiceParts & Lookups & SourceServices
@@ -99,7 +101,9 @@ export class ProduceService {
   #write(context: PublishContext, turn: Turn): Writes {
     return isSpecial(context)
       ? this.#storeSpecial(context, turn)
-      : this.#storeInTurn(context, this.#partitioner.place(context), turn)
+      : this.#placements.run(context.request, this.#partitioner.placeInSteps(context), (parts) =>
+          this.#storeInTurn(context, parts, turn),
+        )
   }
 
   /** A pipelined request waits only now, so that its records are prepared while the previous request is being stored. */

@@ -1,5 +1,5 @@
 import { BrokerError, type Durability } from '@sluice/domain'
-import { endedWithin, messageOf } from '@sluice/foundation'
+import { endedWithin, messageOf, nextTurn, processLocal, TurnBudget } from '@sluice/foundation'
 import type { PartWrite, PublishContext, StoredPart } from './part.js'
 import { type Published, publishedOf } from './published.js'
 
@@ -11,6 +11,9 @@ export interface PublishResult {
 }
 
 const RANGES_SHOWN_MAX = 20
+const LARGE_MESSAGES_MIN = 2000
+/** Counts messages. A large response is built in one turn of the event loop, and encoded in another. */
+const responses = processLocal(() => new TurnBudget(LARGE_MESSAGES_MIN))
 
 /** Waits for a request's writes, and describes each message. */
 export function respond(context: PublishContext, writes: readonly PartWrite[]): Promise<PublishResult> {
@@ -27,6 +30,8 @@ async function respondToBatch(context: PublishContext, writes: readonly PartWrit
   const { messages, partialAfterMs } = context.request
   const results =
     partialAfterMs === undefined ? await allStored(writes) : await storedWithin(writes, partialAfterMs)
+  const isLarge = messages.length >= LARGE_MESSAGES_MIN
+  if (isLarge) await nextTurn().then(() => responses().spend(messages.length))
   const published = new Array<Published>(messages.length)
   for (const [i, { part }] of writes.entries()) {
     const stored = results[i]
@@ -37,6 +42,7 @@ async function respondToBatch(context: PublishContext, writes: readonly PartWrit
           : publishedOf(context, part, stored, k)
     })
   }
+  if (isLarge) await responses().spend(messages.length)
   const isOnLeaderOnly = results.some((stored) => stored?.durability === 'leader')
   return { messages: published, durability: isOnLeaderOnly ? 'leader' : 'quorum' }
 }

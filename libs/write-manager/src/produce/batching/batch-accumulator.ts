@@ -80,6 +80,8 @@ const STALL_MS = 1000
 const FAILING_AFTER_MS = 3000
 /** How long a failed batch counts as evidence of that. */
 const FAILURE_COUNTS_MS = 5000
+/** A broker stores the keys of all parts of a batch in one turn of its event loop. */
+const BATCH_PARTS_MAX = 2500
 
 /**
  * Batches the records for one partition, with at most one batch in flight. Records that arrive while a batch is in
@@ -185,16 +187,19 @@ export class BatchAccumulator {
     const now = this.#clock.monotonic()
     let expired = 0
     while (expired < this.#queue.length && this.#queue[expired]!.deadline <= now) expired++
+    // Thousands of parts can expire together, and a stack trace for each would stall the process.
+    let unsent: BrokerError | undefined
+    let unconfirmed: BrokerError | undefined
     for (const part of this.#queue.splice(0, expired)) {
       this.#release(part)
       part.reject(
-        new BrokerError(
+        (unsent ??= new BrokerError(
           'TIMEOUT',
           `timed out after ${this.#limits.timeoutMs} ms in the queue for ${this.#name}; the messages were not sent`,
           {
             outcome: 'no',
           },
-        ),
+        )),
       )
     }
     for (const part of this.#flight?.parts ?? []) {
@@ -202,11 +207,11 @@ export class BatchAccumulator {
       if (part.responded) continue
       part.responded = true
       part.reject(
-        new BrokerError(
+        (unconfirmed ??= new BrokerError(
           'TIMEOUT',
           `${this.#name} did not confirm within ${this.#limits.timeoutMs} ms; the messages may still be stored`,
           { outcome: 'unknown' },
-        ),
+        )),
       )
     }
   }
@@ -351,7 +356,7 @@ export class BatchAccumulator {
     let bytes = 0
     let records = 0
     const ids = new Set<string>()
-    while (count < this.#queue.length) {
+    while (count < Math.min(this.#queue.length, BATCH_PARTS_MAX)) {
       const part = this.#queue[count]!
       bytes += part.sizeBytes
       records += part.records.length

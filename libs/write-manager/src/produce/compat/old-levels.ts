@@ -1,4 +1,5 @@
 import { hasFeature } from '@sluice/domain'
+import { runAtOnce } from '@sluice/foundation'
 import { fenceEarlierAttempts, type Lookups } from '../dedup/key-lookup.js'
 import type { MessagePartitioner } from '../message-partitioner.js'
 import type { PartWrite, PlacedPart, PublishContext } from '../part.js'
@@ -48,5 +49,5 @@ export async function storeDuringUpgrade(
     stored === undefined ? [] : [{ part: unshared[i]!, stored: Promise.resolve(stored) }],
   )
   const omitted = new Set(found.flatMap(({ part }) => part.indexes))
-  return [...found, ...(await store(context, partitioner.placeInRuns(context, omitted)))]
+  return [...found, ...(await store(context, runAtOnce(partitioner.placeInRuns(context, omitted))))]
 }

@@ -1,5 +1,6 @@
 import type { MessageInput } from '@sluice/contracts'
 import { BrokerError, withOutcome } from '@sluice/domain'
+import { nextTurn } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import {
   asDuplicate,
@@ -18,6 +19,8 @@ type Homes = ReadonlyMap<string, Pick<PlacedPart, 'partition'>>
 
 /** Each dedup key is looked up in each partition. Larger searches run in steps, so that other requests can run too. */
 const LOOKUPS_AT_ONCE = 64_000
+/** More keys are locked in one turn of the event loop, and their messages are queued in another. */
+const KEYS_PER_TURN = 2000
 
 /**
  * Deduplicates messages by `dedup_key` across a whole topic. A partition rejects a `dedup_key` that it has already
@@ -79,7 +82,9 @@ export class DedupKeyGuard {
   ): Promise<readonly PartWrite[]> {
     const unlock = await this.#lock(Array.from(firstOfKey.keys(), (hash) => `${context.topic.name}/${hash}`))
     try {
-      const writes = store(await this.#findElsewhere(context, firstOfKey))
+      const known = await this.#findElsewhere(context, firstOfKey)
+      if (firstOfKey.size > KEYS_PER_TURN) await nextTurn()
+      const writes = store(known)
       await Promise.allSettled(writes.map(({ stored }) => stored))
       return writes
     } finally {

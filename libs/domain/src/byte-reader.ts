@@ -1,8 +1,5 @@
 import { BrokerError } from './errors.js'
-import { decodeCommonName } from './header-names.js'
-
-// Dropping a byte-order mark would let a client's header name decode as an internal one.
-const utf8 = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true })
+import { decodeName } from './header-names.js'
 
 /** Reads Kafka's record encoding with bounds checks. Reading past the end throws CORRUPT_BATCH. */
 export class ByteReader {
@@ -121,9 +118,7 @@ export class ByteReader {
   text(length: number): string {
     const start = this.span(length)
     if (start === -1) throw corrupt('a header has no key')
-    return (
-      decodeCommonName(this.#bytes, start, length) ?? utf8.decode(this.#bytes.subarray(start, start + length))
-    )
+    return decodeName(this.#bytes, start, length)
   }
 }
 

@@ -37,3 +37,27 @@ export function decodeCommonName(source: Uint8Array, start: number, length: numb
   for (let i = 0; i < length; i++) if (source[start + i] !== bytes[i]) return undefined
   return name
 }
+
+// Dropping a byte-order mark would let a client's header name decode as an internal one.
+const utf8 = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true })
+const CACHED_BYTES_MAX = 64
+/** A power of two. */
+const RECENT_MAX = 1024
+/** Recent ASCII names, by their hash. Most messages repeat the names of the previous one, and decoding is far slower than comparing. */
+const recent = Array.from({ length: RECENT_MAX }, () => '')
+
+export function decodeName(source: Uint8Array, start: number, length: number): string {
+  const common = decodeCommonName(source, start, length)
+  if (common !== undefined) return common
+  if (length > CACHED_BYTES_MAX) return utf8.decode(source.subarray(start, start + length))
+  let hash = 0
+  let bits = 0
+  for (let at = start; at < start + length; at++) {
+    hash = (hash * 31 + source[at]!) & (RECENT_MAX - 1)
+    bits |= source[at]!
+  }
+  const known = recent[hash]!
+  let isSame = bits < 0x80 && known.length === length
+  for (let i = 0; isSame && i < length; i++) isSame = known.charCodeAt(i) === source[start + i]
+  return isSame ? known : (recent[hash] = utf8.decode(source.subarray(start, start + length)))
+}

@@ -162,6 +162,8 @@ export const FEATURE_LEVELS = {
   groupCancellations: 9,
   /** A job can be `failed` before its dead letter is stored. */
   earlyFailures: 9,
+  /** The dead letters of failed jobs can share a batch, like those of expired ones. */
+  failureBatches: 9,
   /** An expired job keeps its handler's last error, and the ack id of a job with a deadline has its retry delay. */
   expiryErrors: 9,
   /** The dead letter of an expired job does not keep its original, and a group can limit how long it is kept itself. */

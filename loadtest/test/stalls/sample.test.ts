@@ -49,6 +49,12 @@ test.each([
   180_000,
 )
 
+test('the dead letters of jobs that fail together share log entries', async () => {
+  const { entryCount } = await run('background: dead letters of failed jobs')
+  expect(entryCount).toBeGreaterThan(0)
+  expect(entryCount).toBeLessThan(SIZE / 5)
+}, 180_000)
+
 test.each(['getJob: delayed', 'rescheduleJob: delayed', 'Kafka OffsetCommit'])(
   'every request in a burst of %s does its work',
   async (name) => {

@@ -28,6 +28,7 @@ const IMMEDIATE_MS = GROUP_SETTINGS.leaseMs.type.min
 /** For this long after the last attempt began, the idempotency key alone prevents a second dead letter. */
 const UNCONFIRMED_MS = 60_000
 const CONFIRMED_LEASE_MS = 10_000
+const BATCH_LETTERS_MAX = 100
 const WARNED_MAX = 10_000
 
 /**
@@ -63,8 +64,8 @@ export class DeadLetters {
   }
 
   /**
-   * Stores messages in the dead-letter topic one at a time, and then the expired ones together. Each is marked as
-   * finished in its source partition while the next one is stored.
+   * Stores the failed messages in the dead-letter topic, and then the expired ones. Each batch is marked as finished in
+   * its source partition while the next one is stored.
    */
   async #moveInOrder(
     consumer: ConsumerInfo,
@@ -75,7 +76,7 @@ export class DeadLetters {
     const consumerId = consumer.id
     const settling: Promise<void>[] = []
     const expired = letters.filter(({ part }) => part.hasExpired === true)
-    const failed = letters.filter(({ part }) => part.hasExpired !== true).map((letter) => [letter])
+    const failed = this.#batchesOf(letters.filter(({ part }) => part.hasExpired !== true))
     for (const batch of expired.length === 0 ? failed : [...failed, expired]) {
       const letter = batch[0]!
       const { groupId, name } = letter.partition
@@ -121,6 +122,19 @@ export class DeadLetters {
       await stored.catch(() => undefined)
     }
     await Promise.all(settling)
+  }
+
+  /** A batch has one error, which a failed move stores again. Older versions expect a batch for each failed message. */
+  #batchesOf(failed: readonly LeasedMessage[]): readonly (readonly LeasedMessage[])[] {
+    const mayShare = hasFeature(this.#parts.metadata.state.settings.featureLevel, 'failureBatches')
+    const batches: LeasedMessage[][] = []
+    for (const letter of failed) {
+      const last = batches.at(-1)
+      if (mayShare && last?.[0]!.part.error === letter.part.error && last.length < BATCH_LETTERS_MAX)
+        last.push(letter)
+      else batches.push([letter])
+    }
+    return batches
   }
 
   #warnOfNoBackoff({ id, topic, groupName, leases }: ConsumerInfo, letters: readonly LeasedMessage[]): void {

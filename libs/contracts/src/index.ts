@@ -153,6 +153,7 @@ export {
   type RpcResponse,
 } from './rpc/index.js'
 export type { LeasedPart, LeaseRequest, LeaseResponse, Settlement } from './rpc/lease-fields.js'
+export { TIME_ORDERED_DEAD_MAX } from './rpc/leases.js'
 export type {
   Arrival,
   ArrivalsRequest,

@@ -141,3 +141,37 @@ test('messages that were held when every process was killed are delivered afterw
   const delivered = await read(8)
   expect(madeAt(delivered)).toEqual([1, 2, 3, 4, 5, 6, 7, 8].map((place) => now + place))
 })
+
+/** Returns the timestamps, some of which are far out of order, sorted. */
+async function publishBacklog(topic: string, count: number): Promise<readonly number[]> {
+  const random = new SeededRandom(3)
+  const start = Date.now() - 100_000
+  const times = Array.from(
+    { length: count },
+    (_, i) => start + (random.below(20) === 0 ? random.below(i + 1) : i),
+  )
+  await cluster.api.must('POST', '/topics', { topic, partitions: 2 })
+  const messages = times.map((timestamp, i) => ({ message: 'a', timestamp, key: String(i) }))
+  await cluster.api.must('POST', `/topics/${topic}/messages`, { messages })
+  return times.toSorted((a, b) => a - b)
+}
+
+test('a backlog that is much larger than a page is delivered in timestamp order', async () => {
+  const times = await publishBacklog('backlog', 1000)
+  const read = await reader('backlog')
+  expect((await read(times.length)).map(({ timestamp }) => timestamp)).toEqual(times)
+})
+
+test('concurrent requests each receive one of the oldest messages', async () => {
+  const topic = 'contended'
+  const times = await publishBacklog(topic, 1000)
+  await delay(2 * WINDOW_MS)
+  const registration = { topic, ack: 'each', order: 'time', window_ms: WINDOW_MS }
+  const { consumer_id } = await cluster.api.must('POST', '/consumer/register', registration)
+  const consume = () => cluster.api.must('POST', '/consumer/consume', { topic, consumer_id, max_messages: 1 })
+  const responses = await Promise.all(Array.from({ length: 100 }, consume))
+  const received = responses.flatMap((response) =>
+    (response['messages'] as Delivered[]).map(({ timestamp }) => timestamp),
+  )
+  expect(received.toSorted((a, b) => a - b)).toEqual(times.slice(0, 100))
+})

@@ -1,11 +1,12 @@
-import type {
-  Arrival,
-  ArrivalsResponse,
-  ArrivalsRequest,
-  LeaseResponse,
-  LeaseChosenRequest,
+import {
+  type Arrival,
+  type ArrivalsResponse,
+  type ArrivalsRequest,
+  type LeaseResponse,
+  type LeaseChosenRequest,
+  TIME_ORDERED_DEAD_MAX,
 } from '@sluice/contracts'
-import { laterTime } from '@sluice/foundation'
+import { laterTime, processLocal, TurnBudget } from '@sluice/foundation'
 import type { Available } from '@sluice/partition'
 import { deadlineAt, hasDeadlines } from './batch-deadlines.js'
 import { confirmAll } from './consumer-state.js'
@@ -33,6 +34,8 @@ const READ_BYTES = 1024 * 1024
 const BEFORE_MAX = 1000
 /** Tells the read manager not to wait for older messages from this partition. */
 const END_OF_TIME = Number.MAX_SAFE_INTEGER
+/** Counts messages. */
+const scans = processLocal(() => new TurnBudget(ARRIVALS_MAX, 100))
 
 /**
  * A partition's side of consuming a topic in timestamp order. The read manager asks every partition for its available
@@ -67,6 +70,8 @@ export class TimeOrderedLeases {
       // Entries in flight were appended before `completeTo`, so they must be applied before the scan.
       const completeTo = this.#replica.appendTime
       await confirmAll(this.#leader)
+      const backlog = this.#replica.nextOffset - this.#leader.proposedLeases(consumerId).cursor
+      await scans().spend(Math.min(backlog, ARRIVALS_MAX))
       const { skipped, cursor } = this.#leader.proposedLeases(consumerId)
       if (skipped > 0 && !request.skipDeleted) throw deletedUnleased(this.#replica, skipped)
       const gaps: Gap[] = []
@@ -174,6 +179,8 @@ export class TimeOrderedLeases {
     const matcher = this.#parts.filters.required(this.#leader, request)?.matcher
     const { clock } = this.#replica
     const arrivals: Arrival[] = []
+    let count = 0
+    let keptTime = -Infinity
     let bytes = 0
     let filteredCount = 0
     let appendedAt = 0
@@ -186,17 +193,15 @@ export class TimeOrderedLeases {
     for (const available of this.#available(request.consumerId, 0)) {
       const { from, to, earlier } = available
       for (let at = from; at < Math.min(to, this.#replica.stableOffset);) {
-        const isFull =
-          arrivals.length >= ARRIVALS_MAX || bytes >= LOOK_BYTES_MAX || filteredCount >= FILTERED_MAX
+        const isFull = count >= ARRIVALS_MAX || bytes >= LOOK_BYTES_MAX || filteredCount >= FILTERED_MAX
         const isCovered = appendedAt > (arrivals[0]?.appendedAt ?? appendedAt) + windowMs
-        if (isCovered && (isFull || arrivals.length >= 2 * messagesMax))
-          return { arrivals, completeTo: appendedAt }
+        if (isCovered && (isFull || count >= 2 * messagesMax)) return { arrivals, completeTo: appendedAt }
         if (isFull) return { arrivals, completeTo: END_OF_TIME }
         const bounds = { bytesMax: READ_BYTES, messagesMax: ARRIVALS_MAX }
         const batches = await this.#parts.reader.batchesAt(this.#replica, at, bounds)
         if (batches === undefined) return undefined
         for (const batch of batches) {
-          if (batch.baseOffset >= to || arrivals.length >= ARRIVALS_MAX) break
+          if (batch.baseOffset >= to || count >= ARRIVALS_MAX) break
           const { times, sizes, offsets, appendTimes } = timesOfBatch(batch.bytes)
           bytes += batch.abortedBytes ?? batch.bytes.length
           const end = Math.min(batch.lastOffset + 1, to)
@@ -227,6 +232,9 @@ export class TimeOrderedLeases {
               continue
             }
             const time = boundedTime(times[place]!, appendTime, windowMs)
+            // No request can choose a message that follows this many others in both arrival and time.
+            if (count++ <= messagesMax + TIME_ORDERED_DEAD_MAX) keptTime = Math.max(keptTime, time)
+            else if (time >= keptTime) continue
             const isShared = earlier !== undefined && mayShareLast(this.#replica, request, earlier)
             const message = { time, size: sizes[place]!, ...(isShared && { isShared }) }
             arrivals.push({ offset, appendedAt, deliveries: earlier?.deliveries ?? 0, ...message })

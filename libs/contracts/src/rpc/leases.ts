@@ -123,10 +123,13 @@ const arrival = merged(
 )
 export type Arrival = Decoded<typeof arrival>
 
+/** A consume request in timestamp order chooses at most this many dead letters, in addition to its messages. */
+export const TIME_ORDERED_DEAD_MAX = 100
+
 const arrivalsResponse = struct({
   /**
    * The watermark: every available message that was appended before this time is listed, unless an open transaction
-   * holds it back. It is 0 if the broker stopped within a gap, and the request must be repeated.
+   * holds it back, or the request cannot choose it. It is 0 if the broker stopped within a gap, and the request must be repeated.
    */
   completeTo: natural,
   /** The latest timestamp that was delivered to the consumer, or 0. */

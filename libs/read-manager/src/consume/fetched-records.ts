@@ -8,6 +8,7 @@ import {
   type StoredRecord,
   toOffset,
 } from '@sluice/domain'
+import { runAtOnce } from '@sluice/foundation'
 
 /** A range of offsets: [from, to). */
 interface MessageRange {
@@ -20,26 +21,26 @@ interface MessageRange {
  * @throws BrokerError CORRUPT_BATCH for a wrong checksum or a missing record
  */
 export function recordsOf(response: FetchResponse): readonly StoredRecord[] {
-  return recordsIn(response.batches, [response])[0]!
+  return runAtOnce(recordsIn(response.batches, [response]))[0]!
 }
 
-/** Like `recordsOf`, for several ranges, which are in offset order like the batches. */
-export function recordsIn(
+/** Like `recordsOf`, for several ranges, which are in offset order like the batches. Yields the size of each decoded batch. */
+export function* recordsIn(
   batches: readonly Uint8Array[],
   ranges: readonly MessageRange[],
-): readonly (readonly StoredRecord[])[] {
+): Generator<number, readonly (readonly StoredRecord[])[]> {
   try {
-    return checkedRecords(batches, ranges)
+    return yield* checkedRecords(batches, ranges)
   } catch (error) {
     if (!(error instanceof BrokerError)) throw error
     throw new BrokerError(error.code, error.message, { component: 'broker', outcome: 'no', cause: error })
   }
 }
 
-function checkedRecords(
+function* checkedRecords(
   batches: readonly Uint8Array[],
   ranges: readonly MessageRange[],
-): readonly (readonly StoredRecord[])[] {
+): Generator<number, readonly (readonly StoredRecord[])[]> {
   const found = ranges.map((): StoredRecord[] => [])
   /** `at` is the first range that still has records to decode, and `next` the next offset in it. */
   let at = 0
@@ -62,6 +63,7 @@ function checkedRecords(
       if (next < ranges[at]!.to) break
       skipFull()
     }
+    yield batch.length
   }
   if (at < ranges.length) throw gap(next)
   return found

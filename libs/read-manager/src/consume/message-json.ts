@@ -64,7 +64,11 @@ export class MessageJson {
   }
 
   get sizeBytes(): number {
-    return this.#length - HEAD_BYTES + this.#valuesBytes
+    return this.jsonBytes + this.#valuesBytes
+  }
+
+  get jsonBytes(): number {
+    return this.#length - HEAD_BYTES
   }
 
   /** The messages as comma-separated JSON objects. The buffer is valid only until the next message is added. */

@@ -7,6 +7,7 @@ import { type FetchIdentity, identityOf, type PassRequest } from './consume-requ
 import { sizeOfRecord } from './fetched-records.js'
 import { LookAhead } from './look-ahead.js'
 import { MessageJson } from './message-json.js'
+import { nextSlice, SLICE_BYTES } from './page-slices.js'
 import type { ServedPartitions } from './served-partitions.js'
 import type { SuspectPartitions } from './suspect-partitions.js'
 
@@ -64,6 +65,7 @@ export class Pass {
   /** The partitions that may still have messages, each with the error that kept it from being read. */
   readonly #unfinished = new Map<PartitionInfo, { readonly error: Error; readonly hasMore?: true }>()
   #bytesLeft: number
+  #sliceEnd = SLICE_BYTES
   #visitCount = 0
   #isStopped = false
   #fatal: Error | undefined
@@ -130,6 +132,17 @@ export class Pass {
   add(partition: PartitionInfo, record: StoredRecord, fields?: string): void {
     this.messages.add(partition.name, record, fields)
     this.#bytesLeft -= sizeOfRecord(record)
+  }
+
+  /** Calls `add` for each item. A large response is encoded in slices, which take turns with the other requests. */
+  async addAll<Item>(items: Iterable<Item>, add: (item: Item) => void): Promise<void> {
+    for (const item of items) {
+      if (this.messages.jsonBytes >= this.#sliceEnd) {
+        await nextSlice()
+        this.#sliceEnd = this.messages.jsonBytes + SLICE_BYTES
+      }
+      add(item)
+    }
   }
 
   /** Makes the consumer's next request start at the following partition. */

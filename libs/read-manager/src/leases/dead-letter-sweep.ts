@@ -137,7 +137,7 @@ export class DeadLetterSweep {
       },
       { timeoutMs },
     )
-    await deadLetters.move(consumer, requestId, messagesOf(partition, response))
+    await deadLetters.move(consumer, requestId, await messagesOf(partition, response))
     return response.parts.length > 0
   }
 }

@@ -2,6 +2,7 @@ import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
 import { endOffsetOfBatch, logEpochOf, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsIn } from '../consume/fetched-records.js'
+import { decodeInSlices } from '../consume/page-slices.js'
 
 export interface LeasedMessage {
   readonly partition: PartitionInfo
@@ -11,15 +12,15 @@ export interface LeasedMessage {
 }
 
 /** @throws BrokerError CORRUPT_BATCH */
-export function messagesOf(
+export async function messagesOf(
   partition: PartitionInfo,
   { parts, batches }: LeaseResponse,
-): readonly LeasedMessage[] {
+): Promise<readonly LeasedMessage[]> {
   const messages: LeasedMessage[] = []
   let next = 0
   let batchEnd = 0
   let logEpoch: number | undefined
-  for (const [i, records] of recordsIn(batches, parts).entries())
+  for (const [i, records] of (await decodeInSlices(recordsIn(batches, parts))).entries())
     for (const record of records) {
       while (record.offset >= batchEnd) {
         const batch = batches[next++]!

@@ -1,7 +1,8 @@
 import type { FetchResponse, RequeueCall } from '@sluice/contracts'
 import { BrokerError, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import { recordsOf, sizeOfRecord } from '../consume/fetched-records.js'
+import { recordsIn, sizeOfRecord } from '../consume/fetched-records.js'
+import { decodeInSlices } from '../consume/page-slices.js'
 import type { Watch } from '../consume/long-poll.js'
 import { isInDoubt, type PartitionSource, type Pass, RETRY_MS_MIN } from '../consume/pass.js'
 import type { ModeParts } from './mode.js'
@@ -66,7 +67,7 @@ export class CursorSource implements PartitionSource {
       const fetching = this.#fetch(partition, Math.min(timeoutMs, limits.partitionTimeoutMs), true)
       return this.#decode(partition, await fetching)
     })
-    for (const [partition, fetched] of found) this.#keep(partition, fetched)
+    for (const [partition, fetched] of found) await this.#keep(partition, fetched)
   }
 
   async take(partition: PartitionInfo, timeoutMs: number): Promise<boolean> {
@@ -74,16 +75,16 @@ export class CursorSource implements PartitionSource {
     try {
       let fetched: Fetched
       try {
-        fetched = this.#decode(partition, await this.#fetch(partition, timeoutMs))
+        fetched = await this.#decode(partition, await this.#fetch(partition, timeoutMs))
       } catch (error) {
         if (!this.#autoAck || !isInDoubt(error)) throw error
         // This partition is retried before the others are read, or the messages that it may have delivered would be
         // late.
         pass.inDoubt.add(partition.groupId)
         const retryMs = Math.min(IN_DOUBT_MS, Math.max(pass.timeLeftMs, RETRY_MS_MIN))
-        fetched = this.#decode(partition, await this.#fetch(partition, retryMs))
+        fetched = await this.#decode(partition, await this.#fetch(partition, retryMs))
       }
-      this.#keep(partition, fetched)
+      await this.#keep(partition, fetched)
       return fetched.hasMore
     } catch (error) {
       // The consumer has to seek, so a retry would not help.
@@ -111,9 +112,9 @@ export class CursorSource implements PartitionSource {
     )
   }
 
-  #decode({ groupId }: PartitionInfo, response: FetchResponse): Fetched {
+  async #decode({ groupId }: PartitionInfo, response: FetchResponse): Promise<Fetched> {
     try {
-      const records = recordsOf(response)
+      const records = (await decodeInSlices(recordsIn(response.batches, [response])))[0]!
       if (records.length === 0) this.#cursors.set(groupId, response.cursor)
       const { skipped, delivered, cursor, end } = response
       return {
@@ -128,14 +129,14 @@ export class CursorSource implements PartitionSource {
     }
   }
 
-  #keep(partition: PartitionInfo, { records, skipped }: Fetched): void {
+  async #keep(partition: PartitionInfo, { records, skipped }: Fetched): Promise<void> {
     const pass = this.#pass
     const kept = Math.min(records.length, pass.room)
     if (kept > 1)
       pass.messages.expect(
         records.reduce((sum, record) => sum + sizeOfRecord(record) + partition.name.length, 0),
       )
-    for (let i = 0; i < kept; i++) pass.add(partition, records[i]!)
+    await pass.addAll(records.slice(0, kept), (record) => pass.add(partition, record))
     if (skipped > 0 && (kept > 0 || records.length === 0)) pass.skipped.set(partition.name, skipped)
     if (kept > 0) pass.delivered(partition)
     if (kept < records.length)

@@ -49,21 +49,25 @@ export class LeasedMessages {
   }
 
   /** Starts to dead-letter the messages that have used up their attempts. Returns the others, and a promise of the move. */
-  receive(
+  async receive(
     partition: PartitionInfo,
     response: LeaseResponse,
-  ): { readonly live: readonly LeasedMessage[]; readonly moved: Promise<void> } {
+  ): Promise<{ readonly live: readonly LeasedMessage[]; readonly moved: Promise<void> }> {
     const pass = this.#pass
     const { consumer, requestId } = pass.request
     // A partition that is asked again under the same request id repeats its count.
     if (response.skipped > 0) pass.skipped.set(partition.name, response.skipped)
-    const messages = messagesOf(partition, response)
+    const messages = await messagesOf(partition, response)
     if (response.parts.length > 0 || response.skipped > 0) pass.delivered(partition)
     const dead = messages.filter(({ part }) => part.deliveries > this.#deliveriesMax)
     return {
       live: messages.filter(({ part }) => part.deliveries <= this.#deliveriesMax),
       moved: this.#parts.deadLetters.move(consumer, requestId, dead),
     }
+  }
+
+  addAll(messages: readonly LeasedMessage[]): Promise<void> {
+    return this.#pass.addAll(messages, (message) => this.add(message))
   }
 
   /** @param fields further JSON fields, each with a comma before it */
@@ -94,7 +98,7 @@ export class LeasedMessages {
    * so a partition's messages are left out if they no longer fit into the response.
    * @returns the Raft group ids of the partitions that may hold leases for messages that are not in the response
    */
-  addPushed({ leased, inDoubt, terms }: PushResult): ReadonlySet<number> {
+  async addPushed({ leased, inDoubt, terms }: PushResult): Promise<ReadonlySet<number>> {
     const { consumer } = this.#pass.request
     const isCurrent = consumer.leases === terms && consumer.isPaused !== true
     const leftOut = new Set(inDoubt)
@@ -104,7 +108,7 @@ export class LeasedMessages {
         .find((one) => one.groupId === raftGroupId)
       if (partition === undefined || !isCurrent || !this.#fits(response)) leftOut.add(raftGroupId)
       else {
-        for (const message of this.receive(partition, response).live) this.add(message)
+        await this.addAll((await this.receive(partition, response)).live)
         this.lastWaits ||= response.lastWaits
       }
     }

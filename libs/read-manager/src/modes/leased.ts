@@ -40,8 +40,8 @@ export const leased: Mode = async (parts, pass) => {
       if (move !== undefined) await endedWithin([move], timeoutMs)
       if (moves.has(groupId)) return true
       const response = await lease(partition, timeoutMs, false)
-      const { live, moved } = messages.receive(partition, response)
-      for (const message of live) messages.add(message)
+      const { live, moved } = await messages.receive(partition, response)
+      await messages.addAll(live)
       messages.lastWaits ||= response.lastWaits
       // Stopping makes the next request start closer to a last attempt that waits for an idle worker, so it is not
       // starved.
@@ -57,7 +57,7 @@ export const leased: Mode = async (parts, pass) => {
       (await partitions.isEmpty(groupId, { ...pass.identity, isLeased: true }, { timeoutMs })).isEmpty,
   }
 
-  const inDoubt = pushed === undefined ? NONE : messages.addPushed(pushed)
+  const inDoubt = pushed === undefined ? NONE : await messages.addPushed(pushed)
   if (pass.hasNews || (messages.lastWaits && !defersLast)) {
     for (const raftGroupId of inDoubt) pass.inDoubt.add(raftGroupId)
     return messages.finish()

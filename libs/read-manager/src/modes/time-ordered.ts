@@ -1,10 +1,11 @@
-import type { Arrival, ArrivalsResponse } from '@sluice/contracts'
+import { type Arrival, type ArrivalsResponse, TIME_ORDERED_DEAD_MAX } from '@sluice/contracts'
 import { isLastDelivery } from '@sluice/domain'
 import { systemClock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { type Pass, tooLate } from '../consume/pass.js'
 import type { LeasedMessage } from '../leases/leased-message.js'
 import { rangesOf } from '../leases/offset-ranges.js'
+import { contend } from './contention.js'
 import { LeasedMessages } from './leased-messages.js'
 import type { Mode, ModeParts } from './mode.js'
 import { ReorderingWindow } from './reordering-window.js'
@@ -19,8 +20,6 @@ const SUSPECT_MS = 200
 const SKEW_MS = 100
 /** The approximate size of a message's JSON fields, without its content. */
 const OVERHEAD_BYTES = 100
-/** Dead letters per pass. */
-const DEAD_MAX = 100
 /** While messages are held, the partitions are queried at least this often, because a redelivery may be due. */
 const HELD_MS_MAX = 1000
 
@@ -34,7 +33,12 @@ export const timeOrdered: Mode = async (parts, pass) => {
   const merge = new Merge(parts, pass, messages)
   await pass.visitAll(async (partitions) => {
     // If other workers leased all the chosen messages first, there may be more after them.
-    while ((await merge.takeNext(partitions)) === 'taken' && pass.failure === undefined && !pass.isOver);
+    const take = async (): Promise<boolean> =>
+      (await merge.takeNext(partitions)) === 'done' || pass.failure !== undefined
+    await contend(pass.request.consumer.id, take, async () => {
+      while (!pass.isOver) if (await take()) return
+      if (pass.timeLeftMs <= 0) pass.stop(tooLate(partitions[0]!))
+    })
   })
   const delivery = messages.finish()
   const heldMs = merge.waitMs
@@ -82,14 +86,14 @@ class Merge {
     const skipping = partitions.filter((_partition, i) => responses[i]?.hasSkipped === true)
     if (chosen.length === 0 && skipping.length === 0) return 'done'
     const { live, count } = await this.#lease(chosen, skipping, newest)
-    for (const { partition, offset, time } of chosen) {
+    await this.#pass.addAll(chosen, ({ partition, offset, time }) => {
       // Another worker may have leased it meanwhile.
       const message = live.get(`${partition.groupId}/${offset}`)
-      if (message === undefined) continue
+      if (message === undefined) return
       if (time < newest) this.#parts.counts.lateMessages++
       this.#messages.add(message, time < newest ? ',"late":true' : '')
       newest = Math.max(newest, time)
-    }
+    })
     return count === 0 && this.#pass.skipped.size === 0 ? 'taken' : 'done'
   }
 
@@ -126,7 +130,7 @@ class Merge {
     let deadCount = 0
     let { bytesLeft } = this.#pass
     const { hasOthers = false } = this.#pass.request
-    while (liveCount < this.#pass.room && deadCount < DEAD_MAX && bytesLeft > 0) {
+    while (liveCount < this.#pass.room && deadCount < TIME_ORDERED_DEAD_MAX && bytesLeft > 0) {
       const next = window.next()
       if (next === undefined) break
       const { deliveries, size } = next
@@ -185,7 +189,7 @@ class Merge {
         pass.within(pass.timeLeftMs),
       )
       count += response.parts.length
-      for (const message of this.#messages.receive(partition, response).live)
+      for (const message of (await this.#messages.receive(partition, response)).live)
         live.set(`${partition.groupId}/${message.record.offset}`, message)
     }
     await Promise.all(

@@ -1,0 +1,24 @@
+import { noteActivity, processLocal, TurnBudget } from '@sluice/foundation'
+
+/** A page up to this size is decoded and encoded at once. */
+export const SLICE_BYTES = 128 * 1024
+
+const budget = processLocal(() => new TurnBudget(SLICE_BYTES))
+
+/** Resolves when a large page may process its next slice. The large pages of a process take turns. */
+export async function nextSlice(): Promise<void> {
+  await budget().spend(SLICE_BYTES)
+  noteActivity('a large page of messages')
+}
+
+/** @param steps yields the number of bytes that it has decoded */
+export async function decodeInSlices<Result>(steps: Iterator<number, Result>): Promise<Result> {
+  for (let sizeBytes = 0; ;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+    sizeBytes += step.value
+    if (sizeBytes < SLICE_BYTES) continue
+    sizeBytes = 0
+    await nextSlice()
+  }
+}

@@ -35,6 +35,8 @@ export interface Observation {
   readonly processes: readonly (ProbeReport & { readonly name: string })[]
   readonly restartCount: number
   readonly leaderChangeCount: number
+  /** The causes for which brokers have given up their leaderships, such as `disk`. */
+  readonly impairments: readonly string[]
   readonly managerDownCount: number
   /** Entries in the Raft logs of the metadata and of all partitions but the bystander's. */
   readonly entryCount: number
@@ -53,6 +55,7 @@ interface BrokerStatus {
 }
 
 const BYSTANDER_TOPIC = 'bystander'
+const IMPAIRED = /^\{.*this broker is impaired.*$/gm
 const METADATA = 'metadata'
 /** Makes the background tasks act on a case's data within seconds. */
 const SETTINGS = {
@@ -79,7 +82,13 @@ export class ProbedCluster {
   readonly #key: string
   readonly #directory: string
   #bystander: Worker | undefined
-  #last = { atMs: 0, pids: new Set<number>(), groups: new Map<string, RaftGroup>(), managerDownCount: 0 }
+  #last = {
+    atMs: 0,
+    pids: new Set<number>(),
+    groups: new Map<string, RaftGroup>(),
+    managerDownCount: 0,
+    impaired: new Set<string>(),
+  }
 
   private constructor(local: LocalCluster, key: string, directory: string) {
     this.local = local
@@ -179,10 +188,13 @@ export class ProbedCluster {
     const managerDownCount = this.local
       .logOf(this.local.process('load-balancer'))
       .split('a manager is down').length
+    const impaired = services.flatMap((one) =>
+      one.kind === 'broker' ? (this.local.logOf(one).match(IMPAIRED) ?? []) : [],
+    )
     // The status requests do not count for the next case.
     await Promise.all(services.filter(({ kind }) => kind === 'broker').map((one) => this.#reportOf(one)))
     const pids = new Set(services.map(({ pid }) => pid))
-    this.#last = { atMs: performance.now(), pids, groups, managerDownCount }
+    this.#last = { atMs: performance.now(), pids, groups, managerDownCount, impaired: new Set(impaired) }
     return {
       durationMs,
       processes: reports.flat(),
@@ -190,6 +202,9 @@ export class ProbedCluster {
       leaderChangeCount: [...last.groups].filter(
         ([name, { term }]) => (groups.get(name)?.term ?? term) !== term,
       ).length,
+      impairments: impaired
+        .filter((line) => !last.impaired.has(line))
+        .map((line) => (JSON.parse(line) as { impairment: string }).impairment),
       managerDownCount: managerDownCount - last.managerDownCount,
       entryCount: [...groups]
         .filter(([name]) => !name.startsWith(BYSTANDER_TOPIC))

@@ -28,7 +28,13 @@ export function faultsOf(one: Measurement): string[] {
     ...counted(one.managerDownCount, 'managers declared down'),
     ...(one.isDisruptive
       ? []
-      : [...counted(one.leaderChangeCount, 'leader changes'), ...counted(one.restartCount, 'crashes')]),
+      : [
+          ...counted(
+            one.leaderChangeCount,
+            `leader changes${one.impairments.map((cause) => ` (impaired: ${cause})`).join('')}`,
+          ),
+          ...counted(one.restartCount, 'crashes'),
+        ]),
   ]
 }
 

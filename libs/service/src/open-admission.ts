@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { BrokerError, type Component } from '@sluice/domain'
-import { Admission, type AdmissionLimits, type DropReason } from '@sluice/foundation'
+import { Admission, type AdmissionLimits, type DropReason, Task } from '@sluice/foundation'
 import type { Metrics } from './metrics/metrics.js'
 
 /**
@@ -31,6 +31,9 @@ export const ADMISSION_LIMITS = {
     waitMsMax: 5000,
   },
 } as const satisfies Record<string, AdmissionLimits>
+
+/** A slice measures only the synchronous part of a cleanup, so their number is limited too. */
+const CLEANUP_STEPS = 128
 
 /** The error of a request that was dropped. It is not logged, because that would add to the overload. */
 export class DroppedRequest extends BrokerError {}
@@ -68,11 +71,22 @@ export function openAdmission(component: Component, limits: AdmissionLimits, met
 /** Returns a signal that aborts if the client disconnects before it has received the response. */
 export function abandonmentOf(response: ServerResponse): AbortSignal {
   const controller = new AbortController()
-  const abort = (): void => {
-    if (!response.writableFinished)
-      controller.abort(new DroppedRequest('TIMEOUT', 'the client has disconnected', { outcome: 'unknown' }))
-  }
-  if (response.destroyed) abort()
-  else response.once('close', abort)
+  const abort = (): void => controller.abort(clientDisconnected())
+  if (!response.destroyed)
+    response.once('close', () => {
+      if (!response.writableFinished) cleanUpInTurn(abort)
+    })
+  else if (!response.writableFinished) abort()
   return controller.signal
+}
+
+export function clientDisconnected(): DroppedRequest {
+  return new DroppedRequest('TIMEOUT', 'the client has disconnected', { outcome: 'unknown' })
+}
+
+/** Ends the work for a client that has disconnected. A thousand can do so at once, so this runs in slices. */
+export function cleanUpInTurn(cleanUp: () => void): void {
+  const task = new Task('cleanup after disconnects')
+  if (task.isDue(CLEANUP_STEPS)) void task.yield().then(cleanUp)
+  else cleanUp()
 }

@@ -1,7 +1,7 @@
 import { type Operation, OPERATIONS, type ResponseBody, withClientSpelling } from '@sluice/contracts'
 import { type Admission, exactJson, Task } from '@sluice/foundation'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { abandonmentOf } from './open-admission.js'
+import { abandonmentOf, clientDisconnected } from './open-admission.js'
 
 /**
  * The documented response without `status`, or one that is already encoded as JSON. A stream's handler writes the
@@ -75,7 +75,11 @@ export function serve<Request, Response extends Operation['response']>(
       },
       isParked: () => isLongPoll === true && waitMs > 0,
     }
-    return limits.admission.run(applicant, () => respond(parsed, http, reply, applicant.owner))
+    return limits.admission.run(applicant, () => {
+      // Its signal aborts only in a later slice.
+      if (reply.raw.destroyed) throw clientDisconnected()
+      return respond(parsed, http, reply, applicant.owner)
+    })
   }
   app.route({
     method,

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { CONNECTION } from '@sluice/contracts'
-import { arrivalsSeen, type Clock } from '@sluice/foundation'
+import { arrivalsSeen, type Clock, TurnBudget } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
-import { type RequestCounts, type Tracing } from '@sluice/service'
+import { cleanUpInTurn, type RequestCounts, type Tracing } from '@sluice/service'
 import { type Reply, withChallenges } from '../managers/response.js'
 import type { ResponseEncoding } from './response-encoding.js'
 import { ForwardedRequest, type RequestDone } from './forwarded-request.js'
@@ -40,6 +40,7 @@ export interface ForwarderLimits {
 }
 
 export class Forwarder {
+  readonly #starts = new TurnBudget(HTTP_STARTS_PER_TURN)
   readonly #limits: ForwarderLimits
   readonly #clock: Clock
   readonly #open: OpenRequests
@@ -143,12 +144,16 @@ export class Forwarder {
         respondWithFailure(exchange, error)
       },
     )
-    response.on('close', () => {
+    const end = (): void => {
       this.#open.delete(forwarded)
       forwarded.cancel()
       onEnd?.()
-      const seconds = (this.#clock.monotonic() - startedMs) / 1000
+    }
+    response.on('close', () => {
       const isSent = response.writableFinished
+      if (isSent || rule.isCommonPath) end()
+      else cleanUpInTurn(end)
+      const seconds = (this.#clock.monotonic() - startedMs) / 1000
       if (isSent) counts.responded(response.statusCode, seconds)
       else counts.abandoned.observe(seconds)
       step?.end(isSent ? response.statusCode : undefined)
@@ -157,7 +162,8 @@ export class Forwarder {
     // Do not fetch messages for a client that has disconnected: it may already have retried on another connection.
     if (rule.waits)
       void arrivalsSeen().then(() => (hasLeft(exchange) ? forwarded.cancel() : forwarded.start()))
-    else forwarded.start()
+    else if (rule.relayed || !rule.isCommonPath) forwarded.start()
+    else this.#startInTurn(forwarded)
   }
 
   /**
@@ -202,6 +208,13 @@ export class Forwarder {
     this.#open.delete(forwarded)
   }
 
+  /** Each request in flight over HTTP needs a connection to a manager, which is expensive to open. */
+  #startInTurn(forwarded: ForwardedRequest): void {
+    const waiting = this.#starts.spend(1)
+    if (waiting === undefined) forwarded.start()
+    else void waiting.then(() => forwarded.start())
+  }
+
   #passOn(reply: Reply, exchange: Exchange): void {
     const { request, response, id } = exchange
     const receipt = reply.receipt ?? NO_RECEIPT
@@ -226,6 +239,7 @@ export class Forwarder {
 
 const NO_RECEIPT = new Uint8Array(0)
 const JOINED_BYTES_MAX = 2048
+const HTTP_STARTS_PER_TURN = 64
 
 export function asksToWait({ waits }: RouteRule, { request, body }: Exchange): boolean {
   return waits && (request.url?.includes('wait_ms') === true || body?.includes('wait_ms') === true)

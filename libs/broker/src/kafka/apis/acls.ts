@@ -37,14 +37,14 @@ const ACLS_MAX = 20_000
 
 /** Returns the handler that shows the scopes of access keys as ACLs. */
 export function aclHandler({ source, topics, clock }: KafkaParts, control: AccessControl): Handler {
-  return handle(DESCRIBE_ACLS, (filter, { access, tenant }) =>
+  return handle(DESCRIBE_ACLS, (filter, { access, tenant, signal }) =>
     attempt(async () => {
       if (!access.mayView)
         throw new KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, 'This request needs the scope view.')
       if (!control.isOn)
         throw new KafkaError(ErrorCode.SECURITY_DISABLED, 'This cluster has no access control.')
       await topics.refresh()
-      const task = new Task('Kafka ACLs', { owner: tenant })
+      const task = new Task('Kafka ACLs', { owner: tenant, signal })
       if (task.isDue()) await task.yield()
       const now = clock.now()
       const keys = source.state.accessKeys().filter(({ expiresAt = Infinity }) => expiresAt > now)

@@ -20,8 +20,8 @@ const PRODUCERS_MAX = 100_000
 
 /** Leadership is not confirmed, because a tool that looks for hanging transactions would wake every idle Raft group. */
 export function producersHandler({ topics }: KafkaParts): Handler {
-  return handle(DESCRIBE_PRODUCERS, async (request, { access, tenant }) => {
-    const task = new Task('Kafka producers', { owner: tenant })
+  return handle(DESCRIBE_PRODUCERS, async (request, { access, tenant, signal }) => {
+    const task = new Task('Kafka producers', { owner: tenant, signal })
     const find = topicLookup(topics, access, access.mayView ? 'describe' : 'consume')
     let producerCount = 0
     const describe = async (

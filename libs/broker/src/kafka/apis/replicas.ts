@@ -17,7 +17,7 @@ const REUSE_FACTOR = 10
 export function replicaHandlers(parts: KafkaParts, directories: DiskDirectories): readonly Handler[] {
   const measure = sharedSizes(parts)
   return [
-    handle(DESCRIBE_LOG_DIRS, async (request, { access, tenant }) => {
+    handle(DESCRIBE_LOG_DIRS, async (request, { access, tenant, signal }) => {
       if (!access.mayView) return DENIED
       const wanted = request.topics?.map(({ topic, partitions }) => ({
         name: topic,
@@ -25,7 +25,7 @@ export function replicaHandlers(parts: KafkaParts, directories: DiskDirectories)
       }))
       const result = await attempt(async () => {
         const [sizes, { totalBytes, freeBytes }] = await Promise.all([measure(), fullestDisk(directories)])
-        await new Task('Kafka log directories', { owner: tenant }).yield()
+        await new Task('Kafka log directories', { owner: tenant, signal }).yield()
         const topics = describePartitions(
           parts,
           wanted ?? null,

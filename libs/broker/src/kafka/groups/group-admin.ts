@@ -51,22 +51,22 @@ const SLUICE_GROUP: GroupDescription = {
 }
 
 export function groupAdminHandlers(groupParts: GroupParts): Handler[] {
-  const partsOf = (tenant: string): Parts => {
-    const task = new Task('Kafka groups', { owner: tenant })
+  const partsOf = (tenant: string, signal: AbortSignal): Parts => {
+    const task = new Task('Kafka groups', { owner: tenant, signal })
     return { ...groupParts, task, batch: new GroupBatch(groupParts.coordinators, task) }
   }
   return [
-    handle(DESCRIBE_GROUPS, async (request, { access, tenant }) => ({
-      groups: await describe(partsOf(tenant), access, request),
+    handle(DESCRIBE_GROUPS, async (request, { access, tenant, signal }) => ({
+      groups: await describe(partsOf(tenant, signal), access, request),
     })),
-    handle(CONSUMER_GROUP_DESCRIBE, async (request, { access, tenant }) => ({
-      groups: await describeConsumers(partsOf(tenant), access, request),
+    handle(CONSUMER_GROUP_DESCRIBE, async (request, { access, tenant, signal }) => ({
+      groups: await describeConsumers(partsOf(tenant, signal), access, request),
     })),
-    handle(LIST_GROUPS, (request, { access, tenant }) =>
-      attemptGroup(async () => ({ groups: await list(partsOf(tenant), access, request) })),
+    handle(LIST_GROUPS, (request, { access, tenant, signal }) =>
+      attemptGroup(async () => ({ groups: await list(partsOf(tenant, signal), access, request) })),
     ),
-    handle(DELETE_GROUPS, async ({ groupsNames }, { access, tenant }) => ({
-      results: await remove(partsOf(tenant), access, groupsNames),
+    handle(DELETE_GROUPS, async ({ groupsNames }, { access, tenant, signal }) => ({
+      results: await remove(partsOf(tenant, signal), access, groupsNames),
     })),
   ]
 }

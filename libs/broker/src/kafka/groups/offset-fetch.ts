@@ -47,9 +47,9 @@ const GROUP_BYTES = 1024
 const POSITION_BYTES = 2048
 
 export function offsetFetch(parts: GroupParts): Handler {
-  return handle(OFFSET_FETCH, async (request, { access, version, tenant }) => {
+  return handle(OFFSET_FETCH, async (request, { access, version, tenant, signal }) => {
     const unstableCode = unstableCodeOf(request.requireStable, version, parts.memberConnections.has(access))
-    const task = new Task('Kafka offset fetch', { owner: tenant })
+    const task = new Task('Kafka offset fetch', { owner: tenant, signal })
     const shared = { task, access, unstableCode, spentBytes: 0 }
     if (version < BATCHED_VERSION)
       return fetchGroup(parts, shared, toQueries([{ ...request, memberId: null, memberEpoch: -1 }])[0]!)

@@ -36,16 +36,16 @@ const LIST_BYTES_MAX = 32 * 1024 * 1024
 const LISTED_BYTES = 64
 
 export function transactionAdminHandlers(groupParts: GroupParts): Handler[] {
-  const partsOf = (tenant: string): Parts => ({
+  const partsOf = (tenant: string, signal: AbortSignal): Parts => ({
     ...groupParts,
-    task: new Task('Kafka transactions', { owner: tenant }),
+    task: new Task('Kafka transactions', { owner: tenant, signal }),
   })
   return [
-    handle(LIST_TRANSACTIONS, (request, { access, tenant }) =>
-      attemptGroup(() => list(partsOf(tenant), access, request)),
+    handle(LIST_TRANSACTIONS, (request, { access, tenant, signal }) =>
+      attemptGroup(() => list(partsOf(tenant, signal), access, request)),
     ),
-    handle(DESCRIBE_TRANSACTIONS, async ({ transactionalIds }, { access, tenant }) => ({
-      transactionStates: await describe(partsOf(tenant), access, [...new Set(transactionalIds)]),
+    handle(DESCRIBE_TRANSACTIONS, async ({ transactionalIds }, { access, tenant, signal }) => ({
+      transactionStates: await describe(partsOf(tenant, signal), access, [...new Set(transactionalIds)]),
     })),
   ]
 }

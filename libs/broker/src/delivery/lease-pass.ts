@@ -1,6 +1,6 @@
 import type { LeaseResponse, LeaseRequest } from '@sluice/contracts'
 import { BrokerError, isAbortedGap, RECORDS_BYTES_MAX } from '@sluice/domain'
-import { invariant } from '@sluice/foundation'
+import { invariant, processLocal, TurnBudget } from '@sluice/foundation'
 import { type Available, type ConsumerLeases, isDead } from '@sluice/partition'
 import { undecidedIn } from './batch-deadlines.js'
 import type { ConsumerFilters } from './consumer-filters.js'
@@ -43,6 +43,8 @@ const DEAD_MAX = 100
 const EXPIRED_MAX = 1000
 /** How often one request skips messages whose last attempt must run alone, or whose expiry is undecided. */
 const DEFERRED_MAX = 1000
+/** Counts the requests that continue in one turn of the event loop. A thousand can wait for the same page or commit. */
+const resumptions = processLocal(() => new TurnBudget(64))
 
 interface Run {
   readonly to: number
@@ -137,6 +139,8 @@ export class LeasePass {
         next = step(this.#leader.projection.leases(consumerId, now), now)
         if (typeof next === 'string') continue
         next = await next
+        const resuming = next === 'continue' ? resumptions().spend(1) : undefined
+        if (resuming !== undefined) await resuming
         this.#checkNotOvertaken()
       }
     } finally {

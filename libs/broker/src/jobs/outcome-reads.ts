@@ -216,6 +216,7 @@ export class OutcomeReads {
     const { appliedIndex, position, outcomes, to } = await (this.#task === undefined
       ? outcomeMemory.store.read(query)
       : sharedRead(this.#leader, query, this.#task))
+    if (this.#task?.isDue(outcomes.length) === true) await this.#task.yield()
     this.#loaded =
       position === undefined || isRestoring(appliedIndex)
         ? undefined

@@ -60,11 +60,22 @@ export function http(
 
 export function countOf(response: unknown, evidence: Evidence): number {
   const [path, expected] = evidence.split('=') as [string, string?]
-  const value = path.split('.').reduce((parent, name) => (parent as Fields | undefined)?.[name], response)
+  // A star sums the evidence over a list.
+  const [list, each] = evidence.split('.*.') as [string, string?]
+  if (each !== undefined)
+    return ((valueAt(response, list) ?? []) as unknown[]).reduce<number>(
+      (sum, item) => sum + countOf(item, each),
+      0,
+    )
+  const value = valueAt(response, path)
   if (expected !== undefined) return Number(String(value) === expected)
   if (Array.isArray(value)) return value.length
   if (typeof value === 'number') return /(_id|Id|offset|_at)$/.test(path) ? 1 : value
   return Number(Boolean(value))
+}
+
+function valueAt(response: unknown, path: string): unknown {
+  return path.split('.').reduce((parent, name) => (parent as Fields | undefined)?.[name], response)
 }
 
 export const ALL = { total: ({ count }: Data) => count }

@@ -102,8 +102,8 @@ function fetch(mode: string, fixture: KafkaFixture, limits?: CaseLimits): StallC
       { topic, partitions: partitions.map((partition) => ({ partition, partitionMaxBytes: 2 ** 20 })) },
     ],
   })
-  // Byte 16 of a batch is its format version.
-  return kafka(K.FETCH, mode, fixture, requestOf, 'responses.0.partitions.0.records.0.16=2', limits)
+  // Byte 16 of a batch is its format version. While memory is tight, a response omits some partitions.
+  return kafka(K.FETCH, mode, fixture, requestOf, 'responses.0.partitions.*.records.0.16=2', limits)
 }
 
 function listOffsets(mode: string, fixture: KafkaFixture, timestamp: number): StallCase {

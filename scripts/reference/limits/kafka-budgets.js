@@ -1,7 +1,7 @@
 /** The section of the limits reference about Kafka's requests and connections, with the numbers of the built code. */
 import { readFileSync } from 'node:fs'
 import { REQUEST_COST } from '../../../libs/broker/dist/kafka/apis/produce-budget.js'
-import { DRAIN_MS_MAX } from '../../../libs/broker/dist/kafka/forwarding/drain-producers.js'
+import { DRAIN_MS_MAX, STALLED_MS } from '../../../libs/broker/dist/kafka/forwarding/drain-producers.js'
 import { LEADER_WAIT_MS } from '../../../libs/broker/dist/kafka/forwarding/forward-times.js'
 import { ATTEMPTS_IN_FLIGHT_MAX } from '../../../libs/broker/dist/kafka/forwarding/forwarder.js'
 import { PATTERN_LIMITS } from '../../../libs/broker/dist/kafka/groups/topic-patterns.js'
@@ -142,7 +142,11 @@ const CONNECTIONS = [
     'The batch gets `NOT_LEADER_OR_FOLLOWER`.',
   ],
   ['Forwarded requests in flight', count(ATTEMPTS_IN_FLIGHT_MAX), 'Further batches wait, as for a leader.'],
-  ['Wait of a stopping broker for its producers', time(DRAIN_MS_MAX), 'The broker closes their connections.'],
+  [
+    'Wait of a stopping broker for its producers',
+    `${time(STALLED_MS)}, or ${time(DRAIN_MS_MAX)} while a KafkaJS backlog arrives`,
+    'The broker closes their connections.',
+  ],
   [
     'Authentication of a connection',
     `${time(LOGIN_LIMITS.timeoutMs)}, and ${LOGIN_LIMITS.requestsMax} requests of ${size(LOGIN_BYTES_MAX)}`,

@@ -24,9 +24,9 @@ const REDIRECT_MS = 1000
 /** Leaves time within the hold for the producers to notice. */
 const BUSY_MS_MAX = HOLD_MS_MAX - 500
 /** The drain ends when no batch has been forwarded for this long. It includes the requests that crossed the end of their connection. */
-const STALLED_MS = 5000
+export const STALLED_MS = 5000
 /** Ends the drain of a producer that ignores redirects. Compose and Helm allow a broker five minutes to stop. */
-const DRAIN_MS_MAX = 240_000
+export const DRAIN_MS_MAX = 240_000
 
 /**
  * Disconnects the producers of a stopping broker between two of their requests. KafkaJS can lose a request that fails in

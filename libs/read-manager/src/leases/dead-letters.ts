@@ -1,5 +1,5 @@
 import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import type { Settlement } from '@sluice/contracts'
+import type { HeldRange, Settlement } from '@sluice/contracts'
 import { BrokerError, GROUP_SETTINGS, hasFeature, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
@@ -82,13 +82,12 @@ export class DeadLetters {
       const { groupId, name } = letter.partition
       const { offset } = letter.record
       const facts = { consumerId, partition: name, offset, count: batch.length, requestId }
-      const messages = rangesOf(batch.map(({ record }) => record.offset)).map((range) => ({
-        requestId,
-        ...range,
-      }))
+      const heldOf = (some: readonly LeasedMessage[]): readonly HeldRange[] =>
+        rangesOf(some.map(({ record }) => record.offset)).map((range) => ({ requestId, ...range }))
+      const messages = heldOf(batch)
       const parks = consumer.leases!.parksDead === true && batch !== expired
-      const settle = (settlement: Settlement): ReturnType<LeaseClient['settle']> =>
-        leaseClient.settle(groupId, { consumerId, settlement, messages }, { timeoutMs })
+      const settle = (settlement: Settlement, held = messages): ReturnType<LeaseClient['settle']> =>
+        leaseClient.settle(groupId, { consumerId, settlement, messages: held }, { timeoutMs })
       const finish = async (stored: Promise<TopicName>): Promise<void> => {
         try {
           const topic = await stored
@@ -103,7 +102,14 @@ export class DeadLetters {
             'could not move a message to the dead-letter topic; it will be retried',
           )
           // If this fails too, the move is retried when the lease expires.
-          await settle({ kind: 'nack', afterMs: RETRY_MS, error: letter.part.error }).catch(() => undefined)
+          await Promise.allSettled(
+            Array.from(new Set(batch.map(({ part }) => part.error)), (text) =>
+              settle(
+                { kind: 'nack', afterMs: RETRY_MS, error: text },
+                heldOf(batch.filter(({ part }) => part.error === text)),
+              ),
+            ),
+          )
           // The job would otherwise hold its unique key for as long as the dead-letter topic is unavailable.
           if (batch !== expired && hasFeature(metadata.state.settings.featureLevel, 'earlyFailures'))
             await leaseClient
@@ -124,17 +130,13 @@ export class DeadLetters {
     await Promise.all(settling)
   }
 
-  /** A batch has one error, which a failed move stores again. Older versions expect a batch for each failed message. */
+  /** Older versions expect a batch for each failed message. */
   #batchesOf(failed: readonly LeasedMessage[]): readonly (readonly LeasedMessage[])[] {
-    const mayShare = hasFeature(this.#parts.metadata.state.settings.featureLevel, 'failureBatches')
-    const batches: LeasedMessage[][] = []
-    for (const letter of failed) {
-      const last = batches.at(-1)
-      if (mayShare && last?.[0]!.part.error === letter.part.error && last.length < BATCH_LETTERS_MAX)
-        last.push(letter)
-      else batches.push([letter])
-    }
-    return batches
+    const { featureLevel } = this.#parts.metadata.state.settings
+    const size = hasFeature(featureLevel, 'failureBatches') ? BATCH_LETTERS_MAX : 1
+    return Array.from({ length: Math.ceil(failed.length / size) }, (_, i) =>
+      failed.slice(i * size, (i + 1) * size),
+    )
   }
 
   #warnOfNoBackoff({ id, topic, groupName, leases }: ConsumerInfo, letters: readonly LeasedMessage[]): void {

@@ -47,6 +47,19 @@ async function listed(topic: string, options: JobListOptions): Promise<readonly 
   return jobs
 }
 
+test('a loop that postpones each listed job meets it once', async () => {
+  const topic = 'postponed'
+  await echo(topic)
+  const values = Array.from({ length: 150 }, (_, i) => String(i))
+  await Promise.all(values.map((value, i) => add(topic, value, i % 2 === 0 ? {} : { scheduleId: value })))
+  let count = 0
+  for await (const job of sluice.jobs(topic, { state: 'delayed', limit: 200 })) {
+    await sluice.job(job).reschedule({ delayMs: 2 * DAY_MS })
+    count++
+  }
+  expect(count).toBe(values.length)
+})
+
 test('each delayed job has its own result, whether or not it shares a ticket, also after a restart', async () => {
   await echo('many')
   const values = Array.from({ length: 150 }, (_, n) => String(n))

@@ -8,6 +8,8 @@ import type { JobRequests } from './job-requests.js'
 import { type JobStatus, statusOf } from './job-status.js'
 
 const PAGE_JOBS = 100
+/** The ids that one iteration remembers. They take about 100 MB. */
+const SEEN_MAX = 1_000_000
 const CRITERIA = ['filter', 'dedupKey', 'text'] as const
 
 const SELECTION_CHECKS = {
@@ -59,6 +61,8 @@ export async function* listJobs(
   requestOptions: () => RequestOptions,
 ): AsyncGenerator<JobStatus, void, undefined> {
   const fields = { state, key, filter: filter && JSON.stringify(filter), dedup_key: dedupKey, text, order }
+  // Delayed jobs are listed by due time, so a loop that postpones them would otherwise never end.
+  const delayedIds = new Set<string>()
   let after: string | undefined
   for (let left = limit; left > 0;) {
     signal?.throwIfAborted()
@@ -70,11 +74,16 @@ export async function* listJobs(
       .catch(explainOldCluster)
     for (const job of page.jobs) {
       signal?.throwIfAborted()
-      yield statusOf(job)
+      const status = statusOf(job)
+      if (status.state === 'delayed') {
+        if (delayedIds.has(status.id)) continue
+        if (delayedIds.size < SEEN_MAX) delayedIds.add(status.id)
+      }
+      left--
+      yield status
     }
     if (page.next === undefined) return
     after = page.next
-    left -= page.jobs.length
   }
 }
 

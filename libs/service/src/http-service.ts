@@ -14,7 +14,6 @@ import { fail, failConnection, type LoggedIds, loggedIds, toFailure } from './ht
 import { parseJsonBody } from './json-body.js'
 import type { Metrics } from './metrics/metrics.js'
 import { serveMetrics } from './metrics/serve-metrics.js'
-import { DroppedRequest } from './open-admission.js'
 import type { Tracing } from './tracing/tracing.js'
 
 export interface HttpServiceOptions {
@@ -82,10 +81,10 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
   parseBodies(app)
   app.setErrorHandler((error, request, reply) => {
     const bodyLimitBytes = request.routeOptions.bodyLimit
+    // The client has disconnected, so the error is neither logged nor counted as a failure.
+    if (error instanceof BrokerError && reply.raw.destroyed) return fail(error, request, reply, component)
     const failure = toFailure(error, idsOf(request), { component, logger, bodyLimitBytes })
-    const isAbandoned = failure instanceof DroppedRequest && reply.raw.destroyed
-    if (!isAbandoned)
-      options.metrics.requests.of(request.method, request.routeOptions.url).failedWith(failure.code)
+    options.metrics.requests.of(request.method, request.routeOptions.url).failedWith(failure.code)
     return fail(failure, request, reply, component)
   })
   rejectUnknownRoutes(app, component)

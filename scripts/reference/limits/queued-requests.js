@@ -12,7 +12,7 @@ Publishing, consuming, acks, lease extensions and health checks never wait in th
 operation, access key and topic, or in a broker its operation and partition. Access keys take turns, and so do their lanes. A long poll does not count
 as running. A request leaves the queue when its client disconnects. \`sluice_queued_requests\` and \`sluice_dropped_requests_total\` show the use.
 
-A write manager prepares a large publish in slices, and the later publishes to its topic wait for it. Beyond ${count(WAITING_MAX)} waiting messages, a
+A write manager prepares a large publish in slices, and queues the other publishes to its topic meanwhile. Beyond ${count(WAITING_MAX)} waiting messages, a
 publish that would wait fails with \`OVERLOADED\`, and has no effect.
 
 | what | load balancer | manager | broker | beyond the limit |

@@ -1,5 +1,5 @@
 import type { LeaseClient, MetadataFollower, PartitionClient } from '@sluice/broker-client'
-import type { HeldRange, Settlement } from '@sluice/contracts'
+import type { Settlement, SettleRequest } from '@sluice/contracts'
 import { BrokerError, GROUP_SETTINGS, hasFeature, type TopicName } from '@sluice/domain'
 import { type Clock, endedWithin, messageOf } from '@sluice/foundation'
 import type { ConsumerInfo, TopicInfo } from '@sluice/metadata'
@@ -82,7 +82,7 @@ export class DeadLetters {
       const { groupId, name } = letter.partition
       const { offset } = letter.record
       const facts = { consumerId, partition: name, offset, count: batch.length, requestId }
-      const heldOf = (some: readonly LeasedMessage[]): readonly HeldRange[] =>
+      const heldOf = (some: readonly LeasedMessage[]): SettleRequest['messages'] =>
         rangesOf(some.map(({ record }) => record.offset)).map((range) => ({ requestId, ...range }))
       const messages = heldOf(batch)
       const parks = consumer.leases!.parksDead === true && batch !== expired

@@ -3,6 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import { type Clock, endedWithin } from '@sluice/foundation'
 import type { Caller } from '../consume/caller.js'
 import type { LongPoll } from '../consume/long-poll.js'
+import { DelayedChecks } from './delayed-checks.js'
 import { applyCancellations, applyFilter, type DelayedJobsParts } from './delayed-jobs.js'
 import { inheritedStatus } from './inherited-status.js'
 import type { LocatedJob, StoredJob } from './job-directory.js'
@@ -33,9 +34,11 @@ const STRAGGLER_MS = 250
 /** Reads the status of jobs, and waits for it to change. */
 export class JobStatuses {
   readonly #parts: JobStatusesParts
+  readonly #delayed: DelayedChecks
 
   constructor(parts: JobStatusesParts) {
     this.#parts = parts
+    this.#delayed = new DelayedChecks(parts.clock, parts.longPoll)
   }
 
   /** Waits for a version other than the given one, or without one, for a final state. */
@@ -63,7 +66,7 @@ export class JobStatuses {
   }
 
   async #watch(request: WatchJobsRequest, leftMs: TimeLeft): Promise<Changes> {
-    const { jobDirectory, polls, longPoll } = this.#parts
+    const { jobDirectory, polls } = this.#parts
     const { topic, group, jobs } = request
     // A version shows that the group has existed, so a missing group was deleted.
     const hadGroup = jobs.some(({ version }) => version !== undefined)
@@ -80,7 +83,11 @@ export class JobStatuses {
         unstored.length === 0 && !polls.isFull && jobs.every(({ version }) => version !== undefined)
       changes.push(...(await this.#storedChanges(request, owners, located, canPoll ? leftMs() : 0)))
       if (changes.length > 0 || leftMs() <= 0) return changes
-      if (!canPoll) await longPoll.pause(Math.min(checkMs, leftMs()))
+      if (canPoll) continue
+      const dueTimes = located.flatMap((job) => (job.kind === 'delayed' ? job.deliverAt : []))
+      await this.#delayed.pause(topic, dueTimes, checkMs, leftMs)
+      // The client's next request checks them again.
+      if (dueTimes.length > 1 && leftMs() <= 0) return []
     }
   }
 

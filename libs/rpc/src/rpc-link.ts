@@ -1,7 +1,15 @@
 import http from 'node:http'
 import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
-import { backoffMs, type ByteParts, type Random, sizeOfParts, systemClock, toError } from '@sluice/foundation'
+import {
+  backoffMs,
+  type ByteParts,
+  onAbort,
+  type Random,
+  sizeOfParts,
+  systemClock,
+  toError,
+} from '@sluice/foundation'
 import { Connection } from './connection.js'
 import { CallerProof } from './caller-proof.js'
 import { ABANDON_METHOD, EMPTY, type Frame, FrameKind, frameSizeBytes, payloadBytesMax } from './frame.js'
@@ -148,12 +156,11 @@ export class RpcLink {
   }
 
   async #untilAborted(id: number, response: Promise<Uint8Array>, signal: AbortSignal): Promise<Uint8Array> {
-    const onAbort = (): void => this.#pending.abandon(id, toError(signal.reason))
-    signal.addEventListener('abort', onAbort, { once: true })
+    const stopListening = onAbort(signal, () => this.#pending.abandon(id, toError(signal.reason)))
     try {
       return await response
     } finally {
-      signal.removeEventListener('abort', onAbort)
+      stopListening()
     }
   }
 

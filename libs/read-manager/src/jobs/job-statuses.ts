@@ -84,7 +84,10 @@ export class JobStatuses {
       changes.push(...(await this.#storedChanges(request, owners, located, canPoll ? leftMs() : 0)))
       if (changes.length > 0 || leftMs() <= 0) return changes
       if (canPoll) continue
-      const dueTimes = located.flatMap((job) => (job.kind === 'delayed' ? job.deliverAt : []))
+      // A stored job can finish at any time, so its request is not slowed down.
+      const dueTimes = located.some(({ kind }) => kind === 'stored')
+        ? []
+        : located.flatMap((job) => (job.kind === 'delayed' ? job.deliverAt : []))
       await this.#delayed.pause(topic, dueTimes, checkMs, leftMs)
       // The client's next request checks them again.
       if (dueTimes.length > 1 && leftMs() <= 0) return []

@@ -7,6 +7,7 @@ import os from 'node:os'
 import path from 'node:path'
 import { json } from 'node:stream/consumers'
 import { Worker } from 'node:worker_threads'
+import { Sluice } from '@sluice/client'
 import { type ClusterProcess, LocalCluster, until } from '@sluice/e2e'
 import { type Closers, delay, quantile } from '@sluice/foundation'
 import { inParallel } from '../in-parallel.js'
@@ -81,6 +82,7 @@ export class ProbedCluster {
   readonly #usual = { publishesMs: [] as number[], cpuShare: 0, observationCpuMs: 0 }
   readonly #key: string
   readonly #directory: string
+  #library: Sluice | undefined
   #bystander: Worker | undefined
   #last = {
     atMs: 0,
@@ -124,6 +126,10 @@ export class ProbedCluster {
     return cluster
   }
 
+  get library(): Sluice {
+    return (this.#library ??= new Sluice(`http://127.0.0.1:${this.local.port}`, { key: this.#key }))
+  }
+
   newHttpClient(port = this.local.port, key = this.#key): HttpClient {
     return new HttpClient(`http://127.0.0.1:${port}`, key)
   }
@@ -132,13 +138,14 @@ export class ProbedCluster {
     return new KafkaClient(this.local.kafkaBrokers, this.#key)
   }
 
-  /** Closes all connections of `http` and `kafka`. They reject further requests until `reconnect`. */
+  /** Closes all connections of `http`, `kafka` and `library`. They reject further requests until `reconnect`. */
   async abandonRequests(): Promise<void> {
     this.kafka.close()
-    await this.http.close()
+    await Promise.all([this.http.close(), this.#library?.close()])
   }
 
   reconnect(): void {
+    this.#library = undefined
     this.http = this.newHttpClient()
     this.kafka = this.newKafkaClient()
   }

@@ -1,13 +1,15 @@
-import { delay } from '@sluice/foundation'
+import { readBatchHeader, splitBatches } from '@sluice/domain'
+import { asBuffer, delay } from '@sluice/foundation'
 import { FETCH } from '@sluice/kafka-protocol'
 import { persistently } from './failure.js'
 import type { ProbedCluster } from './probed-cluster.js'
 
 const TICK_MS = 200
+const LAST_TICK_MS_MAX = 2000
 const TICK = 'watched-tick'
 
 /**
- * Runs a schedule in a topic, and reads its ticks at the leader, so that no queue in a manager delays them. The returned
+ * Runs a schedule in a topic, and reads the times of its releases from the ticks, because a burst also holds this thread. The returned
  * function deletes the schedule, and returns by how much the longest gap between two ticks exceeded the interval.
  */
 export async function watchSchedule(cluster: ProbedCluster, topic: string): Promise<() => Promise<number>> {
@@ -18,10 +20,10 @@ export async function watchSchedule(cluster: ProbedCluster, topic: string): Prom
   await persistently(() =>
     cluster.http.send('setSchedule', { ...schedule, every_ms: TICK_MS, message: TICK }),
   )
-  const watch = { isOver: false, tickAtMs: performance.now(), gapMsMax: 0 }
-  const noteGap = (): void => {
-    watch.gapMsMax = Math.max(watch.gapMsMax, performance.now() - watch.tickAtMs)
-    watch.tickAtMs = performance.now()
+  const watch = { isOver: false, tickAt: Date.now(), gapMsMax: 0 }
+  const noteTick = (at: number): void => {
+    watch.gapMsMax = Math.max(watch.gapMsMax, at - watch.tickAt)
+    watch.tickAt = at
   }
   const read = async (): Promise<void> => {
     const topics = [{ topic, partitions: [{ fetchOffset, partitionMaxBytes: 2 ** 23 }] }]
@@ -30,13 +32,16 @@ export async function watchSchedule(cluster: ProbedCluster, topic: string): Prom
     const bytes = Buffer.concat(records)
     if (bytes.length === 0) return
     fetchOffset = highWatermark
-    if (bytes.includes(TICK)) noteGap()
+    for (const batch of splitBatches(bytes).batches)
+      if (asBuffer(batch).includes(TICK)) noteTick(readBatchHeader(batch).maxTimestamp)
   }
   void (async () => {
     while (!watch.isOver) await read().catch(() => delay(TICK_MS))
   })()
   return async () => {
-    noteGap()
+    const endAt = Date.now()
+    while (watch.tickAt < endAt - TICK_MS && Date.now() < endAt + LAST_TICK_MS_MAX) await delay(TICK_MS / 10)
+    noteTick(endAt)
     watch.isOver = true
     kafka.close()
     const lateMs = Math.max(0, watch.gapMsMax - TICK_MS)

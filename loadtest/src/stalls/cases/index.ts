@@ -3,11 +3,13 @@ import { ADMIN_CASES, MEMBERSHIP_CASES } from './admin-cases.js'
 import { BACKGROUND_CASES, RESTART_CASE } from './background-cases.js'
 import { JOB_CASES } from './job-cases.js'
 import { KAFKA_CASES } from './kafka-cases.js'
+import { LIBRARY_CASES } from './library-cases.js'
 import { MESSAGE_CASES } from './message-cases.js'
 
 /** A case that uses up shared data follows the others that need it. */
 export const CASES: readonly StallCase[] = [
   ...JOB_CASES,
+  ...LIBRARY_CASES,
   ...MESSAGE_CASES,
   ...ADMIN_CASES,
   ...KAFKA_CASES,

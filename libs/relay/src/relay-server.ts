@@ -15,7 +15,7 @@ import {
   deferred,
   endedWithin,
   messageOf,
-  TurnoverMap,
+  RequestTable,
 } from '@sluice/foundation'
 import { FRAME_LIMITS } from './frame-limits.js'
 import { type ClusterView, encodeHealth, type ManagerHealth } from './manager-health.js'
@@ -79,7 +79,7 @@ export class RelayServer {
   /**
    * The waiting clients, by connection and then by attempt number, because each load balancer numbers its own attempts.
    */
-  readonly #callers = new Map<RpcConnection, TurnoverMap<number, OpenCaller>>()
+  readonly #callers = new Map<RpcConnection, RequestTable<OpenCaller>>()
   #inFlight = 0
   /** Resolves when the last request in flight ends while the server is closing. */
   readonly #drained = deferred<undefined>()
@@ -146,7 +146,7 @@ export class RelayServer {
   async #respond(request: RelayedRequest, connection: RpcConnection): Promise<ByteParts> {
     const callers = this.#callersOf(connection)
     const caller = new OpenCaller(connection.isClosed)
-    callers.set(request.attempt, caller)
+    callers.add(request.attempt, caller)
     this.#inFlight++
     try {
       const response = await this.#options.handle(request, caller)
@@ -159,10 +159,10 @@ export class RelayServer {
     }
   }
 
-  #callersOf(connection: RpcConnection): TurnoverMap<number, OpenCaller> {
+  #callersOf(connection: RpcConnection): RequestTable<OpenCaller> {
     const known = this.#callers.get(connection)
     if (known !== undefined) return known
-    const callers = new TurnoverMap<number, OpenCaller>()
+    const callers = new RequestTable<OpenCaller>()
     this.#callers.set(connection, callers)
     connection.onClose(() => {
       this.#callers.delete(connection)

@@ -1,4 +1,4 @@
-import { type ByteParts, messageOf, sizeOfParts, TurnoverMap } from '@sluice/foundation'
+import { type ByteParts, messageOf, RequestTable, sizeOfParts } from '@sluice/foundation'
 import type { Connection } from './connection.js'
 import { type Frame, FrameKind, payloadBytesMax } from './frame.js'
 import type { RpcLimits } from './limits.js'
@@ -18,7 +18,7 @@ interface ResponderParts {
 /** Handles the requests of one connection concurrently, up to the in-flight limit. */
 export class RequestResponder {
   readonly #parts: ResponderParts
-  readonly #callers = new TurnoverMap<number, WaitingCaller>()
+  readonly #callers = new RequestTable<WaitingCaller>()
   #inFlight = 0
 
   constructor(parts: ResponderParts) {
@@ -58,7 +58,7 @@ export class RequestResponder {
     response: Promise<ByteParts>,
   ): Promise<void> {
     this.#inFlight++
-    this.#callers.set(request.id, caller)
+    this.#callers.add(request.id, caller)
     try {
       this.#respond(connection, request, await response)
     } catch (error) {

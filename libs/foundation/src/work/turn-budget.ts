@@ -22,6 +22,8 @@ export class TurnBudget {
   /** Returns a promise if the work must wait for a later turn. Waiting callers proceed in order. */
   spend(cost: number): Promise<void> | undefined {
     const isFree = cost <= this.#freeCostMax
+    // Callers wait only while the budget is being renewed.
+    if (isFree && !this.#isRenewing) return undefined
     if (this.#waiting.size > 0 || (!isFree && this.#spent >= this.#costMax))
       return new Promise((resume) => this.#waiting.push({ cost, resume }))
     if (!isFree) this.#count(cost)

@@ -8,7 +8,11 @@ import {
   type StoredRecord,
   toOffset,
 } from '@sluice/domain'
-import { runAtOnce } from '@sluice/foundation'
+import { sizeOfParts } from '@sluice/foundation'
+import { nextSlice, SLICE_BYTES } from './page-slices.js'
+
+/** The records of each range. */
+export type RangeRecords = readonly (readonly StoredRecord[])[]
 
 /** A range of offsets: [from, to). */
 interface MessageRange {
@@ -21,52 +25,87 @@ interface MessageRange {
  * @throws BrokerError CORRUPT_BATCH for a wrong checksum or a missing record
  */
 export function recordsOf(response: FetchResponse): readonly StoredRecord[] {
-  return runAtOnce(recordsIn(response.batches, [response]))[0]!
+  return decodeAtOnce(response.batches, [response])[0]!
 }
 
-/** Like `recordsOf`, for several ranges, which are in offset order like the batches. Yields the size of each decoded batch. */
-export function* recordsIn(
+/** Like `recordsOf`, for several ranges, which are in offset order like the batches. A large page is decoded in slices. */
+export function recordsIn(
   batches: readonly Uint8Array[],
   ranges: readonly MessageRange[],
-): Generator<number, readonly (readonly StoredRecord[])[]> {
-  try {
-    return yield* checkedRecords(batches, ranges)
-  } catch (error) {
-    if (!(error instanceof BrokerError)) throw error
-    throw new BrokerError(error.code, error.message, { component: 'broker', outcome: 'no', cause: error })
-  }
+): RangeRecords | Promise<RangeRecords> {
+  return (sizeOfParts(batches) < SLICE_BYTES ? decodeAtOnce : decodeInSlices)(batches, ranges)
 }
 
-function* checkedRecords(
+function decodeAtOnce(batches: readonly Uint8Array[], ranges: readonly MessageRange[]): RangeRecords {
+  const decoder = new RangeDecoder(ranges)
+  for (const batch of batches) decoder.add(batch)
+  return decoder.finish()
+}
+
+async function decodeInSlices(
   batches: readonly Uint8Array[],
   ranges: readonly MessageRange[],
-): Generator<number, readonly (readonly StoredRecord[])[]> {
-  const found = ranges.map((): StoredRecord[] => [])
-  /** `at` is the first range that still has records to decode, and `next` the next offset in it. */
-  let at = 0
-  let next = ranges[0]?.from ?? 0
-  const skipFull = (): void => {
-    while (at < ranges.length && next >= ranges[at]!.to) next = ranges[++at]?.from ?? 0
-  }
-  skipFull()
+): Promise<RangeRecords> {
+  const decoder = new RangeDecoder(ranges)
+  let sizeBytes = 0
   for (const batch of batches) {
-    if (!isIntact(batch))
-      throw new BrokerError('CORRUPT_BATCH', `a batch for offset ${next} does not match its checksum`)
-    const header = readBatchHeader(batch)
-    const { baseOffset, lastOffsetDelta } = header
-    const end = baseOffset + lastOffsetDelta + 1
-    while (at < ranges.length && next < end) {
-      if (baseOffset > next) throw gap(next)
-      const to = Math.min(ranges[at]!.to, end)
-      for (const record of decodeRecords(batch, toOffset(next), to - next, header)) found[at]!.push(record)
-      next = to
-      if (next < ranges[at]!.to) break
-      skipFull()
-    }
-    yield batch.length
+    decoder.add(batch)
+    sizeBytes += batch.length
+    if (sizeBytes < SLICE_BYTES) continue
+    sizeBytes = 0
+    await nextSlice()
   }
-  if (at < ranges.length) throw gap(next)
-  return found
+  return decoder.finish()
+}
+
+class RangeDecoder {
+  readonly #ranges: readonly MessageRange[]
+  readonly #found: StoredRecord[][]
+  /** The first range that still has records to decode. */
+  #at = 0
+  /** The next offset in that range. */
+  #next: number
+
+  constructor(ranges: readonly MessageRange[]) {
+    this.#ranges = ranges
+    this.#found = ranges.map(() => [])
+    this.#next = ranges[0]?.from ?? 0
+    this.#skipFull()
+  }
+
+  add(batch: Uint8Array): void {
+    try {
+      this.#decode(batch)
+    } catch (error) {
+      throw error instanceof BrokerError ? ofBroker(error) : error
+    }
+  }
+
+  finish(): RangeRecords {
+    if (this.#at < this.#ranges.length) throw ofBroker(gap(this.#next))
+    return this.#found
+  }
+
+  #decode(batch: Uint8Array): void {
+    if (!isIntact(batch))
+      throw new BrokerError('CORRUPT_BATCH', `a batch for offset ${this.#next} does not match its checksum`)
+    const header = readBatchHeader(batch)
+    const end = header.baseOffset + header.lastOffsetDelta + 1
+    while (this.#at < this.#ranges.length && this.#next < end) {
+      const from = this.#next
+      if (header.baseOffset > from) throw gap(from)
+      const found = this.#found[this.#at]!
+      this.#next = Math.min(this.#ranges[this.#at]!.to, end)
+      for (const record of decodeRecords(batch, toOffset(from), this.#next - from, header)) found.push(record)
+      this.#skipFull()
+    }
+  }
+
+  #skipFull(): void {
+    const ranges = this.#ranges
+    while (this.#at < ranges.length && this.#next >= ranges[this.#at]!.to)
+      this.#next = ranges[++this.#at]?.from ?? 0
+  }
 }
 
 /** Returns the approximate size of a message in a response. */
@@ -79,4 +118,8 @@ export function sizeOfRecord(record: StoredRecord): number {
 
 function gap(offset: number): BrokerError {
   return new BrokerError('CORRUPT_BATCH', `a broker's response lacks the message at offset ${offset}`)
+}
+
+function ofBroker(cause: BrokerError): BrokerError {
+  return new BrokerError(cause.code, cause.message, { component: 'broker', outcome: 'no', cause })
 }

@@ -10,15 +10,3 @@ export async function nextSlice(): Promise<void> {
   await budget().spend(SLICE_BYTES)
   noteActivity('a large page of messages')
 }
-
-/** @param steps yields the number of bytes that it has decoded */
-export async function decodeInSlices<Result>(steps: Iterator<number, Result>): Promise<Result> {
-  for (let sizeBytes = 0; ;) {
-    const step = steps.next()
-    if (step.done === true) return step.value
-    sizeBytes += step.value
-    if (sizeBytes < SLICE_BYTES) continue
-    sizeBytes = 0
-    await nextSlice()
-  }
-}

@@ -135,14 +135,22 @@ export class Pass {
   }
 
   /** Calls `add` for each item. A large response is encoded in slices, which take turns with the other requests. */
-  async addAll<Item>(items: Iterable<Item>, add: (item: Item) => void): Promise<void> {
-    for (const item of items) {
-      if (this.messages.jsonBytes >= this.#sliceEnd) {
-        await nextSlice()
-        this.#sliceEnd = this.messages.jsonBytes + SLICE_BYTES
-      }
-      add(item)
+  addAll<Item>(items: readonly Item[], add: (item: Item) => void, from = 0): Promise<void> | undefined {
+    for (let i = from; i < items.length; i++) {
+      if (this.messages.jsonBytes >= this.#sliceEnd) return this.#addInNextSlice(items, add, i)
+      add(items[i]!)
     }
+    return undefined
+  }
+
+  async #addInNextSlice<Item>(
+    items: readonly Item[],
+    add: (item: Item) => void,
+    from: number,
+  ): Promise<void> {
+    await nextSlice()
+    this.#sliceEnd = this.messages.jsonBytes + SLICE_BYTES
+    await this.addAll(items, add, from)
   }
 
   /** Makes the consumer's next request start at the following partition. */

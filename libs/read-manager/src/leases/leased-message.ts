@@ -1,8 +1,7 @@
 import type { LeaseResponse, LeasedPart } from '@sluice/contracts'
 import { endOffsetOfBatch, logEpochOf, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
-import { recordsIn } from '../consume/fetched-records.js'
-import { decodeInSlices } from '../consume/page-slices.js'
+import { type RangeRecords, recordsIn } from '../consume/fetched-records.js'
 
 export interface LeasedMessage {
   readonly partition: PartitionInfo
@@ -12,15 +11,26 @@ export interface LeasedMessage {
 }
 
 /** @throws BrokerError CORRUPT_BATCH */
-export async function messagesOf(
+export function messagesOf(
+  partition: PartitionInfo,
+  response: LeaseResponse,
+): readonly LeasedMessage[] | Promise<readonly LeasedMessage[]> {
+  const decoded = recordsIn(response.batches, response.parts)
+  return decoded instanceof Promise
+    ? decoded.then((records) => toMessages(partition, response, records))
+    : toMessages(partition, response, decoded)
+}
+
+function toMessages(
   partition: PartitionInfo,
   { parts, batches }: LeaseResponse,
-): Promise<readonly LeasedMessage[]> {
+  decoded: RangeRecords,
+): readonly LeasedMessage[] {
   const messages: LeasedMessage[] = []
   let next = 0
   let batchEnd = 0
   let logEpoch: number | undefined
-  for (const [i, records] of (await decodeInSlices(recordsIn(batches, parts))).entries())
+  for (const [i, records] of decoded.entries())
     for (const record of records) {
       while (record.offset >= batchEnd) {
         const batch = batches[next++]!

@@ -2,7 +2,6 @@ import type { FetchResponse, RequeueCall } from '@sluice/contracts'
 import { BrokerError, type StoredRecord } from '@sluice/domain'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsIn, sizeOfRecord } from '../consume/fetched-records.js'
-import { decodeInSlices } from '../consume/page-slices.js'
 import type { Watch } from '../consume/long-poll.js'
 import { isInDoubt, type PartitionSource, type Pass, RETRY_MS_MIN } from '../consume/pass.js'
 import type { ModeParts } from './mode.js'
@@ -114,7 +113,7 @@ export class CursorSource implements PartitionSource {
 
   async #decode({ groupId }: PartitionInfo, response: FetchResponse): Promise<Fetched> {
     try {
-      const records = (await decodeInSlices(recordsIn(response.batches, [response])))[0]!
+      const records = (await recordsIn(response.batches, [response]))[0]!
       if (records.length === 0) this.#cursors.set(groupId, response.cursor)
       const { skipped, delivered, cursor, end } = response
       return {

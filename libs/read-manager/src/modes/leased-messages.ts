@@ -66,7 +66,7 @@ export class LeasedMessages {
     }
   }
 
-  addAll(messages: readonly LeasedMessage[]): Promise<void> {
+  addAll(messages: readonly LeasedMessage[]): Promise<void> | undefined {
     return this.#pass.addAll(messages, (message) => this.add(message))
   }
 

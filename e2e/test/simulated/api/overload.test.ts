@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
 import { ADMISSION_LIMITS } from '@sluice/service'
 import { SupervisedCluster } from '../../../src/simulation/supervised-cluster.js'
 
@@ -44,4 +45,28 @@ test('a client that does not pace its requests is served too, beyond the limits 
     }),
   )
   expect(new Set(statuses)).toEqual(new Set(['waiting']))
+})
+
+test('many awaited delayed jobs do not delay the change of a stored job in the same poll', async () => {
+  const watch = async (jobs: readonly object[], wait_ms = 0) => {
+    const response = await fetch(`${url()}/topics/jobs/job-changes`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ group: 'workers', jobs, wait_ms }),
+    })
+    return ((await response.json()) as { changes: { job: { state: string; version: string } }[] }).changes
+  }
+  const watched = async (job_id: string) => ({ job_id, version: (await watch([{ job_id }]))[0]!.job.version })
+  const stored = sluice.job(await sluice.publish('jobs', 'now'))
+  const delayed = await watched(sluice.job(await sluice.publish('jobs', 'later', { delayMs: 3_600_000 })).id)
+  const full = Array.from({ length: 100 }, () => delayed)
+  const others = Promise.all(Array.from({ length: 50 }, () => watch(full, 6000)))
+  await delay(1000)
+  const mixed = watch([await watched(stored.id), delayed], 10_000)
+  await delay(500)
+  await stored.cancel()
+  const cancelledAt = Date.now()
+  expect(await mixed).toMatchObject([{ job: { state: 'cancelled' } }])
+  expect(Date.now() - cancelledAt).toBeLessThan(1500)
+  expect((await others).flat()).toEqual([])
 })

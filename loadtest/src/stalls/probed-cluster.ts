@@ -79,7 +79,7 @@ export class ProbedCluster {
   readonly local: LocalCluster
   http: HttpClient
   kafka: KafkaClient
-  readonly #usual = { publishesMs: [] as number[], cpuShare: 0, observationCpuMs: 0 }
+  readonly #usual = { p99sMs: [] as number[], cpuShare: 0, observationCpuMs: 0 }
   readonly #key: string
   readonly #directory: string
   #library: Sluice | undefined
@@ -150,9 +150,9 @@ export class ProbedCluster {
     this.kafka = this.newKafkaClient()
   }
 
-  /** The bystander's p99 between the cases. */
+  /** The bystander's median p99 between the cases. The work that one case leaves behind would dominate a pooled p99. */
   get usualP99Ms(): number {
-    return quantile(this.#usual.publishesMs, 0.99)
+    return quantile(this.#usual.p99sMs, 0.5)
   }
 
   /** The CPU time that the cluster uses without a case, including that of one observation. */
@@ -163,12 +163,13 @@ export class ProbedCluster {
   /** Call it repeatedly, because the usual figures change with the cluster's data and the machine's load. */
   async measureUsual(durationMs: number): Promise<void> {
     const usual = this.#usual
+    await this.settle()
     await this.observe()
     usual.observationCpuMs = cpuMsIn(await this.observe())
     await delay(durationMs)
     const seen = await this.observe()
     usual.cpuShare = Math.max(0, cpuMsIn(seen) - usual.observationCpuMs) / seen.durationMs
-    usual.publishesMs.push(...seen.publishesMs)
+    usual.p99sMs.push(quantile(seen.publishesMs, 0.99))
   }
 
   /** Returns a function that gives the CPU time, or another time, of each main thread since this call. */

@@ -77,16 +77,27 @@ export class JobScan {
   /**
    * Visits the matching jobs of [from, to) in offset order, until the work is used up. It always advances.
    * @param visit returns false to stop before the job. `JobMessages` is at the job's batch during the call.
+   * @param firstCountMax limits the first read of candidates, which may already suffice
    * @returns the offset at which to continue
    */
-  async forEach(from: number, to: number, visit: (job: FoundJob) => boolean): Promise<number> {
+  async forEach(
+    from: number,
+    to: number,
+    visit: (job: FoundJob) => boolean,
+    firstCountMax = Infinity,
+  ): Promise<number> {
     const workMax = this.#work + this.#workMax
     const countMax = Math.ceil(CANDIDATES_AT_ONCE * Math.max(this.#workMax, 1 / 4))
     const task = this.#task
     let position = from
     while (position < to && this.#work < workMax) {
       if (task.isDue()) await task.yield()
-      const query = { ...this.#filter, from: position, to, countMax }
+      const query = {
+        ...this.#filter,
+        from: position,
+        to,
+        countMax: position === from ? Math.min(countMax, firstCountMax) : countMax,
+      }
       const { offsets, next, visitedCount } = await candidatesOf(this.#leader, this.#outcomes, query)
       this.#examinedCount += visitedCount
       this.#outcomes.expect(offsets)
@@ -171,13 +182,22 @@ export class JobScan {
   async #first(from: number, to: number, countMax: number): Promise<{ jobs: JobReport[]; next: number }> {
     const jobs: JobReport[] = []
     let bytes = 0
-    const next = await this.forEach(from, to, (job) => {
+    const visit = (job: FoundJob): boolean => {
       if (jobs.length === countMax || bytes >= RESPONSE_LIMITS.bytesMax) return false
       jobs.push(this.#reportOf(job))
       bytes += sizeOf(jobs.at(-1)!)
       return true
-    })
-    return { jobs, next }
+    }
+    const isSearch = this.#key !== undefined || this.#search !== undefined
+    return {
+      jobs,
+      next: await this.forEach(
+        from,
+        to,
+        visit,
+        isSearch ? Infinity : Math.max(countMax + 1, CANDIDATES_AT_ONCE / 4),
+      ),
+    }
   }
 
   #reportOf({ offset, message, status }: FoundJob): JobReport {

@@ -164,12 +164,13 @@ export class OutcomeReads {
     if (change !== undefined)
       return change !== 'removed' && isInWindow(change, log.summary) ? change : undefined
     if (!log.mayHave(offset, offset + 1, FINAL_STATES, this.#firstInMemory(leases))) return undefined
-    const loaded = this.#loadedAt(leases, offset, FINAL_STATES)
-    if (loaded === undefined) return 'unread'
-    const stored = loaded.outcomes[binarySearch(loaded.outcomes, (one) => one.offset <= offset) - 1]
-    return stored?.offset === offset && isInWindow(stored, log.summary) && recent?.hides(stored) !== true
-      ? stored
-      : undefined
+    // A job has one outcome, so a read of only some states suffices if it has found that.
+    const { outcomes = [] } = this.#loadedAt(leases, offset, []) ?? {}
+    const stored = outcomes[binarySearch(outcomes, (one) => one.offset <= offset) - 1]
+    if (stored?.offset === offset && isInWindow(stored, log.summary) && recent?.hides(stored) !== true)
+      return stored
+    if (this.#loadedAt(leases, offset, FINAL_STATES) === undefined) return 'unread'
+    return undefined
   }
 
   #loadedAt(leases: ConsumerLeases, offset: number, states: readonly FinalState[]): Loaded | undefined {

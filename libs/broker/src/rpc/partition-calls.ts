@@ -7,6 +7,7 @@ import {
   readDedupEntries,
   topicOfScheduleLog,
 } from '@sluice/domain'
+import { processLocal, TurnBudget } from '@sluice/foundation'
 import { unpackIds } from '@sluice/partition'
 import { withHeldMessages } from '../delivery/held-messages.js'
 import { storedAppendTime } from '../delivery/stored-append-time.js'
@@ -15,6 +16,9 @@ import { keyedJobsOf } from '../replica/keyed-jobs.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
 import { checkNotLate } from '../dead-letters/late-letters.js'
 import { type CallParts, handlers, leaderOf, reading, readingState, replicaOf } from './call-parts.js'
+
+/** Hundreds of requests can share one confirmation of the leadership. */
+const encodedSources = processLocal(() => new TurnBudget(4000, 20))
 
 export const PARTITION_HANDLERS = handlers({
   PRODUCE: (parts, call) => produce(parts, call, 'quorum'),
@@ -25,7 +29,9 @@ export const PARTITION_HANDLERS = handlers({
     leaderOf(parts, raftGroupId).appends.removeSource(request),
 
   async SOURCES(parts, { raftGroupId }) {
-    return (await replicaOf(parts, raftGroupId).confirmedLeader()).projection.sources
+    const { sources } = (await replicaOf(parts, raftGroupId).confirmedLeader()).projection
+    await encodedSources().spend(sources.length)
+    return sources
   },
 
   async RESOLVE_KEYS(parts, { raftGroupId, request }) {

@@ -19,6 +19,7 @@ import type { Next, Step } from './lease-step.js'
 import { LeasedMessages } from './leased-messages.js'
 import { deletedUnleased } from './offset-errors.js'
 import { PAGES_PER_READ, type PartitionReader } from './partition-reader.js'
+import { awaitBlocks, noteBlock } from './pending-blocks.js'
 import type { TakeoverFence } from './takeover-fence.js'
 import { TurnPass } from './turn-pass.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
@@ -28,6 +29,8 @@ const KEYS_AT_ONCE = 1000
 const KEYS_BYTES = 1024 * 1024
 /** How many blocked messages a request skips without finding one to lease. It yields after every `KEYS_AT_ONCE`. */
 const BLOCKED_MAX = 50_000
+/** How often it waits while other requests skip them. It then lets the read manager try other partitions. */
+const BLOCK_WAITS_MAX = 4
 /**
  * While a consumer has this many messages in flight, its lease requests do not skip a blocked message whose key was
  * leased within the last `RECENT_MS`. That key is probably free soon, and a skipped message costs several times as much
@@ -43,8 +46,8 @@ const DEAD_MAX = 100
 const EXPIRED_MAX = 1000
 /** How often one request skips messages whose last attempt must run alone, or whose expiry is undecided. */
 const DEFERRED_MAX = 1000
-/** Counts the requests that continue in one turn of the event loop. A thousand can wait for the same page or commit. */
-const resumptions = processLocal(() => new TurnBudget(64))
+/** Counts the requests that start or continue in one turn of the event loop. A thousand can arrive together, or wait for the same commit. */
+export const leaseBudget = processLocal(() => new TurnBudget(48))
 
 interface Run {
   readonly to: number
@@ -76,6 +79,7 @@ export class LeasePass {
   #deferredTo = 0
   #hasUndecided = false
   #keyWaits = 0
+  #blockWaits = 0
   #blocked = 0
   #blockedAtLastYield = 0
 
@@ -139,7 +143,7 @@ export class LeasePass {
         next = step(this.#leader.projection.leases(consumerId, now), now)
         if (typeof next === 'string') continue
         next = await next
-        const resuming = next === 'continue' ? resumptions().spend(1) : undefined
+        const resuming = next === 'continue' ? leaseBudget().spend(1) : undefined
         if (resuming !== undefined) await resuming
         this.#checkNotOvertaken()
       }
@@ -187,6 +191,8 @@ export class LeasePass {
         : 'done'
     if (order !== 'key' || next.earlier !== undefined)
       return this.#lease(this.#preferIsolated(next, leases), leases, now)
+    const blocking = awaitBlocks(this.#leader, consumerId)
+    if (blocking !== undefined) return this.#afterBlocks(blocking)
     const keys = this.#keysAt(next)
     if (!(keys instanceof KeyRuns)) return keys
     if (keys.keyAt(next.from) === undefined)
@@ -346,7 +352,15 @@ export class LeasePass {
       gaps.length === 0 ? operation : { ...operation, ...skipsOfBlock(this.#leader, consumerId, gaps) },
     )
     this.#blocked += operation.to - from
+    noteBlock(this.#leader, consumerId, operation.to - from, leased.lastProposal)
     return 'continue'
+  }
+
+  #afterBlocks(committed: Promise<void>): Step {
+    const leased = this.#leased
+    leased.hasMore = leased.count === 0 && ++this.#blockWaits > BLOCK_WAITS_MAX
+    if (leased.count > 0 || leased.hasMore) return 'done'
+    return committed.then(() => 'continue')
   }
 
   #keysAt({ from, to }: Available): KeyRuns | Step {

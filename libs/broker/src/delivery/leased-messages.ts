@@ -213,6 +213,11 @@ export class LeasedMessages {
     this.#plan(operation, operation)
   }
 
+  /** Read it right after `propose`. */
+  get lastProposal(): Promise<unknown> {
+    return this.#planned.at(-1)!.decided
+  }
+
   /** @throws BrokerError if one of the proposals may not have been committed */
   async committed(): Promise<void> {
     const planned = this.#planned.splice(0)

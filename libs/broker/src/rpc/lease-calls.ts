@@ -3,6 +3,7 @@ import { BrokerError, type LeaseTerms } from '@sluice/domain'
 import { largestBacklogs } from '@sluice/partition'
 import { confirmedLeases } from '../delivery/consumer-state.js'
 import { failJobs } from '../delivery/final-nacks.js'
+import { leaseBudget } from '../delivery/lease-pass.js'
 import { type LeaseParts, MessageLeases } from '../delivery/message-leases.js'
 import { TimeOrderedLeases } from '../delivery/time-ordered-leases.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, replicaOf } from './call-parts.js'
@@ -13,6 +14,8 @@ export const LEASE_HANDLERS = handlers({
     const request = bounded(call.request, 'lease')
     // The read manager may have lost track of the request's subscription, which must not lease messages later.
     parts.subscriptions.unsubscribe(request)
+    const starting = leaseBudget().spend(1)
+    if (starting !== undefined) await starting
     const leases = leasesOf(parts, call.raftGroupId)
     return compatible(call, await reading(() => leases.lease(request)))
   },

@@ -296,3 +296,16 @@ test('filing stops at the limit of keys, and resumes when they have been served'
   }
   await eventually(async () => expect(await counts()).toMatchObject({ blocked: left, undelivered: left }))
 }, 120_000)
+
+test('concurrent requests in key order share one limit on the blocked messages that await their commit', async () => {
+  configure({ order: 'key' })
+  for (let i = 0; i < 6; i++) await produce(many('a', 1000))
+  await produce(['b0'])
+  const { replica } = partition
+  const taken = Promise.all(Array.from({ length: 20 }, () => take(1)))
+  const aheadBy =
+    replica.leader().proposedLeases(consumerId).cursor - replica.consumers.leases(consumerId).cursor
+  expect(aheadBy).toBeGreaterThan(1000)
+  expect(aheadBy).toBeLessThan(4000)
+  expect(textsOf((await taken).flat())).toEqual(['a0', 'b0'])
+})

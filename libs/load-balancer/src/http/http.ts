@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { API, authorizationOf, CONNECTION, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Admission, invariant, noteActivity } from '@sluice/foundation'
+import { type Admission, invariant, noteActivity, TurnBudget } from '@sluice/foundation'
 import {
   type BrowserGuard,
   createHttpService,
@@ -28,6 +28,9 @@ import { ROUTES, type RouteRule, rulesByPath } from '../forwarding/routes.js'
 import { type ScrapeParts, scrapeTargets } from '../managers/scrape-targets.js'
 import type { StreamForwarder } from '../forwarding/stream-forwarder.js'
 import { serveWithoutUpgrade } from '../managers/upgrade.js'
+
+/** Limits the requests that can wait, because reading and queueing a thousand of them would delay the others. */
+const WAITABLE_READS_PER_TURN = 64
 
 export interface HttpParts {
   readonly logger: Logger
@@ -138,7 +141,7 @@ function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exc
     // Close the connection if the client's upload has stalled.
     respondWithFailure(incoming, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
   }
-  return (rule, incoming) =>
+  const read = (rule: RouteRule, incoming: Omit<Exchange, 'body'>): void =>
     bodies.read(incoming.request, incoming.response, (rejection, body) => {
       try {
         if (rejection !== undefined) throw rejection
@@ -155,6 +158,12 @@ function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exc
         reject(rule, incoming, error)
       }
     })
+  const reads = new TurnBudget(WAITABLE_READS_PER_TURN)
+  return (rule, incoming) => {
+    const waiting = rule.isCommonPath || rule.isStream ? undefined : reads.spend(1)
+    if (waiting === undefined) read(rule, incoming)
+    else void waiting.then(() => hasLeft(incoming) || read(rule, incoming))
+  }
 }
 
 /** Produce and consume requests bypass Fastify: they are frequent, and need nothing from it but routing. */

@@ -4,6 +4,7 @@ import { days } from '../scenarios/days.js'
 import { degraded } from '../scenarios/degraded/scenario.js'
 import { leasesAfterClockJump } from '../scenarios/leases-after-clock-jump.js'
 import { model } from '../scenarios/model.js'
+import { repairs } from '../scenarios/repairs/scenario.js'
 import { replicaCatchUp } from '../scenarios/replica-catch-up.js'
 import { revokedKeys } from '../scenarios/revoked-keys.js'
 import { swarm } from '../swarm/scenario.js'
@@ -17,6 +18,7 @@ export const SCENARIOS = {
   days,
   degraded,
   model,
+  repairs,
   swarm,
   'revoked-keys': revokedKeys,
   'leases-after-clock-jump': leasesAfterClockJump,

@@ -114,10 +114,10 @@ export class MemoryDatabase {
   }
 
   /** Returns the name of the row's table. */
-  damageRandomRow(damage: RowDamage, random: Random): string {
+  damageRandomRow(damage: RowDamage, random: Random, inTable?: string): string {
     // Only rows that are on disk can be damaged, and a crash must not undo the damage.
     this.#unsynced = []
-    return damageRandomRow(this.#tables, damage, random)
+    return damageRandomRow(this.#tables, damage, random, inTable)
   }
 
   snapshot(): MemoryTables {

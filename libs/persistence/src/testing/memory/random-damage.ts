@@ -12,11 +12,16 @@ interface Target extends Record<RowDamage, () => void> {
   readonly table: string
 }
 
-/** Loses or alters a random row of a random table that has rows, without a read error. Returns the table's name. */
-export function damageRandomRow(tables: MemoryTables, damage: RowDamage, random: Random): string {
+/** Loses or alters a random row without a read error, by default in a random table. Returns the table's name. */
+export function damageRandomRow(
+  tables: MemoryTables,
+  damage: RowDamage,
+  random: Random,
+  inTable?: string,
+): string {
   const pick = <Item>(items: readonly Item[]): Item => items[random.below(items.length)]!
   const targets = Object.values(targetsOf(new Transaction(tables), random)).flat()
-  const table = pick([...new Set(targets.map((target) => target.table))])
+  const table = inTable ?? pick([...new Set(targets.map((target) => target.table))])
   pick(targets.filter((target) => target.table === table))[damage]()
   return table
 }

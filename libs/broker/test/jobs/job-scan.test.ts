@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { JobCounts, ScanJobsRequest } from '@sluice/contracts'
 import { encodeRecordBatch } from '@sluice/domain'
-import { nextTurn, SeededRandom, Task } from '@sluice/foundation'
+import { nextTurn, SeededRandom, systemClock, Task } from '@sluice/foundation'
 import { JobMessages } from '../../src/delivery/job-messages.js'
 import { EXAMINED_MAX, JobScan } from '../../src/jobs/job-scan.js'
 import { OutcomeReads } from '../../src/jobs/outcome-reads.js'
@@ -154,7 +154,9 @@ test('concurrent counts share one read of the stored outcomes', async () => {
   await partition.replica.leader().trim(3)
   await queue.store()
   const read = jest.spyOn(partition.replica.outcomeMemory.store, 'read')
-  const all = await Promise.all(Array.from({ length: 50 }, counts))
+  // On a slow machine, each count would otherwise start in a slice of its own.
+  const frozen = jest.spyOn(systemClock, 'monotonic').mockReturnValue(systemClock.monotonic())
+  const all = await Promise.all(Array.from({ length: 50 }, counts)).finally(() => frozen.mockRestore())
   expect(new Set(all.map(({ completed }) => completed.count))).toEqual(new Set([3]))
   expect(read.mock.calls.length).toBeLessThan(25)
 })

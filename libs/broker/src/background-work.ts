@@ -26,7 +26,6 @@ import { truncateLogs } from './retention/log-truncation.js'
 import { KEY_EXPIRY_ROUND_MS } from './retention/key-expiry.js'
 import { TICKET_RETENTION_ROUND_MS } from './jobs/ticket-retention.js'
 import type { Upkeep } from './open-upkeep.js'
-import type { OutcomeCheck } from './jobs/outcome-check.js'
 import type { Verification } from './verification/open-verification.js'
 import type { StoredFailures } from './dead-letters/stored-failures.js'
 import type { AckedRetention } from './retention/acked-retention.js'
@@ -54,7 +53,6 @@ export interface BackgroundWorkParts extends Pick<
   >
   readonly upkeep: Upkeep
   readonly verification: Verification
-  readonly outcomeCheck: OutcomeCheck
   readonly health: Pick<Health, 'fitness' | 'tasks'>
   readonly joining: readonly BackgroundTask[]
   readonly ackedRetention: AckedRetention
@@ -279,12 +277,12 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
     {
       name: 'replica comparison',
       everyMs: config.replicaCheckMs,
-      run: () => upkeep.replicaChecks.checkNext(),
+      run: () => parts.verification.rounds.checkNext(),
     },
     {
       name: 'comparison of job outcomes',
       everyMs: config.replicaScrubMs,
-      run: () => parts.outcomeCheck.scrub(),
+      run: () => parts.verification.outcomes.scrub(),
     },
     {
       name: 'comparison of state',

@@ -40,7 +40,6 @@ import { StatsCalls } from './rpc/stats-calls.js'
 import { openScheduling } from './scheduling/open-scheduling.js'
 import { BackgroundTasks } from './background-tasks.js'
 import { openUpkeep, type Upkeep } from './open-upkeep.js'
-import { OutcomeCheck } from './jobs/outcome-check.js'
 import { openVerification, type Verification } from './verification/open-verification.js'
 import { failedOffsets } from './dead-letters/failed-offsets.js'
 import { StoredFailures } from './dead-letters/stored-failures.js'
@@ -61,7 +60,6 @@ export class ClusterMember {
   readonly placement: Placement
   readonly upkeep: Upkeep
   readonly verification: Verification
-  readonly outcomeCheck: OutcomeCheck
   readonly forced: ForcedRecovery
   readonly elections: ElectionWatch
   readonly peers: BrokerPeers
@@ -134,8 +132,6 @@ export class ClusterMember {
       ...parts,
       stores,
       partitions,
-      ranges,
-      repair,
       metadata,
       removal,
       reopen,
@@ -176,15 +172,7 @@ export class ClusterMember {
       copying,
       peers,
       schedulers,
-      rangeCheck: this.upkeep.check,
       reopen,
-    })
-    this.outcomeCheck = new OutcomeCheck({
-      ...parts,
-      calls: copying.ranges.outcomes,
-      replicas: () => partitions.replicas.values(),
-      replace: (groupId, brokers, sources) => this.verification.state.replace(groupId, brokers, sources),
-      alarm: (groupId, found) => this.upkeep.check.alarm(groupId, found),
     })
     this.#kafka = openKafka({
       ...parts,
@@ -224,7 +212,6 @@ export class ClusterMember {
         metadata,
         upkeep: this.upkeep,
         verification: this.verification,
-        outcomeCheck: this.outcomeCheck,
         health: this.health,
         joining: joiningTasks({ ...parts, peers, replicas, metadata }),
         ackedRetention,
@@ -298,8 +285,8 @@ export class ClusterMember {
           [parts.config.credentials.tls, parts.config.kafka.certificates],
           parts.clock,
         ),
-        differences: () => this.upkeep.check.differences,
-        stateDifferences: () => this.verification.state.findings.stats,
+        differences: () => this.verification.findings.rangeStats,
+        stateDifferences: () => this.verification.findings.stateStats,
         damage: () => repair.findings.stats,
         links: () => this.health.links.stats,
         lateSchedules: () => schedulers.late,
@@ -389,13 +376,14 @@ export class ClusterMember {
   }
 
   measure(metrics: Metrics): void {
-    const { partitions, copying, upkeep } = this
+    const { partitions, copying, upkeep, verification } = this
     describeMember(metrics, {
       ...this.#parts,
       filters: this.#fetches.filters,
       partitions,
       copying,
       upkeep,
+      verification,
       metadata: this.#metadata,
       flushStall: () => this.flushStall,
       kafkaLags: () => this.#kafka.groups.reports.lags(),

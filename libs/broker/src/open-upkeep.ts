@@ -3,19 +3,15 @@ import { expiryAgeMs } from '@sluice/foundation'
 import { hasRetention, isHolder, type MetadataState } from '@sluice/metadata'
 import { retentionStart } from '@sluice/persistence'
 import type { RaftGroupId } from '@sluice/raft'
-import type { RangeCalls } from './copying/range-calls.js'
 import { OutcomeRetention } from './jobs/outcome-retention.js'
 import type { StoredFailures } from './dead-letters/stored-failures.js'
 import type { MemberParts } from './member-parts.js'
 import type { ReplicaRemoval } from './placement/replica-removal.js'
-import type { DamageRepair } from './repair/damage-repair.js'
 import { GroupSweep } from './replica/group-sweep.js'
 import type { Partitions } from './replica/open-partitions.js'
 import type { PartitionReplica } from './replica/partition-replica.js'
 import { DatabaseWatch, type DatabaseWatchParts } from './health/database-watch.js'
 import { DepartedConsumers } from './retention/departed-consumers.js'
-import { ReplicaCheck } from './verification/replica-check.js'
-import { ReplicaCheckRounds } from './verification/replica-check-rounds.js'
 import { ReplicasBySetting } from './metadata/replicas-by-setting.js'
 import { AbortRemoval } from './retention/abort-removal.js'
 import type { BackgroundCompression } from './retention/background-compression.js'
@@ -46,8 +42,6 @@ interface Needs extends Pick<
   | 'logger'
 > {
   readonly partitions: Pick<Partitions, 'replicas' | 'flusher' | 'flushSeconds'>
-  readonly ranges: RangeCalls
-  readonly repair: DamageRepair
   readonly metadata: {
     readonly source: { readonly state: MetadataState; refresh(): Promise<void> }
     readonly flusher: DatabaseWatchParts['metadata']
@@ -71,22 +65,10 @@ export interface Upkeep {
   readonly outcomeRetention: OutcomeRetention
   readonly expireKeys: () => Promise<void>
   readonly expireTickets: (signal: AbortSignal) => Promise<void>
-  readonly replicaChecks: ReplicaCheckRounds
-  /** Compares a partition's replicas, both in the background and on an operator's request. */
-  readonly check: ReplicaCheck
 }
 
 export function openUpkeep(needs: Needs): Upkeep {
-  const { brokerId, stores, clock, logger, ranges, partitions } = needs
-  const replicas = (): Iterable<PartitionReplica> => partitions.replicas.values()
-  const check = new ReplicaCheck({
-    brokerId,
-    ranges,
-    inspect: (broker, range, options) =>
-      broker === brokerId ? needs.repair.inspect(range, options) : ranges.inspectAt(broker, range),
-    now: () => clock.now(),
-    logger: logger.child({ part: 'replica-check' }),
-  })
+  const { stores, clock, logger, partitions } = needs
   const databaseWatch = openDatabaseWatch(needs)
   const flushCount = (): number => partitions.flushSeconds.counts.reduce((sum, count) => sum + count, 0)
   // The checksum misses a partition that is first flushed and then removed between two checks of the database.
@@ -174,15 +156,6 @@ export function openUpkeep(needs: Needs): Upkeep {
       const { source } = needs.metadata
       await expireTickets({ tickets: stores.tickets, replicas: partitions.replicas, source, clock }, signal)
     },
-    replicaChecks: new ReplicaCheckRounds({
-      check,
-      ranges,
-      replicas,
-      config: needs.config,
-      random: needs.random,
-      logger,
-    }),
-    check,
   }
 }
 

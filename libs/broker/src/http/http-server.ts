@@ -129,11 +129,15 @@ async function verify({ member }: Membership, body: unknown): Promise<Record<str
   if (consumerId !== undefined)
     return {
       status: 'success',
-      ...(await member.outcomeCheck.check(replica, { consumerId, offset: from }, { awaitReplicas: true })),
+      ...(await member.verification.outcomes.check(
+        replica,
+        { consumerId, offset: from },
+        { awaitReplicas: true },
+      )),
     }
   const found = await (skipsLost
     ? member.verification.skipLost(replica, { from, skipsSchedules })
-    : member.upkeep.check.check(replica, from, { awaitReplicas: true, isThorough: true }))
+    : member.verification.messages.check(replica, from, { awaitReplicas: true, isThorough: true }))
   return {
     status: 'success',
     ...found,

@@ -47,12 +47,12 @@ function databaseState(member: ClusterMember | undefined): string {
 }
 
 function replicaChecks(member: ClusterMember | undefined): Record<string, unknown> {
-  const counters = member?.upkeep.check.counters
+  const findings = member?.verification.findings
   return {
-    ranges_checked: counters?.rangesChecked ?? 0,
-    differences: counters?.differences ?? 0,
-    repairs: counters?.repairs ?? 0,
-    alarms: counters?.alarms ?? [],
+    ranges_checked: findings?.counts.rangesChecked ?? 0,
+    differences: findings?.counts.differences ?? 0,
+    repairs: findings?.counts.repairs ?? 0,
+    alarms: findings?.alarms ?? [],
   }
 }
 

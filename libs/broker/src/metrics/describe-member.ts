@@ -6,6 +6,7 @@ import type { ConsumerFilters } from '../delivery/consumer-filters.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import type { Upkeep } from '../open-upkeep.js'
+import type { Verification } from '../verification/open-verification.js'
 import { type ConsumerLag, PartitionSurveys } from './partition-survey.js'
 import { seriesRank } from './surveyed-consumers.js'
 
@@ -18,7 +19,8 @@ interface Needs extends Pick<MemberParts, 'brokerId' | 'config' | 'clock' | 'dis
     readonly { readonly group: string; readonly topic: string; readonly lag: number }[]
   >
   readonly copying: Pick<Copying, 'recovery' | 'repair' | 'logRecovery'>
-  readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'check' | 'compression'>
+  readonly upkeep: Pick<Upkeep, 'databaseWatch' | 'compression'>
+  readonly verification: Pick<Verification, 'findings'>
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
     readonly replica: { readonly serving: boolean }
@@ -63,7 +65,7 @@ export function describeMember(metrics: Metrics, needs: Needs): void {
 function describePartitions(
   metrics: Metrics,
   surveys: PartitionSurveys,
-  { partitions, metadata, upkeep }: Needs,
+  { partitions, metadata, verification }: Needs,
 ): void {
   metrics.gauge('sluice_cluster_partitions', 'Partitions in the cluster', () =>
     metadata.source.state.topics().reduce((sum, topic) => sum + topic.partitions.length, 0),
@@ -94,7 +96,7 @@ function describePartitions(
   metrics.counter(
     'sluice_replica_differences_total',
     'Offset ranges in which the replica comparison found a difference',
-    () => upkeep.check.counters.differences,
+    () => verification.findings.counts.differences,
   )
 }
 

@@ -10,8 +10,11 @@ import type { Metadata } from '../metadata/open-metadata.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import { expiryHorizon } from './expiry-horizon.js'
+import { Findings } from './findings.js'
 import { digestState, openReplica } from './local-state.js'
-import type { RangeCheck, ReplicaCheck } from './replica-check.js'
+import { OutcomeCheck } from './outcome-check.js'
+import { type RangeCheck, ReplicaCheck } from './replica-check.js'
+import { ReplicaCheckRounds } from './replica-check-rounds.js'
 import { skipLost, type SkipRequest } from './skip-lost.js'
 import { StateCheck } from './state-check.js'
 import type { StateCalls } from './state-comparison.js'
@@ -24,22 +27,28 @@ const METADATA: number = METADATA_GROUP
 interface Needs extends Pick<MemberParts, 'brokerId' | 'stores' | 'clock' | 'random' | 'signal' | 'logger'> {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly metadata: Pick<Metadata, 'replica' | 'source' | 'flusher'>
-  readonly copying: Pick<Copying, 'recovery' | 'repair'>
+  readonly copying: Pick<Copying, 'recovery' | 'repair' | 'ranges'>
   readonly peers: Pick<BrokerPeers, 'link'>
   readonly schedulers: Schedulers
-  readonly rangeCheck: ReplicaCheck
+  readonly config: MemberParts['config']
   readonly reopen: (replica: PartitionReplica) => void
 }
 
 export interface Verification {
   readonly local: StateCalls
+  readonly findings: Findings
+  readonly messages: ReplicaCheck
+  readonly rounds: ReplicaCheckRounds
+  readonly outcomes: OutcomeCheck
   readonly state: StateCheck
   readonly scrub: StateScrub
   readonly skipLost: (replica: PartitionReplica, request: SkipRequest) => Promise<RangeCheck>
 }
 
 export function openVerification(needs: Needs): Verification {
-  const { brokerId, replicas, metadata, rangeCheck, clock, random, signal } = needs
+  const { brokerId, replicas, metadata, clock, random, signal } = needs
+  const { ranges, repair } = needs.copying
+  const findings = new Findings({ clock, logger: needs.logger.child({ part: 'replica-check' }) })
   const local: StateCalls = {
     digest: (call) => digestState({ ...needs, metadata: metadata.replica }, call),
     repair: (call) => replaceState(needs, call),
@@ -52,14 +61,14 @@ export function openVerification(needs: Needs): Verification {
     callsOf: (broker) => (broker === brokerId ? local : remoteCalls(needs, broker)),
     groupOf: (groupId) => (groupId === METADATA ? metadata.replica : openReplica(replicas, groupId)).group,
     horizonOf: (groupId) => expiryHorizon(metadata.source.state, groupId, clock.now()),
-    count: (repairCount) => rangeCheck.countDifference(repairCount),
+    findings,
     clock,
     signal,
-    logger: needs.logger.child({ part: 'state-check' }),
   })
   const startedAt = clock.now()
   const scrub = new StateScrub({
     check: state,
+    findings,
     ledGroups: () => [
       ...(metadata.replica.serving ? [METADATA] : []),
       ...[...replicas].flatMap(([groupId, { isLeading }]) => (isLeading ? groupId : [])),
@@ -72,7 +81,22 @@ export function openVerification(needs: Needs): Verification {
     clock,
     random,
   })
-  return { local, state, scrub, skipLost: (replica, request) => skipLost(needs, replica, request) }
+  const common = { ...needs, ranges, findings, state, replicas: () => replicas.values() }
+  const messages = new ReplicaCheck({
+    ...common,
+    inspect: (broker, range, options) =>
+      broker === brokerId ? repair.inspect(range, options) : ranges.inspectAt(broker, range),
+  })
+  return {
+    local,
+    findings,
+    messages,
+    rounds: new ReplicaCheckRounds({ ...common, check: messages }),
+    outcomes: new OutcomeCheck({ ...common, calls: ranges.outcomes }),
+    state,
+    scrub,
+    skipLost: (replica, request) => skipLost({ ...needs, rangeCheck: messages }, replica, request),
+  }
 }
 
 function remoteCalls(needs: Needs, broker: number): StateCalls {

@@ -4,6 +4,7 @@ import type { BrokerConfig } from '../config.js'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { ReplicaCheck } from './replica-check.js'
+import { Rotation } from './rotation.js'
 
 type CheckedReplica = Pick<PartitionReplica, 'info' | 'isLeading' | 'logStart' | 'flushedOffset'>
 
@@ -37,8 +38,7 @@ const SUSPICIOUS_ROUNDS = 720
 export class ReplicaCheckRounds {
   readonly #parts: ReplicaCheckRoundsParts
   readonly #progress = new WeakMap<CheckedReplica, Progress>()
-  /** The partitions that remain in the scrub's current cycle. */
-  #turns: CheckedReplica[] = []
+  readonly #rotation = new Rotation<CheckedReplica>()
   #sinceScrubMs = 0
   #suspiciousRounds = 0
 
@@ -48,12 +48,13 @@ export class ReplicaCheckRounds {
 
   /** Compares at most one range. Call it every `replicaCheckMs`. */
   async checkNext(): Promise<void> {
-    const { config, logger } = this.#parts
+    const { config, replicas, random, logger } = this.#parts
     this.#sinceScrubMs += config.replicaCheckMs
     const isScrub = this.#suspiciousRounds > 0 || this.#sinceScrubMs >= config.replicaScrubMs
     if (isScrub) this.#sinceScrubMs = 0
     this.#suspiciousRounds = Math.max(0, this.#suspiciousRounds - 1)
-    const replica = isScrub ? this.#nextTurn() : this.#mostGrown()
+    const led = [...replicas()].filter(hasMessages)
+    const replica = isScrub ? this.#rotation.next(led, random) : this.#mostGrown(led)
     if (replica === undefined) return
     try {
       await (isScrub ? this.#scrub(replica) : this.#checkNew(replica))
@@ -62,11 +63,10 @@ export class ReplicaCheckRounds {
     }
   }
 
-  #mostGrown(): CheckedReplica | undefined {
+  #mostGrown(led: readonly CheckedReplica[]): CheckedReplica | undefined {
     let found: CheckedReplica | undefined
     let growthMin = NEW_MESSAGES_MIN
-    for (const replica of this.#parts.replicas()) {
-      if (!hasMessages(replica)) continue
+    for (const replica of led) {
       const growth = replica.flushedOffset - this.#progressOf(replica).newTo
       if (growth < growthMin) continue
       found = replica
@@ -81,19 +81,6 @@ export class ReplicaCheckRounds {
     progress.newTo = replica.flushedOffset
     if (newFrom < newTo)
       progress.newFrom = await this.#compare(replica, { from: newFrom, to: newTo, isThorough: false })
-  }
-
-  #nextTurn(): CheckedReplica | undefined {
-    const { replicas, random } = this.#parts
-    if (this.#turns.length === 0) {
-      const all = [...replicas()].filter(hasMessages)
-      const start = Math.floor(random.next() * all.length)
-      this.#turns = [...all.slice(start), ...all.slice(0, start)]
-    }
-    for (;;) {
-      const replica = this.#turns.pop()
-      if (replica === undefined || hasMessages(replica)) return replica
-    }
   }
 
   async #scrub(replica: CheckedReplica): Promise<void> {

@@ -1,11 +1,12 @@
-import { type BrokerStats, type RpcResponse, toBrokerError } from '@sluice/contracts'
+import { type RpcResponse, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay, messageOf } from '@sluice/foundation'
 import { type BatchRange, isComparable, isDamage, type RangeDigest } from '@sluice/persistence'
 import { RpcError } from '@sluice/rpc'
-import type { Logger } from 'pino'
 import type { RangeCalls } from '../copying/range-calls.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
+import type { Findings } from './findings.js'
+import { type Ballot, type Verdict, vote } from './vote.js'
 
 type Damage = RpcResponse<'RANGE_INSPECT'>['damaged']
 
@@ -25,56 +26,21 @@ interface CheckOptions {
   readonly skipsLost?: boolean
 }
 
-export interface RangeCheck {
+export interface RangeCheck extends Omit<Verdict, 'parts'> {
   readonly partition: string
   readonly from: number
   /** Exclusive end of the compared range. Equals `from` if there was nothing to compare. */
   readonly to: number
   /** The partition's end offset in the leader's database. */
   readonly end: number
-  /** The brokers whose data matches. If replicas differ, this is the majority, or empty if there is no majority. */
-  readonly same: readonly number[]
-  readonly different: readonly number[]
   readonly repaired: readonly number[]
-  readonly unchecked: readonly { readonly broker: number; readonly reason: string }[]
   /** The leader's damaged offsets that no other replica has supplied. */
   readonly damaged: Damage
 }
 
-export type Difference = Pick<RangeCheck, 'partition' | 'from' | 'to' | 'same' | 'different' | 'repaired'> & {
-  /** Set if the replicas differ in job outcomes, and not in messages. */
-  readonly isOfOutcomes?: true
-}
-
-interface CheckAlarm {
-  readonly partition: string
-  readonly from: number
-  readonly to: number
-  readonly brokers: readonly number[]
-  readonly repaired: boolean
-  /** When the difference was found, in milliseconds since the epoch. */
-  readonly at: number
-}
-
-export interface CheckCounters {
-  readonly rangesChecked: number
-  readonly differences: number
-  readonly repairs: number
-  readonly alarms: readonly CheckAlarm[]
-}
-
-const ALARMS_MAX = 100
 /** Attempts to compare a lagging replica, with `awaitReplicas`. */
 const LAGGING_ATTEMPTS_MAX = 20
 const RETRY_DELAY_MS = 250
-
-interface TrackedAlarm {
-  readonly groupId: number
-  readonly alarm: CheckAlarm
-  /** The offset up to which all replicas have since matched in the alarm's range. */
-  matchedTo: number
-  readonly isOfOutcomes: true | undefined
-}
 
 interface Reply {
   readonly broker: number
@@ -86,55 +52,19 @@ interface Reply {
   readonly isDamaged?: true
 }
 
-type CheckedRanges = Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair' | 'repairAt'>
+interface ReplicaCheckParts {
+  readonly brokerId: number
+  readonly ranges: Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair' | 'repairAt'>
+  readonly inspect: Inspect
+  readonly findings: Findings
+}
 
 /** Compares the data in the databases of a partition's replicas, and repairs replicas that differ from the majority. */
 export class ReplicaCheck {
-  readonly #brokerId: number
-  readonly #ranges: CheckedRanges
-  readonly #inspect: Inspect
-  readonly #now: () => number
-  readonly #logger: Logger
-  #rangesChecked = 0
-  #differences = 0
-  #repairs = 0
-  #alarms: TrackedAlarm[] = []
+  readonly #parts: ReplicaCheckParts
 
-  constructor(parts: {
-    readonly brokerId: number
-    readonly ranges: CheckedRanges
-    readonly inspect: Inspect
-    readonly now: () => number
-    readonly logger: Logger
-  }) {
-    this.#brokerId = parts.brokerId
-    this.#ranges = parts.ranges
-    this.#inspect = parts.inspect
-    this.#now = parts.now
-    this.#logger = parts.logger
-  }
-
-  get counters(): CheckCounters {
-    return {
-      rangesChecked: this.#rangesChecked,
-      differences: this.#differences,
-      repairs: this.#repairs,
-      alarms: this.#alarms.map(({ alarm }) => alarm),
-    }
-  }
-
-  get differences(): NonNullable<BrokerStats['differences']> {
-    return this.#alarms.map(
-      ({ groupId, matchedTo, isOfOutcomes, alarm: { from, to, brokers, repaired, at } }) => ({
-        groupId,
-        from,
-        to,
-        brokers,
-        isRepaired: repaired || matchedTo >= to,
-        ageMs: this.#now() - at,
-        ...(isOfOutcomes && { isOfOutcomes }),
-      }),
-    )
+  constructor(parts: ReplicaCheckParts) {
+    this.#parts = parts
   }
 
   /** Compares and repairs one range, from `start` or from the log start offset if that is later. */
@@ -143,6 +73,7 @@ export class ReplicaCheck {
     start: number,
     options: CheckOptions,
   ): Promise<RangeCheck> {
+    const { findings } = this.#parts
     const { groupId, name, replicas } = replica.info
     const from = Math.max(start, replica.logStart)
     const end = replica.flushedOffset
@@ -162,33 +93,22 @@ export class ReplicaCheck {
       { groupId, from, to: end },
       options,
     )
-    const found = {
-      ...nothing,
-      to: range.to,
-      damaged,
-      unchecked: responses.flatMap(({ broker, reason }) =>
-        reason === undefined ? [] : [{ broker, reason }],
-      ),
-    }
-    const compared = responses.filter(({ digest }) => digest !== undefined)
+    const { parts, same: matching, unchecked } = vote(responses.map(ballotOf))
+    const found = { ...nothing, to: range.to, damaged, unchecked }
+    const compared = responses.flatMap(({ broker, digest }) => (digest === undefined ? [] : broker))
     // Replicas with unrepaired damage must not outvote an intact one.
     if (damaged.some(({ state }) => state !== 'skipped') || compared.length < (hadDamage.length > 0 ? 1 : 2))
       return found
-    this.#rangesChecked++
-    const digests = compared.map(({ digest }) => contentOf(digest!))
-    const isUnanimous = new Set(digests).size === 1
-    const wanted = digests.find(
-      (one) => isUnanimous || digests.filter((other) => other === one).length > replicas.length / 2,
-    )
-    const majority = compared.filter(({ digest }) => contentOf(digest!) === wanted)
-    const matching = majority.map(({ broker }) => broker)
-    const outvoted = compared.map(({ broker }) => broker).filter((broker) => !matching.includes(broker))
+    findings.counts.rangesChecked++
     const same = matching.filter((broker) => !hadDamage.includes(broker))
-    const different = compared.map(({ broker }) => broker).filter((broker) => !same.includes(broker))
-    const copied = wanted === undefined ? [] : await this.#repair(outvoted, range, majority[0]!)
-    const repaired = different.filter((broker) => matching.includes(broker) || copied.includes(broker))
-    if (same.length + repaired.length === replicas.length) this.#noteMatch(range, replica.logStart)
-    if (different.length > 0) this.alarm(groupId, { ...found, same, different, repaired })
+    const different = compared.filter((broker) => !same.includes(broker))
+    const source = responses.find(({ broker }) => broker === matching[0])
+    const repaired = await findings.settle(
+      { subject: 'messages', partition: name, ...range },
+      { parts, same: matching, different, repaired: different.filter((broker) => matching.includes(broker)) },
+      (broker) => this.#repair(broker, range, source!),
+    )
+    if (same.length + repaired.length === replicas.length) findings.resolveRange(range, replica.logStart)
     return { ...found, same, different, repaired }
   }
 
@@ -206,20 +126,20 @@ export class ReplicaCheck {
     readonly hadDamage: readonly number[]
     readonly damaged: Damage
   }> {
-    const self = this.#brokerId
+    const { brokerId: self, ranges, inspect } = this.#parts
     const hadDamage = new Set<number>()
-    const to = await this.#ranges.endOf(rest).catch(async (error: unknown) => {
+    const to = await ranges.endOf(rest).catch(async (error: unknown) => {
       if (!isDamage(error)) throw error
       hadDamage.add(self)
-      await this.#inspect(self, { ...rest, to: rest.from })
-      return this.#ranges.endOf(rest)
+      await inspect(self, { ...rest, to: rest.from })
+      return ranges.endOf(rest)
     })
     const range = { ...rest, to }
     const first = await this.#askAll(replicas, range, awaitReplicas)
     for (const { broker, isDamaged } of first) if (isDamaged === true) hadDamage.add(broker)
     const digests = new Set(first.flatMap(({ digest }) => digest?.digest ?? []))
     const isSuspect = hadDamage.size > 0 || digests.size > 1
-    const own = isSuspect || isThorough ? await this.#inspect(self, range, { skipsLost }) : []
+    const own = isSuspect || isThorough ? await inspect(self, range, { skipsLost }) : []
     if (!isSuspect && own.length === 0) return { range, responses: first, hadDamage: [], damaged: [] }
     if (own.some(({ state }) => state === 'repaired')) hadDamage.add(self)
     const isSkipped = own.some(({ state }) => state === 'skipped')
@@ -227,7 +147,7 @@ export class ReplicaCheck {
       first.map(async ({ broker, digest, isDamaged }) => {
         if (broker === self || (digest === undefined && isDamaged !== true)) return
         // A broker of an older version is repaired from the majority instead.
-        const damage = await this.#inspect(broker, range).catch(() => [])
+        const damage = await inspect(broker, range).catch(() => [])
         if (damage.length > 0 && !isSkipped) hadDamage.add(broker)
       }),
     )
@@ -250,7 +170,7 @@ export class ReplicaCheck {
       const responses = awaitReplicas
         ? await Promise.all(replicas.map((broker) => this.#ask(broker, range)))
         : await this.#askInTurn(replicas, range)
-      const own = responses.find(({ broker }) => broker === this.#brokerId)?.digest
+      const own = responses.find(({ broker }) => broker === this.#parts.brokerId)?.digest
       const isBehind = ({ digest }: Reply): boolean =>
         own !== undefined && digest !== undefined && !isComparable(own, digest)
       if (!responses.some(isBehind)) return responses
@@ -287,11 +207,9 @@ export class ReplicaCheck {
   }
 
   async #askOnce(broker: number, range: BatchRange): Promise<Reply> {
+    const { brokerId, ranges } = this.#parts
     try {
-      const digest =
-        broker === this.#brokerId
-          ? await this.#ranges.digest(range)
-          : await this.#ranges.digestOf(broker, range)
+      const digest = await (broker === brokerId ? ranges.digest(range) : ranges.digestOf(broker, range))
       if (digest === undefined || digest.nextOffset < range.to)
         return {
           broker,
@@ -310,53 +228,17 @@ export class ReplicaCheck {
   }
 
   /** Copies batches. A replica with other transactions stays unrepaired, because it also holds those in memory. */
-  async #repair(brokers: readonly number[], range: BatchRange, source: Reply): Promise<readonly number[]> {
-    const wanted = source.digest!
-    const repair = { ...range, digest: wanted.digest, source: source.broker }
-    const repaired: number[] = []
-    for (const broker of brokers)
-      try {
-        if (broker === this.#brokerId) await this.#ranges.repair(repair)
-        else await this.#ranges.repairAt(broker, repair)
-        const { digest } = await this.#askOnce(broker, repair)
-        if (digest !== undefined && contentOf(digest) === contentOf(wanted)) repaired.push(broker)
-      } catch (err) {
-        this.#logger.warn(
-          { err, broker, ...repair },
-          'could not repair an offset range of a replica; the next comparison will retry',
-        )
-      }
-    return repaired
+  async #repair(broker: number, range: BatchRange, source: Reply): Promise<boolean> {
+    const { brokerId, ranges } = this.#parts
+    const repair = { ...range, digest: source.digest!.digest, source: source.broker }
+    await (broker === brokerId ? ranges.repair(repair) : ranges.repairAt(broker, repair))
+    const { digest } = await this.#askOnce(broker, range)
+    return digest !== undefined && contentOf(digest) === contentOf(source.digest!)
   }
+}
 
-  #noteMatch({ groupId, from, to }: BatchRange, logStart: number): void {
-    for (const tracked of this.#alarms)
-      if (
-        tracked.groupId === groupId &&
-        tracked.isOfOutcomes !== true &&
-        from <= Math.max(tracked.matchedTo, logStart)
-      )
-        tracked.matchedTo = Math.max(tracked.matchedTo, to)
-  }
-
-  countDifference(repairCount: number): void {
-    this.#differences++
-    this.#repairs += repairCount
-  }
-
-  alarm(groupId: number, { partition, from, to, same, different, repaired, isOfOutcomes }: Difference): void {
-    const isRepaired = different.length > 0 && repaired.length === different.length
-    this.countDifference(repaired.length)
-    const alarm = { partition, from, to, brokers: different, repaired: isRepaired, at: this.#now() }
-    this.#alarms = [...this.#alarms.slice(1 - ALARMS_MAX), { groupId, alarm, matchedTo: from, isOfOutcomes }]
-    const subject = isOfOutcomes === true ? 'job outcomes' : 'messages'
-    this.#logger.error(
-      { partition, from, to, same, different, repaired },
-      isRepaired
-        ? `replicas had different ${subject}, and were repaired from the majority`
-        : `replicas have different ${subject}`,
-    )
-  }
+function ballotOf({ broker, digest, reason }: Reply): Ballot {
+  return digest === undefined ? { broker, reason: reason! } : { broker, digests: { all: contentOf(digest) } }
 }
 
 /** Identifies a range's batches, and which of them are open or aborted. */

@@ -1,5 +1,5 @@
 import { type Clock, delay } from '@sluice/foundation'
-import type { Logger } from 'pino'
+import type { Findings } from './findings.js'
 import {
   type Comparison,
   type ComparisonParts,
@@ -8,18 +8,15 @@ import {
   replicasOf,
   type StatePage,
 } from './state-comparison.js'
-import { StateFindings } from './state-findings.js'
 
 /** A longer repair continues in the background. */
 const REPAIR_WAIT_MS = 15_000
 const REPAIR_POLL_MS = 500
 
 interface StateCheckParts extends ComparisonParts {
-  /** Counts a difference, and the replicas that were repaired. */
-  readonly count: (repairCount: number) => void
+  readonly findings: Findings
   readonly clock: Clock
   readonly signal: AbortSignal
-  readonly logger: Logger
 }
 
 interface StateResult extends Comparison {
@@ -30,24 +27,20 @@ type Inspection = Pick<Comparison, 'damaged' | 'unchecked'> & { readonly nextSli
 
 /** Compares the state of a Raft group's replicas, and replaces the minority's (ADR 70). */
 export class StateCheck {
-  readonly findings: StateFindings
   readonly #parts: StateCheckParts
 
   constructor(parts: StateCheckParts) {
     this.#parts = parts
-    this.findings = new StateFindings(parts)
   }
 
   /** @throws BrokerError unless this broker's replica is open */
   async check(page: StatePage): Promise<StateResult> {
+    const { findings } = this.#parts
     const found = await compareState(this.#parts, page)
-    if (found.different.length === 0) {
-      this.findings.resolve(page, found)
-      return { ...found, repaired: [] }
-    }
-    this.findings.add(page, found)
-    const repaired = await this.#repair(page, found.different, found.same)
-    this.#parts.count(repaired.length)
+    findings.resolveState(page, found)
+    const repaired = await findings.settle({ subject: 'state', ...page }, found, (broker) =>
+      this.#repair(page, broker, found.same),
+    )
     return { ...found, repaired }
   }
 
@@ -78,50 +71,25 @@ export class StateCheck {
     }
   }
 
-  /** Repairs replicas that lost another vote, from those of its winners whose state is also the majority's. */
-  async replace(
-    groupId: number,
-    brokers: readonly number[],
-    winners: readonly number[],
-  ): Promise<readonly number[]> {
+  /** Repairs a replica that lost another vote, from those of its winners whose state is also the majority's. */
+  async replace(groupId: number, broker: number, winners: readonly number[]): Promise<boolean> {
     const { same, different, unchecked } = await compareState(this.#parts, { groupId })
-    if (different.length === 0 && same.length <= unchecked.length) return []
-    return this.#repair(
-      { groupId },
-      brokers,
-      winners.filter((broker) => same.includes(broker)),
-    )
+    const sources = winners.filter((winner) => same.includes(winner))
+    if (sources.length === 0 || (different.length === 0 && same.length <= unchecked.length))
+      throw new Error('no majority of the replicas has the same state')
+    return this.#repair({ groupId }, broker, sources)
   }
 
-  /** A replica is closed during its repair, so they take turns. Returns those that match afterwards. */
-  async #repair(
-    page: StatePage,
-    brokers: readonly number[],
-    sources: readonly number[],
-  ): Promise<readonly number[]> {
-    const { callsOf, logger } = this.#parts
-    const { groupId } = page
-    const repaired: number[] = []
-    for (const broker of sources.length === 0 ? [] : brokers)
-      try {
-        await callsOf(broker).repair({ groupId, sources })
-        if (!(await this.#matchesSoon(page, broker, sources))) break
-        repaired.push(broker)
-      } catch (err) {
-        logger.warn({ err, groupId, broker }, 'could not repair the state of a replica; the scrub will retry')
-        break
-      }
-    return repaired
-  }
-
-  async #matchesSoon(page: StatePage, broker: number, sources: readonly number[]): Promise<boolean> {
-    const { clock, signal } = this.#parts
+  /** Returns true if the replica soon matches its sources. */
+  async #repair(page: StatePage, broker: number, sources: readonly number[]): Promise<boolean> {
+    const { callsOf, findings, clock, signal } = this.#parts
+    await callsOf(broker).repair({ groupId: page.groupId, sources })
     for (const endMs = clock.monotonic() + REPAIR_WAIT_MS; clock.monotonic() < endMs;) {
       await delay(REPAIR_POLL_MS, signal)
       // It fails while this broker's own replica is closed.
       const found = await compareState(this.#parts, page).catch(() => undefined)
       if (found === undefined) continue
-      this.findings.resolve(page, found)
+      findings.resolveState(page, found)
       if (found.different.includes(broker)) return false
       if (found.same.includes(broker) && sources.some((source) => found.same.includes(source))) return true
     }

@@ -5,8 +5,7 @@ import type { RaftGroup } from '@sluice/raft'
 import { RpcError } from '@sluice/rpc'
 import { type ExpiryHorizon, isOutdated } from './expiry-horizon.js'
 import { DIGEST_FORMAT, labelOf } from './part-digests.js'
-import type { RangeCheck } from './replica-check.js'
-import { type Vote, vote } from './state-vote.js'
+import { type Abstention, type Verdict, vote } from './vote.js'
 
 const ATTEMPTS_MAX = 4
 
@@ -30,9 +29,9 @@ export interface StatePage {
   readonly schedulesFrom?: ScheduledKey | undefined
 }
 
-export interface Comparison extends Vote, Pick<RangeCheck, 'unchecked'> {
+export interface Comparison extends Verdict {
   /** The unchecked brokers whose stored rows have failed their proof. */
-  readonly damaged: RangeCheck['unchecked']
+  readonly damaged: readonly Abstention[]
   /** The `schedulesFrom` of the next page, if there is one. */
   readonly next: ScheduledKey | undefined
 }
@@ -93,21 +92,18 @@ function withoutDigests(reply: Reply): Reply {
 }
 
 function comparisonOf(replies: readonly Reply[], index: number): Comparison {
-  const ballots = replies.flatMap(({ broker, digests }) => (digests === undefined ? [] : { broker, digests }))
-  const { parts, same, different } = vote(ballots, replies.length)
+  const verdict = vote(
+    replies.map(({ broker, digests, reason, appliedIndex = 0 }) => {
+      const miss = appliedIndex < index ? 'lagging' : 'its state changed during the comparison'
+      return digests === undefined ? { broker, reason: reason ?? miss } : { broker, digests }
+    }),
+  )
   return {
-    parts: parts.map(labelOf),
-    same,
-    different,
-    unchecked: replies
-      .filter(({ digests }) => digests === undefined)
-      .map(({ broker, reason, appliedIndex }) => ({
-        broker,
-        reason: reason ?? (appliedIndex! < index ? 'lagging' : 'its state changed during the comparison'),
-      })),
+    ...verdict,
+    parts: verdict.parts.map(labelOf),
     damaged: replies.flatMap(({ broker, damage }) =>
       damage === undefined ? [] : { broker, reason: damage },
     ),
-    next: replies.find(({ broker }) => broker === same[0])?.nextSchedules,
+    next: replies.find(({ broker }) => broker === verdict.same[0])?.nextSchedules,
   }
 }

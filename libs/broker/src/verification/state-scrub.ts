@@ -1,4 +1,6 @@
 import { type Clock, type Random, Task, type WorkKind } from '@sluice/foundation'
+import type { Findings } from './findings.js'
+import { rotated, Rotation } from './rotation.js'
 import type { StateCheck } from './state-check.js'
 import type { StatePage } from './state-comparison.js'
 
@@ -8,6 +10,7 @@ const STATE_SCRUB: WorkKind = { name: 'comparison of state', percent: 5, pauseMs
 
 interface StateScrubParts {
   readonly check: StateCheck
+  readonly findings: Pick<Findings, 'unrepaired' | 'forgetState'>
   /** The Raft groups that this broker leads. */
   readonly ledGroups: () => readonly number[]
   readonly isMember: (groupId: number) => boolean
@@ -23,7 +26,7 @@ interface StateScrubParts {
  */
 export class StateScrub {
   readonly #parts: StateScrubParts
-  #turns: StatePage[] = []
+  readonly #rotation = new Rotation<number>()
   /** The next page of each schedule log, for its next turn. */
   readonly #nextPages = new Map<number, StatePage>()
   readonly #compared = new Set<number>()
@@ -35,13 +38,13 @@ export class StateScrub {
   }
 
   async run(signal: AbortSignal): Promise<void> {
-    const { check, ledGroups, wasLoaded, clock } = this.#parts
+    const { check, findings, ledGroups, wasLoaded, clock, random } = this.#parts
     this.#forgetDeparted()
     const firstMs = clock.monotonic()
     const urgentTask = new Task(STATE_SCRUB, { clock })
     const due = firstMs < this.#loadedDueMs ? [] : ledGroups()
     const loaded = due.filter((groupId) => !this.#compared.has(groupId) && wasLoaded(groupId))
-    const urgent = this.#rotated([...check.findings.unrepaired, ...loaded.map((groupId) => ({ groupId }))])
+    const urgent = rotated([...findings.unrepaired, ...loaded.map((groupId) => ({ groupId }))], random)
     const endMs = firstMs + URGENT.msMax
     for (const page of urgent.slice(0, URGENT.countMax)) {
       if (signal.aborted || clock.monotonic() > endMs) break
@@ -59,15 +62,11 @@ export class StateScrub {
   }
 
   async #takeTurn(): Promise<void> {
-    const { check, ledGroups } = this.#parts
-    const led = new Set(ledGroups())
-    this.#turns = this.#turns.filter(({ groupId }) => led.has(groupId))
-    if (this.#turns.length === 0) this.#turns = this.#rotated([...led].map((groupId) => ({ groupId })))
-    const first = this.#turns.pop()
-    if (first === undefined) return
-    const { groupId } = first
+    const { check, ledGroups, random } = this.#parts
+    const groupId = this.#rotation.next(ledGroups(), random)
+    if (groupId === undefined) return
     await check.inspect(groupId)
-    const found = await check.check(first)
+    const found = await check.check({ groupId })
     const later = this.#nextPages.get(groupId)
     const { next } = later === undefined ? found : await check.check(later)
     if (next === undefined) this.#nextPages.delete(groupId)
@@ -75,15 +74,9 @@ export class StateScrub {
   }
 
   #forgetDeparted(): void {
-    const { check, isMember } = this.#parts
+    const { findings, isMember } = this.#parts
     for (const known of [this.#compared, this.#nextPages])
       for (const groupId of known.keys()) if (!isMember(groupId)) known.delete(groupId)
-    for (const { groupId } of check.findings.unrepaired)
-      if (!isMember(groupId)) check.findings.forget(groupId)
-  }
-
-  #rotated(pages: readonly StatePage[]): StatePage[] {
-    const start = pages.length < 2 ? 0 : Math.floor(this.#parts.random.next() * pages.length)
-    return [...pages.slice(start), ...pages.slice(0, start)]
+    for (const { groupId } of findings.unrepaired) if (!isMember(groupId)) findings.forgetState(groupId)
   }
 }

@@ -7,6 +7,7 @@ import { FINAL_STATES } from '@sluice/partition'
 import type { Stores } from '@sluice/persistence'
 import { createTestDatabase, MemoryDatabase } from '@sluice/persistence/testing'
 import { sql } from 'kysely'
+import { pino } from 'pino'
 import { RecentRefresh } from '../../src/metadata/recent-refresh.js'
 import { readBackupOutcomes, stageBackupOutcomes } from '../../src/backup/backup-outcomes.js'
 import { BackupReads } from '../../src/backup/backup-reads.js'
@@ -19,7 +20,8 @@ import { LetterVerdicts } from '../../src/dead-letters/letter-verdicts.js'
 import { PartitionReader } from '../../src/delivery/partition-reader.js'
 import { SparseDeletion } from '../../src/retention/sparse-deletion.js'
 import { OutcomeReads } from '../../src/jobs/outcome-reads.js'
-import { OutcomeCheck } from '../../src/jobs/outcome-check.js'
+import { Findings } from '../../src/verification/findings.js'
+import { OutcomeCheck } from '../../src/verification/outcome-check.js'
 import { INFO, LIMITS, SingleReplica } from '../single-replica.js'
 import { ACK, JobQueue, LEASE_MS } from './job-queue.js'
 
@@ -441,8 +443,8 @@ test('a copy has exactly the outcomes of its snapshot, transfers only what diffe
       calls,
       replicas: () => [],
       random: new SeededRandom(1),
-      replace: () => Promise.reject(new Error('two replicas have no majority')),
-      alarm: () => undefined,
+      state: { replace: () => Promise.resolve(true) },
+      findings: new Findings({ clock: partition.clock, logger: pino({ level: 'silent' }) }),
     }
     partition.replica.changed({ ...INFO, replicas: [1, 2] as never })
     return new OutcomeCheck(parts).check(

@@ -1,11 +1,19 @@
-import { expect, test } from '@jest/globals'
+import { beforeEach, expect, test } from '@jest/globals'
+import { systemClock } from '@sluice/foundation'
 import type { BatchRange, RangeDigest } from '@sluice/persistence'
 import { pino } from 'pino'
+import { Findings } from '../../src/verification/findings.js'
 import { ReplicaCheck } from '../../src/verification/replica-check.js'
 import { INFO } from '../single-replica.js'
 
 const AT = 1_700_000_000_000
 const END = 10
+
+let findings: Findings
+
+beforeEach(() => {
+  findings = new Findings({ clock: { ...systemClock, now: () => AT }, logger: pino({ level: 'silent' }) })
+})
 
 /** Each broker's offsets 0 to 10. A string stands for the messages. */
 class Databases {
@@ -32,8 +40,7 @@ class Databases {
         repairAt: (broker, range) => this.#repair(broker, range),
       },
       inspect: () => Promise.resolve([]),
-      now: () => AT,
-      logger: pino({ level: 'silent' }),
+      findings,
     })
   }
 
@@ -67,24 +74,26 @@ test('identical replicas are not changed', async () => {
   const check = new Databases('a', 'a', 'a').check()
   const found = await check.check(replica, 0, { awaitReplicas: false })
   expect(found).toMatchObject({ from: 0, to: END, same: [1, 2, 3], different: [], repaired: [] })
-  expect(check.counters).toEqual({ rangesChecked: 1, differences: 0, repairs: 0, alarms: [] })
+  expect(findings.counts).toEqual({ rangesChecked: 1, differences: 0, repairs: 0 })
+  expect(findings.alarms).toEqual([])
 })
 
-test('a replica that differs from the majority is repaired, even the leader', async () => {
-  for (const [contents, different] of [
-    [['a', 'b', 'a'], 2],
-    [['b', 'a', 'a'], 1],
-  ] as const) {
+test.each([
+  [['a', 'b', 'a'], 2],
+  [['b', 'a', 'a'], 1],
+])(
+  'a replica that differs from the majority is repaired, even the leader: %j',
+  async (contents, different) => {
     const databases = new Databases(...contents)
     const check = databases.check()
     const found = await check.check(replica, 0, { awaitReplicas: false })
     expect(found).toMatchObject({ different: [different], repaired: [different] })
     expect([...databases.contents.values()]).toEqual(['a', 'a', 'a'])
-    expect(check.counters.alarms).toEqual([
+    expect(findings.alarms).toEqual([
       { partition: 'orders.1', from: 0, to: END, brokers: [different], repaired: true, at: AT },
     ])
-  }
-})
+  },
+)
 
 test.each([{ abortedDigest: 'x' }, { openDigest: 'x' }])(
   'a replica with other transactions is reported, and not as repaired: %j',
@@ -111,7 +120,7 @@ test('a replica that has not compacted the range yet does not count as different
   databases.contents.set(2, 'small')
   databases.compacted.set(2, { appliedIndex: 10, newestIndex: 9 })
   expect(await waiting).toMatchObject({ same: [1, 2, 3], unchecked: [] })
-  expect(check.counters).toMatchObject({ differences: 0, repairs: 0 })
+  expect(findings.counts).toMatchObject({ differences: 0, repairs: 0 })
 })
 
 test('nothing is changed when no majority agrees, and the alarm says so', async () => {
@@ -120,7 +129,8 @@ test('nothing is changed when no majority agrees, and the alarm says so', async 
   const found = await check.check(replica, 0, { awaitReplicas: false })
   expect(found).toMatchObject({ same: [], different: [1, 2, 3], repaired: [] })
   expect([...databases.contents.values()]).toEqual(['a', 'b', 'c'])
-  expect(check.counters).toMatchObject({ differences: 1, repairs: 0, alarms: [{ repaired: false }] })
+  expect(findings.counts).toMatchObject({ differences: 1, repairs: 0 })
+  expect(findings.alarms).toMatchObject([{ repaired: false }])
 })
 
 test('a repair counts only if the replica matches afterwards', async () => {
@@ -139,7 +149,7 @@ test('lagging and unresponsive replicas are reported, and awaited on demand', as
     { broker: 2, reason: 'lagging: its database ends at offset 4' },
     { broker: 3, reason: 'broker 3 does not answer' },
   ])
-  expect(check.counters.rangesChecked).toBe(0)
+  expect(findings.counts.rangesChecked).toBe(0)
   const waited = check.check(replica, 0, { awaitReplicas: true })
   databases.ends.delete(2)
   expect(await waited).toMatchObject({ same: [1, 2] })
@@ -151,7 +161,7 @@ test('a difference is unrepaired until all replicas match in its whole range', a
   const check = databases.check()
   const isRepairedAfterCheck = async (from: number): Promise<boolean> => {
     await check.check(replica, from, { awaitReplicas: false })
-    return check.differences[0]!.isRepaired
+    return findings.rangeStats[0]!.isRepaired
   }
   expect(await isRepairedAfterCheck(0)).toBe(false)
   databases.contents.delete(3)

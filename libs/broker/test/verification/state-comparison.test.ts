@@ -4,7 +4,7 @@ import { encodeLease, PartitionState } from '@sluice/partition'
 import { createTestDatabase } from '@sluice/persistence/testing'
 import { DIGEST_FORMAT, digestsOf } from '../../src/verification/part-digests.js'
 import { compareState, type StateCalls } from '../../src/verification/state-comparison.js'
-import { vote } from '../../src/verification/state-vote.js'
+import { vote } from '../../src/verification/vote.js'
 import { filledPartition, PART_NAMES } from '../copying/filled-partition.js'
 
 const digestsAt = (state: PartitionState) => digestsOf(state.capture(0))
@@ -36,7 +36,7 @@ test.each(PART_NAMES.filter((name) => name !== 'fenced' && name !== 'storedTicke
       new PartitionState(filledPartition().snapshot((name) => name !== part)),
     ]
     const ballots = (await Promise.all(states.map(digestsAt))).map((digests, broker) => ({ broker, digests }))
-    expect(vote(ballots, 3)).toEqual({ parts: [part], same: [0, 1], different: [2] })
+    expect(vote(ballots)).toEqual({ parts: [part], same: [0, 1], different: [2], unchecked: [] })
   },
 )
 
@@ -84,7 +84,8 @@ test.each([
   ['aa aa ab', 5, []],
 ])('among %s of %i replicas, the sources of a repair are %j', (states, count, same) => {
   const ballots = states.split(' ').map(([x, y], broker) => ({ broker, digests: { x: x!, y: y! } }))
-  expect(vote(ballots, count).same).toEqual(same)
+  const absent = Array.from({ length: count - ballots.length }, (_, i) => ({ broker: 9 + i, reason: 'down' }))
+  expect(vote([...ballots, ...absent]).same).toEqual(same)
 })
 
 test('an older broker is not compared', async () => {

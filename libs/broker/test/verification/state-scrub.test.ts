@@ -9,7 +9,6 @@ test('a comparison that a peer cannot join is repeated only at the pace of the s
   let nowMs = 0
   let count = 0
   const check = {
-    findings: { unrepaired: [] },
     inspect: () => Promise.resolve(),
     check() {
       count++
@@ -19,6 +18,7 @@ test('a comparison that a peer cannot join is repeated only at the pace of the s
   }
   const scrub = new StateScrub({
     check: check as unknown as StateCheck,
+    findings: { unrepaired: [], forgetState: () => undefined },
     ledGroups: () => [2],
     isMember: () => true,
     wasLoaded: () => true,

@@ -5,14 +5,17 @@ import { FINAL_STATES } from '@sluice/partition'
 import { isDamage, isRestoring, OFFSETS_END } from '@sluice/persistence'
 import type { OutcomeCalls, OutcomesDigest, WindowedRange } from '../copying/outcome-calls.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
-import type { Difference, RangeCheck } from '../verification/replica-check.js'
-import { type Vote, vote } from '../verification/state-vote.js'
+import type { Findings } from './findings.js'
+import { Rotation } from './rotation.js'
+import type { StateCheck } from './state-check.js'
+import { type Ballot, type Verdict, vote } from './vote.js'
 
 /** Together longer than a flush without messages can take to start. */
 const LAGGING_ATTEMPTS_MAX = 28
 const RETRY_DELAY_MS = 250
 /** Replaces a digest that matches the leader's, because each follower may hash a different length. */
-const LIKE_LEADER = ''
+const LIKE_LEADER = { all: '' }
+const NOTHING = { same: [], different: [], repaired: [], unchecked: [] }
 
 type CheckedReplica = Pick<PartitionReplica, 'info' | 'isLeading' | 'committed' | 'consumers'>
 
@@ -21,42 +24,37 @@ interface OutcomeCheckParts {
   readonly calls: OutcomeCalls
   readonly replicas: () => Iterable<CheckedReplica>
   readonly random: Random
-  /** Replaces the brokers' replicas with a source's, and returns the brokers that have finished. */
-  readonly replace: (
-    groupId: number,
-    brokers: readonly number[],
-    sources: readonly number[],
-  ) => Promise<readonly number[]>
-  readonly alarm: (groupId: number, difference: Difference) => void
+  readonly state: Pick<StateCheck, 'replace'>
+  readonly findings: Findings
 }
 
-interface OutcomeComparison extends Pick<RangeCheck, 'same' | 'different' | 'repaired' | 'unchecked'> {
+interface OutcomeComparison extends Omit<Verdict, 'parts'> {
+  readonly repaired: readonly number[]
   /** Absent after the last range. */
   readonly next?: OutcomePlace
 }
 
-type Reply = { readonly broker: number } & (
-  | { readonly to: number; readonly digest: string }
-  | { readonly reason: string }
-)
+/** `to` is the end of the offsets that the replica has hashed. */
+type Reply = Ballot & { readonly to?: number }
 
 /** Compares the stored job outcomes of a partition's followers with the leader's. It repairs the minority. */
 export class OutcomeCheck {
   readonly #parts: OutcomeCheckParts
+  readonly #rotation = new Rotation<CheckedReplica>()
   readonly #scrubbed = new WeakMap<CheckedReplica, OutcomePlace | undefined>()
 
   constructor(parts: OutcomeCheckParts) {
     this.#parts = parts
   }
 
-  /** Compares the next range of a random partition. */
+  /** Compares the next range of the next partition. */
   async scrub(): Promise<void> {
     const { replicas, random } = this.#parts
     const holders = [...replicas()].filter(
       ({ isLeading, committed }) => isLeading && committed.jobConsumers.size > 0,
     )
-    if (holders.length === 0) return
-    const replica = holders[Math.floor(random.next() * holders.length)]!
+    const replica = this.#rotation.next(holders, random)
+    if (replica === undefined) return
     const place = this.#scrubbed.get(replica) ?? { consumerId: 0, offset: 0 }
     // The database's failures are reported elsewhere.
     const found = await this.check(replica, place, { awaitReplicas: false }).catch(() => undefined)
@@ -69,12 +67,12 @@ export class OutcomeCheck {
     place: OutcomePlace,
     { awaitReplicas }: { readonly awaitReplicas: boolean },
   ): Promise<OutcomeComparison> {
-    const { calls, replace, alarm } = this.#parts
+    const { calls, state, findings } = this.#parts
     const { groupId, name } = replica.info
     const [found] = [...replica.committed.jobConsumers]
       .filter(([id, { table }]) => id >= place.consumerId && table!.outcomeLog !== undefined)
       .sort(([a], [b]) => a - b)
-    if (found === undefined) return { same: [], different: [], repaired: [], unchecked: [] }
+    if (found === undefined) return NOTHING
     const [consumerId, { table }] = found
     const from = consumerId === place.consumerId ? place.offset : 0
     const { keptFrom, next } = table!.outcomeLog!.summary
@@ -85,14 +83,8 @@ export class OutcomeCheck {
       if (!isDamage(error)) throw error
       return { broker: this.#parts.brokerId, reason: messageOf(error) }
     })
-    if ('reason' in own)
-      return {
-        same: [],
-        different: [],
-        repaired: [],
-        unchecked: [own],
-        next: { consumerId: consumerId + 1, offset: 0 },
-      }
+    const nextConsumer = { consumerId: consumerId + 1, offset: 0 }
+    if ('reason' in own) return { ...NOTHING, unchecked: [own], next: nextConsumer }
     const { head } = own
     const range = {
       ...whole,
@@ -100,51 +92,33 @@ export class OutcomeCheck {
       window: { keptFrom, next: head.position?.next ?? FIRST_OUTCOME_SEQUENCE },
     }
     const attemptsMax = awaitReplicas ? LAGGING_ATTEMPTS_MAX : 1
-    const { to, same, different, unchecked } = await this.#compare(replica, range, attemptsMax)
-    let repaired: readonly number[] = []
-    if (different.length > 0) {
-      const end = Math.min(to, Math.max(from + 1, replica.consumers.leases(consumerId).cursor))
-      if (same.length > 0) repaired = await replace(groupId, different, same)
-      alarm(groupId, {
-        partition: name,
-        from,
-        to: end,
-        same,
-        different,
-        repaired,
-        isOfOutcomes: true,
-      })
-    }
-    return {
-      different,
-      same,
-      repaired,
-      unchecked,
-      next: to < OFFSETS_END ? { consumerId, offset: to } : { consumerId: consumerId + 1, offset: 0 },
-    }
+    const { to, parts, ...verdict } = await this.#compare(replica, range, attemptsMax)
+    const end = Math.min(to, Math.max(from + 1, replica.consumers.leases(consumerId).cursor))
+    const repaired = await findings.settle(
+      { subject: 'job outcomes', partition: name, groupId, from, to: end },
+      { parts, ...verdict },
+      (broker) => state.replace(groupId, broker, verdict.same),
+    )
+    return { ...verdict, repaired, next: to < OFFSETS_END ? { consumerId, offset: to } : nextConsumer }
   }
 
   async #compare(
     replica: CheckedReplica,
     range: WindowedRange,
     attemptsMax: number,
-  ): Promise<Vote & Pick<RangeCheck, 'to' | 'unchecked'>> {
+  ): Promise<Verdict & { readonly to: number }> {
     const { brokerId } = this.#parts
     const followers = replica.info.replicas.filter((broker) => broker !== brokerId)
     const replies = await Promise.all(
       followers.map((broker) => this.#ask(broker, replica, range, attemptsMax)),
     )
-    const compared = replies.filter((reply) => 'digest' in reply)
-    const to = Math.min(range.to, ...compared.map((reply) => reply.to))
-    const ballots = [{ broker: brokerId, digest: LIKE_LEADER }, ...compared].map(({ broker, digest }) => ({
-      broker,
-      digests: { digest },
-    }))
-    const result = vote(ballots, followers.length + 1)
+    const ends = replies.flatMap((reply) => reply.to ?? [])
+    const to = Math.min(range.to, ...ends)
+    const result = vote([{ broker: brokerId, digests: LIKE_LEADER }, ...replies])
     // A vote counts only if all replicas have hashed the same offsets.
-    if (result.different.length > 0 && compared.some((reply) => reply.to > to))
+    if (result.different.length > 0 && ends.some((end) => end > to))
       return this.#compare(replica, { ...range, to }, attemptsMax)
-    return { ...result, to, unchecked: replies.filter((reply) => 'reason' in reply) }
+    return { ...result, to }
   }
 
   async #ask(
@@ -160,7 +134,7 @@ export class OutcomeCheck {
         const range = { ...asked, window: { ...asked.window, keptFrom } }
         const theirs = await calls.digestOf(broker, range)
         const ours = await calls.wholeDigest({ ...range, to: theirs.to })
-        if (range.window.next === 0) return { broker, to: theirs.to, digest: LIKE_LEADER }
+        if (range.window.next === 0) return { broker, to: theirs.to, digests: LIKE_LEADER }
         if (
           hasWindow(theirs, range) &&
           hasWindow(ours, range) &&
@@ -169,7 +143,7 @@ export class OutcomeCheck {
           return {
             broker,
             to: theirs.to,
-            digest: theirs.digest === ours.digest ? LIKE_LEADER : theirs.digest,
+            digests: theirs.digest === ours.digest ? LIKE_LEADER : { all: theirs.digest },
           }
         if (attempt === attemptsMax) return { broker, reason: 'lagging: its job outcomes are still changing' }
         await delay(RETRY_DELAY_MS)

@@ -360,9 +360,9 @@ export class PartitionState {
   }
 
   /** Returns each part's hashes, for a comparison with other replicas. See `Part.capture`. */
-  capture(keysAfter: number): Readonly<Record<string, Iterable<number>>> {
+  capture(keysFrom: number): Readonly<Record<string, Iterable<number>>> {
     const parts = this.#parts()
-    const bounds = { logStart: this.#logStart, keysAfter }
+    const bounds = { logStart: this.#logStart, keysFrom }
     return {
       offsets: hashEach([[this.#logStart, this.#nextOffset, this.#isClosed]]),
       ...mapParts<Record<PartName, Iterable<number>>>(parts, (name) => parts[name]?.capture(bounds) ?? []),

@@ -45,6 +45,8 @@ async function start(options?: Parameters<typeof startEmpty>[0]): Promise<void> 
     else message.ack({ result: 'done' })
   })
   await delay(1000)
+  // A later flush stores this dedup key in a row of its own.
+  await client.publish('jobs', 'succeeds', { dedupKey: 'z' })
   await client.job(cancelled).cancel()
   await delay(FLUSHED_MS)
   done.abort()
@@ -87,6 +89,13 @@ const leases: Loss = ({ partitions }) => {
       clear((consumer as { leases: Map<number, string> }).leases)
 }
 
+const newestKeys: Loss = ({ partitions }) => {
+  for (const { parts } of partitions.values()) {
+    const rows = parts['dedup_keys'] as Map<unknown, unknown>
+    rows.delete([...rows.keys()].at(-1))
+  }
+}
+
 const outcomes: Loss = (tables) => clear(tables.outcomes)
 
 const schedules: Loss = (tables) => {
@@ -106,10 +115,9 @@ async function differences(): Promise<string> {
 
 test.each([
   ['cursors and leases', 'leader', 'jobs.1', leases],
-  ['dedup keys', 'follower', 'jobs.1', rowsOf('dedup_keys')],
+  ['dedup keys', 'follower', 'jobs.1', newestKeys],
   ['job outcomes', 'leader', 'jobs.1', outcomes],
   ['job outcomes', 'follower', 'jobs.1', outcomes],
-  ['tickets', 'follower', 'jobs:scheduled.1', rowsOf('job_tickets')],
   ['schedules', 'leader', 'jobs:scheduled.1', schedules],
 ])('verify names and repairs the %s that a %s has lost', async (part, role, partition, lose) => {
   await start()
@@ -139,27 +147,25 @@ test('verify repairs the transactions that a leader has lost, so aborted message
   await kafka.expectMessages(cluster, 'jobs', ['committed']).finally(() => kafka.close())
 })
 
-test('tickets that only some replicas stored during the raise to level 7 are no difference', async () => {
-  Object.assign(DEFAULT_SETTINGS, { featureLevel: 6 })
-  await start().finally(() => Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }))
-  const delayed = await client.publish('jobs', 'never', { delayMs: HOUR_MS, dedupKey: 'd' })
-  const late = await brokerOf('jobs:scheduled.1', 'follower')
-  await client.request('PATCH', '/settings', { feature_level: 7 })
-  await client.job(delayed).cancel()
-  await delay(FLUSHED_MS)
-  // As if version 0.6.0 had flushed the cancellation before it applied the raise.
-  await restartWith(late, rowsOf('job_tickets'))
-  expect(await verify()).toMatchObject({ code: 0 })
+test('tickets and dedup keys that one or two replicas have expired early are no difference, and stay on the third', async () => {
+  await start()
+  const [third, ...early] = cluster.simulated.brokers
+  const expiring = ['job_tickets', 'dedup_keys']
+  for (const broker of early) {
+    await restartWith(broker, (tables) => expiring.forEach((table) => rowsOf(table)(tables)))
+    await delay(FLUSHED_MS)
+    expect(await verify()).toMatchObject({ code: 0 })
+  }
+  const partitions = [...third!.database.snapshot().partitions.values()]
+  expect(expiring.filter((table) => partitions.some(({ parts }) => parts[table]!.size > 0))).toEqual(expiring)
 })
 
-test('a replica stores tickets before it learns of level 7, and they are not compared below that level', async () => {
+test('a replica stores tickets before it learns of level 7', async () => {
   Object.assign(DEFAULT_SETTINGS, { featureLevel: 6 })
   await start().finally(() => Object.assign(DEFAULT_SETTINGS, { featureLevel: FEATURES.max }))
   const broker = await brokerOf('jobs:scheduled.1', 'follower')
   const { partitions } = broker.database.snapshot()
   expect([...partitions.values()].map(({ parts }) => parts['job_tickets']!.size)).toContain(1)
-  await restartWith(broker, rowsOf('job_tickets'))
-  expect(await verify()).toMatchObject({ code: 0 })
 })
 
 test('the scrub repairs the leader of a busy partition, and verify compares every replica of it', async () => {

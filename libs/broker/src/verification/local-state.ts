@@ -7,7 +7,6 @@ import type { MetadataReplica } from '../metadata/metadata-replica.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import { DIGEST_FORMAT, digestsOf, metadataHashes } from './part-digests.js'
-import { ticketHashes } from './ticket-hashes.js'
 
 const INDEX_WAIT_MS = 2000
 const SCHEDULES_PER_PAGE = 10_000
@@ -18,9 +17,8 @@ type Hashed = Omit<RpcResponse<'STATE_DIGEST'>, 'appliedIndex'>
 interface LocalStateParts {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly metadata: MetadataReplica
-  readonly stores: Pick<Stores, 'tickets' | 'scheduledMessages'>
+  readonly stores: Pick<Stores, 'scheduledMessages'>
   readonly schedulers: Pick<Schedulers, 'of'>
-  readonly signal: AbortSignal
 }
 
 /** Hashes this broker's replica of a Raft group at a log index, while it continues to apply entries. */
@@ -59,29 +57,26 @@ export function openReplica(
   return replica
 }
 
+/** A replica expires its oldest dedup keys by its own clock, so the log determines only those from this offset on. */
+export function keysFromOf(replica: PartitionReplica | undefined): number {
+  return Math.min(replica?.dedupKeys.firstOffset ?? 0, Number.MAX_SAFE_INTEGER)
+}
+
 async function digestPartition(
   parts: LocalStateParts,
   replica: PartitionReplica,
-  { keysAfter, ticketsAfter, schedulesFrom }: DigestCall,
+  { keysFrom = 0, schedulesFrom }: DigestCall,
 ): Promise<Hashed> {
-  const { restoreCount, dedupKeys, group } = replica
+  const { restoreCount, group } = replica
   const isFirstPage = schedulesFrom === undefined
-  if (isFirstPage && dedupKeys.removedUpTo > keysAfter) return { keysAfter: dedupKeys.removedUpTo }
-  const resident = isFirstPage && replica.committed.capture(keysAfter)
-  const [storedTickets, schedules] = await Promise.all([
-    isFirstPage
-      ? ticketHashes(replica, parts.stores.tickets, { after: ticketsAfter, signal: parts.signal })
-      : [],
-    readSchedules(parts, replica, schedulesFrom ?? [0, 0]),
-  ])
+  if (isFirstPage && keysFromOf(replica) > keysFrom) return { keysFrom: keysFromOf(replica) }
+  const resident = isFirstPage && replica.committed.capture(keysFrom)
+  const schedules = await readSchedules(parts, replica, schedulesFrom ?? [0, 0])
   // A snapshot or a removal may have changed the rows that were read.
   if (schedules === undefined || group.isRestoring || group.isClosed || replica.restoreCount !== restoreCount)
     return {}
   return {
-    digests: await digestsOf(
-      { ...resident, storedTickets, schedules: hashEach(schedules.messages) },
-      replica.info.groupId,
-    ),
+    digests: await digestsOf({ ...resident, schedules: hashEach(schedules.messages) }, replica.info.groupId),
     nextSchedules: schedules.next,
   }
 }

@@ -9,9 +9,8 @@ import { downloadMetadata } from '../metadata/metadata-recovery.js'
 import type { Metadata } from '../metadata/open-metadata.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
-import { expiryHorizon } from './expiry-horizon.js'
 import { Findings } from './findings.js'
-import { digestState, openReplica } from './local-state.js'
+import { digestState, keysFromOf, openReplica } from './local-state.js'
 import { OutcomeCheck } from './outcome-check.js'
 import { type RangeCheck, ReplicaCheck } from './replica-check.js'
 import { ReplicaCheckRounds } from './replica-check-rounds.js'
@@ -60,7 +59,7 @@ export function openVerification(needs: Needs): Verification {
   const state = new StateCheck({
     callsOf: (broker) => (broker === brokerId ? local : remoteCalls(needs, broker)),
     groupOf: (groupId) => (groupId === METADATA ? metadata.replica : openReplica(replicas, groupId)).group,
-    horizonOf: (groupId) => expiryHorizon(metadata.source.state, groupId, clock.now()),
+    keysFromOf: (groupId) => keysFromOf(replicas.get(groupId)),
     findings,
     clock,
     signal,

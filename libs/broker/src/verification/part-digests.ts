@@ -3,7 +3,7 @@ import type { LazySnapshot } from '@sluice/metadata'
 import type { PartName } from '@sluice/partition'
 
 /** Raise it whenever the same state would get other digests. Brokers with different formats are not compared. */
-export const DIGEST_FORMAT = 1
+export const DIGEST_FORMAT = 2
 
 const LABELS: Readonly<Record<string, string>> = {
   cursors: 'cursors and leases',
@@ -16,8 +16,8 @@ const LABELS: Readonly<Record<string, string>> = {
   storedTickets: 'tickets',
 } satisfies Record<PartName, string>
 
-/** The hashes of each part's rows. `undefined` stands for a row that is not compared. */
-export type PartHashes = Readonly<Record<string, Iterable<number | undefined>>>
+/** The hashes of each part's rows. */
+export type PartHashes = Readonly<Record<string, Iterable<number>>>
 
 export function labelOf(part: string): string {
   return LABELS[part] ?? part
@@ -32,7 +32,6 @@ export async function digestsOf(parts: PartHashes, groupId?: number): Promise<Re
     let sum = 0
     for (const hash of hashes) {
       if (task.isDue()) await task.yield()
-      if (hash === undefined) continue
       sum = (sum + hash) >>> 0
       count++
     }

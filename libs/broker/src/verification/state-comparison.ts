@@ -3,7 +3,6 @@ import { BrokerError, type ScheduledKey } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { RaftGroup } from '@sluice/raft'
 import { RpcError } from '@sluice/rpc'
-import { type ExpiryHorizon, isOutdated } from './expiry-horizon.js'
 import { DIGEST_FORMAT, labelOf } from './part-digests.js'
 import { type Abstention, type Verdict, vote } from './vote.js'
 
@@ -20,7 +19,7 @@ export interface ComparisonParts {
   readonly callsOf: (broker: number) => StateCalls
   /** @throws BrokerError unless this broker's replica is open */
   readonly groupOf: (groupId: number) => Pick<RaftGroup, 'log' | 'configuration'>
-  readonly horizonOf: (groupId: number) => ExpiryHorizon
+  readonly keysFromOf: (groupId: number) => number
 }
 
 /** A Raft group's state with the first page of its schedules, or only a later page. */
@@ -45,10 +44,10 @@ type Reply = Partial<RpcResponse<'STATE_DIGEST'>> & { readonly broker: number; r
 export async function compareState(parts: ComparisonParts, page: StatePage): Promise<Comparison> {
   const group = parts.groupOf(page.groupId)
   const brokers = replicasOf(group)
-  let horizon = parts.horizonOf(page.groupId)
+  let keysFrom = parts.keysFromOf(page.groupId)
   for (let attempt = 1, lead = 0; ; attempt++) {
     const index = group.log.lastIndex + lead
-    const call = { ...page, ...horizon, index, format: DIGEST_FORMAT }
+    const call = { ...page, keysFrom, index, format: DIGEST_FORMAT, keysAfter: 0, ticketsAfter: 0 }
     const replies = await Promise.all(
       brokers.map((broker) =>
         parts
@@ -64,14 +63,13 @@ export async function compareState(parts: ComparisonParts, page: StatePage): Pro
           ),
       ),
     )
-    const current = parts.horizonOf(page.groupId)
-    const valid = isOutdated(horizon, current) ? replies.map(withoutDigests) : replies
-    const missed = valid.filter(({ digests, reason }) => digests === undefined && reason === undefined)
-    if (missed.length === 0 || attempt === ATTEMPTS_MAX) return comparisonOf(valid, index)
+    const missed = replies.filter(({ digests, reason }) => digests === undefined && reason === undefined)
+    if (missed.length === 0 || attempt === ATTEMPTS_MAX) return comparisonOf(replies, index)
     const overshoot = Math.max(...missed.map(({ appliedIndex }) => appliedIndex! - index))
     lead = overshoot > 0 ? 2 * (lead + overshoot) : 0
-    const removedUpTo = Math.max(...missed.map(({ keysAfter = 0 }) => keysAfter))
-    horizon = { ...current, keysAfter: Math.max(current.keysAfter, horizon.keysAfter, removedUpTo) }
+    const expired = Math.max(0, ...missed.map((reply) => (reply.keysFrom ?? 0) - keysFrom))
+    // A full partition expires keys continuously, so later attempts allow for more.
+    keysFrom = Math.min(keysFrom + attempt ** 2 * expired, Number.MAX_SAFE_INTEGER)
   }
 }
 
@@ -84,11 +82,6 @@ export function reasonOf(error: unknown): string {
   const failure = error instanceof RpcError && error.code === 'REMOTE' ? toBrokerError(error.remote) : error
   const isOtherVersion = failure instanceof BrokerError && failure.code === 'UNSUPPORTED_VERSION'
   return isOtherVersion ? 'its version cannot compare state' : messageOf(failure)
-}
-
-function withoutDigests(reply: Reply): Reply {
-  const { digests: _digests, ...rest } = reply
-  return rest
 }
 
 function comparisonOf(replies: readonly Reply[], index: number): Comparison {

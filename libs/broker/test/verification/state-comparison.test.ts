@@ -10,10 +10,7 @@ import { filledPartition, PART_NAMES } from '../copying/filled-partition.js'
 const digestsAt = (state: PartitionState) => digestsOf(state.capture(0))
 
 /** Compares two equal replicas with a third. */
-function compareWith(
-  digest: StateCalls['digest'],
-  ticketsAfter = (): number => 0,
-): ReturnType<typeof compareState> {
+function compareWith(digest: StateCalls['digest']): ReturnType<typeof compareState> {
   const equal: StateCalls['digest'] = ({ index }) =>
     Promise.resolve({ appliedIndex: index, digests: { a: '1' } })
   const configuration = { voters: [1, 2, 3], votersOutgoing: [], learners: [] }
@@ -21,7 +18,7 @@ function compareWith(
     {
       callsOf: (broker) => ({ digest: broker === 3 ? digest : equal }) as StateCalls,
       groupOf: () => ({ log: { lastIndex: 10 }, configuration }) as never,
-      horizonOf: () => ({ keysAfter: 0, ticketsAfter: ticketsAfter() }),
+      keysFromOf: () => 0,
     },
     { groupId: 2 },
   )
@@ -42,7 +39,7 @@ test.each(PART_NAMES.filter((name) => name !== 'fenced' && name !== 'storedTicke
 
 test('digests change only together with their format', async () => {
   expect(`${DIGEST_FORMAT} ${Object.values(await digestsAt(filledPartition())).join(' ')}`).toBe(
-    '1 1:7ec1994f 6:716bda7f 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0',
+    '2 1:7ec1994f 6:716bda7f 2:6b72a6ca 0:0 1:8ea809f3 1:a2c283a2 1:5f1031f5 2:aa7dadbf 0:0',
   )
 })
 
@@ -98,23 +95,11 @@ test('an older broker is not compared', async () => {
   })
 })
 
-test('a replica that has expired tickets during a long comparison is compared again', async () => {
-  let horizon = 0
-  const found = await compareWith(
-    ({ index, ticketsAfter }) => {
-      horizon = 3_600_000
-      return Promise.resolve({ appliedIndex: index, digests: { a: ticketsAfter < horizon ? '0' : '1' } })
-    },
-    () => horizon,
-  )
-  expect(found).toMatchObject({ same: [1, 2, 3], different: [] })
-})
-
 test('a replica that has passed the index, or has expired more keys, is compared again', async () => {
-  const found = await compareWith(({ index, keysAfter }) =>
+  const found = await compareWith(({ index, keysFrom = 0 }) =>
     Promise.resolve(
-      index < 12 || keysAfter < 5
-        ? { appliedIndex: 12, keysAfter: 5 }
+      index < 12 || keysFrom < 5
+        ? { appliedIndex: 12, keysFrom: 5 }
         : { appliedIndex: index, digests: { a: '2' } },
     ),
   )

@@ -25,7 +25,9 @@ export const VERIFICATION_RPCS = {
       /** The version of the hashed form. A broker with another one rejects the request. */
       format: json.natural,
       index: json.natural,
-      /** Dedup keys and tickets up to these times are left out, because some replicas may have expired them. */
+      /** The dedup keys of earlier offsets are left out, because some replica has expired them. */
+      keysFrom: json.optional(json.natural),
+      /** Only format 1 uses these two, but its brokers require them before they check the format. */
       keysAfter: json.number,
       ticketsAfter: json.number,
       /** Selects only a later page of a schedule log's index. */
@@ -35,8 +37,8 @@ export const VERIFICATION_RPCS = {
       /** By part. Absent if the replica has passed the index, has not reached it in time, or lacks selected keys. */
       digests: json.optional(json.record(json.string)),
       appliedIndex: json.natural,
-      /** The lowest `keysAfter` that the replica can serve. */
-      keysAfter: json.optional(json.number),
+      /** The lowest `keysFrom` that the replica can serve. */
+      keysFrom: json.optional(json.natural),
       nextSchedules: scheduledKey,
       /** Set instead of the digests if stored rows have failed their proof. */
       damage: json.optional(json.string),

@@ -74,8 +74,6 @@ export interface AuditEvent {
 /** The oldest are evicted first. */
 export const AUDIT_EVENTS_PER_CATEGORY_MAX = 2000
 
-export type EvictedUntil = Readonly<Record<'cluster' | 'groups', number>>
-
 export interface AuditSnapshot {
   readonly nextId: number
   readonly events: readonly AuditEvent[]
@@ -102,13 +100,6 @@ export class AuditTrail {
     return Object.values(this.#events)
       .flatMap((events) => [...events.values()])
       .sort((a, b) => a.id - b.id)
-  }
-
-  /** Returns the times up to which events about the cluster and about consumer groups may have been evicted. */
-  evictedUntil(): EvictedUntil {
-    const timeOf = (events: ReadonlyMap<number, AuditEvent>): number =>
-      events.size < AUDIT_EVENTS_PER_CATEGORY_MAX ? -Infinity : events.values().next().value!.at
-    return { cluster: timeOf(this.#events.cluster), groups: timeOf(this.#events.sluiceGroups) }
   }
 
   toJSON(): AuditSnapshot {

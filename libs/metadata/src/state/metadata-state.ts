@@ -2,7 +2,7 @@ import { hasFeature, METADATA_GROUP, scheduleLogOf } from '@sluice/domain'
 import { invariant, unreachable } from '@sluice/foundation'
 import { levelOf, type MetadataCommand } from '../command/command.js'
 import type { AccessKey } from '../entities/access-key.js'
-import type { AuditEvent, EvictedUntil } from '../entities/audit-trail.js'
+import type { AuditEvent } from '../entities/audit-trail.js'
 import type { ClientType } from '../entities/client-expiry.js'
 import type {
   ActorType,
@@ -305,10 +305,6 @@ export class MetadataState {
   /** Returns the retained audit events, oldest first. */
   auditEvents(): readonly AuditEvent[] {
     return this.#tables.audit.all()
-  }
-
-  auditEvictedUntil(): EvictedUntil {
-    return this.#tables.audit.evictedUntil()
   }
 
   /**

@@ -42,7 +42,6 @@ export class DedupKeys {
   /** Whether the next flush must replace all stored keys. */
   #isRewritten = false
   #keptFrom = 0
-  #removedUpTo = 0
   /** The number of oldest keys that have expired, and are kept only for `locate`. */
   #expiredCount = 0
 
@@ -61,11 +60,6 @@ export class DedupKeys {
   /** The offset of the oldest key's message. */
   get firstOffset(): number {
     return this.size === 0 ? Infinity : this.#ring.field(0, OFFSET)
-  }
-
-  /** The append time of the newest key that was removed since the keys were loaded. */
-  get removedUpTo(): number {
-    return this.#removedUpTo
   }
 
   /** Looks up the hash at byte `at`, which may have expired. */
@@ -142,9 +136,9 @@ export class DedupKeys {
     return this.#packed(this.size)
   }
 
-  capture({ keysAfter }: CaptureBounds): Iterable<number> {
+  capture({ keysFrom }: CaptureBounds): Iterable<number> {
     let first = 0
-    while (first < this.size && this.#ring.field(first, APPENDED_AT) <= keysAfter) first++
+    while (first < this.size && this.#ring.field(first, OFFSET) < keysFrom) first++
     return this.#ring.hashesFrom(first)
   }
 
@@ -186,7 +180,6 @@ export class DedupKeys {
   #removeOldest(): void {
     this.#keptFrom = this.#ring.field(0, OFFSET) + 1
     this.#hasRemoved = true
-    this.#removedUpTo = this.#ring.field(0, APPENDED_AT)
     this.#expiredCount = Math.max(this.#expiredCount - 1, 0)
     this.#ring.removeOldest()
   }

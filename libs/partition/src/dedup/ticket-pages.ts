@@ -51,15 +51,8 @@ export function isTicketPage(page: unknown): boolean {
 /** The tickets that the next flush adds to the database. A snapshot gets them from there. */
 export class UnflushedTickets {
   #added: StoredTicket[] | undefined
-  #hasAdded = false
-
-  /** True once a ticket was added, even if it has been drained since. */
-  get hasAdded(): boolean {
-    return this.#hasAdded
-  }
 
   add(ticket: StoredTicket): void {
-    this.#hasAdded = true
     ;(this.#added ??= []).push(ticket)
   }
 
@@ -67,7 +60,7 @@ export class UnflushedTickets {
     return undefined
   }
 
-  /** The broker hashes the tickets in the database instead. */
+  /** No ticket is certain to be on every replica: each expires them by its own clock, and in no fixed order. */
   capture(): Iterable<number> {
     return []
   }

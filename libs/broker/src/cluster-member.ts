@@ -265,6 +265,7 @@ export class ClusterMember {
       status,
       ranges,
       repair,
+      vouching: copying.vouching,
       localState: this.verification.local,
       stats: new StatsCalls({
         replicas: partitions.replicas,

@@ -60,6 +60,15 @@ function verify(): ReturnType<typeof command> {
   )
 }
 
+async function compareState({ url }: SimulatedBroker, partition: string): Promise<unknown> {
+  const response = await fetch(`${url}/verify/state`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ partition }),
+  })
+  return response.json()
+}
+
 async function brokerOf(partition: string, role: string): Promise<SimulatedBroker> {
   const { id } = await cluster.leaderOf(partition)
   return cluster.simulated.brokers.find((broker) => (broker.id === id) === (role === 'leader'))!
@@ -211,6 +220,23 @@ test('without a majority nothing is overwritten, until the third replica returns
   expect(await differences()).toMatch(/^warning [^\n]*$/)
 })
 
+test('replicas whose state was discarded have no vote, even before they close', async () => {
+  await start()
+  const intact = await brokerOf('jobs.1', 'leader')
+  for (const { database } of cluster.simulated.brokers.filter((broker) => broker !== intact)) {
+    const { groupId } = database.partitions().find(({ topic }) => topic === 'jobs')!
+    database.damage({ kind: 'state', groupId })
+    const { damage, tickets } = database.stores()
+    await damage.salvage({ groupIds: () => [groupId], isReplaceable: () => Promise.resolve(true) })
+    await expect(tickets.find(groupId, ['a'.repeat(32)], 1)).rejects.toThrow('may lack job tickets')
+  }
+  const unchecked = { reason: 'the replica is being repaired' }
+  expect(await compareState(intact, 'jobs.1')).toMatchObject({
+    same: [intact.id],
+    unchecked: [unchecked, unchecked],
+  })
+})
+
 test('metadata that differs is replaced, in memory and in the database', async () => {
   await start()
   const broker = cluster.simulated.brokers[1]!
@@ -263,12 +289,7 @@ test('verify finds damaged state on a single broker, whose memory is intact', as
 
 test('the last page of schedules names no next one, which new delayed messages could fill forever', async () => {
   await start({ brokers: 1 })
-  const response = await fetch(`${cluster.simulated.brokers[0]!.url}/verify/state`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ partition: 'jobs:scheduled.1' }),
-  })
-  const page: unknown = await response.json()
+  const page = await compareState(cluster.simulated.brokers[0]!, 'jobs:scheduled.1')
   expect(page).toMatchObject({ same: [1] })
   expect(page).not.toHaveProperty('next')
 })

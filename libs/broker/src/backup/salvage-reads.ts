@@ -11,6 +11,7 @@ import type { DamageRepair } from '../repair/damage-repair.js'
 import { firstIntactRun } from '../repair/intact-batches.js'
 import { emptyBatchFor } from '../repair/range-repair.js'
 import type { StateRepair } from '../repair/state-repair.js'
+import type { Vouching } from '../repair/vouching.js'
 import { withBytes } from '../replica/logged-batches.js'
 import type { HeldBatch } from '../replica/page-cache.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -37,6 +38,7 @@ interface Parts {
   readonly reader: Pick<PartitionReader, 'storedBatchesAt'>
   readonly repair: DamageRepair
   readonly states: StateRepair
+  readonly vouching: Vouching
   readonly losses: Pick<SharedLosses, 'sourceOfStopped'>
   /** Logs the lost entries of a schedule log again, so that the backup ends with them. */
   readonly rescue: (replica: PartitionReplica) => Promise<boolean>
@@ -115,7 +117,10 @@ export class SalvageReads {
       const snapshot = snapshotOf(partition, call, (state) =>
         withStoredTickets(state, partition, {
           pages: async (...range) => {
-            const pages = await this.#unlessLost(groupId, () => stores.tickets.pages(...range))
+            const read = () => stores.tickets.pages(...range)
+            const pages = await this.#unlessLost(groupId, () =>
+              stopped === undefined ? this.#parts.vouching.read(groupId, read) : read(),
+            )
             if (pages === undefined) omitted.push({ what: 'rows of job_tickets' })
             return pages ?? []
           },

@@ -81,6 +81,10 @@ export class DatabaseRecovery {
     return index === 0 || log.term(index) === stored?.appliedTerm || this.#isCopied(groupId, stored)
   }
 
+  concerns(groupId: number): boolean {
+    return this.#sources.has(groupId) || this.#recoveries.has(groupId)
+  }
+
   /** Makes the next opening of a partition copy it from one of these brokers first. */
   distrust(groupId: number, sources: readonly number[]): void {
     this.#sources.set(groupId, sources)

@@ -1,6 +1,7 @@
 import { BrokerError, hasFeature } from '@sluice/domain'
 import type { RaftGroupId } from '@sluice/raft'
 import type { MemberParts } from '../member-parts.js'
+import { Vouching } from '../repair/vouching.js'
 import { openRepair, type Repair, type RepairNeeds } from './open-repair.js'
 import { CopyRate } from './copy-rate.js'
 import { DatabaseCopies } from './database-copies.js'
@@ -20,6 +21,7 @@ export interface Copying extends Repair {
   readonly ranges: RangeCalls
   readonly catchUp: PartitionCatchUp
   readonly recovery: DatabaseRecovery
+  readonly vouching: Vouching
   readonly logRecovery: LogRecovery
 }
 
@@ -63,6 +65,10 @@ export function openCopying(needs: Needs): Copying {
     ranges,
     catchUp,
     recovery,
+    vouching: new Vouching(
+      stores,
+      (groupId) => repairing.repair.mayDiscard(groupId) || recovery.concerns(groupId),
+    ),
     logRecovery: new LogRecovery({ ...lostLog, logger }),
   }
 }

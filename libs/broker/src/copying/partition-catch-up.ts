@@ -2,7 +2,13 @@ import { BrokerError } from '@sluice/domain'
 import { delay } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { PartitionSnapshot, StoredBatch } from '@sluice/partition'
-import { type BatchRange, isDamage, type RestoredOutcomes, type Stores } from '@sluice/persistence'
+import {
+  type BatchRange,
+  isDamage,
+  isRestoring,
+  type RestoredOutcomes,
+  type Stores,
+} from '@sluice/persistence'
 import type { SnapshotMeta, SnapshotSource } from '@sluice/raft'
 import type { Logger } from 'pino'
 import type { CopyRate } from './copy-rate.js'
@@ -149,7 +155,8 @@ export class PartitionCatchUp {
   async #checkSource(broker: number, groupId: number, state: PartitionSnapshot): Promise<void> {
     if (state.transactions === undefined) return
     const stored = await this.#ranges.digestOf(broker, { groupId, from: 0, to: 0 })
-    if ((stored?.appliedIndex ?? 0) < state.appliedIndex)
+    const index = stored?.appliedIndex ?? 0
+    if (index < state.appliedIndex || isRestoring(index))
       throw new BrokerError(
         'STORAGE_FAILED',
         `the database of broker ${broker} has not reached the snapshot yet`,

@@ -36,7 +36,7 @@ const HANDLERS: Handlers = {
   BACKUP_STATE(parts, { raftGroupId, request }) {
     const replica = replicaOf(parts, raftGroupId)
     return parts.backups.state(replica, request, (state) =>
-      reading(() => withStoredTickets(state, replica, parts.tickets)),
+      reading(() => parts.vouching.read(raftGroupId, () => withStoredTickets(state, replica, parts.tickets))),
     )
   },
   BACKUP_OUTCOMES: (parts, { raftGroupId, request }) =>
@@ -47,8 +47,10 @@ const HANDLERS: Handlers = {
     reading(() => parts.salvage.state(raftGroupId, request, () => replicaOf(parts, raftGroupId))),
   SALVAGE_OUTCOMES: (parts, { raftGroupId, request }) =>
     reading(() => parts.salvage.outcomes(raftGroupId, request, () => replicaOf(parts, raftGroupId))),
-  OUTCOMES_DIGEST: ({ ranges }, range) => reading(() => ranges.outcomes.digest(range)),
-  OUTCOMES_READ: ({ ranges }, range) => reading(() => ranges.outcomes.read(range)),
+  OUTCOMES_DIGEST: ({ ranges, vouching }, range) =>
+    reading(() => vouching.read(range.groupId, () => ranges.outcomes.digest(range))),
+  OUTCOMES_READ: ({ ranges, vouching }, range) =>
+    reading(() => vouching.read(range.groupId, () => ranges.outcomes.read(range))),
   COPY_OPEN: ({ copies }, { groupId }) => copies.open(groupId),
   async PARTS_OPEN({ copies, partCopies }, call) {
     const { names, source } = await reading(() => partCopies.open(call))
@@ -56,7 +58,11 @@ const HANDLERS: Handlers = {
   },
   LOSS_REPORT: ({ losses }, { groupId }) => reading(() => losses.report(groupId)),
   COPY_READ: ({ copies }, request) => copies.read(request),
-  RANGE_DIGEST: async ({ ranges }, range) => ({ found: (await ranges.digest(range)) ?? null }),
+  async RANGE_DIGEST({ ranges, vouching }, range) {
+    const found = await ranges.digest(range)
+    if (found === undefined) return { found: null }
+    return { found: vouching.isRepairing(range.groupId) ? { ...found, isRepairing: true } : found }
+  },
   async RANGE_READ({ ranges, repair }, range) {
     const batches = await ranges.read(range)
     if ((batches[0]?.baseOffset ?? range.to) > range.from) repair.suspect(range.groupId, range.from)

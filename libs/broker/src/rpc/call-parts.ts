@@ -33,6 +33,7 @@ import type { SharedRateLimits } from '../metadata/shared-rate-limits.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
 import type { DamageRepair } from '../repair/damage-repair.js'
 import { stateDamaged } from '../repair/state-repair.js'
+import type { Vouching } from '../repair/vouching.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import type { StateCalls } from '../verification/state-comparison.js'
@@ -75,6 +76,7 @@ export interface CallParts {
   readonly losses: Pick<SharedLosses, 'report' | 'isFinal' | 'hasLostOutcomes'>
   readonly status: () => Promise<BrokerStatus>
   readonly ranges: RangeCalls
+  readonly vouching: Pick<Vouching, 'read' | 'isRepairing'>
   readonly localState: StateCalls
   readonly repair: Pick<DamageRepair, 'suspect' | 'inspect'>
   readonly sql: SqlCalls

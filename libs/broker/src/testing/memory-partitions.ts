@@ -10,6 +10,7 @@ import type { RpcCaller } from '@sluice/rpc'
 import { pino } from 'pino'
 import { readBrokerConfig } from '../config.js'
 import { DatabaseSnapshots } from '../copying/database-snapshots.js'
+import { Vouching } from '../repair/vouching.js'
 import { BrokerCalls } from '../rpc/broker-calls.js'
 import { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { PartitionReader } from '../delivery/partition-reader.js'
@@ -80,6 +81,7 @@ export class MemoryPartitions {
       clock: systemClock,
       metadata: { state },
       tickets: this.#stores.tickets,
+      vouching: new Vouching(this.#stores, () => false),
       losses: { isFinal: () => false, hasLostOutcomes: () => false },
       isGone: (groupId: number) => state.wasRemoved(groupId),
     }

@@ -4,6 +4,7 @@ import { hashEach, messageOf } from '@sluice/foundation'
 import type { IndexedMessage } from '@sluice/partition'
 import { isDamage, type Stores } from '@sluice/persistence'
 import type { MetadataReplica } from '../metadata/metadata-replica.js'
+import type { Vouching } from '../repair/vouching.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import { DIGEST_FORMAT, digestsOf, metadataHashes } from './part-digests.js'
@@ -18,6 +19,7 @@ interface LocalStateParts {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly metadata: MetadataReplica
   readonly stores: Pick<Stores, 'scheduledMessages'>
+  readonly vouching: Vouching
   readonly schedulers: Pick<Schedulers, 'of'>
 }
 
@@ -40,10 +42,12 @@ export async function digestState(
   }
   const replica = openReplica(replicas, call.groupId)
   const hashed = await replica.indexWatch.at(call.index, INDEX_WAIT_MS, () =>
-    digestPartition(parts, replica, call).catch((error: unknown): Hashed => {
-      if (!isDamage(error)) throw error
-      return { damage: messageOf(error) }
-    }),
+    parts.vouching
+      .read(call.groupId, () => digestPartition(parts, replica, call))
+      .catch((error: unknown): Hashed => {
+        if (!isDamage(error)) throw error
+        return { damage: messageOf(error) }
+      }),
   )
   return { ...hashed, appliedIndex: replica.appliedIndex }
 }

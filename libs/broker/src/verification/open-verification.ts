@@ -26,7 +26,7 @@ const METADATA: number = METADATA_GROUP
 interface Needs extends Pick<MemberParts, 'brokerId' | 'stores' | 'clock' | 'random' | 'signal' | 'logger'> {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly metadata: Pick<Metadata, 'replica' | 'source' | 'flusher'>
-  readonly copying: Pick<Copying, 'recovery' | 'repair' | 'ranges'>
+  readonly copying: Pick<Copying, 'recovery' | 'repair' | 'ranges' | 'vouching'>
   readonly peers: Pick<BrokerPeers, 'link'>
   readonly schedulers: Schedulers
   readonly config: MemberParts['config']
@@ -46,10 +46,10 @@ export interface Verification {
 
 export function openVerification(needs: Needs): Verification {
   const { brokerId, replicas, metadata, clock, random, signal } = needs
-  const { ranges, repair } = needs.copying
+  const { ranges, repair, vouching } = needs.copying
   const findings = new Findings({ clock, logger: needs.logger.child({ part: 'replica-check' }) })
   const local: StateCalls = {
-    digest: (call) => digestState({ ...needs, metadata: metadata.replica }, call),
+    digest: (call) => digestState({ ...needs, vouching, metadata: metadata.replica }, call),
     repair: (call) => replaceState(needs, call),
     inspect: async ({ groupId, slice }) =>
       slice === undefined

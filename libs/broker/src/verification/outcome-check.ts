@@ -4,6 +4,7 @@ import { delay, messageOf, type Random, Task } from '@sluice/foundation'
 import { FINAL_STATES } from '@sluice/partition'
 import { isDamage, isRestoring, OFFSETS_END } from '@sluice/persistence'
 import type { OutcomeCalls, OutcomesDigest, WindowedRange } from '../copying/outcome-calls.js'
+import { IN_REPAIR } from '../repair/vouching.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Findings } from './findings.js'
 import { Rotation } from './rotation.js'
@@ -67,7 +68,7 @@ export class OutcomeCheck {
     place: OutcomePlace,
     { awaitReplicas }: { readonly awaitReplicas: boolean },
   ): Promise<OutcomeComparison> {
-    const { calls, state, findings } = this.#parts
+    const { brokerId, calls, state, findings } = this.#parts
     const { groupId, name } = replica.info
     const [found] = [...replica.committed.jobConsumers]
       .filter(([id, { table }]) => id >= place.consumerId && table!.outcomeLog !== undefined)
@@ -81,11 +82,13 @@ export class OutcomeCheck {
     if (task.isDue()) await task.yield()
     const own = await calls.read(whole).catch((error: unknown) => {
       if (!isDamage(error)) throw error
-      return { broker: this.#parts.brokerId, reason: messageOf(error) }
+      return { broker: brokerId, reason: messageOf(error) }
     })
     const nextConsumer = { consumerId: consumerId + 1, offset: 0 }
     if ('reason' in own) return { ...NOTHING, unchecked: [own], next: nextConsumer }
     const { head } = own
+    if (isRestoring(head.appliedIndex))
+      return { ...NOTHING, unchecked: [{ broker: brokerId, reason: IN_REPAIR }] }
     const range = {
       ...whole,
       to: head.to,

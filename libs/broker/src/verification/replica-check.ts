@@ -1,11 +1,13 @@
 import { type RpcResponse, toBrokerError } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { delay, messageOf } from '@sluice/foundation'
-import { type BatchRange, isComparable, isDamage, type RangeDigest } from '@sluice/persistence'
+import { type BatchRange, isComparable, isDamage, isRestoring, type RangeDigest } from '@sluice/persistence'
 import { RpcError } from '@sluice/rpc'
 import type { RangeCalls } from '../copying/range-calls.js'
+import { IN_REPAIR } from '../repair/vouching.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Findings } from './findings.js'
+import type { StateCheck } from './state-check.js'
 import { type Ballot, type Verdict, vote } from './vote.js'
 
 type Damage = RpcResponse<'RANGE_INSPECT'>['damaged']
@@ -45,6 +47,7 @@ const RETRY_DELAY_MS = 250
 interface Reply {
   readonly broker: number
   readonly digest?: RangeDigest
+  /** Why the replica has no vote. */
   readonly reason?: string
   /** Set if the replica may soon have the range. */
   readonly isBehind?: true
@@ -56,6 +59,7 @@ interface ReplicaCheckParts {
   readonly brokerId: number
   readonly ranges: Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair' | 'repairAt'>
   readonly inspect: Inspect
+  readonly state: Pick<StateCheck, 'inspect'>
   readonly findings: Findings
 }
 
@@ -94,8 +98,19 @@ export class ReplicaCheck {
       options,
     )
     const { parts, same: matching, unchecked } = vote(responses.map(ballotOf))
-    const found = { ...nothing, to: range.to, damaged, unchecked }
-    const compared = responses.flatMap(({ broker, digest }) => (digest === undefined ? [] : broker))
+    // A replica that could not repair its own damage has no vote, but is known to differ.
+    const compared = responses
+      .filter(
+        ({ broker, digest, reason }) =>
+          digest !== undefined && (reason === undefined || hadDamage.includes(broker)),
+      )
+      .map(({ broker }) => broker)
+    const found = {
+      ...nothing,
+      to: range.to,
+      damaged,
+      unchecked: unchecked.filter(({ broker }) => !compared.includes(broker)),
+    }
     // Replicas with unrepaired damage must not outvote an intact one.
     if (damaged.some(({ state }) => state !== 'skipped') || compared.length < (hadDamage.length > 0 ? 1 : 2))
       return found
@@ -106,7 +121,10 @@ export class ReplicaCheck {
     const repaired = await findings.settle(
       { subject: 'messages', partition: name, ...range },
       { parts, same: matching, different, repaired: different.filter((broker) => matching.includes(broker)) },
-      (broker) => this.#repair(broker, range, source!),
+      async (broker) => {
+        if (matching.length <= replicas.length / 2) throw new Error('no majority of the replicas is intact')
+        return this.#repair(broker, range, source!)
+      },
     )
     if (same.length + repaired.length === replicas.length) findings.resolveRange(range, replica.logStart)
     return { ...found, same, different, repaired }
@@ -137,27 +155,42 @@ export class ReplicaCheck {
     const range = { ...rest, to }
     const first = await this.#askAll(replicas, range, awaitReplicas)
     for (const { broker, isDamaged } of first) if (isDamaged === true) hadDamage.add(broker)
-    const digests = new Set(first.flatMap(({ digest }) => digest?.digest ?? []))
-    const isSuspect = hadDamage.size > 0 || digests.size > 1
+    const isSuspect = hadDamage.size > 0 || differIn(first, contentOf)
     const own = isSuspect || isThorough ? await inspect(self, range, { skipsLost }) : []
     if (!isSuspect && own.length === 0) return { range, responses: first, hadDamage: [], damaged: [] }
     if (own.some(({ state }) => state === 'repaired')) hadDamage.add(self)
     const isSkipped = own.some(({ state }) => state === 'skipped')
+    const doubts = await this.#unprovenTransactions(range.groupId, first)
     await Promise.all(
       first.map(async ({ broker, digest, isDamaged }) => {
         if (broker === self || (digest === undefined && isDamaged !== true)) return
-        // A broker of an older version is repaired from the majority instead.
-        const damage = await inspect(broker, range).catch(() => [])
+        const damage = await inspect(broker, range).catch((error: unknown) => {
+          // A broker of an older version is repaired from the majority instead.
+          if (codeOf(error) !== 'UNSUPPORTED_VERSION') doubts.set(broker, messageOf(error))
+          return []
+        })
+        if (damage.some(({ state }) => state === 'repairing' || state === 'lost'))
+          doubts.set(broker, IN_REPAIR)
         if (damage.length > 0 && !isSkipped) hadDamage.add(broker)
       }),
     )
     const responses = await this.#askAll(replicas, range, awaitReplicas)
     return {
       range,
-      responses,
+      responses: responses.map((reply) => {
+        const reason = doubts.get(reply.broker)
+        return reason === undefined ? reply : { reason, ...reply }
+      }),
       hadDamage: [...hadDamage],
       damaged: own.filter(({ state }) => state !== 'repaired'),
     }
+  }
+
+  /** Transactions have no checksums, so if they differ, each replica checks its proofs. Returns the failures by broker. */
+  async #unprovenTransactions(groupId: number, replies: readonly Reply[]): Promise<Map<number, string>> {
+    if (!differIn(replies, (digest) => contentOf({ ...digest, digest: '' }))) return new Map()
+    const { damaged, unchecked } = await this.#parts.state.inspect(groupId)
+    return new Map([...damaged, ...unchecked].map(({ broker, reason }) => [broker, reason]))
   }
 
   /** Gets each replica's hash. A reply has a reason instead while only one of the two sides has applied a change to the range. */
@@ -216,13 +249,13 @@ export class ReplicaCheck {
           reason: `lagging: its database ends at offset ${digest?.nextOffset ?? 0}`,
           isBehind: true,
         }
+      if (digest.isRepairing === true || isRestoring(digest.appliedIndex ?? 0))
+        return { broker, reason: IN_REPAIR, isBehind: true }
       if (digest.logStart > range.from)
         return { broker, reason: 'part of the range was deleted during the comparison' }
       return { broker, digest }
     } catch (error) {
-      const failure =
-        error instanceof RpcError && error.code === 'REMOTE' ? toBrokerError(error.remote) : error
-      const isDamaged = failure instanceof BrokerError && failure.code === 'CORRUPT_BATCH'
+      const isDamaged = codeOf(error) === 'CORRUPT_BATCH'
       return { broker, reason: messageOf(error), ...(isDamaged && { isDamaged }) }
     }
   }
@@ -238,7 +271,16 @@ export class ReplicaCheck {
 }
 
 function ballotOf({ broker, digest, reason }: Reply): Ballot {
-  return digest === undefined ? { broker, reason: reason! } : { broker, digests: { all: contentOf(digest) } }
+  return reason === undefined ? { broker, digests: { all: contentOf(digest!) } } : { broker, reason }
+}
+
+function differIn(replies: readonly Reply[], partOf: (digest: RangeDigest) => string): boolean {
+  return new Set(replies.flatMap(({ digest }) => (digest === undefined ? [] : partOf(digest)))).size > 1
+}
+
+function codeOf(error: unknown): string | undefined {
+  const failure = error instanceof RpcError && error.code === 'REMOTE' ? toBrokerError(error.remote) : error
+  return failure instanceof BrokerError ? failure.code : undefined
 }
 
 /** Identifies a range's batches, and which of them are open or aborted. */

@@ -21,7 +21,14 @@ class Databases {
   readonly ends = new Map<number, number>()
   /** The log indexes of each broker's digest. Absent if nothing was compacted. */
   readonly compacted = new Map<number, Pick<RangeDigest, 'appliedIndex' | 'newestIndex'>>()
-  readonly transactions = new Map<number, Pick<RangeDigest, 'openDigest' | 'abortedDigest'>>()
+  readonly transactions = new Map<
+    number,
+    Pick<RangeDigest, 'openDigest' | 'abortedDigest' | 'appliedIndex' | 'isRepairing'>
+  >()
+  /** Brokers that find damage in their batches, and cannot repair it. */
+  damaged: readonly number[] = []
+  /** Brokers whose state fails its proofs. */
+  unproven: readonly number[] = []
   /** Brokers whose databases reject repairs. */
   readonly stuck = new Set<number>()
 
@@ -39,7 +46,15 @@ class Databases {
         repair: (range) => this.#repair(1, range),
         repairAt: (broker, range) => this.#repair(broker, range),
       },
-      inspect: () => Promise.resolve([]),
+      inspect: (broker, range) =>
+        Promise.resolve(this.damaged.includes(broker) ? [{ ...range, state: 'repairing' }] : []),
+      state: {
+        inspect: () =>
+          Promise.resolve({
+            damaged: this.unproven.map((broker) => ({ broker, reason: 'lost rows' })),
+            unchecked: [],
+          }),
+      },
       findings,
     })
   }
@@ -169,4 +184,24 @@ test('a difference is unrepaired until all replicas match in its whole range', a
   databases.contents.set(3, 'a')
   expect(await isRepairedAfterCheck(1)).toBe(false)
   expect(await isRepairedAfterCheck(0)).toBe(true)
+})
+
+test.each([
+  ['have discarded their state', { appliedIndex: 2 ** 52 }, []],
+  ['are being repaired', { isRepairing: true }, []],
+  ['fail their proofs', {}, [2, 3]],
+])('two replicas that %s do not outvote the transactions of the third', async (_, mark, unproven) => {
+  const databases = new Databases('a', 'a', 'a')
+  databases.unproven = unproven
+  for (const broker of [2, 3]) databases.transactions.set(broker, { abortedDigest: 'x', ...mark })
+  const found = await databases.check().check(replica, 0, { awaitReplicas: false })
+  expect(found).toMatchObject({ different: [], unchecked: [{ broker: 2 }, { broker: 3 }] })
+})
+
+test('two replicas with the same unrepaired damage do not outvote the intact one', async () => {
+  const databases = new Databases('a', 'gap', 'gap')
+  databases.damaged = [2, 3]
+  const found = await databases.check().check(replica, 0, { awaitReplicas: false })
+  expect(found).toMatchObject({ same: [1], different: [2, 3], repaired: [] })
+  expect(databases.contents.get(1)).toBe('a')
 })

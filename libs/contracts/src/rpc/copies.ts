@@ -87,6 +87,8 @@ const rangeDigest = json.object({
   openDigest: json.optional(json.string),
   abortedDigest: json.optional(json.string),
   removedAbortsEnd: json.optional(json.number),
+  /** Set if the replica has no vote. */
+  isRepairing: json.optional(json.boolean),
 })
 
 const sequence = json.natural as json.Shape<OutcomeSequence>

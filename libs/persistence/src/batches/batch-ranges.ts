@@ -38,6 +38,8 @@ export interface RangeDigest extends TransactionDigests {
   readonly newestIndex?: number | undefined
   /** The `removedEnd` of the partition's transactions. Absent if it has had none, and before version 0.6.0. */
   readonly removedAbortsEnd?: number | undefined
+  /** A broker adds it to its response while the replica is being repaired. */
+  readonly isRepairing?: boolean | undefined
 }
 
 export interface RangeContent {

@@ -134,6 +134,11 @@ export class StateRewrites {
     return unproved !== undefined
   }
 
+  /** Returns true from the transaction that discards any of a partition's state until a copy is complete. */
+  async isDiscarded(groupId: number): Promise<boolean> {
+    return isRestoring((await positionOf(this.#db, groupId).executeTakeFirst())?.appliedIndex ?? 0)
+  }
+
   /** Changes nothing. @param compactedIndex a state before this index is outdated */
   async remains(groupId: number, compactedIndex: number): Promise<Remains> {
     const db = this.#db

@@ -10,6 +10,7 @@ import {
 import { type RawBuilder, sql } from 'kysely'
 import { textArray } from '../connection/binary-array.js'
 import type { Database } from '../connection/database.js'
+import { isRestoring } from '../connection/restoring-index.js'
 import { matchesParent } from '../proofs/proof-tree.js'
 import { checkRows, checkTally, isUnprovable, rechecked, reportIncomplete } from '../proofs/row-proofs.js'
 import { sealing } from '../proofs/state-seals.js'
@@ -244,9 +245,9 @@ export class TicketStore {
   }
 }
 
-/** Rows that were rolled back together with their proofs still match them. */
+/** Rows that were rolled back or discarded together with their proofs still match them. */
 export function checkNotRolledBack(storedIndex: number, flushedIndex = 0): void {
-  if (storedIndex < flushedIndex)
+  if (storedIndex < flushedIndex || (flushedIndex > 0 && isRestoring(storedIndex)))
     throw new BrokerError(
       'STORAGE_FAILED',
       'the database has lost recent writes, and may lack job tickets; retry later',

@@ -158,6 +158,7 @@ export class RandomPartition {
     await rewrites.remains(groupId, 0)
     const consumerIds = resident.cursors.map(({ consumerId }) => consumerId)
     await rewrites.jobRows(groupId, consumerIds, [])
+    await rewrites.isDiscarded(groupId)
     await partitions.check(groupId)
     this.#state = new PartitionState(await partitions.load(groupId))
   }

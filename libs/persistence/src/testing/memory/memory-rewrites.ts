@@ -1,6 +1,6 @@
 import type { Clock } from '@sluice/foundation'
 import type { Lease, PartitionSnapshot } from '@sluice/partition'
-import { RESTORING_INDEX } from '../../connection/restoring-index.js'
+import { isRestoring, RESTORING_INDEX } from '../../connection/restoring-index.js'
 import type { Salvage } from '../../damage/database-damage.js'
 import {
   type DamagedTable,
@@ -56,6 +56,9 @@ export function memoryRewrites(transact: Transact, clock: Clock): Stores['rewrit
         reseal(transaction, ['partition_state', ...RESIDENT_TABLES], [groupId])
         return true
       }),
+
+    isDiscarded: (groupId) =>
+      transact(({ tables }) => isRestoring(tables.partitions.get(groupId)?.state.applied_index ?? 0)),
 
     remains: (groupId, compactedIndex) =>
       transact(({ tables }) => {

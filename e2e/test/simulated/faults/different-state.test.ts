@@ -237,6 +237,22 @@ test('replicas whose state was discarded have no vote, even before they close', 
   })
 })
 
+test('an outvoted replica stays open while no source can supply a copy', async () => {
+  await start()
+  const outvoted = await brokerOf('jobs.1', 'follower')
+  await restartWith(outvoted, leases)
+  await delay(FLUSHED_MS)
+  const leader = await brokerOf('jobs.1', 'leader')
+  for (const { database } of cluster.simulated.brokers.filter((broker) => broker !== outvoted))
+    database.damage({
+      kind: 'state',
+      groupId: database.partitions().find(({ topic }) => topic === 'jobs')!.groupId,
+    })
+  expect(await compareState(leader, 'jobs.1')).toMatchObject({ different: [outvoted.id], repaired: [] })
+  expect(leader.logs.join()).toContain('no replica of the majority can supply a copy')
+  expect(outvoted.logs.join()).not.toContain('copying the partition')
+})
+
 test('metadata that differs is replaced, in memory and in the database', async () => {
   await start()
   const broker = cluster.simulated.brokers[1]!

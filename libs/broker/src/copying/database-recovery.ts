@@ -1,4 +1,4 @@
-import { delay, messageOf } from '@sluice/foundation'
+import { delay, invariant, messageOf } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { StoredPartition } from '@sluice/persistence'
 import type { GroupStorage, SnapshotSource } from '@sluice/raft'
@@ -35,6 +35,8 @@ export interface DatabaseRecoveryParts {
 }
 
 const RETRY_MS = 500
+/** An outvoted replica then reopens with its own state, because its sources may be waiting for a copy too. */
+const OUTVOTED_ATTEMPTS_MAX = 20
 
 /**
  * Rebuilds partitions that the database has lost. A database that was emptied or restored from a backup can lack
@@ -87,10 +89,11 @@ export class DatabaseRecovery {
 
   /** Makes the next opening of a partition copy it from one of these brokers first. */
   distrust(groupId: number, sources: readonly number[]): void {
+    invariant(sources.length > 0, 'an outvoted replica has a source')
     this.#sources.set(groupId, sources)
   }
 
-  /** Copies the partition from a peer, retrying until it succeeds, then calls `done`. */
+  /** Copies the partition from a peer, then calls `done`. Only the copy for an outvoted replica can give up. */
   start(info: PartitionInfo, stored: StoredPartition | undefined, done: () => void): void {
     const { groupId, name } = info
     if (this.#recoveries.has(groupId)) return
@@ -136,6 +139,13 @@ export class DatabaseRecovery {
   async #recover(info: PartitionInfo, signal: AbortSignal): Promise<boolean> {
     const peers = this.#sources.get(info.groupId) ?? info.replicas.filter((id) => id !== this.#parts.brokerId)
     for (let attempt = 0; !signal.aborted; attempt++) {
+      if (attempt === OUTVOTED_ATTEMPTS_MAX && this.#sources.has(info.groupId)) {
+        this.#parts.logger.error(
+          { partition: info.name, peers },
+          'could not copy the state of the majority; reopening the replica unrepaired',
+        )
+        return true
+      }
       const peer = peers[attempt % peers.length]
       try {
         if (peer === undefined) throw new Error('the partition has no other replica')
@@ -158,6 +168,7 @@ export class DatabaseRecovery {
 
   async #copyFrom(peer: number, info: PartitionInfo, signal: AbortSignal): Promise<void> {
     const { linkTo, snapshots, catchUp, logOf, logger } = this.#parts
+    invariant(peer !== this.#parts.brokerId, 'a replica is never its own source')
     const link = linkTo(peer)
     if (link === undefined) throw new Error(`the address of broker ${peer} is not known`)
     const source = await openRemoteCopy(link, info.groupId, signal)

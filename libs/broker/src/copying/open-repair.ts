@@ -29,6 +29,7 @@ export interface RepairNeeds extends Pick<
 
 export interface Repair {
   readonly repair: DamageRepair
+  readonly others: OtherReplicas
   readonly states: StateRepair
   readonly partCopies: PartCopies
   readonly losses: SharedLosses
@@ -86,6 +87,7 @@ export function openRepair(needs: RepairNeeds, ranges: RangeCalls): Repair {
   })
   return {
     repair,
+    others,
     states,
     partCopies,
     losses: new SharedLosses({ ...common, repair, states, partCopies, clock }),

@@ -61,7 +61,11 @@ export class OtherReplicas {
   async canReplaceState(groupId: number): Promise<boolean> {
     const state = this.#parts.metadata()
     if (state.wasRemoved(groupId)) return true
-    const brokers = this.#others(state.partitionByGroup(groupId)?.replicas ?? [])
+    return this.canCopyFrom(this.#others(state.partitionByGroup(groupId)?.replicas ?? []), groupId)
+  }
+
+  /** Returns true once one of the brokers has opened a copy of the partition's state, and has read all of it. */
+  async canCopyFrom(brokers: readonly number[], groupId: number): Promise<boolean> {
     const replies = brokers.map((broker) => this.#parts.hasState(broker, groupId).catch(() => false))
     return (await first(replies, (hasState) => hasState)) ?? false
   }

@@ -1,4 +1,5 @@
 import { encodeSparseBatch, isAbortedGap, readBatchHeader, stampBatch, toOffset } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import type { OffsetSpan, StoredBatch } from '@sluice/partition'
 import { type BatchRange, digestOfBatches, isRestoring, type Stores } from '@sluice/persistence'
 import { firstIntactRun, intactRuns, readIntact } from './intact-batches.js'
@@ -120,6 +121,7 @@ async function fill(
     // Such a batch comes from a compaction that this replica has not applied yet.
     const batches = fetched.batches.filter(({ lastOffset }) => lastOffset < options.nextOffset)
     if (batches.length === 0) return { ...hole, state: 'repairing', reason: 'this replica is lagging' }
+    invariant(batches[0]!.baseOffset <= hole.from, 'a copy fills a hole from its start')
     const end = await replace(parts, hole.groupId, batches, fetched.sourceIndex)
     return { ...hole, to: Math.min(end, hole.to), state: 'repaired' }
   }
@@ -129,6 +131,7 @@ async function fill(
     return { ...hole, state: 'repairing', reason: 'the disk reports I/O errors, which may pass' }
   const lost = { ...hole, to: fetched.to }
   if (!options.skipsLost) return { ...lost, state: 'lost' }
+  invariant(lost.to <= hole.to, 'only offsets without an intact batch are skipped')
   await replace(parts, hole.groupId, [await emptyBatchFor(stores, lost)])
   return { ...lost, state: 'skipped' }
 }

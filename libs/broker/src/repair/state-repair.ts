@@ -1,6 +1,6 @@
 import { lostStateAdvice } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { delay } from '@sluice/foundation'
+import { delay, invariant } from '@sluice/foundation'
 import type { MetadataState, PartitionInfo } from '@sluice/metadata'
 import { type PartitionSnapshot, PartitionState } from '@sluice/partition'
 import type { AcceptedState, Remains, Stores } from '@sluice/persistence'
@@ -111,6 +111,7 @@ export class StateRepair {
     return whileClosed(async () => {
       const accepted = await this.remainsOf(info, log)
       check?.(accepted.damagedTables)
+      invariant(!this.#parts.replicas.has(groupId), 'a replica is closed while its loss is accepted')
       if (!accepted.isIntact) await stores.rewrites.accept(accepted)
       this.unloadable.delete(groupId)
       return accepted.damagedTables

@@ -1,5 +1,5 @@
 import type { BrokerStats } from '@sluice/contracts'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, invariant } from '@sluice/foundation'
 import type { BatchRange } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import type { StatePage } from './state-comparison.js'
@@ -81,6 +81,7 @@ export class Findings {
     const finding = this.#add(place, { parts, same, different })
     const repaired = [...before]
     for (const broker of same.length === 0 ? [] : different.filter((id) => !before.includes(id))) {
+      invariant(!same.includes(broker), 'a replica is never among its own sources')
       const isRepaired = await repair(broker).catch((err: unknown) => {
         this.#logger.warn({ err, ...place, broker }, 'could not repair a replica; the scrub will retry')
         return false

@@ -26,7 +26,7 @@ const METADATA: number = METADATA_GROUP
 interface Needs extends Pick<MemberParts, 'brokerId' | 'stores' | 'clock' | 'random' | 'signal' | 'logger'> {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly metadata: Pick<Metadata, 'replica' | 'source' | 'flusher'>
-  readonly copying: Pick<Copying, 'recovery' | 'repair' | 'ranges' | 'vouching'>
+  readonly copying: Pick<Copying, 'recovery' | 'repair' | 'ranges' | 'vouching' | 'others'>
   readonly peers: Pick<BrokerPeers, 'link'>
   readonly schedulers: Schedulers
   readonly config: MemberParts['config']
@@ -107,7 +107,7 @@ function remoteCalls(needs: Needs, broker: number): StateCalls {
   }
 }
 
-/** The stored state stays until a copy has arrived. */
+/** The replica stays open until a source has opened its copy, and the stored state stays until a copy has arrived. */
 async function replaceState(needs: Needs, { groupId, sources }: RpcRequest<'STATE_REPAIR'>): Promise<void> {
   const { brokerId, metadata, replicas, copying, stores, signal } = needs
   if (sources.length === 0 || sources.includes(brokerId))
@@ -118,9 +118,13 @@ async function replaceState(needs: Needs, { groupId, sources }: RpcRequest<'STAT
     metadata.flusher.rewrite()
     return
   }
+  const replica = openReplica(replicas, groupId)
+  if (!(await copying.others.canCopyFrom(sources, groupId)))
+    throw new BrokerError('STORAGE_FAILED', 'no replica of the majority can supply a copy', { outcome: 'no' })
   // A snapshot does not include a schedule log's index, which is rebuilt from the log.
   await stores.scheduleIndexes.abandon(groupId)
-  const replica = openReplica(replicas, groupId)
+  // Another repair has overtaken this one.
+  if (replicas.get(groupId) !== replica) return
   copying.recovery.distrust(groupId, sources)
   needs.reopen(replica)
 }

@@ -1,6 +1,7 @@
-import { expect, test } from '@jest/globals'
+import { expect, jest, test } from '@jest/globals'
 import { encodeJson, RpcMethod } from '@sluice/contracts'
 import type { BrokerId, GroupId, TopicName } from '@sluice/domain'
+import { systemClock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { StoredPartition } from '@sluice/persistence'
 import { pino } from 'pino'
@@ -78,4 +79,18 @@ test('only a snapshot just copied from a peer may contradict the log', async () 
   expect(copying.fitsLog(2, stored(17, 2, true))).toBe(true)
   expect(copying.fitsLog(2, stored(16, 2, true))).toBe(false)
   expect(copying.fitsLog(2, stored(16, 3, true))).toBe(true)
+})
+
+test('an outvoted replica whose sources have failed reopens with its own state', async () => {
+  const timers = jest.spyOn(systemClock, 'setTimeout').mockImplementation((run) => setTimeout(run, 0))
+  try {
+    const outvoted = new DatabaseRecovery(PARTS)
+    outvoted.distrust(2, [3])
+    const reopened = new Promise<void>((resolve) => outvoted.start(INFO, stored(17, 3), resolve))
+    expect([outvoted.concerns(2), outvoted.fitsLog(2, stored(17, 3))]).toEqual([true, false])
+    await reopened
+    expect([outvoted.concerns(2), outvoted.fitsLog(2, stored(17, 3))]).toEqual([false, true])
+  } finally {
+    timers.mockRestore()
+  }
 })

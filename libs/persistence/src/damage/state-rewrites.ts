@@ -1,4 +1,4 @@
-import type { Clock } from '@sluice/foundation'
+import { type Clock, invariant } from '@sluice/foundation'
 import type { JobRows, PartitionDelta, PartitionSnapshot, PartName, PartSnapshots } from '@sluice/partition'
 import { sql, type Transaction } from 'kysely'
 import { batchAt } from '../batches/batch-at.js'
@@ -261,6 +261,7 @@ export class StateRewrites {
     groupId: number,
     state: PartitionSnapshot,
   ): Promise<void> {
+    invariant(!isRestoring(state.appliedIndex), 'a discarded state replaces no other')
     await deleteParts(transaction, groupId, RESIDENT_PARTS)
     await writeParts(transaction, [{ groupId, ...toPartDeltas(state) }], this.#clock)
   }

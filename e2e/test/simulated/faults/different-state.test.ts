@@ -213,6 +213,7 @@ test('without a majority nothing is overwritten, until the third replica returns
       'cursors and leases DIFFERENT, without a majority, on brokers 1, 2; not compared: broker 3',
     )
   expect(await differences()).toMatch(/^error .* nothing was overwritten\. Start or upgrade/)
+  expect(await differences()).not.toContain('Check the disk')
   absent!.start()
   await cluster.simulated.untilReady()
   await delay(FLUSHED_MS)

@@ -22,7 +22,7 @@ export function addStateRoutes(app: ReturnType<typeof createHttpService>, member
       throw new BrokerError('INVALID_REQUEST', "schedules_from must be the previous response's next", {
         field: 'schedules_from',
       })
-    return { status: 'success', ...(await state.check({ groupId, schedulesFrom })) }
+    return { status: 'success', ...(await state.check({ groupId, schedulesFrom }, { isRequested: true })) }
   })
 }
 

@@ -1,5 +1,5 @@
 import type { BrokerStats } from '@sluice/contracts'
-import { type Clock, invariant } from '@sluice/foundation'
+import { type Clock, invariant, messageOf } from '@sluice/foundation'
 import type { BatchRange } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import type { StatePage } from './state-comparison.js'
@@ -7,14 +7,22 @@ import type { Verdict, Vote } from './vote.js'
 
 /** The limit for each subject. The scrub finds an evicted difference again. */
 const FINDINGS_MAX = 100
+/** The scrub stops after this many repairs that have left the same difference. */
+const REPAIRS_MAX = 2
+const STOPPED = 'repeated repairs did not help, so automatic ones have stopped'
+
+/** Only job outcomes have a consumer. */
+type Range = BatchRange & { readonly consumerId?: number }
 
 type Place =
   | ({ readonly subject: 'state' } & StatePage)
-  | ({ readonly subject: 'messages' | 'job outcomes'; readonly partition: string } & BatchRange)
+  | ({ readonly subject: 'messages' | 'job outcomes'; readonly partition: string } & Range)
 
 interface Difference extends Vote {
   /** The different brokers that have already repaired themselves. */
   readonly repaired?: readonly number[]
+  /** True for an operator's comparison, which also retries a repair that has stopped. */
+  readonly isRequested: boolean
 }
 
 interface Finding extends Vote {
@@ -23,6 +31,10 @@ interface Finding extends Vote {
   isRepaired: boolean
   /** The offset up to which all replicas have since matched in the range. */
   matchedTo: number
+  /** The repairs that have run since the replicas last matched here. */
+  repairCount: number
+  /** Why the difference is not being repaired. */
+  failure?: string
 }
 
 /** The differences that this process has found between replicas, and the results of their repairs. */
@@ -49,7 +61,7 @@ export class Findings {
       ...this.#statsOf(one),
       from: one.from,
       to: one.to,
-      isRepaired: one.isRepaired || one.matchedTo >= one.to,
+      isRepaired: isResolved(one),
       ...(one.subject === 'job outcomes' && { isOfOutcomes: true }),
     }))
   }
@@ -70,11 +82,11 @@ export class Findings {
 
   /**
    * Records a difference, if there is one, and has the minority repaired in turn. Returns the repaired brokers.
-   * @param repair returns true if the broker matches the majority afterwards
+   * @param repair returns true if the broker matches the majority afterwards, and throws if the repair cannot start
    */
   async settle(
     place: Place,
-    { parts, same, different, repaired: before = [] }: Difference,
+    { parts, same, different, repaired: before = [], isRequested }: Difference,
     repair: (broker: number) => Promise<boolean>,
   ): Promise<readonly number[]> {
     if (different.length === 0) return []
@@ -82,11 +94,13 @@ export class Findings {
     const repaired = [...before]
     for (const broker of same.length === 0 ? [] : different.filter((id) => !before.includes(id))) {
       invariant(!same.includes(broker), 'a replica is never among its own sources')
+      if (!isRequested && finding.failure === STOPPED) break
       const isRepaired = await repair(broker).catch((err: unknown) => {
-        this.#logger.warn({ err, ...place, broker }, 'could not repair a replica; the scrub will retry')
-        return false
+        this.#logger.warn({ err, ...place, broker }, 'could not repair a replica')
+        finding.failure ??= messageOf(err)
       })
-      if (isRepaired) repaired.push(broker)
+      if (isRepaired === false) finding.repairCount++
+      if (isRepaired === true) repaired.push(broker)
       // The replica may still be closed, and closing another could cost the quorum.
       else if (place.subject !== 'messages') break
     }
@@ -100,10 +114,10 @@ export class Findings {
     return different.filter((broker) => repaired.includes(broker))
   }
 
-  /** Call it if all replicas match in a range of messages. */
-  resolveRange({ groupId, from, to }: BatchRange, logStart: number): void {
+  /** Call it if all replicas match in a range. */
+  resolveRange({ groupId, consumerId, from, to }: Range, logStart = 0): void {
     for (const one of this.#ranges)
-      if (one.groupId === groupId && one.subject === 'messages')
+      if (one.groupId === groupId && one.consumerId === consumerId)
         if (from <= Math.max(one.from, one.matchedTo, logStart)) one.matchedTo = Math.max(one.matchedTo, to)
   }
 
@@ -127,18 +141,39 @@ export class Findings {
     return this.#findings.filter((one) => one.subject === 'state')
   }
 
-  #statsOf({ groupId, different, monotonicMs }: Place & Finding) {
-    return { groupId, brokers: different, ageMs: this.#clock.monotonic() - monotonicMs }
+  #statsOf({ groupId, same, different, failure, monotonicMs }: Place & Finding) {
+    return {
+      groupId,
+      brokers: different,
+      ageMs: this.#clock.monotonic() - monotonicMs,
+      failure,
+      isUndecided: same.length === 0,
+    }
   }
 
   #add(place: Place, found: Vote): Finding {
     this.counts.differences++
-    this.#logger.error({ ...place, ...found }, `replicas have different ${place.subject}`)
+    const previous = this.#findings.findLast(
+      (one) => overlap(one, place) && one.different.some((broker) => found.different.includes(broker)),
+    )
+    const repairCount = previous === undefined || isResolved(previous) ? 0 : previous.repairCount
+    const history = { repairCount, ...(repairCount >= REPAIRS_MAX && { failure: STOPPED }) }
+    this.#logger.error({ ...place, ...found, ...history }, `replicas have different ${place.subject}`)
     if (place.subject === 'state') this.forgetState(place.groupId)
     const evicted = this.#findings.filter(({ subject }) => subject === place.subject).at(-FINDINGS_MAX)
     const times = { at: this.#clock.now(), monotonicMs: this.#clock.monotonic() }
-    const finding = { ...place, ...found, ...times, isRepaired: false, matchedTo: 0 }
+    const finding = { ...place, ...found, ...times, ...history, isRepaired: false, matchedTo: 0 }
     this.#findings = [...this.#findings.filter((one) => one !== evicted), finding]
     return finding
   }
+}
+
+function isResolved(one: Place & Finding): boolean {
+  return one.isRepaired || (one.subject !== 'state' && one.matchedTo >= one.to)
+}
+
+function overlap(a: Place, b: Place): boolean {
+  if (a.groupId !== b.groupId) return false
+  if (a.subject === 'state' || b.subject === 'state') return a.subject === b.subject
+  return a.consumerId === b.consumerId && a.from < b.to && b.from < a.to
 }

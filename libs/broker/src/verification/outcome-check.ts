@@ -68,7 +68,7 @@ export class OutcomeCheck {
     place: OutcomePlace,
     { awaitReplicas }: { readonly awaitReplicas: boolean },
   ): Promise<OutcomeComparison> {
-    const { brokerId, calls, state, findings } = this.#parts
+    const { brokerId, calls, findings } = this.#parts
     const { groupId, name } = replica.info
     const [found] = [...replica.committed.jobConsumers]
       .filter(([id, { table }]) => id >= place.consumerId && table!.outcomeLog !== undefined)
@@ -97,12 +97,25 @@ export class OutcomeCheck {
     const attemptsMax = awaitReplicas ? LAGGING_ATTEMPTS_MAX : 1
     const { to, parts, ...verdict } = await this.#compare(replica, range, attemptsMax)
     const end = Math.min(to, Math.max(from + 1, replica.consumers.leases(consumerId).cursor))
+    const compared = { groupId, consumerId, from, to }
+    if (verdict.same.length === replica.info.replicas.length) findings.resolveRange(compared)
     const repaired = await findings.settle(
-      { subject: 'job outcomes', partition: name, groupId, from, to: end },
-      { parts, ...verdict },
-      (broker) => state.replace(groupId, broker, verdict.same),
+      { subject: 'job outcomes', partition: name, ...compared, to: end },
+      { parts, ...verdict, isRequested: awaitReplicas },
+      (broker) => this.#repair(broker, verdict.same, { ...range, to }),
     )
     return { ...verdict, repaired, next: to < OFFSETS_END ? { consumerId, offset: to } : nextConsumer }
+  }
+
+  /** Returns true if the broker's outcomes match a source's afterwards. */
+  async #repair(broker: number, sources: readonly number[], range: WindowedRange): Promise<boolean> {
+    const { state, replicas } = this.#parts
+    if (!(await state.replace(range.groupId, broker, sources))) return false
+    // This broker's own repair has replaced its replica.
+    const replica = [...replicas()].find(({ info }) => info.groupId === range.groupId)
+    if (replica === undefined) return false
+    const { same } = await this.#compare(replica, range, LAGGING_ATTEMPTS_MAX)
+    return same.includes(broker) && sources.some((source) => same.includes(source))
   }
 
   async #compare(

@@ -20,7 +20,7 @@ type Inspect = (
 ) => Promise<Damage>
 
 interface CheckOptions {
-  /** Waits briefly for lagging replicas. */
+  /** Set for an operator's request, which waits briefly for lagging replicas. */
   readonly awaitReplicas: boolean
   /** Verifies the batches' checksums even if the replicas match, because all of them may have the same damage. */
   readonly isThorough?: boolean
@@ -120,7 +120,13 @@ export class ReplicaCheck {
     const source = responses.find(({ broker }) => broker === matching[0])
     const repaired = await findings.settle(
       { subject: 'messages', partition: name, ...range },
-      { parts, same: matching, different, repaired: different.filter((broker) => matching.includes(broker)) },
+      {
+        parts,
+        same: matching,
+        different,
+        isRequested: options.awaitReplicas,
+        repaired: different.filter((broker) => matching.includes(broker)),
+      },
       async (broker) => {
         if (matching.length <= replicas.length / 2) throw new Error('no majority of the replicas is intact')
         return this.#repair(broker, range, source!)

@@ -34,12 +34,14 @@ export class StateCheck {
   }
 
   /** @throws BrokerError unless this broker's replica is open */
-  async check(page: StatePage): Promise<StateResult> {
+  async check(page: StatePage, { isRequested = false } = {}): Promise<StateResult> {
     const { findings } = this.#parts
     const found = await compareState(this.#parts, page)
     findings.resolveState(page, found)
-    const repaired = await findings.settle({ subject: 'state', ...page }, found, (broker) =>
-      this.#repair(page, broker, found.same),
+    const repaired = await findings.settle(
+      { subject: 'state', ...page },
+      { ...found, isRequested },
+      (broker) => this.#repair(page, broker, found.same),
     )
     return { ...found, repaired }
   }

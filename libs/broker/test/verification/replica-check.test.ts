@@ -205,3 +205,18 @@ test('two replicas with the same unrepaired damage do not outvote the intact one
   expect(found).toMatchObject({ same: [1], different: [2, 3], repaired: [] })
   expect(databases.contents.get(1)).toBe('a')
 })
+
+test('after two repairs that did not help, only an operator starts another', async () => {
+  const databases = new Databases('a', 'a', 'b')
+  const check = databases.check()
+  const repairedBy = async (awaitReplicas: boolean) =>
+    (await check.check(replica, 0, { awaitReplicas })).repaired
+  databases.stuck.add(3)
+  expect([await repairedBy(false), await repairedBy(false)]).toEqual([[], []])
+  databases.stuck.clear()
+  expect(await repairedBy(false)).toEqual([])
+  expect(findings.rangeStats.at(-1)!.failure).toContain('did not help')
+  expect(await repairedBy(true)).toEqual([3])
+  databases.contents.set(3, 'b')
+  expect(await repairedBy(false)).toEqual([3])
+})

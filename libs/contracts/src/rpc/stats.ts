@@ -2,7 +2,7 @@ import { brokerRpc, emptyJson, noBytes } from '../calls/define-rpc.js'
 import * as json from '../calls/json-shape.js'
 import { processReports } from './process-reports.js'
 import { storageDamage } from './damage.js'
-import { stateDifference } from './verification.js'
+import { REPAIR_STATUS, stateDifference } from './verification.js'
 import { KAFKA_GROUP, kafkaOffsets } from './groups.js'
 
 const { array, boolean, figure, nullable, number, object, optional, pair, string } = json
@@ -112,6 +112,7 @@ const difference = object({
   isRepaired: boolean,
   /** Set if they stored different job outcomes instead. */
   isOfOutcomes: optional(boolean),
+  ...REPAIR_STATUS,
   ageMs: figure,
 })
 

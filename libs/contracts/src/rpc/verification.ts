@@ -3,6 +3,14 @@ import * as json from '../calls/json-shape.js'
 
 const scheduledKey = json.optional(json.pair(json.number, json.number))
 
+/** The fields that every kind of difference has since version 0.8.0. */
+export const REPAIR_STATUS = {
+  /** True if there was no majority, so some of the listed brokers are probably intact. */
+  isUndecided: json.optional(json.boolean),
+  /** Why the difference is not being repaired. */
+  failure: json.optional(json.string),
+}
+
 /** A difference between the replicas of a partition's state, or of the metadata. */
 export const stateDifference = json.object({
   groupId: json.number,
@@ -10,6 +18,7 @@ export const stateDifference = json.object({
   /** The minority, or all compared brokers if there is no majority. */
   brokers: json.array(json.number),
   state: json.oneOf('repairing', 'repaired', 'no-majority'),
+  ...REPAIR_STATUS,
   ageMs: json.figure,
 })
 

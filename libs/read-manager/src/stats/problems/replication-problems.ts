@@ -21,24 +21,38 @@ export function differingReplicas(snapshot: Snapshot): readonly Problem[] {
     .flatMap(({ id, stats }) => (stats.differences ?? []).map((one) => ({ ...one, reporter: id })))
     .sort((a, b) => a.ageMs - b.ageMs)
   const byPartition = new Map<number, Problem>()
-  for (const { groupId, from, to, brokers, isRepaired, isOfOutcomes, ageMs, reporter } of differences) {
+  for (const {
+    groupId,
+    from,
+    to,
+    brokers,
+    isRepaired,
+    isOfOutcomes,
+    ageMs,
+    reporter,
+    ...repair
+  } of differences) {
     const { info, led } = snapshot.partitions.get(groupId) ?? {}
     const persists = !isRepaired && to > (led?.start ?? 0)
     // Only the leader compares replicas, so a former leader never learns of a repair.
     // Different outcomes are reported again by each scrub that finds them.
     const isCurrent = ageMs < RECENT_MS || (persists && isOfOutcomes !== true && led?.leader === reporter)
-    if (info === undefined || !isCurrent || (byPartition.has(groupId) && !persists)) continue
-    const remedy =
-      isOfOutcomes === true && brokers.length >= info.replicas.length
-        ? ADVICE['no-majority']
-        : 'Run "sluice verify" to retry the repair.'
+    const known = byPartition.get(groupId)
+    if (
+      info === undefined ||
+      !isCurrent ||
+      (known !== undefined && (!persists || known.severity === 'error'))
+    )
+      continue
+    const isUndecided = repair.isUndecided ?? brokers.length >= info.replicas.length
+    const remedy = isUndecided ? ADVICE['no-majority'] : retryAdvice(repair.failure)
     const subject = isOfOutcomes === true ? 'Job outcomes' : 'Messages'
     const advice = persists ? remedy : 'They have been repaired or deleted.'
     byPartition.set(groupId, {
       kind: 'replicas_differ',
       severity: persists ? 'error' : 'warning',
       summary: `Replicas of ${info.name} ${persists ? 'have' : 'had'} different ${subject.toLowerCase()}`,
-      detail: `${subject} between offsets ${from} and ${to - 1} differed ${durationText(ageMs)} ago. ${advice} Check the disk and memory of ${brokers.length === 1 ? 'broker' : 'brokers'} ${brokers.join(', ')}.`,
+      detail: `${subject} between offsets ${from} and ${to - 1} differed ${durationText(ageMs)} ago. ${advice}${isUndecided ? '' : suspects(brokers)}`,
       topic: info.topic,
     })
   }
@@ -51,11 +65,14 @@ export function differingStates(snapshot: Snapshot): readonly Problem[] {
     .flatMap(({ stats }) => stats.stateDifferences ?? [])
     .sort((a, b) => b.ageMs - a.ageMs)
   const newest = new Map(differences.map((one) => [one.groupId, one]))
-  return [...newest.values()].flatMap(({ groupId, parts, brokers, state, ageMs }): Problem[] => {
+  return [...newest.values()].flatMap(({ groupId, parts, brokers, state, ageMs, ...repair }): Problem[] => {
     const info = snapshot.partitions.get(groupId)?.info
     const isMetadata = groupId === (METADATA_GROUP as number)
     const isRepaired = state === 'repaired'
     if ((info === undefined && !isMetadata) || (isRepaired && ageMs >= RECENT_MS)) return []
+    const isUndecided = repair.isUndecided ?? state === 'no-majority'
+    const advice =
+      state === 'repairing' && repair.failure !== undefined ? retryAdvice(repair.failure) : ADVICE[state]
     const restart =
       isMetadata && isRepaired
         ? ' Restart the other processes one at a time, because they may have copied the damaged metadata.'
@@ -65,11 +82,19 @@ export function differingStates(snapshot: Snapshot): readonly Problem[] {
         kind: 'replicas_differ',
         severity: isRepaired ? 'warning' : 'error',
         summary: `Replicas of ${info?.name ?? 'the metadata'} ${isRepaired ? 'had' : 'have'} different ${parts.join(', ')}`,
-        detail: `The replicas differed ${durationText(ageMs)} ago. ${ADVICE[state]} Check the disk and memory of ${brokers.length === 1 ? 'broker' : 'brokers'} ${brokers.join(', ')}.${restart}`,
+        detail: `The replicas differed ${durationText(ageMs)} ago. ${advice}${isUndecided ? '' : suspects(brokers)}${restart}`,
         ...(info && { topic: info.topic }),
       },
     ]
   })
+}
+
+function retryAdvice(failure: string | undefined): string {
+  return `${failure === undefined ? '' : `The repair has failed: ${failure}. `}Run "sluice verify" to retry the repair.`
+}
+
+function suspects(brokers: readonly number[]): string {
+  return ` Check the disk and memory of ${brokers.length === 1 ? 'broker' : 'brokers'} ${brokers.join(', ')}.`
 }
 
 export function laggingReplicas(snapshot: Snapshot): readonly Problem[] {

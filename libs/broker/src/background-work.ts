@@ -255,6 +255,7 @@ export function backgroundWork(parts: BackgroundWorkParts): readonly BackgroundT
       runsImmediately: true,
       run: () => parts.stores.metadata.check(),
     },
+    { name: 'expiry of replaced rows', everyMs: 3_600_000, run: () => parts.stores.postgres?.replaced.age() },
     {
       name: 'expiry of partition tombstones',
       everyMs: 10_000,

@@ -17,6 +17,7 @@ import { searchTimestamps } from './batches/timestamp-search.js'
 import { type Database, ensureDatabase, openDatabase } from './connection/database.js'
 import { isUnused } from './connection/unused-database.js'
 import { DamageReports, DatabaseDamage } from './damage/database-damage.js'
+import { ReplacedRows } from './damage/replaced-rows.js'
 import { StateRewrites } from './damage/state-rewrites.js'
 import { probeDatabase } from './database-probe.js'
 import { MetadataStore } from './metadata/metadata-store.js'
@@ -82,6 +83,7 @@ export function postgresStores(
     postgres: {
       url,
       compression,
+      replaced: new ReplacedRows(db),
       openSlices: (options) => new BatchSlices(db, { ...options, onRepaired: reports.repaired }),
     },
     probe: () => probeDatabase(db),

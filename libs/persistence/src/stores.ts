@@ -12,6 +12,7 @@ import type { BatchSlices, SliceOptions } from './batches/slice-cleanup.js'
 import type { SearchStep, TimestampSearch } from './batches/timestamp-search.js'
 import type { DatabaseOptions } from './connection/database.js'
 import type { DatabaseDamage } from './damage/database-damage.js'
+import type { ReplacedRows } from './damage/replaced-rows.js'
 import type { StateRewrites } from './damage/state-rewrites.js'
 import type { DatabaseProbe } from './database-probe.js'
 import type { MetadataStore } from './metadata/metadata-store.js'
@@ -95,6 +96,7 @@ interface PostgresFeatures {
   readonly url: string
   /** The compression method that the server uses. */
   readonly compression: string
+  readonly replaced: Public<ReplacedRows>
   openSlices(options?: SliceOptions): Slices
 }
 

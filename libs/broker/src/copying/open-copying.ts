@@ -1,6 +1,7 @@
 import { BrokerError, hasFeature } from '@sluice/domain'
 import type { RaftGroupId } from '@sluice/raft'
 import type { MemberParts } from '../member-parts.js'
+import { keepReplaced } from '../repair/keep-replaced.js'
 import { Vouching } from '../repair/vouching.js'
 import { openRepair, type Repair, type RepairNeeds } from './open-repair.js'
 import { CopyRate } from './copy-rate.js'
@@ -28,7 +29,11 @@ export interface Copying extends Repair {
 export function openCopying(needs: Needs): Copying {
   const { brokerId, config, stores, wal, lostLog, clock, logger } = needs
   const { peers, partitions, clusterLevel } = needs
-  const ranges = new RangeCalls(stores, (id) => peers.link(id))
+  const ranges = new RangeCalls(
+    stores,
+    (id) => peers.link(id),
+    (range) => keepReplaced(needs, { kind: 'messages', ...range }),
+  )
   const catchUp = new PartitionCatchUp({
     stores,
     ranges,

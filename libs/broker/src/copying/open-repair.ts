@@ -11,13 +11,14 @@ import type { RangeCalls } from './range-calls.js'
 import type { MemberParts } from '../member-parts.js'
 import type { Partitions } from '../replica/open-partitions.js'
 import { DamageRepair } from '../repair/damage-repair.js'
+import { keepReplaced } from '../repair/keep-replaced.js'
 import { OtherReplicas } from '../repair/other-replicas.js'
 import { type RepairingReads, repairingReads } from '../repair/repairing-reads.js'
 import { StateRepair } from '../repair/state-repair.js'
 
 export interface RepairNeeds extends Pick<
   MemberParts,
-  'brokerId' | 'stores' | 'wal' | 'clock' | 'signal' | 'logger'
+  'brokerId' | 'stores' | 'wal' | 'diskStats' | 'clock' | 'signal' | 'logger'
 > {
   readonly peers: BrokerPeers
   readonly partitions: Pick<Partitions, 'replicas'>
@@ -65,10 +66,17 @@ export function openRepair(needs: RepairNeeds, ranges: RangeCalls): Repair {
     logger: needs.logger.child({ part: 'repair' }),
   }
   const partCopies = new PartCopies(common)
-  const states = new StateRepair({ ...common, groupIds, complete: (...of) => partCopies.complete(...of) })
+  const keepDamaged = (groupId: number): Promise<void> => keepReplaced(needs, { kind: 'damaged', groupId })
+  const states = new StateRepair({
+    ...common,
+    groupIds,
+    keepDamaged,
+    complete: (...of) => partCopies.complete(...of),
+  })
   const repair = new DamageRepair({
     stores,
     others,
+    keepDamaged,
     local: states,
     groupIds,
     forgetKeys(groupId, skipped) {

@@ -2,7 +2,13 @@ import { callRpc, RPC, type RpcRequest, type RpcResponse } from '@sluice/contrac
 import { BrokerError, timeOfBatchBytes, verifyRecordBatch } from '@sluice/domain'
 import { messageOf } from '@sluice/foundation'
 import type { StoredBatch } from '@sluice/partition'
-import { type BatchRange, isDamage, type RangeDigest, type Stores } from '@sluice/persistence'
+import {
+  type BatchRange,
+  digestOfBatches,
+  isDamage,
+  type RangeDigest,
+  type Stores,
+} from '@sluice/persistence'
 import type { RpcLink } from '@sluice/rpc'
 import { firstIntactRun } from '../repair/intact-batches.js'
 import { OutcomeCalls } from './outcome-calls.js'
@@ -17,8 +23,15 @@ export class RangeCalls {
   readonly outcomes: OutcomeCalls
   readonly #stores: Stores
   readonly #linkTo: (brokerId: number) => Pick<RpcLink, 'request'> | undefined
+  readonly #keep: ((range: BatchRange) => Promise<void>) | undefined
 
-  constructor(stores: Stores, linkTo: (brokerId: number) => Pick<RpcLink, 'request'> | undefined) {
+  /** @param keep quarantines the batches that a repair replaces */
+  constructor(
+    stores: Stores,
+    linkTo: (brokerId: number) => Pick<RpcLink, 'request'> | undefined,
+    keep?: (range: BatchRange) => Promise<void>,
+  ) {
+    this.#keep = keep
     this.#stores = stores
     this.#linkTo = linkTo
     this.outcomes = new OutcomeCalls(stores, (brokerId) => this.#link(brokerId))
@@ -62,6 +75,8 @@ export class RangeCalls {
 
   /** Replaces a range of this broker's batches with the source broker's. */
   async repair({ groupId, from, to, digest, source }: RangeRepair): Promise<void> {
+    // Only the transactions differ, or the request is a retry.
+    if ((await this.digest({ groupId, from, to }))?.digest === digest) return
     const sourceIndex = (await this.digestOf(source, { groupId, from: 0, to: 0 }))?.appliedIndex
     const batches: StoredBatch[] = []
     for (let at = from; at < to;) {
@@ -71,6 +86,8 @@ export class RangeCalls {
       batches.push(...part.filter(({ baseOffset }) => baseOffset >= from))
       at = last.lastOffset + 1
     }
+    // Other batches are rejected, and replace nothing.
+    if (digestOfBatches(batches) === digest) await this.#keep?.({ groupId, from, to })
     await this.#stores.ranges.replace({ groupId, from, to }, { batches, digest, sourceIndex })
   }
 

@@ -37,6 +37,8 @@ export interface DamageRepairParts {
   readonly groupIds: () => Iterable<number>
   /** Called when this broker has skipped messages, or copied their gap from another replica. */
   readonly forgetKeys?: (groupId: number, skipped: readonly OffsetSpan[]) => void
+  /** Quarantines a partition's state before it is discarded. */
+  readonly keepDamaged?: (groupId: number) => Promise<void>
   readonly rewriteMetadata: () => void
   /** Returns true if memory has every audit event since the cluster was created. */
   readonly hasAllAuditEvents?: () => boolean
@@ -211,7 +213,8 @@ export class DamageRepair {
       const isReplaceable = async (groupId: number): Promise<boolean> => {
         this.#discarding.add(groupId)
         const hasCopy = await others.canReplaceState(groupId)
-        if (!hasCopy) this.#discarding.delete(groupId)
+        if (hasCopy) await this.#parts.keepDamaged?.(groupId)
+        else this.#discarding.delete(groupId)
         return hasCopy
       }
       const results = await stores.damage

@@ -19,6 +19,8 @@ interface StateRepairParts {
   readonly groupIds: () => readonly number[]
   /** Replaces damaged parts with other replicas'. */
   readonly complete?: (info: PartitionInfo, remains: Remains, log: Log) => Promise<Remains>
+  /** Quarantines a partition's state before it is overwritten. */
+  readonly keepDamaged?: (groupId: number) => Promise<void>
   readonly signal: AbortSignal
 }
 
@@ -112,7 +114,10 @@ export class StateRepair {
       const accepted = await this.remainsOf(info, log)
       check?.(accepted.damagedTables)
       invariant(!this.#parts.replicas.has(groupId), 'a replica is closed while its loss is accepted')
-      if (!accepted.isIntact) await stores.rewrites.accept(accepted)
+      if (!accepted.isIntact) {
+        await this.#parts.keepDamaged?.(groupId)
+        await stores.rewrites.accept(accepted)
+      }
       this.unloadable.delete(groupId)
       return accepted.damagedTables
     })

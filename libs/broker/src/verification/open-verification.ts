@@ -7,6 +7,7 @@ import type { Copying } from '../copying/open-copying.js'
 import type { MemberParts } from '../member-parts.js'
 import { downloadMetadata } from '../metadata/metadata-recovery.js'
 import type { Metadata } from '../metadata/open-metadata.js'
+import { keepReplaced } from '../repair/keep-replaced.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
 import { Findings } from './findings.js'
@@ -23,13 +24,15 @@ import { inspectStored } from './stored-inspection.js'
 const CALL_TIMEOUT_MS = 40_000
 const METADATA: number = METADATA_GROUP
 
-interface Needs extends Pick<MemberParts, 'brokerId' | 'stores' | 'clock' | 'random' | 'signal' | 'logger'> {
+interface Needs extends Pick<
+  MemberParts,
+  'brokerId' | 'config' | 'diskStats' | 'stores' | 'clock' | 'random' | 'signal' | 'logger'
+> {
   readonly replicas: ReadonlyMap<number, PartitionReplica>
   readonly metadata: Pick<Metadata, 'replica' | 'source' | 'flusher'>
   readonly copying: Pick<Copying, 'recovery' | 'repair' | 'ranges' | 'vouching' | 'others'>
   readonly peers: Pick<BrokerPeers, 'link'>
   readonly schedulers: Schedulers
-  readonly config: MemberParts['config']
   readonly reopen: (replica: PartitionReplica) => void
 }
 
@@ -114,6 +117,7 @@ async function replaceState(needs: Needs, { groupId, sources }: RpcRequest<'STAT
     throw new BrokerError('INVALID_REQUEST', 'sources must list other brokers', { field: 'sources' })
   if (groupId === METADATA) {
     const { index, state } = await downloadMetadata(linkTo(needs, sources[0]!), 0, signal)
+    await keepReplaced(needs, { kind: 'metadata', groupId })
     await metadata.replica.adopt(state, index)
     metadata.flusher.rewrite()
     return
@@ -121,6 +125,7 @@ async function replaceState(needs: Needs, { groupId, sources }: RpcRequest<'STAT
   const replica = openReplica(replicas, groupId)
   if (!(await copying.others.canCopyFrom(sources, groupId)))
     throw new BrokerError('STORAGE_FAILED', 'no replica of the majority can supply a copy', { outcome: 'no' })
+  await keepReplaced(needs, { kind: 'state', groupId })
   // A snapshot does not include a schedule log's index, which is rebuilt from the log.
   await stores.scheduleIndexes.abandon(groupId)
   // Another repair has overtaken this one.

@@ -1,10 +1,12 @@
 import { sql } from 'kysely'
 import type { Database } from '../connection/database.js'
 
-/** The prefix of every damaged table that a salvage has replaced. */
+/** The prefix of every table that a repair has taken out of use. */
 export const QUARANTINED = 'quarantined_'
 /** Followed by the slice's number and the table's oid. */
 export const QUARANTINE_PREFIX = 'quarantined_batches_'
+/** Followed by the kind of rows, the Raft group id and the table's oid. The database lacks nothing without these tables. */
+export const REPLACED_PREFIX = 'quarantined_replaced_'
 
 /** Returns the salvaged slices that may still have gaps. */
 export async function quarantinedSlices(db: Database): Promise<readonly number[]> {

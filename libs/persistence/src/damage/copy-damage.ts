@@ -1,6 +1,6 @@
 import { BATCH_HEADER_BYTES } from '@sluice/domain'
 import { sql } from 'kysely'
-import { QUARANTINED, tablesWithPrefix } from '../batches/quarantined-slices.js'
+import { QUARANTINED, REPLACED_PREFIX, tablesWithPrefix } from '../batches/quarantined-slices.js'
 import type { Database } from '../connection/database.js'
 import { isRestoring } from '../connection/restoring-index.js'
 import { inspectSnapshot } from '../metadata/metadata-snapshots.js'
@@ -18,7 +18,9 @@ export async function damageOfCopy(snapshot: Database): Promise<readonly string[
     ...(await missingOffsets(snapshot)),
     ...(await outdatedBatches(snapshot)),
     ...(await incompleteTables(snapshot)).map((table) => `lost or altered rows of ${table}`),
-    ...quarantined.map((table) => `the unreadable rows of ${table}`),
+    ...quarantined
+      .filter((table) => !table.startsWith(REPLACED_PREFIX))
+      .map((table) => `the unreadable rows of ${table}`),
   ]
 }
 

@@ -28,6 +28,7 @@ export const EXEMPTIONS: Readonly<Record<string, string>> = {
   'retention of tickets': ON_A_TIMER,
   'comparison of state': ON_A_TIMER,
   'compression of older slices': ON_A_TIMER,
+  'expiry of replaced rows': NEEDS_DAMAGE,
   'log recovery': NEEDS_DAMAGE,
   'repair of damage': NEEDS_DAMAGE,
   'repair of shared losses': NEEDS_DAMAGE,

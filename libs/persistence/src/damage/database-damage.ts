@@ -1,4 +1,4 @@
-import { messageOf } from '@sluice/foundation'
+import { invariant, messageOf } from '@sluice/foundation'
 import { sql } from 'kysely'
 import type { BatchRange } from '../batches/batch-ranges.js'
 import { inOneSnapshot, rangeAt, sliceOf } from '../batches/batch-slices.js'
@@ -237,6 +237,7 @@ async function reindex(db: Database, table: string): Promise<void> {
 }
 
 function keepReadableRows(db: Database, table: string): Promise<void> {
+  invariant(EXPENDABLE_TABLES.includes(table), `a broker can do without rows of ${table}`)
   if (MERGED_TABLES.includes(table)) return salvageRows(db, table)
   return salvaging(db, async (transaction) => {
     await lockTable(transaction, table)

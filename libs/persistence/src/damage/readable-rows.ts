@@ -1,3 +1,4 @@
+import { invariant } from '@sluice/foundation'
 import { type RawBuilder, sql } from 'kysely'
 import type { Database } from '../connection/database.js'
 import { isDamage, isFailedRead } from '../connection/damage-error.js'
@@ -20,6 +21,14 @@ export function salvaging<T>(db: Database, run: (transaction: Database) => Promi
 
 export async function lockTable(transaction: Database, table: string): Promise<void> {
   await sql`LOCK TABLE ONLY ${sql.table(table)} IN ACCESS EXCLUSIVE MODE`.execute(transaction)
+}
+
+/** Asserts that nothing can write a row that the table's copy would lack. */
+async function assertLocked(transaction: Database, table: string): Promise<void> {
+  const { rows } = await sql`
+    SELECT FROM pg_locks WHERE pid = pg_backend_pid() AND relation = ${table}::regclass
+      AND mode = 'AccessExclusiveLock'`.execute(transaction)
+  invariant(rows.length > 0, `${table} is locked while it is salvaged`)
 }
 
 /** Returns false if a selected row is damaged. Measuring a whole row also reads its TOAST values. */
@@ -50,6 +59,7 @@ export async function copyReadableRows(
     where = sql`true`,
   }: { readonly from: string; readonly to: string; readonly where?: RawBuilder<unknown> },
 ): Promise<Readability> {
+  invariant(transaction.isTransaction, 'an interrupted salvage is rolled back')
   const source = sql.table(table)
   let readability: Readability = 'complete'
   const skip = (damage: Error): void => {
@@ -99,6 +109,7 @@ export async function rewriteTable(
   table: string,
   keep: (kept: string) => Promise<unknown>,
 ): Promise<void> {
+  await assertLocked(transaction, table)
   const name = 'salvaged_rows'
   const [damaged, kept] = [sql.table(table), sql.table(name)]
   await sql`CREATE UNLOGGED TABLE ${kept} (LIKE ${damaged})`.execute(transaction)

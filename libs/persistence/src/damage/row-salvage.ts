@@ -1,3 +1,4 @@
+import { invariant } from '@sluice/foundation'
 import { sql } from 'kysely'
 import { tablesWithPrefix } from '../batches/quarantined-slices.js'
 import type { Database } from '../connection/database.js'
@@ -13,6 +14,7 @@ const PREFIX = 'quarantined_rows_'
 
 /** Replaces one of the `MERGED_TABLES` with its readable rows, and keeps the old table if it has others. */
 export function salvageRows(db: Database, table: string): Promise<void> {
+  invariant(MERGED_TABLES.includes(table), `rows may return late to ${table}`)
   return salvaging(db, async (transaction) => {
     const name = await replaceWithEmpty(transaction, table, PREFIX)
     if (isProven(table)) await sql`SELECT prove_whole_table(${table})`.execute(transaction)

@@ -1,3 +1,4 @@
+import { invariant } from '@sluice/foundation'
 import { partOfTable } from '../partition-state/stored-parts.js'
 
 /** Each takes a connection. */
@@ -47,33 +48,112 @@ export interface DamagedTable {
   }): Promise<void>
 }
 
+/** One partition's loss in a table, and the copies that could repair it. */
+export interface DamagedPartition {
+  readonly groupId: number
+  readonly loss: Loss
+  /** See `StateOwner`. */
+  readonly isReplaceable: boolean
+  /** True if this broker's memory or log has the table's rows. */
+  readonly hasLocalCopy: boolean
+}
+
+/** The lists have Raft group ids. */
+export type SalvagePlan =
+  | { readonly kind: 'leave'; readonly irreplaceable: readonly number[] }
+  | {
+      readonly kind: 'repair'
+      readonly needsNewFiles: boolean
+      readonly discarded: readonly number[]
+      /** The other partitions, which keep their readable rows. */
+      readonly damaged: readonly number[]
+      /** The damaged partitions to restore from memory or the log. */
+      readonly local: readonly number[]
+      /** The damaged partitions that new files alone do not repair. */
+      readonly lacking: readonly number[]
+    }
+
 /**
- * Repairs each partition from the best source: another replica, then this broker's memory or log, then new indexes. The
+ * Chooses each partition's best source: another replica, then this broker's memory or log, then new indexes. The
  * indexes come last, because a write may have missed a row through the damaged one.
  */
+export function planSalvage(partitions: readonly DamagedPartition[]): SalvagePlan {
+  const damaged = partitions.filter(({ isReplaceable }) => !isReplaceable)
+  if (damaged.some(mustKeepPages)) return { kind: 'leave', irreplaceable: idsOf(damaged) }
+  // A free space map, for example, belongs to no partition.
+  const isDamageOutsideRows = partitions.length === 0
+  return {
+    kind: 'repair',
+    needsNewFiles: isDamageOutsideRows || partitions.some(hasSource) || partitions.some(isUnreadable),
+    discarded: idsOf(partitions.filter(({ isReplaceable }) => isReplaceable)),
+    damaged: idsOf(damaged),
+    local: idsOf(damaged.filter(hasSource)),
+    lacking: idsOf(damaged.filter(hasStoredRows)),
+  }
+}
+
+function mustKeepPages({ loss, hasLocalCopy }: DamagedPartition): boolean {
+  const mayBeIntact = loss === 'failed-read'
+  const isLastCopy = loss === 'corrupt' && !hasLocalCopy
+  return mayBeIntact || isLastCopy
+}
+
+const hasSource = (one: DamagedPartition): boolean => one.isReplaceable || one.hasLocalCopy
+const isUnreadable = ({ loss }: DamagedPartition): boolean => loss !== 'incomplete'
+const hasStoredRows = ({ loss }: DamagedPartition): boolean => loss !== 'no-rows'
+const idsOf = (some: readonly DamagedPartition[]): number[] => some.map(({ groupId }) => groupId)
+
+/** Carries out `planSalvage`. */
 export async function salvageTable(table: DamagedTable, owner: StateOwner): Promise<StateSalvage> {
-  const losses = await table.losses()
-  const discarded: number[] = []
-  const damaged: number[] = []
-  for (const groupId of losses.keys())
-    ((await owner.isReplaceable(groupId)) ? discarded : damaged).push(groupId)
+  const partitions = await damagedPartitions(table, owner)
+  const plan = planSalvage(partitions)
+  if (plan.kind === 'leave') return { irreplaceable: plan.irreplaceable }
+  const { discarded, damaged } = plan
+  invariant(
+    discarded.length + damaged.length === partitions.length,
+    'the plan covers every damaged partition',
+  )
+  if (plan.needsNewFiles) await table.rewrite({ discarded, damaged })
+  const restored = await restoreLocally(owner, plan.local)
+  const irreplaceable = await lackingAfterReindex(
+    table,
+    plan.lacking.filter((id) => !restored.has(id)),
+  )
+  return { discarded, ...(irreplaceable.length > 0 && { irreplaceable }) }
+}
+
+async function damagedPartitions(table: DamagedTable, owner: StateOwner): Promise<DamagedPartition[]> {
   const isResident = partOfTable(table.name) !== undefined || table.name === 'partition_state'
-  const local = damaged.filter((groupId) => isResident && owner.local?.has(groupId))
-  const unreadable = damaged.filter((groupId) => losses.get(groupId) !== 'incomplete')
-  const isLastCopy = (groupId: number): boolean =>
-    losses.get(groupId) === 'failed-read' || (losses.get(groupId) === 'corrupt' && !local.includes(groupId))
-  const hasRows = (groupId: number): boolean => losses.get(groupId) !== 'no-rows'
-  if (unreadable.some(isLastCopy)) return { irreplaceable: damaged }
-  if (damaged.length === 0 || discarded.length + unreadable.length > 0 || (isResident && local.length > 0))
-    await table.rewrite({ discarded, damaged })
-  const left = new Set(damaged.filter(hasRows))
-  while (local.length > 0)
+  const partitions = []
+  for (const [groupId, loss] of await table.losses())
+    partitions.push({ groupId, loss, isReplaceable: await owner.isReplaceable(groupId) })
+  // A replica may have closed during those requests.
+  return partitions.map((one) => ({
+    ...one,
+    hasLocalCopy: isResident && owner.local?.has(one.groupId) === true,
+  }))
+}
+
+async function restoreLocally(
+  { local }: StateOwner,
+  groupIds: readonly number[],
+): Promise<ReadonlySet<number>> {
+  const restored = new Set<number>()
+  for (let at = 0; at < groupIds.length; at += REWRITES_AT_ONCE)
     await Promise.all(
-      local.splice(0, REWRITES_AT_ONCE).map(async (groupId) => {
-        if (await owner.local!.rewrite(groupId)) left.delete(groupId)
+      groupIds.slice(at, at + REWRITES_AT_ONCE).map(async (groupId) => {
+        invariant(local !== undefined, 'a local repair has a source')
+        if (await local.rewrite(groupId)) restored.add(groupId)
       }),
     )
-  const rest = left.size > 0 && (await table.reindex([...left])) ? await table.losses() : left
-  const irreplaceable = [...left].filter((groupId) => rest.has(groupId))
-  return { discarded, ...(irreplaceable.length > 0 && { irreplaceable }) }
+  return restored
+}
+
+async function lackingAfterReindex(
+  table: DamagedTable,
+  groupIds: readonly number[],
+): Promise<readonly number[]> {
+  if (groupIds.length === 0 || !(await table.reindex(groupIds))) return groupIds
+  const losses = await table.losses()
+  return groupIds.filter((groupId) => losses.has(groupId))
 }

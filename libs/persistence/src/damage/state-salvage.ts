@@ -1,9 +1,11 @@
 import { BrokerError } from '@sluice/domain'
+import { invariant } from '@sluice/foundation'
 import { sql } from 'kysely'
 import type { Database } from '../connection/database.js'
 import { RESTORING_INDEX } from '../connection/restoring-index.js'
+import { STATE_TABLES } from '../partition-state/state-tables.js'
 import { isProven } from '../proofs/proven-tables.js'
-import { incompleteScopes, reseal, withoutProofs } from '../proofs/row-proofs.js'
+import { checkRows, incompleteScopes, reseal, withoutProofs } from '../proofs/row-proofs.js'
 import { recoverProofs } from './proof-recovery.js'
 import { areReadable, copyReadableRows, lockTable, rewriteTable, salvaging } from './readable-rows.js'
 import { type DamagedTable, salvageTable, type StateOwner, type StateSalvage } from './salvage-decision.js'
@@ -41,6 +43,7 @@ export async function dropUnreadableState(
 }
 
 function damagedTable(db: Database, table: string, logged: () => Iterable<number>): DamagedTable {
+  invariant(STATE_TABLES.includes(table), `${table} is a state table`)
   return {
     name: table,
     losses: async () =>
@@ -63,11 +66,14 @@ function damagedTable(db: Database, table: string, logged: () => Iterable<number
         await lockTable(transaction, 'partition_state')
         await lockTable(transaction, table)
         const lost = new Set([...discarded, ...damaged])
+        invariant(lost.size === discarded.length + damaged.length, 'no partition is both discarded and kept')
         const intact = (await groupIdsOf(transaction, table, logged())).filter(
           (groupId) => !lost.has(groupId),
         )
         const restoreKeys = await dropForeignKeys(transaction, table)
         await withoutProofs(transaction, () => keepRows(transaction, table, { intact, damaged }))
+        // Until the commit, the old files still have any row that the copy lacks.
+        if (isProven(table)) await checkRows(transaction, table, { scopes: intact })
         if (table === 'partition_state') await insertPlaceholders(transaction, discarded)
         await (table === 'batch_ranges' ? rebuildRanges : markIncomplete)(transaction, discarded)
         if (isProven(table)) await reseal(transaction, [table], discarded)

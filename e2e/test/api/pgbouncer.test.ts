@@ -2,8 +2,13 @@ import { chmodSync, rmSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
 import { Closers } from '@sluice/foundation'
 import { CRASH_SAFETY_SETTINGS, type Database, migrate, openDatabase } from '@sluice/persistence'
-import { createTestDatabase, type TestDatabase } from '@sluice/persistence/testing'
-import { makeTemporaryFolder, SqlReader } from '@sluice/postgres'
+import {
+  createTestDatabase,
+  FORMAT_PROBE,
+  setUnusualSettings,
+  type TestDatabase,
+} from '@sluice/persistence/testing'
+import { makeTemporaryFolder, readRows, SqlReader } from '@sluice/postgres'
 import { sql } from 'kysely'
 import { makeCertificate } from '../../src/harness/certificate-files.js'
 import { inDatabase } from '../../src/harness/in-database.js'
@@ -61,6 +66,20 @@ describe.each(['session', 'transaction'])('behind PgBouncer with %s pooling', (m
     expect(rows).toEqual([{ commit: 'off', timeout: '0' }])
   })
 
+  test("the database's settings change no value, and still apply to other clients", async () => {
+    const probe = sql.raw(FORMAT_PROBE)
+    const usual = await probe.execute(database.db)
+    await setUnusualSettings(database)
+    const url = await pooler({ pool_mode: mode })
+    const ofOtherClient = async () =>
+      (await inDatabase(url, (client) => client.query<object>(FORMAT_PROBE))).rows
+    const unusual = await ofOtherClient()
+    const db = await open(url)
+    expect(await probe.execute(db)).toEqual(usual)
+    expect(await db.transaction().execute((transaction) => probe.execute(transaction))).toEqual(usual)
+    expect(await ofOtherClient()).toEqual(unusual)
+  })
+
   test('concurrent migrations run once, and leave no lock behind', async () => {
     await sql`DROP SCHEMA public CASCADE; CREATE SCHEMA public`.execute(database.db)
     // In rotation, consecutive transactions of one client run on different sessions.
@@ -73,6 +92,15 @@ describe.each(['session', 'transaction'])('behind PgBouncer with %s pooling', (m
       WHERE locktype = 'advisory' AND datname = current_database()`.execute(database.db)
     expect(rows).toEqual([])
   })
+})
+
+test("a user's query follows only the database's settings for times", async () => {
+  await setUnusualSettings(database)
+  const query = `SELECT 281474976710655::float8::text, 'a'::bytea::text, to_timestamp(86400)::text`
+  const { rows } = await inDatabase(await pooler({}), (client) =>
+    readRows(client, query, { rowsMax: 1, timeoutMs: 10_000 }),
+  )
+  expect(rows).toEqual([['281474976710655', '\\x61', '02/01/1970 05:30:00 +0530']])
 })
 
 test('statement pooling is rejected with the remedy', async () => {

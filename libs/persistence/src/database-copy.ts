@@ -1,5 +1,6 @@
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
+import { fixedFormats } from '@sluice/foundation'
 import { Kysely, PostgresDialect, type PostgresPoolClient, sql } from 'kysely'
 import pg from 'pg'
 import { from as copyFrom, to as copyTo } from 'pg-copy-streams'
@@ -8,6 +9,7 @@ import { makeSlice, sliceOf } from './batches/batch-slices.js'
 import { loadSlices } from './batches/slice-repair.js'
 import { commitsOnDisk } from './connection/crash-safety.js'
 import { type Database, DatabaseError, openDatabase } from './connection/database.js'
+import { checkHashes } from './connection/hash-examples.js'
 import type { Tables } from './connection/tables.js'
 import { alteredBatches } from './damage/altered-batches.js'
 import { damageOfCopy } from './damage/copy-damage.js'
@@ -34,7 +36,8 @@ const CONNECT_TIMEOUT_MS = 15_000
 const LOCK_TIMEOUT_MS = 500
 const APPLICATION = 'sluice backup'
 /** These settings are local to a transaction, because a pooler shares sessions between its clients. */
-const NO_TIMEOUTS = 'SET LOCAL idle_in_transaction_session_timeout = 0; SET LOCAL statement_timeout = 0'
+const SETTINGS = `SET LOCAL idle_in_transaction_session_timeout = 0; SET LOCAL statement_timeout = 0;
+  ${fixedFormats('transaction')}`
 
 /**
  * A consistent point-in-time view of one broker's database for a backup, while the broker continues to write. No table
@@ -61,7 +64,7 @@ export class DatabaseView {
     const client = this.#client
     await client.query('ROLLBACK')
     await client.query('BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY')
-    await client.query(`${NO_TIMEOUTS}; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}`)
+    await client.query(`${SETTINGS}; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}`)
     const { rows: names } = await client.query<{ name: string }>(`
       SELECT relname AS name FROM pg_class
       WHERE relnamespace = current_schema::regnamespace AND relkind IN ('r', 'p') AND ${IS_IN_USE} ORDER BY relname`)
@@ -89,6 +92,7 @@ export class DatabaseView {
   /** Describes the damaged data that the tables lack. Call it while the brokers run, because it can wait for their locks. */
   async damage(): Promise<readonly string[]> {
     await this.#client.query('SET LOCAL lock_timeout = 0')
+    await checkHashes((text) => this.#client.query(text))
     const lacking = await damageOfCopy(databaseOn(this.#client))
     return [...lacking, ...(await alteredBatches((text) => this.#client.query(new pg.Query(text))))]
   }
@@ -145,7 +149,7 @@ async function copyIn(
 ): Promise<void> {
   const client = await connect(url)
   try {
-    await client.query(`BEGIN; ${NO_TIMEOUTS}; ${commitsOnDisk('transaction')}`)
+    await client.query(`BEGIN; ${SETTINGS}; ${commitsOnDisk('transaction')}`)
     // The backup has its own row proofs, so the triggers must not take this session for a broker's.
     await client.query(`SET LOCAL application_name = '${APPLICATION}'`)
     const { rows } = await client.query<{ name: string }>(

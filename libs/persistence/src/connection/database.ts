@@ -3,7 +3,7 @@ import pg from 'pg'
 import { databaseReason, invariant } from '@sluice/foundation'
 import { timedPool } from './timed-pool.js'
 import { crashSafetyOff, type CrashSafetySetting } from './crash-safety.js'
-import { SessionSettings } from './session-settings.js'
+import { SessionSettings, VERSION_MIN } from './session-settings.js'
 import type { Tables } from './tables.js'
 import { VerifyingClient } from './verifying-client.js'
 
@@ -16,8 +16,6 @@ const STATEMENT_TIMEOUT_MS = 60_000
 const KEEP_ALIVE_MS = 10_000
 /** Longer than the pauses of background work, because a new connection costs as much as dozens of queries. */
 const IDLE_TIMEOUT_MS = 90_000
-/** PostgreSQL 15, in the format of `server_version_num`. */
-const VERSION_MIN = 150_000
 const INT8_OID = 20
 const DUPLICATE_DATABASE = '42P04'
 const UNIQUE_VIOLATION = '23505'

@@ -1,3 +1,4 @@
+import { fixedFormats } from '@sluice/foundation'
 import {
   CompiledQuery,
   type DatabaseConnection,
@@ -11,6 +12,7 @@ import {
 } from 'kysely'
 import type pg from 'pg'
 import { commitsOnDisk } from './crash-safety.js'
+import { checkHashes } from './hash-examples.js'
 
 /**
  * The server ends an idle transaction after this time, which releases the locks of a broker that has disappeared. The
@@ -18,9 +20,11 @@ import { commitsOnDisk } from './crash-safety.js'
  */
 export const IDLE_TRANSACTION_MS = 120_000
 const SET_UP_TIMEOUT_MS = 5_000
+/** PostgreSQL 15, in the format of `server_version_num`. */
+export const VERSION_MIN = 150_000
 
 /**
- * Applies durable commits and timeouts to every statement of a connection pool.
+ * Applies durable commits, timeouts and fixed formats to every statement of a connection pool.
  *
  * A direct connection receives the settings once. A pooler such as PgBouncer rejects them as startup parameters, and
  * may run each transaction on another server session, which other clients share. Behind a pooler, every statement
@@ -44,7 +48,11 @@ export class SessionSettings {
       text,
       query_timeout: SET_UP_TIMEOUT_MS,
     })
-    const { rows } = await client.query<{ pid: number }>(timed('SELECT pg_backend_pid() AS pid'))
+    const { rows } = await client.query<{ pid: number; version: string }>(
+      timed("SELECT pg_backend_pid() AS pid, current_setting('server_version_num') AS version"),
+    )
+    // Any new connection may lead to another server. `openDatabase` rejects an older one, which lacks the functions.
+    if (Number(rows[0]?.version) >= VERSION_MIN) await checkHashes((text) => client.query(timed(text)))
     // A pooler announces a process id of its own at login, because no server process belongs to the client.
     if (rows[0]?.pid === (client as { readonly processID?: unknown }).processID)
       await client.query(timed(this.statement('session')))
@@ -53,7 +61,12 @@ export class SessionSettings {
 
   statement(scope: 'session' | 'transaction'): string {
     const isLocal = scope === 'transaction'
-    return `${commitsOnDisk(scope)},
+    const formats = isLocal && !this.#isPooled ? '' : `${fixedFormats(scope)};`
+    const isolation = isLocal ? '' : "SET default_transaction_isolation = 'read committed';"
+    // The value `replica` disables the triggers of the proofs. A role that may not change it gets an error that names it.
+    return `${formats} ${isolation} ${commitsOnDisk(scope)},
+      CASE WHEN current_setting('session_replication_role') = 'replica' ${isLocal ? '' : "OR current_setting('is_superuser') = 'on'"}
+        THEN set_config('session_replication_role', 'origin', ${isLocal}) END,
       set_config('statement_timeout', '${this.statementTimeoutMs}', ${isLocal}),
       set_config('idle_in_transaction_session_timeout', '${IDLE_TRANSACTION_MS}', ${isLocal})`
   }
@@ -84,7 +97,7 @@ class SettingDriver implements Driver {
   }
 
   async beginTransaction(connection: SettingConnection, mode: TransactionSettings): Promise<void> {
-    const isolation = mode.isolationLevel === undefined ? '' : `ISOLATION LEVEL ${mode.isolationLevel}`
+    const isolation = `ISOLATION LEVEL ${mode.isolationLevel ?? 'read committed'}`
     const begin = `BEGIN ${isolation} ${mode.accessMode ?? ''}; ${this.#settings.statement('transaction')}`
     connection.isInTransaction = true
     try {
@@ -138,7 +151,7 @@ class SettingConnection implements DatabaseConnection {
   async #executeAlone<R>(query: CompiledQuery): Promise<QueryResult<R>> {
     const run = (text: string): Promise<unknown> => this.plain.executeQuery(CompiledQuery.raw(text))
     try {
-      await run(`BEGIN; ${this.#settings.statement('transaction')}`)
+      await run(`BEGIN ISOLATION LEVEL read committed; ${this.#settings.statement('transaction')}`)
       const result = await this.plain.executeQuery<R>(query)
       await run('COMMIT')
       return result

@@ -1,3 +1,4 @@
+import { fixedFormats } from '@sluice/foundation'
 import type pg from 'pg'
 
 export interface SqlRows {
@@ -33,8 +34,9 @@ export async function readRows(
   { rowsMax, charactersMax, timeoutMs }: ReadLimits,
   limitProcess?: (pid: number) => Promise<void>,
 ): Promise<SqlRows> {
+  const formats = fixedFormats('transaction', { keepsTimes: true })
   // A pooler would reject the timeout as a startup parameter.
-  await client.query(`BEGIN READ ONLY; SET LOCAL statement_timeout = ${timeoutMs}`)
+  await client.query(`BEGIN READ ONLY; SET LOCAL statement_timeout = ${timeoutMs}; ${formats}`)
   // Take the first snapshot. After that, no function can switch the transaction to read-write.
   const session = await client.query<{ pid: string }>('SELECT pg_backend_pid() AS pid')
   await limitProcess?.(Number(session.rows[0]!.pid))

@@ -1,4 +1,5 @@
 import { ABORTED_GAP_BYTES, type FilterJson, FilterMatcher, isAbortedGap } from '@sluice/domain'
+import { fixedFormats } from '@sluice/foundation'
 import { checkRootCertificate } from '@sluice/postgres'
 import pg from 'pg'
 import type { BrokerDatabase } from '../../../supervisor/broker-databases.js'
@@ -132,7 +133,7 @@ async function readRecord(
   client.on('error', () => undefined)
   try {
     await client.connect()
-    await client.query('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY')
+    await client.query(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${fixedFormats('transaction')}`)
     const { rows } = await client.query<PartitionRow>(PARTITION, [topic, number])
     const [partition] = rows
     if (partition === undefined) return undefined

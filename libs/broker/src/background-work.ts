@@ -351,6 +351,6 @@ async function recoverLog({ host, placement, metadata, copying }: BackgroundWork
     await source.refresh()
     logRecovery.exemptFrom(source.state.nextGroupId)
   }
-  const isWhole = placement.replicas.openingCount === 0 && recovery.recoveries.length === 0
+  const isWhole = !placement.replicas.isAnyOpening && recovery.recoveries.length === 0
   if (isWhole) await logRecovery.check(host.groups())
 }

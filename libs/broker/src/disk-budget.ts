@@ -21,6 +21,8 @@ const FLOORS = {
 } as const
 /** A byte is stored about four times, so the allowance fits between the floors of dead letters and of reclamation. */
 const ALLOWANCE = 1 / 32
+/** Even below the floor of reclamation, a small rewrite may use this share of the free space. */
+const SMALL_REWRITE = 1 / 8
 
 export type EssentialWrite = keyof typeof FLOORS
 
@@ -41,6 +43,16 @@ export function diskBudget(disk: { readonly totalBytes: number }, segmentBytes: 
 /** Returns the free space that a kind of write must leave. */
 export function floorBytes({ stopBytes }: DiskBudget, write: EssentialWrite): number {
   return stopBytes * FLOORS[write]
+}
+
+/** Returns how much the rewrite of a table may add to the disk. */
+export function spareBytes(budget: DiskBudget, freeBytes: number): number {
+  return Math.max(freeBytes * SMALL_REWRITE, freeBytes - floorBytes(budget, 'reclamation'))
+}
+
+/** The inverse of `spareBytes`. */
+export function freeBytesToSpare(budget: DiskBudget, bytes: number): number {
+  return Math.min(bytes / SMALL_REWRITE, bytes + floorBytes(budget, 'reclamation'))
 }
 
 /** Returns how much cancellations may write below the floor of dead letters. */

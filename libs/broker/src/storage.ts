@@ -19,7 +19,7 @@ import type { NodeIdentity } from './joining/node-identity.js'
 import { describeStorage } from './metrics/describe-storage.js'
 import { BackgroundTasks } from './background-tasks.js'
 import { segmentBytesOn } from './disk-budget.js'
-import { fullestDisk, measureDisk } from './health/disk-space.js'
+import { fullestDisk, measureDisk, missingBytes } from './health/disk-space.js'
 import { LatencyMeter } from './health/latency-meter.js'
 import type { MemberParts } from './member-parts.js'
 import { DiskWatch, type DiskWatchParts } from './health/disk-watch.js'
@@ -83,6 +83,7 @@ async function connect(needs: Needs): Promise<Stores> {
     poolMax: config.databasePoolMax,
     compression: config.compression,
     clock: needs.clock,
+    missingBytes: (neededBytes) => missingBytes(config, neededBytes),
     mayBeOff: config.databaseMayBeOff,
     applicationName: `sluice broker ${identity.brokerId}`,
     onError: (err) => logger.warn({ err }, 'lost a database connection'),

@@ -18,6 +18,7 @@ import { type Database, ensureDatabase, openDatabase } from './connection/databa
 import { isUnused } from './connection/unused-database.js'
 import { DamageReports, DatabaseDamage } from './damage/database-damage.js'
 import { ReplacedRows } from './damage/replaced-rows.js'
+import { limitRepairs } from './damage/repair-room.js'
 import { StateRewrites } from './damage/state-rewrites.js'
 import { probeDatabase } from './database-probe.js'
 import { MetadataStore } from './metadata/metadata-store.js'
@@ -39,7 +40,13 @@ interface Connections {
   readonly reports: DamageReports
 }
 
-export const openPostgresStores: OpenStores = async ({ compression, poolMax, clock, ...given }) => {
+export const openPostgresStores: OpenStores = async ({
+  compression,
+  poolMax,
+  clock,
+  missingBytes,
+  ...given
+}) => {
   const reports = new DamageReports()
   const options = { ...given, onFailure: reports.note }
   await ensureDatabase(options.url)
@@ -47,8 +54,9 @@ export const openPostgresStores: OpenStores = async ({ compression, poolMax, clo
   // A third of the connections is reserved for reads by lagging consumers.
   const readersMax = Math.max(1, Math.floor(poolMax / 3))
   const db = await openDatabase({ ...options, poolMax: Math.max(2, poolMax - readersMax) })
+  limitRepairs(db, missingBytes)
   try {
-    await new DatabaseDamage(db, reports).salvageStartupTables()
+    await new DatabaseDamage(db, reports, clock).salvageStartupTables()
     await repairSliceList(db, reports.repaired)
     const method = await setCompression(db, compression)
     const reader = new BatchReader({ ...options, poolMax: readersMax })
@@ -79,7 +87,7 @@ export function postgresStores(
     leftovers: new LeftoverBatches(db),
     scheduleIndexes: new ScheduleIndexes(db, outlines),
     scheduledMessages: new ScheduledMessages(db, outlines),
-    damage: new DatabaseDamage(db, reports),
+    damage: new DatabaseDamage(db, reports, clock),
     postgres: {
       url,
       compression,

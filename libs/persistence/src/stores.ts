@@ -23,6 +23,7 @@ import type { PartitionStore } from './partition-state/partition-store.js'
 import type { TicketStore } from './partition-state/stored-tickets.js'
 import type { ScheduleIndexes } from './schedules/schedule-indexes.js'
 import type { ScheduledMessages } from './schedules/scheduled-messages.js'
+import type { MissingBytes } from './damage/repair-room.js'
 
 /** Omits private fields, which would prevent a second implementation. */
 type Public<T> = Pick<T, keyof T>
@@ -104,6 +105,8 @@ interface StoresOptions extends DatabaseOptions {
   readonly compression: Compression
   /** The cluster time. The database server's own clock may be wrong. */
   readonly clock: Clock
+  /** The disk budget of repairs. Defaults to no limit. */
+  readonly missingBytes?: MissingBytes
 }
 
 /** Opens a broker's database, which it creates and migrates if necessary. @throws DatabaseError */

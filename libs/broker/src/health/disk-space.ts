@@ -1,6 +1,6 @@
 import { statfs } from 'node:fs/promises'
 import type { SliceSpace } from '@sluice/persistence'
-import { diskBudget, floorBytes } from '../disk-budget.js'
+import { diskBudget, freeBytesToSpare, spareBytes } from '../disk-budget.js'
 
 export interface DiskDirectories {
   readonly dataDirectory: string
@@ -29,17 +29,28 @@ export function usableBytes({ freeBytes, totalBytes }: DiskSpace): number {
 }
 
 /** Measures the database's disk, which is taken to be the data directory's unless the operator has named another. */
-export async function sliceSpace(
-  config: DiskDirectories & { readonly segmentBytes: number },
-): Promise<SliceSpace | undefined> {
+async function databaseDisk(config: DiskDirectories): Promise<DiskSpace | undefined> {
   const directory = config.databaseDirectory ?? config.dataDirectory
   const disk = await measureDisk('database', directory).catch(() => undefined)
-  if (disk === undefined || disk.totalBytes === 0) return undefined
+  return disk?.totalBytes === 0 ? undefined : disk
+}
+
+type BudgetConfig = DiskDirectories & { readonly segmentBytes: number }
+
+/** Returns how much must be freed before a repair may write to the database's disk. */
+export async function missingBytes(config: BudgetConfig, neededBytes: number): Promise<number> {
+  const disk = await databaseDisk(config)
+  if (disk === undefined) return 0
+  return Math.max(0, freeBytesToSpare(diskBudget(disk, config.segmentBytes), neededBytes) - disk.freeBytes)
+}
+
+export async function sliceSpace(config: BudgetConfig): Promise<SliceSpace | undefined> {
+  const disk = await databaseDisk(config)
+  if (disk === undefined) return undefined
   const budget = diskBudget(disk, config.segmentBytes)
   return {
     totalBytes: disk.totalBytes,
-    // Even below the floor, a few retained messages must not pin a whole slice.
-    spareBytes: Math.max(disk.freeBytes / 8, disk.freeBytes - floorBytes(budget, 'reclamation')),
+    spareBytes: spareBytes(budget, disk.freeBytes),
     headroomBytes: disk.freeBytes - budget.resumeBytes,
     isLow: disk.freeBytes < budget.resumeBytes,
   }

@@ -124,8 +124,11 @@ function openReplicaSet(needs: Needs, removal: ReplicaRemoval): ReplicaSet {
     },
     copying.repair,
     copying.states,
+    (groupId, until) => {
+      replicas.whileClosed(groupId, () => until).catch((error: unknown) => needs.onFatal(toError(error)))
+    },
   )
-  return new ReplicaSet({
+  const replicas: ReplicaSet = new ReplicaSet({
     brokerId,
     clusterId,
     host,
@@ -146,4 +149,5 @@ function openReplicaSet(needs: Needs, removal: ReplicaRemoval): ReplicaSet {
     mayOpen: (groupId) => wal.group(groupId as RaftGroupId) !== undefined || needs.isMetadataReplayed(),
     logger,
   })
+  return replicas
 }

@@ -87,8 +87,13 @@ export class ReplicaSet {
     return this.#toOpen.size
   }
 
+  /** Unlike `openingCount`, it includes the replicas that wait for a repair. */
+  get isAnyOpening(): boolean {
+    return this.#toOpen.size + this.#held.size > 0
+  }
+
   isOpening(groupId: number): boolean {
-    return this.#toOpen.has(groupId)
+    return this.#toOpen.has(groupId) || this.#held.has(groupId)
   }
 
   get count(): number {

@@ -1,5 +1,6 @@
 import type { BrokerStats } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
+import type { Salvage } from '@sluice/persistence'
 import type { Metrics } from '@sluice/service'
 import type { Logger } from 'pino'
 
@@ -9,7 +10,9 @@ export type Finding = Omit<Reported, 'ageMs'>
 
 const REPORTED_MAX = 100
 
-const MESSAGES: Readonly<Record<Finding['state'], string>> = {
+const MESSAGES: Readonly<Record<Finding['state'] | NonNullable<Salvage['halt']>, string>> = {
+  'no-room': 'the database is damaged, and its repair is waiting for disk space',
+  stopped: 'the database is damaged, and its repair has stopped because it did not help',
   repairing: 'the database is damaged, and cannot be repaired yet; retrying',
   repaired: 'repaired damage in the database; check the disk and memory of this machine',
   lost: 'the database is damaged, and no other replica has the data',
@@ -20,7 +23,10 @@ const MESSAGES: Readonly<Record<Finding['state'], string>> = {
 export class DamageFindings {
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #open = new Map<string, { readonly finding: Finding; readonly atMs: number }>()
+  readonly #open = new Map<
+    string,
+    { readonly finding: Finding; readonly atMs: number; readonly message: string }
+  >()
   #ended: { readonly finding: Finding; readonly atMs: number }[] = []
   #endedCount = 0
 
@@ -40,12 +46,13 @@ export class DamageFindings {
   }
 
   /** Replaces the open finding with the same key, and logs a change of its state. */
-  note(key: string, finding: Finding): void {
+  note(key: string, finding: Finding, halt?: Salvage['halt']): void {
     const known = this.#open.get(key)
-    if (known?.finding.state !== finding.state) this.#logger.error(finding, MESSAGES[finding.state])
+    const message = MESSAGES[halt ?? finding.state]
+    if (known?.message !== message) this.#logger.error(finding, message)
     const atMs = this.#clock.monotonic()
     if (finding.state === 'repairing' || finding.state === 'lost') {
-      this.#open.set(key, { finding, atMs: known?.atMs ?? atMs })
+      this.#open.set(key, { finding, atMs: known?.atMs ?? atMs, message })
       return
     }
     this.#open.delete(key)

@@ -1,12 +1,14 @@
 import { BrokerError } from '@sluice/domain'
-import { type Clock, messageOf, Task, type WorkKind } from '@sluice/foundation'
+import { type Clock, type Deferred, deferred, messageOf, Task, type WorkKind } from '@sluice/foundation'
 import type { OffsetSpan } from '@sluice/partition'
 import { type BatchRange, isDamage, type LocalStates, type Salvage, type Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
 import { DamageFindings, type Finding } from './damage-findings.js'
+import { isIntactRange } from './intact-batches.js'
 import type { OtherReplicas } from './other-replicas.js'
 import { QuarantineReads } from './quarantine-reads.js'
 import { type Damaged, repairRange } from './range-repair.js'
+import { RepairAttempts } from './repair-attempts.js'
 
 /** Further damage is found again once some has been repaired. */
 const SUSPECTS_MAX = 1000
@@ -55,6 +57,9 @@ export class DamageRepair {
   readonly findings: DamageFindings
   readonly #parts: DamageRepairParts
   readonly #quarantine: QuarantineReads
+  readonly #attempts: RepairAttempts
+  /** Exists while a salvage is halted. */
+  #resumption: Deferred<void> | undefined
   /** The partitions whose state the running salvage may discard. */
   readonly #discarding = new Set<number>()
   readonly #suspects = new Map<string, Suspect>()
@@ -73,6 +78,7 @@ export class DamageRepair {
 
   constructor(parts: DamageRepairParts) {
     this.#parts = parts
+    this.#attempts = new RepairAttempts(parts.clock)
     this.findings = new DamageFindings(parts)
     this.#quarantine = new QuarantineReads(parts, (recovered) => {
       this.#mayHaveGaps = true
@@ -128,6 +134,11 @@ export class DamageRepair {
     return this.#suspectsOf(groupId).flatMap(({ damaged }) => damaged ?? [])
   }
 
+  /** Set while a table's salvage has stopped or waits for disk space. It resolves when any such salvage has run. */
+  get resumption(): Promise<void> | undefined {
+    return this.#resumption?.promise
+  }
+
   get irreplaceable(): readonly number[] {
     return this.#unsalvaged.flatMap(({ irreplaceable = [] }) => irreplaceable)
   }
@@ -171,7 +182,11 @@ export class DamageRepair {
           await this.#repair(range, { skipsLost, found })
           return found
         } catch (error) {
-          if (!isDamage(error) || attempt === SALVAGES_MAX) throw error
+          if (!isDamage(error)) throw error
+          if (attempt < SALVAGES_MAX) continue
+          const reason = this.#unsalvaged.find(({ halt }) => halt !== undefined)?.failure
+          if (reason === undefined) throw error
+          throw new BrokerError('STORAGE_FAILED', `the database is damaged: ${reason}`, { cause: error })
         }
     })
   }
@@ -192,6 +207,11 @@ export class DamageRepair {
     for (const [key, suspect] of [...this.#suspects]) {
       if (clock.monotonic() - startedMs > ROUND_MS) break
       if (suspect.dueMs > startedMs || this.#suspects.get(key) !== suspect) continue
+      const reason = this.#attempts.reasonToStop(key)
+      if (reason !== undefined) {
+        this.#keep({ ...suspect.range, state: 'repairing', reason }, suspect.sinceMs, 'stopped')
+        continue
+      }
       try {
         await this.#repair(suspect.range, { skipsLost: false, found: [] })
       } catch (error) {
@@ -218,10 +238,11 @@ export class DamageRepair {
         return hasCopy
       }
       const results = await stores.damage
-        .salvage({ groupIds, local: this.#parts.local, isReplaceable })
+        .salvage({ groupIds, local: this.#parts.local, isReplaceable }, this.#attempts)
         .finally(() => this.#discarding.clear())
       for (const { table } of this.#unsalvaged)
         if (!results.some((result) => result.table === table)) this.findings.forget(table)
+      this.#noteHalts(results)
       const before = this.irreplaceable
       this.#unsalvaged = results.filter((result) => findingOf(result).state !== 'repaired')
       for (const result of results) this.#salvaged(result)
@@ -237,11 +258,21 @@ export class DamageRepair {
     this.#salvageDueMs = this.#unsalvaged.length > 0 ? clock.monotonic() + RETRY_MS + task.pauseMs : 0
   }
 
+  #noteHalts(results: readonly Salvage[]): void {
+    const halted = new Set(results.flatMap(({ table, halt }) => (halt === undefined ? [] : table)))
+    if (this.#unsalvaged.some(({ table, halt }) => halt !== undefined && !halted.has(table))) {
+      this.#resumption?.resolve()
+      this.#resumption = undefined
+    }
+    if (halted.size > 0) this.#resumption ??= deferred()
+  }
+
   #salvaged(result: Salvage): void {
     const { table, hasLostEvents = false } = result
     const isPartial = hasLostEvents && this.#parts.hasAllAuditEvents?.() !== true
-    this.findings.note(table, isPartial ? { table, state: 'skipped' } : findingOf(result))
-    if (findingOf(result).state === 'repaired') this.#quarantine.resetBackoff()
+    this.findings.note(table, isPartial ? { table, state: 'skipped' } : findingOf(result), result.halt)
+    if (findingOf(result).state === 'repaired' || result.hasFailedCheck === true)
+      this.#quarantine.resetBackoff()
     if (result.isMetadata === true) this.#parts.rewriteMetadata()
     for (const groupId of result.discarded ?? []) this.#reload(groupId)
   }
@@ -262,7 +293,8 @@ export class DamageRepair {
     }
     const awaitsLagging = !skipsLost && now - sinceMs < LAGGING_MS_MAX
     const parts = { ...this.#parts, quarantine: this.#quarantine }
-    for await (const damaged of repairRange(parts, whole, { skipsLost, awaitsLagging })) {
+    for await (const result of repairRange(parts, whole, { skipsLost, awaitsLagging })) {
+      const damaged = await this.#checked(result)
       found.push(damaged)
       if (damaged.state === 'repaired') this.#regained(groupId)
       if (damaged.state === 'lost' || damaged.state === 'repairing') this.#keep(damaged, sinceMs)
@@ -283,6 +315,14 @@ export class DamageRepair {
     else this.#reload(groupId)
   }
 
+  async #checked(result: Damaged): Promise<Damaged> {
+    if (result.state !== 'repaired' || (await isIntactRange(this.#parts.stores.batches, result)))
+      return result
+    const failure = 'their new copy is damaged too'
+    this.#attempts.record(keyOf(result), { failure })
+    return { ...result, state: 'repairing', reason: failure }
+  }
+
   #regained(groupId: number): void {
     const incomplete = this.#incomplete.get(groupId)
     if (incomplete !== undefined) incomplete.hasRegainedKeys = true
@@ -293,14 +333,14 @@ export class DamageRepair {
     this.#suspects.set(keyOf(range), { range, sinceMs: this.#parts.clock.monotonic(), dueMs: 0 })
   }
 
-  #keep(damaged: Damaged, sinceMs: number): void {
+  #keep(damaged: Damaged, sinceMs: number, halt?: Salvage['halt']): void {
     const { groupId, from, to, state } = damaged
     const key = keyOf(damaged)
     // The suspect moves to the end, so that every one gets a turn.
     if (!this.#suspects.delete(key) && this.#suspects.size >= 2 * SUSPECTS_MAX) return
     const dueMs = this.#parts.clock.monotonic() + (state === 'lost' ? LOST_RETRY_MS : RETRY_MS)
     this.#suspects.set(key, { range: { groupId, from, to }, sinceMs, dueMs, damaged })
-    this.findings.note(key, damaged)
+    this.findings.note(key, damaged, halt)
   }
 
   #suspectsOf(groupId: number): readonly Suspect[] {

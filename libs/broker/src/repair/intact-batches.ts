@@ -3,6 +3,8 @@ import { type BatchRange, damagedRelationOf, isDamage, type Stores } from '@slui
 
 type SnapshotBatches = Awaited<ReturnType<Stores['snapshots']['read']>>
 
+const PAGE_BYTES = 1024 * 1024
+
 interface Extent {
   readonly baseOffset: number
   readonly lastOffset: number
@@ -51,6 +53,20 @@ export async function readIntact(
     count++
   }
   return { batches: page.slice(0, count), end }
+}
+
+/** Returns true if every retained offset of a range has an intact batch. */
+export async function isIntactRange(
+  store: Pick<Stores['batches'], 'read' | 'extent'>,
+  { groupId, from, to }: BatchRange,
+): Promise<boolean> {
+  for (let offset = from; offset < to;) {
+    const { end } = await readIntact(store, { groupId, offset, bytesMax: PAGE_BYTES })
+    const next = end > offset ? end : ((await store.extent(groupId))?.logStart ?? to)
+    if (next <= offset) return false
+    offset = next
+  }
+  return true
 }
 
 /** Returns the first consecutive intact batches of a range. They begin after `from` if that offset is damaged or missing. */

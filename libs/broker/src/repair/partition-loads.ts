@@ -15,11 +15,15 @@ const UNREADABLE: StoredPartition = {
   sequences: [],
 }
 
-/** Loads partitions' states in shared queries, such that a damaged one never keeps the others closed. */
+/**
+ * Loads partitions' states in shared queries, such that a damaged one never keeps the others closed.
+ * @param keepClosed postpones the retry of a load that cannot succeed before a halted salvage has run
+ */
 export function partitionLoader(
   loadAll: LoadAll<StoredPartition>,
   repair: DamageRepair,
   states: Pick<StateRepair, 'unloadable' | 'isOutdated'>,
+  keepClosed: (groupId: number, until: Promise<void>) => void,
 ): (groupId: number) => Promise<StoredPartition | undefined> {
   const { unloadable } = states
   const shared = new SharedLoads(loadAll)
@@ -30,6 +34,8 @@ export function partitionLoader(
       return (await loadAll([groupId])).get(groupId)
     } catch (error) {
       if (isDamage(error) && repair.isIrreplaceable(groupId)) return UNREADABLE
+      if (isDamage(error) && !isMalformed(error) && repair.resumption !== undefined)
+        keepClosed(groupId, repair.resumption)
       if (!isMalformed(error)) throw error
       malformed.add(groupId)
       repair.findings.note(`${groupId}`, {
@@ -42,7 +48,8 @@ export function partitionLoader(
   }
   const loadShared = (groupId: number): Promise<StoredPartition | undefined> =>
     shared.load(groupId).catch((error: unknown) => {
-      const isBlocked = isDamage(error) && repair.irreplaceable.length > 0
+      const isBlocked =
+        isDamage(error) && (repair.irreplaceable.length > 0 || repair.resumption !== undefined)
       if (!isBlocked && !isMalformed(error)) throw error
       return loadAlone(groupId)
     })

@@ -20,6 +20,7 @@ import { RangeCalls } from '../../src/copying/range-calls.js'
 import { allOf } from '../../src/metadata/metadata-snapshot.js'
 import { DamageRepair } from '../../src/repair/damage-repair.js'
 import type { Fetched } from '../../src/repair/other-replicas.js'
+import { partitionLoader } from '../../src/repair/partition-loads.js'
 
 // Each test damages a file of a new copy of one database, before the server has cached its pages.
 
@@ -36,6 +37,8 @@ let stores: Stores
 let copy: string
 let copyCount = 0
 let elapsedMs = 0
+let spareBytes = Infinity
+let logged: string[] = []
 
 /** The partitions' rows alternate, so that they share pages. Every fifth batch is stored in the TOAST table. */
 function deltaAt(groupId: number, offset: number): PartitionDelta {
@@ -65,7 +68,14 @@ const urlOf = (name: string): string => Object.assign(new URL(intact.url), { pat
 
 function open(name: string): Promise<Stores> {
   const options = { poolMax: 3, applicationName: 'test', mayBeOff: CRASH_SAFETY_SETTINGS }
-  return openPostgresStores({ ...options, url: urlOf(name), compression: 'off', clock: systemClock })
+  const missingBytes = (bytes: number) => Promise.resolve(bytes - spareBytes)
+  return openPostgresStores({
+    ...options,
+    missingBytes,
+    url: urlOf(name),
+    compression: 'off',
+    clock: systemClock,
+  })
 }
 
 async function select<Row extends object>(database: string, query: string): Promise<Row[]> {
@@ -93,6 +103,8 @@ beforeAll(async () => {
 })
 
 afterEach(async () => {
+  spareBytes = Infinity
+  logged = []
   await stores.close()
   await sql`DROP DATABASE ${sql.id(copy)} WITH (FORCE)`.execute(intact.db)
 })
@@ -176,7 +188,7 @@ function repairFrom(peer: { hasCopy: boolean }): DamageRepair {
     groupIds: () => GROUPS,
     rewriteMetadata: () => undefined,
     clock: { ...systemClock, monotonic: () => elapsedMs },
-    logger: pino({ level: 'silent' }),
+    logger: pino({}, { write: (line) => void logged.push(line) }),
   })
 }
 
@@ -453,3 +465,137 @@ test.each(['producer_sequences', 'partition_state'])(
     await stores.partitions.check(3)
   },
 )
+
+const files = () => select(copy, 'SELECT relfilenode FROM pg_class ORDER BY 1')
+const loggedWith = (text: string) => logged.filter((line) => line.includes(text))
+const unrepaired = (reason: string) => ({ state: 'repairing', reason: expect.stringContaining(reason) })
+
+test.each([
+  ['a slice', SLICE, 1],
+  ['an index', FILES['TOAST index'], 1],
+  ['a state table', `'producer_sequences'::regclass`, 0],
+  ['the proofs', `'row_proofs'::regclass`, 0],
+])('the salvage of %s waits for disk space, and says so once', async (_name, relation, page) => {
+  await openDamaged(relation, page)
+  spareBytes = PAGE_BYTES
+  const repair = repairFrom({ hasCopy: true })
+  const before = await files()
+  expect(
+    await stores.partitions
+      .load(2)
+      .then(() => digests(stores))
+      .catch(isDamage),
+  ).toBe(true)
+  for (let round = 0; round < 6; round++) await runAfter(repair, 3000)
+  expect(await files()).toEqual(before)
+  expect(repair.findings.stats).toMatchObject([unrepaired('free another 1 MiB')])
+  expect(loggedWith('waiting for disk space')).toHaveLength(1)
+  spareBytes = Infinity
+  await runAfter(repair, 3000)
+  expect(new Set(repair.findings.stats.map(({ state }) => state))).toEqual(new Set(['repaired']))
+})
+
+test('an inspection says that the salvage lacks disk space', async () => {
+  await openDamaged(SLICE, 1)
+  spareBytes = PAGE_BYTES
+  await expect(repairFrom({ hasCopy: true }).inspect(whole(2))).rejects.toThrow('free another 1 MiB')
+})
+
+test('messages return from quarantine only when they fit on the disk', async () => {
+  const undo = await openWith(SLICE, missingFile)
+  const repair = repairFrom({ hasCopy: false })
+  await repair.inspect(whole(2))
+  undo()
+  spareBytes = PAGE_BYTES
+  await runAfter(repair, 300_000)
+  expect(await select(copy, 'SELECT FROM record_batches')).toEqual([])
+  spareBytes = Infinity
+  await runAfter(repair, 300_000)
+  expect(await digests(stores)).toEqual(await digests(intact.stores))
+})
+
+/** Runs a PL/pgSQL statement for each row that is inserted into a table, until the result is called. */
+async function onInsert(table: string, statement: string): Promise<() => Promise<unknown>> {
+  await select(
+    copy,
+    `CREATE FUNCTION fault() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ${statement}; RETURN NEW; END $$;
+    CREATE TRIGGER fault BEFORE INSERT ON ${table} FOR EACH ROW EXECUTE FUNCTION fault()`,
+  )
+  return () => select(copy, 'DROP FUNCTION fault CASCADE')
+}
+
+async function openWithLostSequence(): Promise<DamageRepair> {
+  await openWith(SLICE, () => undefined)
+  await select(copy, 'DELETE FROM producer_sequences WHERE group_id = 2')
+  await stores.partitions.load(2).catch(isDamage)
+  return repairFrom({ hasCopy: true })
+}
+
+test('a salvage that would lose the rows of an intact partition is rolled back', async () => {
+  const repair = await openWithLostSequence()
+  await onInsert('producer_sequences', 'RETURN NULL')
+  await runAfter(repair, 0)
+  expect(await stores.partitions.load(3)).toEqual(await intact.stores.partitions.load(3))
+  expect(repair.findings.stats).toMatchObject([unrepaired('scope 3')])
+})
+
+test('a salvage that has filled the disk stops at once', async () => {
+  const repair = await openWithLostSequence()
+  await onInsert('producer_sequences', 'RAISE disk_full')
+  for (const ms of [0, 3000]) await runAfter(repair, ms)
+  expect(repair.findings.stats).toMatchObject([unrepaired('has stopped')])
+})
+
+test('a salvage after which a load still fails stops, and keeps only that partition closed', async () => {
+  await openWith(SLICE, () => undefined)
+  // Only a load computes a wrong hash, so a salvage finds nothing to repair.
+  const shiftHash = (by: number) =>
+    select(
+      copy,
+      `CREATE OR REPLACE FUNCTION row_hash(r producer_sequences) RETURNS bigint LANGUAGE sql AS $$
+      SELECT right_hash(r) + ${by} * (r.group_id = 2 AND current_setting('transaction_isolation') = 'repeatable read')::integer $$`,
+    )
+  await select(copy, 'ALTER FUNCTION row_hash(producer_sequences) RENAME TO right_hash')
+  await shiftHash(1)
+  const repair = repairFrom({ hasCopy: false })
+  const closed = new Map<number, Promise<void>>()
+  const states = { unloadable: new Set<number>(), isOutdated: () => false }
+  const load = partitionLoader(
+    (ids) => stores.partitions.loadAll(ids),
+    repair,
+    states,
+    (id, until) => void closed.set(id, until),
+  )
+  await load(2).catch(isDamage)
+  for (let round = 0; round < 6; round++) await runAfter(repair, 3000)
+  const before = await files()
+  await runAfter(repair, 30_000)
+  expect(await files()).toEqual(before)
+  expect(repair.findings.stats).toMatchObject([unrepaired('has stopped')])
+  expect(loggedWith('repaired damage')).toEqual([])
+  expect(loggedWith('has stopped')).toHaveLength(1)
+  expect(await Promise.allSettled(GROUPS.map(load))).toMatchObject([
+    { status: 'rejected' },
+    { status: 'fulfilled' },
+  ])
+  expect([...closed.keys()]).toEqual([2])
+
+  await shiftHash(0)
+  await runAfter(repair, 30_000)
+  await closed.get(2)
+  expect(await load(2)).toEqual(await intact.stores.partitions.load(2))
+  expect(repair.findings.stats).toMatchObject([{ state: 'repaired' }])
+})
+
+test('the repair of a batch stops if its copy cannot be read either', async () => {
+  await openWith(SLICE, () => undefined)
+  await select(copy, 'DELETE FROM record_batches WHERE group_id = 2 AND base_offset = 7')
+  const undo = await onInsert('record_batches', 'NEW.bytes = set_byte(NEW.bytes, 100, 0)')
+  const repair = repairFrom({ hasCopy: true })
+  repair.suspect(2, 7)
+  for (let round = 0; round < 6; round++) await runAfter(repair, 3000)
+  expect(repair.findings.stats).toMatchObject([unrepaired('has stopped')])
+  await undo()
+  await runAfter(repair, 60_000)
+  expect(await digests(stores)).toEqual(await digests(intact.stores))
+})

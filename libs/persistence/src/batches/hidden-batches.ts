@@ -4,6 +4,7 @@ import { ATTACHED_SLICES, inOneSnapshot, rangeAt, tableOf } from './batch-slices
 import { beginsIn } from './rechecked.js'
 import { isCurrent } from './replaced-ranges.js'
 import { type OnRepaired, reindexSlice, repairRanges } from './slice-repair.js'
+import { checkRoom } from '../damage/repair-room.js'
 
 /** The number of slices whose gaps are remembered. */
 const CHECKED_SLICES_MAX = 16
@@ -55,6 +56,7 @@ export class HiddenBatches {
         ?.some((gap) => gap.groupId === groupId && gap.from <= offset && offset < gap.to) === true
     )
       return false
+    await checkRoom(db, tableOf(slice), 'reindex')
     // This also removes the index entries of lost rows, which would conflict with their replacements.
     await reindexSlice(db, slice)
     if (this.#gaps.size >= CHECKED_SLICES_MAX) this.#gaps.clear()

@@ -3,6 +3,7 @@ import type { Database } from '../connection/database.js'
 import { inOneSnapshot, rangeAt, tableOf } from './batch-slices.js'
 import { beginsIn, ofGroup } from './rechecked.js'
 import { type OnRepaired, reindexSlice } from './slice-repair.js'
+import { checkRoom } from '../damage/repair-room.js'
 
 /** The offsets [from, to) that a search for a timestamp of at least `timestampMin` has passed over. */
 export interface SearchedRange {
@@ -70,6 +71,7 @@ export async function gapInSearch(
 ): Promise<number | undefined> {
   const { offset, unindexedIn } = await inOneSnapshot(db, (snapshot) => findGap(snapshot, groupId, range))
   if (unindexedIn !== undefined) {
+    await checkRoom(db, tableOf(unindexedIn), 'reindex')
     await reindexSlice(db, unindexedIn)
     onRepaired(tableOf(unindexedIn))
   }

@@ -10,6 +10,7 @@ const ROW_CLASSES = ['22', '23', '27', '44', '54', 'P0', 'XX']
 /** cardinality_violation and unique_violation. */
 const DUPLICATE_CODES = ['21000', '23505']
 const DEADLOCK_DETECTED = '40P01'
+const DISK_FULL = '53100'
 
 /**
  * Returns true if a flush failed because of its rows, so that a flush of other rows can succeed. Any other failure,
@@ -27,4 +28,8 @@ export function isDeadlock(error: unknown): boolean {
 
 export function isDuplicateRow(error: unknown): boolean {
   return error instanceof pg.DatabaseError && DUPLICATE_CODES.includes(error.code ?? '')
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return error instanceof pg.DatabaseError && error.code === DISK_FULL
 }

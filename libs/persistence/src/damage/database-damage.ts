@@ -1,13 +1,14 @@
-import { invariant, messageOf } from '@sluice/foundation'
+import { type Clock, invariant, messageOf } from '@sluice/foundation'
 import { sql } from 'kysely'
 import type { BatchRange } from '../batches/batch-ranges.js'
 import { inOneSnapshot, rangeAt, sliceOf } from '../batches/batch-slices.js'
 import { QUARANTINED } from '../batches/quarantined-slices.js'
 import { reindexSlice } from '../batches/slice-repair.js'
-import type { Database } from '../connection/database.js'
+import { type Database, DatabaseError } from '../connection/database.js'
+import { checkHashes } from '../connection/hash-examples.js'
 import { METADATA_TABLES } from '../metadata/metadata-store.js'
-import { damagedRelationOf, isDamage, UNNAMED_RELATION } from '../connection/damage-error.js'
-import { isDeadlock } from '../connection/row-failure.js'
+import { damagedRelationOf, isDamage, isIncomplete, UNNAMED_RELATION } from '../connection/damage-error.js'
+import { isDeadlock, isDiskFull, isRowFailure } from '../connection/row-failure.js'
 import { type DamagedRelation, probeTable, tableOfRelation, tablesToProbe } from './damaged-relations.js'
 import {
   areReadable,
@@ -25,6 +26,9 @@ import { inspectSmallTables } from './small-tables.js'
 import { STATE_TABLES } from '../partition-state/state-tables.js'
 import { isProven } from '../proofs/proven-tables.js'
 import { areProofsIndexed, salvageProofs } from './proof-salvage.js'
+import { firstScopeIn } from '../proofs/tally.js'
+import { checkRoom, NoRoomError } from './repair-room.js'
+import { damageAfterSalvage } from './salvage-check.js'
 import type { StateOwner, StateSalvage } from './salvage-decision.js'
 import { rereadState } from './state-quarantine.js'
 import { salvageState } from './state-salvage.js'
@@ -43,6 +47,8 @@ const EXPENDABLE_TABLES = [
 /** The schedulers rebuild these from the schedule logs. */
 const SCHEDULE_TABLES = ['schedule_indexes', 'scheduled_messages']
 const DEADLOCKS_MAX = 5
+/** Ends a call of `salvage` in which a table is reported again and again. */
+const VISITS_MAX = 3
 
 export interface Salvage extends StateSalvage {
   readonly table: string
@@ -52,6 +58,18 @@ export interface Salvage extends StateSalvage {
   readonly hasLostEvents?: true
   /** Set if the table is still damaged. */
   readonly failure?: string
+  /** Set if the salvage has run, and `failure` is the result of its check. */
+  readonly hasFailedCheck?: true
+  /** Set if the salvage has not run, and is unlikely to succeed without an operator. */
+  readonly halt?: 'no-room' | 'stopped'
+}
+
+/** Decides when a repair that does not help must stop. */
+export interface AttemptLimit {
+  /** Call it when a subject needs a repair. Returns `undefined` if the repair may run. */
+  reasonToStop(subject: string): string | undefined
+  /** @param isFinal true if even one retry would be harmful */
+  record(subject: string, result: { readonly failure?: string | undefined; readonly isFinal?: boolean }): void
 }
 
 /** The relations in which statements have met damaged pages, by path or name. */
@@ -59,6 +77,8 @@ export class DamageReports {
   readonly relations = new Set<string>()
   /** The repairs that the stores have made on their own, which `salvage` has not reported yet. */
   readonly salvaged: Salvage[] = []
+  /** The last scope that has differed from its proof, by table. */
+  readonly failedScopes = new Map<string, number | undefined>()
   readonly truncated = new TruncatedFiles()
 
   readonly repaired = (table: string): void => {
@@ -68,7 +88,10 @@ export class DamageReports {
   readonly note = (error: unknown): void => {
     this.truncated.note(error)
     const relation = damagedRelationOf(error)
-    if (relation !== undefined) this.relations.add(relation)
+    if (relation === undefined) return
+    this.relations.add(relation)
+    if (isIncomplete(error) && isProven(relation))
+      this.failedScopes.set(relation, firstScopeIn(messageOf(error)))
   }
 }
 
@@ -77,10 +100,14 @@ export class DatabaseDamage {
   readonly #db: Database
   readonly #relations: Set<string>
   readonly #salvaged: Salvage[]
+  readonly #failedScopes: DamageReports['failedScopes']
+  readonly #clock: Clock
   /** The tables that the search for an unnamed relation has not read yet. */
   #unprobed: string[] = []
 
-  constructor(db: Database, reports: DamageReports) {
+  constructor(db: Database, reports: DamageReports, clock: Clock) {
+    this.#clock = clock
+    this.#failedScopes = reports.failedScopes
     this.#db = db
     this.#relations = reports.relations
     this.#salvaged = reports.salvaged
@@ -93,17 +120,12 @@ export class DatabaseDamage {
 
   async salvageStartupTables(): Promise<void> {
     for (const table of STARTUP_TABLES) {
-      const isIntact = await this.#db.transaction().execute(async (transaction) => {
-        // The broker finds its newest slice through the index.
-        const newest =
-          table === 'batch_slices'
-            ? sql`(SELECT slice FROM batch_slices ORDER BY slice DESC LIMIT 1) >= 0`
-            : sql`true`
-        await sql`SET LOCAL enable_sort = off`.execute(transaction)
-        return areReadable(transaction, table, newest)
-      })
-      if (isIntact) continue
+      if (await isReadableAtStartup(this.#db, table)) continue
       await keepReadableRows(this.#db, table)
+      if (!(await isReadableAtStartup(this.#db, table)))
+        throw new DatabaseError(
+          `the table ${table} is still unreadable after its repair: check the disk of the database`,
+        )
       this.#salvaged.push({ table })
     }
   }
@@ -117,26 +139,34 @@ export class DatabaseDamage {
     return inspectSlice(this.#db, slice, (table) => void this.#salvaged.push({ table }))
   }
 
-  /** Salvages the reported tables. The next call retries those that are still damaged. Calls must not overlap. */
-  async salvage(owner: StateOwner): Promise<readonly Salvage[]> {
+  /** Salvages and checks the reported tables. The next call retries those that are still damaged. Calls must not overlap. */
+  async salvage(owner: StateOwner, limit?: AttemptLimit): Promise<readonly Salvage[]> {
     await this.#probe()
-    const results = this.#salvaged.splice(0)
+    const attempts: { relation: string; found: DamagedRelation; result: Salvage }[] = []
     // Also visits the relations that are reported during the loop.
     for (const relation of this.#relations) {
       const found = await tableOfRelation(this.#db, relation)
       if (found !== undefined && !found.table.startsWith(QUARANTINED)) {
-        const { table } = found
-        const result = await retryingDeadlocks(() => this.#salvageOne(found, owner)).catch(
-          (error: unknown) => ({
-            failure: messageOf(error),
-          }),
-        )
-        results.push({ table, ...result })
-        if ('failure' in result || 'irreplaceable' in result) continue
+        if (attempts.filter((one) => subjectOf(one.found) === subjectOf(found)).length === VISITS_MAX)
+          continue
+        const result = await this.#attempt(found, owner, limit)
+        attempts.push({ relation, found, result })
+        if (isUnrepaired(result)) continue
       }
       this.#relations.delete(relation)
     }
-    return results
+    // The checks come last, because a table may have needed several repairs.
+    for (const attempt of attempts.filter(({ result }) => !isUnrepaired(result))) {
+      const { relation, found, result } = attempt
+      const isLost = attempts.some((one) => one.found.table === found.table && 'irreplaceable' in one.result)
+      if (isLost) continue
+      const failure = await this.#check(found)
+      limit?.record(subjectOf(found), { failure })
+      if (failure === undefined) continue
+      attempt.result = { ...result, failure, hasFailedCheck: true }
+      this.#relations.add(relation)
+    }
+    return [...this.#salvaged.splice(0), ...attempts.map(({ result }) => result)]
   }
 
   /** See `findGaps`. */
@@ -187,6 +217,39 @@ export class DatabaseDamage {
     }
   }
 
+  async #attempt(
+    found: DamagedRelation,
+    owner: StateOwner,
+    limit: AttemptLimit | undefined,
+  ): Promise<Salvage> {
+    const { table } = found
+    const reason = limit?.reasonToStop(subjectOf(found))
+    if (reason !== undefined) return { table, failure: reason, halt: 'stopped' }
+    try {
+      // A pooler can switch to another server without a new connection.
+      await checkHashes((text) => sql.raw(text).execute(this.#db))
+      return { table, ...(await retryingDeadlocks(() => this.#salvageOne(found, owner))) }
+    } catch (error) {
+      const failure = messageOf(error)
+      if (error instanceof NoRoomError) return { table, failure, halt: 'no-room' }
+      // An outage or a lock timeout passes, and damage in another relation has its own repair.
+      const wouldRecur = isDiskFull(error) || (isRowFailure(error) && !isDamage(error))
+      if (wouldRecur) limit?.record(subjectOf(found), { failure, isFinal: isDiskFull(error) })
+      return { table, failure }
+    }
+  }
+
+  /** Returns why a salvaged table does not count as repaired. */
+  async #check(found: DamagedRelation): Promise<string | undefined> {
+    // The caller has yet to rewrite these tables.
+    if (!found.isIndex && (METADATA_TABLES as readonly string[]).includes(found.table)) return undefined
+    const failedScope = this.#failedScopes.get(found.table)
+    return damageAfterSalvage(this.#db, found, { failedScope, clock: this.#clock }).then(
+      (damage) => damage && `after its repair, ${damage}`,
+      (error: unknown) => `the repair could not be checked: ${messageOf(error)}`,
+    )
+  }
+
   async #salvageOne({ table, isIndex }: DamagedRelation, owner: StateOwner): Promise<Omit<Salvage, 'table'>> {
     const db = this.#db
     const slice = sliceOf(table)
@@ -212,6 +275,26 @@ export class DatabaseDamage {
   }
 }
 
+function subjectOf({ table, isIndex }: DamagedRelation): string {
+  return isIndex ? `indexes of ${table}` : table
+}
+
+function isUnrepaired({ failure, irreplaceable }: Salvage): boolean {
+  return failure !== undefined || irreplaceable !== undefined
+}
+
+function isReadableAtStartup(db: Database, table: string): Promise<boolean> {
+  return db.transaction().execute(async (transaction) => {
+    // The broker finds its newest slice through the index.
+    const newest =
+      table === 'batch_slices'
+        ? sql`(SELECT slice FROM batch_slices ORDER BY slice DESC LIMIT 1) >= 0`
+        : sql`true`
+    await sql`SET LOCAL enable_sort = off`.execute(transaction)
+    return areReadable(transaction, table, newest)
+  })
+}
+
 /** Readers lock tables in any order. Without a retry, their requests would fail until the next salvage. */
 async function retryingDeadlocks<T>(run: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++)
@@ -223,6 +306,7 @@ async function retryingDeadlocks<T>(run: () => Promise<T>): Promise<T> {
 }
 
 async function reindex(db: Database, table: string): Promise<void> {
+  await checkRoom(db, table, 'reindex')
   const slice = sliceOf(table)
   try {
     if (slice !== undefined) {
@@ -241,6 +325,7 @@ function keepReadableRows(db: Database, table: string): Promise<void> {
   if (MERGED_TABLES.includes(table)) return salvageRows(db, table)
   return salvaging(db, async (transaction) => {
     await lockTable(transaction, table)
+    await checkRoom(transaction, table, 'reindex')
     // A damaged index can make every row unreadable.
     await succeeds(transaction, sql`REINDEX TABLE ${sql.table(table)}`)
     await rewriteTable(transaction, table, (kept) => copyReadableRows(transaction, { from: table, to: kept }))

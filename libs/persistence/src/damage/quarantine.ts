@@ -3,6 +3,7 @@ import { tablesWithPrefix } from '../batches/quarantined-slices.js'
 import type { Database } from '../connection/database.js'
 import { isProven } from '../proofs/proven-tables.js'
 import { areReadable, copyReadableRows, lockTable, type Readability, succeeds } from './readable-rows.js'
+import { checkRoomFor } from './repair-room.js'
 
 /** The table that holds the rows of `withReadableRows`. */
 const REREAD = 'reread_rows'
@@ -92,7 +93,12 @@ export async function withReadableRows(
   if (!(await areReadable(transaction, name, where)))
     await succeeds(transaction, sql`REINDEX TABLE ${sql.table(name)}`)
   await sql`CREATE UNLOGGED TABLE ${table} (LIKE ${sql.table(name)} INCLUDING STORAGE)`.execute(transaction)
-  const readability = await copyReadableRows(transaction, { from: name, to: REREAD, where })
+  let insertedBytes = 0
+  const beforeWrite = (scratchBytes: number): Promise<void> => {
+    insertedBytes += scratchBytes
+    return checkRoomFor(transaction, name, { insertedBytes, scratchBytes })
+  }
+  const readability = await copyReadableRows(transaction, { from: name, to: REREAD, where, beforeWrite })
   const { rows } = await sql<{ name: string }>`
     SELECT attname::text AS name FROM pg_attribute WHERE attrelid = ${REREAD}::regclass AND attnum > 0`.execute(
     transaction,

@@ -2,6 +2,7 @@ import { invariant } from '@sluice/foundation'
 import { type RawBuilder, sql } from 'kysely'
 import type { Database } from '../connection/database.js'
 import { isDamage, isFailedRead } from '../connection/damage-error.js'
+import { checkRoom, inheritBudget } from './repair-room.js'
 
 /** More than the rows that fit on a page of any size. */
 const PLACES_PER_PAGE = 2048
@@ -15,6 +16,7 @@ export function salvaging<T>(db: Database, run: (transaction: Database) => Promi
     await sql`
       SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off; SET LOCAL jit = off;
       SET LOCAL lock_timeout = ${sql.lit(LOCK_TIMEOUT_MS)}`.execute(transaction)
+    inheritBudget(transaction, db)
     return run(transaction)
   })
 }
@@ -40,12 +42,20 @@ export function areReadable(
   return succeeds(transaction, measuring(table, condition))
 }
 
-function measuring(table: string, condition: RawBuilder<unknown>): RawBuilder<unknown> {
-  return sql`SELECT sum(pg_column_size(stored.*)) FROM ${sql.table(table)} AS stored WHERE ${condition}`
+function measuring(table: string, condition: RawBuilder<unknown>): RawBuilder<{ bytes: number | null }> {
+  return sql`SELECT sum(pg_column_size(stored.*)) AS bytes FROM ${sql.table(table)} AS stored WHERE ${condition}`
 }
 
 /** `invalid`: some pages are corrupt or missing. `failing`: some had an I/O error, and may be intact. */
 export type Readability = 'complete' | 'invalid' | 'failing'
+
+interface RowCopy {
+  readonly from: string
+  readonly to: string
+  readonly where?: RawBuilder<unknown>
+  /** Receives the size of the next rows, and throws to end the copy. */
+  readonly beforeWrite?: (bytes: number) => Promise<void>
+}
 
 /**
  * Copies the rows of a table that can be read, and finds the others by bisection. Unlike `zero_damaged_pages`, this
@@ -53,11 +63,7 @@ export type Readability = 'complete' | 'invalid' | 'failing'
  */
 export async function copyReadableRows(
   transaction: Database,
-  {
-    from: table,
-    to: target,
-    where = sql`true`,
-  }: { readonly from: string; readonly to: string; readonly where?: RawBuilder<unknown> },
+  { from: table, to: target, where = sql`true`, beforeWrite }: RowCopy,
 ): Promise<Readability> {
   invariant(transaction.isTransaction, 'an interrupted salvage is rolled back')
   const source = sql.table(table)
@@ -67,12 +73,13 @@ export async function copyReadableRows(
   }
   const copy = async (first: number, end: number): Promise<void> => {
     const condition = sql`ctid BETWEEN ${tidOf(first)}::tid AND ${tidOf(end - 1)}::tid AND ${where}`
-    const damage =
-      (await damageOf(transaction, measuring(table, condition))) ??
-      (await damageOf(
+    const damage = await damageOf(transaction, async () => {
+      const measured = await measuring(table, condition).execute(transaction)
+      await beforeWrite?.(measured.rows[0]!.bytes ?? 0)
+      await sql`INSERT INTO ${sql.table(target)} SELECT * FROM ${source} WHERE ${condition}`.execute(
         transaction,
-        sql`INSERT INTO ${sql.table(target)} SELECT * FROM ${source} WHERE ${condition}`,
-      ))
+      )
+    })
     if (damage === undefined) return
     const size = end - first
     // If the page itself is intact, only some of its rows have damaged TOAST values.
@@ -90,7 +97,7 @@ export async function copyReadableRows(
     await copy(middle, end)
   }
   // Planning opens the files. `pg_relation_size` reports a missing one as empty.
-  const unopened = await damageOf(transaction, sql`EXPLAIN TABLE ${source}`)
+  const unopened = await damageOf(transaction, () => sql`EXPLAIN TABLE ${source}`.execute(transaction))
   if (unopened !== undefined) {
     skip(unopened)
     return readability
@@ -110,6 +117,7 @@ export async function rewriteTable(
   keep: (kept: string) => Promise<unknown>,
 ): Promise<void> {
   await assertLocked(transaction, table)
+  await checkRoom(transaction, table, 'rewrite')
   const name = 'salvaged_rows'
   const [damaged, kept] = [sql.table(table), sql.table(name)]
   await sql`CREATE UNLOGGED TABLE ${kept} (LIKE ${damaged})`.execute(transaction)
@@ -125,13 +133,13 @@ function tidOf(place: number): string {
 
 /** Returns false if the statement meets damage, which leaves the transaction usable. */
 export async function succeeds(transaction: Database, query: RawBuilder<unknown>): Promise<boolean> {
-  return (await damageOf(transaction, query)) === undefined
+  return (await damageOf(transaction, () => query.execute(transaction))) === undefined
 }
 
-async function damageOf(transaction: Database, query: RawBuilder<unknown>): Promise<Error | undefined> {
+async function damageOf(transaction: Database, run: () => Promise<unknown>): Promise<Error | undefined> {
   await sql`SAVEPOINT reading`.execute(transaction)
   try {
-    await query.execute(transaction)
+    await run()
     await sql`RELEASE reading`.execute(transaction)
     return undefined
   } catch (error) {

@@ -5,6 +5,7 @@ import { type OnRepaired, reindexSlice, repairRanges } from '../batches/slice-re
 import type { Database } from '../connection/database.js'
 import { isRestoring } from '../connection/restoring-index.js'
 import { inspectTable } from './small-tables.js'
+import { checkRoom } from './repair-room.js'
 
 export interface SliceInspection {
   readonly damage: readonly string[]
@@ -23,6 +24,7 @@ export async function inspectSlice(
   const table = tableOf(slice)
   let damage = await inspectTable(db, table)
   if (damage.length === 0 && (await hasStrayBatches(db, slice))) {
+    await checkRoom(db, table, 'reindex')
     await reindexSlice(db, slice)
     await repairRanges(db, slice, onRepaired)
     if (!(await hasStrayBatches(db, slice))) onRepaired(table)

@@ -9,6 +9,7 @@ import type { Database } from '../connection/database.js'
 import { quarantine, type ReadableRows, withReadableRows } from './quarantine.js'
 import { copyReadableRows, lockTable, salvaging } from './readable-rows.js'
 import { gapsIn, recordedRanges, recordRanges } from './slice-gaps.js'
+import { checkRoom } from './repair-room.js'
 
 export interface Reread {
   /** The gaps that have received batches. */
@@ -23,9 +24,10 @@ export interface Reread {
  * Replaces a slice's table with a copy of its readable rows. Flushes wait meanwhile, and reads continue. The damaged table
  * is kept until its lost batches have been replaced, because its pages may hold their last copy.
  */
-export function salvageSlice(db: Database, slice: number): Promise<void> {
+export async function salvageSlice(db: Database, slice: number): Promise<void> {
   const name = tableOf(slice)
   const copy = 'salvaged_batches'
+  await checkRoom(db, name, 'copy')
   return salvaging(db, async (transaction) => {
     // Every writer reads the first table before it writes a batch, so the second lock causes no deadlock.
     await lockTable(transaction, 'batch_slices')

@@ -11,6 +11,7 @@ import { areReadable, copyReadableRows, lockTable, rewriteTable, salvaging } fro
 import { type DamagedTable, salvageTable, type StateOwner, type StateSalvage } from './salvage-decision.js'
 import { lossesOf } from './state-losses.js'
 import { quarantineState, rereadState } from './state-quarantine.js'
+import { checkRoom } from './repair-room.js'
 
 /** Repairs the partitions that have unreadable, missing or altered rows in a state table. */
 export async function salvageState(db: Database, name: string, owner: StateOwner): Promise<StateSalvage> {
@@ -56,6 +57,7 @@ function damagedTable(db: Database, table: string, logged: () => Iterable<number
         const unindexed = await incompleteScopes(transaction, table, { scopes, where })
         if ((await incompleteScopes(transaction, table, { scopes })).every((id) => unindexed.includes(id)))
           return false
+        await checkRoom(transaction, table, 'reindex')
         await sql`REINDEX TABLE ${sql.table(table)}`.execute(transaction)
         return true
       }),

@@ -60,3 +60,9 @@ export function scopesIn(differences: readonly Proof[], table: ProvenTable): rea
 export function incompleteMessage(table: string, scopes: readonly number[]): string {
   return `the table ${table} has missing or altered rows (scope ${scopes.slice(0, SCOPES_SHOWN_MAX).join(', ')})`
 }
+
+/** Returns the first scope that an `incompleteMessage` names. */
+export function firstScopeIn(message: string): number | undefined {
+  const digits = /\(scope (\d+)/.exec(message)?.[1]
+  return digits === undefined ? undefined : Number(digits)
+}

@@ -46,7 +46,7 @@ export const AREAS = {
     'libs/raft/test/wal/{bulk,copy-forward,crash,damage,damage-records,decode,incarnation,model,reserve}.test.ts',
   ],
   storage: [
-    'libs/broker/test/repair/silent-damage.test.ts',
+    'libs/broker/test/repair/{maintenance,silent-damage}.test.ts',
     'libs/broker/test/retention/{batch-joining,topic-compaction}.test.ts',
     'libs/persistence/test/{contract/compacted-batches,contract/differential,slice-cleanup,slice-compression}.test.ts',
     'libs/postgres/test/{postgres-server,sql-reader,template,upgrade}.test.ts',

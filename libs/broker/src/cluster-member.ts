@@ -81,9 +81,9 @@ export class ClusterMember {
       ...parts,
       rulesOf: (name) => replicaRulesOf(source.state, name),
       metadata: () => source.state,
-      dedupWindowMsOf: (name) => {
+      dedupWindowMsOf: (name, ignoresJumpBack) => {
         const topic = source.state.topic(name)
-        return topic && expiryAgeMs(parts.clock, dedupWindowMsOf(topic.settings))
+        return topic && expiryAgeMs(parts.clock, dedupWindowMsOf(topic.settings), ignoresJumpBack)
       },
     })
     const status = (): Promise<BrokerStatus> =>
@@ -290,6 +290,7 @@ export class ClusterMember {
         stateDifferences: () => this.verification.findings.stateStats,
         damage: () => repair.findings.stats,
         links: () => this.health.links.stats,
+        clockJumps: () => this.health.clocks.stats,
         lateSchedules: () => schedulers.late,
         scheduleKeys: () => schedulers.keyUsage(),
         limits: () => this.#limits.read(),

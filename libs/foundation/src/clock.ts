@@ -7,7 +7,7 @@ export interface Clock {
   /** Returns milliseconds since an arbitrary origin. It never decreases. */
   monotonic(): number
   /** How far `expiryTime` is behind `now`, or `undefined` if nothing may expire. Only a checked clock has it. */
-  expiryLagMs?(lifetimeMs: number): number | undefined
+  expiryLagMs?(lifetimeMs: number, ignoresJumpBack?: boolean): number | undefined
   readonly jump?: ClockJump | undefined
   /** Newest first. */
   readonly acceptedJumps?: readonly AcceptedJump[]

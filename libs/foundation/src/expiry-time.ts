@@ -10,9 +10,12 @@ export function expiryTime(clock: Clock, lifetimeMs = 0): number | undefined {
   return lagMs === undefined ? undefined : clock.now() - lagMs
 }
 
-/** Like `expiryTime`, for ages in a partition's append time. Returns the age at which something expires. */
-export function expiryAgeMs(clock: Clock, lifetimeMs: number): number | undefined {
-  const lagMs = lagMsOf(clock, lifetimeMs)
+/**
+ * Like `expiryTime`, for ages in a partition's append time. Returns the age at which something expires.
+ * @param ignoresJumpBack true if the age is the same whether or not a jump back is accepted
+ */
+export function expiryAgeMs(clock: Clock, lifetimeMs: number, ignoresJumpBack = false): number | undefined {
+  const lagMs = lagMsOf(clock, lifetimeMs, ignoresJumpBack)
   return lagMs === undefined ? undefined : lifetimeMs + lagMs
 }
 
@@ -21,6 +24,6 @@ export function laterTime(clock: Clock): number {
   return clock.now() + Math.max(clock.jump?.sizeMs ?? 0, 0)
 }
 
-function lagMsOf(clock: Clock, lifetimeMs: number): number | undefined {
-  return clock.expiryLagMs === undefined ? 0 : clock.expiryLagMs(lifetimeMs)
+function lagMsOf(clock: Clock, lifetimeMs: number, ignoresJumpBack = false): number | undefined {
+  return clock.expiryLagMs === undefined ? 0 : clock.expiryLagMs(lifetimeMs, ignoresJumpBack)
 }

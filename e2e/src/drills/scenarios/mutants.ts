@@ -47,9 +47,9 @@ export const REGRESSIONS: readonly (Omit<Mutant, 'faults'> & { readonly scenario
     bug: 'A replica that leads again resumes its old append clock, and leases a message to a second worker.',
     changes: [
       {
-        file: 'libs/broker/dist/replica/partition-replica.js',
-        find: 'this.#appendClock = new AppendClock(this.#limits.clock);',
-        replace: '',
+        file: 'libs/broker/dist/replica/append-clock.js',
+        find: 'resume(appendedAt) {',
+        replace: 'resume(appendedAt) { return;',
       },
     ],
     scenario: 'leases-after-clock-jump',

@@ -90,7 +90,7 @@ test.each([
   await delay(65_000)
   expect(await ended()).toEqual({ leases: 0, delays: 0, windows: 0 })
   expect(await countOf('dated')).toBe(0)
-  // After a jump back, the append time runs at half speed, and delays start again.
+  // After a jump back, delays start again.
   await delay(finalMs < 0 ? 105_000 : 15_000)
   expect(await ended()).toEqual({ leases: 2, delays: 3, windows: 1 })
   expect(await countOf('dated')).toBe(1)

@@ -1,5 +1,6 @@
 import { type AttemptStats, FAILING_MESSAGES_MIN, type SettleCall } from '@sluice/contracts'
 import type { ConsumerLeases } from '@sluice/partition'
+import { type AppendLead, toClusterTime } from '../replica/append-clock.js'
 
 interface FailedMessage {
   readonly raftGroupId: number
@@ -24,7 +25,13 @@ export class AttemptOutcomes {
   readonly #byConsumer = new Map<number, Outcomes>()
 
   /** @param leases the consumer's leases before the settlement */
-  record(call: SettleCall, leases: Pick<ConsumerLeases, 'find'>, now: number): void {
+  record(
+    call: SettleCall,
+    leases: Pick<ConsumerLeases, 'find'>,
+    appendTime: number,
+    lead?: AppendLead,
+  ): void {
+    const now = toClusterTime(appendTime, lead)
     const { raftGroupId, consumerId, settlement, messages } = call
     if (settlement.kind === 'extend' || settlement.kind === 'release' || settlement.kind === 'postpone')
       return
@@ -37,7 +44,7 @@ export class AttemptOutcomes {
         this.#byConsumer.set(consumerId, { succeededAt: now })
         return
       }
-      const firstDeliveredAt = lease.deliveredAt[0] ?? 0
+      const firstDeliveredAt = toClusterTime(lease.deliveredAt[0] ?? 0, lead)
       for (let offset = from; offset < Math.min(to, from + FAILING_MESSAGES_MIN); offset++)
         this.#recordFailure(consumerId, { raftGroupId, offset, firstDeliveredAt }, now)
     }

@@ -2,7 +2,6 @@ import { CLOCK_TOLERANCE_MS } from '@sluice/service'
 
 /** A broker's clocks at one instant, which is the same for all readings of a vote. */
 export interface ClockReading {
-  readonly host: string
   readonly machineTime: number
   /** Absent if the broker has not agreed on the time since it started. */
   readonly clusterTime?: number | undefined
@@ -11,11 +10,11 @@ export interface ClockReading {
 
 export interface ClockVote {
   /**
-   * - `majority`: the clocks of a majority agree.
-   * - `one-machine`: they agree on a new time, but are all on one host, and so are a single clock.
+   * - `majority`: the clocks of a majority agree, and a broker already uses their time.
+   * - `new-time`: they agree on a time that no broker uses. They may share a wrong time server or hypervisor.
    * - `fallback`: the best guess for a broker that has no cluster time yet.
    */
-  readonly basis: 'majority' | 'one-machine' | 'fallback'
+  readonly basis: 'majority' | 'new-time' | 'fallback'
   readonly timeMs: number
   readonly errorMs: number
 }
@@ -38,8 +37,8 @@ export function voteOnTime(
   const inherited = own.clusterTime === undefined ? earliestClusterTime(peers) : undefined
   if (isMajority(readings.filter(({ machineTime }) => agrees(machineTime)))) {
     const time = { timeMs: median.machineTime, errorMs: median.errorMs }
-    const isConfirmed = readings.some(({ host, clusterTime }) => host !== own.host || agrees(clusterTime))
-    return isConfirmed ? { basis: 'majority', ...time } : (inherited ?? { basis: 'one-machine', ...time })
+    const isConfirmed = readings.some(({ clusterTime }) => agrees(clusterTime))
+    return isConfirmed ? { basis: 'majority', ...time } : (inherited ?? { basis: 'new-time', ...time })
   }
   if (inherited !== undefined || own.clusterTime !== undefined || !isMajority(readings)) return inherited
   // A young cluster's metadata is known only once its Raft log has been replayed.

@@ -20,7 +20,7 @@ const FIRST_VITALS_MS = 1000
 interface Needs
   extends
     StorageLatencyParts,
-    Pick<MemberParts, 'config' | 'brokerId' | 'brokers' | 'address' | 'clock' | 'time' | 'logger'> {
+    Pick<MemberParts, 'config' | 'brokerId' | 'brokers' | 'clock' | 'time' | 'logger'> {
   readonly peers: BrokerPeers
   readonly state: () => MetadataState
 }
@@ -28,6 +28,7 @@ interface Needs
 /** Compares this broker's machine with its peers, to decide whether it is fit to lead. */
 export interface Health {
   readonly fitness: Fitness
+  readonly clocks: Pick<ClockWatch, 'stats'>
   readonly links: Pick<LinkWatch, 'stats'>
   readonly storage: StorageLatency
   /** Compares the clocks for the first time. Call it before any Raft group opens. */
@@ -48,7 +49,6 @@ export function openHealth(needs: Needs): Health {
   }
   const peerIds = (): readonly number[] => others().map(({ id }) => id)
   const clocks = new ClockWatch({
-    host: needs.address.host,
     clock: time.clusterClock,
     ntp: time,
     others,
@@ -67,6 +67,7 @@ export function openHealth(needs: Needs): Health {
   const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })
   return {
     fitness,
+    clocks,
     links,
     storage,
     async start() {
@@ -90,6 +91,7 @@ export function openHealth(needs: Needs): Health {
       machineTime: time.clock.now(),
       ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
       ...(time.clusterClock.acceptedJumps.length > 0 && { jumps: time.clusterClock.acceptedJumps }),
+      ...(clocks.contestedMs !== undefined && { contestedJumpMs: clocks.contestedMs }),
       impairments: [...new Set([...fitness.impairments, ...storage.doubts])],
       storage: storage.vitals,
       links: links.vitals,

@@ -96,7 +96,10 @@ export class JobPoll {
       })
       for (const [i, index] of indexes.entries()) {
         if (versionOf(statuses[i]!) === this.#request.jobs[index]!.version) continue
-        const job = { ...reportOf(offset, statuses[i]!, message), ...(isRejected && { isRejected }) }
+        const job = {
+          ...reportOf(offset, statuses[i]!, message, this.#leader.replica.appendLead),
+          ...(isRejected && { isRejected }),
+        }
         changed.push({ index, job })
         bytes += sizeOf(job)
         if (bytes >= RESPONSE_LIMITS.bytesMax) return changed

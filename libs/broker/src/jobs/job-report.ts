@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { JobReport } from '@sluice/contracts'
 import type { JobStatus } from '@sluice/partition'
+import { type AppendLead, toClusterTime } from '../replica/append-clock.js'
 
 /** A response that has at least one job ends at either limit. */
 export const RESPONSE_LIMITS = { bytesMax: 1024 * 1024, loadsMax: 64 } as const
@@ -15,6 +16,7 @@ export function reportOf(
   offset: number,
   status: JobStatus,
   message: { readonly key?: string | undefined; readonly expiresAt?: number | undefined } | undefined,
+  lead?: AppendLead,
 ): JobReport {
   const isUnknown = status.state === 'unknown'
   return {
@@ -24,7 +26,15 @@ export function reportOf(
     version: versionOf(status),
     ...(!isUnknown && message?.expiresAt !== undefined && { expiresAt: message.expiresAt }),
     ...(isUnknown && message !== undefined && { isSkipped: true }),
+    ...(lead && { clusterTimes: clusterTimesOf(status, lead) }),
   }
+}
+
+function clusterTimesOf(status: JobStatus, lead: AppendLead): NonNullable<JobReport['clusterTimes']> {
+  const [retryAt, startedAt, finishedAt] = [status.retryAt, status.startedAt, status.finishedAt].map(
+    (ms) => ms && toClusterTime(ms, lead),
+  )
+  return { retryAt, startedAt: startedAt && Math.min(startedAt, finishedAt ?? Infinity), finishedAt }
 }
 
 /** An estimate. */

@@ -203,7 +203,10 @@ export class JobScan {
   #reportOf({ offset, message, status }: FoundJob): JobReport {
     const record = message && this.#messages.recordAt(offset)
     if (this.#filter.isBrief !== true)
-      return { ...reportOf(offset, status, message), ...(record && summaryOf(record)) }
+      return {
+        ...reportOf(offset, status, message, this.#leader.replica.appendLead),
+        ...(record && summaryOf(record)),
+      }
     const { state, attempts, timestamp, retryAt, startedAt, finishedAt, isUnmoved } = status
     const [key, sizeBytes] = [message?.key, record?.value?.length]
     return {

@@ -113,10 +113,13 @@ export class OutcomeRetention {
   }
 
   #enforceIn(leader: PartitionLeader, { diskBytes, residentBytes }: Shares): void {
-    const { committed, appendTime } = leader.replica
+    const { committed, appendTime, appendLead, clock } = leader.replica
     for (const [consumerId, { table }] of committed.jobConsumers) {
       if (table!.index.hasCancelling) dropAbandoned(leader, consumerId)?.catch(() => undefined)
-      const before = Math.max(appendTime - (this.#parts.retentionMsOf(consumerId) ?? Infinity), 0)
+      const keptMs = this.#parts.retentionMsOf(consumerId) ?? Infinity
+      // A wrong jump is part of the append time, but must not age the outcomes from before it.
+      const spansJump = appendLead !== undefined && clock.now() - keptMs < appendLead.since
+      const before = Math.max((spansJump ? clock.now() : appendTime) - keptMs, 0)
       leader.openOutcomeLog(consumerId)
       evictResident(leader, consumerId, { before, bytesMax: residentBytes })
       this.#expire(leader, consumerId, { before, diskBytes })

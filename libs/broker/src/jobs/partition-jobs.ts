@@ -210,7 +210,7 @@ export class PartitionJobs {
   #report(job: JobRequest, message: KeyedMessage | undefined): Promise<JobReport> {
     const isRejected = message === undefined && this.#messages.isRejected(job.offset)
     return new OutcomeReads(this.#leader, job.consumerId).withStatus(job, message, (statusOf) => ({
-      ...reportOf(job.offset, statusOf(job), message),
+      ...reportOf(job.offset, statusOf(job), message, this.#leader.replica.appendLead),
       ...(isRejected && { isRejected }),
     }))
   }

@@ -20,7 +20,7 @@ interface KeyHolder {
 
 export interface DedupKeyPolicyParts {
   /** Returns the topic's deduplication window, or `undefined` while this broker does not know the topic or the time. */
-  readonly windowMsOf: (topic: string) => number | undefined
+  readonly windowMsOf: (topic: string, ignoresJumpBack?: boolean) => number | undefined
   readonly metadata: () => MetadataState
   readonly replicas: () => Iterable<KeyHolder>
   readonly warn?: (message: string) => void
@@ -39,6 +39,11 @@ export class DedupKeyPolicy {
   /** Dedup keys that were appended at or before the returned time have expired. */
   expiredAt({ topic }: PartitionInfo, now: number): number {
     return now - (this.#parts.windowMsOf(topic) ?? Infinity)
+  }
+
+  /** Like `expiredAt`, for a lookup. A jump back that is in doubt delays only the removal of keys. */
+  windowStart({ topic }: PartitionInfo, dedupTime: number): number {
+    return dedupTime - (this.#parts.windowMsOf(topic, true) ?? Infinity)
   }
 
   get metadata(): MetadataState {
@@ -64,6 +69,7 @@ export class DedupKeyPolicy {
     { info, dedupKeys, heldKeys, consumers }: KeyHolder,
     now: number,
     countMax = Infinity,
+    dedupTime = now,
   ): boolean {
     let from = Infinity
     for (const id of dedupKeys.size === 0 ? [] : this.metadata.consumersOf(info.topic)) {
@@ -72,7 +78,7 @@ export class DedupKeyPolicy {
     }
     const hasRoom = from < Infinity && this.total('dedupKeys') <= FINDABLE_MAX.broker
     const kept = { from, sizeMax: hasRoom ? FINDABLE_MAX.partition : 0 }
-    if (!dedupKeys.expire(this.expiredAt(info, now) - CLOCK_SKEW_MS, kept, countMax)) return false
+    if (!dedupKeys.expire(this.expiredAt(info, dedupTime) - CLOCK_SKEW_MS, kept, countMax)) return false
     const { tickets } = heldKeys
     if (tickets.size === 0) return true
     heldKeys.expireTickets(dedupKeys.firstOffset, { now, expiredAt: this.expiredAt(info, now) })

@@ -53,7 +53,11 @@ export class DoubtedLeases {
       return (this.#clock.acceptedJumps?.length ?? 0) > 0 && isMarked(operation.until)
         ? { ...operation, until: this.#unmarked(operation.until) }
         : operation
-    const leftMs = operation.until - this.#leader.replica.appendTime
+    const { appendTime } = this.#leader.replica
+    // The jump undoes an earlier jump back, and does not move the append time.
+    if (this.#clock.now() + jump.sizeMs - appendTime < CLOCK_TOLERANCE_MS / 2)
+      return { ...operation, until: this.#unmarked(operation.until) }
+    const leftMs = operation.until - appendTime
     // The later time also binds the next leader. But a short deadline must be able to pass during the doubt, and one
     // beyond LEASE_MS_MAX would count as expired. An outvoted broker is about to hand over, and could not correct it.
     const isLater = jump.isOwn && leftMs >= JUMP_HOLD_MS && leftMs + jump.sizeMs <= LEASE_MS_MAX

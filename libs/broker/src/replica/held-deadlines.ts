@@ -2,6 +2,7 @@ import { BrokerError, type Deadline, timelinessOf, timeOfDeadline } from '@sluic
 import type { Clock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { type ConsumerLeases, type HeldKey, isExpired } from '@sluice/partition'
+import { toClusterTime } from './append-clock.js'
 import type { LedReplica } from './led-replica.js'
 
 /** A key is `unread` if its state depends on a message that the leader has not read, and `undecided` if on an unconfirmed time. */
@@ -43,7 +44,10 @@ export class HeldDeadlines {
     if (lease === undefined || lease.state === 'blocked') return this.#stateFrom(row, 0)
     if (lease.hasExpired === true) return 'free'
     const isBackingOff = lease.state === 'backing-off' && !isExpired(lease.until, leases.now)
-    return this.#stateFrom(row, isBackingOff ? lease.until : 0)
+    return this.#stateFrom(
+      row,
+      isBackingOff ? toClusterTime(lease.until, this.#leader.replica.appendLead) : 0,
+    )
   }
 
   /** Includes uncommitted operations, because a job that was leased in time runs even if its lease is committed late. */

@@ -3,6 +3,7 @@ import type { PartitionInfo, TopicRules } from '@sluice/metadata'
 import type { DedupKeys, HeldKeys, PartitionState } from '@sluice/partition'
 import type { RaftGroup } from '@sluice/raft'
 import type { EssentialWrite } from '../disk-budget.js'
+import type { AppendLead } from './append-clock.js'
 import type { CommittedConsumers } from './committed-consumers.js'
 import type { MissingKeys } from './missing-keys.js'
 
@@ -17,6 +18,8 @@ export interface LedReplica {
   readonly nextOffset: number
   readonly stableOffset: number
   readonly appendTime: number
+  readonly appendLead: AppendLead | undefined
+  readonly dedupTime: number
   readonly featureLevel: number
   readonly hasJobs: boolean
   readonly shortage: string | undefined

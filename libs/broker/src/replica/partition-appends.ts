@@ -41,6 +41,7 @@ import {
   unpackIds,
 } from '@sluice/partition'
 import type { EssentialWrite } from '../disk-budget.js'
+import { toClusterTime } from './append-clock.js'
 import type { KeyHolds } from './key-holds.js'
 import type { LedReplica } from './led-replica.js'
 import type { PartitionProposals } from './partition-proposals.js'
@@ -114,7 +115,9 @@ export class PartitionAppends {
       source === undefined ? projection.planAppend(header, strict) : projection.planSourceAppend(source)
     if (plan.kind !== 'append') return this.#decline(plan, header.recordCount)
     const { appendTime } = this.#replica
-    const logAppendTime = this.#replica.rules.hasLogAppendTime ? appendTime : undefined
+    const logAppendTime = this.#replica.rules.hasLogAppendTime
+      ? toClusterTime(appendTime, this.#replica.appendLead)
+      : undefined
     const stored = logAppendTime === undefined ? batch : toLogAppendTime(batch, logAppendTime)
     const common = readCommonHeaders(stored)
     const entries = readDedupEntries(stored, header, common.packedEntries)
@@ -192,7 +195,7 @@ export class PartitionAppends {
   /** Looks up the messages that were stored with these dedup key hashes. @throws BrokerError NOT_LEADER */
   findDedupKeys(keyHashes: Uint8Array): Promise<readonly KeyLookup[]> {
     return this.#find(() => {
-      const expiredAt = this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
+      const expiredAt = this.#limits.dedupKeyPolicy.windowStart(this.#replica.info, this.#replica.dedupTime)
       const found = this.#leader.projection.dedupKeyOutcomes(keyHashes, expiredAt)
       if (this.#replica.heldKeys.size === 0) return found
       return unpackIds(keyHashes).map((hash, i) => found[i] ?? this.#holderOf(hash))
@@ -343,7 +346,7 @@ export class PartitionAppends {
       // Only the held key has the due time of a delayed message.
       if (found !== undefined && hold?.dueAt !== undefined) found = this.#holderOf(keyHash!) ?? found
       if (found === undefined && keyHash !== undefined) {
-        expiredAt ??= this.#limits.dedupKeyPolicy.expiredAt(this.#replica.info, this.#replica.appendTime)
+        expiredAt ??= this.#limits.dedupKeyPolicy.windowStart(this.#replica.info, this.#replica.dedupTime)
         found = projection.dedupKeyOutcome(keyHash, expiredAt) ?? this.#holderOf(keyHash, hold)
       }
       if (found === undefined) continue
@@ -358,7 +361,7 @@ export class PartitionAppends {
   #keyOutcome(projection: LeaderProjection, id: string): Known {
     const known = projection.keyOutcome(id)
     if (known === undefined && id !== NO_IDEMPOTENCY_KEY)
-      this.#replica.missingKeys?.check(this.#replica.info, this.#replica.appendTime)
+      this.#replica.missingKeys?.check(this.#replica.info, this.#limits.clock.now())
     return known
   }
 
@@ -378,7 +381,7 @@ export class PartitionAppends {
       this.#limits.dedupKeyPolicy.checkRoom(
         this.#replica,
         uncommittedCount + entries.length,
-        this.#replica.appendTime,
+        this.#replica.dedupTime,
       )
   }
 

@@ -24,7 +24,7 @@ import {
 } from '@sluice/raft'
 import { backlogBytesMax, type EssentialWrite } from '../disk-budget.js'
 import { abortedTailOf } from './aborted-batches.js'
-import { AppendClock } from './append-clock.js'
+import { AppendClock, type AppendLead } from './append-clock.js'
 import { CommittedConsumers } from './committed-consumers.js'
 import { FlushedState } from './flushed-state.js'
 import { InSyncReplicas } from './in-sync-replicas.js'
@@ -78,7 +78,7 @@ export class PartitionReplica implements StateMachine {
   readonly #snapshots: ReplicaSnapshots
   readonly #limits: ReplicaLimits
   readonly #owner: ReplicaOwner
-  #appendClock: AppendClock
+  readonly #appendClock: AppendClock
   #restoring: Promise<void> = Promise.resolve()
   #restoreCount = 0
   #inSync: InSyncReplicas | undefined
@@ -176,6 +176,23 @@ export class PartitionReplica implements StateMachine {
     return this.#appendClock.read(this.#state.appendedAt)
   }
 
+  /** Defined while the append time is ahead of the cluster time. */
+  get appendLead(): AppendLead | undefined {
+    return this.#appendClock.lead(this.#state.appendedAt)
+  }
+
+  /**
+   * The time by which dedup keys expire. It is the append time, unless a key from before a wrong jump is still within its
+   * window, in which case all later keys are too.
+   */
+  get dedupTime(): number {
+    const { appendTime, appendLead } = this
+    if (appendLead === undefined) return appendTime
+    const now = this.clock.now()
+    const start = this.#limits.dedupKeyPolicy.windowStart(this.info, now)
+    return this.dedupKeys.firstAppendedAfter(start) <= appendLead.since ? now : appendTime
+  }
+
   /** The reason why this replica cannot accept more messages, or `undefined` if it can. */
   get shortage(): string | undefined {
     return this.shortageFor(this.info.topic === GROUP_LOG ? 'group-log' : undefined)
@@ -257,8 +274,6 @@ export class PartitionReplica implements StateMachine {
     this.#leader?.end(leader)
     this.#leader = undefined
     if (role !== Role.LEADER) return
-    // The append clock from an earlier term may be ahead of the clock that another leader has since used for leases.
-    this.#appendClock = new AppendClock(this.#limits.clock)
     this.#limits.counts.elections++
     this.#traffic = this.#limits.counts.of(this.info.topic)
   }
@@ -315,7 +330,12 @@ export class PartitionReplica implements StateMachine {
   /** Expires dedup keys, held keys and recent tickets. */
   *expireKeys(): Generator<number, void> {
     const { dedupKeyPolicy, clock } = this.#limits
-    while (!dedupKeyPolicy.removeExpired(this, clock.now(), EXPIRED_AT_ONCE)) yield EXPIRED_AT_ONCE
+    for (;;) {
+      if (!this.isLeading) this.#appendClock.resume(this.#state.appendedAt)
+      const dedupTime = this.appendLead && this.dedupTime
+      if (dedupKeyPolicy.removeExpired(this, clock.now(), EXPIRED_AT_ONCE, dedupTime)) break
+      yield EXPIRED_AT_ONCE
+    }
     const leader = this.#leader
     for (const size of leader === undefined || this.heldKeys.size === 0 ? [] : leader.holds.sweep()) {
       yield size
@@ -463,6 +483,7 @@ export class PartitionReplica implements StateMachine {
     const state = await this.#owner.exclusively(this, () => this.#snapshots.restore(this.info, source))
     invariant(state.appliedIndex === meta.index, 'a snapshot restores the index that it declares')
     this.#restoreCount++
+    this.#appendClock.noteLogged()
     this.missingKeys = undefined
     this.#limits.outcomes.report(this, 0)
     this.#state.close()
@@ -487,6 +508,7 @@ export class PartitionReplica implements StateMachine {
   #applyEntry(entry: Entry): void {
     if (entry.kind === EntryKind.COMMAND) {
       const applied = this.#state.apply(entry.index, entry.term, entry.data)
+      this.#appendClock.noteLogged()
       if (applied.kind === 'appended') this.#appended(applied.batch)
       else if (applied.kind === 'compacted') this.compactedIndex = entry.index
       else if (applied.kind === 'trimmed') this.#recent.trim(applied.logStart)
@@ -496,8 +518,9 @@ export class PartitionReplica implements StateMachine {
     const configuration = entry.kind === EntryKind.CONFIGURATION ? entry.data : undefined
     this.#state.skip(entry.index, entry.term, configuration)
     // Once a leader has applied the first entry of its term, it has applied everything that earlier leaders committed.
-    if (this.#role === Role.LEADER && entry.term === this.#term)
-      this.#leader ??= new Leader<PartitionReplica>(this, this.#state, this.#limits)
+    if (this.#role !== Role.LEADER || entry.term !== this.#term || this.isLeading) return
+    this.#appendClock.resume(this.#state.appendedAt)
+    this.#leader = new Leader<PartitionReplica>(this, this.#state, this.#limits)
   }
 
   #appended(batch: ResidentBatch): void {

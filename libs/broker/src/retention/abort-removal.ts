@@ -10,6 +10,7 @@ import {
 import { type Clock, expiryAgeMs, expiryTime } from '@sluice/foundation'
 import { arrivalOf } from '@sluice/partition'
 import type { Logger } from 'pino'
+import { toClusterTime } from '../replica/append-clock.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { canRewrite, type ReadBatches, rewrite, stablePage, type StoredBatch } from './batch-rewrites.js'
 import { stableEndOf } from './stable-batches.js'
@@ -139,7 +140,7 @@ export class AbortRemoval {
         if (batch.isAborted) {
           // The last batch stays, as in compaction.
           if (batch.end >= end) return scanned({ end, dueAt: pausedUntil })
-          const arrivedAt = arrivalOf(batch.bytes)
+          const arrivedAt = toClusterTime(arrivalOf(batch.bytes), replica.appendLead)
           // A time from a clock that was far ahead must not hold up the later batches.
           if (arrivedAt + keptMs > now && arrivedAt <= now + CLOCK_AHEAD_MAX_MS)
             return scanned({ end: 0, dueAt: Math.max(arrivedAt + keptMs, pausedUntil) })

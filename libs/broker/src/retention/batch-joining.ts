@@ -12,6 +12,7 @@ import { type Clock, Task, type WorkKind } from '@sluice/foundation'
 import { BatchJoiner } from '@sluice/partition'
 import type { BatchArrival, Stores } from '@sluice/persistence'
 import type { Logger } from 'pino'
+import { toClusterTime } from '../replica/append-clock.js'
 import { GroupSweep } from '../replica/group-sweep.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import { canRewrite, rewrite } from './batch-rewrites.js'
@@ -118,7 +119,8 @@ export class BatchJoining {
     for await (const batch of this.#batches(groupId, { from, end }, task)) {
       const joinable =
         batch.bytes === null || isAbortedBatch(replica, batch.bytes) ? undefined : toJoinable(batch.bytes)
-      const at = Math.max(batch.arrivedAt, joinable?.parts[0]?.appendedAt ?? 0)
+      const appendedAt = toClusterTime(joinable?.parts[0]?.appendedAt ?? 0, replica.appendLead)
+      const at = Math.max(batch.arrivedAt, appendedAt)
       // A time from a clock that was far ahead must not hold up the later batches.
       const isFuture = at > clock.now() + CLOCK_AHEAD_MAX_MS
       if (at >= cutoff && !isFuture) wait = { cutoff: at, end: 0 }

@@ -1,4 +1,5 @@
 import type { Tombstone, TombstonePolicy, TombstoneReport } from '@sluice/partition'
+import { type AppendLead, toClusterTime } from '../replica/append-clock.js'
 
 /** Tombstones expire in steps of this fraction of their retention time, which bounds the number of holds. */
 const STEP_FRACTION = 0.1
@@ -22,16 +23,17 @@ export class TombstoneExpiry {
   #holds: readonly Hold[] = []
   #firstKept: Tombstone | undefined
 
-  isDue(now: number, retentionMs: number): boolean {
-    return this.#firstKept !== undefined && this.policy(now, retentionMs).isExpired(this.#firstKept)
+  isDue(now: number, retentionMs: number, lead?: AppendLead): boolean {
+    return this.#firstKept !== undefined && this.policy(now, retentionMs, lead).isExpired(this.#firstKept)
   }
 
-  policy(now: number, retentionMs: number): Omit<TombstonePolicy, 'newest'> {
+  policy(now: number, retentionMs: number, lead?: AppendLead): Omit<TombstonePolicy, 'newest'> {
     const holds = this.#holds.filter(({ since }) => since + retentionMs > now)
     const end = Math.min(this.#clearedTo, ...holds.map(({ from }) => from))
     return {
       stepMs: stepOf(retentionMs),
-      isExpired: ({ offset, arrivedAt }) => offset < end && arrivedAt + retentionMs <= now,
+      isExpired: ({ offset, arrivedAt }) =>
+        offset < end && toClusterTime(arrivedAt, lead) + retentionMs <= now,
     }
   }
 

@@ -11,6 +11,7 @@ import { type Clock, expiryTime, Task, type WorkKind } from '@sluice/foundation'
 import { tombstoneRetentionMsOf, type TopicRules } from '@sluice/metadata'
 import { arrivalOf, BatchCompactor, NewestOfKeys } from '@sluice/partition'
 import type { Logger } from 'pino'
+import { toClusterTime } from '../replica/append-clock.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { canRewrite, type ReadBatches, rewrite, stablePages, type StoredBatch } from './batch-rewrites.js'
 import { stableEndOf } from './stable-batches.js'
@@ -122,7 +123,8 @@ export class TopicCompaction {
     const retentionMs = tombstoneRetentionMsOf(settingsOf(replica.info.topic))
     const now = expiryTime(clock, retentionMs)
     if (now === undefined) return
-    const hasExpired = expiry?.isDue(now, retentionMs) === true
+    const lead = replica.appendLead
+    const hasExpired = expiry?.isDue(now, retentionMs, lead) === true
     const task = new Task(COMPACTION, { clock })
     if (before !== undefined && !this.#isDue(before, replica, hasExpired)) return
     const newest = new NewestOfKeys(KEYS_MAX)
@@ -134,7 +136,7 @@ export class TopicCompaction {
       return
     }
     await this.#parts.refresh()
-    const policy = expiry && { ...expiry.policy(now, retentionMs), newest: tombstones }
+    const policy = expiry && { ...expiry.policy(now, retentionMs, lead), newest: tombstones }
     const isExhaustive = lags.compactionLagMsMax < Infinity
     const compactor = new BatchCompactor(newest, policy, isExhaustive)
     const includesLastBatch = isExhaustive && hasFeature(featureLevel, 'topicRules')
@@ -171,7 +173,7 @@ export class TopicCompaction {
     let to = from
     for await (const [batch, task] of this.#batches(replica, from, signal)) {
       const lagMs = lagOf(batch.bytes, replica.rules)
-      const dueAt = arrivalOf(batch.bytes) + lagMs
+      const dueAt = toClusterTime(arrivalOf(batch.bytes), replica.appendLead) + lagMs
       const now = expiryTime(this.#parts.clock, lagMs) ?? -Infinity
       if (newest.isFull || tombstones.isFull || dueAt > now) return { to, dueAt, end }
       if (!batch.isAborted) await task.run(recordSteps(batch.bytes, addKey))

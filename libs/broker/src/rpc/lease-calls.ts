@@ -29,9 +29,9 @@ export const LEASE_HANDLERS = handlers({
 
   async SETTLE(parts, { raftGroupId, request: { consumerId, settlement, messages } }) {
     const call = { raftGroupId, consumerId, settlement, messages }
-    const { consumers, info } = replicaOf(parts, raftGroupId)
+    const { consumers, info, appendLead } = replicaOf(parts, raftGroupId)
     const leases = consumers.leases(consumerId)
-    parts.fetches.outcomes.record(call, leases, leases.now)
+    parts.fetches.outcomes.record(call, leases, leases.now, appendLead)
     const { state } = parts.metadata
     const rules = {
       terms: state.consumer(consumerId)?.leases,
@@ -51,9 +51,15 @@ export const LEASE_HANDLERS = handlers({
 
   NACK_EXPIRING(parts, { raftGroupId, request }) {
     const { consumerId, messages, afterMs, error } = request
-    const leases = replicaOf(parts, raftGroupId).consumers.leases(consumerId)
+    const { consumers, appendLead } = replicaOf(parts, raftGroupId)
+    const leases = consumers.leases(consumerId)
     const settlement = { kind: 'nack', afterMs, error } as const
-    parts.fetches.outcomes.record({ raftGroupId, consumerId, settlement, messages }, leases, leases.now)
+    parts.fetches.outcomes.record(
+      { raftGroupId, consumerId, settlement, messages },
+      leases,
+      leases.now,
+      appendLead,
+    )
     return reading(() => leasesOf(parts, raftGroupId).nackExpiring(request))
   },
 

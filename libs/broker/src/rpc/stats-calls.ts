@@ -15,6 +15,8 @@ import type { MetadataState } from '@sluice/metadata'
 import type { ProcessReports } from '@sluice/service'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
+import { toClusterTime } from '../replica/append-clock.js'
+import { AppendLeads } from '../replica/append-leads.js'
 import { missingReplicas } from '../replica/missing-replicas.js'
 import { PacedScan } from '../replica/paced-scan.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
@@ -42,6 +44,7 @@ interface StatsParts {
   readonly differences: () => NonNullable<BrokerStats['differences']>
   readonly stateDifferences: () => NonNullable<BrokerStats['stateDifferences']>
   readonly damage: () => NonNullable<BrokerStats['damage']>
+  readonly clockJumps: () => Pick<BrokerStats, 'heldJumpMs' | 'contestedJumpMs'>
   readonly lateSchedules: () => NonNullable<BrokerStats['lateSchedules']>
   readonly links: () => NonNullable<BrokerStats['links']>
   readonly scheduleKeys: () => Promise<NonNullable<BrokerStats['scheduleKeys']>>
@@ -53,7 +56,7 @@ interface StatsParts {
 
 type Scanned = Pick<
   BrokerStats,
-  'partitions' | 'attempts' | 'replicationLags' | 'groupsOmitted' | 'transactionHolds'
+  'partitions' | 'attempts' | 'replicationLags' | 'groupsOmitted' | 'transactionHolds' | 'appendLead'
 >
 
 const TRANSACTION_HOLDS_MAX = 1000
@@ -97,6 +100,7 @@ export class StatsCalls {
       ...(isBrief && this.#revisions.report(scanned.partitions, since)),
       ...kafka,
       ...this.#parts.storage(),
+      ...this.#parts.clockJumps(),
       deletionHolds,
       evictedResults: this.#parts.evictedResults(),
       shrinkBlocks: this.#parts.shrinkBlocks(),
@@ -148,7 +152,11 @@ export class StatsCalls {
     const [batch] = (await this.#parts.fetches.reader.batchesAt(replica, offset, bounds)) ?? []
     if (batch === undefined) return null
     // The batches of Kafka producers have only the producer's timestamps, which may be absent.
-    const time = appendTimeAt(batch.bytes, offset) ?? readBatchHeader(batch.bytes).maxTimestamp
+    const appendedAt = appendTimeAt(batch.bytes, offset)
+    const time =
+      appendedAt === undefined
+        ? readBatchHeader(batch.bytes).maxTimestamp
+        : toClusterTime(appendedAt, replica.appendLead)
     return time > 0 ? time : null
   }
 
@@ -171,6 +179,7 @@ export class StatsCalls {
       .flatMap((id) => fetches.outcomes.stats(id, clock.now()) ?? [])
     const partitions: PartitionStats[] = []
     const holds: TransactionHold[] = []
+    const leads = new AppendLeads()
     const lags = new Map<number, number>()
     for (const replica of led) {
       const { groupId, topic } = replica.info
@@ -186,6 +195,7 @@ export class StatsCalls {
       const positions = (byTopic.get(topic) ?? []).map((id) => this.#position(replica, id))
       const missing = missingReplicas(replica)
       addReplicationLags(lags, replica)
+      leads.add(replica)
       partitions.push({
         groupId,
         start: replica.logStart,
@@ -203,6 +213,7 @@ export class StatsCalls {
       attempts,
       transactionHolds: holds.sort((a, b) => b.ageMs - a.ageMs).slice(0, TRANSACTION_HOLDS_MAX),
       replicationLags: [...lags],
+      ...leads.stats,
       ...(omitted.idle + omitted.live > 0 && { groupsOmitted: omitted }),
     }
   }

@@ -1,6 +1,7 @@
 import { decodeRecords, type ScheduledKey, type ScheduleEntry, scheduleEntryOf } from '@sluice/domain'
 import { expiryAgeMs, Task } from '@sluice/foundation'
 import { arrivalOf } from '@sluice/partition'
+import { toClusterTime } from '../replica/append-clock.js'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import type { ScheduleIndex } from './schedule-index.js'
 import { ScheduleTurn } from './schedule-turn.js'
@@ -112,7 +113,7 @@ export class LogCleaning {
     const ageMs = expiryAgeMs(clock, AGE_MIN_MS)
     if (ageMs === undefined) return { keys, end }
     for (const { bytes, lastOffset } of (await reader.batchesAt(replica, replica.logStart, PAGE)) ?? []) {
-      const oldAt = arrivalOf(bytes) + ageMs
+      const oldAt = toClusterTime(arrivalOf(bytes), replica.appendLead) + ageMs
       if (oldAt > now && end === undefined) this.#nextAt = Math.max(this.#nextAt, oldAt)
       if (oldAt > now) break
       if (task.isDue()) await task.yield()

@@ -210,9 +210,9 @@ describe('leased messages', () => {
     partition.clock.advance(-3_600_000)
     await partition.open()
     expect(await take(2)).toEqual([])
-    // Until the clock has caught up, the partition's append clock runs at half speed.
+    // Until the clock has caught up, the partition's append clock runs 1% slower.
     expect(partition.replica.consumers.countLeased(CONSUMER)).toBe(1)
-    partition.clock.advance(2 * LEASE_MS)
+    partition.clock.advance(1.02 * LEASE_MS)
     expect(partition.replica.consumers.countLeased(CONSUMER)).toBe(0)
     expect(await take(3)).toEqual(['a'])
   })

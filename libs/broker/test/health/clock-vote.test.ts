@@ -7,9 +7,8 @@ const DAY = 86_400_000
 /** Each broker is its machine's error, followed by the error of its cluster time if it has one. */
 type Broker = readonly [number, number?]
 
-function vote(brokers: readonly Broker[], brokerCount: number, isOneHost = false): string | undefined {
-  const [own, ...peers] = brokers.map(([machine, cluster], i): ClockReading => ({
-    host: isOneHost ? 'host' : `host-${i}`,
+function vote(brokers: readonly Broker[], brokerCount: number): string | undefined {
+  const [own, ...peers] = brokers.map(([machine, cluster]): ClockReading => ({
     machineTime: NOW + machine,
     clusterTime: cluster === undefined ? undefined : NOW + cluster,
     errorMs: 0,
@@ -19,18 +18,18 @@ function vote(brokers: readonly Broker[], brokerCount: number, isOneHost = false
 }
 
 test.each<[string, readonly Broker[], number, string | undefined]>([
-  ['a clock that is ahead is outvoted', [[DAY], [0], [0]], 3, 'majority 0'],
-  ['a clock that is behind is outvoted', [[-DAY], [0], [0]], 3, 'majority 0'],
-  ['two of five clocks are outvoted', [[DAY], [DAY], [0], [0], [0]], 5, 'majority 0'],
+  ['a clock that is ahead is outvoted', [[DAY], [0], [0]], 3, 'new-time 0'],
+  ['a clock that is behind is outvoted', [[-DAY], [0], [0]], 3, 'new-time 0'],
+  ['two of five clocks are outvoted', [[DAY], [DAY], [0], [0], [0]], 5, 'new-time 0'],
   [
-    'a jump of the majority counts',
+    'a jump of the majority is not confirmed',
     [
       [0, 0],
       [DAY, 0],
       [DAY, 0],
     ],
     3,
-    `majority ${DAY}`,
+    `new-time ${DAY}`,
   ],
   ['two of five responses are no majority', [[DAY], [DAY]], 5, undefined],
   ['an isolated broker decides nothing', [[DAY]], 3, undefined],
@@ -58,7 +57,7 @@ test.each<[string, readonly Broker[], string]>([
       [DAY, 0],
       [DAY, 0],
     ],
-    `one-machine ${DAY}`,
+    `new-time ${DAY}`,
   ],
   ['a broker that restarts during a jump keeps the old time', [[DAY], [DAY, 0], [DAY, 0]], 'fallback 0'],
   [
@@ -70,6 +69,6 @@ test.each<[string, readonly Broker[], string]>([
     ],
     `majority ${DAY}`,
   ],
-])('on one host, %s', (_name, brokers, expected) => {
-  expect(vote(brokers, 3, true)).toBe(expected)
+])('when all clocks jump, %s', (_name, brokers, expected) => {
+  expect(vote(brokers, 3)).toBe(expected)
 })

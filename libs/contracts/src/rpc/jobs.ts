@@ -71,6 +71,14 @@ const jobReport = json.object({
   worker: json.optional(json.string),
   startedAt: json.optional(json.number),
   finishedAt: json.optional(json.number),
+  /** The times to show, while the partition's append time is ahead of the cluster time. */
+  clusterTimes: json.optional(
+    json.object({
+      retryAt: json.optional(json.number),
+      startedAt: json.optional(json.number),
+      finishedAt: json.optional(json.number),
+    }),
+  ),
   /** Only in a list: the start of the message's value, and its size in bytes. */
   preview: json.optional(json.string),
   sizeBytes: json.optional(json.natural),

@@ -60,6 +60,8 @@ const vitals = json.object({
   /** The time that the broker uses. Absent until it has agreed on one with its peers. */
   clusterTime: json.optional(json.number),
   jumps: json.optional(acceptedJumps),
+  /** The size of the last accepted jump, while some machine's clock has not made it. */
+  contestedJumpMs: json.optional(json.number),
   /** Why the broker avoids leading. Later versions may add causes. */
   impairments: json.array(json.string),
   storage: json.optional(json.object({ disk: deviceVitals, database: deviceVitals })),

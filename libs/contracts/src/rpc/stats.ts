@@ -173,6 +173,12 @@ const brokerStats = object({
   /** Log entries by follower, summed over the partitions. */
   replicationLags: optional(array(pair(number, figure))),
   lateSchedules: optional(array(object({ topic: string, latenessMs: figure }))),
+  /** A jump of the majority's clocks that the cluster time has yet to follow. Negative for a jump back. */
+  heldJumpMs: optional(number),
+  /** The last jump that it has followed, while some machine's clock has not made it. */
+  contestedJumpMs: optional(number),
+  /** How far append times are ahead of the cluster time at most, and some of their topics. */
+  appendLead: optional(object({ sizeMs: figure, topics: array(string) })),
   /** Only access keys that are rate-limited, expired or revoked. */
   scheduleKeys: optional(
     array(

@@ -80,6 +80,17 @@ export class DedupKeys {
     return { kind: 'stored', baseOffset: ring.field(position, OFFSET), at: ring.field(position, AT) }
   }
 
+  /** Returns the earliest append time of a key after `ms`, or infinity. */
+  firstAppendedAfter(ms: number): number {
+    let [low, high] = [this.#expiredCount, this.size]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#ring.field(middle, APPENDED_AT) <= ms) low = middle + 1
+      else high = middle
+    }
+    return low < this.size ? this.#ring.field(low, APPENDED_AT) : Infinity
+  }
+
   /** Returns the newest message with a key, even if the key has expired. */
   locate(keyHash: string): Readonly<Record<'offset' | 'at' | 'appendedAt', number>> | undefined {
     const ring = this.#ring

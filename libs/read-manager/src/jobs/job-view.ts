@@ -33,15 +33,13 @@ export function storedJobView(
     resultError,
     error,
     lastError,
-    retryAt,
     expiresAt,
     worker,
     version,
-    startedAt,
-    finishedAt,
     preview,
     sizeBytes,
   } = report
+  const { retryAt, startedAt, finishedAt } = report.clusterTimes ?? report
   const position: JobId = { kind: 'stored', partition: partition.number, offset, timestamp: timestamp ?? 0 }
   return {
     job_id: formatJobId(timestamp === undefined ? (id ?? position) : position, topic),

@@ -119,7 +119,9 @@ export class DeadLetters {
       }
       // Without the lease, another read manager may have moved the job, and a retry may have completed it since.
       const confirm = async (isRepeated: boolean): Promise<void> => {
-        if (!isRepeated && clock.now() - (letter.part.deliveredAt.at(-1) ?? 0) < UNCONFIRMED_MS) return
+        // The age is negative if the partition's append time is ahead.
+        const ageMs = clock.now() - (letter.part.deliveredAt.at(-1) ?? 0)
+        if (!isRepeated && Math.abs(ageMs) < UNCONFIRMED_MS) return
         const rejected = await settle({ kind: 'extend', forMs: CONFIRMED_LEASE_MS })
         if (rejected.length > 0) throw new BrokerError('LEASE_EXPIRED', 'the lease for the move has ended')
       }

@@ -167,7 +167,7 @@ export class Examiner {
       ...differingReplicas(snapshot),
       ...differingStates(snapshot),
       ...laggingReplicas(snapshot),
-      ...clockProblems(clocks, state, this.#parts.clock.jump?.sizeMs),
+      ...clockProblems(snapshot, clocks, state, this.#parts.clock.jump?.sizeMs),
       ...lateSchedules(snapshot),
       ...scheduleKeyProblems(snapshot, state),
       ...missingListeners(snapshot, state),

@@ -2,9 +2,9 @@ import type { AcceptedJump, Clock, ClockJump } from '@sluice/foundation'
 
 /** A machine's clock is used while it is at most this far from the cluster time. */
 export const CLOCK_TOLERANCE_MS = 2000
-/** A jump that no other clock confirms or outvotes is in doubt for this long. */
+/** A jump that is neither outvoted nor confirmed by NTP is in doubt for this long. */
 export const JUMP_HOLD_MS = 60_000
-/** Brokers on several machines notice, confirm or outvote a jump within this time. */
+/** Brokers on several machines notice or outvote a jump within this time. */
 export const CLOCK_VOTE_MS = 2500
 const ACCEPTED_JUMPS_MAX = 16
 
@@ -25,6 +25,7 @@ export class ClusterClock implements Clock {
   /** The deviation of the machine's clock that is known to be wrong. */
   #dismissedMs = 0
   #reportedMs = 0
+  #contestedMs = 0
   /** The last time that was read while no clock suggested a jump. */
   #steadyAt = 0
   /** Newest first. */
@@ -113,13 +114,15 @@ export class ClusterClock implements Clock {
     return this.#machine.monotonic()
   }
 
-  expiryLagMs(lifetimeMs: number): number | undefined {
+  expiryLagMs(lifetimeMs: number, ignoresJumpBack = false): number | undefined {
     if (!this.isAgreed || (this.#isDisputed() && this.skewMs === 0)) return undefined
-    let lagMs = Math.max(-(this.jump?.sizeMs ?? 0), 0)
+    let lagMs = ignoresJumpBack ? 0 : Math.max(-(this.jump?.sizeMs ?? 0), 0)
     if (lifetimeMs === 0) return lagMs
     for (const { from, to, sizeMs } of this.#accepted) {
       const cutoff = this.now() - lagMs - lifetimeMs
-      if (cutoff > from && cutoff < to + sizeMs) lagMs += Math.min(sizeMs, cutoff - from)
+      if (cutoff >= to + sizeMs) continue
+      if (this.#contestedMs > 0 && Math.abs(sizeMs - this.#contestedMs) <= CLOCK_TOLERANCE_MS) lagMs += sizeMs
+      else if (cutoff > from) lagMs += Math.min(sizeMs, cutoff - from)
     }
     return lagMs
   }
@@ -128,16 +131,19 @@ export class ClusterClock implements Clock {
    * Decides what remains in doubt. Call it directly after `set`, and after a measurement without a result.
    * @param verdict.isDismissed whether the machine's clock counts as wrong, if it deviates
    * @param verdict.reportedMs a jump that another clock suggests, and that is in doubt
+   * @param verdict.contestedMs an accepted jump that some clock has not made, and that therefore ages nothing
    * @param verdict.awaitsNtp whether NTP may still show that the clock is behind
    */
   judge(verdict: {
     readonly isDismissed: boolean
     readonly reportedMs?: number
+    readonly contestedMs?: number
     readonly awaitsNtp?: boolean
   }): void {
     const wasOwn = this.jump?.isOwn === true
     this.#dismissedMs = verdict.isDismissed ? this.#deviationMs : 0
     this.#reportedMs = verdict.reportedMs ?? 0
+    this.#contestedMs = verdict.contestedMs ?? 0
     const { jump } = this
     if (jump === undefined)
       this.#unconfirmed = this.#unconfirmed.filter(

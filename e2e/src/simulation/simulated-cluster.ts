@@ -28,6 +28,8 @@ export interface SimulatedClusterOptions {
   /** Settings for every service. */
   readonly env?: Readonly<Record<string, string>>
   readonly kafka?: boolean
+  /** Each broker advertises a host of its own. The simulated network routes only by port. */
+  readonly separateHosts?: boolean
   /** The level at which the cluster is created. Default: the highest. */
   readonly featureLevel?: number
   /** As with `sluice start --address`, load balancer n lists only the managers with id n, and discovers the others. */
@@ -49,13 +51,16 @@ export class SimulatedCluster {
     this.#world = world
     this.#options = options
     const { brokers = 3, writeManagers = 1, readManagers = 2, loadBalancers = 1 } = options
+    const hostOf = (id: number): string => (options.separateHosts === true ? `127.0.0.${id}` : HOST)
     const bootstrap = {
       SLUICE_CLUSTER_ID: CLUSTER_ID,
       SLUICE_BOOTSTRAP_BROKERS: ids(brokers)
-        .map((id) => `${id}=${HOST}:${brokerPort(id)}`)
+        .map((id) => `${id}=${hostOf(id)}:${brokerPort(id)}`)
         .join(),
     }
-    this.brokers = ids(brokers).map((id) => this.#broker(id, { ...bootstrap, BROKER_ID: String(id) }))
+    this.brokers = ids(brokers).map((id) =>
+      this.#broker(id, { ...bootstrap, BROKER_ID: String(id), BROKER_ADVERTISED_HOST: hostOf(id) }),
+    )
     const addresses = this.brokers.map(({ port }) => `${HOST}:${port}`)
     const seeds = (id: number): Record<string, string> => {
       const first = options.followsOwnBroker === true ? id - 1 : 0

@@ -43,7 +43,8 @@ export class SupervisedCluster extends Cluster {
   static readonly start = async ({
     brokers = 3,
     env = {},
-  }: ClusterShape = {}): Promise<SupervisedCluster> => {
+    separateHosts = false,
+  }: ClusterShape & { readonly separateHosts?: boolean } = {}): Promise<SupervisedCluster> => {
     const simulated = await SimulatedCluster.start(currentWorld(), {
       brokers,
       writeManagers: Number(env['SLUICE_WRITE_MANAGER_COUNT'] ?? 1),
@@ -51,6 +52,7 @@ export class SupervisedCluster extends Cluster {
       loadBalancers: Number(env['SLUICE_LOAD_BALANCER_COUNT'] ?? 1),
       env: env as Record<string, string>,
       kafka: true,
+      separateHosts,
     })
     return new SupervisedCluster(simulated, Number(env['SLUICE_RESTART_DELAY_MS'] ?? 1000))
   }

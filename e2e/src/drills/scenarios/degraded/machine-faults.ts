@@ -33,6 +33,8 @@ export const MACHINE_FAULTS: Readonly<Record<string, MachineFault>> = {
   'clock-behind': { inject: jumpClock(-1) },
   'clock-behind-briefly': { inject: jumpClock(-1), lastsMs: BRIEF_MS },
   'clock-behind-at-boot': { inject: atBoot(jumpClock(-1)) },
+  'two-clocks-ahead': { inject: jumpClock(1, 2), lastsMs: BRIEF_MS },
+  'two-clocks-behind': { inject: jumpClock(-1, 2), lastsMs: BRIEF_MS },
   'cut-one-link': { inject: cutLinks(1) },
   'cut-both-links': { inject: cutLinks(2) },
   'disk-slow': { inject: slowDisk },
@@ -53,10 +55,13 @@ export function parseMachineFaults(text: string): readonly string[] {
   })
 }
 
-function jumpClock(sign: 1 | -1): Inject {
-  return ({ machine, random }) => {
-    machine.setClockOffset(sign * Math.round((2 + random.next() * CLOCK_DAYS_MAX) * DAY_MS))
-    return Promise.resolve(() => machine.setClockOffset(0))
+function jumpClock(sign: 1 | -1, machineCount = 1): Inject {
+  return ({ machine, peers, random }) => {
+    const setOffset = (ms: number): void => {
+      for (const one of [machine, ...peers].slice(0, machineCount)) one.setClockOffset(ms)
+    }
+    setOffset(sign * Math.round((2 + random.next() * CLOCK_DAYS_MAX) * DAY_MS))
+    return Promise.resolve(() => setOffset(0))
   }
 }
 

@@ -30,7 +30,7 @@ interface Stage {
   readonly say: (text: string) => void
 }
 
-/** One of three machines has one fault at a time. Clients must be served while it lasts, and when it ends. */
+/** One of three machines has one fault at a time, or two share a wrong time. Clients must be served while it lasts, and when it ends. */
 export const degraded: Scenario = async (world, context) => {
   const { random } = world
   const cluster = await startCluster(world, context, {
@@ -39,6 +39,7 @@ export const degraded: Scenario = async (world, context) => {
     readManagers: MACHINES,
     loadBalancers: MACHINES,
     discovery: true,
+    separateHosts: true,
     kafka: true,
     env: {
       SLUICE_CLUSTER_SECRET: CLUSTER_SECRET,

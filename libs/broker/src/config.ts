@@ -17,6 +17,7 @@ import {
   readCredentials,
   readTimeSettings,
   type TimeSettings,
+  readV8Tuning,
 } from '@sluice/service'
 import type { BrokerAddress } from './broker-address.js'
 import { type KafkaConfig, readKafkaConfig } from './kafka-config.js'
@@ -234,6 +235,7 @@ export function readBrokerConfig(env: NodeJS.ProcessEnv): BrokerConfig {
     reader.reject(`BROKER_ID ${config.brokerId} is not in SLUICE_BOOTSTRAP_BROKERS`)
   const isReplaced = reader.parse('BROKER_REPLACED_IDS', parseBrokerIds, []).includes(config.brokerId)
   checkLogLevel(reader)
+  readV8Tuning(reader)
   reader.finish()
   return isReplaced ? { ...config, clusterId: '', brokerId: 0, bootstrap: [] } : config
 }

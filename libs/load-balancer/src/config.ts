@@ -12,6 +12,7 @@ import {
   readCredentials,
   readTimeSettings,
   type TimeSettings,
+  readV8Tuning,
 } from '@sluice/service'
 import { type ManagerAddress, parseManagerAddress } from './managers/address.js'
 import type { ForwarderLimits } from './forwarding/forwarder.js'
@@ -134,6 +135,7 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
     access: readPublicAccess(reader),
   }
   checkLogLevel(reader)
+  readV8Tuning(reader)
   reader.finish()
   return config
 }

@@ -1,5 +1,5 @@
 import { type ManagerConfig, type ManagerKind, readManagerConfig } from '@sluice/broker-client'
-import { checkLogLevel, EnvReader } from '@sluice/service'
+import { checkLogLevel, EnvReader, readV8Tuning } from '@sluice/service'
 
 export const READ_MANAGER: ManagerKind = {
   component: 'read-manager',
@@ -44,6 +44,7 @@ export function readReadManagerConfig(env: NodeJS.ProcessEnv): ReadManagerConfig
       reader.choice('READ_MANAGER_EXPECT_FAULT_TOLERANCE', ['false', 'true'], 'false') === 'true',
   }
   checkLogLevel(reader)
+  readV8Tuning(reader)
   reader.finish()
   return config
 }

@@ -56,7 +56,7 @@ export async function runService(component: string, start: StartService): Promis
     logStartFailure(logger, err)
     end(1)
   }
-  tuneV8()
+  tuneV8({ env, logger })
   watchStalls(logger)
   void service?.failed?.then((err) => {
     logger.fatal({ err }, `cannot continue: ${err.message}`)

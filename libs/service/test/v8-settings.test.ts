@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { expect, test } from '@jest/globals'
-import { v8Flags } from '../src/v8-settings.js'
+import { expect, jest, test } from '@jest/globals'
+import { changeV8Flags, v8Flags } from '../src/v8-settings.js'
 
 const NODES = [...new Set([process.execPath, process.env['SLUICE_TEST_OTHER_NODE'] ?? process.execPath])]
 
@@ -17,4 +17,19 @@ test('an unknown Node version keeps its defaults', () => {
 test('a flag on the command line takes precedence', () => {
   expect(v8Flags('20.19.0', ['--max-semi-space-size=8'])).toEqual(['--interrupt-budget=8000'])
   expect(v8Flags('20.19.0', ['--interrupt_budget=1000'])).toEqual([])
+})
+
+test('a failure to set a flag is logged, and not thrown', () => {
+  const warn = jest.fn()
+  const err = new Error('not implemented')
+  changeV8Flags({ env: {}, logger: { warn } }, () => {
+    throw err
+  })
+  expect(warn).toHaveBeenCalledWith({ err }, expect.stringContaining('SLUICE_TUNE_V8'))
+})
+
+test('SLUICE_TUNE_V8=false sets no flag', () => {
+  const change = jest.fn()
+  changeV8Flags({ env: { SLUICE_TUNE_V8: 'false' }, logger: { warn: jest.fn() } }, change)
+  expect(change).not.toHaveBeenCalled()
 })

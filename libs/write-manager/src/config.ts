@@ -1,5 +1,5 @@
 import { type ManagerConfig, type ManagerKind, readManagerConfig } from '@sluice/broker-client'
-import { checkLogLevel, EnvReader } from '@sluice/service'
+import { checkLogLevel, EnvReader, readV8Tuning } from '@sluice/service'
 
 export const WRITE_MANAGER: ManagerKind = {
   component: 'write-manager',
@@ -62,6 +62,7 @@ export function readWriteManagerConfig(env: NodeJS.ProcessEnv): WriteManagerConf
     }),
   }
   checkLogLevel(reader)
+  readV8Tuning(reader)
   reader.finish()
   return config
 }

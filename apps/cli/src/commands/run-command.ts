@@ -47,7 +47,7 @@ export function addRunCommand(program: Command, { env, notice, guarded }: RunCon
         )
       await guarded(async () => {
         loadSettingsFiles(settings, env, notice)
-        process.exitCode = await runProgram(installedScripts()[key], name, env)
+        process.exitCode = await runProgram(installedScripts()[key], name, { env, notice })
       })
     })
 }
@@ -70,10 +70,14 @@ export function loadSettingsFiles(
  * Runs a service with inherited stdio. It needs a child process, because V8 flags can be set only at startup.
  * @returns the child's exit code
  */
-async function runProgram(script: string, kind: string, env: NodeJS.ProcessEnv): Promise<number> {
+async function runProgram(
+  script: string,
+  kind: string,
+  { env, notice }: Omit<RunContext, 'guarded'>,
+): Promise<number> {
   const child = fork(script, {
     env: { ...allocatorSettings(kind), ...env },
-    execArgv: [...nodeArguments(kind)],
+    execArgv: [...nodeArguments(kind, env, notice)],
     stdio: 'inherit',
   })
   // Stop the child by closing the IPC channel. A forwarded signal would arrive twice if a terminal or systemd signals

@@ -15,7 +15,7 @@ export const forkService: Launcher = ({ kind, script, args, env }, onLine) => {
   try {
     child = fork(script, [...args], {
       env: { ...allocatorSettings(kind), ...env },
-      execArgv: [...nodeArguments(kind)],
+      execArgv: [...nodeArguments(kind, env, (text) => onLine(text, true))],
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
     })

@@ -65,8 +65,8 @@ async function run(
   onStarted()
   // Node rejects the code cache of its own modules once a V8 flag has changed, so this follows the start.
   if (kind === 'broker') {
-    limitHeapGrowth()
-    tuneV8()
+    limitHeapGrowth({ env, logger })
+    tuneV8({ env, logger })
   }
   if (kind === 'broker') brokerLogger = logger
   // The load balancer starts last, so no service's start counts as a stall.

@@ -1,7 +1,9 @@
-import { setFlagsFromString } from 'node:v8'
+import { spawnSync } from 'node:child_process'
 import { runInNewContext } from 'node:vm'
+import { changeV8Flags, EnvReader, readV8Tuning, type V8Tuning } from '@sluice/service'
 
 const MIB = 1024 * 1024
+const PROBE_TIMEOUT_MS = 5000
 
 /**
  * Returns the environment variables that tune glibc's allocator for a service. Other C libraries ignore them. By default
@@ -25,12 +27,34 @@ export const HOSTED_DEFAULTS = { BROKER_LOG_CACHE_BYTES: String(4 * MIB) } as co
  * For a process that hosts a broker, and is already running. By default V8 lets the heap grow to four times its live
  * size, and job results fill that space, because they live just long enough to reach the old generation.
  */
-export function limitHeapGrowth(): void {
-  setFlagsFromString('--heap-growing-percent=40 --expose-gc')
-  const collectGarbage = runInNewContext('gc') as () => void
-  setFlagsFromString('--no-expose-gc')
-  // V8 sets the next threshold only at the end of a full collection.
-  collectGarbage()
+export function limitHeapGrowth(tuning: V8Tuning): void {
+  changeV8Flags(tuning, (set) => {
+    set('--heap-growing-percent=40 --expose-gc')
+    const collectGarbage = runInNewContext('gc') as () => void
+    set('--no-expose-gc')
+    // V8 sets the next threshold only at the end of a full collection.
+    collectGarbage()
+  })
+}
+
+/** Returns the V8 flags for a service's process. Node exits if it does not know a flag, so they are tried first. */
+export function nodeArguments(
+  kind: string,
+  env: NodeJS.ProcessEnv,
+  warn: (text: string) => void,
+): readonly string[] {
+  if (!readV8Tuning(new EnvReader(env))) return []
+  const flags = collectorFlags(kind)
+  const probe = spawnSync(process.execPath, [...flags, '--version'], {
+    env,
+    stdio: 'ignore',
+    timeout: PROBE_TIMEOUT_MS,
+  })
+  if (probe.status === 0) return flags
+  warn(
+    `Node does not start with ${flags.join(' ')}; continuing without V8's flags, as with SLUICE_TUNE_V8=false`,
+  )
+  return []
 }
 
 /**
@@ -40,7 +64,7 @@ export function limitHeapGrowth(): void {
  * the threshold. A broker's heap grows with the number of partitions, so a broker's threshold is a multiple of its heap
  * size, and a smaller young generation offsets the extra memory.
  */
-export function nodeArguments(kind: string): readonly string[] {
+function collectorFlags(kind: string): readonly string[] {
   return kind === 'broker'
     ? ['--heap-growing-percent=120', '--max-semi-space-size=8']
     : ['--initial-old-space-size=96']

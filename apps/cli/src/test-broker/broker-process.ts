@@ -18,7 +18,15 @@ const PROGRAM = fileURLToPath(new URL('../../dist/test-broker/main.js', import.m
  * The only environment variables that the test broker's process inherits. Others, such as `DATABASE_URL` and
  * `NODE_OPTIONS`, are meant for the application under test.
  */
-const INHERITED = ['PATH', 'HOME', 'TMPDIR', 'XDG_CACHE_HOME', 'LD_LIBRARY_PATH', 'SLUICE_CACHE_DIR']
+const INHERITED = [
+  'PATH',
+  'HOME',
+  'TMPDIR',
+  'XDG_CACHE_HOME',
+  'LD_LIBRARY_PATH',
+  'SLUICE_CACHE_DIR',
+  'SLUICE_TUNE_V8',
+]
 const LAST_LINES_MAX = 20
 
 /**

@@ -262,3 +262,19 @@ test.each([0, 7])(
     expect(await partitions.load(2)).toMatchObject(state)
   },
 )
+
+test("a partition's check names each table that differs from its proof, also with a cached plan", async () => {
+  const name = newName()
+  const { partitions } = (stores = await open(name))
+  await partitions.flush([delta(2, 1, { leases: [leaseAt(0)] }), delta(3, 1, { leases: [leaseAt(0)] })])
+  const run = (statement: string): Promise<unknown> =>
+    onServer(urlOf(database.url, name), (client) => client.query(statement))
+  for (const table of PROVEN_STATE_TABLES) {
+    await run(`INSERT INTO row_proofs VALUES (2, 5, 1, 0, 0, '${table}')`)
+    expect(await partitions.check(2).catch(damagedRelationOf)).toBe(table)
+    await run('DELETE FROM row_proofs WHERE bucket = 5')
+  }
+  await run('UPDATE consumer_leases SET first_offset = 4 WHERE group_id = 2')
+  expect(await partitions.check(2).catch(damagedRelationOf)).toBe('consumer_leases')
+  await partitions.check(3)
+})

@@ -20,7 +20,7 @@ import { isResident, readParts, RESIDENT_TABLES } from './stored-parts.js'
 import { isMalformed } from '../connection/damage-error.js'
 import { TREE_TABLE, treeRowCount } from '../proofs/proof-tree.js'
 import type { ProvenTable } from '../proofs/proven-tables.js'
-import { checkRows, checkTally, forgetProofs, reportIncomplete } from '../proofs/row-proofs.js'
+import { checkRows, checkScope, checkTally, forgetProofs, reportIncomplete } from '../proofs/row-proofs.js'
 import { Tally } from '../proofs/tally.js'
 
 export const LOADED_TABLES: readonly ProvenTable[] = ['partition_state', ...RESIDENT_TABLES]
@@ -110,7 +110,7 @@ export class PartitionStore {
           error instanceof TypeError ||
           error instanceof RangeError ||
           error instanceof InvariantError
-        if (isDecoding) await this.#check(groupIds, LOADED_TABLES)
+        if (isDecoding) await this.#checkLoaded(groupIds)
         throw error
       })
   }
@@ -119,12 +119,13 @@ export class PartitionStore {
   async check(groupId: number): Promise<void> {
     const isLarge = (await treeRowCount(this.#db, groupId)) > CHECKED_CHUNKS_MAX
     const tables = PROVEN_STATE_TABLES.filter((table) => !isLarge || table !== TREE_TABLE)
-    await this.#check([groupId], tables)
+    await checkProofsKept(this.#db, [groupId])
+    await checkScope(this.#db, tables, groupId)
   }
 
-  async #check(groupIds: readonly number[], tables: readonly ProvenTable[]): Promise<void> {
+  async #checkLoaded(groupIds: readonly number[]): Promise<void> {
     await checkProofsKept(this.#db, groupIds)
-    for (const table of tables) await checkRows(this.#db, table, { scopes: groupIds })
+    for (const table of LOADED_TABLES) await checkRows(this.#db, table, { scopes: groupIds })
   }
 
   async dedupEntries(groupId: number): Promise<readonly StoredDedupEntries[]> {

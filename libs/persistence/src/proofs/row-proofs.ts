@@ -1,6 +1,7 @@
 import { InvariantError } from '@sluice/foundation'
 import { type RawBuilder, sql } from 'kysely'
 import type { Database } from '../connection/database.js'
+import { prepared } from '../connection/prepared-statements.js'
 import { IDLE_TRANSACTION_MS } from '../connection/session-settings.js'
 import { SUBTOTALS, subtotalsOf, TREE_TABLE } from './proof-tree.js'
 import { childrenOf, PROVEN, type ProvenTable } from './proven-tables.js'
@@ -9,6 +10,7 @@ import { incompleteMessage, type Proof, type ProofSelection, scopesIn, type Tall
 const COLUMNS = sql`row_proofs (table_name, scope, bucket, row_count, digest, children_digest)`
 /** No row is in this bucket, so its proof never holds. */
 const UNPROVABLE_BUCKET = sql.lit(-1)
+const IS_UNBALANCED = sql`sum(row_count) <> 0 OR to_digest(sum(digest)) <> 0`
 
 interface RowSelection extends Omit<ProofSelection, 'tables'> {
   /** Selects the same rows, whose alias is `r`, in a way that can use an index. */
@@ -38,6 +40,33 @@ export async function checkRows(db: Database, table: ProvenTable, selection: Row
   if (scopes.length > 0) await reportIncomplete(db, table, scopes)
 }
 
+/**
+ * Like `checkRows` for one scope of several tables. Planning a table's check costs far more than running it on a few
+ * rows, so they share one prepared statement.
+ * @param tables one of a few constant lists
+ * @throws damage
+ */
+export async function checkScope(db: Database, tables: readonly ProvenTable[], scope: number): Promise<void> {
+  // With `=`, PostgreSQL would not group by the scope, and could miss a row whose scope differs from its index entry.
+  const isInScope = sql`row_scope(r) = ANY(ARRAY[${scope}::integer])`
+  const sums = tables.map(
+    (table) => sql`
+      SELECT ${sql.lit(table)}, scope, bucket, -count, -hash
+      FROM (${sumsOf(table, { where: isInScope })}) AS found`,
+  )
+  const { rows } = await prepared<{ table_name: string; scope: number }>`
+    SELECT DISTINCT table_name, scope FROM (
+      SELECT table_name, scope, bucket, row_count, digest FROM row_proofs
+      WHERE scope = ${scope} AND table_name = ANY(${tables}::text[])
+      UNION ALL ${sql.join(sums, sql` UNION ALL `)}
+    ) AS term
+    GROUP BY table_name, scope, bucket HAVING ${IS_UNBALANCED} ORDER BY scope`.execute(db)
+  for (const table of tables) {
+    const scopes = rows.filter((row) => row.table_name === table).map((row) => row.scope)
+    if (scopes.length > 0) await reportIncomplete(db, table, scopes)
+  }
+}
+
 export async function incompleteScopes(
   db: Database,
   table: ProvenTable,
@@ -48,9 +77,7 @@ export async function incompleteScopes(
       SELECT scope, bucket, row_count, digest FROM row_proofs WHERE ${isSelected({ ...selection, tables: [table] })}
       UNION ALL SELECT scope, bucket, -count, -hash FROM (${sumsOf(table, selection)}) AS found
     ) AS term
-    GROUP BY scope, bucket HAVING sum(row_count) <> 0 OR to_digest(sum(digest)) <> 0 ORDER BY scope`.execute(
-    db,
-  )
+    GROUP BY scope, bucket HAVING ${IS_UNBALANCED} ORDER BY scope`.execute(db)
   return rows.map(({ scope }) => scope)
 }
 

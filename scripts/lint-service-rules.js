@@ -38,7 +38,14 @@ const RESTRICTIONS = [
     imports: [{ regex: '^(node:)?fs(/|$)' }],
     allowedIn: {
       access: ['access-settings', 'key-sources'],
-      broker: ['config', 'health/disk-space', 'joining/node-identity', 'metrics/describe-storage', 'storage'],
+      broker: [
+        'config',
+        'health/disk-space',
+        'health/flushed-file',
+        'joining/node-identity',
+        'metrics/describe-storage',
+        'storage',
+      ],
       foundation: ['durable-file', 'plug-and-play', 'process-table'],
       'load-balancer': ['pages'],
       persistence: ['migrations'],

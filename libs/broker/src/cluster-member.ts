@@ -1,5 +1,6 @@
 import { noteClock } from '@sluice/broker-client'
 import type { BrokerStatus, FlushStall } from '@sluice/contracts'
+import { METADATA_GROUP } from '@sluice/domain'
 import { Closers, expiryAgeMs } from '@sluice/foundation'
 import type { RaftHost } from '@sluice/raft'
 import { ProcessReports, type Metrics, type SkewChange } from '@sluice/service'
@@ -15,6 +16,8 @@ import { openDelivery } from './delivery/open-delivery.js'
 import { ElectionWatch } from './elections/election-watch.js'
 import { describeStall, longestStall } from './flush-progress.js'
 import { ForcedRecovery } from './forced-recovery/forced-recovery.js'
+import { DatabaseRollbacks } from './health/database-rollbacks.js'
+import { saveFlushed } from './health/flushed-file.js'
 import { type Health, openHealth } from './health/open-health.js'
 import { fencedError } from './joining/admission-check.js'
 import { joiningTasks } from './joining/joining-tasks.js'
@@ -74,7 +77,12 @@ export class ClusterMember {
   readonly #closers = new Closers()
 
   /** @param dropped for each Raft group, the id of the replica move in which this broker dropped its replica */
-  private constructor(parts: MemberParts, loaded: LoadedMetadata, dropped: Map<number, number>) {
+  private constructor(
+    parts: MemberParts,
+    loaded: LoadedMetadata,
+    dropped: Map<number, number>,
+    rollbacks: DatabaseRollbacks,
+  ) {
     this.#parts = parts
     const peers = openPeers(parts)
     const partitions = openPartitions({
@@ -97,6 +105,7 @@ export class ClusterMember {
     const isLagging = (): boolean => this.health.storage.isLagging
     const metadata = openMetadata({ ...parts, loaded, peers, status, isLagging })
     const { source, firstRefresh } = metadata
+    metadata.flusher.onBehind((indexes) => rollbacks.compare(METADATA_GROUP, indexes))
     source.onChange((changes = []) => bindNewGroups(changes, source.state, partitions.replicas))
     const clusterLevel = (): number => source.state.settings.featureLevel
     const copying = openCopying({ ...parts, peers, partitions, clusterLevel, metadata })
@@ -126,6 +135,7 @@ export class ClusterMember {
       failedOffsets: (partition) => failedOffsets(letters, partition),
       removeReceived,
       dropped,
+      rollbacks,
     })
     const { replicas, removal, reopen } = placement
     this.upkeep = openUpkeep({
@@ -280,6 +290,7 @@ export class ClusterMember {
         evictedResults: () => this.upkeep.outcomeRetention.evictions,
         shrinkBlocks: () => placement.closer.blocks,
         databaseFailure: () => this.upkeep.databaseWatch.failure,
+        databaseRollback: () => rollbacks.stats,
         databaseServer: () => this.upkeep.databaseWatch.server,
         processes: new ProcessReports(
           `broker ${parts.brokerId}`,
@@ -317,9 +328,10 @@ export class ClusterMember {
   }
 
   static async start(parts: MemberParts): Promise<ClusterMember> {
+    const rollbacks = await DatabaseRollbacks.open(parts)
     const loaded = await loadMetadata(parts)
     const dropped = await parts.stores.partitions.dropped()
-    const member = new ClusterMember(parts, loaded, dropped)
+    const member = new ClusterMember(parts, loaded, dropped, rollbacks)
     const { server } = member.#kafka
     try {
       await server.open()
@@ -479,6 +491,12 @@ export class ClusterMember {
   #closeInOrder({ exchange, arrivals }: OpenedRaftHost): void {
     const { replicas, removal } = this.placement
     const closers = this.#closers
+    closers.add('flushed indexes', () =>
+      saveFlushed(this.#parts, [
+        [METADATA_GROUP, this.#metadata.flusher.writtenIndex],
+        ...Array.from(replicas.all(), ({ info, flushedIndex }) => [info.groupId, flushedIndex] as const),
+      ]),
+    )
     closers.add('connections to brokers', () => this.peers.close())
     closers.add('snapshot transfers', () => exchange.close())
     closers.add('flusher', () => this.partitions.flusher.stop())

@@ -144,6 +144,7 @@ test.each<[string, Partial<BrokerStats>, string]>([
     'warning process_stalling',
   ],
   ['a slow disk under its database', { slowDisk: SLOW, slowDatabase: SLOW }, 'warning disk_slow'],
+  ['a rolled-back database', { databaseRollback: { ageMs: 5000 } }, 'warning database_rolled_back'],
   ['a rolled-back log', { lostLog: 'the data was rolled back' }, 'warning broker_recovering'],
   ['a hung disk', { diskStalledMs: 6000 }, 'error disk_slow'],
   ['a slow database', { slowDatabase: SLOW }, 'warning database_slow'],

@@ -52,3 +52,40 @@ test('a leader serves no aborted message that the rollback of its database has b
   expect(await clients.committed(partition)).toEqual(['commit'])
   clients.close()
 })
+
+async function reportedBrokers(): Promise<readonly unknown[]> {
+  await delay(6000)
+  const problems = (await cluster.api.must('GET', '/overview'))['problems'] as Record<string, unknown>[]
+  return problems.filter(({ kind }) => kind === 'database_rolled_back').map((one) => one['broker_id'])
+}
+
+test.each([
+  ['messages', 'runs'],
+  ['metadata', 'runs'],
+  ['metadata', 'is stopped'],
+  ['messages', 'has crashed'],
+])('health reports a database that loses its latest %s while its broker %s', async (lost, state) => {
+  await cluster.destroy()
+  cluster = await SupervisedCluster.start()
+  const broker = cluster.simulated.brokers[1]!
+  const restart = async (meanwhile?: () => void): Promise<void> => {
+    if (state === 'runs') return meanwhile?.()
+    if (state === 'is stopped') await broker.stop()
+    else broker.kill()
+    meanwhile?.()
+    broker.start()
+    await cluster.simulated.untilReady()
+  }
+  const sluice = new Sluice(cluster.simulated.url)
+  await sluice.publish('orders', 'old')
+  await restart()
+  expect(await reportedBrokers()).toEqual([])
+  await delay(6000)
+  const backup = broker.database.snapshot()
+  await (lost === 'messages' ? sluice.publish('orders', 'new') : cluster.api.registerProducer('orders'))
+  await sluice.close()
+  await delay(4000)
+
+  await restart(() => broker.database.restore(backup))
+  expect(await reportedBrokers()).toEqual([broker.id])
+})

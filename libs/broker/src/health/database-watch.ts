@@ -84,7 +84,8 @@ export class DatabaseWatch {
       this.#server = { id: serverId, isNew: serverId !== (this.#server?.id ?? serverId) }
       this.#appliedChecksum = appliedChecksum
       this.#noteUnsafe(settingsOff.filter((name) => !mayBeOff.includes(name)))
-      if (metadataIndex < writtenIndex) metadata.rewrite()
+      if (metadataIndex < writtenIndex)
+        metadata.rewrite({ storedIndex: metadataIndex, flushedIndex: writtenIndex })
       if (!this.#hasSameChecksum(appliedChecksum)) await this.#reconcile()
       this.#failure = undefined
     } catch (err) {

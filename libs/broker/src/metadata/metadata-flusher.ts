@@ -12,6 +12,11 @@ export interface MetadataDeltaStore {
   flush(delta: MetadataDelta): Promise<boolean>
 }
 
+interface Shortfall {
+  readonly storedIndex: number
+  readonly flushedIndex: number
+}
+
 const GATHER_MS = 100
 /** Active clients change their last-seen times every second, so up to this many such rows wait longer. */
 const LAST_SEEN = { gatherMs: 5000, rowsMax: 1000 }
@@ -51,6 +56,7 @@ export class MetadataFlusher {
   #isSnapshotRequested = false
   /** An older version may have written the tables last, without the erased offsets. */
   #mayLackErased = true
+  #onBehind: (shortfall: Shortfall) => void = () => undefined
 
   constructor(parts: {
     readonly replica: MetadataReplica
@@ -80,8 +86,9 @@ export class MetadataFlusher {
     return this.#snapshotIndex
   }
 
+  /** The index that the tables must have reached, which is 0 while a rewrite is pending. */
   get writtenIndex(): number {
-    return this.#writtenIndex
+    return this.#lost ? 0 : this.#writtenIndex
   }
 
   /** Undefined while flushes succeed. */
@@ -89,8 +96,14 @@ export class MetadataFlusher {
     return this.#progress?.stall
   }
 
+  /** Sets the listener for tables that are older than their last flush. */
+  onBehind(listener: (shortfall: Shortfall) => void): void {
+    this.#onBehind = listener
+  }
+
   /** Rewrites all metadata. Call it when the database has lost data that it had confirmed. */
-  rewrite(): void {
+  rewrite(shortfall?: Shortfall): void {
+    if (shortfall !== undefined) this.#onBehind(shortfall)
     this.#logger.error('the database has lost metadata; rewriting all of it')
     this.#lost = true
     this.#wake()
@@ -196,7 +209,10 @@ export class MetadataFlusher {
         return true
       } catch (err) {
         if (err instanceof MetadataLostError) {
-          this.rewrite()
+          const { storedIndex } = err
+          this.rewrite(
+            storedIndex === undefined ? undefined : { storedIndex, flushedIndex: delta.previousIndex ?? 0 },
+          )
           return false
         }
         this.#progress?.failed(err)

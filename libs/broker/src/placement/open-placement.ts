@@ -10,7 +10,7 @@ import type { PartitionReplica } from '../replica/partition-replica.js'
 import { PartitionCloser } from './partition-closer.js'
 import { ReplicaMover } from './replica-mover.js'
 import { ReplicaRemoval } from './replica-removal.js'
-import { ReplicaSet } from './replica-set.js'
+import { ReplicaSet, type ReplicaSetParts } from './replica-set.js'
 
 interface Needs extends Pick<
   MemberParts,
@@ -24,6 +24,7 @@ interface Needs extends Pick<
     refresh(): Promise<void>
     propose(command: MetadataCommand): Promise<MetadataResult>
   }
+  readonly rollbacks: NonNullable<ReplicaSetParts['rollbacks']>
   readonly isMetadataReplayed: () => boolean
   readonly failedOffsets: (partition: PartitionInfo) => Promise<readonly number[]>
   readonly removeReceived: (groupId: number) => Promise<void>
@@ -146,6 +147,7 @@ function openReplicaSet(needs: Needs, removal: ReplicaRemoval): ReplicaSet {
     removeReceived: needs.removeReceived,
     logDurable: () => new Promise((resolve) => wal.append([], resolve)),
     dropped: needs.dropped,
+    rollbacks: needs.rollbacks,
     mayOpen: (groupId) => wal.group(groupId as RaftGroupId) !== undefined || needs.isMetadataReplayed(),
     logger,
   })

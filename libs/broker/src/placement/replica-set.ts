@@ -27,6 +27,11 @@ export interface ReplicaSetParts {
   readonly snapshots: ReplicaSnapshots
   readonly recovery: Pick<DatabaseRecovery, 'fitsLog' | 'start' | 'cancel'>
   readonly logRecovery: Pick<LogRecovery, 'concerns'>
+  /** See `DatabaseRollbacks`. */
+  readonly rollbacks?: {
+    closed(groupId: number, flushedIndex: number): void
+    loaded(groupId: number, storedIndex: number | undefined): void
+  }
   readonly removal: Pick<ReplicaRemoval, 'has' | 'add'>
   readonly removeReceived: (groupId: number) => Promise<void>
   /** Resolves once all earlier writes to the write-ahead log are on disk. */
@@ -136,6 +141,8 @@ export class ReplicaSet {
     this.#replicas.delete(groupId)
     this.#parts.host.closeGroup(groupId as number as RaftGroupId)
     replica.close()
+    // The caller of `whileClosed` may store an older state.
+    if (!this.#held.has(groupId)) this.#parts.rollbacks?.closed(groupId, replica.flushedIndex)
     await this.#parts.owner.exclusively(replica, () => Promise.resolve())
     this.#placeAgain(groupId)
   }
@@ -229,6 +236,10 @@ export class ReplicaSet {
       (isRecovering ? (snapshot?.logConfiguration ?? firstConfiguration(info.bootstrapMembers)) : undefined)
     // The assignment may have changed during the database query.
     if (this.#closed.signal.aborted || this.#toOpen.get(info.groupId) !== info) return
+    this.#parts.rollbacks?.loaded(
+      info.groupId,
+      snapshot?.isRestoring === true ? undefined : (snapshot?.appliedIndex ?? 0),
+    )
     if (!recovery.fitsLog(info.groupId, snapshot)) {
       this.#toOpen.delete(info.groupId)
       recovery.start(info, snapshot, () => this.#placeAgain(info.groupId))

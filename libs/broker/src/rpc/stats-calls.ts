@@ -32,6 +32,7 @@ interface StatsParts {
   readonly kafkaGroups: () => Promise<Pick<BrokerStats, 'kafkaGroups' | 'groupLogs'>>
   readonly flushStall: () => FlushStall | undefined
   readonly databaseFailure: () => string | undefined
+  readonly databaseRollback: () => BrokerStats['databaseRollback']
   readonly lostLog: () => string | undefined
   readonly databaseServer: () => string | null
   readonly processes: ProcessReports
@@ -90,6 +91,7 @@ export class StatsCalls {
     const limits = await this.#parts.limits()
     const flushStall = this.#parts.flushStall()
     const databaseFailure = this.#parts.databaseFailure()
+    const databaseRollback = this.#parts.databaseRollback()
     const lostLog = this.#parts.lostLog()
     const deletionHolds = this.#parts.deletionHolds()
     const rejection = this.#rejection()
@@ -115,6 +117,7 @@ export class StatsCalls {
       databaseServer: this.#parts.databaseServer(),
       certificates: this.processes.current,
       ...(databaseFailure !== undefined && { databaseFailure }),
+      ...(databaseRollback && { databaseRollback }),
       ...(lostLog !== undefined && { lostLog }),
       ...(rejection !== undefined && { rejection }),
       ...(metadataGroup && { metadataGroup }),

@@ -142,6 +142,8 @@ const brokerStats = object({
   /** Why one of the partitions rejects messages. */
   rejection: optional(string),
   databaseFailure: optional(string),
+  /** Present if this process has found its database older than what that had committed. Absent up to version 0.7.0. */
+  databaseRollback: optional(object({ ageMs: figure })),
   /** Equal for brokers that share a PostgreSQL server, and `null` while unknown. Absent before version 0.6.0. */
   databaseServer: optional(nullable(string)),
   /** From this broker, and from the managers and load balancers. Absent before version 0.6.0. */

@@ -34,6 +34,13 @@ export interface MetadataDelta {
 /** Thrown when the database lacks metadata that it had confirmed, because it was emptied, restored from a backup or damaged. */
 export class MetadataLostError extends Error {
   override readonly name = 'MetadataLostError'
+  /** Set if the tables are readable, but outdated. */
+  readonly storedIndex: number | undefined
+
+  constructor(message: string, options: ErrorOptions & { readonly storedIndex?: number } = {}) {
+    super(message, options)
+    this.storedIndex = options.storedIndex
+  }
 }
 
 /** Number of audit events kept in the database. The oldest are deleted. */
@@ -147,6 +154,7 @@ export function checkReached(stored: number, previousIndex: number): void {
   if (stored < previousIndex)
     throw new MetadataLostError(
       `the database has the metadata up to index ${stored}, but index ${previousIndex} was already flushed`,
+      { storedIndex: stored },
     )
 }
 

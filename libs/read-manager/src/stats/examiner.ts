@@ -33,6 +33,7 @@ import { replacementProblem } from './problems/replacement-problems.js'
 import { differingReplicas, differingStates, laggingReplicas } from './problems/replication-problems.js'
 import { damagedStorage, evictedResults } from './problems/storage-problems.js'
 import { scheduleKeyProblems } from './problems/schedule-key-problems.js'
+import { rolledBackDatabases } from './problems/database-rollback.js'
 import { recoveringBrokers } from './problems/log-recovery.js'
 import { slowStorage } from './problems/slow-storage.js'
 import { clockProblems, lateSchedules } from './problems/time-problems.js'
@@ -159,6 +160,7 @@ export class Examiner {
     const problems = [
       ...withBrokenLinks(snapshot, brokerProblems(snapshot, state.settings.featureLevel)),
       ...slowStorage(snapshot),
+      ...rolledBackDatabases(snapshot),
       ...recoveringBrokers(snapshot),
       ...replicaProblems(snapshot, state),
       ...(this.#parts.expectsFaultTolerance ? faultToleranceProblems(faultTolerance) : []),

@@ -20,6 +20,7 @@ export const PROBLEM_KINDS = [
   'process_stalling',
   'limit_usage',
   'broker_recovering',
+  'database_rolled_back',
   'under_replicated',
   'missing_replicas',
   'not_fault_tolerant',

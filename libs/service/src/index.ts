@@ -20,7 +20,13 @@ export { startStopDeadline } from './stop-deadline.js'
 export { logStartFailure, type Service, type ServiceContext, type StartService } from './service.js'
 export { checkJsonStructure } from './json-structure.js'
 export { type Authorize, createRelayServer, relayedRequests, type RelayedRoute } from './relayed-requests.js'
-export { abandonmentOf, ADMISSION_LIMITS, cleanUpInTurn, openAdmission } from './open-admission.js'
+export {
+  abandonmentOf,
+  DroppedRequest,
+  ADMISSION_LIMITS,
+  cleanUpInTurn,
+  openAdmission,
+} from './open-admission.js'
 export { limitOperations, serve } from './serve-operation.js'
 export { detectTls } from './detect-tls.js'
 export { secureService } from './serve-tls.js'

@@ -5,7 +5,9 @@ import { readSettings, type SettingsFlags } from '../settings/settings.js'
 import { databaseOpener } from '../supervisor/database-opener.js'
 import { findDatabase, runSql } from './sql-command.js'
 import { runPostgresUpgrade } from './upgrade-postgres-command.js'
-import { verify } from './verify-command.js'
+import { verify } from './verify/verify-command.js'
+import { showProgress } from './verify/verify-progress.js'
+import { interruption } from './remote/message-context.js'
 import { countUpTo } from './remote/quantity.js'
 
 const parseCount = countUpTo(1_000_000)
@@ -69,7 +71,7 @@ export function addStorageCommands(
     .command('verify')
     .description(
       'check the messages and the state of every partition and the metadata, and repair the replicas that are damaged or differ from the majority; ' +
-        'exits with 1 if replicas differed or were damaged, or with 2 if some could not be compared',
+        'exits with 1 if replicas differed or were damaged, or with 2 if some could not be compared or the command was interrupted',
     )
     .option('--topic <name>', 'verify only the partitions of this topic')
     .option(
@@ -104,6 +106,8 @@ export function addStorageCommands(
             skipsLost: flags.skipLost === true,
             keptBroker: flags.keepBroker,
             fetchBroker,
+            signal: interruption({ process }),
+            showProgress: (all) => showProgress({ process, notes, clock }, all),
           })
           for (const line of lines) terminal.plain(line)
           process.exitCode = exitCode

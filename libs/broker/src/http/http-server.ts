@@ -23,6 +23,7 @@ import { addPeerRoutes } from './peer-routes.js'
 import { addRemovalRoute } from './removal-route.js'
 import { addStateRoutes } from './state-routes.js'
 import { statusOf } from './status.js'
+import { VerifyBudget } from './verify-budget.js'
 
 const BODY_BYTES_MAX = 64 * 1024
 
@@ -60,8 +61,9 @@ export async function listen(needs: Needs): Promise<number> {
   })
   requireProof(app, credentials, (request) => metricsReaders.admits(request))
   countRequests(app, metrics)
-  app.get('/status', () => statusOf(membership, storage))
-  app.post('/verify', ({ body }) => verify(membership, body))
+  const budget = new VerifyBudget(config.databasePoolMax)
+  app.get('/status', () => ({ ...statusOf(membership, storage), verify_concurrency: budget.concurrency }))
+  app.post('/verify', ({ body }, { raw }) => budget.run(raw, () => verify(membership, body)))
   app.post('/verify/skip-state', ({ body }) => skipLostState(membership.member, body))
   app.get('/recovery', async () => ({ status: 'success', ...(await recoveryOf(membership).view()) }))
   app.get('/recovery/transactions', async () => ({
@@ -73,7 +75,7 @@ export async function listen(needs: Needs): Promise<number> {
     status: 'success',
     ...(await recoveryOf(membership).record(body)),
   }))
-  addStateRoutes(app, membership)
+  addStateRoutes(app, membership, budget)
   addPeerRoutes(app, config, membership)
   addRemovalRoute(app, membership)
   rpc.attach(app.server)

@@ -2,10 +2,25 @@ import { BrokerError, METADATA_GROUP, type ScheduledKey } from '@sluice/domain'
 import type { createHttpService } from '@sluice/service'
 import type { Membership } from '../membership.js'
 import type { StateCheck } from '../verification/state-check.js'
+import type { VerifyBudget } from './verify-budget.js'
 
 /** Adds the routes with which `sluice verify` checks the state of a partition, or of the metadata, at its leader. */
-export function addStateRoutes(app: ReturnType<typeof createHttpService>, membership: Membership): void {
-  app.post('/verify/stored', async ({ body }) => {
+export function addStateRoutes(
+  app: ReturnType<typeof createHttpService>,
+  membership: Membership,
+  budget: VerifyBudget,
+): void {
+  const post = (path: string, check: (body: unknown) => Promise<object>): void =>
+    void app.post(path, ({ body }, { raw }) => budget.run(raw, () => check(body)))
+  app.get<{ Params: { groupId: string } }>('/verify/removed/:groupId', ({ params: { groupId } }) => {
+    if (!/^\d{1,10}$/.test(groupId))
+      throw new BrokerError('INVALID_REQUEST', 'the path must end with the id of a Raft group')
+    return {
+      status: 'success',
+      is_removed: membership.member?.metadataSource.state.wasRemoved(Number(groupId)) === true,
+    }
+  })
+  post('/verify/stored', async (body) => {
     const { state, groupId } = ledGroup(membership, body)
     const { slice } = body as Record<string, unknown>
     if (slice !== undefined && !isSlice(slice))
@@ -15,7 +30,7 @@ export function addStateRoutes(app: ReturnType<typeof createHttpService>, member
     const { nextSlice: next, ...found } = await state.inspect(groupId, slice)
     return { status: 'success', ...found, next }
   })
-  app.post('/verify/state', async ({ body }) => {
+  post('/verify/state', async (body) => {
     const { state, groupId } = ledGroup(membership, body)
     const { schedules_from: schedulesFrom } = body as Record<string, unknown>
     if (schedulesFrom !== undefined && !isScheduledKey(schedulesFrom))

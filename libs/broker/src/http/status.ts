@@ -1,3 +1,4 @@
+import { METADATA_GROUP } from '@sluice/domain'
 import { Role } from '@sluice/raft'
 import type { ClusterMember } from '../cluster-member.js'
 import type { Membership } from '../membership.js'
@@ -19,6 +20,7 @@ export function statusOf({ member, info }: Membership, { log, disk }: Storage): 
     recovering: member?.copying.recovery.recoveries ?? [],
     lost_state:
       member?.copying.losses.partitions.map(({ name, topic }) => ({ partition: name, topic })) ?? [],
+    ...(member && unrepaired(member)),
     log: log.wal.stats(),
     lostLog: lostLog(member, log.lost) ?? null,
   }
@@ -28,6 +30,7 @@ function replicaStatus(replica: PartitionReplica): Record<string, unknown> {
   const { state, commit, log } = replica.group
   return {
     name: replica.info.name,
+    group_id: replica.info.groupId,
     role: state.role === Role.LEADER ? 'leader' : 'follower',
     leader: state.leader,
     term: state.term,
@@ -37,6 +40,27 @@ function replicaStatus(replica: PartitionReplica): Record<string, unknown> {
     commit,
     compacted: log.compactedIndex,
     applied: replica.appliedIndex,
+  }
+}
+
+/** The findings that health reports as open, except those of deleted partitions. */
+function unrepaired({ copying, verification, metadataSource }: ClusterMember): Record<string, unknown> {
+  const nameOf = (groupId: number): string | undefined =>
+    groupId === (METADATA_GROUP as number) ? 'metadata' : metadataSource.state.partitionByGroup(groupId)?.name
+  const damage = copying.repair.findings.stats.flatMap(({ state, groupId, table, from = 0, to = 0 }) => {
+    const partition = groupId === undefined ? undefined : nameOf(groupId)
+    const isDeleted = groupId !== undefined && partition === undefined
+    if (state === 'repaired' || state === 'skipped' || isDeleted) return []
+    const subject = table === undefined ? `offsets ${from} to ${to - 1}` : `rows of ${table}`
+    return { partition, reason: `${subject} are ${state === 'lost' ? 'lost' : 'not repaired yet'}` }
+  })
+  const differences = [
+    ...verification.findings.rangeStats.filter(({ isRepaired }) => !isRepaired),
+    ...verification.findings.stateStats.filter(({ state }) => state !== 'repaired'),
+  ]
+  return {
+    damage,
+    different_partitions: [...new Set(differences.flatMap(({ groupId }) => nameOf(groupId) ?? []))],
   }
 }
 

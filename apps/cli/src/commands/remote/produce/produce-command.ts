@@ -14,7 +14,7 @@ import { Pace } from './pace.js'
 import { fileInput, type InputReader, type ProduceInput, streamInput, textInput } from './produce-input.js'
 import { nothingPublished, ProduceReport } from './produce-report.js'
 import { checkLines, ProduceRun, type ProduceRunParts } from './produce-run.js'
-import { ProgressLine } from './progress-line.js'
+import { ProgressLine } from '../../../terminal/progress-line.js'
 import { type ResumeFlags, startPoint, stateFileOf } from './resume.js'
 
 interface ProduceFlags extends RemoteFlags, ResumeFlags, InputFlags {

@@ -111,9 +111,13 @@ async function moveClocks(play: Play): Promise<readonly Violation[]> {
   await delay(1.2 * TICKET_ROUND_MS)
   const count = ticketCount(pair)
   const offsetMs = (2 + random.below(10)) * DAY_MS
-  for (const broker of pair) broker.clockOffsetMs = offsetMs
-  for (let ms = 0; ms < 2 * TICKET_ROUND_MS && ticketCount(pair) === count; ms += 1000) await delay(1000)
-  for (const broker of pair) broker.clockOffsetMs = 0
+  // A clock that has stayed prevents the expiry, so it follows the others after one round.
+  for (const moved of [pair, [intact]])
+    for (let ms = 0; ms < TICKET_ROUND_MS && ticketCount(pair) === count; ms += 1000) {
+      for (const broker of moved) broker.clockOffsetMs = offsetMs
+      await delay(1000)
+    }
+  for (const broker of [...pair, intact]) broker.clockOffsetMs = 0
   note(
     `two clocks moved, and ${ticketCount([intact]) > ticketCount(pair) ? 'some' : 'no'} tickets remained on one replica`,
   )

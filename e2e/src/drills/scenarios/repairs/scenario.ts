@@ -1,5 +1,5 @@
 import { Sluice } from '@sluice/client'
-import { delay, type Random, SeededRandom } from '@sluice/foundation'
+import { delay, invariant, type Random, SeededRandom } from '@sluice/foundation'
 import type { SimulatedBroker } from '../../../simulation/simulated-broker.js'
 import type { Violation } from '../../../workload/history.js'
 import { pick } from '../../pick.js'
@@ -118,9 +118,8 @@ async function moveClocks(play: Play): Promise<readonly Violation[]> {
       await delay(1000)
     }
   for (const broker of [...pair, intact]) broker.clockOffsetMs = 0
-  note(
-    `two clocks moved, and ${ticketCount([intact]) > ticketCount(pair) ? 'some' : 'no'} tickets remained on one replica`,
-  )
+  note('the clocks are corrected')
+  invariant(ticketCount([intact]) > ticketCount(pair), 'some tickets remain on only one replica')
   if (random.below(2) === 0) for (const broker of pair) restart(play, broker)
   const watch = new RepairWatch(play)
   await delay(JUMP_DECIDED_MS)

@@ -18,7 +18,7 @@ import { type Database, ensureDatabase, openDatabase } from './connection/databa
 import { isUnused } from './connection/unused-database.js'
 import { DamageReports, DatabaseDamage } from './damage/database-damage.js'
 import { ReplacedRows } from './damage/replaced-rows.js'
-import { limitRepairs } from './damage/repair-room.js'
+import { limitRepairs } from './connection/repair-room.js'
 import { StateRewrites } from './damage/state-rewrites.js'
 import { probeDatabase } from './database-probe.js'
 import { MetadataStore } from './metadata/metadata-store.js'

@@ -23,7 +23,7 @@ import type { PartitionStore } from './partition-state/partition-store.js'
 import type { TicketStore } from './partition-state/stored-tickets.js'
 import type { ScheduleIndexes } from './schedules/schedule-indexes.js'
 import type { ScheduledMessages } from './schedules/scheduled-messages.js'
-import type { MissingBytes } from './damage/repair-room.js'
+import type { MissingBytes } from './connection/repair-room.js'
 
 /** Omits private fields, which would prevent a second implementation. */
 type Public<T> = Pick<T, keyof T>

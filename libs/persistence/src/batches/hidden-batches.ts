@@ -4,7 +4,7 @@ import { ATTACHED_SLICES, inOneSnapshot, rangeAt, tableOf } from './batch-slices
 import { beginsIn } from './rechecked.js'
 import { isCurrent } from './replaced-ranges.js'
 import { type OnRepaired, reindexSlice, repairRanges } from './slice-repair.js'
-import { checkRoom } from '../damage/repair-room.js'
+import { checkRoom } from '../connection/repair-room.js'
 
 /** The number of slices whose gaps are remembered. */
 const CHECKED_SLICES_MAX = 16

@@ -3,7 +3,7 @@ import type { Database } from '../connection/database.js'
 import { inOneSnapshot, rangeAt, tableOf } from './batch-slices.js'
 import { beginsIn, ofGroup } from './rechecked.js'
 import { type OnRepaired, reindexSlice } from './slice-repair.js'
-import { checkRoom } from '../damage/repair-room.js'
+import { checkRoom } from '../connection/repair-room.js'
 
 /** The offsets [from, to) that a search for a timestamp of at least `timestampMin` has passed over. */
 export interface SearchedRange {

@@ -3,7 +3,7 @@ import { tablesWithPrefix } from '../batches/quarantined-slices.js'
 import type { Database } from '../connection/database.js'
 import { isProven } from '../proofs/proven-tables.js'
 import { areReadable, copyReadableRows, lockTable, type Readability, succeeds } from './readable-rows.js'
-import { checkRoomFor } from './repair-room.js'
+import { checkRoomFor } from '../connection/repair-room.js'
 
 /** The table that holds the rows of `withReadableRows`. */
 const REREAD = 'reread_rows'

@@ -2,7 +2,7 @@ import { invariant } from '@sluice/foundation'
 import { type RawBuilder, sql } from 'kysely'
 import type { Database } from '../connection/database.js'
 import { isDamage, isFailedRead } from '../connection/damage-error.js'
-import { checkRoom, inheritBudget } from './repair-room.js'
+import { checkRoom, inheritBudget } from '../connection/repair-room.js'
 
 /** More than the rows that fit on a page of any size. */
 const PLACES_PER_PAGE = 2048

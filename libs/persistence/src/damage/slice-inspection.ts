@@ -5,7 +5,7 @@ import { type OnRepaired, reindexSlice, repairRanges } from '../batches/slice-re
 import type { Database } from '../connection/database.js'
 import { isRestoring } from '../connection/restoring-index.js'
 import { inspectTable } from './small-tables.js'
-import { checkRoom } from './repair-room.js'
+import { checkRoom } from '../connection/repair-room.js'
 
 export interface SliceInspection {
   readonly damage: readonly string[]

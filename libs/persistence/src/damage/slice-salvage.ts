@@ -9,7 +9,7 @@ import type { Database } from '../connection/database.js'
 import { quarantine, type ReadableRows, withReadableRows } from './quarantine.js'
 import { copyReadableRows, lockTable, salvaging } from './readable-rows.js'
 import { gapsIn, recordedRanges, recordRanges } from './slice-gaps.js'
-import { checkRoom } from './repair-room.js'
+import { checkRoom } from '../connection/repair-room.js'
 
 export interface Reread {
   /** The gaps that have received batches. */

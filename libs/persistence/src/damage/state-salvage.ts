@@ -11,7 +11,7 @@ import { areReadable, copyReadableRows, lockTable, rewriteTable, salvaging } fro
 import { type DamagedTable, salvageTable, type StateOwner, type StateSalvage } from './salvage-decision.js'
 import { lossesOf } from './state-losses.js'
 import { quarantineState, rereadState } from './state-quarantine.js'
-import { checkRoom } from './repair-room.js'
+import { checkRoom } from '../connection/repair-room.js'
 
 /** Repairs the partitions that have unreadable, missing or altered rows in a state table. */
 export async function salvageState(db: Database, name: string, owner: StateOwner): Promise<StateSalvage> {

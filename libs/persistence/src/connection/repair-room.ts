@@ -1,6 +1,6 @@
 import { BrokerError } from '@sluice/domain'
 import { sql } from 'kysely'
-import type { Database } from '../connection/database.js'
+import type { Database } from './database.js'
 
 const MIB = 1024 * 1024
 

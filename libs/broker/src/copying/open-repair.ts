@@ -43,11 +43,12 @@ export function openRepair(needs: RepairNeeds, ranges: RangeCalls): Repair {
     brokerId,
     ranges,
     metadata: () => metadata.source.state,
-    async hasState(broker, groupId) {
+    async hasState(broker, groupId, mayLag) {
       const link = peers.link(broker)
       if (link === undefined) return false
       const source = await openRemoteCopy(link, groupId, signal)
-      if (source.meta.index < (wal.group(groupId as RaftGroupId)?.compactedIndex ?? 0)) return false
+      if (!mayLag && source.meta.index < (wal.group(groupId as RaftGroupId)?.compactedIndex ?? 0))
+        return false
       const { state } = await readPartitionHead(source)
       await checkOutcomesReadable(ranges.outcomes, { broker, groupId, state, signal })
       return true

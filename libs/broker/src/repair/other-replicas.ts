@@ -22,8 +22,8 @@ export interface OtherReplicasParts {
     readFrom(brokerId: number, range: BatchRange): Promise<readonly StoredBatch[]>
   }
   readonly metadata: () => MetadataState
-  /** Returns true if that broker can read a whole state of the partition from which this broker's Raft log can continue. */
-  readonly hasState: (brokerId: number, groupId: number) => Promise<boolean>
+  /** Returns true if that broker can read a whole state of the partition. Unless `mayLag`, this broker's Raft log must continue from it. */
+  readonly hasState: (brokerId: number, groupId: number, mayLag: boolean) => Promise<boolean>
 }
 
 /** Looks for intact copies of what this broker cannot read. It asks all replicas at once, so a hung one causes no delay. */
@@ -65,8 +65,8 @@ export class OtherReplicas {
   }
 
   /** Returns true once one of the brokers has opened a copy of the partition's state, and has read all of it. */
-  async canCopyFrom(brokers: readonly number[], groupId: number): Promise<boolean> {
-    const replies = brokers.map((broker) => this.#parts.hasState(broker, groupId).catch(() => false))
+  async canCopyFrom(brokers: readonly number[], groupId: number, { mayLag = false } = {}): Promise<boolean> {
+    const replies = brokers.map((broker) => this.#parts.hasState(broker, groupId, mayLag).catch(() => false))
     return (await first(replies, (hasState) => hasState)) ?? false
   }
 

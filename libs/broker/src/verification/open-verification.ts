@@ -123,7 +123,8 @@ async function replaceState(needs: Needs, { groupId, sources }: RpcRequest<'STAT
     return
   }
   const replica = openReplica(replicas, groupId)
-  if (!(await copying.others.canCopyFrom(sources, groupId)))
+  // In a busy partition, a source's flushes catch up with the local log's truncation only once this replica has closed.
+  if (!(await copying.others.canCopyFrom(sources, groupId, { mayLag: true })))
     throw new BrokerError('STORAGE_FAILED', 'no replica of the majority can supply a copy', { outcome: 'no' })
   await keepReplaced(needs, { kind: 'state', groupId })
   // A snapshot does not include a schedule log's index, which is rebuilt from the log.

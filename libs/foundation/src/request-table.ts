@@ -20,9 +20,10 @@ export class RequestTable<Request extends object> {
   /** @param id is not negative, and not in the table */
   add(id: number, request: Request): void {
     const slot = id & (SLOT_COUNT - 1)
-    if (this.#ids[slot] !== -1) return this.#others.set(id, request)
-    this.#ids[slot] = id
-    this.#slots[slot] = request
+    if (this.#ids[slot] === -1) {
+      this.#ids[slot] = id
+      this.#slots[slot] = request
+    } else this.#others.set(id, request)
   }
 
   delete(id: number): void {

@@ -43,10 +43,17 @@ export class RepairWatch {
     this.#brokers = [...episode.pair, episode.intact]
     this.#rightRows = storedRows(this.#brokers, episode.topic)
     // A comparison can wait for a repair, so each has a loop of its own.
-    const steps = [...this.#comparisons(), () => this.#checkRows(), () => this.#openProblem()]
+    const steps: (() => unknown)[] = [
+      ...this.#comparisons(),
+      () => this.#checkRows(),
+      () => this.#openProblem(),
+    ]
     this.#loops = Promise.all(
       steps.map(async (step) => {
-        for (; !this.#isOver; await delay(GAP_MS)) await step()
+        while (!this.#isOver) {
+          await step()
+          await delay(GAP_MS)
+        }
       }),
     )
   }

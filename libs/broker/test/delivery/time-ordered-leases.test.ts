@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
 import type { ArrivalsResponse, LeaseResponse } from '@sluice/contracts'
 import { clockOffsetHeader, decodeRecords, encodeRecordBatch, withAppendTime } from '@sluice/domain'
-import { Role } from '@sluice/raft'
+import { EntryKind, Role } from '@sluice/raft'
 import { requestId, SingleReplica } from '../single-replica.js'
 
 let one: SingleReplica
@@ -135,10 +135,24 @@ test('a replica that leads again continues from the time in the log, so the leas
   const now = jest.spyOn(one.clock, 'now').mockReturnValue(wallMs + HOUR_MS)
   await append('while the clock was ahead', 0)
   now.mockRestore()
-  const { term } = one.replica.group.state
-  one.replica.stateChanged({ ...one.replica.group.state, role: Role.FOLLOWER, term: term + 1 })
-  // Another leader grants leases meanwhile, by a clock that starts at the time in the log.
+  const { replica } = one
+  const { state } = replica.group
   one.clock.advance(60_000)
-  one.replica.stateChanged({ ...one.replica.group.state, role: Role.LEADER, term: term + 2 })
+  // This entry stands for a lease that another leader grants, by a clock that starts at the time in the log.
+  await replica
+    .leader()
+    .updateConsumer({
+      kind: 'set',
+      consumerId: CONSUMER,
+      requestId: requestId(call++),
+      offset: 0,
+      forwardOnly: false,
+    })
+  await one.flushed()
+  expect(replica.appendTime).toBeGreaterThan(wallMs + HOUR_MS)
+  const term = state.term + 2
+  replica.stateChanged({ ...state, role: Role.FOLLOWER, term: term - 1 })
+  replica.stateChanged({ ...state, role: Role.LEADER, term })
+  replica.apply([{ index: replica.appliedIndex + 1, term, kind: EntryKind.NOOP, data: new Uint8Array() }])
   expect(one.replica.appendTime).toBe(wallMs + HOUR_MS)
 })

@@ -139,15 +139,13 @@ test('a replica that leads again continues from the time in the log, so the leas
   const { state } = replica.group
   one.clock.advance(60_000)
   // This entry stands for a lease that another leader grants, by a clock that starts at the time in the log.
-  await replica
-    .leader()
-    .updateConsumer({
-      kind: 'set',
-      consumerId: CONSUMER,
-      requestId: requestId(call++),
-      offset: 0,
-      forwardOnly: false,
-    })
+  await replica.leader().updateConsumer({
+    kind: 'set',
+    consumerId: CONSUMER,
+    requestId: requestId(call++),
+    offset: 0,
+    forwardOnly: false,
+  })
   await one.flushed()
   expect(replica.appendTime).toBeGreaterThan(wallMs + HOUR_MS)
   const term = state.term + 2

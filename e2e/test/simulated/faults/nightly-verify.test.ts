@@ -22,12 +22,12 @@ afterAll(async () => {
 })
 
 /** @param before runs before each request, which it receives as a text such as `/verify orders.1` */
-async function run(before: (request: string, interrupt: () => void) => unknown) {
+async function run(before: (request: string, interrupt: () => void) => unknown, topic?: string) {
   const interruption = new AbortController()
   const { lines, exitCode } = await verify({
     dataDirectory: cluster.dataDirectory,
     brokers: cluster.simulated.brokers.map(({ url }) => new URL(url).host),
-    topic: undefined,
+    topic,
     signal: interruption.signal,
     showProgress: () => () => undefined,
     async fetchBroker(address, path, init) {
@@ -61,6 +61,13 @@ test.each(['/verify', '/verify/state'])('a topic that is deleted before %s is no
   })
   expect(text).toMatch(/brief\.1 .* deleted/)
   expect(exitCode).toBe(0)
+})
+
+test('a misspelt topic exits with 2, because nothing was checked', async () => {
+  const { exitCode, text } = await run(() => undefined, 'ordres')
+  expect(text).toContain('no partition of the topic "ordres"')
+  expect(exitCode).toBe(2)
+  expect(await run(() => undefined, 'orders')).toMatchObject({ exitCode: 0 })
 })
 
 test('an interrupted run prints its results, and exits with 2', async () => {

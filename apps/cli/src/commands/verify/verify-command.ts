@@ -38,6 +38,9 @@ export async function verify(
   const { losses, reopened } = await settleLosses(lost, options)
   const problems = new Set([...(await awaitReopened(reopened, survey, signal)), ...survey.problems])
   if (addresses.length === 0) problems.add(`No broker is running in ${dataDirectory}.`)
+  const isAbsent = survey.partitions.length + lost.length === 0 && !survey.isUnreachable
+  if (isAbsent && options.topic !== undefined)
+    problems.add(`These brokers have no partition of the topic "${options.topic}". Check its name.`)
 
   const all = survey.partitions.toSorted(new Intl.Collator('en', { numeric: true }).compare).map(nothingFound)
   const { statuses: atStart } = survey

@@ -24,7 +24,7 @@ export interface RepairNeeds extends Pick<
   readonly partitions: Pick<Partitions, 'replicas'>
   readonly metadata: {
     readonly source: { readonly state: MetadataState }
-    readonly flusher: { rewrite(): void }
+    readonly flusher: { rewrite(): Promise<void> }
   }
 }
 

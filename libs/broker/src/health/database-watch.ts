@@ -85,7 +85,7 @@ export class DatabaseWatch {
       this.#appliedChecksum = appliedChecksum
       this.#noteUnsafe(settingsOff.filter((name) => !mayBeOff.includes(name)))
       if (metadataIndex < writtenIndex)
-        metadata.rewrite({ storedIndex: metadataIndex, flushedIndex: writtenIndex })
+        void metadata.rewrite({ storedIndex: metadataIndex, flushedIndex: writtenIndex })
       if (!this.#hasSameChecksum(appliedChecksum)) await this.#reconcile()
       this.#failure = undefined
     } catch (err) {

@@ -47,8 +47,8 @@ export class MetadataFlusher {
   #changeCount = 0
   /** The last log index that the database has committed. */
   #writtenIndex: number
-  /** True if the database has lost data, so that all metadata must be rewritten. */
-  #lost = false
+  /** The requests to rewrite all metadata. Each is resolved by the first rewrite that begins after it. */
+  readonly #rewrites: (() => void)[] = []
   #running: Promise<void> | undefined
   #progress: FlushProgress | undefined
   #lastSeenTimer: NodeJS.Timeout | undefined
@@ -88,7 +88,7 @@ export class MetadataFlusher {
 
   /** The index that the tables must have reached, which is 0 while a rewrite is pending. */
   get writtenIndex(): number {
-    return this.#lost ? 0 : this.#writtenIndex
+    return this.#rewrites.length > 0 ? 0 : this.#writtenIndex
   }
 
   /** Undefined while flushes succeed. */
@@ -101,12 +101,15 @@ export class MetadataFlusher {
     this.#onBehind = listener
   }
 
-  /** Rewrites all metadata. Call it when the database has lost data that it had confirmed. */
-  rewrite(shortfall?: Shortfall): void {
+  /**
+   * Rewrites all metadata. Call it when the database has lost data that it had confirmed.
+   * @returns a promise that resolves after the commit, and never if the flusher stops first
+   */
+  rewrite(shortfall?: Shortfall): Promise<void> {
     if (shortfall !== undefined) this.#onBehind(shortfall)
     this.#logger.error('the database has lost metadata; rewriting all of it')
-    this.#lost = true
     this.#wake()
+    return new Promise((resolve) => this.#rewrites.push(resolve))
   }
 
   requestSnapshot(): void {
@@ -175,7 +178,8 @@ export class MetadataFlusher {
       const gathered = this.#changes
       this.#changes = empty()
       const { appliedIndex, appliedTerm } = this.#replica
-      const whole = this.#lost
+      const rewriteCount = this.#rewrites.length
+      const whole = rewriteCount > 0
       const entriesMin = Math.max(SNAPSHOT_ENTRIES_MIN, this.#replica.state.size * SNAPSHOT_ENTRIES_PER_ROW)
       const entryCount = Math.max(appliedIndex - this.#snapshotIndex, this.#changeCount / CHANGES_PER_ENTRY)
       const withSnapshot = whole || this.#isSnapshotRequested || entryCount >= entriesMin
@@ -194,7 +198,7 @@ export class MetadataFlusher {
       this.#progress = undefined
       if (!written) continue
       this.#writtenIndex = appliedIndex
-      if (whole) this.#lost = false
+      for (const resolve of this.#rewrites.splice(0, rewriteCount)) resolve()
       if (!withSnapshot) continue
       this.#snapshotIndex = appliedIndex
       this.#isSnapshotRequested = false
@@ -210,7 +214,7 @@ export class MetadataFlusher {
       } catch (err) {
         if (err instanceof MetadataLostError) {
           const { storedIndex } = err
-          this.rewrite(
+          void this.rewrite(
             storedIndex === undefined ? undefined : { storedIndex, flushedIndex: delta.previousIndex ?? 0 },
           )
           return false

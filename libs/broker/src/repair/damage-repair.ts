@@ -41,7 +41,8 @@ export interface DamageRepairParts {
   readonly forgetKeys?: (groupId: number, skipped: readonly OffsetSpan[]) => void
   /** Quarantines a partition's state before it is discarded. */
   readonly keepDamaged?: (groupId: number) => Promise<void>
-  readonly rewriteMetadata: () => void
+  /** Resolves when the rewrite is committed. */
+  readonly rewriteMetadata: () => Promise<void>
   /** Returns true if memory has every audit event since the cluster was created. */
   readonly hasAllAuditEvents?: () => boolean
   readonly clock: Clock
@@ -270,10 +271,14 @@ export class DamageRepair {
   #salvaged(result: Salvage): void {
     const { table, hasLostEvents = false } = result
     const isPartial = hasLostEvents && this.#parts.hasAllAuditEvents?.() !== true
-    this.findings.note(table, isPartial ? { table, state: 'skipped' } : findingOf(result), result.halt)
+    const finding: Finding = isPartial ? { table, state: 'skipped' } : findingOf(result)
+    const rewrite = result.isMetadata === true ? this.#parts.rewriteMetadata() : undefined
+    if (rewrite !== undefined && finding.state === 'repaired') {
+      this.findings.note(table, { table, state: 'repairing', reason: 'the metadata is being rewritten' })
+      void rewrite.then(() => this.findings.note(table, finding))
+    } else this.findings.note(table, finding, result.halt)
     if (findingOf(result).state === 'repaired' || result.hasFailedCheck === true)
       this.#quarantine.resetBackoff()
-    if (result.isMetadata === true) this.#parts.rewriteMetadata()
     for (const groupId of result.discarded ?? []) this.#reload(groupId)
   }
 

@@ -1,5 +1,6 @@
 import { callRpc, RPC, type RpcRequest } from '@sluice/contracts'
 import { BrokerError, METADATA_GROUP } from '@sluice/domain'
+import { abortable } from '@sluice/foundation'
 import { isHolder } from '@sluice/metadata'
 import type { RpcLink } from '@sluice/rpc'
 import type { BrokerPeers } from '../broker-peers.js'
@@ -119,7 +120,7 @@ async function replaceState(needs: Needs, { groupId, sources }: RpcRequest<'STAT
     const { index, state } = await downloadMetadata(linkTo(needs, sources[0]!), 0, signal)
     await keepReplaced(needs, { kind: 'metadata', groupId })
     await metadata.replica.adopt(state, index)
-    metadata.flusher.rewrite()
+    await abortable(metadata.flusher.rewrite(), signal)
     return
   }
   const replica = openReplica(replicas, groupId)

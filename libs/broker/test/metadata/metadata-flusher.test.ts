@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals'
-import { systemClock } from '@sluice/foundation'
+import { type Deferred, deferred, systemClock } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { MetadataState } from '@sluice/metadata'
 import { MemoryDatabase } from '@sluice/persistence/testing'
@@ -34,4 +34,35 @@ test('a database that is emptied before the first flush after a restart gets all
   await flusher.stop()
 
   expect(flushes).toEqual(['everything'])
+})
+
+test('a rewrite that is requested during another ends only with a commit of its own', async () => {
+  const stored = { appliedIndex: 31, appliedTerm: 1, state: new MetadataState() }
+  const commits: Deferred<boolean>[] = []
+  const flusher = new MetadataFlusher({
+    replica: new MetadataReplica(stored, () => Promise.resolve(), LIMITS),
+    store: {
+      flush({ whole }) {
+        expect(whole).toBe(true)
+        commits.push(deferred())
+        return commits.at(-1)!.promise
+      },
+    },
+    clock: systemClock,
+    logger: pino({ level: 'silent' }),
+  })
+  const ended: string[] = []
+
+  void flusher.rewrite().then(() => ended.push('first'))
+  await until(() => commits.length === 1, 10_000)
+  const second = flusher.rewrite().then(() => ended.push('second'))
+  expect(ended).toEqual([])
+  commits[0]!.resolve(true)
+  await until(() => commits.length === 2, 10_000)
+  expect([ended, flusher.writtenIndex]).toEqual([['first'], 0])
+  commits[1]!.resolve(true)
+  await second
+  await flusher.stop()
+
+  expect(flusher.writtenIndex).toBe(31)
 })

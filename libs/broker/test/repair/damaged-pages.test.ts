@@ -186,7 +186,7 @@ function repairFrom(peer: { hasCopy: boolean }): DamageRepair {
       canReplaceState: () => Promise.resolve(peer.hasCopy),
     },
     groupIds: () => GROUPS,
-    rewriteMetadata: () => undefined,
+    rewriteMetadata: () => Promise.resolve(),
     clock: { ...systemClock, monotonic: () => elapsedMs },
     logger: pino({}, { write: (line) => void logged.push(line) }),
   })

@@ -1,7 +1,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { encodeRecordBatch, encodeSparseBatch, stampBatch, toOffset } from '@sluice/domain'
-import { systemClock } from '@sluice/foundation'
+import { deferred, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { DEFAULT_SETTINGS, MetadataState, parseMetadataCommand } from '@sluice/metadata'
 import type { PartitionDelta, ResidentBatch } from '@sluice/partition'
@@ -35,6 +35,7 @@ let stores: Stores
 let repair: DamageRepair
 let hasPeer: boolean
 let hasAllAuditEvents: boolean
+let metadataRewrite: Promise<void>
 let ends: Map<number, Pick<PartitionDelta, 'appliedIndex' | 'nextOffset'>>
 
 const urlOf = (name: string): string => Object.assign(new URL(first.url), { pathname: name }).href
@@ -67,7 +68,7 @@ async function open(): Promise<void> {
     stores,
     others,
     groupIds: () => ends.keys(),
-    rewriteMetadata: () => undefined,
+    rewriteMetadata: () => metadataRewrite,
     hasAllAuditEvents: () => hasAllAuditEvents,
     clock: systemClock,
     logger: pino({ level: 'silent' }),
@@ -80,6 +81,7 @@ beforeEach(async () => {
   names = [new URL(first.url).pathname.slice(1)]
   hasPeer = false
   hasAllAuditEvents = true
+  metadataRewrite = Promise.resolve()
   ends = new Map()
   await open()
 })
@@ -465,6 +467,19 @@ describe('the metadata', () => {
       }
     },
   )
+
+  test('counts as repaired only once its rewrite is committed', async () => {
+    const committed = deferred<void>()
+    metadataRewrite = committed.promise
+    await flush(2)
+    await restart('topics', zeroed)
+    await stores.metadata.check().catch(isDamage)
+    await repair.run()
+    expect(repair.findings.stats).toMatchObject([{ table: 'topics', state: 'repairing' }])
+    committed.resolve()
+    await committed.promise
+    expect(repair.findings.stats).toMatchObject([{ table: 'topics', state: 'repaired' }])
+  })
 
   test.each([zeroed, missing])(
     'does not report audit events as repaired if memory lacks some (%#)',

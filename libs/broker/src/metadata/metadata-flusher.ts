@@ -1,5 +1,5 @@
 import type { FlushStall } from '@sluice/contracts'
-import { backoffMs, type Clock, delay, systemClock } from '@sluice/foundation'
+import { backoffMs, type Clock, delay, noteActivity, systemClock } from '@sluice/foundation'
 import { erasedOf, type MetadataChanges, type PartitionInfo, type Removal } from '@sluice/metadata'
 import { type MetadataDelta, MetadataLostError } from '@sluice/persistence'
 import type { Logger } from 'pino'
@@ -174,6 +174,7 @@ export class MetadataFlusher {
     while (this.#waiting && !this.#isStopped()) {
       await delay(GATHER_MS, this.#stopped.signal).catch(() => undefined)
       if (this.#isStopped()) return
+      noteActivity('flush of the metadata')
       this.#waiting = false
       const gathered = this.#changes
       this.#changes = empty()

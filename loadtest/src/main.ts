@@ -8,6 +8,7 @@ import {
   parseCountedWorkloads,
   parseLoopbackUrl,
   parsePeers,
+  parseRates,
   parseRows,
   parseScenarios,
   parseSeconds,
@@ -496,6 +497,30 @@ program
     15,
   )
   .action(runs(() => import('./benchmarks/streams.js')))
+
+program
+  .command('tail')
+  .summary('tail latency of jobs, and its causes, against RabbitMQ')
+  .description(
+    'Publishes jobs of 1 kB at a fixed rate, and measures the time until each reaches its handler. Blames each slow job on a task that ran meanwhile. Needs Linux and rabbitmq-server. Exits with 1 if a goal is missed.',
+  )
+  .option('--rates <list>', 'jobs per second, one comparison each', parseRates, [60, 500])
+  .option('--seconds <number>', 'duration of each measurement', parseSeconds, 300)
+  .option('--warm-up <seconds>', 'duration of the warm-up before it', parseWhole(0, 600), 60)
+  .option('--rounds <number>', 'number of alternating rounds; the median is reported', parseWhole(1, 100), 1)
+  .option('--bulk', 'meanwhile publish to another topic, with 2,000 messages in flight')
+  .option('--baseline <folder>', 'also compare with this built checkout')
+  .option('--no-rabbitmq', 'omit RabbitMQ')
+  .option('--no-causes', 'run the cluster without the tracer')
+  .option('--json <file>', 'also write the results, the slow jobs and the traced tasks to this JSON file')
+  .addHelpText(
+    'after',
+    `
+Examples:
+  npm run bench -- tail --rounds 3
+  npm run bench -- tail --rates 60 --seconds 120 --no-rabbitmq --baseline ../before`,
+  )
+  .action(runs(() => import('./benchmarks/tail.js')))
 
 // With Commander's `isDefault`, a misspelt name would be reported as an excess argument of `cluster`.
 const args = process.argv.slice(2)

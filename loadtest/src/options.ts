@@ -50,6 +50,10 @@ export function parseConnections(list: string): number[] {
   return list.split(',').map(parseWhole(1, 1000))
 }
 
+export function parseRates(list: string): number[] {
+  return list.split(',').map(parseWhole(1, 5000))
+}
+
 export function parseTimes(list: string): readonly number[] {
   return [...new Set(list.split(',').map(parseWhole(1, 1000)))].sort((a, b) => a - b)
 }

@@ -5,7 +5,7 @@ import { bullmqQueue, sluiceQueue } from '../jobs/job-queues.js'
 import { finishSlowJobs } from '../jobs/slow-jobs.js'
 import { print } from '../output.js'
 import { bullmq } from '../peers/servers/bullmq.js'
-import { baselineIn, sluice } from '../peers/servers/sluice.js'
+import { clusterOf, sluice } from '../peers/servers/sluice.js'
 import type { Deployment } from '../peers/system.js'
 import type { RunContext } from '../runner.js'
 
@@ -45,7 +45,7 @@ async function keepsUpWith(
   rounds: number,
   { closers, signal }: RunContext,
 ): Promise<boolean> {
-  const theirs = await startInstantJobs(baselineIn(baseline), closers, signal)
+  const theirs = await startInstantJobs(clusterOf('baseline', baseline), closers, signal)
   const ours = await startInstantJobs(sluice, closers, signal)
   const ratio = await medianRatio(ours, theirs, { rounds, unit: 'msg/s' })
   print(

@@ -1,8 +1,10 @@
 import { fileURLToPath } from 'node:url'
 import { messageOf } from '@sluice/foundation'
 import { ChildProgram } from '../child-program.js'
+import type { Period } from '../tail/span.js'
+import type { Phase } from './client/fixed-rate.js'
 import type { Measurement } from './client/measure.js'
-import type { ClientResponse, ConnectRequest, MeasureRequest } from './client/protocol.js'
+import type { ClientResponse, ConnectRequest, MeasureRequest, RatesRequest } from './client/protocol.js'
 import type { Deployment, SystemName } from './system.js'
 import type { Workload } from './workloads.js'
 
@@ -25,8 +27,13 @@ export class ClientProcess {
   }
 
   measure(workload: Workload, seconds: number): Promise<Measurement> {
-    const limitMs = Math.ceil(seconds * 1000 * DURATIONS_MAX) + LIMIT_MARGIN_MS
-    return this.#request(workload.name, { workload, seconds }, limitMs)
+    return this.#request(workload.name, { workload, seconds }, limitMsOf(seconds))
+  }
+
+  /** Returns the jobs of the last phase. */
+  publishAtRates(phases: readonly Phase[]): Promise<readonly Period[]> {
+    const seconds = phases.reduce((sum, phase) => sum + phase.seconds, 0)
+    return this.#request('publishing at a fixed rate', { phases }, limitMsOf(seconds))
   }
 
   stop(): Promise<void> {
@@ -35,7 +42,7 @@ export class ClientProcess {
 
   async #request<Result>(
     step: string,
-    request: ConnectRequest | MeasureRequest,
+    request: ConnectRequest | MeasureRequest | RatesRequest,
     limitMs: number,
   ): Promise<Result> {
     const response = await this.#child
@@ -44,4 +51,8 @@ export class ClientProcess {
     if ('error' in response) throw new Error(`${this.#system}, ${step}: ${response.error}`)
     return response.result
   }
+}
+
+function limitMsOf(seconds: number): number {
+  return Math.ceil(seconds * 1000 * DURATIONS_MAX) + LIMIT_MARGIN_MS
 }

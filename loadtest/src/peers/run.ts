@@ -7,7 +7,7 @@ import { bullmq, bullmqPostgres } from './servers/bullmq.js'
 import { nats } from './servers/nats.js'
 import { pgBoss } from './servers/pg-boss.js'
 import { rabbitmq } from './servers/rabbitmq.js'
-import { baselineIn, single, sluice } from './servers/sluice.js'
+import { clusterOf, single, sluice } from './servers/sluice.js'
 import type { PeerName, System } from './system.js'
 
 const PEERS: Readonly<Record<PeerName, System>> = {
@@ -31,7 +31,7 @@ export async function runPeers(plan: ComparisonPlan, options: PeerOptions): Prom
   const { peers, baseline, closers, say, signal } = options
   const systems = [sluice, ...peers.map((name) => PEERS[name])]
   // Sluice runs between the baseline and the first peer, so that it is close in time to both.
-  if (baseline !== undefined) systems.unshift(baselineIn(baseline))
+  if (baseline !== undefined) systems.unshift(clusterOf('baseline', baseline))
   for (const system of systems) system.checkInstalled?.()
   const contenders: Contender[] = []
   for (const system of systems) {

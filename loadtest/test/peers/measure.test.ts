@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from '@jest/globals'
+import { deferred } from '@sluice/foundation'
 import { DeliveryCheck } from '../../src/peers/client/delivery-check.js'
 import type { Driver, Queue, WorkerOptions } from '../../src/peers/client/driver.js'
 import { WorkloadRunner } from '../../src/peers/client/measure.js'
@@ -133,4 +134,33 @@ test('the idle workload publishes only the messages that are not stored yet', as
   await runner.measure(BULK_PUBLISH, INSTANT)
   const idle = { kind: 'idle', name: 'idle', title: 'Idle', bytes: 100, storedMin: 5000 } as const
   await expect(runner.measure(idle, INSTANT)).resolves.toMatchObject({ messages: 6001, corePercent: null })
+})
+
+test('a fixed rate waits for no response, and reports only the last phase', async () => {
+  const phases = [
+    { perSecond: 2000, seconds: 0.002 },
+    { perSecond: 1000, seconds: 0.006 },
+  ]
+  const responses = deferred<void>()
+  let worker: WorkerOptions
+  let count = 0
+  const queue: Queue = {
+    publish(body) {
+      worker.handle(body)
+      if (++count === 10) responses.resolve()
+      return responses.promise
+    },
+    startWorker(options) {
+      worker = options
+      return Promise.resolve({ stop: () => Promise.resolve() })
+    },
+  }
+  const driver: Driver = { serverVersion: '1.2', createQueue: () => Promise.resolve(queue) }
+  const jobs = await new WorkloadRunner(driver, { poolBytes: POOL_BYTES }).publishAtRates(phases)
+  expect(jobs.map(({ fromMs, toMs }) => toMs >= fromMs)).toEqual(Array(6).fill(true))
+})
+
+test('a failed publish fails a run at a fixed rate', async () => {
+  const runner = runnerWith({ publish: () => Promise.reject(new Error('disk full')) })
+  await expect(runner.publishAtRates([{ perSecond: 1000, seconds: 0.003 }])).rejects.toThrow('disk full')
 })

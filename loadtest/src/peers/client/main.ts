@@ -3,7 +3,7 @@ import { messageOf } from '@sluice/foundation'
 import type { Deployment, SystemName } from '../system.js'
 import type { Driver } from './driver.js'
 import { WorkloadRunner } from './measure.js'
-import type { ClientResponse, ConnectRequest, MeasureRequest } from './protocol.js'
+import type { ClientResponse, ConnectRequest, MeasureRequest, RatesRequest } from './protocol.js'
 
 const DRIVERS: Readonly<
   Record<SystemName, () => Promise<{ openDriver(deployment: Deployment): Promise<Driver> }>>
@@ -24,7 +24,13 @@ process.once('message', (request: ConnectRequest) => respond(connect(request)))
 async function connect({ system, deployment }: ConnectRequest): Promise<string> {
   const driver = await (await DRIVERS[system]()).openDriver(deployment)
   const runner = new WorkloadRunner(driver, { servers: deployment.processes })
-  process.on('message', ({ workload, seconds }: MeasureRequest) => respond(runner.measure(workload, seconds)))
+  process.on('message', (request: MeasureRequest | RatesRequest) =>
+    respond(
+      'phases' in request
+        ? runner.publishAtRates(request.phases)
+        : runner.measure(request.workload, request.seconds),
+    ),
+  )
   return driver.serverVersion
 }
 

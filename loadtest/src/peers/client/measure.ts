@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { quantile, unreachable } from '@sluice/foundation'
 import type { NamedProcess } from '../../cpu-meter.js'
+import type { Period } from '../../tail/span.js'
 import { CLIENT } from '../system.js'
 import {
   CONCURRENCY,
@@ -12,6 +13,7 @@ import {
 } from '../workloads.js'
 import { DeliveryCheck } from './delivery-check.js'
 import type { Driver } from './driver.js'
+import { type Phase, publishAtRates } from './fixed-rate.js'
 import { NumberedQueue } from './numbered-queue.js'
 import { Payloads } from './payloads.js'
 import { type ResourceUse, startResourceMeter } from './resource-meter.js'
@@ -41,6 +43,7 @@ interface RunnerOptions {
 const LATENCY_LEAD_IN_SHARE = 0.2
 /** The pause before an idle measurement, as a share of its duration. */
 const IDLE_LEAD_IN_SHARE = 0.25
+const JOB_BYTES = 1000
 
 export class WorkloadRunner {
   readonly #driver: Driver
@@ -75,6 +78,10 @@ export class WorkloadRunner {
       default:
         return unreachable(workload)
     }
+  }
+
+  async publishAtRates(phases: readonly Phase[]): Promise<readonly Period[]> {
+    return publishAtRates(await this.#createQueue(JOB_BYTES), phases, this.#stallMs)
   }
 
   async #publish({ bytes, inFlight }: PublishWorkload, seconds: number): Promise<Measurement> {

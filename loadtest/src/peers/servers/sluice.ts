@@ -7,6 +7,8 @@ import type { Deployment, System } from '../system.js'
 import { CONCURRENCY, LARGE_PREFETCH } from '../workloads.js'
 import { SHARED_POSTGRES } from '../../shared-postgres.js'
 
+type Settings = Readonly<Record<string, string>>
+
 export const sluice: System = {
   name: 'sluice',
   title: 'Sluice',
@@ -25,24 +27,25 @@ export const single: System = {
   start: (closers) => start({ brokers: 1, single: true }, closers),
 }
 
-/** Returns the cluster and the client library of another built checkout. */
-export function baselineIn(checkout: string): System {
+/** Returns the cluster and the client library of a built checkout. */
+export function clusterOf(name: 'sluice' | 'baseline', checkout: string, env: Settings = {}): System {
   return {
     ...sluice,
-    name: 'baseline',
-    title: 'Baseline',
-    start: (closers) => start({ brokers: 3 }, closers, checkout),
+    name,
+    title: name === 'sluice' ? sluice.title : 'Baseline',
+    start: (closers) => start({ brokers: 3, env }, closers, checkout),
   }
 }
 
 async function start(
-  shape: { readonly brokers: number; readonly single?: true },
+  shape: { readonly brokers: number; readonly single?: true; readonly env?: Settings },
   closers: Closers,
   checkout = THIS_CHECKOUT,
 ): Promise<Deployment> {
   const { LocalCluster } = (await import(workspaceUrl(checkout, 'e2e'))) as typeof E2e
   // Always use the cluster's own PostgreSQL server, even if this process has database settings.
   const env = {
+    ...shape.env,
     DATABASE_URL: undefined,
     SLUICE_DATABASE_URLS: undefined,
     SLUICE_POSTGRES_BINARIES: SHARED_POSTGRES,

@@ -122,6 +122,30 @@ test('every table has row proofs, or a recorded reason why it needs none', async
   expect(rows.filter(({ name, isProven }) => !isProven && !(name in UNPROVEN))).toEqual([])
 })
 
+test.each([
+  ["an operator's deletion is damage, even if the server has a broker's timeout", '', true],
+  [
+    'a deletion by 0.7.0 with another application name is none',
+    "SET idle_in_transaction_session_timeout = '2min';",
+    false,
+  ],
+])('%s', async (_name, setUp, isDamaged) => {
+  const timeout = `ALTER DATABASE ${names[0]!.replace(/0$/, String(names.length))} SET idle_in_transaction_session_timeout = '2min'`
+  const { partitions } = await openWith('consumer_leases', (bytes) => bytes, timeout)
+  await onServer(urlOf(database.url, names.at(-1)!), (client) =>
+    client.query(`${setUp} DELETE FROM consumer_leases`),
+  )
+  expect(await partitions.check(2).then(() => false, isDamage)).toBe(isDamaged)
+})
+
+test('the triggers of every table recognise a broker in the same way, also after a salvage has recreated them', async () => {
+  await sql`SELECT prove_whole_table('removed_groups')`.execute(database.db)
+  const { rows } = await sql<{ condition: string }>`
+    SELECT DISTINCT substring(pg_get_triggerdef(oid) FROM 'WHEN (.*) EXECUTE') AS condition
+    FROM pg_trigger WHERE starts_with(tgname, 'prove_')`.execute(database.db)
+  expect(rows).toEqual([{ condition: expect.stringContaining('has_own_timeout') }])
+})
+
 test("every column of a partition's state is part of its row's hash", async () => {
   const { rows } = await sql`
     SELECT relname, attname FROM pg_class JOIN pg_attribute ON attrelid = pg_class.oid

@@ -16,7 +16,7 @@ import { checkHashes } from './hash-examples.js'
 
 /**
  * The server ends an idle transaction after this time, which releases the locks of a broker that has disappeared. The
- * triggers of `prove_rows` recognise a broker by this value, so it must never change.
+ * triggers of `prove_rows` recognise a broker by this value together with `sluice.broker`, so it must never change.
  */
 export const IDLE_TRANSACTION_MS = 120_000
 const SET_UP_TIMEOUT_MS = 5_000
@@ -67,6 +67,7 @@ export class SessionSettings {
     return `${formats} ${isolation} ${commitsOnDisk(scope)},
       CASE WHEN current_setting('session_replication_role') = 'replica' ${isLocal ? '' : "OR current_setting('is_superuser') = 'on'"}
         THEN set_config('session_replication_role', 'origin', ${isLocal}) END,
+      set_config('sluice.broker', 'on', ${isLocal}),
       set_config('statement_timeout', '${this.statementTimeoutMs}', ${isLocal}),
       set_config('idle_in_transaction_session_timeout', '${IDLE_TRANSACTION_MS}', ${isLocal})`
   }

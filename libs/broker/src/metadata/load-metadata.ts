@@ -1,6 +1,6 @@
 import { METADATA_GROUP } from '@sluice/domain'
 import { MetadataState } from '@sluice/metadata'
-import { isDamage, isFailedRead, isMalformed } from '@sluice/persistence'
+import { isDamage, isFailedRead, isMalformed, type MetadataDelta } from '@sluice/persistence'
 import type { RaftGroupId, SnapshotMeta } from '@sluice/raft'
 import { brokerIdentity, BrokerPeers } from '../broker-peers.js'
 import type { MemberParts } from '../member-parts.js'
@@ -51,6 +51,8 @@ async function findStart(parts: MemberParts): Promise<MetadataStart> {
     peers.update(brokers)
     const log = wal.group(METADATA_GROUP as number as RaftGroupId)
     const isLogLost = parts.lostLog.lost !== undefined
+    const flush = (delta: MetadataDelta): Promise<boolean> =>
+      stores.damage.repairAtStartup(() => stores.metadata.flush(delta))
     let failure: unknown
     const stored = await stores.metadata.load().catch(async (err: unknown) => {
       failure = err
@@ -59,7 +61,7 @@ async function findStart(parts: MemberParts): Promise<MetadataStart> {
       logger.error({ err }, 'the metadata in the database is damaged; replacing it')
       // A complete log rebuilds the metadata. Otherwise, the damaged copy stays until another broker's has arrived.
       if (log?.compactedIndex === 0)
-        await stores.metadata.flush({
+        await flush({
           appliedIndex: 0,
           appliedTerm: 0,
           changes: allOf(new MetadataState().snapshot()),
@@ -73,7 +75,7 @@ async function findStart(parts: MemberParts): Promise<MetadataStart> {
       log,
       isLogLost,
       links: brokers.flatMap(({ id }) => peers.link(id) ?? []),
-      flush: (delta) => stores.metadata.flush(delta),
+      flush,
       logger: logger.child({ part: 'recovery' }),
       signal: parts.signal,
     })

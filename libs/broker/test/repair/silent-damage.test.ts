@@ -111,12 +111,12 @@ const truncated: Harm = (path) => writeFileSync(path, '')
 const missing: Harm = (path) => rmSync(path)
 const HARMS = [zeroed, flipped, truncated, missing]
 
-async function restart(relation: string, harm: Harm): Promise<void> {
+async function restart(relations: string, harm: Harm): Promise<void> {
   await stores.close()
   const name = `${names[0]}_${names.length}`
   await query(`CREATE DATABASE ${name} TEMPLATE ${names.at(-1)} STRATEGY FILE_COPY`, 'postgres')
   names.push(name)
-  harm(await pathOf(relation))
+  for (const relation of relations.split(' and ')) harm(await pathOf(relation))
   await open()
 }
 
@@ -464,6 +464,19 @@ describe('the metadata', () => {
         await flush(2, true)
         await stores.metadata.check()
         expect(await query('SELECT name FROM topics')).toEqual([{ name: 'orders' }])
+      }
+    },
+  )
+
+  test.each(['metadata_snapshot_chunks', 'batch_slices'])(
+    'is rewritten at startup although %s and the proofs are both unreadable',
+    async (table) => {
+      await flush(2)
+      for (const harm of [flipped, missing]) {
+        await restart(`row_proofs and ${table}`, harm)
+        await stores.damage.repairAtStartup(() => flush(3, true))
+        expect(await stores.metadata.load()).toMatchObject({ appliedIndex: 3 })
+        expect(await repairedTables()).toContain('row_proofs')
       }
     },
   )

@@ -7,7 +7,13 @@ import { reindexSlice } from '../batches/slice-repair.js'
 import { type Database, DatabaseError } from '../connection/database.js'
 import { checkHashes } from '../connection/hash-examples.js'
 import { METADATA_TABLES } from '../metadata/metadata-store.js'
-import { damagedRelationOf, isDamage, isIncomplete, UNNAMED_RELATION } from '../connection/damage-error.js'
+import {
+  damagedRelationOf,
+  isDamage,
+  isFailedRead,
+  isIncomplete,
+  UNNAMED_RELATION,
+} from '../connection/damage-error.js'
 import { isDeadlock, isDiskFull, isRowFailure } from '../connection/row-failure.js'
 import { type DamagedRelation, probeTable, tableOfRelation, tablesToProbe } from './damaged-relations.js'
 import {
@@ -121,13 +127,27 @@ export class DatabaseDamage {
   async salvageStartupTables(): Promise<void> {
     for (const table of STARTUP_TABLES) {
       if (await isReadableAtStartup(this.#db, table)) continue
-      await keepReadableRows(this.#db, table)
+      await this.repairAtStartup(() => keepReadableRows(this.#db, table))
       if (!(await isReadableAtStartup(this.#db, table)))
         throw new DatabaseError(
           `the table ${table} is still unreadable after its repair: check the disk of the database`,
         )
       this.#salvaged.push({ table })
     }
+  }
+
+  /** Runs a repair that must precede the first `salvage`. It updates the proofs, so those are salvaged if they fail it. */
+  async repairAtStartup<T>(repair: () => Promise<T>): Promise<T> {
+    try {
+      return await repair()
+    } catch (error) {
+      const relation = isFailedRead(error) ? undefined : damagedRelationOf(error)
+      if (relation === undefined || (await tableOfRelation(this.#db, relation))?.table !== 'row_proofs')
+        throw error
+    }
+    await salvageProofs(this.#db)
+    this.#salvaged.push({ table: 'row_proofs' })
+    return repair()
   }
 
   /** See `inspectSmallTables`. */

@@ -76,6 +76,7 @@ export function memoryDamage(transact: Transact, { relations, salvaged }: Damage
     // Memory has no indexes, and its bookkeeping tables are always readable.
     inspect: () => Promise.resolve([]),
     inspectSlice: () => Promise.resolve({ damage: [] }),
+    repairAtStartup: (repair) => repair(),
 
     async salvage(owner) {
       const results = [

@@ -1,3 +1,4 @@
+import { BrokerError } from '@sluice/domain'
 import { endedWithin, nextTurn, Task } from '@sluice/foundation'
 import type { HeldKey } from '@sluice/partition'
 import { UnreadHolder } from '../replica/held-matches.js'
@@ -27,6 +28,7 @@ export async function matchHeldKeys(
 /**
  * Runs a request that looks up dedup keys. If that needs the messages that hold them, reads those and runs it again.
  * @throws UnreadHolder if the storage fails or is too slow
+ * @throws BrokerError MESSAGES_DAMAGED if no replica has such a message, so that a retry cannot help
  */
 export async function withHeldMessages<Result>(
   leader: PartitionLeader,
@@ -34,19 +36,22 @@ export async function withHeldMessages<Result>(
   hashes: () => readonly string[],
   run: () => Result | Promise<Result>,
 ): Promise<Result> {
+  let failure: unknown
   for (let readCount = 0; ; readCount++) {
     let missed: HeldKey
     try {
       return await run()
     } catch (error) {
       if (!(error instanceof UnreadHolder) || readCount === REQUEST.readsMax) throw error
+      if (failure instanceof BrokerError && failure.code === 'MESSAGES_DAMAGED') throw failure
       missed = error.row
     }
     const rows = hashes()
       .flatMap((hash) => leader.replica.heldKeys.get(hash) ?? [])
       .filter((row) => row === missed || leader.holds.stateOf(row) === 'unread')
     let isWaiting = true
-    await endedWithin([matchForRequest(leader, reader, rows, () => isWaiting)], REQUEST.readMs)
+    const matching = matchForRequest(leader, reader, rows, () => isWaiting)
+    await endedWithin([matching.catch((error: unknown) => (failure = error))], REQUEST.readMs)
     isWaiting = false
   }
 }

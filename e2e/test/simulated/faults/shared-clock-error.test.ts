@@ -166,6 +166,33 @@ test.each([
   },
 )
 
+test('an error back that follows an error ahead expires no older dedup key or result', async () => {
+  await start()
+  await isDuplicate('orders', 'old')
+  const old = sluice.job(await sluice.publish('jobs', 'old'))
+  await old.cancel()
+  await delay(5000)
+  for (const offsetMs of [2 * DAY, 0, -2 * DAY, 0]) {
+    setClocks(2, offsetMs)
+    await delay(ACCEPTED_MS)
+    for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) await isDuplicate('orders', `${key} ${offsetMs}`)
+    await sluice.job(await sluice.publish('jobs', 'new')).cancel()
+    await delay(20_000)
+    expect([await isDuplicate('orders', 'old'), (await old.status()).state]).toEqual([true, 'cancelled'])
+  }
+})
+
+test('health reports a jump also while the broker whose clock has stayed is down', async () => {
+  await start()
+  setClocks(2, DAY)
+  await delay(ACCEPTED_MS)
+  cluster.simulated.brokers[2]!.kill()
+  await delay(20_000)
+  expect(await clockProblems()).toEqual([
+    'The cluster time has jumped 24 h ahead with the clocks of brokers 1, 2',
+  ])
+})
+
 test('a single broker that restarts with a corrected clock keeps durations and unique jobs', async () => {
   await start(1)
   await cluster.simulated.setClocks(DAY)

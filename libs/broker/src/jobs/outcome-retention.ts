@@ -118,8 +118,9 @@ export class OutcomeRetention {
       if (table!.index.hasCancelling) dropAbandoned(leader, consumerId)?.catch(() => undefined)
       const keptMs = this.#parts.retentionMsOf(consumerId) ?? Infinity
       // A wrong jump is part of the append time, but must not age the outcomes from before it.
-      const spansJump = appendLead !== undefined && clock.now() - keptMs < appendLead.since
-      const before = Math.max((spansJump ? clock.now() : appendTime) - keptMs, 0)
+      const now = clock.now() + (appendLead?.setBackMs ?? 0)
+      const spansJump = appendLead !== undefined && now - keptMs < appendLead.since
+      const before = Math.max((spansJump ? now : appendTime) - keptMs, 0)
       leader.openOutcomeLog(consumerId)
       evictResident(leader, consumerId, { before, bytesMax: residentBytes })
       this.#expire(leader, consumerId, { before, diskBytes })

@@ -10,6 +10,8 @@ const LEAD_PACE = 0.99
 export interface AppendLead {
   /** The cluster time at which this replica noticed the lead. Append times up to it count as cluster times. */
   readonly since: number
+  /** How far the cluster time has been set back after `since`. Add it to compare the current time with one up to `since`. */
+  readonly setBackMs: number
   /** Both times at one instant. */
   readonly appendTime: number
   readonly clusterTime: number
@@ -17,7 +19,8 @@ export interface AppendLead {
 
 /** Converts an append time, to show it or to compare it with a timestamp. */
 export function toClusterTime(ms: number, lead: AppendLead | undefined): number {
-  if (lead === undefined || ms <= lead.since) return ms
+  if (lead === undefined) return ms
+  if (ms <= lead.since) return ms - lead.setBackMs
   const afterMs = ms - lead.appendTime
   return Math.min(ms, lead.clusterTime + Math.max(afterMs, Math.floor(afterMs / LEAD_PACE)))
 }
@@ -34,6 +37,8 @@ export class AppendClock {
   #readAt: number
   #loggedAt: number
   #lead: AppendLead | undefined
+  /** The cluster time minus the monotonic time, when the lead was noticed. */
+  #leadOriginMs = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -83,7 +88,10 @@ export class AppendClock {
 
   #noteLead(appendTime: number, clusterTime: number): void {
     const known = this.#lead
-    if (Math.abs(toClusterTime(appendTime, known) - clusterTime) > CLOCK_TOLERANCE_MS / 2)
-      this.#lead = { since: Math.min(known?.since ?? Infinity, clusterTime), appendTime, clusterTime }
+    if (Math.abs(toClusterTime(appendTime, known) - clusterTime) <= CLOCK_TOLERANCE_MS / 2) return
+    const originMs = clusterTime - this.#readAt
+    if (known === undefined) this.#leadOriginMs = originMs
+    const setBackMs = Math.max(0, Math.floor(this.#leadOriginMs - originMs))
+    this.#lead = { since: known?.since ?? clusterTime, setBackMs, appendTime, clusterTime }
   }
 }

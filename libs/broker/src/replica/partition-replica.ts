@@ -188,7 +188,7 @@ export class PartitionReplica implements StateMachine {
   get dedupTime(): number {
     const { appendTime, appendLead } = this
     if (appendLead === undefined) return appendTime
-    const now = this.clock.now()
+    const now = this.clock.now() + appendLead.setBackMs
     const start = this.#limits.dedupKeyPolicy.windowStart(this.info, now)
     return this.dedupKeys.firstAppendedAfter(start) <= appendLead.since ? now : appendTime
   }

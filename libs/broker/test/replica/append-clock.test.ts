@@ -59,3 +59,21 @@ test('a new leader counts the time since the last command, and no earlier time',
   appends.resume(NOW + DAY)
   expect(appends.read(NOW + DAY)).toBe(NOW + DAY + 9900)
 })
+
+test('times from before and during an error keep their age through a second error and its correction', () => {
+  const time = { passed: 0, errorMs: 0 }
+  const now = (): number => NOW + time.passed + time.errorMs
+  const appends = new AppendClock({ now, monotonic: () => time.passed })
+  const ages = (errorMs: number): number[] => {
+    Object.assign(time, { passed: time.passed + 100_000, errorMs })
+    const lead = appends.lead(NOW + 2 * DAY)
+    return [NOW - 500_000, NOW + 2 * DAY].map((ms) => Math.round((now() - toClusterTime(ms, lead)) / 1000))
+  }
+  appends.read(NOW + 2 * DAY)
+  expect([ages(0), ages(-2 * DAY), ages(0)]).toEqual([
+    [600, 100],
+    // The append clock loses 1%.
+    [700, 198],
+    [800, 297],
+  ])
+})

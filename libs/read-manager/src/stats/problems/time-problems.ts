@@ -25,7 +25,7 @@ export function clockProblems(
   const [contestedMs] = reports.flatMap(({ contestedJumpMs }) => contestedJumpMs ?? [])
   const rightSkews = [jumpMs, heldMs, contestedMs && -contestedMs]
   return [
-    ...(heldMs === undefined ? contestedJump(clocks, contestedMs) : heldJump(clocks, heldMs)),
+    ...(heldMs === undefined ? contestedJump(clocks, state, contestedMs) : heldJump(clocks, heldMs)),
     ...skewProblems(clocks, state, (skewMs) => rightSkews.some((ms) => agrees(skewMs, ms))),
     ...setBack(reports.flatMap(({ appendLead }) => appendLead ?? [])),
   ]
@@ -44,16 +44,18 @@ function heldJump(clocks: Clocks, sizeMs: number): readonly Problem[] {
   ]
 }
 
-function contestedJump(clocks: Clocks, sizeMs: number | undefined): readonly Problem[] {
+function contestedJump(clocks: Clocks, state: MetadataState, sizeMs: number | undefined): readonly Problem[] {
   if (sizeMs === undefined) return []
   const [jumped, stayed] = [brokersAt(clocks, 0), brokersAt(clocks, -sizeMs)]
-  if (jumped.length === 0 || stayed.length === 0) return []
+  const isAnySilent = state.brokers().some(({ id }) => clocks.get(id) === undefined)
+  if (jumped.length === 0 || (stayed.length === 0 && !isAnySilent)) return []
+  const witness = stayed.length > 0 ? clocksText(stayed) : 'the clock of a broker that is not responding'
   return [
     {
       kind: 'clock_jump',
       severity: 'warning',
       summary: `The cluster time has jumped ${jumpText(sizeMs)} with ${clocksText(jumped)}`,
-      detail: `It may be wrong, because ${clocksText(stayed)} did not jump. Compare every machine's clock with an independent source, and correct those that differ from it.`,
+      detail: `It may be wrong, because ${witness} did not jump. Compare every machine's clock with an independent source, and correct those that differ from it.`,
     },
   ]
 }

@@ -37,7 +37,8 @@ export async function verify(
   const { lost } = survey
   const { losses, reopened } = await settleLosses(lost, options)
   const problems = new Set([...(await awaitReopened(reopened, survey, signal)), ...survey.problems])
-  if (addresses.length === 0) problems.add(`No broker is running in ${dataDirectory}.`)
+  if (addresses.length === 0)
+    problems.add(`No broker is running in ${dataDirectory}. Name the brokers with --broker.`)
   const isAbsent = survey.partitions.length + lost.length === 0 && !survey.isUnreachable
   if (isAbsent && options.topic !== undefined)
     problems.add(`These brokers have no partition of the topic "${options.topic}". Check its name.`)

@@ -1,4 +1,4 @@
-import { appendFileSync } from 'node:fs'
+import { appendFileSync, readFileSync } from 'node:fs'
 import { startService as startBroker } from '@sluice/broker'
 import { startService as startLoadBalancer } from '@sluice/load-balancer'
 import { startService as startReadManager } from '@sluice/read-manager'
@@ -65,6 +65,10 @@ export class HostedCluster extends ClusterClients {
     } finally {
       await cluster.#stop()
     }
+  }
+
+  get log(): string {
+    return readFileSync(this.#options.logFile, 'utf8')
   }
 
   async #start(): Promise<void> {

@@ -104,7 +104,7 @@ async function rowFault(
 
 async function examine(cluster: HostedCluster, fixture: Fixture, findings: Findings): Promise<void> {
   const isAlone = fixture.brokerCount === 1
-  if (!isAlone) await settle(() => leadershipFault(cluster, fixture.partitions))
+  if (!isAlone) await untilLeading(cluster, fixture)
   Object.assign(
     findings,
     await runProbes(cluster, clientProbes(cluster, fixture.rounds), { results: fixture.results, isAlone }),
@@ -123,6 +123,15 @@ async function examine(cluster: HostedCluster, fixture: Fixture, findings: Findi
     if (!isAlone || reported?.severity !== 'error') return fault ?? reported?.detail
     findings.namedErrors.push(`health: ${reported.detail}`)
     return undefined
+  })
+}
+
+/** A broker whose database has failed for a few seconds leads again only after a probation of 30 seconds (ADR 46). */
+async function untilLeading(cluster: HostedCluster, { partitions }: Fixture): Promise<void> {
+  const lead = (): Promise<void> => settle(() => leadershipFault(cluster, partitions))
+  await lead().catch((error: unknown) => {
+    if (!/"brokerId":1,"impairment":"database"/.test(cluster.log)) throw error
+    return lead()
   })
 }
 

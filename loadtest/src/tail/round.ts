@@ -4,7 +4,7 @@ import type { Phase } from '../peers/client/fixed-rate.js'
 import type { Deployment, System } from '../peers/system.js'
 import { BULK_IN_FLIGHT, publishWorkload } from '../peers/workloads.js'
 import { type Attribution, attribute, lengthOf } from './causes.js'
-import type { Span } from './span.js'
+import type { Period, Span } from './span.js'
 import { openTraces } from './traces.js'
 
 /** Most of the warm-up runs at least this fast, so that V8 has optimised a job's code. */
@@ -28,6 +28,7 @@ export interface Round extends Partial<Attribution> {
   readonly p999Ms: number
   readonly maxMs: number
   readonly bulkPerSecond?: number | undefined
+  readonly jobs?: readonly Period[]
   readonly spans?: readonly Span[]
 }
 
@@ -57,7 +58,7 @@ export async function runRound(
     const spans = (await traces?.take(pids))?.filter(({ toMs }) => toMs > jobs[0]!.fromMs)
     const at = (share: number): number => quantile(jobs.map(lengthOf), share)
     const latencies = { p50Ms: at(0.5), p99Ms: at(0.99), p999Ms: at(0.999), maxMs: at(1) }
-    return { ...latencies, bulkPerSecond, ...(spans && { ...attribute(jobs, spans), spans }) }
+    return { ...latencies, bulkPerSecond, ...(spans && { ...attribute(jobs, spans), jobs, spans }) }
   } finally {
     await closers.closeAll()
   }

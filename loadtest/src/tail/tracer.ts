@@ -22,7 +22,8 @@ import { machineMs, SLOW_WRITE, type Span, TRACE_CHECKOUT, TRACE_DIRECTORY, trac
 const JOB_PATH =
   /^(raft|requests of the client library|produce|(un)?subscribe|settle|lease|publish|consumeByBody|acknowledge)$/i
 const SPAN_MS_MIN = 0.1
-const SLOW_WRITE_MS = 3
+/** A wait for a core can make a write slow, but only the disk stalls it. */
+const WRITE_MS = { slow: 3, stalled: 200 }
 /** Threads that write the log never use this share of a sample. */
 const OTHER_THREADS = { sampleMs: 15, shareMin: 0.25 }
 
@@ -75,7 +76,9 @@ function traceWrites(): void {
     const callback = args.pop() as (...results: unknown[]) => void
     const fromMs = machineMs()
     write(...args, (...results: unknown[]) => {
-      if (machineMs() - fromMs >= SLOW_WRITE_MS) record(SLOW_WRITE, fromMs)
+      const ms = machineMs() - fromMs
+      if (ms >= WRITE_MS.slow)
+        record(ms < WRITE_MS.stalled ? SLOW_WRITE : 'a stalled write to the log', fromMs)
       callback(...results)
     })
   })

@@ -16,6 +16,8 @@ import { beginsIn } from './rechecked.js'
 export const RANGE_OFFSETS_MAX = 50_000
 export const RANGE_BATCHES_MAX = 10_000
 export const RANGE_BYTES_MAX = 8 * 1024 * 1024
+/** A batch is hashed as four doubles, followed by its SHA-256. */
+const PACKED = { headBytes: 32, rowBytes: 64 }
 
 /** The batches of a partition whose base offsets are in [from, to). */
 export interface BatchRange {
@@ -95,19 +97,23 @@ export class BatchRanges {
         .executeTakeFirst()
       if (state === undefined) return undefined
       const slices = await slicesOf(transaction, range.groupId, range)
-      const { rows } = await sql<DigestRow>`
-          SELECT base_offset, last_offset, term, raft_index, sha256(bytes) AS sha256
+      // Parsing thousands of rows would delay publishes, and make V8 compile the driver's loops.
+      const { rows } = await sql<{ packed: Buffer; newest: number }>`
+          SELECT coalesce(max(raft_index), 0) AS newest, coalesce(string_agg(
+            float8send(base_offset) || float8send(last_offset) || float8send(term) || float8send(raft_index) || sha256(bytes),
+            '' ORDER BY base_offset
+          ), '') AS packed
           FROM record_batches
           WHERE group_id = ${range.groupId} AND ${inSlices(slices)}
-            AND base_offset >= ${range.from} AND base_offset < ${range.to}
-          ORDER BY base_offset`.execute(transaction)
+            AND base_offset >= ${range.from} AND base_offset < ${range.to}`.execute(transaction)
+      const { packed, newest } = rows[0]!
       // A compacted batch may begin before the range.
       const begun = (await batchAt(transaction, range.groupId, range.from))?.raft_index ?? 0
       return {
-        digest: digestOf(rows),
+        digest: digestOfPacked(packed),
         appliedIndex: state.applied_index,
-        newestIndex: rows.reduce((max, { raft_index }) => Math.max(max, raft_index), begun),
-        batchCount: rows.length,
+        newestIndex: Math.max(newest, begun),
+        batchCount: packed.length / PACKED.rowBytes,
         logStart: state.log_start,
         nextOffset: state.next_offset,
         ...(state.dropped_aborts_end !== null && {
@@ -196,7 +202,7 @@ export function digestRow(batch: StoredBatch): DigestRow {
 
 export function digestOf(rows: readonly DigestRow[]): string {
   const hash = createHash('sha256')
-  const head = Buffer.alloc(32)
+  const head = Buffer.alloc(PACKED.headBytes)
   for (const row of rows) {
     head.writeDoubleLE(row.base_offset, 0)
     head.writeDoubleLE(row.last_offset, 8)
@@ -207,6 +213,14 @@ export function digestOf(rows: readonly DigestRow[]): string {
   return hash.digest('hex')
 }
 
+/** Equals `digestOf` for rows that PostgreSQL has packed, whose numbers are big-endian. It overwrites them. */
+function digestOfPacked(packed: Buffer): string {
+  const view = new DataView(packed.buffer, packed.byteOffset, packed.length)
+  for (let row = 0; row < packed.length; row += PACKED.rowBytes)
+    for (let at = row; at < row + PACKED.headBytes; at += 8) view.setFloat64(at, view.getFloat64(at), true)
+  return createHash('sha256').update(packed).digest('hex')
+}
+
 async function endOf(db: Database, { groupId, from, to }: BatchRange): Promise<number> {
   const until = Math.min(to, from + RANGE_OFFSETS_MAX)
   const slices = await slicesOf(db, groupId, { from, to: until })
@@ -214,13 +228,14 @@ async function endOf(db: Database, { groupId, from, to }: BatchRange): Promise<n
       SELECT max(last_offset) + 1 AS next
       FROM (
         SELECT last_offset, row_number() OVER (ORDER BY base_offset) AS position,
-          sum(octet_length(bytes)) OVER (ORDER BY base_offset) AS size_so_far
-        FROM record_batches
-        WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset >= ${from} AND base_offset < ${until}
+          sum(size) OVER (ORDER BY base_offset) AS size_so_far
+        FROM (
+          SELECT base_offset, last_offset, octet_length(bytes) AS size FROM record_batches
+          WHERE group_id = ${groupId} AND ${inSlices(slices)} AND base_offset >= ${from} AND base_offset < ${until}
+          ORDER BY base_offset LIMIT ${RANGE_BATCHES_MAX}
+        ) AS batches
       ) AS sized
-      WHERE position = 1 OR (position <= ${RANGE_BATCHES_MAX} AND size_so_far <= ${RANGE_BYTES_MAX})`.execute(
-    db,
-  )
+      WHERE position = 1 OR size_so_far <= ${RANGE_BYTES_MAX}`.execute(db)
   // If batches are missing, the range extends to the offset limit.
   return Math.min(to, rows[0]?.next ?? until)
 }

@@ -1,9 +1,12 @@
 import { isIntact, readBatchHeader } from '@sluice/domain'
+import type { Task } from '@sluice/foundation'
 import { type BatchRange, damagedRelationOf, isDamage, type Stores } from '@sluice/persistence'
 
 type SnapshotBatches = Awaited<ReturnType<Stores['snapshots']['read']>>
 
 const PAGE_BYTES = 1024 * 1024
+/** Checking this much takes about a millisecond, even in single-message batches of 1 kB. */
+const PACED_PAGE_BYTES = 256 * 1024
 
 interface Extent {
   readonly baseOffset: number
@@ -55,13 +58,19 @@ export async function readIntact(
   return { batches: page.slice(0, count), end }
 }
 
-/** Returns true if every retained offset of a range has an intact batch. */
+/**
+ * Returns true if every retained offset of a range has an intact batch.
+ * @param task makes it read small pages, with the task's pause between them
+ */
 export async function isIntactRange(
   store: Pick<Stores['batches'], 'read' | 'extent'>,
   { groupId, from, to }: BatchRange,
+  task?: Task,
 ): Promise<boolean> {
+  const bytesMax = task === undefined ? PAGE_BYTES : PACED_PAGE_BYTES
   for (let offset = from; offset < to;) {
-    const { end } = await readIntact(store, { groupId, offset, bytesMax: PAGE_BYTES })
+    if (offset > from) await task?.pause()
+    const { end } = await readIntact(store, { groupId, offset, bytesMax })
     const next = end > offset ? end : ((await store.extent(groupId))?.logStart ?? to)
     if (next <= offset) return false
     offset = next

@@ -1,6 +1,6 @@
 import { callRpc, RPC, type RpcRequest } from '@sluice/contracts'
 import { BrokerError, METADATA_GROUP } from '@sluice/domain'
-import { abortable } from '@sluice/foundation'
+import { abortable, Task, type WorkKind } from '@sluice/foundation'
 import { isHolder } from '@sluice/metadata'
 import type { RpcLink } from '@sluice/rpc'
 import type { BrokerPeers } from '../broker-peers.js'
@@ -8,6 +8,7 @@ import type { Copying } from '../copying/open-copying.js'
 import type { MemberParts } from '../member-parts.js'
 import { downloadMetadata } from '../metadata/metadata-recovery.js'
 import type { Metadata } from '../metadata/open-metadata.js'
+import { isIntactRange } from '../repair/intact-batches.js'
 import { keepReplaced } from '../repair/keep-replaced.js'
 import type { PartitionReplica } from '../replica/partition-replica.js'
 import type { Schedulers } from '../scheduling/schedulers.js'
@@ -23,6 +24,8 @@ import { StateScrub } from './state-scrub.js'
 import { inspectStored } from './stored-inspection.js'
 
 const CALL_TIMEOUT_MS = 40_000
+/** The pauses of the largest range add up to less than the interval between comparisons. */
+const SCRUB: WorkKind = { name: 'scrub of messages', percent: 10, pauseMsMax: 50 }
 const METADATA: number = METADATA_GROUP
 
 interface Needs extends Pick<
@@ -89,6 +92,11 @@ export function openVerification(needs: Needs): Verification {
     ...common,
     inspect: (broker, range, options) =>
       broker === brokerId ? repair.inspect(range, options) : ranges.inspectAt(broker, range),
+    // The inspection meets the same error, and repairs or reports it.
+    isIntact: (range) =>
+      isIntactRange(needs.stores.batches, range, new Task(SCRUB, { clock, signal })).catch(
+        () => signal.aborted,
+      ),
   })
   return {
     local,

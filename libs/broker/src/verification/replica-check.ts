@@ -59,6 +59,8 @@ interface ReplicaCheckParts {
   readonly brokerId: number
   readonly ranges: Pick<RangeCalls, 'endOf' | 'digest' | 'digestOf' | 'repair' | 'repairAt'>
   readonly inspect: Inspect
+  /** Reads this broker's batches slowly, and repairs nothing. */
+  readonly isIntact: (range: BatchRange) => Promise<boolean>
   readonly state: Pick<StateCheck, 'inspect'>
   readonly findings: Findings
 }
@@ -150,7 +152,7 @@ export class ReplicaCheck {
     readonly hadDamage: readonly number[]
     readonly damaged: Damage
   }> {
-    const { brokerId: self, ranges, inspect } = this.#parts
+    const { brokerId: self, ranges, inspect, isIntact } = this.#parts
     const hadDamage = new Set<number>()
     const to = await ranges.endOf(rest).catch(async (error: unknown) => {
       if (!isDamage(error)) throw error
@@ -162,7 +164,9 @@ export class ReplicaCheck {
     const first = await this.#askAll(replicas, range, awaitReplicas)
     for (const { broker, isDamaged } of first) if (isDamaged === true) hadDamage.add(broker)
     const isSuspect = hadDamage.size > 0 || differIn(first, contentOf)
-    const own = isSuspect || isThorough ? await inspect(self, range, { skipsLost }) : []
+    // An inspection reads at full speed, so the scrub starts one only for damage that it has seen.
+    const inspects = isSuspect || (isThorough && (awaitReplicas || !(await isIntact(range))))
+    const own = inspects ? await inspect(self, range, { skipsLost }) : []
     if (!isSuspect && own.length === 0) return { range, responses: first, hadDamage: [], damaged: [] }
     if (own.some(({ state }) => state === 'repaired')) hadDamage.add(self)
     const isSkipped = own.some(({ state }) => state === 'skipped')

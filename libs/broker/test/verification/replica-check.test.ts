@@ -48,6 +48,7 @@ class Databases {
       },
       inspect: (broker, range) =>
         Promise.resolve(this.damaged.includes(broker) ? [{ ...range, state: 'repairing' }] : []),
+      isIntact: () => Promise.resolve(!this.damaged.includes(1)),
       state: {
         inspect: () =>
           Promise.resolve({
@@ -91,6 +92,13 @@ test('identical replicas are not changed', async () => {
   expect(found).toMatchObject({ from: 0, to: END, same: [1, 2, 3], different: [], repaired: [] })
   expect(findings.counts).toEqual({ rangesChecked: 1, differences: 0, repairs: 0 })
   expect(findings.alarms).toEqual([])
+})
+
+test('the scrub finds damage that all replicas share', async () => {
+  const databases = new Databases('a', 'a', 'a')
+  databases.damaged = [1, 2, 3]
+  const found = await databases.check().check(replica, 0, { awaitReplicas: false, isThorough: true })
+  expect(found).toMatchObject({ same: [], damaged: [{ from: 0, to: END, state: 'repairing' }] })
 })
 
 test.each([

@@ -1,10 +1,12 @@
 import { setMaxListeners } from 'node:events'
 import { BrokerError } from '@sluice/domain'
 import { RpcError } from '@sluice/rpc'
-import { noteActivity, sharedInterval } from '@sluice/foundation'
+import { noteActivity, phaseOf, sharedInterval } from '@sluice/foundation'
 import type { Logger } from 'pino'
 
 const IDLE_MS = 2000
+/** An idle broker wakes this often anyway. */
+const SLOT_MS = 1000
 
 export interface BackgroundTask {
   readonly name: string
@@ -35,8 +37,12 @@ export class BackgroundTasks {
     setMaxListeners(0, this.#stopped.signal)
   }
 
-  start(): void {
-    if (!this.#stopped.signal.aborted) this.#cancels ??= this.#tasks.map((task) => this.#repeat(task))
+  /** @param brokerId makes brokers that start together run a task at different times */
+  start(brokerId = 0): void {
+    if (this.#stopped.signal.aborted) return
+    this.#cancels ??= this.#tasks.map((task, index) =>
+      this.#repeat(task, phaseOf(brokerId * this.#tasks.length + index)),
+    )
   }
 
   /** Stops all tasks and waits for the runs in progress. It is safe to call twice. */
@@ -46,7 +52,7 @@ export class BackgroundTasks {
     await Promise.all(this.#running.values())
   }
 
-  #repeat(task: BackgroundTask): () => void {
+  #repeat(task: BackgroundTask, phase: number): () => void {
     if (task.runsImmediately === true) this.#run(task)
     let wasRunning = false
     let skippedMs = 0
@@ -58,6 +64,8 @@ export class BackgroundTasks {
       if (!isRunning && !wasRunning) this.#run(task)
       wasRunning = isRunning
     }
+    if (task.everyMs > SLOT_MS && task.everyMs % SLOT_MS === 0)
+      return inSlots(task.everyMs / SLOT_MS, phase, () => runIfDue(0))
     return sharedInterval(task.everyMs, runIfDue, task.isDeferrable ?? task.isIdle)
   }
 
@@ -91,4 +99,20 @@ export class BackgroundTasks {
     this.#failing.add(task)
     this.#logger[level]({ err, task: task.name }, 'a background task failed; retrying')
   }
+}
+
+/**
+ * Runs in every `slotCount`-th slot. Shared intervals all coincide once a minute, so the second one is shortened.
+ * @param phase the share by which it is shortened, from 0 to below 1
+ */
+function inSlots(slotCount: number, phase: number, run: () => void): () => void {
+  let shift = Math.floor(phase * slotCount)
+  let remaining = slotCount
+  return sharedInterval(SLOT_MS, (lateMs) => {
+    remaining -= 1 + Math.floor(lateMs / SLOT_MS)
+    if (remaining > 0) return
+    remaining = slotCount - ((shift - remaining) % slotCount)
+    shift = 0
+    run()
+  })
 }

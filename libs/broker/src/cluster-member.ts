@@ -481,7 +481,7 @@ export class ClusterMember {
     source.onChange((changes) => updates.take(changes))
     updates.take(undefined)
     this.host.start()
-    this.#tasks.start()
+    this.#tasks.start(this.#parts.brokerId)
     this.#closers.add('background tasks', () => this.#tasks.stop())
   }
 

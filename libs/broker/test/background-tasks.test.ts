@@ -84,6 +84,27 @@ test('an idle task keeps that pace while its ticks are skipped', () => {
   expect(runsMs.map((ms) => ms - runsMs[0]!)).toEqual([0, 2000, 4000])
 })
 
+test('rare tasks keep their intervals, but do not coincide within a broker or across brokers', async () => {
+  jest.useFakeTimers()
+  const runsMs: number[][] = []
+  const brokers = [1, 2, 3].map((brokerId) => {
+    const list = ['messages', 'outcomes', 'state'].map((name) => {
+      const own: number[] = []
+      runsMs.push(own)
+      return { name, everyMs: 60_000, run: () => void own.push(performance.now()) }
+    })
+    const broker = tasksOf(list)
+    broker.start(brokerId)
+    return broker
+  })
+  jest.advanceTimersByTime(240_000)
+  await Promise.all(brokers.map((broker) => broker.stop()))
+  expect(runsMs.map((own) => [own[1]! - own[0]! <= 60_000, own[2]! - own[1]!])).toEqual(
+    Array(9).fill([true, 60_000]),
+  )
+  expect(new Set(runsMs.map((own) => own[1])).size).toBe(9)
+})
+
 test('a failing or hanging task does not block the others', async () => {
   const rounds = { failing: 0, working: 0 }
   const hanging = deferred<undefined>()

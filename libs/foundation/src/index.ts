@@ -33,6 +33,7 @@ export { onAbort } from './on-abort.js'
 export { processLocal } from './process-local.js'
 // Released in 0.7.0. The services use it only through `Task`.
 export { Pace } from './pace.js'
+export { phaseOf } from './phase.js'
 export { median, quantile } from './quantile.js'
 export {
   type Random,

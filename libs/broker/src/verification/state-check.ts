@@ -48,29 +48,18 @@ export class StateCheck {
 
   /** Makes every replica check what it has stored, or one slice of its broker's batches. */
   async inspect(groupId: number, slice?: number): Promise<Inspection> {
-    const { groupOf, callsOf } = this.#parts
-    const results = await Promise.all(
-      replicasOf(groupOf(groupId)).map((broker) =>
-        callsOf(broker)
-          .inspect({ groupId, slice })
-          .then(
-            ({ damage, nextSlice }): Inspection => ({
-              nextSlice,
-              damaged: damage.map((reason) => ({ broker, reason })),
-              unchecked: [],
-            }),
-            (error: unknown): Inspection => ({
-              damaged: [],
-              unchecked: [{ broker, reason: reasonOf(error) }],
-            }),
-          ),
-      ),
-    )
+    const brokers = replicasOf(this.#parts.groupOf(groupId))
+    const results = await Promise.all(brokers.map((broker) => this.#inspectAt(broker, groupId, slice)))
     return {
       nextSlice: results.flatMap(({ nextSlice }) => nextSlice ?? []).toSorted((a, b) => a - b)[0],
       damaged: results.flatMap(({ damaged }) => damaged),
       unchecked: results.flatMap(({ unchecked }) => unchecked),
     }
+  }
+
+  /** Like `inspect`, for the scrub. One replica works at a time, so that a majority can commit without delay. */
+  async inspectInTurn(groupId: number): Promise<void> {
+    for (const broker of replicasOf(this.#parts.groupOf(groupId))) await this.#inspectAt(broker, groupId)
   }
 
   /** Repairs a replica that lost another vote, from those of its winners whose state is also the majority's. */
@@ -80,6 +69,15 @@ export class StateCheck {
     if (sources.length === 0 || (different.length === 0 && same.length <= unchecked.length))
       throw new Error('no majority of the replicas has the same state')
     return this.#repair({ groupId }, broker, sources)
+  }
+
+  async #inspectAt(broker: number, groupId: number, slice?: number): Promise<Inspection> {
+    try {
+      const { damage, nextSlice } = await this.#parts.callsOf(broker).inspect({ groupId, slice })
+      return { nextSlice, damaged: damage.map((reason) => ({ broker, reason })), unchecked: [] }
+    } catch (error) {
+      return { damaged: [], unchecked: [{ broker, reason: reasonOf(error) }] }
+    }
   }
 
   /** Returns true if the replica soon matches its sources. */

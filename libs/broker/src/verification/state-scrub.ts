@@ -65,7 +65,7 @@ export class StateScrub {
     const { check, ledGroups, random } = this.#parts
     const groupId = this.#rotation.next(ledGroups(), random)
     if (groupId === undefined) return
-    await check.inspect(groupId)
+    await check.inspectInTurn(groupId)
     const found = await check.check({ groupId })
     const later = this.#nextPages.get(groupId)
     const { next } = later === undefined ? found : await check.check(later)

@@ -1,4 +1,4 @@
-import { nextSharedTick } from '@sluice/foundation'
+import { nextSharedTick, phaseOf } from '@sluice/foundation'
 import { DuplicateBudget, RecentBudget } from '@sluice/partition'
 import { Histogram, LATENCY_BOUNDS } from '@sluice/service'
 import type { MemberParts } from '../member-parts.js'
@@ -18,7 +18,7 @@ const BATCH_OVERHEAD_BYTES = 1536
 
 interface Needs extends Pick<
   MemberParts,
-  'config' | 'stores' | 'featureLevel' | 'diskShortage' | 'clock' | 'logger'
+  'brokerId' | 'config' | 'stores' | 'featureLevel' | 'diskShortage' | 'clock' | 'logger'
 > {
   readonly dedupWindowMsOf: DedupKeyPolicyParts['windowMsOf']
   readonly metadata: DedupKeyPolicyParts['metadata']
@@ -71,6 +71,7 @@ export function openPartitions(needs: Needs): Partitions {
         },
       },
       nextTick: nextSharedTick,
+      phase: phaseOf(needs.brokerId),
       clock,
       logger,
     }),

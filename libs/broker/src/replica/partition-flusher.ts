@@ -17,9 +17,11 @@ const TRANSACTION_BYTES = 8 * 1024 * 1024
 const GATHER_MS = 100
 /**
  * The time between flushes under continuous traffic, because a transaction costs about the same for few batches as for
- * many.
+ * many. SQL queries still see a message within a second.
  */
-const GATHER_WHILE_BUSY_MS = 500
+const GATHER_WHILE_BUSY_MS = 700
+/** How long a burst counts as continuing after its last flush. */
+const BURST_MS = 500
 /** A burst of this size is flushed as soon as it ends. */
 const BURST_BYTES = 512 * 1024
 /** This backlog is flushed without further waiting. */
@@ -60,6 +62,7 @@ export class PartitionFlusher {
   readonly #logger: Logger
   readonly #linger: typeof delay
   readonly #nextTick: typeof delay
+  readonly #phase: number
   readonly #dirty = new Set<PartitionReplica>()
   /** In the order of their next retry. */
   readonly #rejected = new Map<PartitionReplica, Rejected>()
@@ -88,9 +91,12 @@ export class PartitionFlusher {
     readonly linger?: typeof delay
     /** Waits at most this long, without a wake-up of its own. Defaults to `linger`. */
     readonly nextTick?: typeof delay
+    /** This broker's place in the cycle of flushes under continuous traffic, from 0 to below 1. */
+    readonly phase?: number
   }) {
     this.#store = parts.store
     this.#clock = parts.clock
+    this.#phase = parts.phase ?? 0
     this.#linger = parts.linger ?? delay
     this.#nextTick = parts.nextTick ?? this.#linger
     this.#logger = parts.logger.child({ component: 'flusher' })
@@ -211,7 +217,7 @@ export class PartitionFlusher {
   }
 
   async #awaitMoreEntries(): Promise<void> {
-    const gatherMs = Math.max(GATHER_MS, this.#flushedMs + GATHER_WHILE_BUSY_MS - this.#clock.monotonic())
+    const gatherMs = this.#gatherMs
     for (
       let waitedMs = 0;
       waitedMs < GATHER_WITHOUT_BATCHES_MS && !this.#isStopped();
@@ -230,9 +236,17 @@ export class PartitionFlusher {
     }
   }
 
+  /** Replicas receive the same entries, so they would flush together. They take turns by the cluster time instead. */
+  get #gatherMs(): number {
+    if (this.#clock.monotonic() - this.#flushedMs >= GATHER_WHILE_BUSY_MS - GATHER_MS) return GATHER_MS
+    const sinceTurnMs =
+      (this.#clock.now() + GATHER_MS + this.#phase * GATHER_WHILE_BUSY_MS) % GATHER_WHILE_BUSY_MS
+    return GATHER_MS + GATHER_WHILE_BUSY_MS - sinceTurnMs
+  }
+
   /** A follower learns that a burst's last batch is committed only from the next heartbeat. */
   get #isBurst(): boolean {
-    return this.#bytes >= BURST_BYTES || this.#clock.monotonic() - this.#burstMs < GATHER_WHILE_BUSY_MS
+    return this.#bytes >= BURST_BYTES || this.#clock.monotonic() - this.#burstMs < BURST_MS
   }
 
   #gather(): readonly Share[] {

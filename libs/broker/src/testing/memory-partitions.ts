@@ -132,6 +132,7 @@ export class MemoryPartition {
   constructor(host: RaftHost, info: PartitionInfo, state: MetadataState, stores: Stores, voters = [NODE]) {
     const clock: Clock = { now: () => Date.now() + this.aheadMs, monotonic: () => systemClock.monotonic() }
     const { replicas, limits, flusher } = openPartitions({
+      brokerId: info.replicas[0]!,
       config: CONFIG,
       stores,
       clock,

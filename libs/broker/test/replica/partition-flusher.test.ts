@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { systemClock } from '@sluice/foundation'
+import { phaseOf, systemClock } from '@sluice/foundation'
 import { pino } from 'pino'
 import { PartitionFlusher } from '../../src/replica/partition-flusher.js'
 import type { PartitionReplica } from '../../src/replica/partition-replica.js'
@@ -95,13 +95,33 @@ test('a batch is flushed promptly, together with the pending cursors', async () 
   expect([transactions, replica.flushedIndex]).toEqual([1, 2])
 })
 
-test('a trickle of messages is flushed twice a second', async () => {
-  for (let ms = 0; ms < 5000; ms += 100) {
-    replica.apply(100)
-    await jest.advanceTimersByTimeAsync(100)
-  }
-  expect(transactions).toBe(10)
-})
+test.each([0, 250, 690])(
+  'replicas take turns to flush a trickle that begins at %i ms, each every 700 ms',
+  async (now) => {
+    jest.setSystemTime(now)
+    const flushedAt: number[][] = [[], [], []]
+    const flushers = flushedAt.map(
+      (times, index) =>
+        new PartitionFlusher({
+          store: { flush: () => Promise.resolve(void times.push(Date.now())) },
+          clock: { now: () => Date.now(), monotonic: () => Date.now() },
+          logger: pino({ level: 'silent' }),
+          phase: phaseOf(index + 1),
+        }),
+    )
+    const replicas = flushers.map((one) => new AppliedReplica(one))
+    for (let ms = 0; ms < 5000; ms += 100) {
+      for (const one of replicas) one.apply(100)
+      await jest.advanceTimersByTimeAsync(100)
+    }
+    expect(flushedAt.map((times) => [times[0]! - now, times[3]! - times[2]!])).toEqual(
+      Array(3).fill([100, 700]),
+    )
+    const later = flushedAt.flatMap((times) => times.slice(1))
+    expect(new Set(later).size).toBe(later.length)
+    await Promise.all(flushers.map((one) => one.stop()))
+  },
+)
 
 test('a burst is flushed every 4 MiB, and its rest as soon as it ends', async () => {
   for (let ms = 0; ms < 1000; ms += 25) {

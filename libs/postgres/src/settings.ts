@@ -42,6 +42,8 @@ export function serverSettings({
     wal_init_zero: 'on',
     // The other methods leave the data in the drive's cache on macOS. This one also applies to the tables' files.
     ...(platform === 'darwin' && { wal_sync_method: 'fsync_writethrough' }),
+    // Otherwise a checkpoint syncs hundreds of megabytes at once, while publishes wait for the same disk.
+    ...(durable && platform === 'linux' && { backend_flush_after: '1MB' }),
     checkpoint_warning: '0',
     wal_level: 'minimal',
     max_wal_senders: '0',

@@ -7,7 +7,7 @@ export const SLOW_SHARE = 0.02
 const RISK_MIN = 2
 export const UNEXPLAINED = 'nothing that is traced'
 
-export interface Cause {
+interface Cause {
   readonly name: string
   /** The share of the slow jobs that it is blamed for. */
   readonly slowShare: number
@@ -16,7 +16,7 @@ export interface Cause {
   readonly p50Ms?: number
 }
 
-export interface SlowJob extends Period {
+interface SlowJob extends Period {
   readonly cause: string
 }
 

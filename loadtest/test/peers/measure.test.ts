@@ -141,13 +141,13 @@ test('a fixed rate waits for no response, and reports only the last phase', asyn
     { perSecond: 2000, seconds: 0.002 },
     { perSecond: 1000, seconds: 0.006 },
   ]
-  const responses = deferred<void>()
+  const responses = deferred<undefined>()
   let worker: WorkerOptions
   let count = 0
   const queue: Queue = {
     publish(body) {
       worker.handle(body)
-      if (++count === 10) responses.resolve()
+      if (++count === 10) responses.resolve(undefined)
       return responses.promise
     },
     startWorker(options) {

@@ -24,7 +24,7 @@ function start(parts: Partial<DatabaseWatchParts>): DatabaseWatch {
     repairSchema: () => Promise.resolve(),
     lost: () => undefined,
     removeIfDeleted: () => undefined,
-    metadata: { writtenIndex: 0, rewrite: () => undefined },
+    metadata: { writtenIndex: 0, rewrite: () => Promise.resolve() },
     timeoutMs: 20,
     logger,
     ...parts,

@@ -482,14 +482,14 @@ describe('the metadata', () => {
   )
 
   test('counts as repaired only once its rewrite is committed', async () => {
-    const committed = deferred<void>()
+    const committed = deferred<undefined>()
     metadataRewrite = committed.promise
     await flush(2)
     await restart('topics', zeroed)
     await stores.metadata.check().catch(isDamage)
     await repair.run()
     expect(repair.findings.stats).toMatchObject([{ table: 'topics', state: 'repairing' }])
-    committed.resolve()
+    committed.resolve(undefined)
     await committed.promise
     expect(repair.findings.stats).toMatchObject([{ table: 'topics', state: 'repaired' }])
   })

@@ -75,6 +75,7 @@ test('the seeds call every method that has a comparable result, and join batches
       'partitions.batchBytes',
       'damage.isReported',
       'damage.salvage',
+      'damage.repairAtStartup',
       'damage.gaps',
       'damage.nextBatchAfter',
       'repairSchema',

@@ -155,6 +155,22 @@ async def test_a_cancellation_ends_a_blocked_publish_at_any_step(library, turns,
     assert committed() == ["kept"]
 
 
+@pytest.mark.parametrize("library", ["async-psycopg", "asyncpg"])
+@on_loop
+async def test_an_early_cancellation_keeps_the_other_work(library, publish, committed, database, monkeypatch):
+    monkeypatch.setattr("sluice._savepoint._CANCEL_INTERVAL", LIMIT)
+    active = "SELECT 1 FROM pg_stat_activity WHERE state = 'active' AND query LIKE 'SAVEPOINT%'"
+    async with ASYNC[library]() as (transaction, _):
+        await publish(transaction, "kept")
+        # PostgreSQL parses all of this before it sets the savepoint.
+        large = asyncio.create_task(publish(transaction, *["x" * 1_000_000] * 10))
+        while not (large.done() or database.execute(active).fetchall()):
+            await asyncio.sleep(0)
+        large.cancel()
+        await asyncio.wait([large])
+    assert committed()[0] == "kept"
+
+
 @pytest.mark.parametrize("library", [name for name in ASYNC if name != "async-pipeline"])
 @on_loop
 async def test_concurrent_publishes_are_committed_exactly_if_they_succeed(library, publish, committed):

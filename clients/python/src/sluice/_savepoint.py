@@ -76,13 +76,11 @@ async def _turn(shared: object) -> AsyncIterator[None]:
 
 
 async def _write_in_turn(connection: Any, statements: Sequence[str]) -> None:
-    # The task is cancelled only once. A second cancellation would interrupt the driver's cleanup.
     query = asyncio.create_task(connections.execute_async(connection, [_SAVEPOINT, *statements, _RELEASE]))
     with _named_errors():
         try:
             await asyncio.shield(query)
         except (Exception, asyncio.CancelledError) as error:
-            query.cancel()
             if _sqlstate(error) != _ALREADY_ABORTED:
                 await finish(_recover_async(connection, query))
             raise
@@ -122,12 +120,16 @@ async def _recover_async(connection: Any, query: asyncio.Task[None]) -> None:
 
 async def _await_end(connection: Any, query: asyncio.Task[None]) -> None:
     """
-    Repeats the cancel request until a cancelled query has ended.
+    Cancels a query that does not end soon, and repeats the cancel request until it has ended.
 
-    psycopg loses a cancellation that coincides with a socket event before Python 3.12. PostgreSQL ignores one
-    that arrives between two statements of a pipeline.
+    An immediate request could hit the SAVEPOINT statement, and so abort the whole transaction. psycopg loses
+    a cancellation that coincides with a socket event before Python 3.12. PostgreSQL ignores one that arrives
+    between two statements of a pipeline.
     """
     ended = asyncio.gather(query, return_exceptions=True)
+    await asyncio.wait([ended], timeout=_CANCEL_INTERVAL)
+    # The task is cancelled only once. A second cancellation would interrupt the driver's cleanup.
+    query.cancel()
     while not (await asyncio.wait([ended], timeout=_CANCEL_INTERVAL))[0]:
         with suppress(Exception):
             await asyncio.to_thread(connection.cancel)

@@ -25,6 +25,7 @@ import { PEER_NAMES } from './peers/system.js'
 import { PEER_SECONDS } from './peers/workloads.js'
 import { runs } from './runner.js'
 import { CATCH_UP_RATE, STEADY_RATE } from './storage/rates.js'
+import { SIDE_LOAD_NAMES } from './tail/side-load.js'
 
 const MIB = 1024 ** 2
 
@@ -508,7 +509,11 @@ program
   .option('--seconds <number>', 'duration of each measurement', parseSeconds, 300)
   .option('--warm-up <seconds>', 'duration of the warm-up before it', parseWhole(0, 600), 60)
   .option('--rounds <number>', 'number of alternating rounds; the median is reported', parseWhole(1, 100), 1)
-  .option('--bulk', 'meanwhile publish to another topic, with 2,000 messages in flight')
+  .addOption(
+    new Option('--beside <load>', 'other work during the measurement; RabbitMQ runs only with bulk').choices(
+      SIDE_LOAD_NAMES,
+    ),
+  )
   .option('--baseline <folder>', 'also compare with this built checkout')
   .option('--no-rabbitmq', 'omit RabbitMQ')
   .option('--no-causes', 'run the cluster without the tracer')
@@ -518,6 +523,7 @@ program
     `
 Examples:
   npm run bench -- tail --rounds 3
+  npm run bench -- tail --rates 60 --beside compaction
   npm run bench -- tail --rates 60 --seconds 120 --no-rabbitmq --baseline ../before`,
   )
   .action(runs(() => import('./benchmarks/tail.js')))

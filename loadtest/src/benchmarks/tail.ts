@@ -8,13 +8,14 @@ import type { SystemName } from '../peers/system.js'
 import type { RunContext } from '../runner.js'
 import { goalLine, goalsOf, roundLines, summaryLines } from '../tail/report.js'
 import { type Round, runRound, type Subject } from '../tail/round.js'
+import type { SideLoadName } from '../tail/side-load.js'
 
 interface Flags {
   readonly rates: readonly number[]
   readonly seconds: number
   readonly warmUp: number
   readonly rounds: number
-  readonly bulk?: true
+  readonly beside?: SideLoadName
   readonly rabbitmq: boolean
   readonly causes: boolean
   readonly baseline?: string
@@ -31,7 +32,7 @@ export async function run(flags: Flags, context: RunContext): Promise<boolean> {
   const results: object[] = []
   let isMet = true
   for (const perSecond of flags.rates) {
-    const plan = { perSecond, seconds, warmUpSeconds, hasBulkLoad: flags.bulk === true }
+    const plan = { perSecond, seconds, warmUpSeconds, beside: flags.beside }
     const all = new Map(subjects.map(([name]): [SystemName, Round[]] => [name, []]))
     for (let number = 1; number <= flags.rounds; number++)
       for (const [name, subject] of number % 2 === 1 ? subjects : subjects.toReversed()) {
@@ -57,7 +58,7 @@ function subjectsOf(flags: Flags): readonly (readonly [SystemName, Subject])[] {
   ]
   const subjects = [cluster('sluice', THIS_CHECKOUT)]
   if (flags.baseline !== undefined) subjects.unshift(cluster('baseline', path.resolve(flags.baseline)))
-  if (!flags.rabbitmq) return subjects
+  if (!flags.rabbitmq || (flags.beside ?? 'bulk') !== 'bulk') return subjects
   rabbitmq.checkInstalled?.()
   return [...subjects, ['rabbitmq', { system: () => rabbitmq }]]
 }

@@ -20,6 +20,9 @@ export interface Deployment {
   readonly processes?: readonly NamedProcess[]
   /** The ports on which Sluice's brokers report their flush progress. */
   readonly brokerPorts?: readonly number[]
+  /** The Kafka listeners of Sluice's brokers, as `host:port`. */
+  readonly kafkaBrokers?: readonly string[]
+  readonly dataDirectory?: string
   /** The checkout that supplies Sluice's client library. */
   readonly checkout?: string
 }

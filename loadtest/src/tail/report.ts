@@ -2,7 +2,7 @@ import { median } from '@sluice/foundation'
 import type { SystemName } from '../peers/system.js'
 import { tableLines } from '../table.js'
 import { SLOW_SHARE } from './causes.js'
-import type { Round } from './round.js'
+import type { Round, RoundPlan } from './round.js'
 
 const FIGURES = { p50Ms: 'p50', p99Ms: 'p99', p999Ms: 'p99.9', maxMs: 'maximum' } as const
 const CAUSES_SHOWN = 12
@@ -19,10 +19,10 @@ export interface Goal {
 }
 
 export function roundLines(round: Round): string[] {
-  const { causes, bulkPerSecond } = round
+  const { causes, sideWork } = round
   const figures = figuresOf((figure) => `${FIGURES[figure]} ${round[figure].toFixed(1)} ms`).join(', ')
-  const bulk = bulkPerSecond === undefined ? '' : `, beside ${Math.round(bulkPerSecond)} msg/s`
-  if (causes === undefined) return [figures + bulk]
+  const beside = sideWork === undefined ? '' : `, beside ${sideWork}`
+  if (causes === undefined) return [figures + beside]
   const headings = ['cause', `share of the slowest ${percent(SLOW_SHARE)}`, 'ran during', 'p50 of those']
   const rows = causes
     .slice(0, CAUSES_SHOWN)
@@ -32,7 +32,7 @@ export function roundLines(round: Round): string[] {
       jobShare === undefined ? '-' : `${percent(jobShare, 1)} of jobs`,
       p50Ms === undefined ? '-' : `${p50Ms.toFixed(1)} ms`,
     ])
-  return [figures + bulk, ...tableLines(headings, rows)]
+  return [figures + beside, ...tableLines(headings, rows)]
 }
 
 export function summaryLines(all: Rounds): string[] {
@@ -47,12 +47,12 @@ export function summaryLines(all: Rounds): string[] {
 }
 
 /** Omits the goals against RabbitMQ if it did not run. */
-export function goalsOf(all: Rounds, { hasBulkLoad }: { readonly hasBulkLoad: boolean }): readonly Goal[] {
+export function goalsOf(all: Rounds, { beside }: Pick<RoundPlan, 'beside'>): readonly Goal[] {
   const against = (figure: Figure, ratioMax: number): Goal[] =>
     all.has('rabbitmq')
       ? [{ name: `${FIGURES[figure]} against RabbitMQ`, ratio: ratioOf(all, 'rabbitmq', figure), ratioMax }]
       : []
-  if (hasBulkLoad) return against('p99Ms', 1)
+  if (beside === 'bulk') return against('p99Ms', 1)
   const ratio = median(all.get('sluice')!.map(({ p50Ms, p99Ms }) => p99Ms / p50Ms))
   return [...against('p99Ms', 1.5), ...against('p999Ms', 2), { name: 'p99 against p50', ratio, ratioMax: 2 }]
 }

@@ -2,14 +2,14 @@ import { Closers, delay, onAbort, quantile } from '@sluice/foundation'
 import { ClientProcess } from '../peers/client-process.js'
 import type { Phase } from '../peers/client/fixed-rate.js'
 import type { Deployment, System } from '../peers/system.js'
-import { BULK_IN_FLIGHT, publishWorkload } from '../peers/workloads.js'
 import { type Attribution, attribute, lengthOf } from './causes.js'
+import type { SideLoadName } from './side-load.js'
+import { SIDE_LOADS } from './side-loads.js'
 import type { Period, Span } from './span.js'
 import { openTraces } from './traces.js'
 
 /** Most of the warm-up runs at least this fast, so that V8 has optimised a job's code. */
 const WARM_UP = { perSecondMin: 500, fastShare: 2 / 3 }
-const BULK = publishWorkload(BULK_IN_FLIGHT, 1000)
 
 export interface Subject {
   readonly system: (env: Readonly<Record<string, string>>) => System
@@ -19,7 +19,7 @@ export interface Subject {
 
 export interface RoundPlan extends Phase {
   readonly warmUpSeconds: number
-  readonly hasBulkLoad: boolean
+  readonly beside: SideLoadName | undefined
 }
 
 export interface Round extends Partial<Attribution> {
@@ -27,7 +27,8 @@ export interface Round extends Partial<Attribution> {
   readonly p99Ms: number
   readonly p999Ms: number
   readonly maxMs: number
-  readonly bulkPerSecond?: number | undefined
+  /** Describes the work of the side load. */
+  readonly sideWork?: string | undefined
   readonly jobs?: readonly Period[]
   readonly spans?: readonly Span[]
 }
@@ -42,23 +43,28 @@ export async function runRound(
   outer.closers.add('a round', () => closers.closeAll())
   try {
     const traces = subject.traced === undefined ? undefined : await openTraces(subject.traced, closers)
-    const system = subject.system(traces?.env ?? {})
+    const sideLoad = plan.beside && SIDE_LOADS[plan.beside]
+    const system = subject.system({ ...traces?.env, ...sideLoad?.env })
     const deployment = await system.start(closers, outer.signal)
     const pids = (deployment.processes ?? []).map(({ pid }) => pid)
     const connect = (): Promise<ClientProcess> => connectClient(system, deployment, closers, outer.signal)
     const client = await connect()
-    const bulkClient = plan.hasBulkLoad ? await connect() : undefined
+    const runSideLoad = await sideLoad?.prepare({
+      ...plan,
+      deployment,
+      connect,
+      closers,
+      signal: outer.signal,
+    })
     await traces?.take(pids)
-    const loadInBulk = async (): Promise<number | undefined> => {
-      if (bulkClient === undefined) return undefined
-      await delay(plan.warmUpSeconds * 1000, outer.signal)
-      return (await bulkClient.measure(BULK, plan.seconds)).acknowledgedPerSecond
-    }
-    const [jobs, bulkPerSecond] = await Promise.all([client.publishAtRates(phasesOf(plan)), loadInBulk()])
+    const [jobs, sideWork] = await Promise.all([
+      client.publishAtRates(phasesOf(plan)),
+      runSideLoad && delay(plan.warmUpSeconds * 1000, outer.signal).then(runSideLoad),
+    ])
     const spans = (await traces?.take(pids))?.filter(({ toMs }) => toMs > jobs[0]!.fromMs)
     const at = (share: number): number => quantile(jobs.map(lengthOf), share)
     const latencies = { p50Ms: at(0.5), p99Ms: at(0.99), p999Ms: at(0.999), maxMs: at(1) }
-    return { ...latencies, bulkPerSecond, ...(spans && { ...attribute(jobs, spans), jobs, spans }) }
+    return { ...latencies, sideWork, ...(spans && { ...attribute(jobs, spans), jobs, spans }) }
   } finally {
     await closers.closeAll()
   }

@@ -37,6 +37,6 @@ test('a goal compares the systems within each round', () => {
     ['sluice', rounds(10, 20, 30)],
     ['rabbitmq', rounds(2, 20, 10)],
   ] as const)
-  expect(goalsOf(all, { hasBulkLoad: false }).map(({ ratio }) => ratio)).toEqual([3, 1, 4])
-  expect(goalsOf(all, { hasBulkLoad: true })).toMatchObject([{ ratio: 3, ratioMax: 1 }])
+  expect(goalsOf(all, { beside: undefined }).map(({ ratio }) => ratio)).toEqual([3, 1, 4])
+  expect(goalsOf(all, { beside: 'bulk' })).toMatchObject([{ ratio: 3, ratioMax: 1 }])
 })

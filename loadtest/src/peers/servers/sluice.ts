@@ -57,6 +57,8 @@ async function start(
     address: `http://127.0.0.1:${cluster.port}`,
     processes: shape.single ? [] : [...namedProcessesOf(cluster), supervisor],
     brokerPorts: findCluster(cluster.dataDirectory).brokers.map(({ port }) => port),
+    kafkaBrokers: cluster.kafkaBrokers,
+    dataDirectory: cluster.dataDirectory,
     checkout,
   }
 }

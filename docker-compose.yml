@@ -27,6 +27,8 @@ x-node: &node
 
 x-postgres: &postgres
   image: postgres:18-bookworm
+  # Otherwise a checkpoint syncs hundreds of megabytes at once, while publishes wait for the same disk.
+  command: [postgres, -c, backend_flush_after=1MB]
   restart: unless-stopped
   # SIGINT requests a fast shutdown, in which PostgreSQL does not wait for clients to disconnect.
   stop_signal: SIGINT

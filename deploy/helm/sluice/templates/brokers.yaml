@@ -113,7 +113,7 @@ spec:
         - name: postgres
           image: {{ .Values.postgres.image }}
           restartPolicy: Always
-          args: [postgres, -c, listen_addresses=127.0.0.1, -c, max_locks_per_transaction=256]
+          args: [postgres, -c, listen_addresses=127.0.0.1, -c, max_locks_per_transaction=256, -c, backend_flush_after=1MB]
           env:
             - { name: POSTGRES_USER, value: sluice }
             - { name: POSTGRES_DB, value: sluice }

@@ -125,9 +125,11 @@ export class OutcomeCheck {
   ): Promise<Verdict & { readonly to: number }> {
     const { brokerId } = this.#parts
     const followers = replica.info.replicas.filter((broker) => broker !== brokerId)
-    const replies = await Promise.all(
-      followers.map((broker) => this.#ask(broker, replica, range, attemptsMax)),
-    )
+    const ask = (broker: number): Promise<Reply> => this.#ask(broker, replica, range, attemptsMax)
+    const replies: Reply[] = []
+    // The scrub asks one follower at a time, so that a majority stays free. Waits for lagging ones must overlap.
+    if (attemptsMax === 1) for (const broker of followers) replies.push(await ask(broker))
+    else replies.push(...(await Promise.all(followers.map(ask))))
     const ends = replies.flatMap((reply) => reply.to ?? [])
     const to = Math.min(range.to, ...ends)
     const result = vote([{ broker: brokerId, digests: LIKE_LEADER }, ...replies])

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from urllib.parse import unquote, urlsplit
 
+from ._proxy_exceptions import is_excepted
+
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Proxy:
@@ -22,10 +24,11 @@ def proxy_for(option: object, scheme: str, host: str, port: int) -> Proxy | None
     if option is not True:
         raise TypeError(f"proxy must be a URL or a bool, not {type(option).__name__}")
     # Importing this module is slow, and few programs need it.
-    from urllib.request import getproxies_environment, proxy_bypass
+    from urllib.request import getproxies_environment
 
-    url = getproxies_environment().get(scheme)
-    return None if url is None or proxy_bypass(f"{host}:{port}") else _parse(url)
+    variables = getproxies_environment()
+    url = variables.get(scheme)
+    return None if url is None or is_excepted(host, port, variables.get("no", "")) else _parse(url)
 
 
 def _parse(url: str) -> Proxy:

@@ -4,7 +4,13 @@ import type { Socket } from 'node:net'
 import { fileURLToPath } from 'node:url'
 import { type Deferred, deferred } from '@sluice/foundation'
 import { LineSplitter } from '../supervisor/line-splitter.js'
-import { type BrokerAddresses, type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
+import {
+  type BrokerAddresses,
+  type BrokerMessage,
+  type BrokerRequest,
+  type BrokerResult,
+  START_ID,
+} from './messages.js'
 import { TestBrokerError } from './test-broker-error.js'
 import { yarnOptions } from './yarn-options.js'
 
@@ -35,8 +41,8 @@ const LAST_LINES_MAX = 20
  */
 export class BrokerProcess {
   readonly #child: ChildProcess
-  readonly #start = deferred<BrokerAddresses | undefined>()
-  readonly #pending = new Map<number, Deferred<BrokerAddresses | undefined>>([[START_ID, this.#start]])
+  readonly #start = deferred<BrokerResult>()
+  readonly #pending = new Map<number, Deferred<BrokerResult>>([[START_ID, this.#start]])
   readonly #lastLines: string[] = []
   /** Resolves when the process has exited and its folder is deleted, with an error if the exit was unexpected. */
   readonly #ended: Promise<TestBrokerError | undefined>
@@ -77,7 +83,7 @@ export class BrokerProcess {
 
   async started(): Promise<BrokerAddresses> {
     try {
-      return (await this.#start.promise)!
+      return (await this.#start.promise) as BrokerAddresses
     } catch (error) {
       await this.stop().catch(() => undefined)
       throw new TestBrokerError(
@@ -87,15 +93,15 @@ export class BrokerProcess {
     }
   }
 
-  async request(request: Omit<DrainedRequest, 'id'>): Promise<void> {
+  async request(request: BrokerRequest): Promise<BrokerResult> {
     if (this.#isStopping || this.#hasExited) throw (await this.#ended) ?? stopped()
-    const response = deferred<BrokerAddresses | undefined>()
+    const response = deferred<BrokerResult>()
     this.#lastId += 1
     this.#pending.set(this.#lastId, response)
     this.#holdParent()
     // If the channel is closed, `#cleanUp` rejects the request.
-    this.#child.send({ ...request, id: this.#lastId } satisfies DrainedRequest, () => undefined)
-    await response.promise
+    this.#child.send({ ...request, id: this.#lastId }, () => undefined)
+    return response.promise
   }
 
   async stop(): Promise<void> {
@@ -114,7 +120,7 @@ export class BrokerProcess {
     const response = this.#pending.get(message.id)
     this.#pending.delete(message.id)
     this.#holdParent()
-    if (message.kind === 'done') response?.resolve(message.addresses)
+    if (message.kind === 'done') response?.resolve(message.result)
     else response?.reject(new TestBrokerError(message.code, message.message))
   }
 

@@ -24,7 +24,7 @@ interface GroupTopic {
  */
 export async function awaitDrained(
   sluice: Client,
-  { topic, group, timeoutMs }: Omit<DrainedRequest, 'id'>,
+  { topic, group, timeoutMs }: DrainedRequest,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs
   let drainedAt: string | undefined

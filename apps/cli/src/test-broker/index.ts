@@ -43,6 +43,8 @@ export interface TestBroker {
   readonly [Symbol.asyncDispose]: () => Promise<void>
 }
 
+/** The hidden member with which the Python client's fixtures relay an outbox. */
+const TEST_OUTBOX: symbol = Symbol.for('sluice.testOutbox')
 const DRAINED_TIMEOUT_MS = 30_000
 const DRAINED_TIMEOUT_MS_MAX = 2 ** 31 - 1
 
@@ -65,7 +67,13 @@ export async function startTestBroker(options: TestBrokerOptions = {}): Promise<
   const stop = (): Promise<void> => child.stop()
   return {
     ...(await child.started()),
-    drained: async (topic, group, wait) => child.request(drainedRequest(topic, group, wait)),
+    async drained(topic, group, wait) {
+      await child.request({ kind: 'drained', ...drainedRequest(topic, group, wait) })
+    },
+    [TEST_OUTBOX]: {
+      relay: (rows: string) => child.request({ kind: 'relay', rows }),
+      schema: () => child.request({ kind: 'schema' }),
+    },
     stop,
     [Symbol.asyncDispose]: stop,
   }
@@ -91,7 +99,7 @@ function drainedRequest(
   topic: string,
   group: string,
   { timeoutMs = DRAINED_TIMEOUT_MS }: DrainedOptions = {},
-): Omit<DrainedRequest, 'id'> {
+): DrainedRequest {
   if (![topic, group].every((name) => typeof name === 'string' && name !== ''))
     throw new TestBrokerError(
       'INVALID_ARGUMENT',

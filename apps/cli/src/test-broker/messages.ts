@@ -1,21 +1,28 @@
 import type { TestBrokerErrorCode } from './test-broker-error.js'
 
-/** The only IPC request to a test broker. To stop it, the test process closes the channel. */
 export interface DrainedRequest {
-  readonly id: number
   readonly topic: string
   readonly group: string
   readonly timeoutMs: number
 }
+
+/** An IPC request to a test broker. To stop it, the test process closes the channel. */
+export type BrokerRequest =
+  | ({ readonly kind: 'drained' } & DrainedRequest)
+  | { readonly kind: 'relay'; readonly rows: string }
+  | { readonly kind: 'schema' }
 
 export interface BrokerAddresses {
   readonly url: string
   readonly kafkaBrokers: string[]
 }
 
+/** The addresses at the start, and the SQL for `schema`. */
+export type BrokerResult = BrokerAddresses | string | undefined
+
 export type BrokerMessage =
   | { readonly kind: 'folder'; readonly path: string }
-  | { readonly kind: 'done'; readonly id: number; readonly addresses?: BrokerAddresses }
+  | { readonly kind: 'done'; readonly id: number; readonly result: BrokerResult }
   | {
       readonly kind: 'failed'
       readonly id: number

@@ -1,11 +1,12 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { Sluice } from '@sluice/client'
-import { freePort, messageOf, systemClock } from '@sluice/foundation'
+import { DATABASE_SCHEMA, Sluice } from '@sluice/client'
+import { freePort, messageOf, systemClock, unreachable } from '@sluice/foundation'
 import { makeTemporaryFolder } from '@sluice/postgres'
 import { httpAddress } from '../supervisor/address.js'
 import { adminKeyOf } from '../data-directory/admin-key.js'
 import type { Cluster } from '../supervisor/cluster.js'
+import { readClusterFile } from '../data-directory/cluster-file.js'
 import { dataPaths } from '../data-directory/data-paths.js'
 import { databaseOpener } from '../supervisor/database-opener.js'
 import { nameMistake } from '../settings/env-file.js'
@@ -19,7 +20,8 @@ import { type ClusterSettings, readSettings } from '../settings/settings.js'
 import { runCluster } from '../commands/start-command.js'
 import { Terminal } from '../terminal/terminal.js'
 import { awaitDrained } from './drained.js'
-import { type BrokerMessage, type DrainedRequest, START_ID } from './messages.js'
+import { type BrokerMessage, type BrokerRequest, type BrokerResult, START_ID } from './messages.js'
+import { relayRows } from './staged-outbox.js'
 
 /** Another program may take a free port between choosing and binding it. */
 const PORT_ATTEMPTS_MAX = 3
@@ -122,14 +124,31 @@ function serve({ host, port, dataDirectory }: ClusterSettings): void {
   const key = adminKeyOf(dataPaths(dataDirectory), env)
   const sluice = new Sluice(url, key === undefined ? {} : { key })
   stopping.signal.addEventListener('abort', () => void sluice.close())
-  process.on('message', ({ id, ...request }: DrainedRequest) => {
-    void awaitDrained(sluice, request).then(
-      () => send({ kind: 'done', id }),
+  const respond = async (request: BrokerRequest): Promise<BrokerResult> => {
+    switch (request.kind) {
+      case 'drained':
+        await awaitDrained(sluice, request)
+        return undefined
+      case 'relay': {
+        const postgresUrl = readClusterFile(dataPaths(dataDirectory).clusterFile)!.postgresUrl!
+        await relayRows(request.rows, { postgresUrl, url, key })
+        return undefined
+      }
+      case 'schema':
+        return DATABASE_SCHEMA
+      default:
+        return unreachable(request)
+    }
+  }
+  process.on('message', (request: BrokerRequest & { readonly id: number }) => {
+    const { id } = request
+    void respond(request).then(
+      (result) => send({ kind: 'done', id, result }),
       (error: unknown) => send({ kind: 'failed', id, code: 'NOT_DRAINED', message: messageOf(error) }),
     )
   })
   const addresses = { url, kafkaBrokers: kafkaBrokers(cluster?.entries() ?? []) }
-  void send({ kind: 'done', id: START_ID, addresses })
+  void send({ kind: 'done', id: START_ID, result: addresses })
 }
 
 /**
